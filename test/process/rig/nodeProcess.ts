@@ -46,6 +46,8 @@ export class NodeProcess {
   #child: ChildProcess | undefined;
   #exited: Promise<Exit> = Promise.resolve({ code: null, signal: null });
   #log: string[] = [];
+  /** True if the test sent a signal that ends the process. */
+  #exitExpected = false;
 
   constructor(spec: NodeSpec) {
     this.spec = spec;
@@ -101,8 +103,11 @@ export class NodeProcess {
   #follow(child: ChildProcess): void {
     this.#child = child;
     living.add(child);
-    const tell = (): string => `--- ${this.id}\n${this.#log.slice(-shownLogLines).join("\n")}`;
+    const log = this.#log;
+    let end = "";
+    const tell = (): string => `--- ${this.id}${end}\n${log.slice(-shownLogLines).join("\n")}`;
     witnesses.add(tell);
+    this.#exitExpected = false;
     let rest = "";
     child.stderr?.setEncoding("utf8").on("data", (text: string) => {
       const lines = (rest + text).split("\n");
@@ -113,7 +118,9 @@ export class NodeProcess {
     this.#exited = new Promise((resolve) => {
       child.once("close", (code, signal) => {
         living.delete(child);
-        witnesses.delete(tell);
+        // Keep the log of an unexpected exit, so that a failing test can show the cause.
+        if (this.#exitExpected) witnesses.delete(tell);
+        else end = `, which ended: code ${code}, signal ${signal}`;
         if (this.#child === child) this.#child = undefined;
         if (rest !== "") this.#log.push(rest);
         resolve({ code, signal });
@@ -123,6 +130,7 @@ export class NodeProcess {
 
   /** Sends a signal and nothing more: `SIGSTOP` and `SIGCONT` freeze and thaw it. */
   signal(signal: NodeJS.Signals): void {
+    if (signal !== "SIGSTOP" && signal !== "SIGCONT") this.#exitExpected = true;
     process.kill(this.pid, signal);
   }
 
