@@ -15,7 +15,7 @@ describe("the rules of one file", () => {
   });
 
   it.each([
-    ["a file of more than 400 lines", "a();\n".repeat(400), /401 lines/],
+    ["a file of more than 700 lines", "a();\n".repeat(700), /701 lines/],
     ["a function of more than 70 lines", `function f() {\n${"a();\n".repeat(69)}}\n`, /f has 71 lines/],
     [
       "a method of more than 70 lines",

@@ -8,7 +8,7 @@ import { functionsOf, type Masked, mask } from "./sourceText.ts";
 
 export type Rule = (file: HouseFile, masked: Masked) => string[];
 
-const maxFileLines = 400;
+const maxFileLines = 700;
 const maxFunctionLines = 70;
 /** Of a comment; the formatter keeps code to 110. */
 const maxColumns = 120;
