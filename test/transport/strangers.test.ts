@@ -34,6 +34,13 @@ describe("a port, to strangers", () => {
     }
   });
 
+  it.each(["//", "//[", "http://a:99999/"])("responds with 400 to the request target %s.", async (target) => {
+    const { port } = await listen();
+    expect(await overTcp(port, `GET ${target} HTTP/1.1\r\nHost: localhost\r\n\r\n`)).toMatch(
+      /^HTTP\/1.1 400 /,
+    );
+  });
+
   it("answers garbage with a sentence, and closes.", async () => {
     const { port, judged } = await listen();
     expect(await overTcp(port, "hello?\r\n\r\n")).toMatch(/^HTTP\/1.1 400 .*This port of a Quorate node/s);

@@ -50,8 +50,9 @@ export class PlainAnswers {
       end(response, sentence(401, "Prove that you know the shared secret."));
       return;
     }
-    const url = new URL(request.url ?? "/", "http://node");
-    if (url.pathname === "/") {
+    const url = URL.parse(request.url ?? "/", "http://node");
+    if (url === null) end(response, sentence(400, "The request target is not a valid URL."));
+    else if (url.pathname === "/") {
       response.setHeader("upgrade", "websocket");
       end(response, sentence(426, "This port speaks WebSocket: it is one of a Quorate node."));
     } else if (request.method !== "GET" && request.method !== "HEAD") {
