@@ -24,6 +24,9 @@ catalogs:
     '@types/ws':
       specifier: 8.18.2
       version: 8.18.2
+    commander:
+      specifier: 14.0.3
+      version: 14.0.3
     fast-check:
       specifier: 4.11.0
       version: 4.11.0
@@ -133,7 +136,24 @@ importers:
         specifier: 'catalog:'
         version: 8.18.2
 
-  jepsen-lite: {}
+  jepsen-lite:
+    dependencies:
+      '@quorate/sim':
+        specifier: workspace:*
+        version: link:../packages/sim
+      commander:
+        specifier: 'catalog:'
+        version: 14.0.3
+      quorate:
+        specifier: workspace:*
+        version: link:../packages/cli
+      ws:
+        specifier: 'catalog:'
+        version: 8.23.0
+    devDependencies:
+      '@types/ws':
+        specifier: 'catalog:'
+        version: 8.18.2
 
   packages/cli:
     dependencies:
@@ -253,6 +273,9 @@ importers:
       '@quorate/client':
         specifier: workspace:*
         version: link:../packages/client
+      '@quorate/jepsen-lite':
+        specifier: workspace:*
+        version: link:../jepsen-lite
       '@quorate/kv':
         specifier: workspace:*
         version: link:../packages/kv
@@ -1071,6 +1094,10 @@ packages:
   commander@10.0.1:
     resolution: {integrity: sha512-y4Mg2tXshplEbSGzx7amzPwKKOCGuoSRP/CjEdwwk0FOGlUbq6lKuoyDZTNZkmxHdJtp54hdfY/JUrdL7Xfdug==}
     engines: {node: '>=14'}
+
+  commander@14.0.3:
+    resolution: {integrity: sha512-H+y0Jo/T1RZ9qPP4Eh1pkcQcLRglraJaSLoyOtHxu6AapkjWVCy2Sit1QQ4x3Dng8qDlSsZEet7g5Pq06MvTgw==}
+    engines: {node: '>=20'}
 
   convert-source-map@2.0.0:
     resolution: {integrity: sha512-Kvp459HrV2FEJ1CAsi1Ku+MY3kasH19TFykTz2xWmMeq6bk2NU3XXvfJ+Q61m0xktWwt+1HSYf3JZsTms3aRJg==}
@@ -2347,6 +2374,8 @@ snapshots:
   colorette@2.0.20: {}
 
   commander@10.0.1: {}
+
+  commander@14.0.3: {}
 
   convert-source-map@2.0.0: {}
 

@@ -12,6 +12,7 @@ catalog:
   "@types/node": 20.19.43
   "@types/pg": 8.23.1
   "@types/ws": 8.18.2
+  commander: 14.0.3
   fast-check: 4.11.0
   knip: 6.44.2
   level: 10.0.0

@@ -14,7 +14,7 @@ export interface HouseFile {
 
 export const root: string = join(import.meta.dirname, "..", "..");
 
-const notOurs = new Set([".git", "node_modules", "dist", "quorate-data", "coverage"]);
+const notOurs = new Set([".git", "node_modules", "dist", "quorate-data", "jepsen-results", "coverage"]);
 const withoutProse = new Set(["pnpm-lock.yaml", "LICENSE"]);
 
 /** Every file below `folder`, sorted by path. */

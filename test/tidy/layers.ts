@@ -131,8 +131,16 @@ function packageComplaint(file: HouseFile, specifier: string): string | undefine
     : "only the entries of a package are its surface";
 }
 
+/** jepsen-lite is a black-box test: it may import the public API and the simulator's checkers, but no internals. */
+function blackBoxViolations(file: HouseFile): string[] {
+  return importsOf(mask(file.text))
+    .filter(({ specifier }) => /^@quorate\/(?!sim$)|^quorate\/internal|\/packages\//.test(specifier))
+    .map(({ specifier }) => `${file.path}: imports ${specifier}: jepsen-lite may use only the public API`);
+}
+
 /** Complaints about the imports of one file of `packages/<name>/src`. */
 export function layeringComplaints(file: HouseFile): string[] {
+  if (file.path.startsWith("jepsen-lite/")) return blackBoxViolations(file);
   if (!/^packages\/[^/]+\/src\//.test(file.path)) return [];
   return importsOf(mask(file.text)).flatMap(({ specifier }) => {
     const complaint = specifier.startsWith(".")

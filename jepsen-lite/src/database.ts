@@ -1,0 +1,37 @@
+/** The interface between the runner and the system under test. */
+import type { Workload } from "./workload.ts";
+
+/** All ports are on 127.0.0.1. */
+export interface NodeAddress {
+  readonly id: string;
+  /** The port on which the node listens for its peers. */
+  readonly port: number;
+  /** The port of the proxy in front of `port`. The node must advertise this one. */
+  readonly proxyPort: number;
+  /** A free port without a proxy, for a database that serves clients separately. */
+  readonly clientPort: number;
+  readonly dataDir: string;
+}
+
+export interface NodeStatus {
+  readonly isLeader: boolean;
+  readonly term: number;
+  /** True if the node knows a leader and takes part in the cluster. */
+  readonly ready: boolean;
+}
+
+export interface Database<Client = unknown> {
+  /** The programs that must be installed, each with the name of its Debian package. */
+  readonly requires?: Readonly<Record<string, string>>;
+  readonly workloads: Readonly<Record<string, Workload<Client>>>;
+  /** Returns the command line that starts or restarts `node` as one of `members`. */
+  command(node: NodeAddress, members: readonly NodeAddress[]): readonly string[];
+  /** Returns the id of the node that sent this HTTP request head to a proxy, or undefined for a client. */
+  caller(head: string, members: readonly NodeAddress[]): string | undefined;
+  /** Opens a client. Each worker receives the nodes in a different order. */
+  connect(nodes: readonly NodeAddress[]): Promise<Client>;
+  /** Queries one node without its proxy. Rejects if the node does not respond. */
+  status(node: NodeAddress, signal: AbortSignal): Promise<NodeStatus>;
+  /** Hashes the data of one node. */
+  hash(node: NodeAddress): Promise<{ readonly revision: number; readonly hash: string }>;
+}
