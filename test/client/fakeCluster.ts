@@ -47,6 +47,7 @@ export type Behaviour = (request: Request, honest: () => ResponseBody) => Reacti
 export class FakeNode {
   readonly id: string;
   readonly endpoint: string;
+  clusterId = "0123456789abcdef0123456789abcdef";
   readonly asked: RequestBody[] = [];
   /** What it says that it is while it does not lead. */
   role: "follower" | "candidate" | "preCandidate" = "follower";
@@ -93,7 +94,7 @@ export class FakeNode {
     return (
       this.answerHello() ?? {
         kind: "accept",
-        hello: serverHello(this.id),
+        hello: serverHello(this.id, this.clusterId),
         opened: (channel) => {
           this.#channels.add(channel);
           channel.open({
@@ -278,7 +279,7 @@ export class FakeCluster {
         id: node.id,
         pid: 42,
         standing: "born",
-        clusterId: "0123456789abcdef0123456789abcdef",
+        clusterId: node.clusterId,
         role: node.id === this.leader ? "leader" : node.role,
         term: this.term,
         leader: this.leader,

@@ -7,6 +7,7 @@
 import { type ErrorCode, errorCodes, type Outcome, QuorateError } from "@quorate/raft";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { Attempt, Connection } from "./connection.ts";
+import { clusterChanged } from "./historyErrors.ts";
 import { type Patience, pause } from "./patience.ts";
 import type { Failure, RequestBody, ResponseBody } from "./protocol/index.ts";
 import type { Router, Target } from "./router.ts";
@@ -23,6 +24,8 @@ export interface CallPolicy {
   readonly hasEffect: boolean;
   /** How to find out whether it took effect. Default: "read the key to see". */
   readonly advice?: string;
+  /** If set, the request fails with `CLUSTER_CHANGED` instead of being sent to another cluster. */
+  readonly clusterId?: string | undefined;
 }
 
 export type Answer = Exclude<ResponseBody, { readonly kind: "failed" }>;
@@ -33,6 +36,8 @@ export interface Answered {
   readonly earlierUnanswered: boolean;
   /** When the attempt that was answered was sent, or a little before; in `bootMs`. */
   readonly sentMs: number;
+  /** The cluster that sent the response. */
+  readonly clusterId: string;
 }
 
 const lookAtKey = "read the key to see";
@@ -46,6 +51,11 @@ export class Caller {
 
   constructor(router: Router) {
     this.#router = router;
+  }
+
+  /** The cluster that the client uses. Undefined before the first response. */
+  get clusterId(): string | undefined {
+    return this.#router.clusterId;
   }
 
   async call(body: RequestBody, policy: CallPolicy, patience: Patience): Promise<Answered> {
@@ -73,6 +83,7 @@ export class Caller {
     counter: RequestCounter | undefined,
   ): Promise<Answered> {
     const { target } = policy;
+    let { clusterId } = policy;
     let unanswered = false;
     /** The last word of a node that is the right one to ask. */
     let refusal: Failure | undefined;
@@ -83,11 +94,14 @@ export class Caller {
       }
       const connection = await this.#pick(target, patience, unanswered && policy.hasEffect);
       if (connection === undefined) throw this.#endedWith(refusal, patience, policy, unanswered);
+      requireCluster(clusterId, connection, unanswered && policy.hasEffect);
+      requireCluster(patience.clusterId, connection, unanswered && policy.hasEffect);
       if (tries > 0 && counter !== undefined) counter.retries += 1;
       const sentMs = this.#router.recentBoot.readMs();
       const attempt = await connection.request(body, patience);
       if (attempt.kind === "answered" && attempt.body.kind !== "failed") {
-        return { body: attempt.body, earlierUnanswered: unanswered, sentMs };
+        this.#router.servedBy(connection);
+        return { body: attempt.body, earlierUnanswered: unanswered, sentMs, clusterId: connection.clusterId };
       }
       const failure = this.#learn(attempt, target, connection);
       if (failure.code === "NOT_LEADER" && counter !== undefined) counter.redirects += 1;
@@ -96,6 +110,8 @@ export class Caller {
       // What the end of the patience has cut off says nothing.
       else if (patience.ended === undefined) refusal = undefined;
       const outcome = unanswered && policy.hasEffect ? "unknown" : "none";
+      // Only the cluster that may have executed the request can recognize a duplicate.
+      if (outcome === "unknown") clusterId = connection.clusterId;
       // A patience that has ended speaks for itself, with the right code.
       if (patience.ended !== undefined) continue;
       // An upgrade takes its time: whoever asked decides whether to wait for it.
@@ -170,6 +186,11 @@ export class Caller {
         return new QuorateError("CLOSED", `${ended?.reason ?? "The request is over."}${advice}`, { outcome });
     }
   }
+}
+
+function requireCluster(expected: string | undefined, { clusterId }: Connection, isUnknown: boolean): void {
+  if (expected === undefined || expected === clusterId) return;
+  throw clusterChanged(expected, clusterId, isUnknown ? "unknown" : "none");
 }
 
 /** The node answered with what is no answer to `asked`: it is broken, or speaks another language. */

@@ -29,7 +29,12 @@ export interface SessionPorts {
   readonly renewals: Renewals;
 }
 
+/** Why a session ended. `released` means that this process closed it. */
+export type SessionEnd = "expired" | "released" | "cluster-changed";
+
 export interface ClientSessionOptions {
+  /** The cluster that opened the session. Another cluster may use the same session id for another client. */
+  readonly clusterId: string;
   readonly ttlMs: number;
   readonly renewEveryMs: number;
   readonly requestTimeoutMs: number;
@@ -41,7 +46,7 @@ export interface ClientSessionOptions {
   readonly mayRenew: () => boolean;
   /** When its opening was sent; in `bootMs`. */
   readonly openedMs: number;
-  readonly onEnd: (why: "expired" | "released") => void;
+  readonly onEnd: (why: SessionEnd) => void;
   /** It has ended, and nothing is left to be told to the cluster about it. */
   readonly onSettled: () => void;
 }
@@ -53,7 +58,7 @@ export interface SessionMember {
   /** A renewal that was sent at `sentMs` (`bootMs`) has been confirmed, and named it so. */
   renewed(sentMs: number, lease: SessionLease): void;
   /** `released`: by this process itself. */
-  ended(why: "expired" | "released"): void;
+  ended(why: SessionEnd): void;
 }
 
 /** How to find out whether a command took effect, where that is not to read its key. */
@@ -75,6 +80,7 @@ export class ClientSession implements Renewable {
   readonly window: SequenceWindow;
   hasEnded = false;
   readonly #ports: SessionPorts;
+  readonly #renewing: CallPolicy;
   readonly #members: Map<number, SessionMember> = new Map();
   /** What waits on the session's own behalf. */
   readonly #own: Set<Patience> = new Set();
@@ -91,6 +97,7 @@ export class ClientSession implements Renewable {
     this.#ports = ports;
     this.id = id;
     this.options = options;
+    this.#renewing = { ...renewing, clusterId: options.clusterId };
     this.#confirmedMs = options.openedMs;
     this.window = new SequenceWindow(options.maxWaiting);
     ports.renewals.add(this);
@@ -120,13 +127,15 @@ export class ClientSession implements Renewable {
     const { caller, router } = this.#ports;
     const advice = looks[command.kind] ?? lookAtKey;
     // Recognized by the server when it comes twice.
-    const repeatable: CallPolicy = { target: "leader", resend: "always", hasEffect: true, advice };
+    const repeatable: CallPolicy = { ...this.#renewing, hasEffect: true, advice };
     for (let tries = 0, unanswered = false; ; tries += 1) {
       // Answers that came since the last try make room.
       const { ackedBelow } = this.window;
       const origin: Origin = { kind: "session", session: this.id, sequence, ackedBelow };
       const proposal = encodeProposal({ origin, command });
-      const executed = executedOf(await caller.call({ kind: "execute", proposal }, repeatable, patience));
+      const executed = await caller
+        .call({ kind: "execute", proposal }, repeatable, patience)
+        .then(executedOf, (error: unknown) => this.#endedWithCluster(error));
       unanswered ||= executed.earlierUnanswered;
       const { kind } = executed.result;
       if (kind !== "answersFull" && kind !== "beyondWindow")
@@ -137,6 +146,16 @@ export class ClientSession implements Renewable {
         throw caller.ended(patience, unanswered, roomless);
       }
     }
+  }
+
+  /** Treats the replacement of the session's cluster like a "session ended" response. Rethrows other errors. */
+  #endedWithCluster(error: unknown): Executed {
+    if (!this.hasEnded || !(error instanceof QuorateError) || error.code !== "CLUSTER_CHANGED") throw error;
+    return {
+      result: { kind: "sessionEnded" },
+      earlierUnanswered: error.outcome === "unknown",
+      clusterId: this.options.clusterId,
+    };
   }
 
   /** Undefined where the session ended before it was sent, or so that it certainly did nothing. */
@@ -216,7 +235,7 @@ export class ClientSession implements Renewable {
     const body: RequestBody = hasLeases
       ? { kind: "renew", session: this.id, version: known.version }
       : { kind: "keepAlive", session: this.id };
-    const answered = await this.#ports.caller.call(body, renewing, patience);
+    const answered = await this.#ports.caller.call(body, this.#renewing, patience);
     if (this.hasEnded) return;
     if (answered.body.kind === "keptAlive") {
       if (answered.body.alive) this.#confirmedMs = Math.max(this.#confirmedMs, answered.sentMs);
@@ -265,13 +284,13 @@ export class ClientSession implements Renewable {
       patience.end({ kind: "closed", reason: "The session is given up." });
   }
 
-  end(why: "expired" | "released" = "expired"): void {
+  end(why: SessionEnd = "expired"): void {
     if (this.hasEnded) return;
     this.#endHere(why);
     this.options.onSettled();
   }
 
-  #endHere(why: "expired" | "released"): void {
+  #endHere(why: SessionEnd): void {
     this.hasEnded = true;
     this.#ports.renewals.remove(this);
     this.window.release();
@@ -363,7 +382,7 @@ export class ClientSession implements Renewable {
   async #askForChange(patience: Patience): Promise<void> {
     const { version } = this.#set;
     const body: RequestBody = { kind: "awaitSession", session: this.id, version };
-    const answered = await this.#ports.caller.call(body, renewing, patience);
+    const answered = await this.#ports.caller.call(body, this.#renewing, patience);
     if (this.hasEnded || answered.body.kind !== "sessionState") return;
     const { alive, set } = answered.body;
     if (set !== undefined) this.#learn(set);

@@ -76,12 +76,18 @@ export async function dialNode(
   const judged = judgeServer(hello);
   const version = typeof judged === "number" ? judged : 0;
   const connection = new Connection(ports.clock, endpoint, channel, limits, version);
+  connection.clusterId = hello.cluster ?? "";
   if (typeof judged === "string") connection.close(`${endpoint} cannot be talked to: ${judged}`);
   return connection;
 }
 
 export class Connection {
   readonly endpoint: string;
+  /**
+   * The id of the node's cluster, or "" until the node reports one. A running node never moves to another cluster, so
+   * the id is valid for every request on this connection.
+   */
+  clusterId = "";
   readonly #clock: Clock;
   readonly #channel: Channel;
   readonly #limits: ConnectionLimits;

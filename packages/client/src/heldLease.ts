@@ -5,7 +5,7 @@
  * From the sending of a release on, `check()` throws.
  */
 import { type Cancel, type Clock, QuorateError } from "@quorate/raft";
-import type { ClientSession, SessionMember } from "./clientSession.ts";
+import type { ClientSession, SessionEnd, SessionMember } from "./clientSession.ts";
 import type { RequestOptions, Value } from "./cluster.ts";
 import type { Lease, LeaseCheck, LeaseStatus } from "./leaseApi.ts";
 import { LeaseLostError, type LossReason } from "./leaseLostError.ts";
@@ -256,7 +256,7 @@ export class HeldLease implements Lease, SessionMember {
     this.#look();
   }
 
-  ended(why: "expired" | "released"): void {
+  ended(why: SessionEnd): void {
     if (this.#loss !== undefined) return;
     // A session that no silence ends was ended by a break.
     const isBroken = why === "expired" && this.facts.allowanceMs === Number.POSITIVE_INFINITY;

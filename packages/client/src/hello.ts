@@ -60,8 +60,10 @@ export function judgeClient(hello: Hello): Negotiated {
   return negotiate(clientVersions, hello.protocol);
 }
 
-export function serverHello(node: string): Hello {
-  return { role: "node", node, protocol: formatVersions(clientVersions) };
+/** `clusterId` is undefined if the node has not bootstrapped or joined a cluster yet. */
+export function serverHello(node: string, clusterId: string | undefined): Hello {
+  const hello = { role: "node", node, protocol: formatVersions(clientVersions) };
+  return clusterId === undefined ? hello : { ...hello, cluster: clusterId };
 }
 
 /** The client's side: the version to speak, or why the server's answer is none. */

@@ -1,5 +1,19 @@
 /** The errors of reads of the past and of watches that callers branch on: each says where to go on. */
-import { QuorateError } from "@quorate/raft";
+import { type Outcome, QuorateError } from "@quorate/raft";
+
+/**
+ * Returns the error for a request that refers to a cluster that another cluster has replaced. Session ids, revisions
+ * and terms have a meaning only in the cluster that issued them.
+ */
+export function clusterChanged(expected: string, actual: string, outcome: Outcome = "none"): QuorateError {
+  const effect = outcome === "unknown" ? " The request may have taken effect in the previous cluster." : "";
+  return new QuorateError(
+    "CLUSTER_CHANGED",
+    `Cluster ${expected} was replaced by cluster ${actual}, for example by a restore.${effect} ` +
+      "Read the current state and start again.",
+    { retryable: true, outcome },
+  );
+}
 
 /** Code `COMPACTED`, outcome none: the history that was asked for has been cut away. */
 export class CompactedError extends QuorateError {

@@ -1,8 +1,8 @@
 /**
  * Sets of keys as ranges, and cursors: where the next page of a range begins.
  *
- * A cursor is opaque to its user: a version, the order, and the last key of the page before, in base64url. It holds no
- * state of any node, so any node serves the next page.
+ * A cursor is opaque to its user: the cluster id, the order and the last key of the previous page, in base64url. Any
+ * node of that cluster can serve the next page.
  */
 import { QuorateError, refuseUnknownOptions } from "@quorate/raft";
 import type { Key, KeySet } from "./cluster.ts";
@@ -46,26 +46,31 @@ export function requireListOptions(order: unknown, keysOnly: unknown): void {
   throw new QuorateError("INVALID_ARGUMENT", `keysOnly is true or false, not ${JSON.stringify(keysOnly)}.`);
 }
 
-export function cursorAfter(lastKey: ByteString, order: Order): string {
+export function cursorAfter(lastKey: ByteString, order: Order, clusterId: string): string {
   const mark = order === "ascending" ? ascendingMark : descendingMark;
-  return Buffer.from(bytesOf(mark + lastKey)).toString("base64url");
+  return Buffer.from(bytesOf(clusterId + mark + lastKey)).toString("base64url");
 }
 
-/** What is left of `range` for the page that `cursor` asks for. */
-export function rangeFrom(range: KeyRange, cursor: string, order: Order): KeyRange {
+/** Returns the part of `range` that follows `cursor`, and the cluster that issued the cursor. */
+export function rangeFrom(
+  range: KeyRange,
+  cursor: string,
+  order: Order,
+): { readonly range: KeyRange; readonly clusterId: string } {
   const mark = order === "ascending" ? ascendingMark : descendingMark;
   const bytes = /^[A-Za-z0-9_-]+$/.test(cursor) ? byteStringOf(Buffer.from(cursor, "base64url")) : "";
-  const lastKey = bytes.slice(mark.length);
+  const clusterId = /^[0-9a-f]*/.exec(bytes)?.[0] ?? "";
+  const lastKey = bytes.slice(clusterId.length + mark.length);
   const isInRange = lastKey >= range.from && (range.to === "" || lastKey < range.to);
-  if (!bytes.startsWith(mark) || !isKey(lastKey) || !isInRange) {
+  if (!bytes.startsWith(clusterId + mark) || !isKey(lastKey) || !isInRange) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
       "The cursor is not one that a page of the same keys in the same order gave.",
     );
   }
-  return order === "ascending"
-    ? { from: keyAfter(lastKey), to: range.to }
-    : { from: range.from, to: lastKey };
+  const rest =
+    order === "ascending" ? { from: keyAfter(lastKey), to: range.to } : { from: range.from, to: lastKey };
+  return { range: rest, clusterId };
 }
 
 function between(from: Key, to: Key): KeyRange {

@@ -3,7 +3,7 @@
  * decided in caller.ts and session.ts.
  */
 import { QuorateError, refuseUnknownOptions } from "@quorate/raft";
-import { type Answer, type Caller, type CallPolicy, senseless } from "./caller.ts";
+import { type Answered, type Caller, type CallPolicy, senseless } from "./caller.ts";
 import type {
   Key,
   KeySet,
@@ -130,7 +130,7 @@ async function get(ports: StorePorts, key: Key, options: ReadOptions): Promise<K
     consistency: consistencyOf(options),
     ...pastOf(options),
   };
-  const answer = await read(ports, body, options);
+  const { body: answer } = await read(ports, body, options);
   if (answer.kind !== "got") throw senseless("a read", answer, "none");
   return answer.pair === undefined ? undefined : keyValueOf(answer.pair, false);
 }
@@ -188,7 +188,8 @@ async function list(ports: StorePorts, keys: KeySet, options: ListOptions): Prom
     );
   }
   const whole = rangeOf(keys);
-  const range = cursor === undefined ? whole : rangeFrom(whole, cursor, order);
+  const resumed = cursor === undefined ? undefined : rangeFrom(whole, cursor, order);
+  const range = resumed?.range ?? whole;
   const reverse = order === "descending";
   const consistency = consistencyOf(options);
   const past = pastOf(options);
@@ -199,12 +200,13 @@ async function list(ports: StorePorts, keys: KeySet, options: ListOptions): Prom
       "A count is of the whole set: ask for it with the first page.",
     );
   }
-  const answer = await read(ports, count ? { ...body, count } : body, options);
+  const request = count ? { ...body, count } : body;
+  const { body: answer, clusterId } = await read(ports, request, options, resumed?.clusterId);
   if (answer.kind !== "listed") throw senseless("a read", answer, "none");
   const last = answer.pairs.at(-1);
   return {
     entries: answer.pairs.map((pair) => keyValueOf(pair, keysOnly)),
-    cursor: answer.more && last !== undefined ? cursorAfter(last.key, order) : undefined,
+    cursor: answer.more && last !== undefined ? cursorAfter(last.key, order, clusterId) : undefined,
     revision: answer.revision,
     ...(answer.count === undefined ? {} : { count: answer.count }),
   };
@@ -219,13 +221,18 @@ function pastOf({ revision }: ReadOptions): { readonly revision?: number } {
   );
 }
 
-async function read(ports: StorePorts, body: RequestBody, options: RequestOptions): Promise<Answer> {
-  const { body: answer } = await run(ports, options, (patience) =>
-    ports.caller.call(body, reading, patience),
-  );
-  if (answer.kind !== "compacted") return answer;
-  const { revision } = options as ReadOptions;
-  throw new CompactedError(`the read was of revision ${revision}`, answer.floor);
+async function read(
+  ports: StorePorts,
+  body: RequestBody,
+  options: ReadOptions,
+  cursorCluster?: string,
+): Promise<Answered> {
+  const { revision } = options;
+  const clusterId = cursorCluster ?? (revision === undefined ? undefined : ports.caller.clusterId);
+  const policy = clusterId === undefined ? reading : { ...reading, clusterId };
+  const answered = await run(ports, options, (patience) => ports.caller.call(body, policy, patience));
+  if (answered.body.kind !== "compacted") return answered;
+  throw new CompactedError(`the read was of revision ${revision}`, answered.body.floor);
 }
 
 function run<T>(

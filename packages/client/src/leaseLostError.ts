@@ -5,6 +5,8 @@ import { QuorateError } from "@quorate/raft";
 export type LossReason =
   /** Its session was ended by the cluster, which had not heard of it for its time to live. */
   | "expired"
+  /** The cluster that granted the lease was replaced, for example by a restore. */
+  | "cluster-changed"
   /** Its holder gave it back. */
   | "released"
   /** Its cluster object was closed, which gives all leases back. */
@@ -49,6 +51,7 @@ export class LeaseLostError extends QuorateError {
 
 const words: Readonly<Record<LossReason, string>> = {
   expired: "its session was ended, since the cluster had not heard of it for its time to live",
+  "cluster-changed": "the cluster that granted it was replaced",
   released: "it was released here",
   closed: "its cluster object was closed",
   revoked: "it was broken by an administrator",

@@ -220,10 +220,14 @@ async function list(ports: LeaseStorePorts, options: LeaseListOptions): Promise<
   const limit = limitIn(options);
   let range = prefixRange(keyBytes(prefix, "prefix", 0));
   const found: LeaseReport[] = [];
+  let policy = reading;
   for (;;) {
     const page = { range, limit: limit - found.length } as const;
     const body: RequestBody = { kind: "listLeases", ...page, consistency: "linearizable" };
-    const answer = await ask(ports, body, options);
+    const { body: answer, clusterId } = await run(ports, options, (patience) =>
+      ports.caller.call(body, policy, patience),
+    );
+    policy = { ...reading, clusterId };
     if (answer.kind !== "leases") throw senseless("a read", answer, "none");
     found.push(...answer.leases);
     const last = answer.leases.at(-1);
@@ -251,12 +255,12 @@ async function* watch(
   name: string,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<LeaseInfo> {
-  let last: LeaseReport | undefined;
+  let last: WatchedReport | undefined;
   for (let failures = 0; !signal?.aborted; ) {
     try {
       const next = await nextReport(ports, name, last, signal);
       failures = 0;
-      if (last !== undefined && next.changed <= last.changed) continue;
+      if (last?.clusterId === next.clusterId && next.changed <= last.changed) continue;
       last = next;
     } catch (error) {
       if (signal?.aborted) return;
@@ -270,18 +274,29 @@ async function* watch(
   }
 }
 
-/** The first one is a read like any other; later ones come when something of the lease changes. */
-function nextReport(
+/** `changed` is a log index, so it can be compared only within one cluster. */
+type WatchedReport = LeaseReport & { readonly clusterId: string };
+
+/** Reads the lease at the start and after the cluster was replaced. Otherwise waits for the next change. */
+async function nextReport(
   ports: LeaseStorePorts,
   name: string,
-  last: LeaseReport | undefined,
+  last: WatchedReport | undefined,
   signal: AbortSignal | undefined,
-): Promise<LeaseReport> {
-  if (last === undefined) return read(ports, name, signal === undefined ? {} : { signal });
-  const body: RequestBody = { kind: "awaitLease", name: leaseName(name), changed: last.changed };
-  return ports.calls.wait({ timeoutMs: watchMs, signal }, async (patience) =>
-    reportIn((await ports.caller.call(body, reading, patience)).body),
-  );
+): Promise<WatchedReport> {
+  const { caller, calls, requestTimeoutMs } = ports;
+  const { body, clusterId } = await (last === undefined || last.clusterId !== caller.clusterId
+    ? calls.run({ timeoutMs: requestTimeoutMs, signal }, (patience) =>
+        caller.call(
+          { kind: "getLease", name: leaseName(name), consistency: "linearizable" },
+          reading,
+          patience,
+        ),
+      )
+    : calls.wait({ timeoutMs: watchMs, signal, clusterId: last.clusterId }, (patience) =>
+        caller.call({ kind: "awaitLease", name: leaseName(name), changed: last.changed }, reading, patience),
+      ));
+  return { ...reportIn(body), clusterId };
 }
 
 async function pauseAfter(

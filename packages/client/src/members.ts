@@ -40,7 +40,12 @@ export function clusterMembers(ports: AskPorts): ClusterMembers {
         `ifIndex is ${ifIndex}; it is the index of a list of members.`,
       );
     }
-    return ask(ports, { kind: "changeMembers", changes: [...actions], ifIndex }, once, options);
+    return ask(
+      ports,
+      { kind: "changeMembers", changes: [...actions], ifIndex },
+      { ...once, clusterId: ports.caller.clusterId },
+      options,
+    );
   };
   return {
     list: async (options = {}) => ask(ports, { kind: "listMembers" }, asking, taken("members.list", options)),

@@ -15,9 +15,12 @@ export type Ending =
 export interface PatienceOptions {
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
+  /** If set, the call fails with `CLUSTER_CHANGED` instead of being sent to another cluster. */
+  readonly clusterId?: string | undefined;
 }
 
 export class Patience {
+  readonly clusterId: string | undefined;
   readonly timeoutMs: number;
   readonly #clock: Clock;
   readonly #deadlineMs: number;
@@ -30,6 +33,7 @@ export class Patience {
   constructor(clock: Clock, options: PatienceOptions) {
     const { timeoutMs, signal } = options;
     this.timeoutMs = timeoutMs;
+    this.clusterId = options.clusterId;
     this.#clock = clock;
     this.#deadlineMs = clock.nowMs() + timeoutMs;
     this.#signal = signal;

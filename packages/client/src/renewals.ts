@@ -13,6 +13,7 @@ import { type LeaseSet, maxRenewalsAtOnce } from "./protocol/index.ts";
 export interface Renewable {
   readonly id: number;
   readonly options: {
+    readonly clusterId: string;
     readonly ttlMs: number;
     readonly renewEveryMs: number;
     /** Renewals are left out as long as this is false. */
@@ -167,7 +168,8 @@ export class Renewals {
         sessions: sessions.map(({ id }) => id),
         versions: known.map(({ version }) => version),
       },
-      renewing,
+      // All sessions end when the cluster changes, so the open ones belong to one cluster.
+      { ...renewing, clusterId: sessions[0]?.options.clusterId },
       patience,
     );
     if (body.kind !== "renewedAll") throw senseless("a renewal", body, "none");

@@ -3,6 +3,9 @@
  *
  * The leader is who says so itself, in the newest term heard of; hints only decide who is asked first. One search
  * serves all calls that wait (finder.ts), so a failover does not multiply with the calls under way.
+ *
+ * The router uses one cluster at a time. It switches only if that cluster has no leader and a configured endpoint
+ * belongs to another cluster that has one, as happens after a restore.
  */
 import { type Clock, ConnectionRefusedError, type Logger, QuorateError, type Random } from "@quorate/raft";
 import { askInTurn } from "./askInTurn.ts";
@@ -47,6 +50,11 @@ const doubtPauses: BackoffOptions = { firstMs: 25, factor: 1.5, capMs: 250 };
 const detourMs = 2_000;
 /** How long a node that could not serve is asked after the others: removed ones stand as if nothing were the matter. */
 const blameMs = 60_000;
+/**
+ * How long the client waits for a leader of its cluster before it switches, if nodes of that cluster may still be
+ * running. An ordinary election must not move the client to a misconfigured node.
+ */
+const clusterSwitchMs = 2_000;
 /** Refusals of a moment; all others stand until somebody changes a configuration. */
 const passingRefusals: ReadonlySet<string> = new Set(["BUSY", "CLOSING", "STARTING"]);
 
@@ -62,6 +70,10 @@ export class Router {
   readonly #leaderFinder: Finder;
   readonly #homeFinder: Finder;
   readonly #standbys: Standbys;
+  readonly #changeListeners: (() => void)[] = [];
+  #clusterId: string | undefined;
+  /** When a search first found another cluster and no leader of the current one. */
+  #otherClusterSinceMs: number | undefined;
   #leader: Connection | undefined;
   #home: Connection | undefined;
   #hint: string | undefined;
@@ -97,6 +109,33 @@ export class Router {
     return this.#open.size;
   }
 
+  /** The cluster that the client uses. Undefined before the first response. */
+  get clusterId(): string | undefined {
+    return this.#clusterId;
+  }
+
+  /** Calls `listener` each time the client switches to another cluster, before any request is sent there. */
+  onClusterChanged(listener: () => void): void {
+    this.#changeListeners.push(listener);
+  }
+
+  /** Records a successful response. The first one selects the cluster. */
+  servedBy(connection: Connection): void {
+    this.#clusterId ??= connection.clusterId;
+  }
+
+  #isInCluster({ clusterId }: Connection): boolean {
+    return clusterId !== "" && clusterId === (this.#clusterId ?? clusterId);
+  }
+
+  #isInOtherCluster(connection: Connection): boolean {
+    return connection.clusterId !== "" && !this.#isInCluster(connection);
+  }
+
+  #isUsable(connection: Connection): boolean {
+    return connection.closedBecause === undefined && this.#isInCluster(connection);
+  }
+
   /** Undefined where none is known. */
   get leaderEndpoint(): string | undefined {
     return this.#leader?.closedBecause === undefined ? this.#leader?.endpoint : undefined;
@@ -106,7 +145,7 @@ export class Router {
   pick(target: Target, patience: Patience): Promise<Connection | undefined> {
     if (patience.ended !== undefined) return Promise.resolve(undefined);
     const known = target === "leader" ? this.#leader : this.#home;
-    const isUsable = known !== undefined && known.closedBecause === undefined;
+    const isUsable = known !== undefined && this.#isUsable(known);
     if (isUsable && !(target === "home" && this.#isDetourOver(known))) return Promise.resolve(known);
     return (target === "leader" ? this.#leaderFinder : this.#homeFinder).find(patience);
   }
@@ -131,7 +170,7 @@ export class Router {
     if (this.#leader !== connection) return;
     this.#leader = undefined;
     const hinted = this.#hint === undefined ? undefined : this.#open.get(this.#hint);
-    if (hinted !== undefined) this.#presume(hinted);
+    if (hinted !== undefined && this.#isUsable(hinted)) this.#presume(hinted);
   }
 
   /**
@@ -185,8 +224,13 @@ export class Router {
       if (attempt.kind !== "answered") return this.#failed(endpoint, attempt.reason);
       if (attempt.body.kind !== "status") return this.#failed(endpoint, "it does not tell its status");
       const { status } = attempt.body;
-      if (status.term >= this.#newestTerm) this.book.learn(status.members);
-      this.book.note(endpoint, saidIn(status));
+      connection.clusterId ||= status.clusterId;
+      if (this.#isInOtherCluster(connection)) {
+        this.book.note(endpoint, `belongs to cluster ${status.clusterId}, not to ${this.#clusterId}`);
+      } else {
+        if (status.term >= this.#newestTerm) this.book.learn(status.members);
+        this.book.note(endpoint, saidIn(status));
+      }
       return { kind: "answered", connection, status };
     } catch (error) {
       return this.#failed(endpoint, messageOf(error));
@@ -202,7 +246,14 @@ export class Router {
   async #searchLeader(): Promise<Found> {
     const leaders: LeaderAnswer[] = [];
     const others: LeaderAnswer[] = [];
+    let replacement: LeaderAnswer | undefined;
     const answer = await this.#askForLeader(this.#candidates([this.#hint]), (given) => {
+      if (!this.#isInCluster(given.connection)) {
+        // A learned address may have been reassigned to an unrelated cluster.
+        const isConfigured = this.book.configured.includes(given.connection.endpoint);
+        if (isConfigured && given.status.leader !== "") replacement = given;
+        return false;
+      }
       const isLeader = leads(given.status);
       (isLeader ? leaders : others).push(given);
       return isLeader && given.status.term >= this.#newestTerm;
@@ -210,14 +261,36 @@ export class Router {
     this.#hint = undefined;
     // A term heard of once may be gone with its cluster's data: then the newest of those that answer counts.
     const found = answer ?? leaders.sort((a, b) => b.status.term - a.status.term)[0];
-    if (found !== undefined && found.connection.closedBecause === undefined) return this.#follow(found);
+    if (found !== undefined && this.#isUsable(found.connection)) return this.#follow(found);
+    if (replacement !== undefined) this.#considerSwitch(replacement, others.length + this.#asking.size > 0);
     return this.#successor(others) ?? this.#hopeless();
+  }
+
+  #considerSwitch({ connection, status }: LeaderAnswer, mayStillRun: boolean): void {
+    const previous = this.#clusterId;
+    if (previous === undefined || !this.#isInOtherCluster(connection)) return;
+    this.#otherClusterSinceMs ??= this.clock.nowMs();
+    if (mayStillRun && this.clock.nowMs() - this.#otherClusterSinceMs < clusterSwitchMs) return;
+    const { clusterId } = connection;
+    this.#clusterId = clusterId;
+    this.#otherClusterSinceMs = undefined;
+    this.#newestTerm = 0;
+    this.#presumedAfter = 0;
+    this.book.learn(status.members);
+    this.#ports.logger.warn(
+      { previous, clusterId },
+      "The cluster was replaced. Sessions, leases and watches of the previous cluster have ended.",
+    );
+    for (const listener of this.#changeListeners) listener();
+    for (const open of [...this.#open.values()]) {
+      if (open.clusterId === previous) open.close("the client switched to another cluster");
+    }
   }
 
   /** Once for each leader that was lost: if it does not win, the search goes on as before. */
   #successor(others: readonly LeaderAnswer[]): Connection | undefined {
     if (this.#presumedAfter >= this.#newestTerm) return undefined;
-    const candidate = nearest(others.filter(({ connection }) => connection.closedBecause === undefined));
+    const candidate = nearest(others.filter(({ connection }) => this.#isUsable(connection)));
     if (candidate === undefined) return undefined;
     this.#presumedAfter = this.#newestTerm;
     return this.#presume(candidate.connection);
@@ -242,6 +315,8 @@ export class Router {
   }
 
   #follow({ connection, status }: LeaderAnswer): Connection {
+    this.servedBy(connection);
+    this.#otherClusterSinceMs = undefined;
     this.#newestTerm = status.term;
     this.#leader = connection;
     this.#standbys.keep(standbyEndpoints(this.book));
@@ -261,10 +336,14 @@ export class Router {
       const others = this.#candidates([]).filter((endpoint) => endpoint !== suspect.endpoint);
       const found = await this.#askForLeader(
         others,
-        ({ connection, status }) => connection !== suspect && leads(status) && status.term > this.#newestTerm,
+        ({ connection, status }) =>
+          connection !== suspect &&
+          this.#isInCluster(connection) &&
+          leads(status) &&
+          status.term > this.#newestTerm,
       );
       if (!suspect.isLate || suspect !== this.#leader) continue;
-      if (found !== undefined && found.connection.closedBecause === undefined) {
+      if (found !== undefined && this.#isUsable(found.connection)) {
         const { endpoint } = this.#follow(found);
         const { term } = found.status;
         suspect.close(`${suspect.endpoint} was silent, and ${endpoint} leads in the newer term ${term}`);
@@ -302,13 +381,22 @@ export class Router {
       candidates: candidates.sort((a, b) => placeOf(a) - placeOf(b)),
       staggerMs,
       limitMs: roundMs,
-      ask: (endpoint) => this.#connect(endpoint).catch(() => undefined),
-      isGood: (given) => given !== undefined && given.closedBecause === undefined,
+      ask: (endpoint) => this.#identify(endpoint),
+      isGood: (given) => given !== undefined && this.#isUsable(given),
     });
-    if (connection === undefined) return this.#hopeless();
+    // A client that only reads must also find out that its cluster was replaced.
+    if ([...this.#open.values()].some((open) => this.#isInOtherCluster(open))) await this.#searchLeader();
+    if (connection === undefined || !this.#isUsable(connection)) return this.#hopeless();
     this.#home = connection;
     this.#detourUntilMs = this.clock.nowMs() + detourMs;
     this.trim();
+    return connection;
+  }
+
+  /** Connects, and asks for the cluster id if the node had none in the handshake. Never rejects. */
+  async #identify(endpoint: string): Promise<Connection | undefined> {
+    const connection = await this.#connect(endpoint).catch(() => undefined);
+    if (connection?.clusterId === "") await this.askStatus(endpoint);
     return connection;
   }
 

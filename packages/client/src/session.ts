@@ -9,8 +9,9 @@
 import { QuorateError } from "@quorate/raft";
 import type { CallPolicy } from "./caller.ts";
 import { ClientSession, type ClientSessionOptions, type SessionPorts } from "./clientSession.ts";
+import { clusterChanged } from "./historyErrors.ts";
 import { Patience, within } from "./patience.ts";
-import { type Command, type CommandResult, encodeProposal, maxRequestTimeoutMs } from "./protocol/index.ts";
+import { type Command, encodeProposal, maxRequestTimeoutMs } from "./protocol/index.ts";
 import { Renewals } from "./renewals.ts";
 import type { ClusterMetrics } from "./seen/clusterMetrics.ts";
 import { type Executed, executedOf, unexpected, type Writer } from "./writer.ts";
@@ -42,6 +43,9 @@ export class Session implements Writer {
     const { caller, router, logger } = ports;
     this.#ports = { ...ports, renewals: new Renewals({ caller, clock: router.clock, logger }) };
     this.#options = options;
+    router.onClusterChanged(() => {
+      for (const session of [...this.#sessions]) session.end("cluster-changed");
+    });
   }
 
   get ttlMs(): number {
@@ -113,7 +117,7 @@ export class Session implements Writer {
       command: { kind: "openSession", ttlMs },
     });
     const answered = await this.#ports.caller.call({ kind: "execute", proposal }, opening, patience);
-    return this.#made(executedOf(answered).result, options, answered.sentMs);
+    return this.#made(executedOf(answered), options, answered.sentMs);
   }
 
   /**
@@ -126,8 +130,7 @@ export class Session implements Writer {
     const made = this.#onOwnBehalf(maxRequestTimeoutMs, async (own) => {
       for (;;) {
         try {
-          const { result } = await this.execute(command, own);
-          return this.#made(result, options, clock.bootMs());
+          return this.#made(await this.execute(command, own), options, clock.bootMs());
         } catch (error) {
           // The session for writes ended meanwhile. One may be left behind, and the caller is not to suffer for it.
           if (!(error instanceof QuorateError) || error.code !== "SESSION_ENDED") throw error;
@@ -144,16 +147,19 @@ export class Session implements Writer {
     throw this.ended(patience);
   }
 
-  #made(result: CommandResult, options: OwnSessionOptions, openedMs: number): ClientSession {
+  #made({ result, clusterId }: Executed, options: OwnSessionOptions, openedMs: number): ClientSession {
     if (result.kind === "refused") throw new QuorateError("OVERLOADED", result.reason, { retryable: true });
     if (result.kind !== "sessionOpened") throw unexpected(result, false);
     if (this.#isClosed) throw new QuorateError("CLOSED", "The cluster object was closed.");
+    const current = this.#ports.router.clusterId ?? clusterId;
+    if (current !== clusterId) throw clusterChanged(clusterId, current);
     const session: ClientSession = new ClientSession(this.#ports, result.session, {
       ...this.#options,
       ...options,
       openedMs,
+      clusterId,
       onEnd: (why) => {
-        if (why === "expired") this.#expiredCount += 1;
+        if (why !== "released") this.#expiredCount += 1;
         if (this.#current === session) this.#current = undefined;
       },
       onSettled: () => this.#sessions.delete(session),

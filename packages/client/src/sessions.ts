@@ -48,7 +48,11 @@ async function close(ports: AskPorts, session: number, options: RequestOptions):
   });
   const patient = patienceOptions(options, ports.requestTimeoutMs);
   const answered = await ports.calls.run(patient, (patience) =>
-    ports.caller.call({ kind: "execute", proposal }, closing, patience),
+    ports.caller.call(
+      { kind: "execute", proposal },
+      { ...closing, clusterId: ports.caller.clusterId },
+      patience,
+    ),
   );
   const { result } = executedOf(answered);
   if (result.kind === "refused") throw new QuorateError("REFUSED", result.reason);

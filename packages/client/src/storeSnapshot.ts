@@ -22,7 +22,12 @@ export async function takeSnapshot(ports: AskPorts, options: RequestOptions): Pr
   let isBegun = false;
   async function* parts(): AsyncGenerator<Uint8Array, void> {
     for (let part = 0; ; part += 1) {
-      const answer = await ask(ports, { kind: "snapshotPart", snapshot, part }, options);
+      const answer = await ask(
+        ports,
+        { kind: "snapshotPart", snapshot, part },
+        options,
+        membership.clusterId,
+      );
       if (answer.kind !== "snapshotPart") throw senseless("a part of a snapshot", answer, "none");
       if (answer.bytes.length === 0) return;
       yield answer.bytes;
@@ -45,7 +50,8 @@ async function ask(
   { calls, caller, requestTimeoutMs }: AskPorts,
   body: RequestBody,
   options: RequestOptions,
+  clusterId?: string,
 ): Promise<Answer> {
   const patient = patienceOptions(options, requestTimeoutMs);
-  return (await calls.run(patient, (patience) => caller.call(body, policy, patience))).body;
+  return (await calls.run(patient, (patience) => caller.call(body, { ...policy, clusterId }, patience))).body;
 }

@@ -9,7 +9,7 @@
 import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/raft";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { Connection } from "./connection.ts";
-import { CompactedError, OverflowError } from "./historyErrors.ts";
+import { CompactedError, clusterChanged, OverflowError } from "./historyErrors.ts";
 import { taken } from "./optionNames.ts";
 import { Patience, pause } from "./patience.ts";
 import {
@@ -65,6 +65,8 @@ export class KeyWatch implements Watch<WatchEvent> {
   readonly #abort: () => void;
   /** The first revision that is still wanted; 0 until a node has said where the watch begins. */
   #next: number;
+  /** The cluster that `#next` refers to. */
+  #clusterId: string | undefined;
   #startedAfter: number | undefined;
   #part: WatchedChange[] = [];
   #isOver = false;
@@ -82,6 +84,7 @@ export class KeyWatch implements Watch<WatchEvent> {
     this.#ports = ports;
     this.#plan = plan;
     this.#next = plan.from;
+    this.#clusterId = plan.from === 0 ? undefined : ports.router.clusterId;
     this.#queue = new WatchQueue((item) => this.#taken(item));
     const { signal } = plan;
     this.#abort = (): void => {
@@ -171,6 +174,9 @@ export class KeyWatch implements Watch<WatchEvent> {
         if (pauseMs > 0) await pause(clock, pauseMs, patience);
         const connection = await router.pick("home", patience);
         if (connection === undefined || this.#isOver) continue;
+        if (this.#clusterId !== undefined && this.#clusterId !== connection.clusterId) {
+          throw clusterChanged(this.#clusterId, connection.clusterId);
+        }
         const end = await this.#streamFrom(connection);
         if (this.#hasBegun) tries = 0;
         if (end.kind === "failed") {
@@ -180,7 +186,7 @@ export class KeyWatch implements Watch<WatchEvent> {
           logger.debug({ endpoint: connection.endpoint, reason: end.reason }, "A watch goes on elsewhere.");
         }
       } catch (error) {
-        // All nodes refuse this client.
+        // All nodes refuse this client, or the cluster was replaced.
         this.finish(error);
       } finally {
         patience.dispose();
@@ -199,7 +205,10 @@ export class KeyWatch implements Watch<WatchEvent> {
     return new Promise((resolve) => {
       const opened = connection.openStream(
         { kind: "watch", range, from: this.#next, filter, previous },
-        { received: (body) => this.#received(body), lost: (reason) => finish({ kind: "lost", reason }) },
+        {
+          received: (body) => this.#received(body, connection),
+          lost: (reason) => finish({ kind: "lost", reason }),
+        },
       );
       const finish = (end: StreamEnd): void => {
         this.#finishStream = () => {};
@@ -215,9 +224,11 @@ export class KeyWatch implements Watch<WatchEvent> {
     });
   }
 
-  #received(body: ResponseBody): void {
+  #received(body: ResponseBody, connection: Connection): void {
     switch (body.kind) {
       case "watching":
+        this.#clusterId = connection.clusterId;
+        this.#ports.router.servedBy(connection);
         this.#begun(body.revision);
         return;
       case "changed":

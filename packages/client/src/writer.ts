@@ -13,6 +13,8 @@ export interface Executed {
   readonly result: CommandResult;
   /** An attempt before the answered one may have arrived too, or may still arrive. */
   readonly earlierUnanswered: boolean;
+  /** The cluster that the result refers to. */
+  readonly clusterId: string;
 }
 
 export interface Writer {
@@ -34,8 +36,8 @@ export function sessionlessWriter(caller: Caller): Writer {
   };
 }
 
-export function executedOf({ body, earlierUnanswered }: Answered): Executed {
-  if (body.kind === "executed") return { result: body.result, earlierUnanswered };
+export function executedOf({ body, earlierUnanswered, clusterId }: Answered): Executed {
+  if (body.kind === "executed") return { result: body.result, earlierUnanswered, clusterId };
   throw senseless("a write", body, "unknown");
 }
 

@@ -12,6 +12,7 @@ export const errorCodes = [
   "ADDRESS_IN_USE",
   "CHANGE_REFUSED",
   "CLOSED",
+  "CLUSTER_CHANGED",
   "COMPACTED",
   "CONFLICT",
   "CONNECTION_FAILED",

@@ -182,7 +182,7 @@ async function* observe(
   let last: string | undefined;
   for await (const info of cluster.lease.watch(name, signal === undefined ? {} : { signal })) {
     const leader = leaderIn(info);
-    const shown = JSON.stringify([leader?.term, leader?.data]);
+    const shown = JSON.stringify([leader?.term, leader?.candidate, leader?.data]);
     if (shown === last) continue;
     last = shown;
     yield leader;

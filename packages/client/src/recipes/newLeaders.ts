@@ -52,10 +52,11 @@ export function tellNewLeaders(
 }
 
 function onlyNew(tell: (leader: Leader) => void): (leader: Leader | undefined) => void {
-  let lastTerm = 0;
+  let last: Leader | undefined;
   return (leader) => {
-    if (leader === undefined || leader.term <= lastTerm) return;
-    lastTerm = leader.term;
+    // Terms start again in a cluster that was bootstrapped with empty disks, so a lower term is also new.
+    if (leader === undefined || (leader.term === last?.term && leader.candidate === last.candidate)) return;
+    last = leader;
     tell(leader);
   };
 }

@@ -203,7 +203,7 @@ class Server implements ClientServer {
     }
     return {
       kind: "accept",
-      hello: serverHello(nodeIdOf(this.#ports.node.member)),
+      hello: serverHello(nodeIdOf(this.#ports.node.member), this.#ports.node.status().clusterId),
       opened: (channel) => {
         const connection = new ClientConnection(
           {
