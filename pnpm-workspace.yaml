@@ -9,6 +9,7 @@ catalog:
   "@arethetypeswrong/cli": 0.18.5
   "@biomejs/biome": 2.6.8
   "@electric-sql/pglite": 0.5.16
+  "@observablehq/plot": 0.6.17
   "@types/node": 20.19.43
   "@types/pg": 8.23.1
   "@types/ws": 8.18.2
@@ -16,6 +17,7 @@ catalog:
   fast-check: 4.11.0
   knip: 6.44.2
   level: 10.0.0
+  linkedom: 0.18.15
   msgpackr: 2.1.4
   mysql2: 3.24.5
   node-sqlite3-wasm: 0.8.60

@@ -69,6 +69,8 @@ export interface FaultEvent {
   readonly targets: readonly string[];
   /** The observed evidence that the fault had an effect, or null if there is none. */
   readonly effect: string | null;
+  /** True if a monotonic clock jumped or drifted more than leases allow. Only fencing is guaranteed during the fault. */
+  readonly exceedsClockBound?: boolean;
 }
 
 /** A change of the observed leader. `leader` is null if no reachable node is the leader. */
@@ -132,15 +134,39 @@ export type HistoryEvent =
 /** Events sorted by time. */
 export type History = readonly HistoryEvent[];
 
+/** One step of a counterexample: an operation, an observation or a period in which a lease was held. */
+export interface Step {
+  readonly actor: string;
+  readonly start: number;
+  readonly end: number;
+  readonly text: string;
+  /** Explains why this step is part of the counterexample. */
+  readonly note: string;
+  /** True for the step that contradicts the others. */
+  readonly illegal: boolean;
+}
+
 /** The result of one checker. `unknown` means that it could not decide, which fails the run. */
 export interface CheckResult {
   readonly checker: string;
   readonly valid: boolean | "unknown";
   readonly summary: string;
+  /** The steps that show the first violation, sorted by start time. */
+  readonly counterexample?: readonly Step[];
+}
+
+export interface Statistics {
+  readonly ok: number;
+  readonly fail: number;
+  readonly info: number;
+  readonly faults: number;
+  /** The longest period before the final reads in which no operation that needs a quorum succeeded. */
+  readonly longestOutageMs: number;
 }
 
 export interface Verdict {
   /** True only if every result is valid. */
   readonly valid: boolean;
   readonly results: readonly CheckResult[];
+  readonly statistics: Statistics;
 }

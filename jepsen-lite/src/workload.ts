@@ -47,6 +47,8 @@ export interface Worker {
 
 export interface Workload<Client = Cluster> {
   readonly description: string;
+  /** The functions (`f`) that need a quorum. Each must succeed during the run, and only they count as recovery. */
+  readonly required: readonly string[];
   /**
    * True if the checkers allow for the writes that a restore loses. Other workloads are suspended from the start of
    * the backup until the old cluster has stopped, so they must lose nothing.
@@ -60,4 +62,10 @@ export interface Workload<Client = Cluster> {
   open(context: WorkerContext<Client>): Worker | Promise<Worker>;
   /** Checks a history from which the operations and observations of other workloads have been removed. */
   check(history: History): readonly CheckResult[];
+}
+
+/** Returns a generator of integers that no other worker produces. The last four digits are the worker's number. */
+export function uniqueValues(worker: number): () => number {
+  let count = 0;
+  return () => ++count * 10_000 + worker;
 }

@@ -1,0 +1,54 @@
+/** Saves, loads and checks histories. The verdict depends only on the history, so a saved run can be checked again. */
+import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { seconds } from "./checkers/operations.ts";
+import { checkHistory } from "./checkers/run.ts";
+import type { History, HistoryEvent, Verdict } from "./history.ts";
+import { toEdn } from "./report/edn.ts";
+
+/** Checks a history and writes `history.ndjson`, `history.edn` and `report.html` to `directory`. */
+export async function analyze(history: History, directory: string): Promise<Verdict> {
+  // The history is saved first, so that it survives an error in a checker.
+  await mkdir(directory, { recursive: true });
+  await writeFile(
+    join(directory, "history.ndjson"),
+    history.map((event) => `${JSON.stringify(event)}\n`).join(""),
+  );
+  await writeFile(join(directory, "history.edn"), toEdn(history));
+  const verdict = checkHistory(history);
+  return verdict;
+}
+
+/** Reads a `history.ndjson` file. Rejects with the line number if a line is not an event. */
+export async function readHistory(path: string): Promise<History> {
+  const lines = (await readFile(path, "utf8")).trimEnd().split("\n");
+  const events = lines.map((line, index) => {
+    try {
+      const event = JSON.parse(line) as HistoryEvent | null;
+      if (typeof event?.kind === "string" && typeof event.time === "number") return event;
+      throw new Error('"kind" or "time" is missing');
+    } catch (cause) {
+      throw new Error(`${path}:${index + 1} is not a history event: ${(cause as Error).message}`, { cause });
+    }
+  });
+  return events.sort((a, b) => a.time - b.time);
+}
+
+/** Formats a verdict for the terminal, without a final line break. */
+export function formatVerdict({ valid, results, statistics }: Verdict): string {
+  const { ok, fail, info, faults, longestOutageMs } = statistics;
+  const width = Math.max(...results.map(({ checker }) => checker.length));
+  const labels = { true: "ok", false: "FAILED", unknown: "UNKNOWN" };
+  return [
+    ...results.flatMap((result) => [
+      `${labels[`${result.valid}`].padEnd(8)}${result.checker.padEnd(width)}  ${result.summary}`,
+      ...(result.counterexample ?? []).map(
+        ({ illegal, start, end, actor, text, note }) =>
+          `        ${illegal ? ">" : " "} ${seconds(start)} to ${seconds(end)}  ${actor}: ${text}. ${note}`,
+      ),
+    ]),
+    "",
+    `${valid ? "VALID" : "INVALID"}: ${ok + fail + info} operations (${ok} ok, ${fail} failed, ${info} unknown), ` +
+      `${faults} faults, longest outage ${seconds(longestOutageMs)}`,
+  ].join("\n");
+}

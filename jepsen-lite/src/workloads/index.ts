@@ -1,0 +1,22 @@
+/** The workloads by name. They can run together, so each uses its name as a key prefix. */
+import type { Workload } from "../workload.ts";
+import { append } from "./append.ts";
+import { bank } from "./bank.ts";
+import { counter } from "./counter.ts";
+import { election, lock } from "./lease.ts";
+import { register } from "./register.ts";
+import { session } from "./session.ts";
+import { set } from "./set.ts";
+import { watch } from "./watch.ts";
+
+export const workloads: Readonly<Record<string, Workload>> = {
+  register,
+  bank,
+  append,
+  set,
+  counter,
+  watch,
+  session,
+  lock,
+  election,
+};
