@@ -16,9 +16,9 @@ import {
   type DirectoryStore,
   makeNewCluster,
   type NewCluster,
+  type NewClusterOptions,
   newClusterSentences,
   readDirectoryStore,
-  revisionJump,
 } from "@quorate/kv/recovery";
 import { asIndex, asTerm, type NodeId } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
@@ -69,11 +69,13 @@ const acquireX = acquireCommand(["x"], "");
 async function madeOf(
   { store, index }: OldStore,
   grantsAtOnce?: boolean,
+  options: Partial<NewClusterOptions> = {},
 ): Promise<{ made: NewCluster; found: DirectoryStore }> {
   const directory = temporaryDirectory();
   const made = await makeNewCluster(
     { store, boundary: { index: asIndex(index), term: asTerm(3) } },
     {
+      ...options,
       directory,
       nodeId: "n" as NodeId,
       address: "ws://127.0.0.1:7101",
@@ -88,14 +90,14 @@ describe("A new cluster", () => {
     const old = oldStore();
     const { store, index } = old;
     expect([sessions(store).size, getPair(store, "alive")?.version]).toEqual([2, 1]);
-    const before = revision(store);
+    const nowMicros = Date.now() * 1_000;
     const { made, found } = await madeOf(old);
     expect(made).toMatchObject({ sessionsEnded: 2, member: expect.stringMatching(/^n\./) });
     expect(found.clusterId).toBe(made.clusterId);
     expect(sessions(found.store).size).toBe(0);
     expect(getPair(found.store, "alive")).toBeUndefined();
     expect(getPair(found.store, "plain")?.modRevision).toBe(1);
-    expect(revision(found.store)).toBeGreaterThanOrEqual(before + revisionJump);
+    expect(revision(found.store)).toBeGreaterThanOrEqual(nowMicros);
     expect(found.boundary.index).toBeGreaterThan(index);
     expect(found.boundary.term).toBe(3);
   });
@@ -116,6 +118,21 @@ describe("A new cluster", () => {
     const told = newClusterSentences(made).join(" ");
     expect(told).toContain("1 of them had no time to live");
     expect(told).toContain("It grants leases at once");
+  });
+
+  it("starts at the wall clock in microseconds, or at minRevision if that is higher", async () => {
+    const start = async (options: Partial<NewClusterOptions>) =>
+      (await madeOf(oldStore(), true, options)).found.store.revision;
+    expect(await start({ now: new Date(5) })).toBe(5_000);
+    expect(await start({ now: new Date(6), minRevision: 100 })).toBe(6_000);
+    expect(await start({ now: new Date(0), minRevision: 7e15 })).toBe(7e15);
+  });
+
+  it.each([undefined, 2])("rejects a clock behind the backup with minRevision %s", async (minRevision) => {
+    await expect(madeOf(oldStore(), true, { now: new Date(0), minRevision })).rejects.toMatchObject({
+      code: "INVALID_ARGUMENT",
+      message: expect.stringContaining("not above the store's revision 3"),
+    });
   });
 
   it("never grants a term again that the old one granted, before it was saved or after", async () => {

@@ -156,9 +156,21 @@ describe("the watch over HTTP", () => {
     const query = new URLSearchParams("key=k&from=1");
     const { signal } = new AbortController();
     const asked = { path: "/v1/watch", query, isTrusted: true, signal };
-    const page = await watchPage({ kv, clock: systemClock() } as never, asked);
+    const page = await watchPage(
+      { kv, clock: systemClock(), raft: { status: () => ({ clusterId: "c" }) } } as never,
+      asked,
+    );
     // Revisions are whole: of the second one both.
     expect(JSON.parse(String(page.body))).toMatchObject({ events: { length: 4 }, next: 5 });
+  });
+
+  it("refuses to resume a watch of another cluster", async () => {
+    const cluster = await alone();
+    const { next, cluster: id } = await ask(cluster, "key=k");
+    const resume = (clusterId: unknown) =>
+      ask(cluster, `key=k&from=${next}&cluster=${clusterId}&timeoutMs=0`);
+    expect(await resume(id)).toMatchObject({ status: 200, cluster: cluster.node.status().clusterId });
+    expect(await resume("0".repeat(32))).toMatchObject({ status: 410, error: { code: "CLUSTER_CHANGED" } });
   });
 
   it("answers with nothing when nothing has changed in time", async () => {

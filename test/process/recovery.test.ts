@@ -100,10 +100,12 @@ describe("quorate snapshot", () => {
 
     const data = join(directory, "z");
     const words = ["--data-dir", data, "--id", "z", "--listen", peers.z as string];
+    const beforeMicros = Date.now() * 1_000;
     const restored = await quorate("snapshot", "restore", running, ...words, "--json");
     expect(restored).toMatchObject({ code: 0, stderr: "" });
     const cluster = JSON.parse(restored.stdout) as { revision: number; clusterId: string };
-    expect(cluster.revision).toBe(20 + 2 ** 40);
+    expect(cluster.revision).toBeGreaterThanOrEqual(beforeMicros);
+    expect(cluster.revision).toBeLessThanOrEqual(Date.now() * 1_000);
     const twice = await quorate("snapshot", "restore", file, ...words);
     expect([twice.code, twice.stderr]).toEqual([2, expect.stringContaining("is not empty")]);
 
@@ -233,21 +235,30 @@ describe("quorate recover", () => {
     expect((await quorate("recover", data, "--confirm", "a")).stderr).toContain("stop it");
     await a?.kill();
 
-    const done = await quorate("recover", data, "--confirm", "a", "--grant-at-once", "--json");
+    const done = await quorate(
+      "recover",
+      data,
+      "--confirm",
+      "a",
+      "--min-revision",
+      String(7e15),
+      "--grant-at-once",
+      "--json",
+    );
     expect(done).toMatchObject({ code: 0, stderr: "" });
     const record = JSON.parse(await readFile(join(data, "recovered.json"), "utf8")) as {
       from: { directory: string; clusterId: string };
       to: { clusterId: string };
     };
     expect(record).toEqual(JSON.parse(done.stdout));
-    expect(record).toMatchObject({ nodeId: "a", graceMs: 0, to: { revision: 20 + 2 ** 40 } });
+    expect(record).toMatchObject({ nodeId: "a", graceMs: 0, to: { revision: 7e15 } });
     expect(record.to.clusterId).not.toBe(record.from.clusterId);
     expect(await readdir(record.from.directory)).toContain("witness");
 
     a?.start();
     expect(await keysOf(peers.a as string)).toEqual(filled);
     const put = await quorate("put", "after", "it", "--endpoints", peers.a as string);
-    expect(put).toMatchObject({ code: 0, stdout: `${21 + 2 ** 40}\n` });
+    expect(put).toMatchObject({ code: 0, stdout: `${7e15 + 1}\n` });
     expect(
       await quorate("lock", "job", "--try", "--endpoints", peers.a as string, "--", "true"),
     ).toMatchObject({

@@ -72,6 +72,7 @@ export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
   return fc.oneof(
     transactions.filter((transaction) => transactionProblem(transaction) === undefined),
     fc.record({ kind: fc.constant("limitStore" as const), limits }),
+    fc.record({ kind: fc.constant("bumpRevision" as const), revision: counts }),
     fc.record({
       kind: fc.constant("compareStates" as const),
       index: counts,

@@ -58,6 +58,7 @@ export type OptionName =
   | "layer"
   | "learner"
   | "priority"
+  | "min-revision"
   | "limit"
   | "list"
   | "listen"
@@ -145,6 +146,7 @@ export const optionTable: Readonly<Record<OptionName, OptionSpec>> = {
   "no-table": flag("print plain lines on a terminal too"),
   nodes: taking("N", "1, 3 or 5 (default: as many as the data has, else 3)"),
   peers: taking("LIST", "a=ws://host:port,b=… : every node of the cluster, this one too"),
+  "min-revision": taking("N", "keep new revisions and fencing tokens above N"),
   priority: taking("N", "1 to 100, default 1: a leader hands over to a node of higher priority"),
   prefix: { ...taking("PREFIX", 'watch all keys that begin with it; "" is every key'), mayBeEmpty: true },
   "prev-kv": flag("with --json: also show the pair that was replaced or deleted"),
@@ -179,7 +181,7 @@ export const commandTable: Readonly<Record<CommandName, CommandSpec>> = {
   cluster: {
     positionals: [],
     about: "run a cluster of real node processes on this machine",
-    options: ["nodes", "base-port", "data-dir", "ephemeral", "json", "no-table", "log-level"],
+    options: ["nodes", "base-port", "data-dir", "ephemeral", "min-revision", "json", "no-table", "log-level"],
     abouts: { "data-dir": "where data is kept (default quorate-data)" },
     notes:
       "A node that crashes is started again; one that a storage fault stopped is not. Ctrl-C stops the nodes in\n" +
@@ -195,6 +197,7 @@ export const commandTable: Readonly<Record<CommandName, CommandSpec>> = {
       "join",
       "learner",
       "priority",
+      "min-revision",
       "data-dir",
       "config",
       "log-level",
@@ -276,7 +279,7 @@ export const commandTable: Readonly<Record<CommandName, CommandSpec>> = {
   snapshot: {
     positionals: ["ACTION", "FILE"],
     about: "save|inspect|restore: back the store up, look at a backup, make a new cluster of it",
-    options: ["data-dir", "id", "listen", "grant-at-once", ...connection],
+    options: ["data-dir", "id", "listen", "grant-at-once", "min-revision", ...connection],
     abouts: {
       "data-dir": "save: the directory of a stopped node; restore: one to be made",
       id: "restore: the first member's name",
@@ -291,7 +294,7 @@ export const commandTable: Readonly<Record<CommandName, CommandSpec>> = {
   recover: {
     positionals: ["DIR"],
     about: "a majority is lost for good: make one node the only member of a new cluster",
-    options: ["confirm", "listen", "grant-at-once", "json"],
+    options: ["confirm", "listen", "grant-at-once", "min-revision", "json"],
     abouts: { listen: "ws://host:port at which it will listen (default: as before)" },
     notes:
       "Says what may be lost, and does nothing without --confirm ID. The old directory is kept. Leases: as in\n" +

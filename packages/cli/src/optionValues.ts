@@ -2,7 +2,9 @@
  * Reads the values of options: numbers, durations, addresses, lists of peers. Each refuses with a sentence that names
  * the option, what was given and what would be right.
  */
+
 import { readFileSync } from "node:fs";
+import { maxStartRevision } from "@quorate/client/protocol";
 import type { GivenOptions } from "./arguments.ts";
 import type { OptionName } from "./commandTable.ts";
 import { UsageError } from "./usageError.ts";
@@ -22,6 +24,10 @@ export function integerOption(
   const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(value) && value >= bounds.from && value <= bounds.to) return value;
   throw new UsageError(`--${name} must be an integer from ${bounds.from} to ${bounds.to}, but is "${text}".`);
+}
+
+export function minRevisionOption(options: GivenOptions): number | undefined {
+  return integerOption(options, "min-revision", { from: 0, to: maxStartRevision });
 }
 
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000 };

@@ -15,11 +15,19 @@ const unknownId = "?";
 export function clusterStatus(
   replies: readonly StatusReply[],
   members: readonly ReportedMember[],
+  currentId: string | undefined,
 ): ClusterStatus {
-  const told = replies.map((reply) => reply.status).filter((status) => status !== undefined);
+  const all = replies.map((reply) => reply.status).filter((status) => status !== undefined);
+  // Nodes of a replaced cluster may still run. Their terms and revisions cannot be compared with the new cluster's.
+  const led = all.filter(({ leader }) => leader !== "");
+  const main =
+    led.find(({ clusterId }) => clusterId === currentId) ??
+    led[0] ??
+    all.find(({ clusterId }) => clusterId !== "");
+  const told = all.filter(({ clusterId }) => clusterId === (main?.clusterId ?? ""));
   const newestTerm = Math.max(0, ...told.map((status) => status.term));
   return {
-    clusterId: told.find((status) => status.clusterId !== "")?.clusterId ?? null,
+    clusterId: main?.clusterId ?? null,
     leader: leaderOf(told.filter((status) => status.term === newestTerm)),
     term: newestTerm,
     revision: Math.max(0, ...told.map((status) => status.revision)),

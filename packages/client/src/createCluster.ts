@@ -156,7 +156,7 @@ async function askAll(router: Router, calls: Calls, options: RequestOptions): Pr
         cause: patience.ended.reason,
       });
     }
-    return clusterStatus([...replies.values()], router.book.members);
+    return clusterStatus([...replies.values()], router.book.members, router.clusterId);
   });
 }
 

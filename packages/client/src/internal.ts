@@ -10,7 +10,7 @@ export {
 export { readRequests, readResponses, requestFrames, responseBytes, responseFrames } from "./frames.ts";
 export { HeldLease, type HeldLeaseFacts, type LeaseActs } from "./heldLease.ts";
 export { clientHello, clientRole, judgeClient, machineOf, serverHello } from "./hello.ts";
-export { CompactedError, OverflowError } from "./historyErrors.ts";
+export { CompactedError, clusterChanged, OverflowError } from "./historyErrors.ts";
 export { holdProcess } from "./holdProcess.ts";
 export { allowanceMs } from "./leaseDeadline.ts";
 export { clientOptions, type OptionsByCall, takenIn } from "./optionNames.ts";

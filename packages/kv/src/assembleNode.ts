@@ -76,6 +76,8 @@ export interface NodeOptions {
   /** A node without a cluster asks these members to take it in, before it starts. */
   readonly via?: { readonly endpoints: readonly string[]; readonly votes: boolean };
   readonly pid: number;
+  /** See `JoinOptions.minRevision`. */
+  readonly minRevision?: number | undefined;
   /** Default: the newest that this release knows; a lower one holds the node back as if it were older. */
   readonly machineVersion?: number;
   readonly limits?: Partial<ServerLimits>;
@@ -186,6 +188,7 @@ function assemble(ports: NodePorts, options: NodeOptions, entrance: Entrance): A
     { node: raft, host, clock, logger },
     {
       pid: options.pid,
+      minRevision: options.minRevision,
       address,
       configuredPeers: peers,
       ...raftOptions,

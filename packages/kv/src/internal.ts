@@ -7,6 +7,7 @@ export {
 } from "./assembleNode.ts";
 export { nodeOptions } from "./optionNames.ts";
 export { NodePages } from "./pages/nodePages.ts";
+export { bearNewCluster, replayLog, type StoreAt } from "./recovery/newCluster.ts";
 export {
   type ClientServer,
   createClientServer,

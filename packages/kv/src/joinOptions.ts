@@ -3,6 +3,7 @@
  * here, before a directory is touched or a port is opened, with the numbers in the message.
  */
 import { resolveClientOptions } from "@quorate/client/internal";
+import { maxStartRevision } from "@quorate/client/protocol";
 import {
   type Clock,
   isNodeId,
@@ -54,6 +55,12 @@ export interface JoinOptions {
   readonly electionTimeoutMs?: { readonly min: number; readonly max: number };
   /** 1 to 100, default 1: a leader hands over to a node of higher priority that is there and keeps up. */
   readonly priority?: number;
+  /**
+   * The leader raises the store revision to this value before its next write, so all new fencing tokens are above it.
+   * Use it if an empty cluster replaces a lost one, and set it on every node. It has no effect once the revision is
+   * that high. An integer from 0 to 8e15. Default 0.
+   */
+  readonly minRevision?: number | undefined;
   /** A leader whose own disk takes longer for a write hands over to a node that keeps more. Default 2,000. */
   readonly diskStallMs?: number;
   /** When the state is saved and the log cut behind it. The defaults suit nearly everybody. */
@@ -116,8 +123,15 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
     client: resolveClient(options, raft.electionTimeoutMaxMs),
     ...(via === undefined ? {} : { via }),
     pid: process.pid,
+    minRevision: resolveMinRevision(options),
   };
   return Object.freeze({ node: Object.freeze(node), nodeId: id, dataDir });
+}
+
+function resolveMinRevision({ minRevision = 0 }: JoinOptions): number {
+  if (Number.isInteger(minRevision) && minRevision >= 0 && minRevision <= maxStartRevision)
+    return minRevision;
+  throw invalid(`minRevision must be an integer from 0 to ${maxStartRevision}, but is ${minRevision}`);
 }
 
 function resolvePeers(

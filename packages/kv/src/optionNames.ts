@@ -18,6 +18,7 @@ const join: OptionNames<JoinOptions> = {
   heartbeatMs: true,
   electionTimeoutMs: true,
   priority: true,
+  minRevision: true,
   diskStallMs: true,
   snapshots: true,
   requestTimeoutMs: true,

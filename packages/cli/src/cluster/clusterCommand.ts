@@ -24,7 +24,7 @@ export async function runCluster(given: GivenOptions): Promise<number> {
     const count = settleNodeCount(dataDir, options.nodes ?? (options.dataDir ? undefined : defaultNodeCount));
     const lock = lockDataDir(dataDir);
     try {
-      const specs = nodeSpecs(count, options.basePort, dataDir, options.logLevel);
+      const specs = nodeSpecs(count, options.basePort, dataDir, options.logLevel, options.minRevision);
       await expectFreePorts(
         specs.map((_, index) => options.basePort + index),
         lock.wasLeftBehind,

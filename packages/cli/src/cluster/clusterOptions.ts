@@ -2,7 +2,7 @@
 import { resolve } from "node:path";
 import type { GivenOptions } from "../arguments.ts";
 import { chooseLogLevel } from "../node/nodeOptions.ts";
-import { integerOption, textOption } from "../optionValues.ts";
+import { integerOption, minRevisionOption, textOption } from "../optionValues.ts";
 import { UsageError } from "../usageError.ts";
 import type { NodeSpec } from "./nodeProcess.ts";
 
@@ -14,6 +14,7 @@ export interface ClusterOptions {
   readonly basePort: number;
   /** Absolute; undefined for a temporary directory. */
   readonly dataDir: string | undefined;
+  readonly minRevision: number | undefined;
   readonly json: boolean;
   readonly table: boolean;
   readonly logLevel: string;
@@ -37,6 +38,7 @@ export function clusterOptions(given: GivenOptions): ClusterOptions {
     nodes: nodeCount(given),
     basePort: integerOption(given, "base-port", { from: 1, to: 65_535 - 4 }) ?? defaultBasePort,
     dataDir: given.ephemeral ? undefined : resolve(dataDir ?? defaultDataDir),
+    minRevision: minRevisionOption(given),
     json: given.json === true,
     table: given["no-table"] !== true,
     logLevel: chooseLogLevel(textOption(given, "log-level") ?? "warn"),
@@ -58,6 +60,7 @@ export function nodeSpecs(
   basePort: number,
   dataDir: string,
   logLevel: string,
+  minRevision?: number,
 ): readonly NodeSpec[] {
   const ids = nodeNames.slice(0, count);
   const endpointOf = (index: number): string => `ws://127.0.0.1:${basePort + index}`;
@@ -65,6 +68,7 @@ export function nodeSpecs(
   return ids.map((id, index) => {
     const endpoint = endpointOf(index);
     const words = ["--id", id, "--listen", endpoint, "--peers", peers, "--data-dir", resolve(dataDir, id)];
+    if (minRevision !== undefined) words.push("--min-revision", String(minRevision));
     return { id, endpoint, args: ["node", ...words, "--log-level", logLevel] };
   });
 }

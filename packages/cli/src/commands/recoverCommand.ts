@@ -4,7 +4,7 @@
  */
 import type { GivenOptions } from "../arguments.ts";
 import { exitCodes } from "../exitCodes.ts";
-import { checkAddress, textOption } from "../optionValues.ts";
+import { checkAddress, minRevisionOption, textOption } from "../optionValues.ts";
 import { UsageError } from "../usageError.ts";
 import { requireOneNode } from "./doctorCommand.ts";
 
@@ -31,7 +31,12 @@ export async function runRecover(positionals: readonly string[], given: GivenOpt
     );
   }
   const grantsAtOnce = given["grant-at-once"] === true;
-  const options = { now: new Date(), grantsAtOnce, ...(address === undefined ? {} : { address }) };
+  const options = {
+    now: new Date(),
+    grantsAtOnce,
+    minRevision: minRevisionOption(given),
+    ...(address === undefined ? {} : { address }),
+  };
   const { record, cluster } = await recoverDirectory(directory, options);
   if (given.json) process.stdout.write(`${JSON.stringify(record)}\n`);
   else {

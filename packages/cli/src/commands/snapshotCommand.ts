@@ -5,7 +5,7 @@ import { isNodeId } from "@quorate/raft";
 import type { GivenOptions } from "../arguments.ts";
 import type { OptionName } from "../commandTable.ts";
 import { exitCodes } from "../exitCodes.ts";
-import { checkAddress, textOption } from "../optionValues.ts";
+import { checkAddress, minRevisionOption, textOption } from "../optionValues.ts";
 import { UsageError } from "../usageError.ts";
 import { connectionOptions, withCluster } from "./clusterConnection.ts";
 import { requireOneNode } from "./doctorCommand.ts";
@@ -20,7 +20,7 @@ export async function runSnapshot(positionals: readonly string[], given: GivenOp
     case "inspect":
       refuseOptions(
         given,
-        ["data-dir", "id", "listen", "grant-at-once", ...connectionOptionNames],
+        ["data-dir", "id", "listen", "grant-at-once", "min-revision", ...connectionOptionNames],
         "inspect",
       );
       return inspect(file, given);
@@ -32,7 +32,7 @@ export async function runSnapshot(positionals: readonly string[], given: GivenOp
 }
 
 async function save(file: string, given: GivenOptions): Promise<number> {
-  refuseOptions(given, ["id", "listen", "grant-at-once"], "save");
+  refuseOptions(given, ["id", "listen", "grant-at-once", "min-revision"], "save");
   const directory = textOption(given, "data-dir");
   const { saveDirectory, saveStoreSnapshot } = await import("@quorate/kv/recovery");
   if (directory !== undefined) {
@@ -63,7 +63,13 @@ async function restore(file: string, given: GivenOptions): Promise<number> {
   if (!isNodeId(nodeId)) throw new UsageError(`--id is "${nodeId}", which is no name of a node.`);
   const grantsAtOnce = given["grant-at-once"] === true;
   const { newClusterSentences, restoreSnapshot } = await import("@quorate/kv/recovery");
-  const cluster = await restoreSnapshot(file, { dataDir, nodeId, address, grantsAtOnce });
+  const cluster = await restoreSnapshot(file, {
+    dataDir,
+    nodeId,
+    address,
+    grantsAtOnce,
+    minRevision: minRevisionOption(given),
+  });
   if (given.json) {
     process.stdout.write(`${JSON.stringify(cluster)}\n`);
     return exitCodes.done;

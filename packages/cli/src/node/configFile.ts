@@ -25,6 +25,7 @@ export interface ConfigFile {
   readonly insecure?: boolean | undefined;
   readonly electionTimeoutMs?: { readonly min: number; readonly max: number } | undefined;
   readonly heartbeatMs?: number | undefined;
+  readonly minRevision?: number | undefined;
   readonly priority?: number | undefined;
   readonly snapshots?: SnapshotOptions | undefined;
 }
@@ -86,6 +87,7 @@ const fields = v.strictObject(
       v.strictObject({ min: milliseconds, max: milliseconds }, wrongObject("an object with min and max")),
     ),
     heartbeatMs: v.optional(milliseconds),
+    minRevision: v.optional(v.number("must be a number")),
     priority: v.optional(
       v.pipe(
         v.number("must be a number"),

@@ -101,6 +101,7 @@ async function openNode(options: NodeOptions, logger: NodeLogger): Promise<NodeC
     ...(tls === undefined ? {} : { tls }),
     ...(electionTimeoutMs === undefined ? {} : { electionTimeoutMs }),
     ...(heartbeatMs === undefined ? {} : { heartbeatMs }),
+    minRevision: options.minRevision,
     ...(priority === undefined ? {} : { priority }),
     ...(snapshots === undefined ? {} : { snapshots }),
   });

@@ -8,6 +8,7 @@ import type { GivenOptions } from "../arguments.ts";
 import {
   checkAddress,
   integerOption,
+  minRevisionOption,
   parseEndpoints,
   parsePeers,
   readOptionFile,
@@ -40,6 +41,7 @@ export interface NodeOptions {
   readonly insecure: boolean;
   readonly electionTimeoutMs: { readonly min: number; readonly max: number } | undefined;
   readonly heartbeatMs: number | undefined;
+  readonly minRevision: number | undefined;
   readonly priority: number | undefined;
   readonly snapshots: ConfigFile["snapshots"];
 }
@@ -78,6 +80,7 @@ export async function nodeOptions(
     electionTimeoutMs: file.electionTimeoutMs,
     heartbeatMs: file.heartbeatMs,
     priority: integerOption(given, "priority", { from: 1, to: maxPriority }) ?? file.priority,
+    minRevision: minRevisionOption(given) ?? file.minRevision,
     snapshots: file.snapshots,
   });
 }

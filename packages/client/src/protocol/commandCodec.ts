@@ -60,6 +60,7 @@ const layouts = [
   "raiseVersion",
   "grantAtOnce",
   "loseLease",
+  "bumpRevision",
 ] as const;
 type Layout = (typeof layouts)[number];
 
@@ -206,6 +207,9 @@ function writeCommand(sink: ByteSink, command: Command): void {
       sink.varint(command.office);
       sink.varint(command.version);
       return;
+    case "bumpRevision":
+      sink.varint(command.revision);
+      return;
     case "compareStates":
       sink.varint(command.index);
       for (const word of command.digest) sink.varint(word);
@@ -248,6 +252,8 @@ function readCommand(reader: ByteReader, layout: Layout): Command {
       return { kind: layout, limits: readLimits(reader) };
     case "raiseVersion":
       return { kind: layout, office: reader.varint("office"), version: reader.varint("version") };
+    case "bumpRevision":
+      return { kind: layout, revision: reader.varint("revision") };
     case "compareStates": {
       const index = reader.varint("index");
       const digest = [reader.varint("digest"), reader.varint("digest")] as const;
@@ -335,6 +341,8 @@ function commandProblem(command: Command): string | undefined {
       return storeLimitProblem(command.limits);
     case "raiseVersion":
       return countProblem("office", command.office) ?? countProblem("version", command.version);
+    case "bumpRevision":
+      return countProblem("revision", command.revision);
     case "compareStates":
       return command.digest.every((word) => isNatural(word) && word <= 0xffffffff)
         ? countProblem("index", command.index)

@@ -45,6 +45,8 @@ export type Command =
   | Transaction
   /** Changes the limits that it names, and tells those in force. */
   | { readonly kind: "limitStore"; readonly limits: Partial<StoreLimits> }
+  /** Internal. Raises the store revision to `revision` if it is lower. */
+  | { readonly kind: "bumpRevision"; readonly revision: number }
   | StateComparison
   | VersionRaise
   /** Proposed by the leader alone. */

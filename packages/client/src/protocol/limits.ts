@@ -137,3 +137,6 @@ export function ttlToWire(ttlMs: number): number {
 export function ttlFromWire(number: number): number {
   return number === 0 ? Number.POSITIVE_INFINITY : number;
 }
+
+/** The highest `minRevision`. It leaves room for 10^15 writes below 2^53. */
+export const maxStartRevision = 8e15;

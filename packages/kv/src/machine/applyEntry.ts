@@ -41,7 +41,7 @@ import {
   renewSessions,
 } from "./sessions.ts";
 import { limitStore } from "./storeLimits.ts";
-import type { AppliedEntry, StoreState } from "./storeState.ts";
+import { type AppliedEntry, bumpRevision, type StoreState } from "./storeState.ts";
 import { runTransaction } from "./transaction.ts";
 import { recordWrites } from "./writes.ts";
 
@@ -98,6 +98,9 @@ function runCommand(change: Change, command: Command): CommandResult {
       return runTransaction(change, command);
     case "limitStore":
       return limitStore(change, command.limits);
+    case "bumpRevision":
+      bumpRevision(change.state, command.revision);
+      return nothing;
     case "compareStates":
       return nothing;
     case "grantAtOnce":

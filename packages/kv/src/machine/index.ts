@@ -6,7 +6,6 @@ export { writeContent } from "./content/writeContent.ts";
 export { beginGrace, graceNeeded, graceNotice } from "./grace.ts";
 export { hashState } from "./hashState.ts";
 export { type History, type PairChange, type RevisionRecord, recordsAfter } from "./history.ts";
-export { jumpRevision } from "./jumpRevision.ts";
 export { isItsTurn } from "./leaseQueues.ts";
 export {
   getLease,
@@ -45,6 +44,7 @@ export { silenceOf } from "./sessions.ts";
 export { quotaAlarm } from "./storeLimits.ts";
 export {
   type AppliedEntry,
+  bumpRevision,
   createSession,
   createStore,
   type SessionState,

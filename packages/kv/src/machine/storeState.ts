@@ -92,6 +92,16 @@ export function createStore(): StoreState {
   };
 }
 
+/**
+ * Raises the revision to `revision` if it is lower, so that new fencing tokens are above those of a previous cluster.
+ * Discards the history, because reads and watches need consecutive revisions.
+ */
+export function bumpRevision(state: StoreState, revision: number): void {
+  if (revision <= state.revision) return;
+  state.revision = revision;
+  state.history = createHistory(revision);
+}
+
 export function createSession(ttlMs: number, generation: number): SessionState {
   return {
     generation,

@@ -8,13 +8,14 @@
  * `next` is what to ask for next: whoever does so is told of each change once, in order, and of none too few.
  */
 import type { ChangeEvent, KeySet, KeyValue, KeyValueStore, Watch, WatchEvent } from "@quorate/client";
-import { CompactedError } from "@quorate/client/internal";
-import { type Clock, QuorateError } from "@quorate/raft";
+import { CompactedError, clusterChanged } from "@quorate/client/internal";
+import { type Clock, QuorateError, type RaftNode } from "@quorate/raft";
 import type { Page, PageRequest } from "@quorate/transport";
 
 export interface WatchPageSources {
   readonly kv: KeyValueStore;
   readonly clock: Clock;
+  readonly raft: Pick<RaftNode<unknown>, "status">;
 }
 
 interface Asked {
@@ -33,13 +34,24 @@ const maxBytes = 1_048_576;
 export async function watchPage(sources: WatchPageSources, { query, signal }: PageRequest): Promise<Page> {
   try {
     const asked = readQuery(query);
-    return json(200, await changes(sources, asked, signal));
+    const cluster = clusterOf(sources, query.get("cluster"));
+    return json(200, { ...(await changes(sources, asked, signal)), cluster });
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     const { code, message, retryable } = error;
     const floor = error instanceof CompactedError ? { floor: error.floor } : {};
     return json(statusOf(code), { error: { code, message, retryable, ...floor } });
   }
+}
+
+/** Returns the id of this node's cluster. Throws if the request resumes a watch of another cluster. */
+function clusterOf({ raft }: WatchPageSources, expected: string | null): string {
+  const { clusterId } = raft.status();
+  if (clusterId === undefined) {
+    throw new QuorateError("UNAVAILABLE", "This node does not belong to a cluster yet.", { retryable: true });
+  }
+  if (expected !== null && expected !== clusterId) throw clusterChanged(expected, clusterId);
+  return clusterId;
 }
 
 async function changes({ kv, clock }: WatchPageSources, asked: Asked, signal: AbortSignal): Promise<object> {
@@ -112,6 +124,7 @@ function statusOf(code: string): number {
     case "INVALID_ARGUMENT":
     case "TOO_LARGE":
       return 400;
+    case "CLUSTER_CHANGED":
     case "COMPACTED":
       return 410;
     default:

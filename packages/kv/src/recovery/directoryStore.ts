@@ -3,21 +3,23 @@
  * was committed or not. Nobody can tell from one directory alone, and an entry that was not committed may have been.
  */
 import {
-  asIndex,
   type Boundary,
   type Configuration,
   type Identity,
-  type LogStore,
+  type NodeId,
   QuorateError,
-  type RestoredState,
   systemRandom,
 } from "@quorate/raft";
 import { examine, openDirectory, type Report } from "@quorate/storage";
-import { applyEntry, createStore, restoreContent, type StoreState } from "../machine/index.ts";
-import { readingState } from "../server/readingState.ts";
-import { checksumOf } from "./checksum.ts";
-
-const readBytes = 1_048_576;
+import type { StoreState } from "../machine/index.ts";
+import {
+  bearNewCluster,
+  type NewCluster,
+  type NewClusterOptions,
+  replayLog,
+  type StoreAt,
+  startRevision,
+} from "./newCluster.ts";
 
 export interface DirectoryStore {
   readonly store: StoreState;
@@ -45,8 +47,7 @@ export async function readDirectoryStore(directory: string): Promise<DirectorySt
     const { standing } = log;
     if (standing.kind !== "born") throw new QuorateError("DATA_LOST", `${directory} is of no cluster.`);
     const { restored, birth } = standing;
-    const store = await restoredStore(log, restored);
-    const boundary = await applyRest(log, restored, store);
+    const { store, boundary } = await replayLog(log, restored);
     const configuration = restored.configurations.at(-1)?.configuration ?? birth.configuration;
     return { store, boundary, configuration, clusterId: birth.clusterId, identity: log.identity, report };
   } finally {
@@ -54,33 +55,20 @@ export async function readDirectoryStore(directory: string): Promise<DirectorySt
   }
 }
 
-async function restoredStore({ snapshots }: LogStore, { snapshot }: RestoredState): Promise<StoreState> {
-  if (snapshot === undefined) return createStore();
-  const restoration = restoreContent();
-  const sum = checksumOf();
-  for (let offset = 0; offset < snapshot.bytes; ) {
-    const piece = await snapshots.read(snapshot, offset, readBytes);
-    sum.add(piece);
-    readingState(() => restoration.add(piece));
-    offset += piece.length;
-  }
-  if (sum.value !== snapshot.checksum) {
-    throw new QuorateError(
-      "SNAPSHOT_DAMAGED",
-      `The snapshot at entry ${snapshot.boundary.index} is damaged.`,
-    );
-  }
-  return restoration.finish();
+export interface FirstMember extends NewClusterOptions {
+  /** A directory that is empty, or is not there. */
+  readonly directory: string;
+  readonly nodeId: NodeId;
 }
 
-async function applyRest(log: LogStore, restored: RestoredState, store: StoreState): Promise<Boundary> {
-  let last: Boundary = restored.snapshot?.boundary ?? restored.boundary;
-  while (last.index < restored.lastIndex) {
-    const entries = await log.read(asIndex(last.index + 1), restored.lastIndex, readBytes);
-    for (const entry of entries) {
-      readingState(() => applyEntry(store, entry));
-      last = { index: entry.index, term: entry.term };
-    }
+/** Changes `store`. The caller has seen to it that the directory is empty. */
+export async function makeNewCluster(from: StoreAt, first: FirstMember): Promise<NewCluster> {
+  startRevision(from.store, first); // Throws before the directory is created.
+  const random = systemRandom();
+  const log = await openDirectory(first.directory, { nodeId: first.nodeId, random });
+  try {
+    return await bearNewCluster(log, random, from, first);
+  } finally {
+    await log.close();
   }
-  return last;
 }

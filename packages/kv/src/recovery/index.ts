@@ -1,12 +1,10 @@
 /** @quorate/kv/recovery: what `quorate snapshot` and `quorate recover` do with files and directories. */
-export { type DirectoryStore, readDirectoryStore } from "./directoryStore.ts";
+export { type DirectoryStore, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
 export {
   bearNewCluster,
-  makeNewCluster,
   type NewCluster,
   type NewClusterOptions,
   newClusterSentences,
-  revisionJump,
 } from "./newCluster.ts";
 export {
   lossSentences,

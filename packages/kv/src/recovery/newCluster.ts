@@ -3,37 +3,36 @@
  *
  * Clients of the old cluster must not mistake it for theirs, and what the old one granted must not outrank what the new
  * one grants, though nobody knows any more what it granted last. So it has another cluster id, every session is at its
- * end, and the revision, which fencing tokens are made of, jumps by 2^40: no store writes as much. And whoever held a
+ * end, and the revision, which fencing tokens are made of, rises to the wall clock in microseconds. And whoever held a
  * lease may believe in it for as long as its time to live: until then the new one grants nothing.
  */
-import { encodeProposal } from "@quorate/client/protocol";
+import { encodeProposal, maxStartRevision } from "@quorate/client/protocol";
 import {
   asIndex,
   type Boundary,
   type LogStore,
   memberId,
-  type NodeId,
   QuorateError,
   type Random,
+  type RestoredState,
   randomHex,
   type SnapshotHeader,
-  systemRandom,
   votersOnly,
 } from "@quorate/raft";
-import { openDirectory } from "@quorate/storage";
 import {
   applyEntry,
   beginGrace,
+  bumpRevision,
+  createStore,
   graceNeeded,
-  jumpRevision,
+  restoreContent,
   type StoreState,
   sessions,
   viewOf,
   writeContent,
 } from "../machine/index.ts";
+import { readingState } from "../server/readingState.ts";
 import { checksumOf } from "./checksum.ts";
-
-export const revisionJump: number = 2 ** 40;
 
 /** A store, and the last entry that is in it. */
 export interface StoreAt {
@@ -46,12 +45,10 @@ export interface NewClusterOptions {
   readonly address: string;
   /** Nobody of them believes in a lease any more: grants begin at once. */
   readonly grantsAtOnce?: boolean;
-}
-
-export interface FirstMember extends NewClusterOptions {
-  /** A directory that is empty, or is not there. */
-  readonly directory: string;
-  readonly nodeId: NodeId;
+  /** The wall clock, which sets the first revision. Default: the current time. */
+  readonly now?: Date;
+  /** A lower bound for the first revision. Required if the clock is behind the store's revision. */
+  readonly minRevision?: number | undefined;
 }
 
 export interface NewCluster {
@@ -66,27 +63,17 @@ export interface NewCluster {
   readonly boundary: Boundary;
 }
 
-/** Changes `store`. The caller has seen to it that the directory is empty. */
-export async function makeNewCluster(from: StoreAt, first: FirstMember): Promise<NewCluster> {
-  const random = systemRandom();
-  const log = await openDirectory(first.directory, { nodeId: first.nodeId, random });
-  try {
-    return await bearNewCluster(log, random, from, first);
-  } finally {
-    await log.close();
-  }
-}
-
 /** `log` is new, and its node's. Changes `store`. */
 export async function bearNewCluster(
   log: LogStore,
   random: Random,
   from: StoreAt,
-  { address, grantsAtOnce = false }: NewClusterOptions,
+  options: NewClusterOptions,
 ): Promise<NewCluster> {
+  const { address, grantsAtOnce = false } = options;
   const { store } = from;
   const ttls = [...store.sessions.values()].map(({ ttlMs }) => ttlMs);
-  const boundary = begunAnew(from, grantsAtOnce);
+  const boundary = begunAnew(from, grantsAtOnce, startRevision(store, options));
   const member = memberId(log.identity.nodeId, log.identity.incarnation);
   const configuration = votersOnly([{ id: member, address }]);
   const clusterId = randomHex(random, 32);
@@ -115,13 +102,33 @@ export async function bearNewCluster(
 }
 
 /**
+ * Returns the first revision of the new cluster: the wall clock in microseconds since 1970. No cluster writes a million
+ * revisions per second, so this is above every term that an earlier restore of the same backup can have granted.
+ */
+export function startRevision(
+  store: StoreState,
+  { now = new Date(), minRevision = 0 }: NewClusterOptions,
+): number {
+  const revision = Math.max(now.getTime() * 1_000, minRevision);
+  if (!Number.isInteger(revision) || revision > maxStartRevision) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `The first revision must be an integer of at most ${maxStartRevision}, but is ${revision}.`,
+    );
+  }
+  if (revision > store.revision) return revision;
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `The new cluster would start at revision ${revision}, which is not above the store's revision ${store.revision}. ` +
+      `Correct the clock (${now.toISOString()}), or set a minimum revision above every fencing token in use.`,
+  );
+}
+
+/**
  * Ends all sessions, as if time had run out, each by an entry that the old log never had. Nothing is granted meanwhile,
  * or the next one in each queue would be, whose session goes as well.
  */
-function begunAnew({ store, boundary }: StoreAt, grantsAtOnce: boolean): Boundary {
-  if (store.revision > Number.MAX_SAFE_INTEGER - 2 * revisionJump) {
-    throw new QuorateError("INVALID_ARGUMENT", `The store's revision is ${store.revision}: it cannot jump.`);
-  }
+function begunAnew({ store, boundary }: StoreAt, grantsAtOnce: boolean, revision: number): Boundary {
   const { term } = boundary;
   let { index } = boundary;
   const graceMs = graceNeeded(store);
@@ -135,7 +142,7 @@ function begunAnew({ store, boundary }: StoreAt, grantsAtOnce: boolean): Boundar
     applyEntry(store, { index, term, kind: "command", data });
   }
   if (grantsAtOnce) beginGrace(store, 0);
-  jumpRevision(store, revisionJump);
+  bumpRevision(store, Math.max(revision, store.revision + 1));
   return { index: asIndex(index + 1), term };
 }
 
@@ -160,4 +167,43 @@ export function newClusterSentences({
         "believe in theirs until then; who asks for one waits. Sessions that were opened later than what is in it, with " +
         "a longer time to live, are not known: start it later by so much.";
   return [`${sessionsEnded} sessions were ended. The revision goes on at ${revision}.`, ...endless, grants];
+}
+
+const readBytes = 1_048_576;
+
+/** Rebuilds the store from the newest snapshot in `log` and all later entries, committed or not. */
+export async function replayLog(log: LogStore, restored: RestoredState): Promise<StoreAt> {
+  const store = await restoredStore(log, restored);
+  return { store, boundary: await applyRest(log, restored, store) };
+}
+
+async function restoredStore({ snapshots }: LogStore, { snapshot }: RestoredState): Promise<StoreState> {
+  if (snapshot === undefined) return createStore();
+  const restoration = restoreContent();
+  const sum = checksumOf();
+  for (let offset = 0; offset < snapshot.bytes; ) {
+    const piece = await snapshots.read(snapshot, offset, readBytes);
+    sum.add(piece);
+    readingState(() => restoration.add(piece));
+    offset += piece.length;
+  }
+  if (sum.value !== snapshot.checksum) {
+    throw new QuorateError(
+      "SNAPSHOT_DAMAGED",
+      `The snapshot at entry ${snapshot.boundary.index} is damaged.`,
+    );
+  }
+  return restoration.finish();
+}
+
+async function applyRest(log: LogStore, restored: RestoredState, store: StoreState): Promise<Boundary> {
+  let last: Boundary = restored.snapshot?.boundary ?? restored.boundary;
+  while (last.index < restored.lastIndex) {
+    const entries = await log.read(asIndex(last.index + 1), restored.lastIndex, readBytes);
+    for (const entry of entries) {
+      readingState(() => applyEntry(store, entry));
+      last = { index: entry.index, term: entry.term };
+    }
+  }
+  return last;
 }

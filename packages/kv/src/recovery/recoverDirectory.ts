@@ -10,8 +10,8 @@ import { type Member, membersOf, nodeIdOf, QuorateError, systemRandom } from "@q
 import { openDirectory } from "@quorate/storage";
 import { syncDirectory, writeDurably } from "@quorate/storage/internal";
 import { graceNeeded } from "../machine/index.ts";
-import { type DirectoryStore, readDirectoryStore } from "./directoryStore.ts";
-import { makeNewCluster, type NewCluster, type NewClusterOptions } from "./newCluster.ts";
+import { type DirectoryStore, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
+import type { NewCluster, NewClusterOptions } from "./newCluster.ts";
 import { assertEmpty } from "./snapshots.ts";
 
 /** The file in the new directory that tells what was done. */
@@ -51,7 +51,7 @@ export interface RecoverOptions extends Partial<NewClusterOptions> {
 /** `address`: where the new cluster's member is reached; default: where the old one was. */
 export async function recoverDirectory(
   directory: string,
-  { now, address, grantsAtOnce = false }: RecoverOptions,
+  { now, address, minRevision, grantsAtOnce = false }: RecoverOptions,
 ): Promise<Recovered> {
   const path = resolve(directory);
   const old = await readDirectoryStore(path);
@@ -60,7 +60,14 @@ export async function recoverDirectory(
   const made = `${path}.recovering`;
   await assertEmpty(kept);
   await rm(made, { recursive: true, force: true });
-  const first = { directory: made, nodeId, address: address ?? addressOf(old), grantsAtOnce };
+  const first = {
+    directory: made,
+    nodeId,
+    address: address ?? addressOf(old),
+    grantsAtOnce,
+    now,
+    minRevision,
+  };
   const cluster = await makeNewCluster(old, first);
   const record = recordOf(old, cluster, kept, now);
   await writeDurably(

@@ -24,8 +24,8 @@ import {
   writeContent,
 } from "../machine/index.ts";
 import { readingState } from "../server/readingState.ts";
-import { readDirectoryStore } from "./directoryStore.ts";
-import { makeNewCluster, type NewCluster, type NewClusterOptions } from "./newCluster.ts";
+import { makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
+import type { NewCluster, NewClusterOptions } from "./newCluster.ts";
 
 /** What is in a snapshot file, all of which was read and verified. */
 export interface SnapshotSummary {

@@ -38,6 +38,8 @@ export interface ServerOptions {
   /** Where this node says that it can be reached. */
   readonly address: string;
   readonly configuredPeers: Readonly<Record<string, string>>;
+  /** See `JoinOptions.minRevision`. */
+  readonly minRevision?: number | undefined;
   readonly heartbeatMs: number;
   readonly electionTimeoutMinMs: number;
   readonly electionTimeoutMaxMs: number;

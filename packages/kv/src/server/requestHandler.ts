@@ -6,6 +6,7 @@ import {
   type Command,
   type CommandResult,
   decodeProposal,
+  encodeProposal,
   type LeaseRequest,
   maxSessionTtlMs,
   peekCommandKind,
@@ -49,6 +50,8 @@ export interface HandlerFacts {
   readonly configuredPeers: Readonly<Record<string, string>>;
   /** Four times the maximal election timeout: a session has to outlive a change of leader. */
   readonly minSessionTtlMs: number;
+  /** See `JoinOptions.minRevision`. */
+  readonly minRevision?: number | undefined;
 }
 
 export type Respond = (body: ResponseBody) => void;
@@ -63,6 +66,7 @@ const leadersOnly: ReadonlySet<Command["kind"]> = new Set([
   "endGrace",
   "raiseVersion",
   "compareStates",
+  "bumpRevision",
 ]);
 
 export interface Asker {
@@ -85,6 +89,7 @@ export class RequestHandler {
   readonly #reads: ReadBatch;
   readonly #leases: LeaseRequests;
   readonly #exports: SnapshotExports;
+  #bumping: Promise<unknown> | undefined;
 
   constructor(ports: HandlerPorts, facts: HandlerFacts) {
     this.#ports = ports;
@@ -215,10 +220,29 @@ export class RequestHandler {
       respond(this.failed(new QuorateError("INVALID_ARGUMENT", problem)));
       return;
     }
-    node.propose(proposal).then(
+    this.#propose(proposal).then(
       ({ result }) => respond({ kind: "executed", result }),
       (error: unknown) => respond(this.failed(asQuorateError(error))),
     );
+  }
+
+  /** Raises the revision to `minRevision` first, so that the command cannot get a lower revision or term. */
+  #propose(proposal: Uint8Array): Promise<{ readonly result: CommandResult }> {
+    const { host, node } = this.#ports;
+    const { minRevision = 0 } = this.#facts;
+    if (host.store.revision >= minRevision && this.#bumping === undefined) return node.propose(proposal);
+    const command = { kind: "bumpRevision", revision: minRevision } as const;
+    this.#bumping ??= node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).finally(() => {
+      this.#bumping = undefined;
+    });
+    return this.#bumping.then(() => node.propose(proposal));
+  }
+
+  #minRevisionWarning(): string | undefined {
+    const { minRevision = 0 } = this.#facts;
+    const current = this.#ports.host.store.revision;
+    if (current === 0 || current >= minRevision) return undefined;
+    return `The store revision (${current}) is below this node's minRevision (${minRevision}). Set it on every node.`;
   }
 
   /** What depends on this node's own options is checked here: the machine, the same everywhere, may not know them. */
@@ -261,7 +285,13 @@ export class RequestHandler {
 
   #status(): Extract<ResponseBody, { kind: "status" }>["status"] {
     const { node, host, comparison, leaseEnds, upgrade } = this.#ports;
-    const notices = [quotaAlarm(host.store), graceNotice(host.store), upgrade.notice, comparison.complaint];
+    const notices = [
+      quotaAlarm(host.store),
+      graceNotice(host.store),
+      upgrade.notice,
+      comparison.complaint,
+      this.#minRevisionWarning(),
+    ];
     const complaints = [...notices, ...leaseEnds.complaints].filter((each) => each !== undefined);
     return statusReport({
       status: node.status(),
