@@ -5,6 +5,7 @@ import { seconds } from "./checkers/operations.ts";
 import { checkHistory } from "./checkers/run.ts";
 import type { History, HistoryEvent, Verdict } from "./history.ts";
 import { toEdn } from "./report/edn.ts";
+import { renderReport } from "./report/html.ts";
 
 /** Checks a history and writes `history.ndjson`, `history.edn` and `report.html` to `directory`. */
 export async function analyze(history: History, directory: string): Promise<Verdict> {
@@ -16,6 +17,7 @@ export async function analyze(history: History, directory: string): Promise<Verd
   );
   await writeFile(join(directory, "history.edn"), toEdn(history));
   const verdict = checkHistory(history);
+  await writeFile(join(directory, "report.html"), renderReport(history, verdict));
   return verdict;
 }
 

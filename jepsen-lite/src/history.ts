@@ -69,7 +69,7 @@ export interface FaultEvent {
   readonly targets: readonly string[];
   /** The observed evidence that the fault had an effect, or null if there is none. */
   readonly effect: string | null;
-  /** True if a monotonic clock jumped or drifted more than leases allow. Only fencing is guaranteed during the fault. */
+  /** True if a monotonic clock jumped or drifted more than leases allow. Only fencing is guaranteed then. */
   readonly exceedsClockBound?: boolean;
 }
 
