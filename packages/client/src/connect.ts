@@ -1,10 +1,10 @@
 /** connect(): a cluster seen from outside, over WebSockets. */
 import {
   type Clock,
+  guardLogger,
   type Logger,
   type Network,
   type Random,
-  silentLogger,
   systemClock,
   systemRandom,
 } from "@quorate/raft";
@@ -35,7 +35,8 @@ export interface ConnectOptions extends ClientOptions {
  * Throws `INVALID_OPTIONS`. Close the object, or hold it with `await using`: that ends its session at the cluster.
  */
 export function connect(options: ConnectOptions): Cluster {
-  const { secret, tls, logger = silentLogger } = taken("connect", options);
+  const { secret, tls } = taken("connect", options);
+  const logger = guardLogger(options.logger);
   const resolved = resolveClientOptions(options);
   const network =
     options.network ??

@@ -4,7 +4,7 @@
  * What is lost stays lost: the old deadline is looked at before any answer is taken, and a late answer revives nothing.
  * From the sending of a release on, `check()` throws.
  */
-import { type Cancel, type Clock, QuorateError } from "@quorate/raft";
+import { type Cancel, type Clock, callListener, QuorateError } from "@quorate/raft";
 import type { ClientSession, SessionEnd, SessionMember } from "./clientSession.ts";
 import type { RequestOptions, Value } from "./cluster.ts";
 import type { Lease, LeaseCheck, LeaseStatus } from "./leaseApi.ts";
@@ -288,7 +288,9 @@ export class HeldLease implements Lease, SessionMember {
     const wasHeld = this.#status === "held";
     this.#status = isInJeopardy ? "jeopardy" : "held";
     this.#wakeAt(isInJeopardy ? endMs : jeopardyMs);
-    if (isInJeopardy && wasHeld) for (const listener of [...this.#jeopardyListeners]) void heard(listener);
+    if (isInJeopardy && wasHeld) {
+      for (const listener of [...this.#jeopardyListeners]) callListener("onJeopardy", listener);
+    }
   }
 
   /** One that is due earlier stays, as it looks again then; but not where it is late by a sleep of the machine. */
@@ -328,9 +330,4 @@ export class HeldLease implements Lease, SessionMember {
     this.#controller.abort(this.#loss);
     return this.#loss;
   }
-}
-
-/** What it throws is an unhandled rejection of the process, and keeps no lease of the session from its renewal. */
-async function heard(listener: () => unknown): Promise<void> {
-  await listener();
 }

@@ -14,5 +14,6 @@ export { CompactedError, clusterChanged, OverflowError } from "./historyErrors.t
 export { holdProcess } from "./holdProcess.ts";
 export { allowanceMs } from "./leaseDeadline.ts";
 export { clientOptions, type OptionsByCall, takenIn } from "./optionNames.ts";
+export { pauseFor } from "./recipes/pause.ts";
 export { type ClusterMetrics, metricsOf } from "./seen/clusterMetrics.ts";
 export { type Metric, metricsText, metricsType, type Sample } from "./seen/metric.ts";

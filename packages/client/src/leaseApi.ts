@@ -80,8 +80,8 @@ export interface Lease extends AsyncDisposable {
   /** For a lease with `progressMs`. */
   progress(): void;
   /**
-   * Calls `fn` each time that it comes into jeopardy. The result removes `fn`. What it throws or rejects with is an
-   * unhandled rejection of the process, for there is nobody else to tell, and does nothing to the lease.
+   * Calls `fn` each time that it comes into jeopardy. The result removes `fn`. If `fn` throws or rejects, the
+   * error becomes a process warning (`QUORATE_CALLBACK_FAILED`), and the lease is not affected.
    */
   onJeopardy(fn: () => unknown): () => void;
   /** What everybody reads of it from now on. */

@@ -2,7 +2,7 @@
  * Runs work as long as a lease is held, and gives the lease back when the work has **settled**: never before, for it
  * would go on beside its successor's.
  */
-import { type Clock, QuorateError } from "@quorate/raft";
+import { type Clock, callListener, QuorateError } from "@quorate/raft";
 import type { Lease } from "../leaseApi.ts";
 import { LeaseLostError } from "../leaseLostError.ts";
 
@@ -106,7 +106,9 @@ function watchOverdue(clock: Clock, lease: Lease, options: WorkOptions): () => v
   if (exitOnLossMs === undefined) return () => {};
   let cancelTimer = (): void => {};
   const onLoss = (): void => {
-    cancelTimer = clock.after(exitOnLossMs, () => exit(lease.signal.reason as LeaseLostError));
+    cancelTimer = clock.after(exitOnLossMs, () =>
+      callListener("exit", () => exit(lease.signal.reason as LeaseLostError)),
+    );
   };
   lease.signal.addEventListener("abort", onLoss, { once: true });
   return () => {

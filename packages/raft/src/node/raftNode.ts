@@ -164,7 +164,10 @@ export interface RaftNode<Result> {
    */
   retire(): Promise<void>;
   status(): NodeStatus;
-  /** Calls `listener` with each event until the returned function is called. Listeners must not throw. */
+  /**
+   * Calls `listener` with each event until the returned function is called. If the listener throws or rejects, the
+   * node stops and `closed` rejects, because state that is derived from the events can no longer be trusted.
+   */
   observe(listener: (event: NodeEvent) => void): () => void;
   /** Resolves when the node was closed by `close`; rejects with why when it had to stop by itself. */
   readonly closed: Promise<void>;

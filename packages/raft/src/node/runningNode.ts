@@ -28,6 +28,7 @@ import {
   type TransportHandlers,
 } from "../ports/index.ts";
 import { BirthProcess } from "./birthProcess.ts";
+import { callGuarded } from "./callbacks.ts";
 import { Complaints, complaintOf, isPassing } from "./complaints.ts";
 import { CoreDriver, type CoreObserver } from "./coreDriver.ts";
 import { Handover } from "./handover.ts";
@@ -360,7 +361,12 @@ export class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #emit(event: NodeEvent): void {
-    for (const listener of this.#listeners) listener(event);
+    for (const listener of this.#listeners) {
+      callGuarded(
+        () => listener(event),
+        (error) => this.#fail(error),
+      );
+    }
   }
 
   #fail(error: unknown): void {

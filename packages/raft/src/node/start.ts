@@ -7,15 +7,8 @@
 import { isNodeId, maxVoters, memberId, type NodeId } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
 import type { PeerAddress } from "../ports/birthMessages.ts";
-import {
-  type Clock,
-  type Logger,
-  type LogStore,
-  type Random,
-  type StateMachine,
-  silentLogger,
-  type Transport,
-} from "../ports/index.ts";
+import type { Clock, Logger, LogStore, Random, StateMachine, Transport } from "../ports/index.ts";
+import { guardLogger } from "./callbacks.ts";
 import type { CoreObserver } from "./coreDriver.ts";
 import { type RaftOptions, resolveRaftOptions } from "./options.ts";
 import type { RaftNode } from "./raftNode.ts";
@@ -62,7 +55,7 @@ export function startNode<Result>(options: StartOptions<Result>): RaftNode<Resul
     configuredPeers: peers,
     joins: options.joins,
     resolved,
-    logger: options.logger ?? silentLogger,
+    logger: guardLogger(options.logger),
     observer: options.observer ?? {},
   });
   node.start();

@@ -66,7 +66,7 @@ export interface Network {
     hello: Hello,
     options: DialOptions,
   ): Promise<{ readonly channel: Channel; readonly hello: Hello }>;
-  /** Rejects `ADDRESS_IN_USE` when the port is taken. */
+  /** Rejects `ADDRESS_IN_USE` if the port is taken, and `UNAVAILABLE` if the address may become available later. */
   listen(address: string, accept: (hello: Hello) => Answer): Promise<Listener>;
 }
 

@@ -14,6 +14,7 @@ import {
   asTerm,
   type BatchOperation,
   type BatchStore,
+  guardLogger,
   type Index,
   invariant,
   type Logger,
@@ -26,7 +27,6 @@ import {
   type SlotFile,
   type SnapshotFiles,
   type Standing,
-  silentLogger,
 } from "@quorate/raft";
 import { ChainedLog } from "./chainedLog.ts";
 import { type Evidence, gatherEvidence } from "./evidence.ts";
@@ -78,15 +78,8 @@ export async function openLog(options: LogOptions): Promise<LogStore> {
 const defaultLocation = "the log";
 
 async function open(options: LogOptions): Promise<ChainedLog> {
-  const {
-    batches,
-    slots,
-    snapshots,
-    nodeId,
-    location = defaultLocation,
-    logger = silentLogger,
-    mayCreate = true,
-  } = options;
+  const { batches, slots, snapshots, nodeId, location = defaultLocation, mayCreate = true } = options;
+  const logger = guardLogger(options.logger);
   const stores: Stores = { batches, slots };
   let evidence = await gatherEvidence(batches, slots);
   let judgement = judge(evidence, nodeId, mayCreate);

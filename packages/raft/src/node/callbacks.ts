@@ -1,0 +1,51 @@
+/** Calls application callbacks so that their errors cannot end the process or interrupt the caller. */
+import { inspect } from "node:util";
+import { QuorateError } from "../errors.ts";
+import { type LogFields, type Logger, silentLogger } from "../ports/index.ts";
+
+/** Calls `fn` synchronously. If it throws or rejects, calls `onError` in a later microtask. */
+export function callGuarded(fn: () => unknown, onError: (error: unknown) => void): void {
+  new Promise((resolve) => resolve(fn())).catch(onError);
+}
+
+/**
+ * Calls a callback whose result nobody awaits. If it throws or rejects, emits a process warning with the code
+ * `QUORATE_CALLBACK_FAILED`. A log line would not be enough, because the default logger is silent.
+ */
+export function callListener(name: string, fn: () => unknown): void {
+  callGuarded(fn, (error) => warn(`The ${name} callback failed.`, error));
+}
+
+const levels = ["debug", "info", "warn", "error"] as const;
+const guardedLoggers = new WeakSet<Logger>([silentLogger]);
+
+/**
+ * Returns a logger that never throws or rejects. Only the first failure of `logger` causes a process warning.
+ * Throws `INVALID_OPTIONS` if a method is missing.
+ */
+export function guardLogger(logger: Logger = silentLogger): Logger {
+  if (guardedLoggers.has(logger)) return logger;
+  const missing = levels.find((level) => typeof logger?.[level] !== "function");
+  if (missing !== undefined)
+    throw new QuorateError("INVALID_OPTIONS", `logger.${missing} must be a function.`);
+  let hasFailed = false;
+  const onError = (error: unknown): void => {
+    if (!hasFailed) warn("The logger failed. Further failures are not reported.", error);
+    hasFailed = true;
+  };
+  const method = (level: keyof Logger) => (fields: LogFields, message: string) =>
+    callGuarded(() => logger[level](fields, message), onError);
+  const guarded = {
+    debug: method("debug"),
+    info: method("info"),
+    warn: method("warn"),
+    error: method("error"),
+  };
+  guardedLoggers.add(guarded);
+  return guarded;
+}
+
+function warn(message: string, error: unknown): void {
+  const detail = inspect(error, { customInspect: false });
+  process.emitWarning(message, { code: "QUORATE_CALLBACK_FAILED", detail });
+}
