@@ -154,9 +154,9 @@ describe("listening", () => {
     expect(error.message).toContain(`ws://127.0.0.1:${port}`);
   });
 
-  it("at an address that this machine does not have is refused.", async () => {
+  it("at an address that this machine does not have fails with a retryable error.", async () => {
     const error = await failure(websocketNetwork().listen("ws://192.0.2.1:0", () => never));
-    expect(error.code).toBe("INVALID_OPTIONS");
+    expect(error).toMatchObject({ code: "UNAVAILABLE", retryable: true });
   });
 
   it("ends also while connections are half made.", async () => {

@@ -46,7 +46,7 @@ describe("a shared secret", () => {
         const text = data.toString();
         const proof = /x-quorate--proof: (\w+)/i.exec(text)?.[1];
         if (proof === undefined) {
-          socket.end(
+          socket.write(
             `HTTP/1.1 401 No\r\nx-quorate--challenge: ${"0".repeat(32)}\r\ncontent-length: 0\r\n\r\n`,
           );
           return;
@@ -70,7 +70,7 @@ describe("a shared secret", () => {
     await dialled(network, `ws://127.0.0.1:${ear.port}`);
     const request = said.find((text) => text.includes("x-quorate--proof")) ?? "";
     expect(judged()).toBe(1);
-    expect(await overTcp(port, request)).toMatch(/^HTTP\/1.1 401 .*did not prove/s);
+    expect(await overTcp(port, request)).toMatch(/^HTTP\/1.1 401 .*already used/s);
 
     // Fresh words, but with a hello that they were not made for.
     said.splice(0);

@@ -103,7 +103,7 @@ export async function failure(promise: Promise<unknown>): Promise<QuorateError> 
 
 export const upgradeRequest = [
   "GET / HTTP/1.1",
-  "Host: a",
+  "Host: localhost",
   "Connection: Upgrade",
   "Upgrade: websocket",
   "Sec-WebSocket-Version: 13",

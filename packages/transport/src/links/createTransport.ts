@@ -11,6 +11,7 @@
 import {
   type Answer,
   type Clock,
+  guardLogger,
   type Hello,
   invariant,
   type Logger,
@@ -22,7 +23,6 @@ import {
   type PeerMessage,
   type PeerTarget,
   type Random,
-  silentLogger,
   type Transport,
   type TransportHandlers,
 } from "@quorate/raft";
@@ -77,7 +77,8 @@ class Links implements PeerTransport {
 
   start(handlers: TransportHandlers): void {
     invariant(this.#world === undefined, "a transport is started once");
-    const { network, clock, random, logger = silentLogger, versions = peerVersions } = this.#options;
+    const { network, clock, random, versions = peerVersions } = this.#options;
+    const logger = guardLogger(this.#options.logger);
     const heard = this.#whileOpen(handlers);
     this.#world = {
       network,

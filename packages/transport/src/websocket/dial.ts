@@ -5,8 +5,8 @@
  * It always ends: with a channel, with the other side's refusal, or with a failure, within the time that was
  * given and at once when the signal says so. Nothing is left open after a failure.
  */
-import { type ClientRequest, request as httpRequest, type IncomingMessage } from "node:http";
-import { request as httpsRequest } from "node:https";
+import { Agent, type ClientRequest, request as httpRequest, type IncomingMessage } from "node:http";
+import { request as httpsRequest, Agent as SecureAgent } from "node:https";
 import type { Socket } from "node:net";
 import {
   type Channel,
@@ -30,7 +30,7 @@ import {
 } from "./helloHeaders.ts";
 import type { Liveness } from "./liveness.ts";
 import { type ResolvedOptions, socketSettings } from "./options.ts";
-import { isNonce, isProof, newNonce, type ProofFacts, prove } from "./secret.ts";
+import { isChallenge, isProof, newNonce, type ProofFacts, prove, refusalFacts } from "./secret.ts";
 import { WebSocketChannel } from "./webSocketChannel.ts";
 
 export interface Dialled {
@@ -44,6 +44,8 @@ interface Attempt {
   readonly hello: Hello;
   readonly options: ResolvedOptions;
   readonly liveness: Liveness;
+  /** Sends the challenge request and the upgrade on one connection, so a load balancer cannot separate them. */
+  readonly agent: Agent;
   /** Aborted by the caller's signal, or by time. */
   readonly signal: AbortSignal;
 }
@@ -55,7 +57,7 @@ export async function dialWebSocket(
   options: ResolvedOptions,
   liveness: Liveness,
 ): Promise<Dialled> {
-  parseAddress(address);
+  const { secure } = parseAddress(address);
   checkHello(hello);
   const { signal, timeoutMs } = dialOptions;
   const abort = new AbortController();
@@ -65,12 +67,15 @@ export async function dialWebSocket(
   if (signal.aborted) giveUp();
   signal.addEventListener("abort", giveUp, { once: true });
   const timer = setTimeout(() => abort.abort(failed(address, `no answer within ${timeoutMs} ms`)), timeoutMs);
+  const agent = new (secure ? SecureAgent : Agent)({ keepAlive: true, maxSockets: 1 });
   try {
-    const attempt = { address, hello, options, liveness, signal: abort.signal };
+    const attempt = { address, hello, options, liveness, agent, signal: abort.signal };
     abort.signal.throwIfAborted();
     const facts = options.secret === undefined ? undefined : await askForChallenge(attempt);
+    abort.signal.throwIfAborted();
     return await upgrade(attempt, facts);
   } finally {
+    agent.destroy(); // An upgraded socket no longer belongs to it.
     clearTimeout(timer);
     signal.removeEventListener("abort", giveUp);
   }
@@ -83,6 +88,7 @@ function upgrade(attempt: Attempt, facts: ProofFacts | undefined): Promise<Diall
       ...tlsOf(options),
       headers: { ...helloToHeaders(hello), ...proofHeaders(options.secret, facts) },
       ...socketSettings(options),
+      agent: attempt.agent,
       followRedirects: false,
     });
     let answer: IncomingMessage | undefined;
@@ -96,7 +102,7 @@ function upgrade(attempt: Attempt, facts: ProofFacts | undefined): Promise<Diall
     // After a failure `terminate` reports once more that nothing stood; there is nobody left to tell.
     webSocket.on("error", (error) => end(failed(address, error.message, error)));
     webSocket.on("unexpected-response", (_request, response) => {
-      void readBody(response).then((body) => end(notUpgraded(address, response, body)), end);
+      void readBody(response).then((body) => end(notUpgraded(attempt, facts, response, body)), end);
     });
     webSocket.once("upgrade", (response) => {
       answer = response;
@@ -111,7 +117,7 @@ function upgrade(attempt: Attempt, facts: ProofFacts | undefined): Promise<Diall
       }
       signal.removeEventListener("abort", onAbort);
       webSocket.removeAllListeners("error");
-      const channel = new WebSocketChannel(webSocket, response.socket as Socket, liveness);
+      const channel = new WebSocketChannel(webSocket, response.socket as Socket, liveness, options.logger);
       resolve({ channel, hello: theirs });
     });
   });
@@ -145,21 +151,26 @@ function proofHeaders(secret: string | undefined, facts: ProofFacts | undefined)
 
 /** A plain request whose answer is the challenge to prove ourselves against. */
 async function askForChallenge(attempt: Attempt): Promise<ProofFacts> {
-  const { address, hello, options, signal } = attempt;
+  const { address, hello, options, agent, signal } = attempt;
   const { secure } = parseAddress(address);
   const url = address.replace(/^ws/, "http");
-  const settings = { ...tlsOf(options), headers: { [challengeHeader]: "please" }, agent: false, signal };
+  const settings = { ...tlsOf(options), headers: { [challengeHeader]: "please" }, agent, signal };
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     const request: ClientRequest = secure ? httpsRequest(url, settings) : httpRequest(url, settings);
     request.on("response", resolve);
     request.on("error", (error) =>
       reject(signal.aborted ? signal.reason : failed(address, error.message, error)),
     );
+    // An unsolicited 101 response closes the request without a "response" or an "error" event.
+    request.on("close", () => reject(failed(address, "the connection closed without a response")));
     request.end();
   });
-  response.resume();
+  await readBody(response);
   const challenge = headerOf(response.headers, challengeHeader);
-  if (isNonce(challenge)) return { challenge, nonce: newNonce(), hello };
+  if (isChallenge(challenge)) return { challenge, nonce: newNonce(), hello };
+  // A proxy responds with a server error while its backend is starting.
+  if ((response.statusCode ?? 0) >= 500)
+    throw failed(address, `it responded with HTTP ${response.statusCode}`);
   throw new QuorateError(
     "REFUSED",
     `${address} does not ask for a shared secret, and we have one: it is no node of ours, or runs without.`,
@@ -193,13 +204,26 @@ async function readBody(response: IncomingMessage): Promise<string> {
   return Buffer.concat(parts).toString("utf8", 0, maxBodyBytes);
 }
 
-function notUpgraded(address: string, response: IncomingMessage, body: string): QuorateError {
+function notUpgraded(
+  { address, options: { secret } }: Attempt,
+  facts: ProofFacts | undefined,
+  response: IncomingMessage,
+  body: string,
+): QuorateError {
   const refusal = readRefusal(response.headers, body);
-  if (refusal !== undefined) return new ConnectionRefusedError(address, refusal);
-  return failed(
-    address,
-    `it answers HTTP ${response.statusCode}, as something that is no Quorate node would`,
-  );
+  if (refusal === undefined) {
+    return failed(
+      address,
+      `it answers HTTP ${response.statusCode}, as something that is no Quorate node would`,
+    );
+  }
+  // Some refusals stop a node, so they count only if the listener knows the secret. The others are retried.
+  const isAuthentic =
+    secret === undefined ||
+    facts === undefined ||
+    isProof(secret, refusalFacts(facts, refusal.code), headerOf(response.headers, proofHeader));
+  if (isAuthentic || refusal.code === "SECRET") return new ConnectionRefusedError(address, refusal);
+  return failed(address, refusal.reason.replace(/\.$/, ""));
 }
 
 function failed(address: string, reason: string, cause?: unknown): QuorateError {

@@ -19,7 +19,7 @@ import {
   type Refusal,
 } from "@quorate/raft";
 import { WebSocketServer } from "ws";
-
+import { peerRole } from "../links/peerHello.ts";
 import { type Address, formatAddress, parseAddress } from "../network/address.ts";
 import { checkHello, helloFault } from "../network/helloFields.ts";
 import {
@@ -30,15 +30,14 @@ import {
   nonceHeader,
   proofHeader,
 } from "./helloHeaders.ts";
+import { type HostPolicy, hostPolicy } from "./hostPolicy.ts";
 import type { Liveness } from "./liveness.ts";
 import { type ResolvedOptions, socketSettings } from "./options.ts";
 import { PlainAnswers } from "./pages.ts";
 import { answerAndEnd, refuse } from "./refusalAnswers.ts";
-import { Challenges, isProof, type ProofFacts, prove } from "./secret.ts";
+import { Challenges, isProof, type ProofFacts, prove, refusalFacts } from "./secret.ts";
+import { SocketBudget } from "./socketBudget.ts";
 import { WebSocketChannel } from "./webSocketChannel.ts";
-
-/** Sockets beyond the accepted connections: those that are still saying who they are. */
-const handshakeAllowance = 128;
 
 export async function listenWebSocket(
   address: string,
@@ -61,6 +60,8 @@ class WebSocketPort implements Listener {
   readonly #answers = new WeakMap<IncomingMessage, Readonly<Record<string, string>>>();
   readonly #challenges = new Challenges();
   readonly #channels = new Set<WebSocketChannel>();
+  readonly #budget: SocketBudget;
+  readonly #hostPolicy: HostPolicy;
   #address = "";
   #closed: Promise<void> | undefined;
 
@@ -75,10 +76,20 @@ class WebSocketPort implements Listener {
     this.#options = options;
     this.#liveness = liveness;
     this.#server = makeServer(wanted, options);
-    this.#server.maxConnections = options.maxConnections + handshakeAllowance;
-    const plain = new PlainAnswers(options, this.#challenges);
-    this.#server.on("request", (request, response) => plain.answer(request, response));
-    this.#server.on("upgrade", (request, socket, head) => this.#upgrade(request, socket, head));
+    this.#budget = new SocketBudget(options.maxConnections);
+    this.#hostPolicy = hostPolicy(wanted, options);
+    const plain = new PlainAnswers(options, this.#challenges, this.#budget, this.#hostPolicy);
+    this.#server.on("connection", (socket) => this.#budget.add(socket));
+    this.#server.on("request", (request, response) => void plain.answer(request, response));
+    this.#server.on("upgrade", (request, socket, head) => {
+      try {
+        this.#upgrade(request, socket, head);
+      } catch (error) {
+        options.logger.error({ err: error }, "An upgrade handler failed.");
+        answerAndEnd(socket, 500, "Internal error. See the log of this node.");
+      }
+    });
+    this.#server.on("connect", (_request, socket) => answerAndEnd(socket, 405, "CONNECT is not supported."));
     this.#server.on("clientError", (error, socket) => this.#answerGarbage(error, socket));
     this.#upgrader = new WebSocketServer({
       ...socketSettings(options),
@@ -106,6 +117,7 @@ class WebSocketPort implements Listener {
         resolve();
       });
     });
+    this.#budget.open();
     // Errors of a listening socket (such as EMFILE in accept) are not the end of the connections that stand.
     this.#server.on("error", (error) => {
       this.#options.logger.warn({ error: error.message }, `Trouble while listening at ${this.#address}.`);
@@ -119,6 +131,7 @@ class WebSocketPort implements Listener {
       this.#server.close(() => resolve());
       for (const channel of [...this.#channels]) channel.close("the listener was closed");
       this.#server.closeAllConnections();
+      this.#budget.close();
     });
     return this.#closed;
   }
@@ -131,33 +144,61 @@ class WebSocketPort implements Listener {
         { from: request.socket.remoteAddress, code },
         `Refused a connection: ${reason}`,
       );
-      refuse(socket, judged.status, judged.refusal);
+      refuse(socket, judged.status, judged.refusal, judged.headers);
       return;
     }
     this.#answers.set(request, judged.headers);
     this.#upgrader.handleUpgrade(request, socket, head, (webSocket) => {
-      const channel = new WebSocketChannel(webSocket, socket as Socket, this.#liveness, () => {
-        this.#channels.delete(channel);
-      });
+      const channel = new WebSocketChannel(
+        webSocket,
+        socket as Socket,
+        this.#liveness,
+        this.#options.logger,
+        () => {
+          this.#channels.delete(channel);
+        },
+      );
       this.#channels.add(channel);
-      judged.opened(channel);
+      this.#budget.protect(request.socket);
+      channel.guard(() => judged.opened(channel));
     });
   }
 
   #judge(request: IncomingMessage): Judged {
     if (this.#closed !== undefined) return refused(503, "CLOSING", "This node is closing.");
+    const refusal = this.#hostPolicy(request.headers);
+    if (refusal !== undefined) return refused(403, refusal.code, refusal.reason);
     const hello = headersToHello(request.headers);
-    const facts = this.#proven(request, hello);
-    if (facts === "unproven") {
+    const { secret } = this.#options;
+    if (secret === undefined) return this.#admit(hello, undefined);
+    const challenge = headerOf(request.headers, challengeHeader) ?? "";
+    const facts = { challenge, nonce: headerOf(request.headers, nonceHeader) ?? "", hello };
+    if (!isProof(secret, facts, headerOf(request.headers, proofHeader))) {
       return refused(
         401,
         "SECRET",
         "This node asks for a shared secret, and you did not prove that you know it.",
       );
     }
-    const { maxConnections } = this.#options;
-    if (this.#channels.size >= maxConnections) {
-      return refused(503, "BUSY", `This node holds ${maxConnections} connections, and takes no more.`);
+    if (!this.#challenges.use(challenge, performance.now())) {
+      return refused(
+        401,
+        "CHALLENGE",
+        "The challenge has expired, was already used, or came from another node.",
+      );
+    }
+    const judged = this.#admit(hello, facts);
+    if (judged.kind === "accept") return judged;
+    return { ...judged, headers: { [proofHeader]: prove(secret, refusalFacts(facts, judged.refusal.code)) } };
+  }
+
+  /** Accepts or refuses an authenticated caller. `facts` is undefined if there is no secret. */
+  #admit(hello: Hello, facts: ProofFacts | undefined): Judged {
+    const { channels, clientChannels } = this.#budget.limits;
+    const limit = hello.role === peerRole ? channels : clientChannels;
+    if (this.#channels.size >= limit) {
+      const advice = limit < this.#options.maxConnections ? " Raise its open file limit to allow more." : "";
+      return refused(503, "BUSY", `This node has reached its limit of ${limit} connections.${advice}`);
     }
     const fault = helloFault(hello);
     if (fault !== undefined) return refused(400, "HELLO", `This is no hello of Quorate: ${fault}.`);
@@ -166,17 +207,6 @@ class WebSocketPort implements Listener {
     checkHello(answer.hello);
     const headers = { ...helloToHeaders(answer.hello), ...this.#proofOf(facts, answer.hello) };
     return { kind: "accept", headers, opened: answer.opened };
-  }
-
-  /** The facts that were proven, `undefined` where no secret is asked for. */
-  #proven(request: IncomingMessage, hello: Hello): ProofFacts | "unproven" | undefined {
-    const { secret } = this.#options;
-    if (secret === undefined) return undefined;
-    const challenge = headerOf(request.headers, challengeHeader) ?? "";
-    const nonce = headerOf(request.headers, nonceHeader) ?? "";
-    const facts = { challenge, nonce, hello };
-    if (!this.#challenges.use(challenge, performance.now())) return "unproven";
-    return isProof(secret, facts, headerOf(request.headers, proofHeader)) ? facts : "unproven";
   }
 
   #proofOf(facts: ProofFacts | undefined, answer: Hello): Record<string, string> {
@@ -232,11 +262,32 @@ type Judged =
       readonly headers: Readonly<Record<string, string>>;
       readonly opened: (channel: Channel) => void;
     }
-  | { readonly kind: "refuse"; readonly status: number; readonly refusal: Refusal };
+  | {
+      readonly kind: "refuse";
+      readonly status: number;
+      readonly refusal: Refusal;
+      readonly headers?: Readonly<Record<string, string>>;
+    };
 
 function refused(status: number, code: string, reason: string): Judged {
   return { kind: "refuse", status, refusal: { kind: "refuse", code, reason } };
 }
+
+/** The interface or the DNS record does not exist yet, or the system is short of resources. */
+const transientListenErrors: ReadonlySet<string | undefined> = new Set([
+  "EADDRNOTAVAIL",
+  "ENETDOWN",
+  "ENETUNREACH",
+  "ENODEV",
+  "ENOTFOUND",
+  "EAI_AGAIN",
+  "EAI_FAIL",
+  "EBUSY",
+  "EMFILE",
+  "ENFILE",
+  "ENOBUFS",
+  "ENOMEM",
+]);
 
 function listenError(address: string, error: NodeJS.ErrnoException): QuorateError {
   if (error.code === "EADDRINUSE") {
@@ -245,7 +296,10 @@ function listenError(address: string, error: NodeJS.ErrnoException): QuorateErro
       cause: error,
     });
   }
-  return new QuorateError("INVALID_OPTIONS", `Cannot listen at ${address}: ${error.message}.`, {
-    cause: error,
-  });
+  const retryable = transientListenErrors.has(error.code);
+  return new QuorateError(
+    retryable ? "UNAVAILABLE" : "INVALID_OPTIONS",
+    `Cannot listen at ${address}: ${error.message}.`,
+    { retryable, cause: error },
+  );
 }

@@ -4,14 +4,15 @@
  * Unsafe or contradictory options are refused here, before anything listens.
  */
 import {
+  guardLogger,
   type Logger,
   type OptionNames,
   QuorateError,
   refuseUnknownOptions,
-  silentLogger,
 } from "@quorate/raft";
 import { maxFrameBytes } from "../limits.ts";
 import { isLoopback, parseAddress } from "../network/address.ts";
+import { checkAllowedHosts } from "./hostPolicy.ts";
 import type { Pages } from "./pages.ts";
 import { sealBytes } from "./sealedFrame.ts";
 
@@ -32,9 +33,14 @@ export interface WebSocketNetworkOptions {
    * At least 16 characters, the same on all nodes and clients: whoever does not know it is refused at once.
    */
   readonly secret?: string;
+  /**
+   * Additional host names that a listener without credentials accepts in the `Host` header. `"*"` accepts any name.
+   * Loopback names, the listen address and the names in the TLS certificate are always accepted.
+   */
+  readonly allowedHosts?: readonly string[];
   /** Frames above this close the connection that carries them. At most 16 MiB, which is the default. */
   readonly maxFrameBytes?: number;
-  /** WebSocket connections that one listener holds at the same time. Default 1,000. */
+  /** WebSocket connections that one listener holds at once. Default 5,000, or fewer if descriptors are scarce. */
   readonly maxConnections?: number;
   /**
    * How often a connection is asked for a sign of life (default 2,000 ms); it is given up after three without
@@ -56,6 +62,7 @@ export interface WebSocketNetworkOptions {
 export interface ResolvedOptions {
   readonly tls: TlsOptions | undefined;
   readonly secret: string | undefined;
+  readonly allowedHosts: readonly string[];
   readonly maxFrameBytes: number;
   readonly maxConnections: number;
   readonly pingIntervalMs: number;
@@ -87,19 +94,21 @@ export function resolveOptions(options: WebSocketNetworkOptions): ResolvedOption
   const resolved: ResolvedOptions = Object.freeze({
     tls: options.tls,
     secret: options.secret,
+    allowedHosts: options.allowedHosts ?? [],
     maxFrameBytes: options.maxFrameBytes ?? maxFrameBytes,
     maxConnections: options.maxConnections ?? 5_000,
     pingIntervalMs: options.pingIntervalMs ?? 2_000,
     handshakeTimeoutMs: options.handshakeTimeoutMs ?? 5_000,
     closeTimeoutMs: options.closeTimeoutMs ?? 1_000,
     pages: options.pages,
-    logger: options.logger ?? silentLogger,
+    logger: guardLogger(options.logger),
   });
   checkRange("maxFrameBytes", resolved.maxFrameBytes, 1_024, maxFrameBytes);
   checkRange("maxConnections", resolved.maxConnections, 1, 100_000);
   checkRange("pingIntervalMs", resolved.pingIntervalMs, 10, 600_000);
   checkRange("handshakeTimeoutMs", resolved.handshakeTimeoutMs, 10, 600_000);
   checkRange("closeTimeoutMs", resolved.closeTimeoutMs, 10, 600_000);
+  checkAllowedHosts(resolved.allowedHosts);
   checkSecret(resolved.secret);
   checkTls(resolved.tls);
   return resolved;

@@ -2,11 +2,12 @@
  * What a port answers to plain HTTP requests: the pages that its owner serves, the challenge of the shared secret, and
  * a sentence for everyone else. Pages are few and small; a watcher may wait for one.
  */
-import { timingSafeEqual } from "node:crypto";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { challengeHeader, headerOf } from "./helloHeaders.ts";
+import type { HostPolicy } from "./hostPolicy.ts";
 import type { ResolvedOptions } from "./options.ts";
-import type { Challenges } from "./secret.ts";
+import { type Challenges, isEqual } from "./secret.ts";
+import type { SocketBudget } from "./socketBudget.ts";
 
 export interface PageRequest {
   /** As in the request, without the query: `/metrics`. */
@@ -24,69 +25,88 @@ export interface Page {
   readonly body: string;
 }
 
-/** Undefined: there is no such page. A rejection is answered with 500 and its sentence. */
+/** Undefined: there is no such page. A rejection is answered with 500 and logged. */
 export type Pages = (request: PageRequest) => Page | Promise<Page> | undefined;
-
-/** Pages that are waited for at once. */
-const maxWaiting = 256;
 
 const text = "text/plain; charset=utf-8";
 
 export class PlainAnswers {
   readonly #options: ResolvedOptions;
   readonly #challenges: Challenges;
-  #waiting = 0;
+  readonly #budget: SocketBudget;
+  readonly #hostPolicy: HostPolicy;
+  #longPolls = 0;
 
-  constructor(options: ResolvedOptions, challenges: Challenges) {
+  constructor(
+    options: ResolvedOptions,
+    challenges: Challenges,
+    budget: SocketBudget,
+    hostPolicy: HostPolicy,
+  ) {
     this.#options = options;
     this.#challenges = challenges;
+    this.#budget = budget;
+    this.#hostPolicy = hostPolicy;
   }
 
-  answer(request: IncomingMessage, response: ServerResponse): void {
-    response.setHeader("connection", "close");
-    const asksForChallenge = headerOf(request.headers, challengeHeader) !== undefined;
-    if (this.#options.secret !== undefined && asksForChallenge) {
-      response.setHeader(challengeHeader, this.#challenges.give(performance.now()));
-      end(response, sentence(401, "Prove that you know the shared secret."));
+  /** Never rejects. */
+  async answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    // A pipelined request has no socket yet. Serving it would let one connection start any number of requests.
+    if (response.socket === null) {
+      setImmediate(() => request.socket.destroy());
       return;
     }
-    const url = URL.parse(request.url ?? "/", "http://node");
-    if (url === null) end(response, sentence(400, "The request target is not a valid URL."));
-    else if (url.pathname === "/") {
-      response.setHeader("upgrade", "websocket");
-      end(response, sentence(426, "This port speaks WebSocket: it is one of a Quorate node."));
-    } else if (request.method !== "GET" && request.method !== "HEAD") {
-      end(response, sentence(405, "Pages of a Quorate node are only read: GET them."));
-    } else void this.#servePage(request, response, url);
+    try {
+      response.setHeader("connection", "close");
+      end(response, await this.#route(request, response));
+    } catch (error) {
+      this.#options.logger.error({ err: error }, "An HTTP handler failed.");
+      if (response.headersSent) response.destroy();
+      else end(response, sentence(500, "Internal error. See the log of this node."));
+    }
   }
 
-  async #servePage(request: IncomingMessage, response: ServerResponse, url: URL): Promise<void> {
-    const { pages } = this.#options;
-    if (this.#waiting >= maxWaiting) {
-      end(response, sentence(503, `This node has ${maxWaiting} pages waited for, and takes no more.`));
-      return;
+  #route(request: IncomingMessage, response: ServerResponse): Page | Promise<Page> {
+    const { secret, pages } = this.#options;
+    const refusal = this.#hostPolicy(request.headers);
+    if (refusal !== undefined) return sentence(403, refusal.reason);
+    if (secret !== undefined && headerOf(request.headers, challengeHeader) !== undefined) {
+      if (response.shouldKeepAlive) response.setHeader("connection", "keep-alive");
+      response.setHeader(challengeHeader, this.#challenges.give(performance.now()));
+      return sentence(401, "Prove that you know the shared secret.");
+    }
+    const url = URL.parse(request.url ?? "/", "http://node");
+    if (url === null) return sentence(400, "The request target is not a valid URL.");
+    if (url.pathname === "/") {
+      response.setHeader("upgrade", "websocket");
+      return sentence(426, "This port speaks WebSocket: it is one of a Quorate node.");
+    }
+    if (request.method !== "GET" && request.method !== "HEAD") {
+      return sentence(405, "Pages of a Quorate node are only read: GET them.");
     }
     const gone = new AbortController();
     response.once("close", () => gone.abort());
-    this.#waiting += 1;
-    try {
-      const { pathname: path, searchParams: query } = url;
-      const asked = { path, query, isTrusted: this.#isTrusted(request), signal: gone.signal };
-      end(response, (await pages?.(asked)) ?? sentence(404, "There is no such page at this Quorate node."));
-    } catch (error) {
-      end(response, sentence(500, error instanceof Error ? error.message : String(error)));
-    } finally {
-      this.#waiting -= 1;
-    }
+    const isTrusted = secret === undefined || isEqual(`Bearer ${secret}`, request.headers.authorization);
+    const page = pages?.({ path: url.pathname, query: url.searchParams, isTrusted, signal: gone.signal });
+    if (page instanceof Promise && isTrusted) return this.#longPoll(request, page);
+    return page ?? sentence(404, "There is no such page at this Quorate node.");
   }
 
-  /** In constant time. */
-  #isTrusted(request: IncomingMessage): boolean {
-    const { secret } = this.#options;
-    if (secret === undefined) return true;
-    const shown = Buffer.from(headerOf(request.headers, "authorization") ?? "");
-    const expected = Buffer.from(`Bearer ${secret}`);
-    return shown.length === expected.length && timingSafeEqual(shown, expected);
+  /** Only requests that wait count towards the limit, so long polls cannot make a health check fail. */
+  async #longPoll(request: IncomingMessage, page: Promise<Page>): Promise<Page> {
+    const { longPolls } = this.#budget.limits;
+    if (this.#longPolls >= longPolls) {
+      page.catch(() => {}); // The end of the response aborts the handler.
+      return sentence(503, `This node has reached its limit of ${longPolls} waiting HTTP requests.`);
+    }
+    const unprotect = this.#budget.protect(request.socket);
+    this.#longPolls += 1;
+    try {
+      return await page;
+    } finally {
+      this.#longPolls -= 1;
+      unprotect();
+    }
   }
 }
 

@@ -15,6 +15,8 @@ export function answerAndEnd(
   sentence: string,
   headers: Readonly<Record<string, string>> = {},
 ): void {
+  // The HTTP server has removed its own error listener, and the other side may reset the connection.
+  socket.on("error", () => socket.destroy());
   if (!socket.writable) {
     socket.destroy();
     return;
@@ -26,13 +28,16 @@ export function answerAndEnd(
     "content-length": String(body.length),
     ...headers,
   }).map(([name, value]) => `${name}: ${value}\r\n`);
-  // The other side may have gone: that is its affair.
-  socket.on("error", () => socket.destroy());
   socket.once("finish", () => socket.destroy());
   socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${head.join("")}\r\n${body}`);
 }
 
 /** A refusal that `readRefusal` of the other side understands. */
-export function refuse(socket: Duplex, status: number, refusal: Refusal): void {
-  answerAndEnd(socket, status, refusal.reason, { [refusalHeader]: asText(refusal.code, 64) });
+export function refuse(
+  socket: Duplex,
+  status: number,
+  refusal: Refusal,
+  headers: Readonly<Record<string, string>> = {},
+): void {
+  answerAndEnd(socket, status, refusal.reason, { ...headers, [refusalHeader]: asText(refusal.code, 64) });
 }

@@ -1,9 +1,9 @@
 /**
  * The shared secret: both sides prove that they know it, without showing it.
  *
- *     dialler  ──▶  who are you? I choose nonce n …            (a request of its own)
+ *     dialler  ──▶  who are you? I choose nonce n …            (a plain request)
  *     listener ◀──  prove it against challenge c
- *     dialler  ──▶  HMAC(secret, "dial", c, n, its hello)      (the upgrade)
+ *     dialler  ──▶  HMAC(secret, "dial", c, n, its hello)      (the upgrade, on the same connection)
  *     listener ◀──  HMAC(secret, "answer", c, n, both hellos)
  *
  * Each challenge is good for one attempt and a few seconds, so that a proof which was overheard opens
@@ -25,8 +25,13 @@ export function newNonce(): string {
   return randomBytes(16).toString("hex");
 }
 
-export function isNonce(text: string | undefined): text is string {
-  return text !== undefined && /^[0-9a-f]{32}$/.test(text);
+export function isChallenge(text: string | undefined): text is string {
+  return text !== undefined && /^[0-9a-f.]{32,128}$/.test(text);
+}
+
+/** Returns the facts that authenticate a refusal. The field name is not valid in a hello, so the two cannot collide. */
+export function refusalFacts(facts: ProofFacts, code: string): ProofFacts {
+  return { ...facts, answer: { "-refusal": code } };
 }
 
 export function prove(secret: string, facts: ProofFacts): string {
@@ -39,7 +44,12 @@ export function prove(secret: string, facts: ProofFacts): string {
 
 /** In constant time. */
 export function isProof(secret: string, facts: ProofFacts, shown: string | undefined): boolean {
-  const expected = Buffer.from(prove(secret, facts));
+  return isEqual(prove(secret, facts), shown);
+}
+
+/** Compares in constant time. */
+export function isEqual(text: string, shown: string | undefined): boolean {
+  const expected = Buffer.from(text);
   const given = Buffer.from(shown ?? "");
   return given.length === expected.length && timingSafeEqual(given, expected);
 }
@@ -48,27 +58,34 @@ function sorted(hello: Hello): [string, string][] {
   return Object.entries(hello).sort(([left], [right]) => (left < right ? -1 : 1));
 }
 
-const maxChallenges = 4_096;
 const challengeLifeMs = 10_000;
 
-/** The challenges that were given out and not used yet: bounded, the oldest go first. */
+/**
+ * Issues signed challenges and accepts each one once. Issuing stores nothing, so unauthenticated requests can neither
+ * use memory nor displace the challenges of other callers.
+ */
 export class Challenges {
-  readonly #givenMs = new Map<string, number>();
+  readonly #key = randomBytes(32);
+  readonly #usedAtMs = new Map<string, number>();
 
   give(nowMs: number): string {
-    for (const [oldest, givenMs] of this.#givenMs) {
-      if (this.#givenMs.size < maxChallenges && nowMs - givenMs < challengeLifeMs) break;
-      this.#givenMs.delete(oldest);
-    }
-    const challenge = newNonce();
-    this.#givenMs.set(challenge, nowMs);
-    return challenge;
+    return this.#signed(`${Math.floor(nowMs)}.${newNonce()}`);
   }
 
-  /** Whether it was given out, not long ago, and not used before. */
+  /** Returns true if this listener issued the challenge recently and it is unused. Verify the proof first. */
   use(challenge: string, nowMs: number): boolean {
-    const givenMs = this.#givenMs.get(challenge);
-    this.#givenMs.delete(challenge);
-    return givenMs !== undefined && nowMs - givenMs < challengeLifeMs;
+    for (const [oldest, usedAtMs] of this.#usedAtMs) {
+      if (nowMs - usedAtMs < challengeLifeMs) break;
+      this.#usedAtMs.delete(oldest);
+    }
+    const [issuedMs, nonce] = challenge.split(".");
+    if (!isEqual(this.#signed(`${issuedMs}.${nonce}`), challenge)) return false;
+    if (nowMs - Number(issuedMs) >= challengeLifeMs || this.#usedAtMs.has(challenge)) return false;
+    this.#usedAtMs.set(challenge, nowMs);
+    return true;
+  }
+
+  #signed(text: string): string {
+    return `${text}.${createHmac("sha256", this.#key).update(text).digest("hex")}`;
   }
 }

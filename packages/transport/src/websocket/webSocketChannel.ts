@@ -5,7 +5,7 @@
  * what happened first: our close, the other side's FIN or RST, or a failure.
  */
 import type { Socket } from "node:net";
-import type { Channel, ChannelHandlers, CloseCause } from "@quorate/raft";
+import type { Channel, ChannelHandlers, CloseCause, Logger } from "@quorate/raft";
 import type { RawData, WebSocket } from "ws";
 import { asText } from "../codec/fields.ts";
 import type { Liveness, Living } from "./liveness.ts";
@@ -15,6 +15,7 @@ import { seal, unseal } from "./sealedFrame.ts";
 const normalClosure = 1_000;
 const protocolError = 1_002;
 const unsupportedData = 1_003;
+const internalError = 1_011;
 
 const maxCloseReasonBytes = 120;
 
@@ -29,17 +30,25 @@ interface End {
 export class WebSocketChannel implements Channel, Living {
   readonly #webSocket: WebSocket;
   readonly #socket: Socket;
+  readonly #logger: Logger;
   #handlers: ChannelHandlers | undefined;
   /** Known as soon as something begins the end; told once the WebSocket has closed. */
   #end: End | undefined;
   #isClosed = false;
 
   /** `webSocket` has just opened. `ended` is called once, when it has closed. */
-  constructor(webSocket: WebSocket, socket: Socket, liveness: Liveness, ended: () => void = () => {}) {
+  constructor(
+    webSocket: WebSocket,
+    socket: Socket,
+    liveness: Liveness,
+    logger: Logger,
+    ended: () => void = () => {},
+  ) {
     this.#webSocket = webSocket;
     this.#socket = socket;
+    this.#logger = logger;
     webSocket.pause();
-    webSocket.on("message", (data, isBinary) => this.#received(data, isBinary));
+    webSocket.on("message", (data, isBinary) => this.guard(() => this.#received(data, isBinary)));
     webSocket.on("error", (error) => this.#begin({ cause: "failed", reason: error.message }));
     webSocket.on("close", (code, reason) => {
       liveness.forget(this);
@@ -86,6 +95,16 @@ export class WebSocketChannel implements Channel, Living {
     this.#webSocket.terminate();
   }
 
+  /** Runs a handler for this connection. If it throws, logs the error and closes only this connection. */
+  guard(handler: () => void): void {
+    try {
+      handler();
+    } catch (error) {
+      this.#logger.error({ err: error, from: this.#socket.remoteAddress }, "A connection handler failed.");
+      this.#finish({ cause: "failed", reason: "internal error" }, internalError);
+    }
+  }
+
   #received(data: RawData, isBinary: boolean): void {
     if (this.#end !== undefined) return;
     if (!isBinary) {
@@ -112,6 +131,7 @@ export class WebSocketChannel implements Channel, Living {
     const handlers = this.#handlers;
     if (handlers === undefined || this.#end === undefined || !this.#isClosed) return;
     this.#handlers = undefined;
-    handlers.closed(this.#end.cause, this.#end.reason);
+    const { cause, reason } = this.#end;
+    this.guard(() => handlers.closed(cause, reason));
   }
 }

@@ -1,0 +1,69 @@
+/**
+ * Keeps web pages away from a listener that requires no credentials.
+ *
+ * A page can reach a private port through DNS rebinding, which shows as a foreign `Host`, or with a cross-origin
+ * request, which shows as a foreign `Origin` (RFC 6455, section 10.2). The port in `Host` is ignored, because proxies
+ * and port mappings change it.
+ */
+import { X509Certificate } from "node:crypto";
+import type { IncomingHttpHeaders } from "node:http";
+import { isIP, isIPv6 } from "node:net";
+import { QuorateError, type Refusal } from "@quorate/raft";
+import { type Address, isLoopback } from "../network/address.ts";
+
+interface HostOptions {
+  readonly allowedHosts: readonly string[];
+  readonly secret: string | undefined;
+  readonly tls:
+    | { readonly cert?: string | Uint8Array; readonly requireClientCertificate?: boolean }
+    | undefined;
+}
+
+/** Returns the refusal for a request, or undefined if the request may be served. */
+export type HostPolicy = (headers: IncomingHttpHeaders) => Refusal | undefined;
+
+export function hostPolicy(listen: Address, options: HostOptions): HostPolicy {
+  const tls = listen.secure ? options.tls : undefined;
+  if (options.secret !== undefined || tls?.requireClientCertificate === true) return () => undefined;
+  const configured = new Set([listen.host, ...options.allowedHosts].map(hostnameOf));
+  const certificate = tls?.cert === undefined ? undefined : new X509Certificate(tls.cert);
+  const isAllowed = (name: string | undefined): boolean => {
+    if (name === undefined) return false;
+    if (isLoopback(name) || configured.has(name) || options.allowedHosts.includes("*")) return true;
+    // An IP address cannot be rebound, and a listener behind NAT cannot know all of its addresses.
+    if (isIP(name) !== 0) return !isLoopback(listen.host);
+    return certificate?.checkHost(name) !== undefined;
+  };
+  return ({ host, origin }) => {
+    // HTTP/1.0 health checks omit the header. Browsers never do.
+    if (host !== undefined && !isAllowed(hostnameOf(host))) {
+      const reason = `Host "${host}" is not allowed. Add its name to allowedHosts (--allowed-hosts), or set a secret.`;
+      return { kind: "refuse", code: "HOST", reason };
+    }
+    if (origin === undefined || origin === `http://${host}` || origin === `https://${host}`) return undefined;
+    return {
+      kind: "refuse",
+      code: "ORIGIN",
+      reason: `Cross-origin requests from "${origin}" are not allowed.`,
+    };
+  };
+}
+
+/** Throws `INVALID_OPTIONS` unless `hosts` is an array of host names, IP addresses or `*`. */
+export function checkAllowedHosts(hosts: readonly string[]): void {
+  if (!Array.isArray(hosts)) throw new QuorateError("INVALID_OPTIONS", "allowedHosts must be an array.");
+  for (const host of hosts) {
+    if (typeof host === "string" && (isIPv6(host) || /^(\*|[\w.-]+|\[[\da-f:.]+\])$/i.test(host))) continue;
+    throw new QuorateError(
+      "INVALID_OPTIONS",
+      `allowedHosts contains "${String(host)}". Use a host name or IP address without a scheme or port, or "*".`,
+    );
+  }
+}
+
+/** Returns the normalized name without port, brackets or trailing dot, or undefined if `host` is malformed. */
+function hostnameOf(host: string): string | undefined {
+  const authority = isIPv6(host) ? `[${host}]` : host;
+  if (!/^(\w[\w.-]*|\[[\da-f:.]+\])(:\d+)?$/i.test(authority)) return undefined;
+  return URL.parse(`http://${authority}`)?.hostname.replace(/^\[|[\].]$/g, "");
+}
