@@ -42,6 +42,15 @@ describe("the options of a node", () => {
     }
   });
 
+  it("take allowed hosts from the command line or the file", async () => {
+    const config = file("node.json", { allowedHosts: ["db"] });
+    expect((await nodeOptions({ ...given, config }, {})).allowedHosts).toEqual(["db"]);
+    expect((await nodeOptions({ ...given, config, "allowed-hosts": "x, y" }, {})).allowedHosts).toEqual([
+      "x",
+      "y",
+    ]);
+  });
+
   it("must list this node among the peers", async () => {
     await expect(nodeOptions({ ...given, peers: "b=ws://h:1,c=ws://h:2" }, {})).rejects.toThrow(
       "--peers names b, c, but not this node, a",

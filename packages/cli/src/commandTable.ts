@@ -33,6 +33,7 @@ export type OptionName =
   | "try"
   | "ttl"
   | "wait"
+  | "allowed-hosts"
   | "base-port"
   | "config"
   | "confirm"
@@ -106,6 +107,7 @@ export const optionTable: Readonly<Record<OptionName, OptionSpec>> = {
   try: flag("do not wait where somebody else has it"),
   ttl: taking("TIME", "how long after its last sign of life it may go to somebody else (default 15s)"),
   wait: taking("TIME", "how long to wait for it (default: as long as it takes)"),
+  "allowed-hosts": taking("NAMES", "without a secret: other host names of this node, separated by commas"),
   "base-port": taking("PORT", "port of node a; b, c … take the next ones (default 7101)"),
   config: taking("FILE", "JSON file with these options; what is given here wins"),
   confirm: taking("ID", "the node whose data it is: yes, make a new cluster of what it has"),
@@ -206,6 +208,7 @@ export const commandTable: Readonly<Record<CommandName, CommandSpec>> = {
       "tls-key",
       "tls-ca",
       "insecure",
+      "allowed-hosts",
     ],
     notes:
       "Logs go to standard error, as JSON lines where that is no terminal. SIGTERM and SIGINT stop the node.",

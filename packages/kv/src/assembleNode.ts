@@ -9,7 +9,7 @@
  * join() gives it real ports and a simulation its own: what is simulated is what ships. Knows no WebSocket, no disk.
  */
 import type { Cluster } from "@quorate/client";
-import { createCluster, type ResolvedClientOptions } from "@quorate/client/internal";
+import { createCluster, pauseFor, type ResolvedClientOptions } from "@quorate/client/internal";
 import type { CommandResult } from "@quorate/client/protocol";
 import {
   type Answer,
@@ -75,6 +75,8 @@ export interface NodeOptions {
   readonly staysWhenRemoved?: boolean;
   /** A node without a cluster asks these members to take it in, before it starts. */
   readonly via?: { readonly endpoints: readonly string[]; readonly votes: boolean };
+  /** Aborts the waits during startup. */
+  readonly signal?: AbortSignal | undefined;
   readonly pid: number;
   /** See `JoinOptions.minRevision`. */
   readonly minRevision?: number | undefined;
@@ -114,7 +116,7 @@ export async function assembleNode(ports: NodePorts, options: NodeOptions): Prom
   let listener: Listener | undefined;
   try {
     if (options.listen !== undefined) {
-      listener = await ports.network.listen(options.listen, (hello) => door.answer(hello));
+      listener = await listenWithRetry(ports, options.listen, door, options.signal);
     }
     const address = options.peers?.[options.id] ?? listener?.address ?? inProcessAddress;
     const loopback = memoryNetwork({ defer: (fn) => ports.clock.defer(fn) });
@@ -134,13 +136,40 @@ export async function assembleNode(ports: NodePorts, options: NodeOptions): Prom
   }
 }
 
+const listenTimeoutMs = 30_000;
+const listenRetryMs = 250;
+
+/** Waits for the network to come up. Failing at once would exhaust a service manager's restart limit in seconds. */
+async function listenWithRetry(
+  { network, clock, logger, hold }: NodePorts,
+  address: string,
+  door: Door,
+  signal: AbortSignal | undefined,
+): Promise<Listener> {
+  const deadlineMs = clock.nowMs() + listenTimeoutMs;
+  for (let attempt = 0; signal?.aborted !== true; attempt += 1) {
+    try {
+      return await network.listen(address, (hello) => door.answer(hello));
+    } catch (error) {
+      if (!(error instanceof QuorateError && error.retryable) || clock.nowMs() >= deadlineMs) throw error;
+      if (attempt === 0) logger.warn({ address }, `${error.message} Retrying for ${listenTimeoutMs} ms.`);
+    }
+    const release = hold?.();
+    await pauseFor(clock, listenRetryMs, signal);
+    release?.();
+  }
+  throw new QuorateError("ABORTED", `Aborted while waiting to listen at ${address}.`, {
+    cause: signal.reason,
+  });
+}
+
 /** How long a node asks to be taken in. */
 const joinTimeoutMs = 30_000;
 
 /** The cluster that took this node in; undefined for one that belongs to a cluster already, or founds one. */
 async function joinedCluster(
   { network, clock, random, logger, log, hold }: NodePorts,
-  { via, client }: NodeOptions,
+  { via, client, signal }: NodeOptions,
   address: string,
 ): Promise<string | undefined> {
   if (via === undefined || log.standing.kind !== "unborn") return undefined;
@@ -149,7 +178,12 @@ async function joinedCluster(
   const { nodeId, incarnation } = log.identity;
   const request = { member: memberId(nodeId, incarnation), endpoint: address, votes: via.votes };
   try {
-    return (await cluster.requestJoin(request, { timeoutMs: joinTimeoutMs })).clusterId;
+    return (
+      await cluster.requestJoin(request, {
+        timeoutMs: joinTimeoutMs,
+        ...(signal === undefined ? {} : { signal }),
+      })
+    ).clusterId;
   } finally {
     await cluster.close();
   }

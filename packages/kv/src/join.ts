@@ -2,11 +2,11 @@
 
 import { holdProcess } from "@quorate/client/internal";
 import {
+  guardLogger,
   type Logger,
   type LogStore,
   type NodeId,
   type Random,
-  silentLogger,
   systemClock,
   systemRandom,
 } from "@quorate/raft";
@@ -23,16 +23,19 @@ import { NodePages } from "./pages/nodePages.ts";
  *
  * Resolves when the node runs, which does not mean that its peers do: requests wait for a leader within their timeout.
  * Rejects `INVALID_OPTIONS`, `ADDRESS_IN_USE`, `DIRECTORY_IN_USE`, `WRONG_DIRECTORY`, `DATA_LOST` or `STORAGE_FAILED`.
+ * If the listen address is not available yet, waits up to 30 s for it and then rejects `UNAVAILABLE`.
  */
 export async function join(options: JoinOptions): Promise<NodeCluster> {
-  const { node, nodeId, dataDir } = resolveJoinOptions(options);
-  const { logger = silentLogger, clock = systemClock(), random = systemRandom() } = options;
+  const { node, nodeId, dataDir, allowedHosts } = resolveJoinOptions(options);
+  const logger = guardLogger(options.logger);
+  const { clock = systemClock(), random = systemRandom() } = options;
   const { secret, tls } = options;
   const pages = new NodePages();
   const network =
     options.network ??
     websocketNetwork({
       logger,
+      allowedHosts,
       pages: (request) => pages.answer(request),
       ...(secret === undefined ? {} : { secret }),
       ...(tls === undefined ? {} : { tls }),

@@ -47,6 +47,14 @@ export interface JoinOptions {
   readonly tls?: TlsOptions;
   /** Listen off the loopback with neither TLS nor a secret: anyone who reaches the port can read and write. */
   readonly insecure?: boolean;
+  /**
+   * Additional host names, without ports, under which this node may be reached if it requires neither a secret nor
+   * client certificates. Other `Host` headers get HTTP 403, which prevents DNS rebinding. Loopback names and this
+   * node's own addresses are always allowed. `"*"` allows any name.
+   */
+  readonly allowedHosts?: readonly string[] | undefined;
+  /** Aborts the wait for the listen address or for the cluster in `via`. Has no effect once the node has started. */
+  readonly signal?: AbortSignal | undefined;
   /** Silent by default; pino fits. */
   readonly logger?: Logger;
   /** Default 50. */
@@ -90,6 +98,7 @@ export interface SnapshotOptions {
 export interface ResolvedJoin {
   readonly node: NodeOptions;
   readonly nodeId: NodeId;
+  readonly allowedHosts: readonly string[];
   /** Undefined: in memory. */
   readonly dataDir: string | undefined;
 }
@@ -124,8 +133,13 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
     ...(via === undefined ? {} : { via }),
     pid: process.pid,
     minRevision: resolveMinRevision(options),
+    signal: options.signal,
   };
-  return Object.freeze({ node: Object.freeze(node), nodeId: id, dataDir });
+  const { allowedHosts: hosts = [] } = options;
+  if (!Array.isArray(hosts)) throw invalid("allowedHosts must be an array");
+  const advertised = peers?.[id];
+  const allowedHosts = advertised === undefined ? hosts : [...hosts, parseAddress(advertised).host];
+  return Object.freeze({ node: Object.freeze(node), nodeId: id, allowedHosts, dataDir });
 }
 
 function resolveMinRevision({ minRevision = 0 }: JoinOptions): number {

@@ -14,6 +14,8 @@ const join: OptionNames<JoinOptions> = {
   secret: true,
   tls: true,
   insecure: true,
+  allowedHosts: true,
+  signal: true,
   logger: true,
   heartbeatMs: true,
   electionTimeoutMs: true,

@@ -23,6 +23,7 @@ export interface ConfigFile {
     | { readonly cert: string; readonly key: string; readonly ca?: string | undefined }
     | undefined;
   readonly insecure?: boolean | undefined;
+  readonly allowedHosts?: readonly string[] | undefined;
   readonly electionTimeoutMs?: { readonly min: number; readonly max: number } | undefined;
   readonly heartbeatMs?: number | undefined;
   readonly minRevision?: number | undefined;
@@ -83,6 +84,7 @@ const fields = v.strictObject(
       ),
     ),
     insecure: v.optional(v.boolean("must be true or false")),
+    allowedHosts: v.optional(v.array(text("a host name"), "must be a list of host names")),
     electionTimeoutMs: v.optional(
       v.strictObject({ min: milliseconds, max: milliseconds }, wrongObject("an object with min and max")),
     ),

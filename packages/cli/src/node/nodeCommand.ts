@@ -95,6 +95,7 @@ async function openNode(options: NodeOptions, logger: NodeLogger): Promise<NodeC
     dataDir,
     logger,
     insecure,
+    allowedHosts: options.allowedHosts,
     ...(peers === undefined ? {} : { peers }),
     ...(via === undefined ? {} : { via, learner }),
     ...(secret === undefined ? {} : { secret }),

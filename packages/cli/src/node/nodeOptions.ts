@@ -39,6 +39,7 @@ export interface NodeOptions {
   readonly secret: string | undefined;
   readonly tls: TlsOptions | undefined;
   readonly insecure: boolean;
+  readonly allowedHosts: readonly string[] | undefined;
   readonly electionTimeoutMs: { readonly min: number; readonly max: number } | undefined;
   readonly heartbeatMs: number | undefined;
   readonly minRevision: number | undefined;
@@ -77,6 +78,10 @@ export async function nodeOptions(
     secret: readSecret(textOption(given, "secret-file") ?? file.secretFile, environment, "--secret-file"),
     tls,
     insecure: given.insecure === true || file.insecure === true,
+    allowedHosts:
+      textOption(given, "allowed-hosts")
+        ?.split(",")
+        .map((host) => host.trim()) ?? file.allowedHosts,
     electionTimeoutMs: file.electionTimeoutMs,
     heartbeatMs: file.heartbeatMs,
     priority: integerOption(given, "priority", { from: 1, to: maxPriority }) ?? file.priority,

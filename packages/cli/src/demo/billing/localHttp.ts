@@ -18,21 +18,30 @@ export async function serveJson(
   answer: (path: string, body: unknown, headers: IncomingMessage["headers"]) => Promise<JsonAnswer>,
 ): Promise<LocalService> {
   const server = createServer((request, response) => {
-    void respond(request).then(({ status, body }) => {
-      response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
-    });
+    void respond(request)
+      .then(({ status, body }) => {
+        response.writeHead(status, { "content-type": "application/json" }).end(JSON.stringify(body));
+      })
+      .catch(() => response.destroy());
   });
 
   async function respond(request: IncomingMessage): Promise<JsonAnswer> {
+    const { host, origin } = request.headers;
+    if (host !== `127.0.0.1:${port}` || origin !== undefined) {
+      return { status: 403, body: { error: { message: "Requests from web pages are not allowed." } } };
+    }
+    let status = 400;
     try {
-      return await answer(request.url ?? "/", await bodyOf(request), request.headers);
+      const body = await bodyOf(request);
+      status = 500;
+      return await answer(request.url ?? "/", body, request.headers);
     } catch (error) {
-      return { status: 500, body: { error: { message: String(error) } } };
+      return { status, body: { error: { message: String(error) } } };
     }
   }
 
   await new Promise<void>((resolve, reject) => {
-    server.once("error", reject).listen(0, "127.0.0.1", resolve);
+    server.on("error", reject).listen(0, "127.0.0.1", resolve);
   });
   const { port } = server.address() as { port: number };
   return {
