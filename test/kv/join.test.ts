@@ -197,6 +197,22 @@ describe("a node that joins where the others cannot reach it", () => {
   });
 });
 
+describe("a node that joins from behind a proxy", () => {
+  it("becomes a voter at its advertised address", async () => {
+    const network = memoryNetwork();
+    const listen = "ws://0.0.0.0:9000";
+    const [first] = await three({
+      ...network,
+      dial: (to, ...more) => network.dial(to === good ? listen : to, ...more),
+    });
+    const options = { id: "d", via: [peers.a], memory: true, network, insecure: true, listen };
+    expect((await errorFrom(join(options))).message).toContain("Set advertise");
+    expect(kept(await join({ ...options, advertise: good })).node.address).toBe(good);
+    const voters = () => first?.node.status().configuration?.voters ?? [];
+    await until(() => voters().some(({ address }) => address === good), "d is a voter");
+  });
+});
+
 describe("a node that is removed", () => {
   it("answers whoever asked for it over itself, closes, says why, and ends what is under way", async () => {
     const clusters = await three(memoryNetwork());

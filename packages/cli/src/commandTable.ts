@@ -63,6 +63,7 @@ export type OptionName =
   | "limit"
   | "list"
   | "listen"
+  | "advertise"
   | "log-level"
   | "minimize"
   | "no-table"
@@ -143,6 +144,7 @@ export const optionTable: Readonly<Record<OptionName, OptionSpec>> = {
   limit: taking("N", "pairs on a page, 1 to 10000 (default 1000)"),
   list: flag("show profiles, invariants and required marks, and run nothing"),
   listen: taking("ADDRESS", "ws://host:port (wss:// with TLS) to listen at"),
+  advertise: taking("ADDRESS", "with --join: the address that others connect to (default: --listen)"),
   "log-level": taking("LEVEL", "debug, info, warn, error or silent (node: info, cluster: warn)"),
   minimize: flag("make the schedule of a violation as small as it goes"),
   "no-table": flag("print plain lines on a terminal too"),
@@ -197,6 +199,7 @@ export const commandTable: Readonly<Record<CommandName, CommandSpec>> = {
       "listen",
       "peers",
       "join",
+      "advertise",
       "learner",
       "priority",
       "min-revision",

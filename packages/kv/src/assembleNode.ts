@@ -74,7 +74,11 @@ export interface NodeOptions {
    */
   readonly staysWhenRemoved?: boolean;
   /** A node without a cluster asks these members to take it in, before it starts. */
-  readonly via?: { readonly endpoints: readonly string[]; readonly votes: boolean };
+  readonly via?: {
+    readonly endpoints: readonly string[];
+    readonly votes: boolean;
+    readonly advertise?: string;
+  };
   /** Aborts the waits during startup. */
   readonly signal?: AbortSignal | undefined;
   readonly pid: number;
@@ -118,7 +122,8 @@ export async function assembleNode(ports: NodePorts, options: NodeOptions): Prom
     if (options.listen !== undefined) {
       listener = await listenWithRetry(ports, options.listen, door, options.signal);
     }
-    const address = options.peers?.[options.id] ?? listener?.address ?? inProcessAddress;
+    const address =
+      options.peers?.[options.id] ?? options.via?.advertise ?? listener?.address ?? inProcessAddress;
     const loopback = memoryNetwork({ defer: (fn) => ports.clock.defer(fn) });
     const near = await loopback.listen(address, (hello) => door.answer(hello));
     const joins = await joinedCluster(ports, options, address);

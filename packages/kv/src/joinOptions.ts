@@ -38,6 +38,11 @@ export interface JoinOptions {
   readonly learner?: boolean;
   /** Where to listen, for peers and clients. Default: this node's address in `peers`; without peers, nowhere. */
   readonly listen?: string;
+  /**
+   * With `via`: the address at which members and clients reach this node, for example through a proxy or a container's
+   * published port. Default: `listen`. With `peers`, the node advertises its entry in that list.
+   */
+  readonly advertise?: string;
   /** Where the node keeps its log. A node alone that has none keeps everything in memory. */
   readonly dataDir?: string;
   /** Keeps everything in memory: for tests. Such a node of several cannot come back after it was stopped. */
@@ -137,7 +142,7 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
   };
   const { allowedHosts: hosts = [] } = options;
   if (!Array.isArray(hosts)) throw invalid("allowedHosts must be an array");
-  const advertised = peers?.[id];
+  const advertised = peers?.[id] ?? via?.advertise;
   const allowedHosts = advertised === undefined ? hosts : [...hosts, parseAddress(advertised).host];
   return Object.freeze({ node: Object.freeze(node), nodeId: id, allowedHosts, dataDir });
 }
@@ -173,8 +178,10 @@ function resolvePeers(
   return Object.freeze(peers);
 }
 
-function resolveVia({ id, via, learner, peers, listen, dataDir, memory }: JoinOptions): NodeOptions["via"] {
+function resolveVia(options: JoinOptions): NodeOptions["via"] {
+  const { id, via, learner, peers, listen, advertise, dataDir, memory } = options;
   if (via === undefined) {
+    if (advertise !== undefined) throw invalid("advertise requires via. Otherwise, set the address in peers");
     if (learner) throw invalid("learner is for a node that joins a running cluster: say which with via");
     return undefined;
   }
@@ -186,14 +193,21 @@ function resolveVia({ id, via, learner, peers, listen, dataDir, memory }: JoinOp
   if (parseAddress(listen).port === 0) {
     throw invalid(`listen is ${listen}, but a member has to be found at the same port again: name one`);
   }
-  if (/^wss?:\/\/(0\.0\.0\.0|\[::\]):/.test(listen)) {
-    throw invalid(`listen is ${listen}, which is no address for others: name the one that the members reach`);
+  const address = formatAddress(parseAddress(advertise ?? listen));
+  if (/^wss?:\/\/(0\.0\.0\.0|\[::\]):|:0$/.test(address)) {
+    throw invalid(
+      `Other members cannot connect to ${address}. Set advertise to an address that they can reach`,
+    );
   }
   if (dataDir === undefined && memory !== true) {
     throw invalid(`Node ${id} joins a cluster and has no dataDir to keep its promises in`);
   }
   const { endpoints } = resolveClientOptions({ endpoints: via });
-  return Object.freeze({ endpoints, votes: learner !== true });
+  return Object.freeze({
+    endpoints,
+    votes: learner !== true,
+    ...(advertise === undefined ? {} : { advertise: address }),
+  });
 }
 
 function resolveListen(

@@ -9,6 +9,7 @@ const join: OptionNames<JoinOptions> = {
   via: true,
   learner: true,
   listen: true,
+  advertise: true,
   dataDir: true,
   memory: true,
   secret: true,

@@ -13,6 +13,7 @@ import { logLevels } from "./nodeLogger.ts";
 export interface ConfigFile {
   readonly id?: string | undefined;
   readonly listen?: string | undefined;
+  readonly advertise?: string | undefined;
   readonly peers?: Readonly<Record<string, string>> | undefined;
   readonly join?: readonly string[] | undefined;
   readonly learner?: boolean | undefined;
@@ -57,6 +58,7 @@ const fields = v.strictObject(
   {
     id: v.optional(text("this node's name, a text")),
     listen: v.optional(text("an address like ws://10.0.0.1:7101")),
+    advertise: v.optional(text("an address like ws://10.0.0.1:7101")),
     peers: v.optional(
       v.pipe(
         plainObject("an object of node ids and addresses"),

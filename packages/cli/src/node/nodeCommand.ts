@@ -98,6 +98,7 @@ async function openNode(options: NodeOptions, logger: NodeLogger): Promise<NodeC
     allowedHosts: options.allowedHosts,
     ...(peers === undefined ? {} : { peers }),
     ...(via === undefined ? {} : { via, learner }),
+    ...(options.advertise === undefined ? {} : { advertise: options.advertise }),
     ...(secret === undefined ? {} : { secret }),
     ...(tls === undefined ? {} : { tls }),
     ...(electionTimeoutMs === undefined ? {} : { electionTimeoutMs }),

@@ -33,6 +33,7 @@ export interface NodeOptions {
   readonly peers: Readonly<Record<string, string>> | undefined;
   /** Addresses of members of the cluster to join. */
   readonly via: readonly string[] | undefined;
+  readonly advertise: string | undefined;
   readonly learner: boolean;
   readonly dataDir: string;
   readonly logLevel: LogLevel;
@@ -65,6 +66,12 @@ export async function nodeOptions(
     throw new UsageError("--learner is for a node that joins: give --join too.");
   const tls = chooseTls(given, file);
   checkScheme(listen, "--listen", tls);
+  const advertise = textOption(given, "advertise") ?? file.advertise;
+  if (advertise !== undefined) {
+    if (via === undefined)
+      throw new UsageError("--advertise requires --join. Otherwise, set the address in --peers.");
+    checkScheme(checkAddress(advertise, "--advertise"), "--advertise", tls);
+  }
   for (const [peer, address] of Object.entries(peers ?? {})) checkScheme(address, `the peer ${peer}`, tls);
   for (const address of via ?? []) checkScheme(address, "--join", tls);
   return Object.freeze({
@@ -72,6 +79,7 @@ export async function nodeOptions(
     listen,
     peers,
     via,
+    advertise,
     learner,
     dataDir: resolve(required(textOption(given, "data-dir") ?? file.dataDir, "--data-dir", "dataDir")),
     logLevel: chooseLogLevel(textOption(given, "log-level") ?? file.logLevel ?? "info"),
