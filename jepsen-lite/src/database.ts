@@ -13,6 +13,18 @@ export interface NodeAddress {
   readonly dataDir: string;
 }
 
+/** How to start a Quorate node. Other databases ignore these settings. */
+export interface NodeSettings {
+  /** The directory that contains the build: this repository, or a mutated copy. */
+  readonly root: string;
+  /** Runs the node in an application that calls `join()` instead of running `quorate node`. */
+  readonly embedded: boolean;
+  /** Joins the running cluster of the members instead of bootstrapping one with them. */
+  readonly joins: boolean;
+  /** The upper end of the election timeout range. */
+  readonly electionTimeoutMs: number;
+}
+
 export interface NodeStatus {
   readonly isLeader: boolean;
   readonly term: number;
@@ -25,7 +37,7 @@ export interface Database<Client = unknown> {
   readonly requires?: Readonly<Record<string, string>>;
   readonly workloads: Readonly<Record<string, Workload<Client>>>;
   /** Returns the command line that starts or restarts `node` as one of `members`. */
-  command(node: NodeAddress, members: readonly NodeAddress[]): readonly string[];
+  command(node: NodeAddress, members: readonly NodeAddress[], settings: NodeSettings): readonly string[];
   /** Returns the id of the node that sent this HTTP request head to a proxy, or undefined for a client. */
   caller(head: string, members: readonly NodeAddress[]): string | undefined;
   /** Opens a client. Each worker receives the nodes in a different order. */

@@ -1,11 +1,11 @@
 /** A node inside an application: failing callbacks, host names, and a network that comes up late. */
 import { connect } from "@quorate/client";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join } from "@quorate/kv";
 import type { AssembledNode } from "@quorate/kv/internal";
 import { type Clock, type Network, QuorateError, systemClock } from "@quorate/raft";
 import { memoryNetwork } from "@quorate/transport";
 import { describe, expect, it, vi } from "vitest";
-import { freePortBlock } from "../process/rig/ports.ts";
 import { overTcp } from "../transport/tcp.ts";
 
 const listen = "ws://127.0.0.1:0";

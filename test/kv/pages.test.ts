@@ -3,12 +3,12 @@ import { readFileSync } from "node:fs";
 import { request } from "node:http";
 import { join as pathOf } from "node:path";
 import { metricsText } from "@quorate/client/internal";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join, type NodeCluster } from "@quorate/kv";
 import { NodePages } from "@quorate/kv/internal";
 import { systemClock } from "@quorate/raft";
 import { afterEach, describe, expect, it } from "vitest";
 import { watchPage } from "../../packages/kv/src/pages/watchPage.ts";
-import { freePortBlock } from "../process/rig/ports.ts";
 
 const ended: NodeCluster[] = [];
 

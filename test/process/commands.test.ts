@@ -3,10 +3,10 @@ import { execFile, spawn } from "node:child_process";
 import { mkdtemp, open, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { authority, certificate, key } from "../transport/certificates.ts";
 import { NodeProcess, quorateCommand } from "./rig/nodeProcess.ts";
-import { freePortBlock } from "./rig/ports.ts";
 
 interface Result {
   readonly code: number;

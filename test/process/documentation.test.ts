@@ -3,10 +3,10 @@ import { execFile } from "node:child_process";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { promisify } from "node:util";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { allCodeBlocks, type CodeBlock } from "../docs/codeBlocks.ts";
 import { filesBelow, root } from "../tidy/houseFiles.ts";
-import { freePortBlock } from "./rig/ports.ts";
 import { SupervisorProcess } from "./rig/supervisorProcess.ts";
 
 const run = promisify(execFile);

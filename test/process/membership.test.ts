@@ -2,11 +2,11 @@
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Cluster, MemberList } from "@quorate/client";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { describe, expect, it } from "vitest";
 import { tally } from "./rig/history.ts";
 import { Load } from "./rig/load.ts";
 import { NodeProcess } from "./rig/nodeProcess.ts";
-import { freePortBlock } from "./rig/ports.ts";
 import { RealCluster } from "./rig/realCluster.ts";
 import { expectKept } from "./rig/verification.ts";
 import { until } from "./rig/waiting.ts";

@@ -4,9 +4,9 @@ import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "@quorate/client";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { NodeProcess, quorateCommand } from "./rig/nodeProcess.ts";
-import { freePortBlock } from "./rig/ports.ts";
 import { until } from "./rig/waiting.ts";
 
 interface Result {

@@ -1,12 +1,12 @@
 /** Real nodes that take snapshots every few entries: one joins by one, all start from their own, logs stay short. */
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { examine, type Report } from "@quorate/storage";
 import { describe, expect, it } from "vitest";
 import { tally } from "./rig/history.ts";
 import { Load } from "./rig/load.ts";
 import { NodeProcess } from "./rig/nodeProcess.ts";
-import { freePortBlock } from "./rig/ports.ts";
 import { RealCluster } from "./rig/realCluster.ts";
 import { expectKept } from "./rig/verification.ts";
 import { until } from "./rig/waiting.ts";

@@ -2,11 +2,11 @@
 import { randomBytes } from "node:crypto";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
 import { NodeProcess } from "./rig/nodeProcess.ts";
 import { sealed } from "./rig/nodeSpeaker.ts";
-import { freePortBlock } from "./rig/ports.ts";
 import { RealCluster } from "./rig/realCluster.ts";
 import { until, within } from "./rig/waiting.ts";
 

@@ -5,9 +5,9 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { quorateCommand } from "./rig/nodeProcess.ts";
-import { freePortBlock } from "./rig/ports.ts";
 import { commandLineOf, isAlive, type SupervisedNode, SupervisorProcess } from "./rig/supervisorProcess.ts";
 import { until } from "./rig/waiting.ts";
 

@@ -6,11 +6,11 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Cluster, connect } from "@quorate/client";
+import { LinkProxy } from "@quorate/jepsen-lite/runner/linkProxy";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import type { FoundPair } from "./history.ts";
-import { LinkProxy } from "./linkProxy.ts";
 import { NodeProcess } from "./nodeProcess.ts";
 import { NodeSpeaker, type NodeView } from "./nodeSpeaker.ts";
-import { freePortBlock } from "./ports.ts";
 import { until, within } from "./waiting.ts";
 
 export interface RealClusterOptions {

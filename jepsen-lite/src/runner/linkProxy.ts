@@ -22,7 +22,7 @@ export interface LinkPolicy {
   readonly bytesPerSecond: number;
 }
 
-const openPolicy: LinkPolicy = { mode: "open", delayMs: 0, bytesPerSecond: Number.POSITIVE_INFINITY };
+export const openPolicy: LinkPolicy = { mode: "open", delayMs: 0, bytesPerSecond: Number.POSITIVE_INFINITY };
 
 /** The caller's name where it is no node. */
 export const clientName = "client";
@@ -104,8 +104,13 @@ export class LinkProxy {
   readonly #policies = new Map<string, LinkPolicy>();
   readonly #calls = new Set<Call>();
   readonly #unknown = new Set<Socket>();
+  readonly #identify: (head: string) => string | undefined;
+  /** The number of TCP chunks that were held or delayed, plus the number of connections that a policy reset. */
+  disruptions = 0;
 
-  constructor(targetPort: number) {
+  /** `identify` returns the node that sent an HTTP request head, or undefined for a client. */
+  constructor(targetPort: number, identify: (head: string) => string | undefined = quorateCaller) {
+    this.#identify = identify;
     this.#targetPort = targetPort;
     this.#server = createServer((socket) => this.#accept(socket));
   }
@@ -122,7 +127,9 @@ export class LinkProxy {
     this.#policies.set(caller, { ...this.#policyOf(caller), ...change });
     for (const call of this.#calls) {
       if (call.caller !== caller) continue;
-      if (this.#policyOf(caller).mode === "reset") this.#reset(call);
+      const { mode } = this.#policyOf(caller);
+      if (mode === "reset") this.disruptions += 1;
+      if (mode === "reset" || (mode === "open" && call.far.destroyed)) this.#reset(call);
       call.forward.flow();
       call.backward.flow();
     }
@@ -155,13 +162,14 @@ export class LinkProxy {
       if (!head.includes(headEnd) && head.length < maxHeadBytes) return;
       near.off("data", read);
       this.#unknown.delete(near);
-      this.#connect(near, callerIn(head.toString("latin1")), head);
+      this.#connect(near, this.#identify(head.toString("latin1")) ?? clientName, head);
     };
     near.on("data", read);
   }
 
   #connect(near: Socket, caller: string, head: Buffer): void {
     if (this.#policyOf(caller).mode === "reset") {
+      this.disruptions += 1;
       near.resetAndDestroy();
       return;
     }
@@ -180,6 +188,9 @@ export class LinkProxy {
     far.on("error", () => this.#reset(call));
     // Behind a frozen link nobody learns that the other side has gone.
     for (const socket of [near, far]) {
+      socket.on("data", () => {
+        if (policy().mode === "frozen" || policy().delayMs > 0) this.disruptions += 1;
+      });
       socket.on("close", () => {
         if (this.#policyOf(caller).mode !== "frozen") this.#reset(call);
         else if (socket === near) this.#reset(call);
@@ -196,6 +207,6 @@ export class LinkProxy {
 }
 
 /** A node shows its id when it dials; a client shows none. */
-function callerIn(head: string): string {
-  return /^[^\r\n:]*\bnode:[ \t]*([A-Za-z0-9_-]+)\r$/m.exec(head)?.[1] ?? clientName;
+export function quorateCaller(head: string): string | undefined {
+  return /^[^\r\n:]*\bnode:[ \t]*([A-Za-z0-9_-]+)\r$/m.exec(head)?.[1];
 }

@@ -1,0 +1,88 @@
+/** Quorate as the system under test, through its command, its HTTP endpoints and its public client. */
+import { createHash } from "node:crypto";
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { type Cluster, connect } from "quorate";
+import type { Database, NodeAddress } from "../database.ts";
+import { quorateCaller } from "../runner/linkProxy.ts";
+import { workloads } from "../workloads/index.ts";
+
+/** Returns the address of the node's proxy. */
+export function endpointOf(node: NodeAddress): string {
+  return `ws://127.0.0.1:${node.proxyPort}`;
+}
+
+export function quorateCommand(root: string): readonly string[] {
+  return [process.execPath, join(root, "packages/cli/bin/quorate.js")];
+}
+
+/** Fetches a node's metrics and returns a function that looks one up. That function throws if it is missing. */
+export async function metricsOf(node: NodeAddress, signal: AbortSignal): Promise<(name: string) => number> {
+  const response = await fetch(`http://127.0.0.1:${node.port}/metrics`, { signal });
+  const lines = (await response.text()).split("\n");
+  return (name) => {
+    const line = lines.find((candidate) => candidate.startsWith(`${name} `));
+    if (line === undefined) throw new Error(`Node ${node.id} does not report ${name}.`);
+    return Number(line.slice(name.length));
+  };
+}
+
+export const quorate: Database<Cluster> = {
+  workloads,
+  caller: quorateCaller,
+
+  command(node, members, { root, embedded, joins, electionTimeoutMs }) {
+    const config = {
+      id: node.id,
+      listen: `ws://127.0.0.1:${node.port}`,
+      dataDir: node.dataDir,
+      electionTimeoutMs: { min: Math.floor(electionTimeoutMs / 2), max: electionTimeoutMs },
+      // With frequent snapshots, faults also hit log compaction and snapshot transfers.
+      snapshots: { everyEntries: 500, keptEntries: 50 },
+      ...(joins
+        ? { [embedded ? "via" : "join"]: members.map(endpointOf), advertise: endpointOf(node) }
+        : { peers: Object.fromEntries(members.map((member) => [member.id, endpointOf(member)])) }),
+    };
+    if (embedded) {
+      return [
+        process.execPath,
+        join(root, "jepsen-lite/dist/databases/embeddedNode.js"),
+        JSON.stringify(config),
+      ];
+    }
+    writeFileSync(`${node.dataDir}.json`, JSON.stringify(config));
+    return [...quorateCommand(root), "node", "--config", `${node.dataDir}.json`];
+  },
+
+  async connect(nodes) {
+    return connect({ endpoints: nodes.map(endpointOf), requestTimeoutMs: 3_000, sessionTtlMs: 4_000 });
+  },
+
+  async status(node, signal) {
+    const metric = await metricsOf(node, signal);
+    const readiness = await fetch(`http://127.0.0.1:${node.port}/readyz`, { signal });
+    await readiness.text();
+    return {
+      isLeader: metric('quorate_raft_role{role="leader"}') === 1,
+      term: metric("quorate_raft_term"),
+      ready: readiness.ok && metric("quorate_raft_mute") === 0,
+    };
+  },
+
+  async hash(node) {
+    // A client that only reads locally never discovers the other members, so every page comes from this node.
+    await using client = connect({ endpoints: [`ws://127.0.0.1:${node.port}`] });
+    const hash = createHash("sha256");
+    let page = await client.kv.list({ prefix: "" }, { consistency: "local" });
+    const { revision } = page;
+    for (;;) {
+      for (const { key, bytes, format, createRevision, modRevision, version, session } of page.entries) {
+        hash
+          .update(JSON.stringify([key, format, createRevision, modRevision, version, session]))
+          .update(bytes);
+      }
+      if (page.cursor === undefined) return { revision, hash: hash.digest("hex") };
+      page = await client.kv.list({ prefix: "" }, { consistency: "local", revision, cursor: page.cursor });
+    }
+  },
+};

@@ -1,0 +1,116 @@
+/** Clock nemeses. Each restarts a node under libfaketime and makes it the leader, because the leader expires leases. */
+import { existsSync, readdirSync, renameSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { metricsOf } from "../databases/quorate.ts";
+import { poll, retry } from "../runner/recorder.ts";
+import type { Environment } from "../runner/sandbox.ts";
+import type { TestNode } from "../runner/testCluster.ts";
+import { connectAdmin, type Fault, type FaultContext, type Nemesis, selectOne } from "./nemesis.ts";
+
+function findLibrary(): string | undefined {
+  if (process.platform !== "linux") return undefined;
+  return [
+    "/usr/lib",
+    "/usr/lib64",
+    "/usr/local/lib",
+    ...readdirSync("/usr/lib").map((name) => `/usr/lib/${name}`),
+  ]
+    .map((folder) => join(folder, "faketime/libfaketimeMT.so.1"))
+    .find((path) => existsSync(path));
+}
+
+const faketime: Omit<Nemesis, "inject"> = {
+  scope: "nodes",
+  missing: () => (findLibrary() === undefined ? "Linux and libfaketime (Debian: libfaketime)" : undefined),
+};
+
+async function withFakeClock(
+  context: FaultContext,
+  environment: Environment,
+  observe: (node: TestNode) => Promise<Fault["effect"]>,
+): Promise<Fault> {
+  const node = selectOne(context);
+  await node.child.stop("SIGTERM");
+  node.start({
+    ...environment,
+    LD_PRELOAD: `${node.environment.LD_PRELOAD ?? ""} ${findLibrary()}`,
+    // A killed process would leave its shared memory behind.
+    FAKETIME_DISABLE_SHM: "1",
+  });
+  await context.cluster.healthy();
+  await using admin = connectAdmin(context);
+  await retry(`${node.id} to become the leader`, context.options.recoveryBound * 1_000, () =>
+    admin.transferLeadership({ target: node.id }),
+  );
+  const effect = await observe(node);
+  await node.child.stop("SIGTERM");
+  node.start();
+  return { targets: [node.id], effect };
+}
+
+/** Moves the wall clock forwards and backwards by up to a day. The node's HTTP Date header shows the effect. */
+export const clockJump: Nemesis = {
+  ...faketime,
+  inject(context) {
+    const file = join(context.sandbox.directory, "clock-offset");
+    const setOffset = (offset: string): void => {
+      writeFileSync(`${file}.new`, offset);
+      renameSync(`${file}.new`, file);
+    };
+    setOffset("+0");
+    const environment = {
+      FAKETIME_TIMESTAMP_FILE: file,
+      FAKETIME_NO_CACHE: "1",
+      FAKETIME_DONT_FAKE_MONOTONIC: "1",
+    };
+    return withFakeClock(context, environment, async (node) => {
+      const observed: string[] = [];
+      for (const sign of context.random.shuffled(["+", "-"])) {
+        const offset = `${sign}${context.random.between(60, 86_400)}`;
+        setOffset(offset);
+        await sleep(context.durationMs / 2);
+        const hasJumped = async () => Math.abs((await wallClockOffset(node)) - Number(offset)) < 10;
+        if (await poll(3_000, hasJumped)) observed.push(`${offset} s`);
+      }
+      return observed.length > 0 && `the wall clock was off by ${observed.join(", then ")}`;
+    });
+  },
+};
+
+/** In seconds. */
+async function wallClockOffset({ address }: TestNode): Promise<number> {
+  const response = await fetch(`http://127.0.0.1:${address.port}/healthz`, {
+    signal: AbortSignal.timeout(10_000),
+  });
+  await response.text();
+  return (Date.parse(response.headers.get("date") ?? "") - Date.now()) / 1_000;
+}
+
+/**
+ * Changes the rate of all clocks of a node, including the monotonic clock. Leases are safe with any slow leader, but
+ * assume that its clock is at most 2% fast. The time that the node reports as leader shows the effect.
+ */
+export const clockDrift: Nemesis = {
+  ...faketime,
+  async inject(context) {
+    const rate = context.random.pick([0.5, 0.8, 1.019, 1.5]);
+    const fault = await withFakeClock(
+      context,
+      { FAKETIME: `+0 x${rate}`, FAKETIME_DONT_FAKE_MONOTONIC: "0" },
+      async (node) => {
+        const sample = async () => {
+          const metric = await metricsOf(node.address, AbortSignal.timeout(10_000));
+          return { fake: metric("quorate_raft_leader_tenure_seconds") * 1_000, real: performance.now() };
+        };
+        const start = await sample();
+        await sleep(context.durationMs);
+        const end = await sample();
+        const measured = (end.fake - start.fake) / (end.real - start.real);
+        const matches = Math.abs(measured - rate) < Math.abs(1 - rate) / 2;
+        return matches && `the monotonic clock ran at ${measured.toFixed(3)} times real time`;
+      },
+    );
+    return rate > 1.02 ? { ...fault, exceedsClockBound: true } : fault;
+  },
+};

@@ -1,0 +1,154 @@
+/** Nemeses that do an operator's work under load: membership changes, leadership transfers, backup and restore. */
+import { rm } from "node:fs/promises";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { QuorateError } from "quorate";
+import { endpointOf, quorateCommand } from "../databases/quorate.ts";
+import { retry, withTimeout } from "../runner/recorder.ts";
+import type { TestNode } from "../runner/testCluster.ts";
+import { connectAdmin, idsOf, type Nemesis, select, selectOne, type Test } from "./nemesis.ts";
+
+const removedExit = 6;
+
+function wipe(node: TestNode): Promise<void> {
+  return rm(node.address.dataDir, { recursive: true, force: true });
+}
+
+function spareOf({ cluster }: Test): TestNode {
+  return cluster.nodes.find((node) => !cluster.members.includes(node)) as TestNode;
+}
+
+/** Starts a stopped node with an empty directory and waits until it is a voter. Returns the evidence. */
+export async function addMember(test: Test, node: TestNode): Promise<string> {
+  const { cluster } = test;
+  const timeoutMs = test.options.recoveryBound * 1_000;
+  const others = cluster.members.filter((member) => member !== node);
+  await using admin = connectAdmin(test);
+  const before = await retry("the member list", timeoutMs, () => admin.members.list());
+  await wipe(node);
+  node.configure("join", others);
+  node.start();
+  cluster.members = cluster.nodes.filter((member) => member === node || others.includes(member));
+  return await retry(`${node.id} to become a voter`, timeoutMs, async () => {
+    const { members, index } = await admin.members.list();
+    const entries = members.filter(({ id }) => id === node.id);
+    const isOld = entries.some((entry) => before.members.some(({ member }) => member === entry.member));
+    if (isOld || entries[0]?.role !== "voter") throw new Error(`the members are ${JSON.stringify(members)}.`);
+    return `${node.id} became a voter at index ${index}`;
+  });
+}
+
+/** Removes a member, which must then exit by itself. Returns the evidence. */
+async function removeMember(test: Test, node: TestNode): Promise<string> {
+  const timeoutMs = test.options.recoveryBound * 1_000;
+  await using admin = connectAdmin(test);
+  node.child.expectedExits.add(removedExit);
+  const { index } = await retry(`the removal of ${node.id}`, timeoutMs, async () => {
+    const list = await admin.members.list();
+    return list.members.some(({ id }) => id === node.id) ? admin.members.remove(node.id) : list;
+  });
+  test.cluster.members = test.cluster.members.filter((member) => member !== node);
+  await withTimeout(`${node.id} to exit after its removal`, timeoutMs, node.child.exited);
+  return `${node.id} was removed at index ${index}`;
+}
+
+/** Adds one member and removes another. `shrink` removes first, and `replace` kills the old member first. */
+export function changeMembers(kind: "grow" | "shrink" | "replace"): Nemesis {
+  return {
+    scope: "nodes",
+    async inject(context) {
+      const [leaving, joining] = [selectOne(context), spareOf(context)];
+      const add = () => addMember(context, joining);
+      const remove = () => removeMember(context, leaving);
+      if (kind === "replace") await leaving.child.stop();
+      const first = await (kind === "shrink" ? remove() : add());
+      await sleep(context.durationMs);
+      const second = await (kind === "shrink" ? add() : remove());
+      return { targets: [leaving.id, joining.id], effect: `${first}; ${second}` };
+    },
+  };
+}
+
+/** A wiped node first restarts with the bootstrap options, which must not make it a member. Then it joins again. */
+export const wipeDisk: Nemesis = {
+  scope: "nodes",
+  async inject(context) {
+    const node = selectOne(context);
+    await node.child.stop();
+    await wipe(node);
+    node.configure("bootstrap", context.cluster.members);
+    node.start();
+    await sleep(context.durationMs);
+    if ((await node.status())?.ready)
+      throw new Error(`Node ${node.id} is ready although its disk was wiped.`);
+    await node.child.stop();
+    return { targets: [node.id], effect: await addMember(context, node) };
+  },
+};
+
+export const transferLeadership: Nemesis = {
+  scope: "clients",
+  async inject(context) {
+    await using admin = connectAdmin(context);
+    const leaders: string[] = [];
+    for (const end = performance.now() + context.durationMs; performance.now() < end; ) {
+      try {
+        leaders.push((await admin.transferLeadership()).leader);
+      } catch (error) {
+        // A transfer may fail under load or during another fault. Only successful transfers count as an effect.
+        if (!(error instanceof QuorateError)) throw error;
+      }
+      await sleep(context.random.between(50, 500));
+    }
+    return {
+      targets: [...new Set(leaders)],
+      effect: leaders.length > 0 && `leadership moved to ${leaders.join(", ")}`,
+    };
+  },
+};
+
+/** Saves a backup, destroys the cluster a little later, and restores it at the same addresses. Clients keep running. */
+export const restoreBackup: Nemesis = {
+  scope: "cluster",
+  async inject(context) {
+    const { cluster, clients, sandbox, recorder, options, database } = context;
+    const snapshot = [...quorateCommand(context.root), "snapshot"];
+    const file = join(sandbox.directory, "backup.snapshot");
+    const nodes = select(context, "all");
+    const first = nodes[0] as TestNode;
+    const oldId = await clusterIdOf(context);
+
+    await clients.run(options.workload.filter((name) => database.workloads[name]?.toleratesRollback));
+    const backupTime = recorder.now();
+    const endpoints = cluster.addresses.map(endpointOf).join(",");
+    await sandbox.execute([...snapshot, "save", file, "--endpoints", endpoints]);
+    await sleep(context.durationMs / 2);
+    await Promise.all(nodes.map((node) => node.child.stop()));
+    recorder.record({ kind: "restore", backupTime });
+    await clients.run(options.workload);
+
+    await wipe(first);
+    const target = [
+      "--data-dir",
+      first.address.dataDir,
+      "--id",
+      first.id,
+      "--listen",
+      endpointOf(first.address),
+    ];
+    await sandbox.execute([...snapshot, "restore", file, ...target], first.environment);
+    await rm(file);
+    cluster.members = [first];
+    first.configure("bootstrap", [first]);
+    first.start();
+    for (const node of nodes.slice(1)) await addMember(context, node);
+    const newId = await clusterIdOf(context);
+    return { targets: idsOf(nodes), effect: newId !== oldId && `cluster ${oldId} was replaced by ${newId}` };
+  },
+};
+
+async function clusterIdOf(test: Test): Promise<string> {
+  await using admin = connectAdmin(test);
+  const list = await retry("the member list", test.options.recoveryBound * 1_000, () => admin.members.list());
+  return list.clusterId.slice(0, 8);
+}

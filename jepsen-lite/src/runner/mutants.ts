@@ -1,0 +1,54 @@
+/** Negative controls: deliberate bugs that a run must find. They are patched into a temporary copy of the build. */
+import { cpSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { join, relative } from "node:path";
+import type { RunOptions } from "./options.ts";
+import { repository } from "./sandbox.ts";
+
+interface Mutant {
+  /** The text to find must occur exactly once in the compiled file. */
+  readonly patches: readonly (readonly [file: string, find: string, replace: string])[];
+  /** Default options that expose the bug. */
+  readonly options: Partial<RunOptions>;
+}
+
+export const mutants: Readonly<Record<string, Mutant>> = {
+  "no-sync": {
+    patches: [
+      ["storage/dist/level/levelBatchStore.js", "{ sync: true }", "{ sync: false }"],
+      ["storage/dist/directory/diskSlotFile.js", " | constants.O_DSYNC", ""],
+    ],
+    options: { workload: ["set"], nemesis: ["power-loss"], time: 1 },
+  },
+  "no-read-quorum": {
+    patches: [["raft/dist/core/reads.js", "!hasQuorum(configurationOf(state.log), answered)", "false"]],
+    // A deposed leader serves stale reads until its election timeout expires, so a long timeout exposes more of them.
+    options: { workload: ["register"], nemesis: ["partition-reset"], electionTimeout: 1_000, time: 15 },
+  },
+  "no-deduplication": {
+    patches: [["kv/dist/machine/exactlyOnce.js", "stored !== undefined", "false"]],
+    options: { workload: ["counter"], nemesis: ["reset-clients"], time: 5 },
+  },
+  "no-fence-check": {
+    patches: [["kv/dist/machine/leaseReads.js", "grant?.term === term && grant.claimed", "true"]],
+    options: { workload: ["lock"], nemesis: ["pause-holder"], time: 10 },
+  },
+};
+
+/** Copies the build into `directory`, applies the mutant, and returns the root of the copy. */
+export function buildMutant(name: string, directory: string): string {
+  const root = join(directory, "mutant");
+  // Without its bundle, the command loads the patched modules. Links between packages are relative.
+  const filter = (path: string): boolean => !/(\/bundle|\/src|\.ts|\.map)$/.test(relative(repository, path));
+  for (const folder of ["packages", "jepsen-lite"]) {
+    cpSync(join(repository, folder), join(root, folder), { recursive: true, verbatimSymlinks: true, filter });
+  }
+  symlinkSync(join(repository, "node_modules"), join(root, "node_modules"));
+  for (const [file, find, replace] of (mutants[name] as Mutant).patches) {
+    const path = join(root, "packages", file);
+    const parts = readFileSync(path, "utf8").split(find);
+    if (parts.length !== 2)
+      throw new Error(`Mutant ${name} is out of date: "${find}" must occur once in ${file}.`);
+    writeFileSync(path, parts.join(replace));
+  }
+  return root;
+}
