@@ -93,6 +93,22 @@ const planted: readonly (Patch & { name: string; within: number; finds: RegExp }
     finds: both,
   },
   {
+    name: "an early mark records more idle time than the leader observed",
+    file: "packages/kv/src/server/office.ts",
+    find: "Math.floor(nowMs - this.silentSinceMs(session))",
+    replace: "Math.max(400, nowMs - this.silentSinceMs(session))",
+    within: 5,
+    finds: early,
+  },
+  {
+    name: "a timer records less time than it has left",
+    file: "packages/kv/src/server/leaseClock.ts",
+    find: "remainingMs: Math.ceil(dueMs - nowMs)",
+    replace: "remainingMs: Math.ceil((dueMs - nowMs) / 2)",
+    within: 6,
+    finds: both,
+  },
+  {
     name: "an ending is finished at once",
     file: "packages/kv/src/server/leaseClock.ts",
     find: "dueMs: this.#ports.heardMs(grant.session) + ttlMs",

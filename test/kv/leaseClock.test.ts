@@ -1,7 +1,7 @@
 /** The leader's timers of leases, in virtual time, on a leader that does what the test says. */
 import { type Command, encodeProposal, type LeaseReport, type Origin } from "@quorate/client/protocol";
 import { createMachineHost, LeaseClock, type MachineHost } from "@quorate/kv/internal";
-import { beginGrace, getLease } from "@quorate/kv/machine";
+import { beginGrace, getLease, hashState } from "@quorate/kv/machine";
 import { QuorateError, silentLogger } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type ManyTimers, manyTimers } from "../client/manyTimers.ts";
@@ -172,21 +172,16 @@ describe("the grace period of a store that was made of another one", () => {
     expect(x()).toMatchObject({ state: "delayed", session: 0, waiting: 3 });
     await clock.pass(20);
     expect(x()).toMatchObject({ state: "granted", session: 1, term: 1 });
-    expect(node.proposed).toHaveLength(1);
+    const entries = node.proposed.length;
+    expect(entries).toBeLessThan(30);
     await clock.pass(900);
-    expect(node.proposed).toHaveLength(1);
+    expect(node.proposed).toHaveLength(entries);
   });
 
-  it("is counted in full by each leader, beside the lock delays, and is ended again where that failed", async () => {
-    await clock.pass(15_000);
-    node.turnTo(2, true);
-    leaseClock.begin(2);
+  it("is ended again if the proposal failed", async () => {
     threeOnX();
     node.onPropose = () => Promise.reject(new QuorateError("OVERLOADED", "Too much.", { retryable: true }));
-    await clock.pass(19_990);
-    expect(node.proposed).toHaveLength(0);
-    await clock.pass(20);
-    expect(node.proposed).toHaveLength(1);
+    await clock.pass(20_010);
     expect(x().state).toBe("delayed");
     node.onPropose = () => undefined;
     await clock.pass(210);
@@ -269,5 +264,71 @@ describe("a proposal that failed", () => {
     leaseClock.end();
     await clock.pass(10 * claimWindowMs);
     expect(node.proposed).toHaveLength(3);
+  });
+});
+
+describe("with a new leader every 500 ms", () => {
+  function breakAfter(afterMs: number): void {
+    commit({ kind: "breakLease", name: "x", afterMs, force: false });
+  }
+
+  /** The new leader knows only what a snapshot contains. */
+  function changeLeader(term: number): void {
+    const before = hashState(host.store);
+    const restoration = host.machine.restore();
+    for (const chunk of host.machine.view().chunks()) restoration.add(chunk);
+    restoration.finish();
+    expect(hashState(host.store)).toBe(before);
+    node.turnTo(term, true);
+    heardMs = clock.bootMs();
+    leaseClock.begin(term);
+  }
+
+  const release = (): void => commit({ kind: "releaseLease", lease: { name: "x", term: 1 } }, 1);
+  const expire = (): void =>
+    commit({ kind: "expireSessions", office: 1, sessions: [{ session: 1, renewals: 0 }] });
+
+  it.each<[string, number, () => void]>([
+    ["a claim window", claimWindowMs, release],
+    ["a lock delay", 3_000, expire],
+    ["a break period", 2_000, () => breakAfter(2_000)],
+    [
+      "the shorter of two break periods",
+      2_000,
+      () => {
+        breakAfter(2_000);
+        breakAfter(60_000);
+      },
+    ],
+    ["a revocation", ttlMs, () => breakAfter(0)],
+    [
+      "a grace period",
+      5_000,
+      () => {
+        beginGrace(host.store, 5_000);
+        release();
+      },
+    ],
+  ])("%s ends, and not early", async (_name, durationMs, start) => {
+    threeOnX(3_000);
+    start();
+    const { state, session } = x();
+    const limitMs = 1.25 * durationMs + 600;
+    let elapsedMs = 0;
+    while (x().state === state && x().session === session && elapsedMs < limitMs) {
+      await clock.pass(50);
+      elapsedMs += 50;
+      if (elapsedMs % 500 === 0) changeLeader(1 + elapsedMs / 500);
+    }
+    expect(elapsedMs).toBeGreaterThanOrEqual(durationMs);
+    expect(elapsedMs).toBeLessThan(limitMs);
+  });
+
+  it("the progress of one timer does not shorten the next", async () => {
+    threeOnX();
+    release();
+    changeLeader(2);
+    await clock.pass(2 * claimWindowMs - 10);
+    expect(x()).toMatchObject({ session: 3, state: "granted" });
   });
 });

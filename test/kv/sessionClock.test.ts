@@ -250,9 +250,9 @@ describe("silence", () => {
     await clock.pass(1_500);
     expect(silence(session)).toBe(0);
     await clock.pass(200);
-    expect(silence(session)).toBe(1_600);
+    expect(silence(session)).toBe(1_600 + heartbeatMs);
     await clock.pass(1_800);
-    expect(silence(session)).toBe(3_200);
+    expect(silence(session)).toBe(3_200 + 2 * heartbeatMs);
     await clock.pass(700);
     expect(isAlive(host.store, session)).toBe(false);
   });
@@ -308,9 +308,11 @@ describe("silence", () => {
     await settle();
     await clock.pass(1_900);
     expect(isAlive(host.store, session)).toBe(true);
-    expect(silence(session)).toBe(3_200);
+    const remainingMs = ttlMs - silence(session);
+    expect(remainingMs).toBeGreaterThanOrEqual(100);
+    expect(remainingMs).toBeLessThan(900);
     node.turnTo(3, true);
-    await clock.pass(700);
+    await clock.pass(remainingMs - 1);
     expect(isAlive(host.store, session)).toBe(true);
     await clock.pass(200);
     expect(isAlive(host.store, session)).toBe(false);
@@ -323,6 +325,29 @@ describe("silence", () => {
     node.turnTo(2, true);
     await clock.pass(ttlMs - 10);
     expect(isAlive(host.store, session)).toBe(true);
+  });
+});
+
+describe("idle time after a leader change", () => {
+  it("is not logged early if the previous term was long", async () => {
+    await clock.pass(ttlMs);
+    scene.open();
+    node.turnTo(2, true);
+    await clock.pass(ttlMs / 4);
+    expect(node.proposed).toEqual([]);
+  });
+
+  it("is logged early after a short term and an outage, until the session is renewed", async () => {
+    const session = scene.open();
+    node.turnTo(2, false);
+    await clock.pass(3 * ttlMs);
+    node.turnTo(3, true);
+    await clock.pass(500);
+    expect(silence(session)).toBeGreaterThan(350);
+    expect(silence(session)).toBeLessThanOrEqual(500);
+    expect(await keepAlive(session)).toBe("alive");
+    await clock.pass(ttlMs / 4);
+    expect(silence(session)).toBe(0);
   });
 });
 

@@ -43,7 +43,7 @@ describe("a crowd that falls silent together", () => {
     expect(host.store.sessions.size).toBe(0);
     expect(scene.expiries()).toHaveLength(100);
     const largest = Math.max(...node.proposed.map((data) => data.length));
-    expect(largest).toBeLessThan(4 + portion * 3);
+    expect(largest).toBeLessThan(4 + portion * 5);
     expect(sessionClock.tracked).toBe(0);
   });
 

@@ -105,7 +105,7 @@ describe("in the grace period", () => {
     const restored = restoredFrom(log.state);
     expect(restored.graceMs).toBe(graceMs);
     expect(hashState(restored)).toBe(hashState(log.state));
-    expect(graceNotice(restored)).toContain("until 20000 ms after its leader took office");
+    expect(graceNotice(restored)).toContain("for up to 20000 ms more");
     const digest = hashState(restored);
     beginGrace(restored, graceMs + 1);
     expect(hashState(restored)).not.toBe(digest);

@@ -108,19 +108,20 @@ describe("keys that go with a session", () => {
 
 describe("silence", () => {
   it("adds up as leaders mark it, and a logged renewal clears it", () => {
-    const mark = (renewals: number, office = log.term) =>
-      log.run({ kind: "markSilence", office, sessions: [{ session: a.id, renewals }] });
+    const mark = (renewals: number, silentMs = 2_000, office = log.term) =>
+      log.run({ kind: "markSilence", office, sessions: [{ session: a.id, renewals, silentMs }] });
     const silentMs = () => log.state.sessions.get(a.id)?.silentMs;
     mark(0);
     expect(silentMs()).toBe(2_000);
-    mark(0);
+    mark(0, 4_000);
+    mark(0, 3_000);
     expect(silentMs()).toBe(4_000);
-    mark(0);
+    mark(0, 6_000);
     expect(silentMs()).toBe(5_000);
     log.run({ kind: "renewSessions", sessions: [a.id] });
     expect(silentMs()).toBe(0);
     mark(0);
-    mark(1, log.term + 1);
+    mark(1, 2_000, log.term + 1);
     expect(silentMs()).toBe(0);
     mark(1);
     expect(silentMs()).toBe(2_000);
@@ -180,7 +181,11 @@ describe("a session that no silence ends", () => {
     endless.run({ ...put("here", "1"), attached: true } as Command);
     b.acquire("x");
     expire(log, endless);
-    log.run({ kind: "markSilence", office: log.term, sessions: [{ session: endless.id, renewals: 0 }] });
+    log.run({
+      kind: "markSilence",
+      office: log.term,
+      sessions: [{ session: endless.id, renewals: 0, silentMs: 1 }],
+    });
     expect(log.state.sessions.get(endless.id)).toMatchObject({ silentMs: 0 });
     log.run({ kind: "breakLease", name: "x", afterMs: 0, force: false });
     expect(getLease(log.state, "x")).toMatchObject({ state: "ending", session: endless.id });

@@ -94,7 +94,14 @@ const byOthers: fc.Arbitrary<Command> = fc.oneof(
     }),
   },
   fc.record({ kind: fc.constant("requestHandover" as const), name }),
-  fc.record({ kind: fc.constant("markSilence" as const), office, sessions: someSessions }),
+  fc.record({
+    kind: fc.constant("markSilence" as const),
+    office,
+    sessions: fc.array(
+      fc.record({ session, renewals: fc.nat(1), silentMs: fc.integer({ min: 1, max: 9_000 }) }),
+      { minLength: 1, maxLength: 3 },
+    ),
+  }),
   fc.record({
     kind: fc.constant("renewSessions" as const),
     sessions: fc.array(session, { minLength: 1, maxLength: 2 }),

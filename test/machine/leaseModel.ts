@@ -122,10 +122,10 @@ export class LeaseModel {
         }
         return { kind: "nothing" };
       case "markSilence":
-        for (const { session, renewals } of command.office === entry.term ? command.sessions : []) {
+        for (const { session, renewals, silentMs } of command.office === entry.term ? command.sessions : []) {
           const found = this.sessions.get(session);
           if (found === undefined || !this.#isSilent(session, renewals)) continue;
-          found.silentMs = Math.min(found.ttlMs, found.silentMs + Math.floor(found.ttlMs * 0.4));
+          found.silentMs = Math.min(found.ttlMs, Math.max(found.silentMs, silentMs));
         }
         return { kind: "nothing" };
       case "renewSessions":
@@ -257,10 +257,7 @@ export class LeaseModel {
     }
     if (force || !holder.claimed) {
       this.#remove((bid) => bid === holder, "forced");
-      const isIdle = !this.bids.some(({ session }) => session === holder.session);
-      if (force && isIdle && this.sessions.get(holder.session)?.ttlMs === Number.POSITIVE_INFINITY) {
-        this.#end([holder.session], "forced");
-      }
+      if (force) this.#endIfUnused(holder.session);
     } else if (holder.ending !== "") return { kind: "leaseDone", term: holder.term };
     else if (afterMs === 0) holder.ending = "revoked";
     else {
@@ -272,7 +269,15 @@ export class LeaseModel {
 
   #isSilent(session: number, renewals: number): boolean {
     const found = this.sessions.get(session);
-    return found?.renewals === renewals && found.ttlMs !== Number.POSITIVE_INFINITY;
+    const holds =
+      this.bids.some((bid) => bid.session === session && bid.claimed) ||
+      [...this.attached.values()].includes(session);
+    return found?.renewals === renewals && (found.ttlMs !== Number.POSITIVE_INFINITY || !holds);
+  }
+
+  #endIfUnused(session: number): void {
+    if (this.bids.some((bid) => bid.session === session)) return;
+    if (this.sessions.get(session)?.ttlMs === Number.POSITIVE_INFINITY) this.#end([session], "forced");
   }
 
   #due(what: string, name: string, term: number): void {
@@ -282,7 +287,10 @@ export class LeaseModel {
       return;
     }
     if (holder?.term !== term) return;
-    if (what === "passOn" && !holder.claimed) this.#remove((bid) => bid === holder, "unclaimed");
+    if (what === "passOn" && !holder.claimed) {
+      this.#remove((bid) => bid === holder, "unclaimed");
+      this.#endIfUnused(holder.session);
+    }
     if (what === "revoke" && holder.breaking && holder.ending === "") holder.ending = "revoked";
     if (what === "finish" && holder.ending !== "") this.#remove((bid) => bid === holder, holder.ending);
   }

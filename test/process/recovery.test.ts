@@ -162,7 +162,7 @@ describe("quorate snapshot", () => {
     const reach = ["--endpoints", peers.z as string];
     const status = await until("z says that it waits", async () => {
       const { stdout } = await quorate("status", ...reach);
-      return stdout.includes("No lease is granted until 18000 ms after") ? stdout : undefined;
+      return stdout.includes("No lease is granted for up to") ? stdout : undefined;
     });
     expect(status).toContain("leader");
     const tried = await quorate("lock", "job", "--try", ...reach, "--", "true");

@@ -60,10 +60,23 @@ const sessionsAt = fc.array(fc.record({ session: counts, renewals: naturals }), 
 
 const leaseCommands: fc.Arbitrary<LeaderCommand | LeaseCommand> = fc.oneof(
   fc.record({
-    kind: fc.constantFrom("expireSessions" as const, "markSilence" as const),
+    kind: fc.constant("expireSessions" as const),
     office: counts,
     sessions: sessionsAt,
   }),
+  fc.record({
+    kind: fc.constant("markSilence" as const),
+    office: counts,
+    sessions: fc.tuple(fc.record({ session: counts, renewals: naturals, silentMs: counts })),
+  }),
+  fc.record({
+    kind: fc.constant("markTimers" as const),
+    office: counts,
+    timers: fc.tuple(
+      fc.record({ what: fc.constant("finish" as const), name: names, term: counts, remainingMs: counts }),
+    ),
+  }),
+  fc.record({ kind: fc.constant("markGrace" as const), office: counts, remainingMs: counts }),
   fc.record({ kind: fc.constant("endGrace" as const), office: counts }),
   fc.constant<LeaseCommand>({ kind: "grantAtOnce" }),
   fc.record({

@@ -34,7 +34,10 @@ const numbers: readonly (readonly [Command, readonly number[]])[] = [
     [1, 6, 0, 1, 120, 7, 0, 1, 107],
   ],
   [{ kind: "expireSessions", office: 2, sessions: [{ session: 5, renewals: 1 }] }, [1, 7, 0, 2, 1, 5, 1]],
-  [{ kind: "markSilence", office: 2, sessions: [{ session: 5, renewals: 0 }] }, [1, 8, 0, 2, 1, 5, 0]],
+  [
+    { kind: "markSilence", office: 2, sessions: [{ session: 5, renewals: 0, silentMs: 9 }] },
+    [1, 8, 0, 2, 1, 5, 0, 9],
+  ],
   [{ kind: "renewSessions", sessions: [5, 6] }, [1, 9, 0, 2, 5, 6]],
   [{ kind: "endGrace", office: 2 }, [1, 21, 0, 2]],
   [{ kind: "raiseVersion", office: 2, version: 3 }, [1, 22, 0, 2, 3]],

@@ -115,3 +115,38 @@ describe("a lease without an end", () => {
     },
   );
 });
+
+describe("a waiter with an infinite TTL", () => {
+  async function queued() {
+    const world = await LeaseWorld.open(sim, 78);
+    const [holder, waiter] = [world.connect(), world.connect()];
+    const held = await world.outcome(world.acquire(holder, "x", endless));
+    const next = world.acquire(waiter, "x", endless);
+    await world.run(200);
+    const infiniteSessions = async (): Promise<number> =>
+      (await world.outcome(holder.cluster.sessions.list())).filter((one) => one.ttlMs === endless.ttlMs)
+        .length;
+    return { world, waiter, held, next, infiniteSessions };
+  }
+
+  it("loses its session if it misses its grant, and queues again if it is alive", async () => {
+    const { world, waiter, held, next, infiniteSessions } = await queued();
+    world.blackHole(waiter);
+    await world.outcome(held.release());
+    await world.run(2_000);
+    expect(await infiniteSessions()).toBe(0);
+    world.heal(waiter);
+    expect((await world.outcome(next)).status).toBe("held");
+  });
+
+  it("expires in the queue if it is dead, unlike a live waiter with a long renewal interval", async () => {
+    const { world, waiter, held, infiniteSessions } = await queued();
+    const live = world.connect();
+    void world.acquire(live, "x", { ...endless, renewEveryMs: 3_600_000 });
+    world.kill(waiter);
+    await world.run(62_000);
+    expect(await infiniteSessions()).toBe(2);
+    expect(live.cluster.metrics().sessions.expired).toBe(0);
+    expect(held.status).toBe("held");
+  });
+});

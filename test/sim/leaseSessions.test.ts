@@ -52,6 +52,29 @@ describe("the store's leader is killed every half of a time to live", () => {
   }, 300_000);
 });
 
+describe("with two leader changes per second", () => {
+  it.each(["transfer", "crash"])("a dead holder expires and a live one does not (%s)", async (cause) => {
+    const world = await LeaseWorld.open(sim, 53);
+    const [live, dead, waiter] = [world.connect(ttlMs), world.connect(ttlMs), world.connect(ttlMs)];
+    const kept = await world.outcome(world.acquire(live, "kept"));
+    await world.outcome(world.acquire(dead, "x"));
+    void world.acquire(waiter, "x");
+    await world.run(2 * ttlMs);
+    world.kill(dead);
+    const { cluster, history } = world.simulation;
+    for (let elapsedMs = 0; elapsedMs < 2 * ttlMs; elapsedMs += 500) {
+      const leader = cluster.leader();
+      if (leader !== undefined && cause === "crash") world.killLeader(100);
+      else if (leader !== undefined) cluster.transfer(leader, undefined);
+      await world.run(500);
+    }
+    expect(history.leaders.size).toBeGreaterThan(15);
+    expect(world.believers("x").map(({ client }) => client.name)).toEqual([waiter.name]);
+    expect(kept.status).toBe("held");
+    expect([world.overlaps, verdict(world.simulation)]).toEqual([[], "nothing violated"]);
+  });
+});
+
 describe("a crowd of sessions that fall silent together", () => {
   it("is ended in few entries, soon after its time, while writes go on", async () => {
     const world = await LeaseWorld.open(sim, 52);

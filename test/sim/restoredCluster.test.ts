@@ -142,7 +142,7 @@ describe("a restored cluster", () => {
         code: "GRACE_PERIOD",
         retryable: true,
         outcome: "none",
-        message: expect.stringContaining(`until ${holderTtlMs} ms after`),
+        message: expect.stringMatching(/for up to \d+ ms more/),
       });
       const next = world.acquire(waiter, "x");
       await world.run(holderTtlMs / 2);
@@ -174,16 +174,17 @@ describe("a restored cluster", () => {
     await expect(world.outcome(late)).rejects.toMatchObject({ code: "STALE_TERM", outcome: "none" });
   });
 
-  it("counts the time anew where its node was started again meanwhile, and whoever waited waits on", async () => {
+  it("resumes the grace period after a restart, and keeps its waiters", async () => {
     const { world, waiter, node } = await restored(1, false);
     const next = world.acquire(waiter, "x");
     await world.run(holderTtlMs / 2);
-    expect(node.graceMs).toBe(holderTtlMs);
+    const firstStartMs = node.startedMs;
     node.kill();
     await world.run(300);
     await node.start();
     await world.outcome(next, 2 * holderTtlMs);
-    expect(world.nowMs - node.startedMs).toBeGreaterThanOrEqual(holderTtlMs);
+    expect(world.nowMs - firstStartMs).toBeGreaterThanOrEqual(holderTtlMs);
+    expect(world.nowMs - node.startedMs).toBeLessThan(0.8 * holderTtlMs);
     expect(node.graceMs).toBe(0);
     expect(world.overlaps).toEqual([]);
   });

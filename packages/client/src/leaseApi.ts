@@ -50,7 +50,7 @@ export interface LeaseOptions extends RequestOptions {
   readonly progressMs?: number;
   /**
    * Between renewals. Default: a quarter of the time to live. `Infinity`: once it is held, only `renew` and `ensure`
-   * renew it.
+   * renew it. A lease with an infinite TTL is renewed at least every 15 s.
    */
   readonly renewEveryMs?: number;
   /** Its deadline is no later than so long after the sending of a confirmed renewal. Default: no such bound. */

@@ -5,6 +5,7 @@ import {
   type ByteString,
   type Candidacy,
   type Command,
+  emptySessionTtlMs,
   isPlainCandidacy,
   isSessionTtl,
   maxCandidateWordBytes,
@@ -66,7 +67,7 @@ export function planOf(
     names,
     command: commandOf(names, options, wait),
     ttlMs,
-    renewEveryMs: isManual ? usualMs : renewEveryMs,
+    renewEveryMs: Math.min(isManual ? usualMs : renewEveryMs, isEndless ? emptySessionTtlMs / 4 : ttlMs),
     progressMs,
     isManual,
     ownsSession:

@@ -197,6 +197,8 @@ export class LeaseAcquirer {
         if (patience.ended?.kind === "timedOut") throw notInTime(plan.shownNames, patience.timeoutMs);
         throw this.#ports.sessions.ended(patience);
       case "ended":
+        // The cluster ends such a session if it misses a grant. A waiter that is still alive queues again.
+        if (session.isEndless && patience.ended === undefined) return "again";
         throw new QuorateError(
           "SESSION_ENDED",
           `The session ended while it waited for ${plan.shownNames.join(", ")}, and its place with it. Acquire again.`,
@@ -253,7 +255,7 @@ function notInTime(names: readonly string[], timeoutMs: number): QuorateError {
 
 function graceSentence(names: readonly string[], forMs: number): string {
   return (
-    `Nobody has ${names.join(", ")}, but no lease is granted until ${forMs} ms after the cluster's leader took office: ` +
+    `Nobody has ${names.join(", ")}, but no lease is granted for up to ${forMs} ms more: ` +
     "its store was made of another cluster's, whose holders may believe in theirs until then. Wait with acquire()."
   );
 }

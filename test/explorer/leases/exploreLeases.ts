@@ -129,7 +129,7 @@ const idle: Client = {
 /** Both sessions were just opened. */
 function startOf(model: Model): World {
   const { bound, stores } = model;
-  const account = { ...newAccount, heard: 0 };
+  const account = bound.hasShortTerms ? newAccount : { ...newAccount, heard: 0 };
   const leader: Leader = {
     term: 1,
     since: 0,

@@ -24,6 +24,7 @@ export function addLeaderSteps(model: Model, world: World, add: Add): void {
     }
     addSweeps(model, world, add);
     addTimer(model, world, add);
+    addTimerProgress(model, world, add);
     addBreak(model, world, add);
   } else {
     add(`the leader of term ${leader.term} has applied its no-op`, () => settled(model, world));
@@ -120,10 +121,21 @@ function addSweeps(model: Model, world: World, add: Add): void {
       continue;
     const kind = expiryMs <= nowMs ? "expireSessions" : "markSilence";
     if (kind === "markSilence" && markMs > nowMs) continue;
+    // Marks of a session that outlives the exploration only multiply the states.
+    if (model.ttlsMs[client]! > model.bound.ticks * model.tickMs) continue;
     const { renewals } = found;
-    const label = `${kind} of ${clientNames[client]} after ${renewals} renewals, by the leader of ${leader.term}`;
-    const sessions = [{ session: model.stores.sessions[client]!, renewals }];
-    const command = model.stores.command(label, { kind, office: leader.term, sessions });
+    const session = model.stores.sessions[client]!;
+    const silentMs = kind === "markSilence" ? officeOf(model, leader).idleMs(session, nowMs) : 0;
+    if (silentMs === model.tickMs) model.marks.add("an early mark");
+    const what = kind === "markSilence" ? `a mark of ${silentMs} ms` : "an expiry";
+    const label = `${what} of ${clientNames[client]} after ${renewals} renewals, by the leader of ${leader.term}`;
+    const sessions = [{ session, renewals, silentMs }];
+    const command = model.stores.command(
+      label,
+      kind === "markSilence"
+        ? { kind, office: leader.term, sessions }
+        : { kind, office: leader.term, sessions: [{ session, renewals }] },
+    );
     add(`${label} is proposed`, () => {
       const pending = [...world.pending, { command, term: leader.term }];
       const changes = kind === "expireSessions" ? { expiring: true } : { marking: now };
@@ -162,6 +174,18 @@ function addTimer(model: Model, world: World, add: Add): void {
   model.marks.add(timer.what);
   add(`${model.stores.commands[timer.command]!.label} is proposed`, () => {
     return { ...world, leader: next, pending: [...pending, entry] };
+  });
+}
+
+/** Any leader with a successor may record a timer here. The product does so only for inherited timers. */
+function addTimerProgress(model: Model, world: World, add: Add): void {
+  const { leader, now, pending, budget } = world;
+  const command = leader.timer?.progress.get(now);
+  if (budget.elections === 0 || command === undefined) return;
+  if (pending.some((entry) => model.stores.commands[entry.command]!.command.kind === "markTimers")) return;
+  model.marks.add("timer progress");
+  add(`${model.stores.commands[command]!.label} is proposed`, () => {
+    return { ...world, pending: [...pending, { command, term: leader.term }] };
   });
 }
 

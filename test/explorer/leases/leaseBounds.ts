@@ -32,6 +32,8 @@ const handover: Omit<LeaseBound, "name" | "budget" | "marks"> = {
   ttlsMs: [foreverMs, foreverMs],
   isSecondPrompt: false,
 };
+/** A mark is possible at every tick, so a TTL of three ticks keeps the number of states small. */
+const shortTerms: typeof silence = { ...silence, ticks: 4, ttlsMs: [600, foreverMs], hasShortTerms: true };
 const expired: readonly string[] = ["a mark", "a logged renewal", "an expiry", "a grant that was claimed"];
 const handedOver: readonly string[] = ["passOn", "a grant that was claimed", "a renewal outside the log"];
 
@@ -60,9 +62,33 @@ export const quickLeaseBounds: readonly LeaseBound[] = [
     budget: { ...nothing, renewals: [1, 1], releases: 1, acquires: 1 },
     marks: [...handedOver, "a grant that was acquired"],
   },
+  {
+    ...shortTerms,
+    name: "short terms, a holder that is renewed once, an election",
+    budget: { ...nothing, renewals: [1, 0], elections: 1 },
+    marks: [...expired, "an early mark"],
+  },
+  {
+    ...shortTerms,
+    name: "short terms, two elections",
+    budget: { ...nothing, elections: 2 },
+    marks: ["an early mark", "an expiry"],
+  },
+  {
+    ...shortTerms,
+    name: "short terms, a break, an election",
+    budget: { ...nothing, breaks: 1, elections: 1 },
+    marks: ["timer progress", "finish"],
+  },
 ];
 
 export const deepLeaseBounds: readonly LeaseBound[] = [
+  {
+    ...shortTerms,
+    name: "short terms, a break, a holder that is renewed once, two elections",
+    budget: { ...nothing, renewals: [1, 0], breaks: 1, elections: 2 },
+    marks: ["an early mark", "finish"],
+  },
   {
     ...silence,
     name: "a holder that is renewed twice, an election, a copy",

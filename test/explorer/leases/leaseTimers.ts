@@ -2,7 +2,7 @@
  * The real clock of leases, asked once for each state and moment: which timer it starts there, and what it proposes
  * when that is due.
  */
-import { decodeProposal } from "@quorate/client/protocol";
+import { type Command, decodeProposal } from "@quorate/client/protocol";
 import { silentLogger } from "@quorate/raft";
 import type { Stores } from "./stores.ts";
 import type { Subject } from "./subject.ts";
@@ -11,6 +11,7 @@ import type { Timer } from "./world.ts";
 export interface LeaseTimerOptions {
   readonly tickMs: number;
   readonly claimWindowMs: number;
+  readonly recordsProgress: boolean;
 }
 
 export class LeaseTimers {
@@ -33,6 +34,37 @@ export class LeaseTimers {
   }
 
   #start(store: number, office: number, now: number, heardMs: readonly number[]): Timer | undefined {
+    const progress = new Map<number, number>();
+    for (let tick = now; ; tick += 1) {
+      const command = this.#proposalAt(tick, store, office, now, heardMs);
+      if (command === "no timer") return undefined;
+      if (command?.kind === "markTimers" && this.#options.recordsProgress) {
+        const { what, term, remainingMs } = command.timers[0]!;
+        const label = `${remainingMs} ms until ${what} of term ${term}, by the leader of ${office}`;
+        progress.set(tick, this.#stores.command(label, command));
+      } else if (command?.kind === "leasesDue") {
+        const { what, term } = command.due[0]!;
+        const label = `${what} of term ${term}, by the leader of ${office}`;
+        return {
+          what,
+          term,
+          command: this.#stores.command(label, command),
+          due: tick,
+          progress,
+          isProposed: false,
+        };
+      }
+    }
+  }
+
+  /** Returns what a clock that started at `now` proposes if it first runs at `tick`. */
+  #proposalAt(
+    tick: number,
+    store: number,
+    office: number,
+    now: number,
+    heardMs: readonly number[],
+  ): Command | "no timer" | undefined {
     const { tickMs, claimWindowMs } = this.#options;
     let nowMs = now * tickMs;
     let armed: { readonly dueMs: number; readonly fn: () => void } | undefined;
@@ -61,22 +93,12 @@ export class LeaseTimers {
       { claimWindowMs, retryMs: 1_000_000_000 },
     );
     clock.begin(office);
-    if (armed === undefined) return undefined;
-    const { dueMs, fn } = armed;
-    nowMs = dueMs;
-    fn();
+    if (armed === undefined) return "no timer";
+    nowMs = tick * tickMs;
+    if (armed.dueMs > nowMs) return undefined;
+    armed.fn();
     const decoded = decodeProposal(proposed!);
-    if (decoded.kind !== "proposal" || decoded.proposal.command.kind !== "leasesDue") {
-      throw new Error("The clock of leases has proposed something else.");
-    }
-    const { command } = decoded.proposal;
-    const { what, term } = command.due[0]!;
-    return {
-      what,
-      term,
-      command: this.#stores.command(`${what} of term ${term}, by the leader of ${office}`, command),
-      due: Math.ceil(dueMs / tickMs),
-      isProposed: false,
-    };
+    if (decoded.kind !== "proposal") throw new Error(decoded.reason);
+    return decoded.proposal.command;
   }
 }

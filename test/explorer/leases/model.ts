@@ -35,6 +35,8 @@ export interface LeaseBound {
   readonly budget: Budget;
   /** The second client claims and is confirmed in one step: what comes between is another question's. */
   readonly isSecondPrompt: boolean;
+  /** Every leader follows a short term, so it records idle time and timer progress early. */
+  readonly hasShortTerms?: true;
   /** What has to be seen for the question to be one. */
   readonly marks: readonly string[];
   readonly maxStates: number;
@@ -68,7 +70,11 @@ export function createModel(subject: Subject, bound: LeaseBound, broken?: Broken
     tickMs,
     ttlsMs,
     stores,
-    timers: new LeaseTimers(subject, stores, { tickMs, claimWindowMs: tickMs }),
+    timers: new LeaseTimers(subject, stores, {
+      tickMs,
+      claimWindowMs: tickMs,
+      recordsProgress: bound.hasShortTerms === true,
+    }),
     holders: [
       new Holder(subject, { ttlMs: ttlsMs[0], tickMs, rate: slowest }),
       new Holder(subject, { ttlMs: ttlsMs[1], tickMs, rate: slowest }),

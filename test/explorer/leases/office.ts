@@ -36,12 +36,16 @@ export const mirrored: readonly string[] = [
   'office.expiring.delete(session);\n      if (outcome !== "applied") continue;',
   "if (this.#session(session) === undefined) office.forget(session);\n      else office.hear(session, this.#ports.clock.bootMs());",
   "for (const { session } of sessions) office.marking.add(session);",
+  "silentMs: office.idleMs(one.session, nowMs)",
   'office.marking.delete(session);\n      if (outcome === "applied") office.markedMs.set(session, nowMs);',
 ];
 
 export function officeOf(model: Model, leader: Leader): Office {
   const { tickMs } = model;
-  const office = new model.subject.server.Office(leader.term);
+  const office = new model.subject.server.Office(
+    leader.term,
+    model.bound.hasShortTerms ? 0 : Number.POSITIVE_INFINITY,
+  );
   if (leader.since !== never) {
     const silent = leader.accounts.map(({ silentBeforeMs }) => ({ silentMs: silentBeforeMs }));
     const sessions = model.stores.sessions.map((session, at) => [session, silent[at]!] as const);

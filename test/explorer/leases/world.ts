@@ -18,6 +18,8 @@ export interface Timer {
   /** What is proposed when it is due; an interned command. */
   readonly command: number;
   readonly due: number;
+  /** By tick: the interned command that records its progress then. */
+  readonly progress: ReadonlyMap<number, number>;
   readonly isProposed: boolean;
 }
 
@@ -104,7 +106,8 @@ export function leaderText({ term, since, isSettled, accounts, keeping, timer }:
   for (const { heard, silentBeforeMs, marked, marking, expiring } of accounts) {
     text += `;${heard},${silentBeforeMs},${marked},${marking},${expiring}`;
   }
-  if (timer !== undefined) text += `;${timer.command},${timer.due},${timer.isProposed}`;
+  if (timer !== undefined)
+    text += `;${timer.command},${timer.due},${timer.isProposed},${timer.progress.size}`;
   const kept = keeping.map(({ client, sent, arrived, stage }) => `${client},${sent},${arrived},${stage}`);
   return `${text};${kept.length < 2 ? kept[0] : kept.sort().join(";")}`;
 }

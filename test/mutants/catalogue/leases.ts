@@ -98,7 +98,7 @@ export const leases: readonly Mutant[] = [
     name: "an expiry ends a session whose later renewal was logged",
     source: "etcd#14758",
     file: "packages/kv/src/machine/sessions.ts",
-    find: "return found?.renewals === renewals && found.ttlMs < Number.POSITIVE_INFINITY;",
+    find: "return found?.renewals === renewals && effectiveTtlMs(found) < Number.POSITIVE_INFINITY;",
     replace: "return found !== undefined && renewals >= 0;",
     killedBy: ends("is not brought by an expiry that does not know of its last logged renewal"),
     search: unsearched(
@@ -124,6 +124,26 @@ export const leases: readonly Mutant[] = [
       "that is logged makes the next renewal a logged one, which clears it and is answered when applied",
     ),
     search,
+  },
+  {
+    name: "idle time is lost in short terms",
+    source: "coordination, §2: leader changes do not keep a dead session for ever",
+    file: "packages/kv/src/server/office.ts",
+    find: "    if (this.#marksEarly(session, ttlMs)) return nextMarkMs(sinceMs, lastMs);\n",
+    replace: "",
+    killedBy: inFile("test/sim/leaseSessions.test.ts")(
+      "a dead holder expires and a live one does not (crash)",
+    ),
+    search: { ...search, as: ["L17 leases pass on"] },
+  },
+  {
+    name: "lease timers restart in short terms",
+    source: "etcd's lease checkpoints address the same fault",
+    file: "packages/kv/src/server/leaseClock.ts",
+    find: "const isResumed = timer?.what === next.what && timer.term === term;",
+    replace: "const isResumed = false;",
+    killedBy: leaseClock("a lock delay ends, and not early"),
+    search: unsearched("random runs check lease timers only under a stable leader"),
   },
   {
     name: "a holder counts its deadline from the answer, not from the sending",

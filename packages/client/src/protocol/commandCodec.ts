@@ -61,6 +61,8 @@ const layouts = [
   "grantAtOnce",
   "loseLease",
   "bumpRevision",
+  "markTimers",
+  "markGrace",
 ] as const;
 type Layout = (typeof layouts)[number];
 

@@ -6,6 +6,7 @@ export * from "./commands.ts";
 export * from "./failures.ts";
 export { FrameCopies } from "./frameCopies.ts";
 export { grantEnds } from "./leaseCodec.ts";
+export { dueKinds } from "./leaseCommandCodec.ts";
 export * from "./leaseCommands.ts";
 export type * from "./leases.ts";
 export * from "./limits.ts";

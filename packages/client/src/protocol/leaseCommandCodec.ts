@@ -7,12 +7,14 @@ import type { Format } from "./commands.ts";
 import {
   type Candidacy,
   type DueKind,
+  type IdleSession,
   isPlainCandidacy,
   type LeaderCommand,
   type LeaseAt,
   type LeaseCommand,
   type LeaseDue,
   type SessionAt,
+  type TimerProgress,
 } from "./leaseCommands.ts";
 import {
   isByteString,
@@ -32,7 +34,7 @@ import { unreachable } from "./unreachable.ts";
 type Coded = LeaderCommand | LeaseCommand;
 
 /** By their numbers on disk: only ever add at the end. */
-const dueKinds: readonly DueKind[] = ["passOn", "revoke", "finish", "endDelay", "grant"];
+export const dueKinds: readonly DueKind[] = ["passOn", "revoke", "finish", "endDelay", "grant"];
 const formats: readonly Format[] = ["bytes", "text", "json"];
 
 const waits = 1;
@@ -43,22 +45,33 @@ const hasCandidacy = 8;
 export function writeLeaseCommand(sink: ByteSink, command: Coded): void {
   switch (command.kind) {
     case "expireSessions":
+      sink.varint(command.office);
+      writeEach(sink, command.sessions, (session) => writeSessionAt(sink, session));
+      return;
     case "markSilence":
       sink.varint(command.office);
-      writeEach(sink, command.sessions, ({ session, renewals }) => {
-        sink.varint(session);
-        sink.varint(renewals);
+      writeEach(sink, command.sessions, (session) => {
+        writeSessionAt(sink, session);
+        sink.varint(session.silentMs);
       });
+      return;
+    case "markTimers":
+      sink.varint(command.office);
+      writeEach(sink, command.timers, (timer) => {
+        writeDue(sink, timer);
+        sink.varint(timer.remainingMs);
+      });
+      return;
+    case "markGrace":
+      sink.varint(command.office);
+      sink.varint(command.remainingMs);
       return;
     case "renewSessions":
       writeEach(sink, command.sessions, (session) => sink.varint(session));
       return;
     case "leasesDue":
       sink.varint(command.office);
-      writeEach(sink, command.due, (due) => {
-        sink.byte(dueKinds.indexOf(due.what));
-        writeLeaseAt(sink, due);
-      });
+      writeEach(sink, command.due, (due) => writeDue(sink, due));
       return;
     case "endGrace":
       sink.varint(command.office);
@@ -97,12 +110,25 @@ export function writeLeaseCommand(sink: ByteSink, command: Coded): void {
 export function readLeaseCommand(reader: ByteReader, kind: Coded["kind"]): Coded {
   switch (kind) {
     case "expireSessions":
-    case "markSilence":
       return {
         kind,
         office: reader.varint("office"),
         sessions: readEach(reader, "sessions", maxBatchedItems, () => readSessionAt(reader)),
       };
+    case "markSilence":
+      return {
+        kind,
+        office: reader.varint("office"),
+        sessions: readEach(reader, "sessions", maxBatchedItems, () => readIdleSession(reader)),
+      };
+    case "markTimers":
+      return {
+        kind,
+        office: reader.varint("office"),
+        timers: readEach(reader, "timers", maxBatchedItems, () => readTimerProgress(reader)),
+      };
+    case "markGrace":
+      return { kind, office: reader.varint("office"), remainingMs: reader.varint("remaining time") };
     case "renewSessions":
       return {
         kind,
@@ -161,6 +187,17 @@ export function leaseCommandProblem(command: Coded): string | undefined {
       return (
         batchProblem(command.sessions) ??
         firstProblem(command.sessions, (session) => positiveProblem("session", session))
+      );
+    case "markTimers":
+      return (
+        batchProblem(command.timers) ??
+        positiveProblem("office", command.office) ??
+        firstProblem(command.timers, leaseAtProblem) ??
+        firstProblem(command.timers, ({ remainingMs }) => positiveProblem("remaining time", remainingMs))
+      );
+    case "markGrace":
+      return (
+        positiveProblem("office", command.office) ?? positiveProblem("remaining time", command.remainingMs)
       );
     case "endGrace":
       return positiveProblem("office", command.office);
@@ -281,18 +318,40 @@ function acquireProblem(command: Acquire): string | undefined {
   );
 }
 
+function writeDue(sink: ByteSink, due: LeaseDue): void {
+  sink.byte(dueKinds.indexOf(due.what));
+  writeLeaseAt(sink, due);
+}
+
 function readDue(reader: ByteReader): LeaseDue {
   const what = readWord(reader, dueKinds, "timer") ?? "passOn";
   return { what, ...readLeaseAt(reader) };
+}
+
+function readTimerProgress(reader: ByteReader): TimerProgress {
+  return { ...readDue(reader), remainingMs: reader.varint("remaining time") };
+}
+
+function writeSessionAt(sink: ByteSink, { session, renewals }: SessionAt): void {
+  sink.varint(session);
+  sink.varint(renewals);
+}
+
+function readIdleSession(reader: ByteReader): IdleSession {
+  return { ...readSessionAt(reader), silentMs: reader.varint("idle time") };
 }
 
 function readSessionAt(reader: ByteReader): SessionAt {
   return { session: reader.varint("session"), renewals: reader.varint("renewals") };
 }
 
-function sessionAtProblem({ session, renewals }: SessionAt): string | undefined {
+function sessionAtProblem(item: SessionAt | IdleSession): string | undefined {
+  const { session, renewals } = item;
   if (!Number.isSafeInteger(renewals) || renewals < 0) return "its renewals are no integer from 0";
-  return positiveProblem("session", session);
+  return (
+    positiveProblem("session", session) ??
+    ("silentMs" in item ? positiveProblem("idle time", item.silentMs) : undefined)
+  );
 }
 
 function nameProblem(name: string): string | undefined {

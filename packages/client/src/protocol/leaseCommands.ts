@@ -33,6 +33,11 @@ export interface SessionAt {
   readonly renewals: number;
 }
 
+/** How long leaders have observed a session to be idle, in total, since its last confirmed renewal. */
+export interface IdleSession extends SessionAt {
+  readonly silentMs: number;
+}
+
 /** Which of the leader's timers has run out for a grant. */
 export type DueKind =
   /** It was granted to a waiter, which has not claimed it in time. */
@@ -50,11 +55,20 @@ export interface LeaseDue extends LeaseAt {
   readonly what: DueKind;
 }
 
+/** A running lease timer and the time that it has left. */
+export interface TimerProgress extends LeaseDue {
+  readonly remainingMs: number;
+}
+
 /** `office` is the Raft term that it was proposed in; applied in another one, it does nothing. */
 export type LeaderCommand =
   | { readonly kind: "expireSessions"; readonly office: number; readonly sessions: readonly SessionAt[] }
-  /** Each has been silent for another 0.4 of its TTL, as this leader has seen itself. */
-  | { readonly kind: "markSilence"; readonly office: number; readonly sessions: readonly SessionAt[] }
+  /** Records idle time, so that a later leader does not wait for it again. */
+  | { readonly kind: "markSilence"; readonly office: number; readonly sessions: readonly IdleSession[] }
+  /** Records the progress of lease timers, so that a later leader resumes them. */
+  | { readonly kind: "markTimers"; readonly office: number; readonly timers: readonly TimerProgress[] }
+  /** Records how much of the grace period is left. */
+  | { readonly kind: "markGrace"; readonly office: number; readonly remainingMs: number }
   /** Logged renewals, of sessions with a mark: they clear it. */
   | { readonly kind: "renewSessions"; readonly sessions: readonly number[] }
   | { readonly kind: "leasesDue"; readonly office: number; readonly due: readonly LeaseDue[] }
@@ -123,8 +137,8 @@ export type LeaseResult =
     }
   /**
    * The answer to `grantAtOnce`, 0 where leases were granted already. Of an acquire that was not to wait: nothing is
-   * granted yet, for the store was made of another one, whose holders may believe in their leases for so long after
-   * this one's leader took office.
+   * granted yet, for the store was made of another one, whose holders may believe in their leases for up to
+   * `forMs` more.
    */
   | { readonly kind: "gracePeriod"; readonly forMs: number }
   /** Done to the grant of `term`. */

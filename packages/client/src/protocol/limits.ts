@@ -54,6 +54,8 @@ export const maxRangeDeleteBytes = 16_777_216;
 export const minSessionTtlMs = 1_200;
 export const maxSessionTtlMs = 86_400_000;
 export const defaultSessionTtlMs = 15_000;
+/** The TTL that applies to a session with an infinite TTL while it holds no lease and no key. */
+export const emptySessionTtlMs = 60_000;
 
 /** Sessions alive at once in one store. */
 export const maxSessions = 100_000;

@@ -17,7 +17,7 @@ import {
 } from "@quorate/client/protocol";
 import { type Change, changeOf, type EndedGrant } from "./change.ts";
 import { answerOnce } from "./exactlyOnce.ts";
-import { endGrace, grantAtOnce } from "./grace.ts";
+import { endGrace, grantAtOnce, markGrace } from "./grace.ts";
 import { settleQueues } from "./leaseQueues.ts";
 import {
   acquireLease,
@@ -27,6 +27,7 @@ import {
   describeLease,
   leaseDue,
   loseLease,
+  markTimer,
   releaseLease,
   requestHandover,
 } from "./leases.ts";
@@ -140,6 +141,12 @@ function runLeaderCommand(change: Change, command: LeaderCommand | VersionRaise)
       return;
     case "markSilence":
       markSilence(change, command);
+      return;
+    case "markTimers":
+      if (command.office === change.term) for (const timer of command.timers) markTimer(change, timer);
+      return;
+    case "markGrace":
+      markGrace(change, command.office, command.remainingMs);
       return;
     case "renewSessions":
       renewSessions(change, command.sessions);

@@ -4,8 +4,7 @@
  * same for a server that lost its state: RFC 8881, §8.4.2.1). Bidders wait in queues meanwhile, and are granted when it
  * is over.
  *
- * The machine knows no time: the leader counts it, in full from when it took office, and says in a command that it is
- * over.
+ * The machine knows no time: leaders count the period, record what is left of it, and end it with a command.
  */
 import {
   boundedEntries,
@@ -39,7 +38,12 @@ export function beginGrace(state: StoreState, forMs: number): void {
   setVersion(state, Math.max(state.version, versionOfCommand("endGrace")));
 }
 
-/** In the term of the leader that has counted it: another one counts from its own office. */
+/** Shortens the grace period to what the leader of `term` has not yet counted. */
+export function markGrace(change: Change, term: number, remainingMs: number): void {
+  if (term === change.term) change.state.graceMs = Math.min(change.state.graceMs, remainingMs);
+}
+
+/** Applies only in the term of the leader that proposed it. */
 export function endGrace(change: Change, office: number): void {
   if (office === change.term) grantAtOnce(change);
 }
@@ -59,7 +63,7 @@ export function grantAtOnce(change: Change): CommandResult {
 export function graceNotice({ graceMs }: StoreState): string | undefined {
   if (graceMs === 0) return undefined;
   return (
-    `No lease is granted until ${graceMs} ms after its leader took office: the store was made of another cluster's, ` +
+    `No lease is granted for up to ${graceMs} ms more: the store was made of another cluster's, ` +
     "whose holders may believe in their leases until then. Whoever asks for one waits in its queue."
   );
 }

@@ -80,6 +80,8 @@ function addLease(digest: Digest, lease: LeaseState): void {
   addText(digest, lease.name);
   for (const number of [lease.term, lease.transitions, lease.changed, lease.delayMs])
     addNumber(digest, number);
+  if (lease.timer !== undefined)
+    addWire(digest, [lease.timer.what, lease.timer.term, lease.timer.remainingMs]);
   addNumber(digest, lease.queue.length);
   for (const place of lease.queue) addAcquisition(digest, place);
   addNumber(digest, lease.past.length);

@@ -40,7 +40,7 @@ export {
   sessionTtlMs,
 } from "./reads.ts";
 export { listSessions } from "./sessionReads.ts";
-export { silenceOf } from "./sessions.ts";
+export { effectiveTtlMs } from "./sessions.ts";
 export { quotaAlarm } from "./storeLimits.ts";
 export {
   type AppliedEntry,

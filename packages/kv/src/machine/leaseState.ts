@@ -2,7 +2,14 @@
  * Leases as the state holds them. Nothing here is ever changed, only replaced, so that a view of the state costs
  * nothing.
  */
-import type { ByteString, Candidacy, Format, LeaseEnding, PastGrant } from "@quorate/client/protocol";
+import type {
+  ByteString,
+  Candidacy,
+  Format,
+  LeaseEnding,
+  PastGrant,
+  TimerProgress,
+} from "@quorate/client/protocol";
 
 /** One acquire of a session: a place in the queues of its names, or the grant of all of them. */
 export interface Acquisition {
@@ -44,6 +51,8 @@ export interface LeaseState {
   readonly queue: readonly Acquisition[];
   /** Its last holder was lost uncleanly, and it is granted to nobody for so long; 0: it may be granted. */
   readonly delayMs: number;
+  /** The last recorded timer progress. Each kind of timer runs at most once per term, so the two identify the timer. */
+  readonly timer?: Omit<TimerProgress, "name">;
   /** Its grants that are over, the oldest first, as far as they are remembered: see pastGrants.ts. */
   readonly past: readonly PastGrant[];
 }

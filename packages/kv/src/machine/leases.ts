@@ -15,6 +15,7 @@ import {
   maxPlacesOfName,
   plainCandidacy,
   sessionWindow,
+  type TimerProgress,
 } from "@quorate/client/protocol";
 import type { Change } from "./change.ts";
 import { keepAnswer } from "./exactlyOnce.ts";
@@ -123,7 +124,12 @@ export function breakLease(change: Change, { name, afterMs, force }: Break): Com
     if (force) endBroken(change, grant.session);
   } else if (grant.ending === "none") {
     if (afterMs === 0) replaceGrant(change, { ...grant, ending: "revoked" });
-    else replaceGrant(change, { ...grant, breakAfterMs: afterMs, handover: true });
+    else
+      replaceGrant(change, {
+        ...grant,
+        breakAfterMs: Math.min(afterMs, grant.breakAfterMs ?? afterMs),
+        handover: true,
+      });
   }
   return { kind: "leaseDone", term: grant.term };
 }
@@ -147,11 +153,20 @@ export function leaseDue(change: Change, { what, name, term }: LeaseDue): void {
     return;
   }
   if (grant === undefined || grant.term !== term) return;
-  if (what === "passOn" && !grant.claimed) drop(change, grant, "unclaimed");
+  if (what === "passOn" && !grant.claimed) {
+    drop(change, grant, "unclaimed");
+    endBroken(change, grant.session);
+  }
   if (what === "finish" && grant.ending !== "none") drop(change, grant, grant.ending);
   if (what === "revoke" && grant.breakAfterMs !== undefined && grant.ending === "none") {
     replaceGrant(change, { ...grant, ending: "revoked" });
   }
+}
+
+/** Records a timer's progress. Clients cannot see it, so the lease does not count as changed. */
+export function markTimer({ state }: Change, { what, name, term, remainingMs }: TimerProgress): void {
+  const lease = state.leases.get(name);
+  if (lease?.term === term) state.leases.set(name, { ...lease, timer: { what, term, remainingMs } });
 }
 
 const sessionNeeded: CommandResult = {

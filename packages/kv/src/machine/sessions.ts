@@ -11,6 +11,7 @@
 import {
   type Command,
   type CommandResult,
+  emptySessionTtlMs,
   type GrantEnd,
   type LeaderCommand,
   maxSessions,
@@ -20,11 +21,12 @@ import type { Change } from "./change.ts";
 import { dropAll } from "./leaseQueues.ts";
 import type { Acquisition } from "./leaseState.ts";
 import { sessionToChange } from "./sessionToChange.ts";
-import { createSession, type StoreState } from "./storeState.ts";
+import { createSession, type SessionState, type StoreState } from "./storeState.ts";
 import { removePair } from "./writes.ts";
 
 type Expire = Extract<Command, { kind: "expireSession" }>;
-type Silences = Extract<LeaderCommand, { kind: "expireSessions" | "markSilence" }>;
+type Expiries = Extract<LeaderCommand, { kind: "expireSessions" }>;
+type IdleMarks = Extract<LeaderCommand, { kind: "markSilence" }>;
 
 const nothing: CommandResult = { kind: "nothing" };
 
@@ -62,7 +64,7 @@ export function expireSession(change: Change, { session, term }: Expire): Comman
   return { kind: "sessionClosed", existed };
 }
 
-export function expireSessions(change: Change, { office, sessions }: Silences): void {
+export function expireSessions(change: Change, { office, sessions }: Expiries): void {
   if (office !== change.term) return;
   const silent = sessions.filter((one) => isUpToDate(change.state, one));
   endSessions(
@@ -72,17 +74,22 @@ export function expireSessions(change: Change, { office, sessions }: Silences): 
   );
 }
 
-/** Two fifths of its TTL, as the leader has seen it; a later leader need not wait for those again. */
-export function silenceOf(ttlMs: number): number {
-  return Math.floor((ttlMs * 2) / 5);
+/**
+ * Returns the idle time after which the session expires, in milliseconds. An infinite TTL protects only what a session
+ * holds. Otherwise a process that died while waiting for a lease would leave its session behind for ever.
+ */
+export function effectiveTtlMs({ ttlMs, acquisitions, keys }: SessionState): number {
+  if (ttlMs < Number.POSITIVE_INFINITY || keys.size > 0) return ttlMs;
+  for (const { claimed } of acquisitions.values()) if (claimed) return ttlMs;
+  return emptySessionTtlMs;
 }
 
-export function markSilence({ state, term }: Change, { office, sessions }: Silences): void {
+export function markSilence({ state, term }: Change, { office, sessions }: IdleMarks): void {
   if (office !== term) return;
   for (const one of sessions) {
     const session = sessionToChange(state, one.session);
     if (session === undefined || !isUpToDate(state, one)) continue;
-    session.silentMs = Math.min(session.ttlMs, session.silentMs + silenceOf(session.ttlMs));
+    session.silentMs = Math.min(effectiveTtlMs(session), Math.max(session.silentMs, one.silentMs));
   }
 }
 
@@ -98,10 +105,10 @@ export function renewSessions({ state }: Change, sessions: readonly number[]): v
 /** And silence means anything for it. */
 function isUpToDate(state: StoreState, { session, renewals }: SessionAt): boolean {
   const found = state.sessions.get(session);
-  return found?.renewals === renewals && found.ttlMs < Number.POSITIVE_INFINITY;
+  return found?.renewals === renewals && effectiveTtlMs(found) < Number.POSITIVE_INFINITY;
 }
 
-/** A session that no silence ends, and that has lost its last lease by a break: else it would stay for ever. */
+/** Ends a session with an infinite TTL if its last grant was broken or passed on. */
 export function endBroken(change: Change, session: number): void {
   const found = change.state.sessions.get(session);
   if (found?.ttlMs === Number.POSITIVE_INFINITY && found.acquisitions.size === 0) {

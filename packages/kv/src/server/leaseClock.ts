@@ -1,8 +1,10 @@
 /**
  * The timers of leases: a grant that nobody claims is passed on, a break's time runs out, an ending is finished, a lock
  * delay is over; and of all of them, where the store was made of another one: grants begin (grace.ts). They run on the
- * leader alone, act by log command, and begin anew in full with each new leader. Crowds go in portions, each when the
- * one before is applied, so that they keep no write waiting.
+ * leader alone and act by log command. Many timers go in batches, one at a time, so that they keep no write waiting.
+ *
+ * A leader records the progress of the timers that it inherited, and its successor resumes from there. So a timer
+ * restarts at most once however often leaders change, and a stable cluster writes nothing extra.
  *
  * An ending is finished one TTL after the last keep-alive that this leader may have answered without telling of it: by
  * then its holder's own deadline, counted from when it sent that, is over. What is proposed names the office's term
@@ -17,9 +19,11 @@ import {
   encodeProposal,
   type LeaseDue,
   maxBatchedItems,
+  type TimerProgress,
 } from "@quorate/client/protocol";
 import { type Cancel, type Clock, type Logger, QuorateError, type RaftNode } from "@quorate/raft";
 import { isItsTurn, type LeaseState, type StoreState } from "../machine/index.ts";
+import { nextMarkMs } from "./office.ts";
 
 export interface LeaseClockPorts {
   readonly node: Pick<RaftNode<CommandResult>, "propose">;
@@ -39,6 +43,8 @@ export interface LeaseClockOptions {
 
 interface Timer extends LeaseDue {
   readonly dueMs: number;
+  /** When to record its progress next. Infinity if it started in this term. */
+  readonly markMs: number;
 }
 
 /** Leases that one turn looks at. */
@@ -53,9 +59,11 @@ export class LeaseClock {
   #cancel: Cancel | undefined;
   #armedMs: number = Number.POSITIVE_INFINITY;
   /** Proposed, and not applied yet. */
-  #portion: readonly LeaseDue[] | undefined;
+  #portion: Command | undefined;
   /** When grants may begin; Infinity where they have. */
   #graceEndMs: number = Number.POSITIVE_INFINITY;
+  #graceMarkMs = 0;
+  #termStartMs = 0;
 
   constructor(ports: LeaseClockPorts, options: LeaseClockOptions) {
     this.#ports = ports;
@@ -70,10 +78,14 @@ export class LeaseClock {
     this.end();
     this.#office = office;
     const { graceMs } = this.#ports.store;
-    this.#lookAtAll(office);
+    const nowMs = this.#ports.clock.bootMs();
+    const markMs = nextMarkMs(nowMs, nowMs);
+    this.#termStartMs = nowMs;
+    this.#lookAtAll(office, markMs);
     if (graceMs === 0) return;
-    this.#graceEndMs = this.#ports.clock.bootMs() + graceMs;
-    this.#armBy(this.#graceEndMs);
+    this.#graceEndMs = nowMs + graceMs;
+    this.#graceMarkMs = markMs;
+    this.#armBy(Math.min(markMs, this.#graceEndMs));
   }
 
   /** An entry was applied. In the same turn. */
@@ -82,22 +94,22 @@ export class LeaseClock {
     const isOver = this.#graceEndMs < Number.POSITIVE_INFINITY && this.#ports.store.graceMs === 0;
     if (office === undefined || !isOver) return;
     this.#graceEndMs = Number.POSITIVE_INFINITY;
-    this.#lookAtAll(office);
+    this.#lookAtAll(office, Number.POSITIVE_INFINITY);
   }
 
   /** Those that change before they are looked at are looked at then, too. */
-  #lookAtAll(office: number, from?: ByteString): void {
+  #lookAtAll(office: number, markMs: number, from?: ByteString): void {
     if (office !== this.#office) return;
     const { clock, store } = this.#ports;
     const nowMs = clock.bootMs();
     let looked = 0;
     for (const [name, lease] of store.leases.entries(from)) {
       if (looked >= lookedAtOnce) {
-        clock.defer(() => this.#lookAtAll(office, name));
+        clock.defer(() => this.#lookAtAll(office, markMs, name));
         return;
       }
       looked += 1;
-      this.#look(lease, nowMs);
+      this.#look(lease, nowMs, markMs);
     }
   }
 
@@ -118,15 +130,15 @@ export class LeaseClock {
     for (const name of names) {
       const lease = this.#ports.store.leases.get(name);
       if (lease === undefined) this.#timers.delete(name);
-      else this.#look(lease, nowMs);
+      else this.#look(lease, nowMs, Number.POSITIVE_INFINITY);
     }
   }
 
-  #look(lease: LeaseState, nowMs: number): void {
-    const { name } = lease;
+  #look(lease: LeaseState, nowMs: number, markMs: number): void {
+    const { name, term, timer } = lease;
     const next = this.#nextOf(lease, nowMs);
     const before = this.#timers.get(name);
-    if (next === undefined) this.#timers.delete(name);
+    if (next === undefined || next.dueMs === Number.POSITIVE_INFINITY) this.#timers.delete(name);
     // One that runs already was begun when it became so: what has changed since is something else. But another break
     // may leave less time, and never more.
     else if (
@@ -134,8 +146,10 @@ export class LeaseClock {
       before.term !== lease.term ||
       (next.what === "revoke" && next.dueMs < before.dueMs)
     ) {
-      this.#timers.set(name, { what: next.what, name, term: lease.term, dueMs: next.dueMs });
-      this.#armBy(next.dueMs);
+      const isResumed = timer?.what === next.what && timer.term === term;
+      const dueMs = isResumed ? Math.min(next.dueMs, nowMs + timer.remainingMs) : next.dueMs;
+      this.#timers.set(name, { what: next.what, name, term, dueMs, markMs });
+      this.#armBy(Math.min(dueMs, markMs));
     }
   }
 
@@ -191,39 +205,72 @@ export class LeaseClock {
         // One that was never granted has no term, and a command has to name one.
         due.push({ what, name, term: Math.max(1, term) });
         // What is applied changes the lease, and ends the timer; what fails is tried again.
-        this.#timers.set(name, { ...timer, dueMs: nowMs + this.#options.retryMs });
+        this.#timers.set(name, {
+          ...timer,
+          dueMs: nowMs + this.#options.retryMs,
+          markMs: Number.POSITIVE_INFINITY,
+        });
       }
-      nextMs = Math.min(nextMs, this.#timers.get(name)?.dueMs ?? nextMs);
+      nextMs = Math.min(nextMs, dueMs, timer.markMs);
     }
     if (due.length > 0) {
       const [{ what, name, term } = { what: "", name: "", term: 0 }] = due;
       const facts = { leases: due.length, what, name, term };
-      this.#portion = due;
-      void this.#propose({ kind: "leasesDue", office, due }, facts, "The time of leases had run out.").then(
-        () => {
-          if (this.#portion !== due) return;
-          this.#portion = undefined;
-          this.#armBy(clock.bootMs());
-        },
-      );
-    } else this.#armBy(nextMs);
+      this.#proposeBatch({ kind: "leasesDue", office, due }, facts, "The time of leases had run out.");
+      return;
+    }
+    const timers = this.#takeProgress(nowMs);
+    if (timers.length > 0)
+      this.#proposeBatch({ kind: "markTimers", office, timers }, { leases: timers.length });
+    else this.#armBy(nextMs);
+  }
+
+  /** Returns one batch of timers whose progress is to be recorded now. No timer may be due. */
+  #takeProgress(nowMs: number): TimerProgress[] {
+    const progress: TimerProgress[] = [];
+    for (const timer of this.#timers.values()) {
+      const { what, name, term, dueMs, markMs } = timer;
+      if (markMs > nowMs) continue;
+      this.#timers.set(name, { ...timer, markMs: nextMarkMs(this.#termStartMs, nowMs) });
+      progress.push({ what, name, term, remainingMs: Math.ceil(dueMs - nowMs) });
+      if (progress.length === maxBatchedItems) break;
+    }
+    return progress;
+  }
+
+  #proposeBatch(command: Command, facts: Readonly<Record<string, unknown>>, done?: string): void {
+    this.#portion = command;
+    void this.#propose(command, facts, done).then(() => {
+      if (this.#portion !== command) return;
+      this.#portion = undefined;
+      this.#armBy(this.#ports.clock.bootMs());
+    });
   }
 
   /** When it is to be looked at again. */
   #endGraceBy(office: number, nowMs: number): number {
     const { graceMs } = this.#ports.store;
-    if (graceMs === 0) this.#graceEndMs = Number.POSITIVE_INFINITY;
-    if (nowMs < this.#graceEndMs) return this.#graceEndMs;
+    if (graceMs === 0) return Number.POSITIVE_INFINITY;
+    if (nowMs < this.#graceEndMs) {
+      if (nowMs >= this.#graceMarkMs) {
+        const remainingMs = Math.ceil(this.#graceEndMs - nowMs);
+        this.#graceMarkMs = nextMarkMs(this.#termStartMs, nowMs);
+        void this.#propose({ kind: "markGrace", office, remainingMs }, { remainingMs });
+      }
+      return Math.min(this.#graceEndMs, this.#graceMarkMs);
+    }
     void this.#propose({ kind: "endGrace", office }, { graceMs }, "Leases are granted from now on.");
     this.#graceEndMs = nowMs + this.#options.retryMs;
     return this.#graceEndMs;
   }
 
   /** What fails is tried again when its timer runs out the next time. */
-  #propose(command: Command, facts: Readonly<Record<string, unknown>>, done: string): Promise<void> {
+  #propose(command: Command, facts: Readonly<Record<string, unknown>>, done?: string): Promise<void> {
     const { node, logger } = this.#ports;
     return node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).then(
-      () => logger.info(facts, done),
+      () => {
+        if (done !== undefined) logger.info(facts, done);
+      },
       (error: unknown) => {
         if (!(error instanceof QuorateError)) throw error;
         logger.debug({ ...facts, code: error.code }, "Timers of leases are tried again.");

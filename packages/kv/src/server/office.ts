@@ -3,7 +3,7 @@
  */
 import type { SessionAt } from "@quorate/client/protocol";
 import type { Cancel } from "@quorate/raft";
-import { type SessionState, silenceOf } from "../machine/index.ts";
+import { effectiveTtlMs, type SessionState } from "../machine/index.ts";
 
 /** What a keep-alive is answered; `notNow` has to be asked again, here or at another leader. */
 export type Verdict = "alive" | "ended" | "notLeader" | "notNow";
@@ -17,6 +17,18 @@ interface Renewing {
   readonly session: number;
   readonly arrivedMs: number;
   readonly end: (verdict: Verdict) => void;
+}
+
+/** Clients renew every quarter of a TTL, so a healthy session is never idle for this share of it. */
+const idleShareOfTtl = 0.4;
+const minMarkIntervalMs = 50;
+
+/**
+ * Returns when to record an inherited timer next, given the start of the term and the time of the last record. The
+ * interval grows with the term: a crash loses about a fifth of it, and the number of entries is logarithmic.
+ */
+export function nextMarkMs(termStartMs: number, lastMs: number): number {
+  return lastMs + Math.max(minMarkIntervalMs, (lastMs - termStartMs) / 4);
 }
 
 export class Office {
@@ -43,8 +55,11 @@ export class Office {
   readonly #arrived: Map<number, number> = new Map();
   /** What was logged of a session's silence before this office. */
   readonly #silentBeforeMs: Map<number, number> = new Map();
+  readonly #previousTermMs: number;
 
-  constructor(term: number) {
+  /** `previousTermMs` is how long the previous leader is known to have led. */
+  constructor(term: number, previousTermMs: number) {
+    this.#previousTermMs = previousTermMs;
     this.term = term;
   }
 
@@ -92,7 +107,8 @@ export class Office {
   }
 
   /** Undefined also while its end is under way, or a keep-alive of it waits to be judged. */
-  latenessOf(session: number, { ttlMs }: SessionState, nowMs: number): Lateness | undefined {
+  latenessOf(session: number, state: SessionState, nowMs: number): Lateness | undefined {
+    const ttlMs = effectiveTtlMs(state);
     if (this.expiring.has(session) || this.isAwaited(session)) return undefined;
     if (this.expiryMs(session, ttlMs) <= nowMs) return "expired";
     return this.markMs(session, ttlMs) <= nowMs ? "silent" : undefined;
@@ -112,10 +128,27 @@ export class Office {
     return this.silentSinceMs(session) + ttlMs - (this.#silentBeforeMs.get(session) ?? 0);
   }
 
-  /** When another part of its silence may be logged: only silence that this office has seen itself. */
+  /** Returns the idle time that earlier leaders recorded plus what this leader has observed, rounded down. */
+  idleMs(session: number, nowMs: number): number {
+    return (this.#silentBeforeMs.get(session) ?? 0) + Math.floor(nowMs - this.silentSinceMs(session));
+  }
+
+  /** Returns when to record the session's idle time next. */
   markMs(session: number, ttlMs: number): number {
-    if (this.marking.has(session)) return Number.POSITIVE_INFINITY;
-    return Math.max(this.silentSinceMs(session), this.markedMs.get(session) ?? 0) + silenceOf(ttlMs);
+    if (this.marking.has(session) || ttlMs === Number.POSITIVE_INFINITY) return Number.POSITIVE_INFINITY;
+    const sinceMs = this.silentSinceMs(session);
+    const lastMs = Math.max(sinceMs, this.markedMs.get(session) ?? 0);
+    if (this.#marksEarly(session, ttlMs)) return nextMarkMs(sinceMs, lastMs);
+    return lastMs + Math.ceil(idleShareOfTtl * ttlMs);
+  }
+
+  /**
+   * A mark costs a live session one logged renewal. So an inherited session is marked early only if leadership is
+   * unstable, or if it has a mark already.
+   */
+  #marksEarly(session: number, ttlMs: number): boolean {
+    if (this.sinceMs === undefined || this.heardMs.has(session)) return false;
+    return this.#previousTermMs < ttlMs || this.#silentBeforeMs.has(session);
   }
 }
 

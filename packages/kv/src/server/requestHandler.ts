@@ -64,6 +64,8 @@ const leadersOnly: ReadonlySet<Command["kind"]> = new Set([
   "renewSessions",
   "leasesDue",
   "endGrace",
+  "markTimers",
+  "markGrace",
   "raiseVersion",
   "compareStates",
   "bumpRevision",

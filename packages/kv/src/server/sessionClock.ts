@@ -4,6 +4,7 @@
  *
  *     keep-alive arrives ─► quorum confirmed ─► alive, and no expiry under way? ─► heard at its arrival
  *     silent for 0.4 TTL ─► its silence is logged: the next leader need not wait for that again
+ *     not heard since a short term ─► its idle time is logged at short intervals, because this term may be short too
  *     silent for its TTL ─► quorum confirmed, a heartbeat passed, all that arrived read ─► expiry proposed
  *
  * Only keep-alives and the opening count as life: a client's commands may be copies that the network kept.
@@ -20,7 +21,7 @@ import {
   type RaftNode,
   type ReadPoint,
 } from "@quorate/raft";
-import { type SessionState, type StoreState, silenceOf } from "../machine/index.ts";
+import { effectiveTtlMs, type SessionState, type StoreState } from "../machine/index.ts";
 import { portionsOf, weightOf } from "./expiryPortions.ts";
 import { type Due, isAnyone, type Lateness, Office, type Verdict } from "./office.ts";
 
@@ -50,12 +51,17 @@ export class SessionClock {
   readonly #options: SessionClockOptions;
   readonly #stopObserving: () => void;
   #office: Office | undefined;
+  /** The term whose leader this node currently knows, and since when. */
+  #ledTerm: { readonly term: number; readonly sinceMs: number } | undefined;
+  /** How long this node knew the previous leader. It starts at 0, so that a crash loop counts as unstable. */
+  #previousTermMs = 0;
 
   constructor(ports: SessionClockPorts, options: SessionClockOptions) {
     this.#ports = ports;
     this.#options = options;
     this.#stopObserving = ports.node.observe((event) => this.#observed(event));
-    const { role, term } = ports.node.status();
+    const { role, term, leader } = ports.node.status();
+    this.#measureTerm(leader === undefined ? undefined : term);
     if (role === "leader") this.#takeOffice(term);
   }
 
@@ -81,13 +87,13 @@ export class SessionClock {
   /** An entry has opened a session. */
   opened(session: number): void {
     const office = this.#office;
-    const ttlMs = this.#session(session)?.ttlMs;
-    if (office === undefined || ttlMs === undefined) return;
+    const state = this.#session(session);
+    if (office === undefined || state === undefined) return;
     const nowMs = this.#ports.clock.bootMs();
     office.heardMs.set(session, nowMs);
     // Sessions that were closed leave here when the timer is due, and at the latest when they are most of the map.
     if (office.heardMs.size > 2 * this.#ports.store.sessions.size + 64) this.#forgetEnded(office);
-    const firstMs = nowMs + silenceOf(ttlMs);
+    const firstMs = office.markMs(session, effectiveTtlMs(state));
     if (office.sinceMs !== undefined && firstMs < office.dueMs) this.#arm(office, firstMs);
   }
 
@@ -192,13 +198,22 @@ export class SessionClock {
 
   #observed(event: NodeEvent): void {
     if (event.kind !== "roleChanged") return;
+    this.#measureTerm(event.leader === undefined ? undefined : event.term);
     if (event.role === "leader" && this.#office?.term === event.term) return;
     this.#leaveOffice();
     if (event.role === "leader") this.#takeOffice(event.term);
   }
 
+  /** `term` is undefined if no leader is known. Time without a leader belongs to no term. */
+  #measureTerm(term: number | undefined): void {
+    if (term === this.#ledTerm?.term) return;
+    const nowMs = this.#ports.clock.nowMs();
+    if (this.#ledTerm !== undefined) this.#previousTermMs = nowMs - this.#ledTerm.sinceMs;
+    this.#ledTerm = term === undefined ? undefined : { term, sinceMs: nowMs };
+  }
+
   #takeOffice(term: number): void {
-    const office = new Office(term);
+    const office = new Office(term, this.#previousTermMs);
     this.#office = office;
     void this.#settleIn(office);
   }
@@ -264,8 +279,9 @@ export class SessionClock {
     this.#forgetEnded(office);
     const soonMs = this.#ports.clock.bootMs() + this.#options.heartbeatMs;
     let dueMs = Number.POSITIVE_INFINITY;
-    for (const [session, { ttlMs }] of this.#ports.store.sessions.entries()) {
+    for (const [session, state] of this.#ports.store.sessions.entries()) {
       if (office.expiring.has(session)) continue;
+      const ttlMs = effectiveTtlMs(state);
       const nextMs = Math.min(office.expiryMs(session, ttlMs), office.markMs(session, ttlMs));
       dueMs = Math.min(dueMs, office.isAwaited(session) ? Math.max(soonMs, nextMs) : nextMs);
     }
@@ -375,7 +391,8 @@ export class SessionClock {
     if (sessions.length === 0) return true;
     const nowMs = this.#ports.clock.bootMs();
     for (const { session } of sessions) office.marking.add(session);
-    const outcome = await this.#outcomeOf({ kind: "markSilence", office: office.term, sessions });
+    const idle = sessions.map((one) => ({ ...one, silentMs: office.idleMs(one.session, nowMs) }));
+    const outcome = await this.#outcomeOf({ kind: "markSilence", office: office.term, sessions: idle });
     if (outcome === "unknown") return false;
     for (const { session } of sessions) {
       office.marking.delete(session);

@@ -10,7 +10,7 @@ import type { LeaseCandidate } from "../workload/leaseCandidate.ts";
 import type { LeaseLiveness } from "../workload/workload.ts";
 import type { Chance } from "../world/chance.ts";
 import { boundMs, timeoutsMs } from "./bounds.ts";
-import type { Core } from "./core.ts";
+import { type Core, mayMiss } from "./core.ts";
 import { stuck } from "./coreChecks.ts";
 import { areLed, sound } from "./progress.ts";
 
@@ -27,7 +27,48 @@ export async function checkLeases(simulation: FaultySimulation, core: Core, chan
   if (!(await runFor(simulation, boundMs(simulation, 10), () => areLed(simulation, hosts)))) return;
   if (!(await checkLeftOvers(simulation, core, hosts, leases))) return;
   await checkPassingOn(simulation, core, leases, chance);
-  if (history.violations.length === 0) history.mark("lease passed on in a healed core");
+  if (history.violations.length > 0) return;
+  history.mark("lease passed on in a healed core");
+  if (chance.happens(0.5)) await checkShortTerms(simulation, core, leases.candidate(), chance);
+}
+
+/** A dead holder expires although each leader transfers its leadership or crashes after a quarter of the TTL. */
+async function checkShortTerms(
+  simulation: FaultySimulation,
+  core: Core,
+  holder: LeaseCandidate,
+  chance: Chance,
+): Promise<void> {
+  const { cluster, history } = simulation;
+  const name = "short terms";
+  const maxTerms = 10;
+  const termMs = Math.ceil(timeoutsMs(simulation, 3));
+  const timeoutMs = boundMs(simulation, 20);
+  const hosts = sound(simulation, core.hosts);
+  holder.ask(name, timeoutMs, 4 * termMs);
+  if (!(await runFor(simulation, timeoutMs, () => holder.isHolder))) {
+    stuck(simulation, core, invariant, `did not grant a free lease within ${timeoutMs} ms`);
+    return;
+  }
+  holder.vanish(chance.happens(0.5));
+  for (let terms = 0; terms < maxTerms; terms += 1) {
+    await runFor(simulation, timeoutMs, () => areLed(simulation, hosts));
+    await runFor(simulation, termMs);
+    if (holder.hasExpired(name) || history.violations.length > 0) return;
+    const leader = cluster.leader();
+    if (leader === undefined) continue;
+    const others = hosts.filter((host) => host !== leader);
+    if (hosts.includes(leader) && mayMiss(simulation, core, leader) && chance.happens(0.5)) {
+      cluster.crash(leader, false);
+      cluster.start(leader);
+    } else if (others.length > 0) cluster.transfer(leader, chance.pick(others).name);
+  }
+  stuck(
+    simulation,
+    core,
+    invariant,
+    `did not expire dead holder ${holder.name} in ${maxTerms} terms of a quarter of its TTL`,
+  );
 }
 
 /** Of those who went in the safety phase. */

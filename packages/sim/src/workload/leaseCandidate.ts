@@ -43,8 +43,8 @@ export class LeaseCandidate {
   }
 
   /** Asks for `lease`, and waits for as long as `timeoutMs`. */
-  ask(lease: string, timeoutMs: number): void {
-    void this.acquire(lease, timeoutMs);
+  ask(lease: string, timeoutMs: number, ttlMs: number = this.ttlMs): void {
+    void this.acquire(lease, timeoutMs, ttlMs);
   }
 
   /** As the leader's store has it: it waits for `lease` behind another. */
@@ -52,6 +52,12 @@ export class LeaseCandidate {
     const leader = this.site.leader();
     const { queue } = leader?.running?.store?.host.store.leases.get(lease) ?? {};
     return queue?.some(({ holder }) => holder === this.name) === true;
+  }
+
+  /** Returns true if there is a leader and its store no longer grants `lease` to this client. */
+  hasExpired(lease: string): boolean {
+    const state = this.site.leader()?.running?.store?.host.store.leases.get(lease);
+    return state !== undefined && state.grant?.holder !== this.name;
   }
 
   /** Its process dies; `isSilent`: nobody sees its connections close. */
@@ -63,10 +69,10 @@ export class LeaseCandidate {
     depart(this.site, this.client, "lease client", true, false);
   }
 
-  private async acquire(lease: string, timeoutMs: number): Promise<void> {
+  private async acquire(lease: string, timeoutMs: number, ttlMs: number): Promise<void> {
     const { cluster } = this.client;
     try {
-      this.lease = await cluster.lease.acquire(lease, { ttlMs: this.ttlMs, holder: this.name, timeoutMs });
+      this.lease = await cluster.lease.acquire(lease, { ttlMs, holder: this.name, timeoutMs });
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       this.refusal = error.code;

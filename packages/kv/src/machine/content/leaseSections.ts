@@ -4,12 +4,14 @@
  *   silences      of sessions that have any: id, renewals, silentMs, version
  *   attachments   of sessions to keys: session, key
  *   leases        in the order of their names: name, term, transitions, changed, delayMs
+ *   timers        of leases with recorded timer progress: name, kind, term, remainingMs
  *   acquisitions  each once: the grant or the place that it is for all of its names
  */
 import {
   type ByteReader,
   type ByteString,
   type Candidacy,
+  dueKinds,
   type Format,
   isPlainCandidacy,
   type LeaseEnding,
@@ -120,6 +122,32 @@ export const leasesSection: StateSection = {
         if (!state.leases.set(name, lease)) input.fail("it has a lease twice");
         // Where something of it is waited for or held, that comes with the acquisitions.
         if (isFree(lease)) state.idleLeases.set(idleKey(lease), name);
+      },
+      end: () => {},
+    };
+  },
+};
+
+export const timersSection: StateSection = {
+  tag: 15,
+  name: "lease timers",
+  *write(view, out) {
+    for (const { name, timer } of view.leases.values()) {
+      if (timer === undefined) continue;
+      out.byteString(name);
+      for (const number of [dueKinds.indexOf(timer.what), timer.term, timer.remainingMs]) out.varint(number);
+      yield;
+    }
+  },
+  restore(state) {
+    return {
+      item(input) {
+        const lease = state.leases.get(input.byteString("name", maxLeaseNameBytes));
+        const what = dueKinds[input.varint("timer")];
+        const term = input.varint("term");
+        const remainingMs = input.varint("remaining time");
+        if (lease === undefined || what === undefined) input.fail("a timer has an unknown lease or kind");
+        else state.leases.set(lease.name, { ...lease, timer: { what, term, remainingMs } });
       },
       end: () => {},
     };

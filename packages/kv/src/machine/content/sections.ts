@@ -10,7 +10,13 @@ import type { StoreState } from "../storeState.ts";
 import type { ContentWriter } from "./contentWriter.ts";
 import { graceSection } from "./graceSection.ts";
 import { historyFloorSection, historySection } from "./historySection.ts";
-import { acquisitionsSection, attachmentsSection, leasesSection, silencesSection } from "./leaseSections.ts";
+import {
+  acquisitionsSection,
+  attachmentsSection,
+  leasesSection,
+  silencesSection,
+  timersSection,
+} from "./leaseSections.ts";
 import { limitsSection } from "./limitsSection.ts";
 import { pairsSection } from "./pairsSection.ts";
 import { pastGrantsSection } from "./pastGrantsSection.ts";
@@ -55,4 +61,5 @@ export const sections: readonly StateSection[] = [
   historySection,
   pastGrantsSection,
   graceSection,
+  timersSection,
 ];
