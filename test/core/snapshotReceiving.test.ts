@@ -84,6 +84,36 @@ describe("a snapshot of no more than what is committed here", () => {
   });
 });
 
+describe("a snapshot that contradicts a committed entry", () => {
+  const message = "a snapshot never contradicts a committed entry";
+
+  it.each([
+    ["another term at the commit index", 3, 3],
+    ["another term below the commit index", 2, 2],
+    ["an older term above the commit index", 8, 1],
+  ])("stops the node if it has %s", (_, index, term) => {
+    const cluster = follower([1, 1, 2, 2], 3);
+    expect(() => receive(cluster, "a", "b", chunk(9, headerAt(index, term)))).toThrow(message);
+    expect(answers(cluster)).toEqual([]);
+  });
+
+  it("stops the node if it has a newer term at a compacted index", () => {
+    const cluster = follower([1], 1);
+    receiveAll(cluster, headerAt(8, 3));
+    install(cluster, headerAt(8, 3));
+    receive(cluster, "a", "b", chunk(9, headerAt(5, 2)));
+    expect(() => receive(cluster, "a", "b", chunk(9, headerAt(5, 4)))).toThrow(message);
+  });
+
+  it("stops the node if the entry is committed during the transfer", () => {
+    const cluster = follower([1, 1, 2, 2], 1);
+    const header = headerAt(4, 3);
+    receive(cluster, "a", "b", chunk(9, header));
+    receive(cluster, "a", "b", heartbeat(9, { commit: 4 }));
+    expect(() => turn(cluster, "a", { kind: "snapshotReceived", header })).toThrow(message);
+  });
+});
+
 describe("a snapshot that the log already reaches to (Figure 13, 6)", () => {
   it("raises the commit index, and the entries that follow stay", () => {
     const cluster = follower([1, 1, 2, 2, 2], 1);

@@ -208,6 +208,17 @@ describe("a transfer", () => {
     expect(askedMs.length).toBeLessThan(12);
   });
 
+  it("resumes as soon as an unreachable follower responds again", () => {
+    const { cluster, runtime } = behind({ core: { maxSnapshotBytesPerSecond: 10_000 } });
+    run(cluster, runtime, 100);
+    partition(cluster, ["a", "b"]);
+    run(cluster, runtime, 5_000);
+    expect(progress(cluster).transfer?.dueMs).toBeGreaterThan(cluster.nowMs + 4_000);
+    heal(cluster);
+    run(cluster, runtime, 400);
+    expect(commitOf(cluster, "c")).toBe(4);
+  });
+
   it("that one answer did not reach is not stuck", () => {
     const { cluster, runtime } = behind();
     let lost = 0;

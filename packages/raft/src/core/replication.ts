@@ -34,6 +34,7 @@ import {
   continueTransfer,
   needsSnapshot,
   onMatchRaised,
+  resumeTransfer,
 } from "./snapshotSending.ts";
 import type { LeadingState, RaftState } from "./state.ts";
 import { asIndex, type Entry, type EntryKind, type MemberId } from "./types.ts";
@@ -119,6 +120,7 @@ export function onHeartbeatResponse(
 ): void {
   const peer = leading.peers.get(from);
   if (peer === undefined) return;
+  resumeTransfer(state, peer);
   noteAnswer(peer, state.nowMs);
   if (response.token > peer.token && response.token <= leading.token) {
     peer.token = response.token;

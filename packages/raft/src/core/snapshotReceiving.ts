@@ -8,7 +8,7 @@ import { commitUpTo } from "./commit.ts";
 import type { ReceivedChunk } from "./contract.ts";
 import { enterSession, hearLeader } from "./follower.ts";
 import { invariant } from "./invariant.ts";
-import { compactLog, lastTerm, replaceLog } from "./log.ts";
+import { compactLog, lastTerm, replaceLog, termAt } from "./log.ts";
 import type { SnapshotChunk } from "./messages.ts";
 import { post } from "./outbox.ts";
 import { refuseForwardedReads } from "./reads.ts";
@@ -22,6 +22,7 @@ export function onSnapshotChunk(state: RaftState, from: MemberId, message: Snaps
   if (!enterSession(state, message.session)) return;
   const { header } = message;
   const { snapshots } = state;
+  checkAgainstCommitted(state, header);
   if (isPending(snapshots.incoming)) {
     answerPending(state, from, message);
     return;
@@ -34,6 +35,18 @@ export function onSnapshotChunk(state: RaftState, from: MemberId, message: Snaps
   snapshots.incoming = { header, phase: "receiving", heardMs: state.nowMs };
   refuseForwardedReads(state, "elsewhere");
   state.outbox.chunks.push({ from, message });
+}
+
+/**
+ * Stops the node if the snapshot's last entry cannot be in one log with the committed entries (State Machine Safety,
+ * §5.4.3). Terms never decrease along a log, so the nearest committed entry also bounds the term at any other index.
+ */
+function checkAgainstCommitted({ log, commitIndex }: RaftState, { boundary }: SnapshotHeader): void {
+  const index = asIndex(Math.max(log.boundary.index, Math.min(boundary.index, commitIndex)));
+  const term = termAt(log, index)!;
+  const isConsistent =
+    boundary.term === term || Math.sign(boundary.term - term) === Math.sign(boundary.index - index);
+  invariant(isConsistent, "a snapshot never contradicts a committed entry", { boundary, index, term });
 }
 
 /** What it stands for is committed and in our log, as far as that goes: the leader need not send it. */
@@ -72,6 +85,7 @@ export function onSnapshotReceived(state: RaftState, header: SnapshotHeader): vo
   const { snapshots } = state;
   const { incoming } = snapshots;
   if (incoming === undefined || isPending(incoming) || !isSame(incoming.header, header)) return;
+  checkAgainstCommitted(state, header);
   if (isHeld(state, header.boundary)) {
     snapshots.incoming = undefined;
     acknowledge(state, header);

@@ -73,6 +73,25 @@ export function continueTransfer(state: RaftState, peer: Progress): void {
   else sendChunk(state, peer, transfer, noData);
 }
 
+/**
+ * Called before a heartbeat response is recorded. If the follower was unreachable until now, asks it for its offset;
+ * the response ends the back-off. The probe has no data, because on a slow link the last chunk may still be in flight.
+ */
+export function resumeTransfer(state: RaftState, peer: Progress): void {
+  const { transfer, session } = peer;
+  if (transfer?.asked === undefined) return;
+  if (state.nowMs - peer.answeredMs <= state.options.electionTimeoutMaxMs) return;
+  const { header, offset } = transfer;
+  post(state, peer.id, {
+    kind: "snapshotChunk",
+    term: state.currentTerm,
+    session,
+    header,
+    offset,
+    data: noData,
+  });
+}
+
 function loadChunk(state: RaftState, peer: Progress, { header, offset }: SnapshotTransfer): void {
   const load: ChunkLoad = {
     peer: peer.id,
