@@ -1,6 +1,8 @@
 /** Who may speak to a node, judged on what a peer shows before anything of it is decoded. */
 import {
+  asIndex,
   type LogStore,
+  type Member,
   memberId,
   type NodeId,
   type PeerHello,
@@ -140,8 +142,33 @@ describe("a peer", () => {
 
   it("is looked for where this node was told, under the name that the log knows", () => {
     const known = registry(born);
-    expect(known.targets()).toEqual([{ nodeId: "b", addresses: ["ws://proxy"] }]);
+    expect(known.targets()).toEqual([{ nodeId: "b", addresses: ["ws://proxy"], members: [b] }]);
     known.greeted(hello({ address: "ws://moved" }));
     expect(known.addressOf(b)).toBe("ws://moved");
+  });
+});
+
+describe("after a membership change", () => {
+  function setPeers(peers: PeerRegistry, others: readonly Member[]): void {
+    const linked = [{ id: a, address: "ws://a" }, ...others];
+    peers.membershipChanged({ inForce: { index: asIndex(5), configuration: votersOnly(linked) }, linked });
+  }
+
+  it("a member that disconnected before its removal is no longer dialled", () => {
+    const peers = registry(born);
+    peers.greeted(hello({}));
+    peers.lost(b);
+    expect(peers.targets()).toHaveLength(1);
+    setPeers(peers, []);
+    expect(peers.targets()).toEqual([]);
+  });
+
+  it("a new member is dialled at its address in the log, and then at the configured one", () => {
+    const peers = registry(born);
+    setPeers(peers, [{ id: wipedB, address: "ws://new" }]);
+    expect(peers.targets()).toEqual([
+      { nodeId: "b", addresses: ["ws://new", "ws://proxy"], members: [wipedB] },
+    ]);
+    expect(peers.addressOf(wipedB)).toBe("ws://new");
   });
 });

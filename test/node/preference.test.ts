@@ -13,6 +13,7 @@ import {
   nodeOf,
   partition,
   propose,
+  turn,
 } from "../core/cluster.ts";
 import { openMemoryLog, runNode, untilWithin } from "./memoryNode.ts";
 
@@ -87,6 +88,18 @@ describe("a leader", () => {
     expect(offers.map(({ atMs }) => atMs)).toEqual([2, 6, 14, 30].map((at) => at * second));
     preference.stop();
     expect(clock.timers).toBe(0);
+  });
+
+  it("ends the back-off when the member that caused it is removed", async () => {
+    const { cluster, clock, offers, preference } = preferenceOfA({ b: 9, c: 3 }, refused);
+    preference.look();
+    await clock.pass(40 * second);
+    const changes = [{ kind: "remove", id: idOf("b") }] as const;
+    turn(cluster, "a", { kind: "membershipRequested", id: 1, changes, ifIndex: undefined });
+    preference.look();
+    await clock.pass(2 * second);
+    expect(offers.at(-1)).toEqual({ to: "c", atMs: 42 * second });
+    preference.stop();
   });
 
   it("offers nothing once it leads no more", async () => {

@@ -102,15 +102,19 @@ export class OwnRemoval {
 
   async #ask(): Promise<void> {
     const { node, logger, ask } = this.#ports;
-    const { clusterId, configuration, commitIndex } = node.status();
+    const { clusterId, configuration, commitIndex, peers } = node.status();
     const others = configuration === undefined ? [] : membersOf(configuration);
     const own = nodeIdOf(node.member);
     const endpoints = others.filter(({ id }) => nodeIdOf(id) !== own).map(({ address }) => address);
-    const told = await ask(endpoints, this.#over.signal).catch((error: unknown) => {
-      // Nobody need be there who could answer: it is asked again after later looks.
-      logger.debug({ err: String(error) }, "Nobody could say whether this node is still a member.");
-      return undefined;
-    });
+    // The addresses in the log are outdated if the members were restarted elsewhere.
+    const advertised = peers.map(({ address }) => address);
+    const told = await ask([...new Set([...endpoints, ...advertised])], this.#over.signal).catch(
+      (error: unknown) => {
+        // Nobody need be there who could answer: it is asked again after later looks.
+        logger.debug({ err: String(error) }, "Nobody could say whether this node is still a member.");
+        return undefined;
+      },
+    );
     if (told === undefined || told.list.clusterId !== clusterId) return;
     if (told.list.index > Math.max(told.commitIndex, commitIndex)) return;
     if (told.list.members.some(({ member }) => member === node.member)) return;

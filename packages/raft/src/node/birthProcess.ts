@@ -36,7 +36,7 @@ export interface BirthPorts {
   send(to: MemberId, message: BirthMessage): void;
   /** The directory is a member now. Called once. */
   born(birth: Birth): void;
-  complain(sentence: string): void;
+  complain(sentence: string, peer: NodeId): void;
   failed(error: unknown): void;
 }
 
@@ -112,7 +112,10 @@ export class BirthProcess {
         this.#takePromise(from, message.founder, message.peers);
         return;
       case "birthRefusal":
-        this.#ports.complain(`${nodeIdOf(from)} does not join the founding: ${message.reason}`);
+        this.#ports.complain(
+          `${nodeIdOf(from)} does not join the founding: ${message.reason}`,
+          nodeIdOf(from),
+        );
         return;
       case "birthNotice":
         this.#takeNotice(from, message.birth);

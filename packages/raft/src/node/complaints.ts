@@ -4,7 +4,7 @@ import type { Refusal, Standing } from "../ports/index.ts";
 const maxComplaints = 16;
 
 export class Complaints {
-  #sentences: readonly string[] = [];
+  #entries: readonly { readonly message: string; readonly peer: string | undefined }[] = [];
   readonly #tell: (sentence: string) => void;
 
   constructor(tell: (sentence: string) => void) {
@@ -13,13 +13,20 @@ export class Complaints {
 
   /** Newest last. */
   get sentences(): readonly string[] {
-    return this.#sentences;
+    return this.#entries.map(({ message }) => message);
   }
 
-  add(sentence: string | undefined): void {
-    if (sentence === undefined || this.#sentences.at(-1) === sentence) return;
-    this.#sentences = [...this.#sentences.filter((old) => old !== sentence), sentence].slice(-maxComplaints);
-    this.#tell(sentence);
+  /** `peer` is the id of the node that the warning is about, if any. */
+  add(message: string | undefined, peer?: string): void {
+    if (message === undefined || this.#entries.at(-1)?.message === message) return;
+    const others = this.#entries.filter((entry) => entry.message !== message);
+    this.#entries = [...others, { message, peer }].slice(-maxComplaints);
+    this.#tell(message);
+  }
+
+  /** Removes the warnings about a peer. */
+  clear(peer: string): void {
+    this.#entries = this.#entries.filter((entry) => entry.peer !== peer);
   }
 }
 

@@ -139,7 +139,7 @@ export class Handover {
     return vote !== undefined && vote !== options.self;
   }
 
-  peerLinked(): void {
+  peersChanged(): void {
     this.#preference.look();
   }
 

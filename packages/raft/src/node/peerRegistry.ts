@@ -20,7 +20,7 @@ import type { LogStore, PeerHello, PeerTarget, Refusal } from "../ports/index.ts
 /** See `MachineVersions`. */
 export interface MachineGate {
   readonly required: () => number;
-  readonly complain: (sentence: string) => void;
+  readonly complain: (sentence: string, peer: NodeId) => void;
 }
 
 export class PeerRegistry {
@@ -34,7 +34,7 @@ export class PeerRegistry {
 
   /** The configuration in force, and with whom to keep links; undefined before the core runs. */
   #view: MembershipView | undefined;
-  /** Strangers of whom a connection ended and nothing was heard since. */
+  /** Peers that have sent nothing since a connection ended. They are dialled only while they are members. */
   readonly #away = new Set<MemberId>();
 
   constructor(
@@ -96,7 +96,7 @@ export class PeerRegistry {
     const known = this.machineOf(peer);
     if (known === undefined) return true;
     if (known >= required) return false;
-    this.#gate.complain(`${outdatedSentence(nodeIdOf(peer), known, required)}.`);
+    this.#gate.complain(`${outdatedSentence(nodeIdOf(peer), known, required)}.`, nodeIdOf(peer));
     return true;
   }
 
@@ -169,9 +169,9 @@ export class PeerRegistry {
 
   /** A connection with it ended, in either direction. True where the targets are others now. */
   lost(peer: MemberId): boolean {
-    if (!this.isMember(this.#self) || !this.isStranger(peer)) return false;
+    if (!this.isMember(this.#self)) return false;
     this.#away.add(peer);
-    return true;
+    return this.isStranger(peer);
   }
 
   /** It said something. True where the targets are others now. */
@@ -195,13 +195,10 @@ export class PeerRegistry {
     return standing.kind === "born" && theirs !== undefined && theirs !== standing.birth.clusterId;
   }
 
-  /** Where a member can be reached: what it says itself, else what this node was told, else what the log says. */
+  /** Returns the address that the member advertised, or else the first address at which it is dialled. */
   addressOf(member: MemberId): string | undefined {
-    return (
-      this.#hellos.get(member)?.address ??
-      this.#configured.find((peer) => peer.nodeId === nodeIdOf(member))?.address ??
-      this.#members.find(({ id }) => id === member)?.address
-    );
+    const known = this.#members.find(({ id }) => id === member);
+    return this.#hellos.get(member)?.address ?? (known && this.#addressesOf(known)[0]?.address);
   }
 
   /** What this node was told at its start and the log says otherwise. */
@@ -216,25 +213,29 @@ export class PeerRegistry {
   targets(): readonly PeerTarget[] {
     const own = nodeIdOf(this.#self);
     const addresses = new Map<NodeId, string[]>();
-    const members = this.#linkedMembers()?.map((member) => this.#placeOf(member)) ?? this.#configured;
+    const members = this.#linkedMembers()?.flatMap((member) => this.#addressesOf(member)) ?? this.#configured;
     for (const { nodeId, address } of members) {
       const known = addresses.get(nodeId) ?? [];
       if (nodeId !== own && !known.includes(address)) addresses.set(nodeId, [...known, address]);
     }
-    return [...addresses].map(([nodeId, list]) => ({ nodeId, addresses: list }));
+    return [...addresses].map(([nodeId, list]) => ({
+      nodeId,
+      addresses: list,
+      members: this.#members.map(({ id }) => id).filter((id) => nodeIdOf(id) === nodeId),
+    }));
   }
 
   /**
-   * A founding member is looked for where this node was told at its start, since nodes move and whoever answers has to
-   * prove who it is. Who came or moved by a change of the membership is where the log says.
+   * The `peers` option overrides the address that a member had at bootstrap. An address from a later membership change
+   * may be newer or older than the option, so both are tried.
    */
-  #placeOf({ id, address }: Member): PeerAddress {
+  #addressesOf({ id, address }: Member): readonly PeerAddress[] {
     const { standing } = this.#log;
     const nodeId = nodeIdOf(id);
     const founders = standing.kind === "born" ? standing.birth.configuration.voters : [];
     const isUnmoved = founders.some((founder) => founder.id === id && founder.address === address);
-    const told = isUnmoved ? this.#configured.find((peer) => peer.nodeId === nodeId)?.address : undefined;
-    return { nodeId, address: told ?? address };
+    const configured = this.#configured.filter((peer) => peer.nodeId === nodeId);
+    return isUnmoved && configured.length > 0 ? configured : [{ nodeId, address }, ...configured];
   }
 
   /**

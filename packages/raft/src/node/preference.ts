@@ -4,7 +4,7 @@
  * It only chooses the target of a transfer. Elections know nothing of priorities, so whoever is up leads, and a
  * preferred node that is missing delays nobody. One that cannot hold the office is offered it ever more seldom.
  */
-import { configurationOf, type MemberId, type RaftState } from "../core/index.ts";
+import { configurationOf, isVoter, type MemberId, type RaftState } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
 import type { Cancel, Clock } from "../ports/index.ts";
 
@@ -31,18 +31,21 @@ export class Preference {
   readonly #ports: PreferencePorts;
   #waitMs = firstWaitMs;
   #handedOverMs = Number.NEGATIVE_INFINITY;
+  /** The target of the last transfer. The back-off ends when it is no longer a voter. */
+  #lastTarget: MemberId | undefined;
   #cancelWait: Cancel | undefined;
 
   constructor(ports: PreferencePorts) {
     this.#ports = ports;
   }
 
-  /** The role changed, or a peer was linked: somebody preferred may be there now. */
+  /** Called when the role, the links or the membership change, because a preferred voter may be available now. */
   look(): void {
     if (!this.#leads()) {
       this.stop();
       return;
     }
+    this.#resetObsoleteBackoff();
     if (this.#cancelWait !== undefined || this.#isMostPreferred()) return;
     const { clock } = this.#ports;
     if (clock.nowMs() - this.#handedOverMs >= forgottenAfterMs) this.#waitMs = firstWaitMs;
@@ -57,10 +60,20 @@ export class Preference {
     this.#cancelWait = undefined;
   }
 
+  #resetObsoleteBackoff(): void {
+    const state = this.#ports.state();
+    if (state === undefined || this.#lastTarget === undefined) return;
+    if (isVoter(configurationOf(state.log), this.#lastTarget)) return;
+    this.#lastTarget = undefined;
+    this.#waitMs = firstWaitMs;
+    this.stop();
+  }
+
   async #offer(): Promise<void> {
     const target = this.#target();
     if (target !== undefined) {
       this.#waitMs = Math.min(this.#waitMs * 2, longestWaitMs);
+      this.#lastTarget = target;
       this.#handedOverMs = this.#ports.clock.nowMs();
       try {
         await this.#ports.transfer(target);

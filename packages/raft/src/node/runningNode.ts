@@ -98,7 +98,7 @@ export class RunningNode<Result> implements RaftNode<Result> {
     this.#complaints = new Complaints((sentence) => options.logger.warn({ member: this.member }, sentence));
     this.#peers = new PeerRegistry(options.log, options.self, options.configuredPeers, {
       required: () => options.machine.versions?.required ?? 1,
-      complain: (sentence) => this.#complaints.add(sentence),
+      complain: (sentence, peer) => this.#complaints.add(sentence, peer),
     });
     const removed = (index: Index): void => this.#emit({ kind: "removed", index });
     this.#own = new OwnMembership(options.self, options.log, removed);
@@ -122,7 +122,7 @@ export class RunningNode<Result> implements RaftNode<Result> {
       isMember: (member) => this.#peers.isMember(member),
       send: (to, message) => options.transport.send(to, [message]),
       born: (birth) => this.#born(birth),
-      complain: (sentence) => this.#complaints.add(sentence),
+      complain: (sentence, peer) => this.#complaints.add(sentence, peer),
       failed: (error) => this.#fail(error),
     });
   }
@@ -248,8 +248,9 @@ export class RunningNode<Result> implements RaftNode<Result> {
 
   #linked(peer: PeerHello): void {
     this.#peers.linked(peer);
+    this.#complaints.clear(nodeIdOf(peer.member));
     this.#birth.linked(peer.member, peer.clusterId);
-    this.#handover.peerLinked();
+    this.#handover.peersChanged();
     this.#emit({ kind: "peerLinked", peer: nodeIdOf(peer.member) });
   }
 
@@ -281,7 +282,7 @@ export class RunningNode<Result> implements RaftNode<Result> {
 
   #refusedBy(node: string, refusal: Refusal): void {
     if (isPassing(refusal)) return;
-    this.#complaints.add(`${node} refuses this node: ${refusal.reason}`);
+    this.#complaints.add(`${node} refuses this node: ${refusal.reason}`, node);
     if (refusal.code !== "rolledBack") return;
     const { log } = this.#options;
     log.quarantine(`${node} said: ${refusal.reason}`).then(
@@ -356,6 +357,7 @@ export class RunningNode<Result> implements RaftNode<Result> {
     const { inForce } = view;
     this.#peers.membershipChanged(view);
     this.#options.transport.setPeers(this.#peers.targets());
+    this.#handover.peersChanged();
     this.#emit({ kind: "membershipChanged", ...inForce });
     if (this.#driver !== undefined) this.#own.follow(this.#driver.state);
   }

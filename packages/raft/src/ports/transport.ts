@@ -29,6 +29,11 @@ export interface PeerHello {
 export interface PeerTarget {
   readonly nodeId: NodeId;
   readonly addresses: readonly string[];
+  /**
+   * The incarnations of this node in the current configuration. Default: none. If one is added, the transport
+   * discards its back-off for the node and connects immediately.
+   */
+  readonly members?: readonly MemberId[];
 }
 
 export interface TransportHandlers {

@@ -114,10 +114,10 @@ class Links implements PeerTransport {
       this.#outgoing.delete(node);
       link.close("you are not among the nodes that this one keeps links to");
     }
-    for (const { nodeId, addresses } of wanted.values()) {
-      const link = this.#outgoing.get(nodeId);
-      if (link === undefined) this.#outgoing.set(nodeId, new OutgoingLink(world, nodeId, addresses));
-      else link.useAddresses(addresses);
+    for (const [node, target] of wanted) {
+      const link = this.#outgoing.get(node);
+      if (link !== undefined) link.setTarget(target);
+      else this.#outgoing.set(node, new OutgoingLink(world, target, this.#incoming?.addressOf(node)));
     }
   }
 

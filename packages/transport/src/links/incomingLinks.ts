@@ -11,6 +11,7 @@ import {
   type CloseCause,
   type Hello,
   type MemberId,
+  type NodeId,
   nodeIdOf,
   type PeerHello,
   type Refusal,
@@ -23,6 +24,7 @@ import { negotiate } from "./versions.ts";
 
 interface Incoming {
   readonly channel: Channel;
+  readonly peer: PeerHello;
   /** Rises with each hello that was accepted: of two connections of a member the later one stays. */
   readonly order: number;
 }
@@ -55,6 +57,11 @@ export class IncomingLinks {
     };
   }
 
+  /** Returns the address that the node advertised on its open connection, if it has one. */
+  addressOf(node: NodeId): string | undefined {
+    return [...this.#current.values()].findLast(({ peer }) => nodeIdOf(peer.member) === node)?.peer.address;
+  }
+
   close(): void {
     this.#isClosed = true;
     for (const { channel } of [...this.#current.values()]) channel.close("this node is closing");
@@ -85,7 +92,7 @@ export class IncomingLinks {
       channel.close(this.#isClosed ? "this node is closing" : "there is a newer connection of yours");
       return;
     }
-    this.#current.set(peer.member, { channel, order });
+    this.#current.set(peer.member, { channel, peer, order });
     older?.channel.close("there is a newer connection of yours");
     const decoder = new FrameDecoder();
     this.#world.channels.open(channel, {

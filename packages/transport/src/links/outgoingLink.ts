@@ -22,6 +22,7 @@ import {
   nodeIdOf,
   type PeerHello,
   type PeerMessage,
+  type PeerTarget,
   QuorateError,
   type Random,
   type TransportHandlers,
@@ -71,7 +72,7 @@ const maxComplaints = 32;
 export class OutgoingLink {
   readonly #world: LinkWorld;
   readonly #node: NodeId;
-  #addresses: readonly string[];
+  #target: PeerTarget;
   /** Where the peer said that it is, when it last dialled us. */
   #shownAddress: string | undefined;
   #state: State = { kind: "closed" };
@@ -80,10 +81,12 @@ export class OutgoingLink {
   readonly #complaints = new Set<string>();
   readonly #encoder = new FrameEncoder();
 
-  constructor(world: LinkWorld, node: NodeId, addresses: readonly string[]) {
+  /** `shownAddress` is the address that the peer advertised, if it has already connected to this node. */
+  constructor(world: LinkWorld, target: PeerTarget, shownAddress: string | undefined) {
     this.#world = world;
-    this.#node = node;
-    this.#addresses = addresses;
+    this.#node = target.nodeId;
+    this.#target = target;
+    this.#shownAddress = shownAddress;
     this.#dial();
   }
 
@@ -97,17 +100,28 @@ export class OutgoingLink {
     return this.#state.kind === "standing" && versionOf(message) <= this.#state.version;
   }
 
-  useAddresses(addresses: readonly string[]): void {
-    const isNew = addresses.some((address) => !this.#addresses.includes(address));
-    this.#addresses = addresses;
-    if (isNew) this.dialNow();
+  /**
+   * A back-off, a dial in flight and an open connection all belong to one incarnation at one address. None of them may
+   * delay a new member, which cannot connect to this node first because it does not know its peers yet.
+   */
+  setTarget(target: PeerTarget): void {
+    const previous = this.#target;
+    this.#target = target;
+    const added = target.members?.filter((member) => !previous.members?.includes(member)) ?? [];
+    const hasNewMember = added.length > 0 && !added.some((member) => member === this.member);
+    const hasNewAddress = target.addresses.some((address) => !previous.addresses.includes(address));
+    if (hasNewMember || (hasNewAddress && this.member === undefined)) {
+      this.close("the configuration has a new incarnation of your node");
+      this.#failures = 0;
+      this.#dial();
+    }
   }
 
   /** The peer has just connected to us: it is there, so dial it without waiting. */
   peerAppeared(peer: PeerHello): void {
     this.#shownAddress = peer.address;
     const state = this.#state;
-    if (state.kind !== "standing") this.dialNow();
+    if (state.kind !== "standing") this.#dialNow();
     else if (state.peer.member !== peer.member || state.peer.boot < peer.boot) {
       // It has restarted and the old connection does not know yet, as after a power cut.
       state.channel.close("you have restarted");
@@ -115,7 +129,7 @@ export class OutgoingLink {
     }
   }
 
-  dialNow(): void {
+  #dialNow(): void {
     switch (this.#state.kind) {
       case "waiting":
         this.#state.cancel();
@@ -206,7 +220,7 @@ export class OutgoingLink {
   async #tryAll(signal: AbortSignal): Promise<Attempt> {
     let result: Attempt = "unreachable";
     const shown = this.#shownAddress === undefined ? [] : [this.#shownAddress];
-    for (const address of new Set([...this.#addresses, ...shown])) {
+    for (const address of new Set([...this.#target.addresses, ...shown])) {
       const attempt = await this.#try(address, signal);
       if (attempt === "linked" || signal.aborted) return attempt;
       if (attempt === "refused") result = "refused";
@@ -294,7 +308,7 @@ export class OutgoingLink {
       this.#wait("unreachable");
     }
     this.#log("info", `The link to ${state.peer.member} ended.`, { cause, reason });
-    if (this.#state.kind !== "standing") handlers.unlinked(state.peer.member);
+    if (this.member !== state.peer.member) handlers.unlinked(state.peer.member);
     handlers.lost(state.peer.member, cause);
   }
 
