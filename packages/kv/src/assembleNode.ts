@@ -68,11 +68,6 @@ export interface NodeOptions {
   > &
     RaftOptions;
   readonly client: Omit<ResolvedClientOptions, "endpoints">;
-  /**
-   * A node that was removed closes by itself, unless this says that it stays: in simulations, whose operator takes such
-   * a node in again with its directory. Raft allows that; clients can ask for it only before that directory was born.
-   */
-  readonly staysWhenRemoved?: boolean;
   /** A node without a cluster asks these members to take it in, before it starts. */
   readonly via?: {
     readonly endpoints: readonly string[];
@@ -249,8 +244,7 @@ function assemble(ports: NodePorts, options: NodeOptions, entrance: Entrance): A
       preferredEndpoint: address,
     },
   );
-  const removal = (removed: (error: QuorateError) => void): OwnRemoval | undefined => {
-    if (options.staysWhenRemoved === true) return undefined;
+  const removal = (removed: (error: QuorateError) => void): OwnRemoval => {
     const known = endpointsOf(address, [...Object.values(peers), ...(options.via?.endpoints ?? [])]).slice(1);
     return new OwnRemoval({
       node: raft,
@@ -304,7 +298,7 @@ interface Parts {
   readonly host: MachineHost;
   readonly server: ClientServer;
   readonly client: ReturnType<typeof createCluster>;
-  readonly removal: (removed: (error: QuorateError) => void) => OwnRemoval | undefined;
+  readonly removal: (removed: (error: QuorateError) => void) => OwnRemoval;
   readonly listeners: readonly Listener[];
 }
 
@@ -322,7 +316,7 @@ function handle(parts: Parts): AssembledNode {
    * serves it; then the door, so that others ask other nodes at once.
    */
   async function end(reason: string): Promise<void> {
-    removal?.stop();
+    removal.stop();
     await raft.retire();
     await server.answered();
     await client.stop(reason);

@@ -51,6 +51,35 @@ export const links: readonly Mutant[] = [
     search: unsearched("a simulation has one cluster"),
   },
   {
+    name: "the back-off from a refused incarnation delays the next one",
+    source: "found by the membership test on real processes",
+    file: "packages/transport/src/links/outgoingLink.ts",
+    find: "if (hasNewMember || (",
+    replace: "if ((",
+    killedBy: inFile("test/sim/joining.test.ts")(
+      "joins at the first attempt right after the members refused it",
+    ),
+    search: {
+      kind: "seeds",
+      layer: "raft",
+      nodes: 3,
+      durationMs: 3_000,
+      profile: "membership",
+      as: ["no unexpected stop"],
+    },
+  },
+  {
+    name: "a new link ignores the address that its peer has already advertised",
+    source: "found by joining a cluster whose addresses had changed",
+    file: "packages/transport/src/links/createTransport.ts",
+    find: "this.#incoming?.addressOf(node)",
+    replace: "undefined",
+    killedBy: inFile("test/transport/linkTargets.test.ts")(
+      "uses the address that the peer advertised before the link existed",
+    ),
+    search: unsearched("simulated nodes keep their addresses"),
+  },
+  {
     name: "whoever looks for another node is let in",
     source: "an address that moved to another node",
     file: "packages/transport/src/links/incomingLinks.ts",

@@ -44,6 +44,8 @@ export interface RunningNode {
 }
 
 export interface Assembly {
+  /** See `FaultyCluster.detectsRemoval`. */
+  readonly detectsRemoval?: boolean;
   start(cluster: SimulatedCluster, host: SimulatedHost, process: SimulatedProcess): Promise<RunningNode>;
 }
 
@@ -165,12 +167,9 @@ export function machineAssembly(options: RaftOptions, replicas: Replicas): Assem
   };
 }
 
-/** `staysWhenRemoved`: for an operator who takes removed members in again, as Raft alone allows it. */
-export function storeAssembly(
-  options: RaftOptions,
-  { staysWhenRemoved }: { readonly staysWhenRemoved: boolean },
-): Assembly {
+export function storeAssembly(options: RaftOptions): Assembly {
   return {
+    detectsRemoval: true,
     async start(cluster, host, process) {
       const opened = await openPorts(cluster, host, process);
       const { member, ...ports } = opened;
@@ -201,7 +200,6 @@ export function storeAssembly(
           },
           client: { requestTimeoutMs: 2_000, sessionTtlMs: 5_000, session: true },
           pid: host.starts,
-          staysWhenRemoved,
         },
       );
       return {

@@ -4,7 +4,14 @@
  * Here is what can be done to it: crash, restart, pause, resume, wipe, roll back. What runs in a process is decided by
  * an `Assembly` (assembly.ts). A node that stops by itself without a fault that explains it is a violation.
  */
-import { type LogStore, type MemberChange, type NodeId, QuorateError, type RaftOptions } from "@quorate/raft";
+import {
+  type LogStore,
+  type MemberChange,
+  type MemberId,
+  type NodeId,
+  QuorateError,
+  type RaftOptions,
+} from "@quorate/raft";
 import { type DirectoryCopy, SimulatedDirectory } from "../disk/directory.ts";
 import { calmTemper, type DiskTemper } from "../disk/stores.ts";
 import type { Damage, FaultyCluster, FaultyHost, JoinPlan } from "../faults/faultyCluster.ts";
@@ -16,6 +23,7 @@ import type { Chance } from "../world/chance.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { World } from "../world/world.ts";
 import type { Assembly, RunningNode } from "./assembly.ts";
+import { ExitChecker } from "./exitChecker.ts";
 import { sentenceOf } from "./sentenceOf.ts";
 
 /** After which a node starts again that gave up joining. */
@@ -42,6 +50,8 @@ export class SimulatedHost implements FaultyHost {
   isSpare: boolean;
   /** How it comes in where its directory knows of no cluster; undefined: it founds one with the others. */
   joins: JoinPlan | undefined;
+  /** If true, its list of peers has every host, so that wiped nodes cannot bootstrap a second cluster. */
+  listsAllHosts = false;
   /** Of this start, once it is open. */
   log: LogStore | undefined;
   private readonly ownDirectory: SimulatedDirectory;
@@ -70,6 +80,10 @@ export class SimulatedHost implements FaultyHost {
     return this.isUp && this.joins !== undefined && this.member?.isBorn !== true;
   }
 
+  get promisedTo(): MemberId | undefined {
+    return this.log?.standing.kind === "unborn" ? this.log.standing.promisedTo : undefined;
+  }
+
   get isPaused(): boolean {
     return this.process?.isPaused === true;
   }
@@ -83,6 +97,8 @@ export class SimulatedCluster implements FaultyCluster {
   readonly world: World;
   readonly checks: Checks;
   readonly hosts: readonly SimulatedHost[];
+  readonly detectsRemoval: boolean;
+  private readonly exits: ExitChecker;
   private readonly assembly: Assembly;
   private readonly diskChance: Chance;
 
@@ -100,6 +116,8 @@ export class SimulatedCluster implements FaultyCluster {
     this.world = world;
     this.checks = checks;
     this.assembly = assembly;
+    this.detectsRemoval = assembly.detectsRemoval === true;
+    this.exits = new ExitChecker(this);
     this.diskChance = world.chance("disk");
     const names = Array.from({ length: count + spares }, (_, at) => nameOf(at) as NodeId);
     this.hosts = names.map((name, at) => new SimulatedHost(name, this.diskChance, at >= count));
@@ -108,7 +126,8 @@ export class SimulatedCluster implements FaultyCluster {
 
   /** What this host is told at its start: the nodes that found the cluster with it, or itself alone where it joins. */
   peersOf(host: SimulatedHost): Readonly<Record<string, string>> {
-    const told = host.joins === undefined ? this.founders : [host];
+    const peers = host.listsAllHosts ? this.hosts : this.founders;
+    const told = host.joins === undefined ? peers : [host];
     return Object.fromEntries(told.map(({ name, address }) => [name, address]));
   }
 
@@ -174,6 +193,7 @@ export class SimulatedCluster implements FaultyCluster {
     const isNew = host.joins !== undefined && log.standing.kind === "unborn";
     if (isNew && host.damage === "wiped") host.damage = "none";
     host.member = this.checks.opened(log.standing, member, host.damage);
+    if (isNew) this.exits.watchJoin(host);
     return host.member;
   }
 
@@ -184,6 +204,7 @@ export class SimulatedCluster implements FaultyCluster {
     if (host.directory.hasWriteInFlight) this.checks.history.mark("crash with a write in flight");
     if (host.member?.state?.role === "leader") this.checks.history.mark("leader crashed");
     this.world.trace.note(host.name, isSilent ? "power cut" : "killed");
+    if (isSilent) this.exits.powerLost(host);
     process.kill();
     this.world.network.processEnded(process, isSilent);
   }
@@ -197,14 +218,15 @@ export class SimulatedCluster implements FaultyCluster {
   }
 
   /** What is wiped is its own directory, also where it has another's at the moment. */
-  wipe(host: SimulatedHost, joins: JoinPlan | undefined = host.joins): void {
+  wipe(host: SimulatedHost, joins: JoinPlan | "bootstrap" | undefined = host.joins): void {
     this.giveBack(host);
     this.crash(host, false);
     this.world.trace.note(host.name, "directory wiped");
     if (!host.directory.isEmpty) host.damage = "wiped";
     host.directory.wipe();
     host.member = undefined;
-    host.joins = joins;
+    host.joins = joins === "bootstrap" ? undefined : joins;
+    host.listsAllHosts ||= joins === "bootstrap";
   }
 
   /** One that runs and belongs to nobody is started anew for it: how to come in is told at a start. */
@@ -313,14 +335,11 @@ export class SimulatedCluster implements FaultyCluster {
     this.world.trace.note(host.name, `process exits: ${reason}`);
     host.stopReason = reason;
     if (host.damage === "rolledBack") this.checks.history.mark("older directory refused");
-    const isOutside = host.isJoining;
-    const isMeant = reason === "closed" || reason.startsWith("REMOVED: ");
-    const isExplained =
-      host.temper.hasFailed || host.isForeign || host.damage !== "none" || isOutside || isMeant;
-    // Nobody took it in, in all the time that it had: whoever watches over it starts it again.
-    if (isOutside) this.world.timeline.schedule(startedAgainMs, undefined, () => this.start(host));
-    if (!isExplained) {
+    if (!this.exits.isExpected(host, reason)) {
       this.checks.history.fail("no unexpected stop", `${host.name} stopped by itself: ${reason}`);
+    } else if (host.isJoining) {
+      // A fault prevented the join, so a supervisor tries again.
+      this.world.timeline.schedule(startedAgainMs, undefined, () => this.start(host));
     }
     process.kill();
     this.world.network.processEnded(process, false);

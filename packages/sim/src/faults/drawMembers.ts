@@ -59,7 +59,8 @@ function drawStep(
   if (choice < 7) return { action: "remove", node: chance.happens(0.8) ? voter : (learner ?? voter) };
   if (choice === 7) return { action: "demote", node: voter };
   if (choice < 10 && learner !== undefined) return { action: "promote", node: learner };
-  return mayLose(cluster, cluster.host(voter)) ? { action: "rejoin", node: voter } : undefined;
+  const action = choice % 2 === 0 ? "rejoin" : "rejoinAfterRefusal";
+  return mayLose(cluster, cluster.host(voter)) ? { action, node: voter } : undefined;
 }
 
 /**
@@ -74,7 +75,7 @@ function leavesQuorum(
   const going = new Set(
     steps.filter(({ action }) => action === "remove" || action === "demote").map(({ node }) => node),
   );
-  const wiped = new Set(steps.filter(({ action }) => action === "rejoin").map(({ node }) => node));
+  const wiped = new Set(steps.filter(({ action }) => action.startsWith("rejoin")).map(({ node }) => node));
   const left = voters.filter(({ id }) => !going.has(nodeIdOf(id)));
   const isWhole = (host: FaultyHost | undefined): boolean =>
     host !== undefined && host.damage === "none" && !wiped.has(host.name);

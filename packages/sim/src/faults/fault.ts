@@ -167,13 +167,22 @@ export interface MembershipFault {
 
 /**
  * `add` as a voter, `addLearner` as one that stays a learner; `replace`: `node` takes the place of `of`; `rejoin`: the
- * node is wiped and takes its own place as a new member.
+ * node is wiped and takes its own place as a new member. `rejoinAfterRefusal` is the same, but the wiped node first
+ * runs with a list of peers, so that the members refuse it.
  */
 export type MemberStep =
   | { readonly action: SoleAction; readonly node: string }
   | { readonly action: "replace"; readonly node: string; readonly of: string };
 
-export const soleActions = ["add", "addLearner", "remove", "demote", "promote", "rejoin"] as const;
+export const soleActions = [
+  "add",
+  "addLearner",
+  "remove",
+  "demote",
+  "promote",
+  "rejoin",
+  "rejoinAfterRefusal",
+] as const;
 
 export type SoleAction = (typeof soleActions)[number];
 

@@ -3,7 +3,7 @@
  *
  * What runs on a host is not said here: a whole node (cluster/) or the bare core (core/). Types only.
  */
-import type { MemberChange, NodeId, RaftOptions } from "@quorate/raft";
+import type { MemberChange, MemberId, NodeId, RaftOptions } from "@quorate/raft";
 import type { DiskTemper } from "../disk/stores.ts";
 import type { Checks } from "../invariants/checks.ts";
 import type { MemberHistory } from "../invariants/history.ts";
@@ -25,6 +25,8 @@ export interface FaultyHost {
   readonly isSpare: boolean;
   /** Its process runs and asks to be taken in. */
   readonly isJoining: boolean;
+  /** The member whose bootstrap this node has agreed to and is still waiting for. */
+  readonly promisedTo?: MemberId | undefined;
   /** Why it stopped by itself, the last time. */
   readonly stopReason: string | undefined;
   readonly temper: DiskTemper;
@@ -59,6 +61,8 @@ export interface FaultyCluster {
   readonly world: World;
   readonly checks: Checks;
   readonly hosts: readonly FaultyHost[];
+  /** If true, a removed node stops, and can only join again with an empty directory. */
+  readonly detectsRemoval?: boolean;
   host(name: string): FaultyHost;
   /** The running leader of the newest term, if any. */
   leader(): FaultyHost | undefined;
@@ -74,8 +78,8 @@ export interface FaultyCluster {
   rot(host: FaultyHost, from: number, to: number): void;
   /** Kills it, and a bit of its newest snapshot, in the byte `at` modulo its length, is another one. */
   rotSnapshot(host: FaultyHost, at: number): void;
-  /** `joins`: it takes its own place again when it starts, as whoever gives it that option means it to. */
-  wipe(host: FaultyHost, joins?: JoinPlan): void;
+  /** `joins` is how the node starts from now on. With "bootstrap" it gets a list of peers, and is refused. */
+  wipe(host: FaultyHost, joins?: JoinPlan | "bootstrap"): void;
   /** Starts the node, which asks to be taken in if it is no member yet. */
   join(host: FaultyHost, plan: JoinPlan): void;
   /** Asks the node, which should lead, for all of this at once; marks what came of it. */

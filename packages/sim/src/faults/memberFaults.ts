@@ -7,7 +7,7 @@ import type { MemberPhase } from "../invariants/history.ts";
 import { addressOf } from "../network/network.ts";
 import type { MemberStep, MembershipFault } from "./fault.ts";
 import type { FaultyCluster, FaultyHost } from "./faultyCluster.ts";
-import { areQuorum } from "./memberships.ts";
+import { areQuorum, isRemoved } from "./memberships.ts";
 import type { Site, Strikes } from "./strikes.ts";
 
 export const memberStrikes: Strikes<MembershipFault["kind"]> = {
@@ -32,7 +32,10 @@ function begin(
 ): MemberChange | undefined {
   const joins = (replaces: string | undefined): void => {
     const votes = step.action !== "addLearner";
-    later(forMs, () => cluster.join(host, { votes, replaces }));
+    later(forMs, () => {
+      if (cluster.detectsRemoval && isRemoved(cluster, host)) cluster.wipe(host);
+      cluster.join(host, { votes, replaces });
+    });
   };
   switch (step.action) {
     case "rejoin":
@@ -40,15 +43,21 @@ function begin(
       cluster.wipe(host, { votes: true, replaces: undefined });
       later(forMs, () => cluster.start(host));
       return undefined;
+    case "rejoinAfterRefusal":
+      if (!mayLose(cluster, host)) return undefined;
+      cluster.wipe(host, "bootstrap");
+      cluster.start(host);
+      joins(undefined);
+      return undefined;
     case "add":
     case "addLearner": {
-      const member = memberOf(host);
+      const member = memberOf(cluster, host);
       if (member !== undefined) return { kind: "add", member, promotes: step.action === "add" };
       joins(undefined);
       return undefined;
     }
     case "replace": {
-      const by = memberOf(host);
+      const by = memberOf(cluster, host);
       const id = memberNamed(cluster, step.of);
       if (id === undefined) return undefined;
       if (by !== undefined) return { kind: "replace", id, by };
@@ -67,8 +76,9 @@ export function mayLose(cluster: FaultyCluster, host: FaultyHost): boolean {
   return areQuorum(cluster, (other) => other !== host && other.damage === "none");
 }
 
-/** Undefined: it is nobody yet, or was wiped, and comes in by asking. */
-function memberOf({ name, member }: FaultyHost): Member | undefined {
+/** Returns the member that an operator can add directly, or undefined if the node has to request to join. */
+function memberOf(cluster: FaultyCluster, { name, member }: FaultyHost): Member | undefined {
+  if (cluster.detectsRemoval) return undefined;
   return member?.isBorn ? { id: member.member, address: addressOf(name) } : undefined;
 }
 

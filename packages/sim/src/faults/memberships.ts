@@ -71,6 +71,13 @@ export function belongs({ checks }: FaultyCluster, { member, isSpare }: FaultyHo
   return member !== undefined && isMember(configuration, member.member);
 }
 
+/** Returns true if the host was a member, and no configuration that may be in force includes it. */
+export function isRemoved(cluster: FaultyCluster, { member }: FaultyHost): boolean {
+  const configurations = decidingConfigurations(cluster);
+  if (member?.isBorn !== true || configurations.length === 0) return false;
+  return !configurations.some((configuration) => isMember(configuration, member.member));
+}
+
 /** Those that are on their way in, and count once they are there. */
 export function comers(cluster: FaultyCluster): readonly FaultyHost[] {
   return [...new Set([...promised(cluster), ...joining(cluster)])];

@@ -4,6 +4,7 @@
  * It holds a quorum whose data nobody touched. Faults that always heal hide livelocks: whatever a core needs from
  * outside shows only where nothing comes from there.
  */
+import { nodeIdOf } from "@quorate/raft";
 import type { FaultyHost } from "../faults/faultyCluster.ts";
 import { areQuorum, comers, mayBecomeQuorum, quorumSize } from "../faults/memberships.ts";
 import type { FaultySimulation } from "../simulation.ts";
@@ -113,7 +114,11 @@ export function excuseOf(simulation: FaultySimulation, core: Core): string | und
   });
   const names = excused.map(({ name, damage }) => `${name} (${damage})`).join(", ") || "nobody";
   // The others have promised themselves to the directory that is gone, and cannot know that it founded nothing.
-  if (history.commitIndex === 0 && excused.length > 0)
+  const awaitsLostDirectory = ({ promisedTo }: FaultyHost): boolean =>
+    promisedTo !== undefined && excused.some(({ name }) => name === nodeIdOf(promisedTo));
+  const isBootstrapped =
+    history.commitIndex > 0 || core.hosts.some(({ member }) => member?.state !== undefined);
+  if (!isBootstrapped && core.hosts.some(awaitsLostDirectory))
     return `it takes all nodes to found a cluster; the data of ${names} were taken`;
   const left = core.hosts.filter((host) => !excused.includes(host));
   if (areQuorum(cluster, (host) => left.includes(host))) return undefined;

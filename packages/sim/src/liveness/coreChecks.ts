@@ -6,7 +6,7 @@ import { type Member, newestConfiguration } from "@quorate/raft";
 import type { FaultyHost } from "../faults/faultyCluster.ts";
 import type { InvariantName } from "../invariants/history.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
-import { boundMs, timeoutsMs } from "./bounds.ts";
+import { boundMs, heartbeatMs, timeoutsMs } from "./bounds.ts";
 import { type Core, deafLeaders, excuseOf, isDiskBroken, runs } from "./core.ts";
 import { areLed, describe, haveConverged, isSettled, odd, serve, sound } from "./progress.ts";
 import { checkQuiet } from "./quiet.ts";
@@ -43,7 +43,7 @@ export async function checkCore(simulation: FaultySimulation, core: Core): Promi
   const hosts = sound(simulation, core.hosts);
   if (!(await checkCaughtUp(simulation, core))) return;
   const watch = new Watch(simulation, core);
-  const answersWithinMs = boundMs(simulation, 20) + starvedMs(core);
+  const answersWithinMs = boundMs(simulation, 20) + starvedMs(simulation, core);
   const unserved = await serve(simulation, hosts, operationsEach, world.timeline.nowMs + answersWithinMs);
   if (unserved !== undefined) {
     stuck(simulation, core, "L2 service", `${unserved.sentence} within ${answersWithinMs} ms`);
@@ -58,14 +58,13 @@ export async function checkCore(simulation: FaultySimulation, core: Core): Promi
  * A leader outside of the core that is short of processor time, and stays so, leads on: it is heard often enough. All
  * operations go by way of it, reads and writes of each node and its own, some tens of its events each.
  */
-function starvedMs({ hosts, outside }: Core): number {
-  const eventMs = Math.max(0, ...outside.map(eventMsOf));
-  return (2 * hosts.length + 1) * operationsEach * eventsOfAnOperation * eventMs;
+function starvedMs(simulation: FaultySimulation, core: Core): number {
+  const eventMs = leaderOutside(simulation, core)?.process?.eventMs ?? 0;
+  return (2 * core.hosts.length + 1) * operationsEach * eventsOfAnOperation * eventMs;
 }
 
-/** What one of its events takes at least; 0: it has time enough. */
-function eventMsOf({ process }: FaultyHost): number {
-  return process?.eventMs ?? 0;
+function leaderOutside({ cluster }: FaultySimulation, { outside }: Core): FaultyHost | undefined {
+  return outside.find((host) => host === cluster.leader());
 }
 
 /** Whoever missed entries is sent them: until then it cannot be asked to answer within a bound. */
@@ -201,17 +200,19 @@ export function namesOf({ hosts }: Core): string {
 export class Watch {
   private readonly simulation: FaultySimulation;
   private readonly elections: number;
+  private readonly mayLoseLeader: () => boolean;
   private readonly untilMs: number;
   private readonly termsOutside: ReadonlyMap<string, number>;
 
   constructor(simulation: FaultySimulation, core: Core) {
     this.simulation = simulation;
     const leader = simulation.cluster.leader();
-    const mayGo =
-      leader !== undefined &&
-      core.outside.includes(leader) &&
-      (isDiskBroken(simulation, leader) || eventMsOf(leader) > 0);
-    this.elections = simulation.history.leaders.size + (mayGo ? 1 : 0);
+    const outside = leaderOutside(simulation, core);
+    const hasBrokenDisk = outside !== undefined && isDiskBroken(simulation, outside);
+    // A heartbeat waits twice, for its timer and for its turn. Shorter delays cannot make a follower miss one.
+    this.mayLoseLeader = () =>
+      hasBrokenDisk || 2 * (outside?.process?.longestDelayMs ?? 0) >= heartbeatMs(simulation);
+    this.elections = simulation.history.leaders.size;
     this.untilMs = simulation.world.timeline.nowMs + timeoutsMs(simulation, 20);
     const leaderTerm = leader?.member?.state?.currentTerm ?? 0;
     this.termsOutside = new Map(
@@ -228,7 +229,7 @@ export class Watch {
   check(): void {
     const { history, cluster } = this.simulation;
     if (history.violations.length > 0) return;
-    const more = history.leaders.size - this.elections;
+    const more = history.leaders.size - this.elections - (this.mayLoseLeader() ? 1 : 0);
     history.require(
       more <= 0,
       "L1 stable leader",

@@ -4,7 +4,9 @@
  *
  * A node whose data the simulation itself destroyed may stay out; every other one must come back by itself.
  */
+import { configurationOf, isMember } from "@quorate/raft";
 import type { FaultyHost } from "../faults/faultyCluster.ts";
+import { isRemoved } from "../faults/memberships.ts";
 import { calmWire } from "../network/paths.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
 import { boundMs } from "./bounds.ts";
@@ -43,6 +45,29 @@ export async function checkRecovery(simulation: FaultySimulation): Promise<void>
   }
   checkEquality(simulation, hosts);
   await checkWatches(simulation);
+  await checkRemovedNodesStop(simulation, hosts);
+}
+
+/** A removed node must stop if it still knows a current member that it can ask. */
+async function checkRemovedNodesStop(
+  simulation: FaultySimulation,
+  members: readonly FaultyHost[],
+): Promise<void> {
+  const { cluster, history } = simulation;
+  const mustStop = (host: FaultyHost): boolean => {
+    const log = host.member?.state?.log;
+    if (log === undefined || !isRemoved(cluster, host)) return false;
+    return members.some(
+      ({ member }) => member !== undefined && isMember(configurationOf(log), member.member),
+    );
+  };
+  const removed = cluster.detectsRemoval ? cluster.hosts.filter(mustStop) : [];
+  if (removed.length === 0) return;
+  const withinMs = boundMs(simulation, 40);
+  await runFor(simulation, withinMs, () => !removed.some(({ isUp }) => isUp));
+  const running = removed.find(mustStop);
+  if (running === undefined || history.violations.length > 0) return;
+  history.fail("liveness", `${running.name} was removed but is still running after ${withinMs} ms`);
 }
 
 /** A watch whose node was lost finds another one, and goes on where it was. */

@@ -20,6 +20,8 @@ export class SimulatedProcess {
   suspendedSinceMs: number | undefined;
   /** What one event takes; 0: nothing, as long as it is not starved. */
   eventMs = 0;
+  /** The longest time that an event has waited since the last call of `starve`. */
+  longestDelayMs = 0;
   private freeAtMs = 0;
   private backlog: Occurrence[] = [];
   private isWaking = false;
@@ -85,6 +87,7 @@ export class SimulatedProcess {
   /** From now on each of its events takes `eventMs`, and the next one waits for it. 0: it has time enough again. */
   starve(eventMs: number): void {
     this.eventMs = eventMs;
+    this.longestDelayMs = 0;
     if (eventMs > 0) return;
     const { backlog } = this;
     this.backlog = [];
@@ -133,6 +136,7 @@ export class SimulatedProcess {
       return true;
     }
     this.backlog.push(occurrence);
+    this.longestDelayMs = Math.max(this.longestDelayMs, this.backlog.length * this.eventMs);
     this.wakeWhenFree();
     return false;
   }

@@ -1,0 +1,105 @@
+/**
+ * Decides whether an injected fault explains why a node exited. Any other exit fails the run.
+ *
+ * A join may time out only if no member was able to serve it for long enough. That is measured from the state of the
+ * simulated hosts and paths, never from the nodes' own links, which are under test.
+ */
+import { isJoint, isMember, type MemberId, newestConfiguration } from "@quorate/raft";
+import { defaultPace } from "@quorate/transport/links";
+import type { FaultyCluster, FaultyHost } from "../faults/faultyCluster.ts";
+import { belongs } from "../faults/memberships.ts";
+
+const sampleIntervalMs = 10;
+/** Enough to contact a node that was added: the longest retry delay on a clock at half speed, and a margin. */
+const contactWithinMs = 2 * defaultPace.retryMaxMs + 500;
+/** Enough for a joining node to find the leader and be added. */
+const addWithinMs = 15_000;
+
+export class ExitChecker {
+  private readonly cluster: FaultyCluster;
+  /** The hosts whose current attempt to join has had enough undisturbed time. */
+  private readonly overdue = new Set<FaultyHost>();
+  /** By path: until when a dial that a partition dropped may still be waiting for its timeout. */
+  private readonly dialLostUntilMs = new Map<string, number>();
+  /** By member: until when connections from before its power loss may still look open. */
+  private readonly halfOpenUntilMs = new Map<MemberId, number>();
+
+  constructor(cluster: FaultyCluster) {
+    this.cluster = cluster;
+    const { paths, timeline } = cluster.world;
+    paths.atHeal((from, to) => {
+      this.dialLostUntilMs.set(`${from}>${to}`, timeline.nowMs + defaultPace.dialTimeoutMs);
+    });
+  }
+
+  /** `reason` is "closed", or an error in the form "CODE: message". */
+  isExpected(host: FaultyHost, reason: string): boolean {
+    switch (reason.split(":", 1)[0]) {
+      case "closed":
+        return true;
+      case "REMOVED":
+        return !belongs(this.cluster, host);
+      case "TIMED_OUT":
+        return host.isJoining && !this.overdue.has(host);
+      case "CHANGE_REFUSED":
+        return host.isJoining && host.running === undefined && !this.overdue.has(host);
+      case "WRONG_DIRECTORY":
+        return host.isForeign;
+      case "STORAGE_FAILED":
+        return host.temper.hasFailed;
+      case "DATA_LOST":
+        return host.damage === "rot" || host.damage === "rolledBack";
+      default:
+        return false;
+    }
+  }
+
+  powerLost({ member }: FaultyHost): void {
+    const { paths, timeline } = this.cluster.world;
+    if (member !== undefined)
+      this.halfOpenUntilMs.set(member.member, timeline.nowMs + paths.temper.silenceMs);
+  }
+
+  /** Samples the cluster until the host's current process has joined or ended. */
+  watchJoin(host: FaultyHost): void {
+    const { hosts, world } = this.cluster;
+    const { process } = host;
+    const availableMs = new Map<FaultyHost, number>();
+    let isAdded = false;
+    const sample = (): void => {
+      if (host.process !== process || !host.isJoining) return;
+      if (!isAdded && host.running !== undefined) {
+        isAdded = true;
+        availableMs.clear();
+      }
+      for (const peer of hosts) {
+        const ms = this.canServe(peer, host, isAdded) ? (availableMs.get(peer) ?? 0) + sampleIntervalMs : 0;
+        availableMs.set(peer, ms);
+        if (ms >= (isAdded ? contactWithinMs : addWithinMs)) this.overdue.add(host);
+      }
+      world.timeline.schedule(sampleIntervalMs, undefined, sample);
+    };
+    this.overdue.delete(host);
+    sample();
+  }
+
+  /** Adding a node takes a leader with no change in progress. Then any node that has the entry can contact it. */
+  private canServe(peer: FaultyHost, joiner: FaultyHost, isAdded: boolean): boolean {
+    const state = peer.member?.state;
+    const id = joiner.member?.member;
+    if (state === undefined || id === undefined) return false;
+    if (!this.canSend(peer, joiner) || !this.canSend(joiner, peer)) return false;
+    if (this.cluster.world.timeline.nowMs < (this.halfOpenUntilMs.get(id) ?? 0)) return false;
+    const { index, configuration } = newestConfiguration(state.log);
+    if (isAdded) return isMember(configuration, id);
+    if (state.leading === undefined || isJoint(configuration)) return false;
+    return state.commitIndex >= Math.max(index, state.leading.noopIndex);
+  }
+
+  private canSend(from: FaultyHost, to: FaultyHost): boolean {
+    const { paths, timeline } = this.cluster.world;
+    if (!from.isUp || from.isPaused || from.process?.eventMs !== 0) return false;
+    const lostUntilMs = this.dialLostUntilMs.get(`${from.name}>${to.name}`) ?? 0;
+    return paths.isWhole(from.name, to.name) && timeline.nowMs >= lostUntilMs;
+  }
+}

@@ -1,0 +1,108 @@
+/** Joining and removal on simulated nodes, and which exits the simulator accepts. */
+import * as sim from "@quorate/sim";
+import { describe, expect, it, vi } from "vitest";
+
+const plan = { votes: true, replaces: undefined };
+
+async function start(layer: "raft" | "store") {
+  const simulation = sim.openSimulation({
+    seed: 1,
+    nodes: 3,
+    layer,
+    profile: { ...sim.calmProfile, spares: 1 },
+  });
+  const { cluster, history } = simulation;
+  cluster.startAll();
+  const leader = await sim.runUntilLeader(simulation);
+  await sim.runFor(simulation, 200);
+  const follower = cluster.hosts.find((host) => host !== leader)!;
+  const becomesVoter = (host: sim.SimulatedHost): Promise<boolean> =>
+    sim.runFor(simulation, 10_000, () =>
+      history.configuration!.configuration.voters.some(({ id }) => id === host.member?.member),
+    );
+  return { simulation, cluster, history, leader, follower, becomesVoter };
+}
+
+describe("a wiped node", () => {
+  it("joins at the first attempt right after the members refused it", async () => {
+    const { simulation, cluster, follower, becomesVoter } = await start("store");
+    cluster.wipe(follower, "bootstrap");
+    cluster.start(follower);
+    await sim.runFor(simulation, 200);
+    cluster.join(follower, plan);
+    expect(await becomesVoter(follower)).toBe(true);
+    expect(follower.starts).toBe(3);
+  });
+
+  it("joins at the first attempt while connections from before a power loss still look open", async () => {
+    const { cluster, follower, becomesVoter } = await start("store");
+    cluster.crash(follower, true);
+    cluster.wipe(follower, plan);
+    cluster.start(follower);
+    expect(await becomesVoter(follower)).toBe(true);
+    expect(follower.starts).toBe(2);
+  });
+
+  it("stops reporting a refusal once the peer accepts it", async () => {
+    const { simulation, cluster, leader, follower } = await start("raft");
+    const id = follower.member!.member;
+    cluster.wipe(follower, "bootstrap");
+    cluster.start(follower);
+    await sim.runFor(simulation, 200);
+    const status = (): string => JSON.stringify(follower.running!.raft.status());
+    expect(status()).toContain("refuses this node");
+    const by = { id: follower.member!.member, address: follower.address };
+    cluster.changeMembers(leader, [{ kind: "replace", id, by }]);
+    await sim.runFor(simulation, 1_000);
+    expect(status()).not.toContain("refuses this node");
+  });
+});
+
+describe("the simulator", () => {
+  it("restarts a node whose join timed out in a partition", async () => {
+    const { simulation, cluster, becomesVoter } = await start("raft");
+    const joiner = cluster.host("d");
+    sim.partition(simulation, ["a", "b", "c"], ["d"]);
+    cluster.join(joiner, plan);
+    expect(await sim.runFor(simulation, 5_000, () => joiner.starts === 2)).toBe(true);
+    sim.heal(simulation);
+    expect(await becomesVoter(joiner)).toBe(true);
+  });
+
+  it("fails the run if a join times out without a known fault", async () => {
+    const { simulation, cluster, history } = await start("raft");
+    sim.partition(simulation, ["a", "b", "c"], ["d"]);
+    vi.spyOn(simulation.world.paths, "isWhole").mockReturnValue(true);
+    cluster.join(cluster.host("d"), plan);
+    await sim.runFor(simulation, 5_000);
+    expect(history.violations).toMatchObject([{ invariant: "no unexpected stop" }]);
+  });
+
+  it("waits for a node to stop that was removed while it was down, and lets it join again", async () => {
+    const { simulation, cluster, leader, follower, becomesVoter } = await start("store");
+    cluster.crash(follower, false);
+    cluster.changeMembers(leader, [{ kind: "remove", id: follower.member!.member }]);
+    await sim.runFor(simulation, 4_000);
+    await sim.checkRecovery(simulation);
+    expect(follower.stopReason).toMatch(/^REMOVED/);
+    cluster.wipe(follower, plan);
+    cluster.start(follower);
+    expect(await becomesVoter(follower)).toBe(true);
+  });
+
+  it.each([
+    ["a", []],
+    ["b", ["liveness"]],
+  ])("excuses a failed bootstrap only if its coordinator was wiped (wiped: %s)", async (wiped, expected) => {
+    const simulation = sim.openSimulation({ seed: 1, nodes: 3, layer: "raft", profile: sim.calmProfile });
+    const { cluster, history, world } = simulation;
+    sim.partition(simulation, ["a", "b"], ["c"]);
+    cluster.startAll();
+    await sim.runFor(simulation, 500);
+    cluster.wipe(cluster.host(wiped));
+    // A partition that never heals stands in for a bug that prevents the bootstrap.
+    vi.spyOn(world.paths, "heal").mockReturnValue();
+    await sim.checkRecovery(simulation);
+    expect(history.violations.map(({ invariant }) => invariant)).toEqual(expected);
+  });
+});
