@@ -9,18 +9,8 @@ import { pathToFileURL } from "node:url";
 import { eventCount, RunRecorder, type RunRecording, renderPage, simulate } from "@quorate/sim";
 import { type BrowserContext, chromium, type Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
+import { chromiumOptions } from "./browser.ts";
 import { whatIsMissing } from "./requirements.ts";
-
-const flags = [
-  "--headless",
-  "--no-sandbox",
-  "--disable-gpu",
-  "--disable-quic",
-  "--no-first-run",
-  "--disable-background-networking",
-  "--disable-component-update",
-  "--disable-sync",
-];
 
 class OpenPage implements AsyncDisposable {
   readonly complaints: string[] = [];
@@ -35,8 +25,7 @@ class OpenPage implements AsyncDisposable {
     const file = join(open.folder, "run.html");
     writeFileSync(file, renderPage(recording));
     open.context = await chromium.launchPersistentContext(join(open.folder, "profile"), {
-      executablePath: "/usr/bin/chromium",
-      args: flags,
+      ...chromiumOptions,
       viewport: { width: 1_440, height: 860 },
       colorScheme,
     });

@@ -32,7 +32,7 @@ const characterWidth = 7;
 
 function draw(label: string, { start, end }: Period, options: Plot.PlotOptions): string {
   const svg = Plot.plot({
-    document: parseHTML("").document,
+    document: parseHTML("<html></html>").document,
     ariaLabel: label,
     width,
     marginLeft,

@@ -1,0 +1,220 @@
+/** The checkers of each workload accept legal histories and report each kind of violation. */
+import { checkLinearizable } from "@quorate/jepsen-lite/checkers/linearizable";
+import { operationsOf } from "@quorate/jepsen-lite/checkers/operations";
+import type { HistoryEvent } from "@quorate/jepsen-lite/history";
+import { workloads } from "@quorate/jepsen-lite/workloads/index";
+import { sessionCounterModel } from "@quorate/sim";
+import { describe, expect, it } from "vitest";
+import { fault, historyOf, observe, op } from "./histories.ts";
+
+type Events = (HistoryEvent | HistoryEvent[])[];
+/** A title, a part of the expected message (null for a legal history), and the history. */
+type Case = [title: string, message: string | null, ...events: Events];
+
+const unknown = { type: "info" } as const;
+const failed = { type: "fail" } as const;
+const restore: HistoryEvent = { kind: "restore", backupTime: 100, time: 200 };
+
+function cases(workload: string, shared: Events, rows: Case[]): void {
+  for (const [title, message, ...events] of rows) {
+    it(`${message === null ? "accepts" : "rejects"} ${title}`, () => {
+      const results = workloads[workload]!.check(historyOf(...shared, ...events));
+      const problems = results.filter(({ valid }) => valid !== true).map(({ summary }) => summary);
+      expect(problems).toEqual(message === null ? [] : [expect.stringContaining(message)]);
+    });
+  }
+}
+
+describe("register", () => {
+  const write = (time: number, value: number, end = {}) => op(time, "write", [0, value], end);
+  const read = (time: number, value: number | null) => op(time, "read", [0, value]);
+  cases(
+    "register",
+    [write(0, 1)],
+    [
+      ["an unknown write that takes effect late", null, write(10, 2, unknown), read(20, 1), read(30, 2)],
+      ["a write without a completion", null, write(10, 2).slice(0, 1), read(30, 2)],
+      ["a stale read", "is stale", write(10, 2), read(20, 1)],
+      ["a lost write", "is stale", read(20, null)],
+      ["a read of a failed write", "matches no state", write(10, 2, failed), read(20, 2)],
+      ["a wrong mismatch", "replace 1 with 2", op(10, "cas", [0, [1, 2]], { ...failed, error: "mismatch" })],
+    ],
+  );
+
+  it("reduces a long history to the steps of the violation", () => {
+    const legal = Array.from({ length: 100 }, (_, i) => [...write(i * 30, i), ...read(i * 30 + 10, i)]);
+    const [result] = workloads.register!.check(historyOf(...legal, read(1_520, 49)));
+    expect(result?.counterexample).toMatchObject([
+      { text: "write 49", illegal: false },
+      { text: "write 50", illegal: false },
+      { text: "read → 49", illegal: true },
+    ]);
+  });
+
+  it("keeps the read that proves that an unknown write took effect", () => {
+    const history = historyOf(write(0, 1), write(10, 2, unknown), read(20, 2), read(30, 1));
+    const texts = workloads.register!.check(history)[0]?.counterexample?.map(({ text }) => text);
+    expect(texts).toEqual(["write 1", "write 2 (outcome unknown)", "read → 2", "read → 1"]);
+  });
+});
+
+describe("counter", () => {
+  const increment = (time: number, count: number | null, end = {}) => op(time, "increment", [0, count], end);
+  cases(
+    "counter",
+    [increment(0, 1)],
+    [
+      ["an unknown increment that applied once", null, increment(10, null, unknown), increment(20, 3)],
+      ["a duplicated increment", "the counter is 1", increment(10, 3)],
+      ["a lost increment", "is stale", op(10, "read", [0, 0])],
+    ],
+  );
+
+  it("is unknown if the search exceeds its limit", () => {
+    const call = {
+      object: "counter",
+      input: { kind: "increment" },
+      output: { kind: "done" },
+      text: "",
+    } as const;
+    const specification = { model: sessionCounterModel(), describe: String, translate: () => call };
+    const operations = operationsOf(historyOf(increment(0, 1), increment(10, 2)));
+    expect(checkLinearizable(specification, operations, { maxSteps: 1 }).valid).toBe("unknown");
+  });
+});
+
+describe("append", () => {
+  const add = (key: number, value: number) => ["append", key, value];
+  const read = (key: number, ...values: number[]) => ["r", key, values];
+  const both = op(0, "txn", [add(0, 1), add(1, 2)], unknown);
+  const neverRead = Array.from({ length: 30 }, (_, i) => op(0, "txn", [add(0, 10 + i)], unknown));
+  cases("append", neverRead, [
+    ["an unknown transaction that committed", null, both, op(10, "txn", [read(0, 1), read(1, 2)])],
+    ["half of a transaction", "matches no state", both, op(10, "txn", [read(0, 1), read(1)])],
+    ["a duplicated element", "matches no state", both, op(10, "txn", [read(0, 1, 1)])],
+    ["write skew", "is stale", op(0, "txn", [read(0), add(1, 1)]), op(1, "txn", [read(1), add(0, 2)])],
+  ]);
+});
+
+describe("bank", () => {
+  const read = (...balances: number[]) => op(0, "read", Object.fromEntries(balances.entries()));
+  cases(
+    "bank",
+    [],
+    [
+      ["the initial total", null, read(0, 40, 20, 20, 20)],
+      ["a wrong total", "total of 95", read(15, 20, 20, 20, 20)],
+      ["a negative balance", "-1", read(-1, 41, 20, 20, 20)],
+      ["a missing account", "[40, 20, 20, 20]", read(40, 20, 20, 20)],
+    ],
+  );
+});
+
+describe("set", () => {
+  const add = (time: number, element: number, end = {}) =>
+    op(time, "add", { element, revision: element }, end);
+  const read = (elements: number[], duplicates: number[] = []) =>
+    op(900, "final-read", { elements, duplicates });
+  const late = { time: 300 };
+  cases(
+    "set",
+    [add(0, 1), add(400, 9_001)],
+    [
+      ["unknown adds with either outcome", null, add(9, 2, unknown), add(9, 3, unknown), read([1, 2, 9_001])],
+      ["a lost element", "Element 1 was acknowledged", read([9_001])],
+      ["a duplicate", "more than once", read([1, 9_001], [1])],
+      ["a failed add that took effect", "its add failed", add(10, 2, failed), read([1, 2, 9_001])],
+      ["a history without a final read", "No final read"],
+      [
+        "losses between a backup and its restore",
+        null,
+        restore,
+        add(150, 2),
+        add(190, 3, late),
+        read([1, 9_001]),
+      ],
+      ["a loss from before the backup", "Element 1 ", restore, read([9_001])],
+      ["a loss from after the restore", "Element 9001 ", restore, read([1])],
+      [
+        "a lost retry that the new cluster acknowledged",
+        "9000",
+        restore,
+        add(190, 9_000, late),
+        read([1, 9_001]),
+      ],
+    ],
+  );
+});
+
+describe("watch", () => {
+  const write = (time: number, value: number) => op(time, "write", { value, revision: value });
+  const event = (revision: number, value = revision) => observe(500, "event", { watch: 1, revision, value });
+  const final = op(900, "final-read", { watch: 1, revision: 4 });
+  const ended = (error: string) => [observe(600, "watch-ended", { error }), ...op(900, "final-read", null)];
+  const start = op(0, "watch", { watch: 1, revision: 0 });
+  cases(
+    "watch",
+    [start, write(10, 1), write(150, 2), write(300, 4), event(1)],
+    [
+      ["all events in order", null, event(2), event(4), final],
+      ["a gap", "did not deliver revision 2", event(4), final],
+      ["a repeated event", "revision 1 after revision 1", event(1), final],
+      ["a stalled watch", "did not deliver revision 4", event(2), final],
+      ["a value that nobody wrote", "never invoked", event(3), final],
+      ["a write that applied twice", "two different revisions", event(2), event(3, 2), final],
+      ["a stale start", "stale revision 1", op(400, "watch", { watch: 2, revision: 1 }), ended("CLOSED")],
+      ["a watch that fails after a restore", null, restore, ended("CLUSTER_CHANGED")],
+      ["a watch that ignores a restore", "across a restore", restore, event(2), event(4), final],
+      ["a watch that ends silently", "no error", ended("no error")],
+    ],
+  );
+});
+
+describe("session", () => {
+  const key = { key: 1, session: 7 };
+  const read = (before: number[], keys: (typeof key)[], after: number[]) =>
+    op(300, "read", { before, keys, after });
+  cases(
+    "session",
+    [op(0, "attach", key), op(900, "final-read", [])],
+    [
+      ["a session that ends during a read", null, read([7], [key], []), read([7], [], [])],
+      ["a key that disappears early", "missing from the open session", read([7], [], [7])],
+      ["a key that outlives its session", "without an open session", read([], [key], [])],
+      ["a key that nobody wrote", "never invoked", read([7], [key, { key: 2, session: 7 }], [7])],
+      ["a session that never ends", "still exists", op(900, "final-read", [key])],
+      ["a session id that a restored cluster uses again", null, restore, read([7], [], [7])],
+      ["a key that survives a restore", "survived a restore", restore, read([7], [key], [7])],
+    ],
+  );
+});
+
+describe("lock and election", () => {
+  const acquire = (time: number, token: number) => op(time, "acquire", { token });
+  const hold = (from: number, token: number) =>
+    observe(from, "lease-valid", { token, from, until: from + 1_900 }, token);
+  const external = (time: number, token: number, end = {}) => op(time, "write-external", { token }, end);
+  const overlap = [hold(5_000, 1), hold(6_000, 5)];
+  const fastClock = (end: number) => ({ ...fault(0, end), exceedsClockBound: true });
+  cases(
+    "lock",
+    [acquire(0, 1), acquire(100, 5), external(110, 5)],
+    [
+      ["a holder after an expiry", null, hold(10, 1), hold(2_000, 5)],
+      ["a holder after a release", null, overlap, observe(5_500, "lease-ended", { token: 1 })],
+      ["two holders", "both held the lease for 0.900 s", overlap, fault(0, 9_000), restore],
+      ["two holders while a clock is too fast", null, overlap, fastClock(5_500)],
+      ["two holders long after a clock fault", "both held", overlap, fastClock(3_900)],
+      ["a lower token after a restore", "Token 3 was granted after token 5", restore, acquire(300, 3)],
+      ["a repeated token", "granted twice", acquire(300, 5)],
+      ["a write just before the next grant", null, op(99, "write", { token: 1, revision: 4 })],
+      [
+        "a stale write to the store",
+        "accepted a write with token 1",
+        op(99, "write", { token: 1, revision: 6 }),
+      ],
+      ["a rejected stale write", null, external(120, 1, failed)],
+      ["a stale write to the external resource", "highest accepted token is 5", external(120, 1)],
+    ],
+  );
+});
