@@ -37,7 +37,6 @@ function draw(label: string, { start, end }: Period, options: Plot.PlotOptions):
     width,
     marginLeft,
     marginRight,
-    style: "font-size: 12px",
     x: {
       domain: [start, end],
       clamp: true,

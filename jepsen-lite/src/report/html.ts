@@ -19,6 +19,7 @@ table { border-collapse: collapse; width: 100%; font-size: 14px; font-variant-nu
 th, td { text-align: left; vertical-align: top; padding: 4px 8px; border-bottom: 1px solid #e6e9ee }
 tr.bad { color: ${colors.violation}; background: #fdeeee; font-weight: 600 }
 summary { cursor: pointer }
+svg { font-size: 12px }
 i { display: inline-block; width: 10px; height: 10px; margin: 0 5px 0 14px }
 `;
 
