@@ -103,7 +103,9 @@ function actsOf(ports: LeaseStorePorts): LeaseActs {
       const executed = await run(ports, options, (patience) =>
         lease.facts.session.execute(command, patience),
       );
-      if (executed?.result.kind !== "leaseDone") throw new LeaseLostError(lease.name, lease.term, "revoked");
+      if (executed === undefined || executed.result.kind === "leaseNotHeld")
+        throw new LeaseLostError(lease.name, lease.term, "revoked");
+      if (executed.result.kind !== "leaseDone") throw unexpected(executed.result, executed.earlierUnanswered);
     },
     async checkpoint(lease, data, options) {
       await ports.kv.put(checkpointPrefix + lease.name, data, { ...options, fence: lease });

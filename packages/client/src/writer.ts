@@ -55,7 +55,7 @@ export function unexpected(result: CommandResult, earlierUnanswered: boolean): Q
       const { neededBytes, quotaBytes } = result;
       const sentence =
         `The store would hold ${neededBytes} bytes, above its quota of ${quotaBytes}. ` +
-        "Delete keys, or raise the quota.";
+        "Delete keys, release leases, or raise the quota.";
       return new QuorateError("QUOTA_EXCEEDED", sentence, { outcome });
     }
     default:

@@ -18,6 +18,8 @@ export function answerBytes(result: CommandResult): number {
     case "refused":
     case "tooLarge":
       return pairOverheadBytes + result.reason.length;
+    case "leaseUnavailable":
+      return pairOverheadBytes + result.holder.length;
     default:
       return pairOverheadBytes;
   }

@@ -8,7 +8,7 @@ export interface StoreLimits {
   readonly historyRevisions: number;
   /** Bytes of what those revisions replaced or deleted, with their keys and an overhead a change. */
   readonly historyBytes: number;
-  /** Bytes of all keys and values, with an overhead a pair: a write that would exceed it is refused. */
+  /** Bytes of all keys, values, held leases and queue places. A request that would exceed it is rejected. */
   readonly quotaBytes: number;
 }
 

@@ -12,10 +12,14 @@ import {
   type Origin,
   sessionWindow,
 } from "@quorate/client/protocol";
+import type { Change } from "./change.ts";
 import { sessionToChange } from "./sessionToChange.ts";
 import type { SessionState, StoreState } from "./storeState.ts";
 
 export type SessionOrigin = Extract<Origin, { kind: "session" }>;
+
+/** Each session may store this many bytes beyond the total bound, so that it can still delete and release. */
+const sessionReserveBytes = 512;
 
 const sessionEnded: CommandResult = { kind: "sessionEnded" };
 const alreadyAcknowledged: CommandResult = { kind: "alreadyAcknowledged" };
@@ -29,39 +33,63 @@ export function answerOnce(
 ): CommandResult {
   const session = sessionToChange(state, origin.session);
   if (session === undefined) return sessionEnded;
-  raiseAcknowledged(session, origin.ackedBelow);
+  raiseAcknowledged(state, session, origin.ackedBelow);
   if (origin.sequence < session.ackedBelow) return alreadyAcknowledged;
   const stored = session.answers.get(origin.sequence);
   if (stored !== undefined) return stored;
   if (origin.sequence - session.ackedBelow >= sessionWindow) return beyondWindow;
-  if (session.answerBytes >= maxSessionAnswerBytes) return answersFull;
+  const limitBytes = areAnswersFull(state) ? sessionReserveBytes : maxSessionAnswerBytes;
+  // The oldest command always runs, because the client cannot acknowledge any response before it has that one.
+  if (session.answerBytes >= limitBytes && origin.sequence > session.ackedBelow) return answersFull;
   const answer = run();
-  keepAnswer(session, origin.sequence, answer);
+  // The client retries `answersFull` with the same sequence. The command may also have ended its own session.
+  if (answer.kind === "answersFull" || !state.sessions.has(origin.session)) return answer;
+  keepAnswer(state, session, origin.sequence, answer);
   return answer;
 }
 
-export function keepAnswer(session: SessionState, sequence: number, answer: CommandResult): void {
-  dropAnswer(session, sequence);
-  session.answers.set(sequence, answer);
-  session.answerBytes += answerBytes(answer);
+/** Returns whether the stored responses of all sessions have reached their total bound. */
+export function areAnswersFull(state: StoreState): boolean {
+  return state.answerBytes >= Math.max(maxSessionAnswerBytes, state.limits.quotaBytes / 4);
 }
 
-function dropAnswer(session: SessionState, sequence: number): void {
+/** Returns `answersFull` if a command must wait because its response cannot be stored. Call it before any change. */
+export function answerRefusal({ state, sender }: Change, answer: CommandResult): CommandResult | undefined {
+  const mustWait = sender !== undefined && areAnswersFull(state) && answerBytes(answer) > sessionReserveBytes;
+  return mustWait ? answersFull : undefined;
+}
+
+export function keepAnswer(
+  state: StoreState,
+  session: SessionState,
+  sequence: number,
+  answer: CommandResult,
+): void {
+  dropAnswer(state, session, sequence);
+  session.answers.set(sequence, answer);
+  const bytes = answerBytes(answer);
+  session.answerBytes += bytes;
+  state.answerBytes += bytes;
+}
+
+function dropAnswer(state: StoreState, session: SessionState, sequence: number): void {
   const answer = session.answers.get(sequence);
   if (answer === undefined) return;
   session.answers.delete(sequence);
-  session.answerBytes -= answerBytes(answer);
+  const bytes = answerBytes(answer);
+  session.answerBytes -= bytes;
+  state.answerBytes -= bytes;
 }
 
 /** Copies arrive out of order: an older `ackedBelow` changes nothing. */
-function raiseAcknowledged(session: SessionState, ackedBelow: number): void {
+function raiseAcknowledged(state: StoreState, session: SessionState, ackedBelow: number): void {
   const { answers } = session;
   if (ackedBelow <= session.ackedBelow) return;
   if (ackedBelow - session.ackedBelow <= answers.size) {
     for (let sequence = session.ackedBelow; sequence < ackedBelow; sequence += 1)
-      dropAnswer(session, sequence);
+      dropAnswer(state, session, sequence);
   } else {
-    for (const sequence of answers.keys()) if (sequence < ackedBelow) dropAnswer(session, sequence);
+    for (const sequence of answers.keys()) if (sequence < ackedBelow) dropAnswer(state, session, sequence);
   }
   session.ackedBelow = ackedBelow;
 }

@@ -32,6 +32,7 @@ export function hashState(state: StoreState): string {
     addSession(digest, session);
   }
   addNumber(digest, state.leases.size);
+  addNumber(digest, state.leaseBytes);
   for (const lease of state.leases.values()) addLease(digest, lease);
   return hexadecimal(digest.first) + hexadecimal(digest.second);
 }

@@ -10,6 +10,7 @@ import { type Change, raisedRevision } from "./change.ts";
 import { type Acquisition, comesBefore, isSame, type LeaseState } from "./leaseState.ts";
 import { forgetPast, isUnclean, pastWith } from "./pastGrants.ts";
 import { sessionToChange } from "./sessionToChange.ts";
+import { bytesOfAcquisition, bytesOfDelay } from "./storeLimits.ts";
 import type { StoreState } from "./storeState.ts";
 
 export function leaseOf(state: Pick<StoreState, "leases">, name: ByteString): LeaseState {
@@ -158,6 +159,7 @@ function firstAfter(queue: readonly Acquisition[], acquisition: Acquisition): nu
 }
 
 function update({ state, index, touched }: Change, lease: LeaseState): void {
+  state.leaseBytes += bytesOfDelay(lease) - bytesOfDelay(leaseOf(state, lease.name));
   state.leases.set(lease.name, { ...lease, changed: index });
   touched.add(lease.name);
 }
@@ -165,12 +167,16 @@ function update({ state, index, touched }: Change, lease: LeaseState): void {
 function keep(change: Change, acquisition: Acquisition): void {
   const session = sessionToChange(change.state, acquisition.session);
   if (session === undefined) return;
+  const previous = session.acquisitions.get(acquisition.sequence);
+  if (previous !== undefined) change.state.leaseBytes -= bytesOfAcquisition(previous);
+  change.state.leaseBytes += bytesOfAcquisition(acquisition);
   session.acquisitions.set(acquisition.sequence, acquisition);
   session.version = change.index;
   change.sessions.add(acquisition.session);
 }
 
 function forget(change: Change, acquisition: Acquisition): void {
+  change.state.leaseBytes -= bytesOfAcquisition(acquisition);
   const session = sessionToChange(change.state, acquisition.session);
   if (session === undefined) return;
   session.acquisitions.delete(acquisition.sequence);

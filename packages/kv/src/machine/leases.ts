@@ -18,11 +18,12 @@ import {
   type TimerProgress,
 } from "@quorate/client/protocol";
 import type { Change } from "./change.ts";
-import { keepAnswer } from "./exactlyOnce.ts";
+import { areAnswersFull, keepAnswer } from "./exactlyOnce.ts";
 import { drop, endDelay, enqueue, isFree, leaseOf, replaceGrant, settleQueues } from "./leaseQueues.ts";
 import { type Acquisition, isBetter, type LeaseState, type Rank } from "./leaseState.ts";
 import { endBroken } from "./sessions.ts";
 import { sessionToChange } from "./sessionToChange.ts";
+import { bytesOfAcquisition, leaseQuotaRefusal } from "./storeLimits.ts";
 import type { SessionState } from "./storeState.ts";
 
 type Acquire = Extract<LeaseCommand, { kind: "acquireLease" }>;
@@ -49,7 +50,7 @@ export function acquireLease(change: Change, command: Acquire): CommandResult {
     if (at >= 0) return unavailable(at, leases[at] as LeaseState);
   }
   const { names, priority, holder, data, format, lockDelayMs, candidate = plainCandidacy } = command;
-  enqueue(change, {
+  const acquisition: Acquisition = {
     session: sender.id,
     sequence: sender.sequence,
     ticket: change.index,
@@ -65,7 +66,10 @@ export function acquireLease(change: Change, command: Acquire): CommandResult {
     ending: "none",
     breakAfterMs: undefined,
     handover: false,
-  });
+  };
+  const refusal = leaseQuotaRefusal(change.state, bytesOfAcquisition(acquisition));
+  if (refusal !== undefined) return refusal;
+  enqueue(change, acquisition);
   const rank = { priority, candidate };
   if (command.preempts === true) preempt(change, names, rank);
   settleQueues(change);
@@ -83,7 +87,10 @@ export function cancelAcquire(change: Change, sequence: number): CommandResult {
   if (sender === undefined) return sessionNeeded;
   const { acquisitions, answers, ackedBelow } = sender.session;
   if (sequence - ackedBelow >= sessionWindow) return beyondWindow;
-  if (sequence >= ackedBelow && !answers.has(sequence)) keepAnswer(sender.session, sequence, cancelled);
+  // Cancelling future sequences would store responses that the session's reserve does not cover.
+  if (sequence > sender.sequence && areAnswersFull(change.state)) return { kind: "answersFull" };
+  if (sequence >= ackedBelow && !answers.has(sequence))
+    keepAnswer(change.state, sender.session, sequence, cancelled);
   const acquisition = acquisitions.get(sequence);
   if (acquisition !== undefined) drop(change, acquisition, "cancelled");
   return cancelled;
@@ -107,7 +114,12 @@ export function loseLease(change: Change, lease: LeaseAt): CommandResult {
 }
 
 export function describeLease(change: Change, { lease, data, format }: Describe): CommandResult {
-  return ofHolder(change, lease, (grant) => replaceGrant(change, { ...grant, data, format }));
+  let refusal: CommandResult | undefined;
+  const result = ofHolder(change, lease, (grant) => {
+    refusal = leaseQuotaRefusal(change.state, data.length - grant.data.length);
+    if (refusal === undefined) replaceGrant(change, { ...grant, data, format });
+  });
+  return refusal ?? result;
 }
 
 export function breakLease(change: Change, { name, afterMs, force }: Break): CommandResult {

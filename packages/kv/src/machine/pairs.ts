@@ -5,8 +5,9 @@
 import type { Command, CommandResult, Condition, LeaseAt } from "@quorate/client/protocol";
 import type { Change } from "./change.ts";
 import { holdsLease, termInForce } from "./leaseReads.ts";
+import { quotaRefusal } from "./storeLimits.ts";
 import type { StoreState } from "./storeState.ts";
-import { attachmentRefusal, growthOf, quotaRefusal, removePair, type Write, writePair } from "./writes.ts";
+import { attachmentRefusal, growthOf, removePair, type Write, writePair } from "./writes.ts";
 
 type Put = Extract<Command, { kind: "put" }>;
 type Delete = Extract<Command, { kind: "delete" }>;

@@ -35,6 +35,7 @@ export function comparableDigest(state: StoreState): readonly [number, number] {
   const { floor, size } = history;
   let hash = 0;
   const numbers = [revision, bytes, pairs.size, floor, size, history.bytes, sessions.size, leases.size];
+  numbers.push(state.leaseBytes, state.answerBytes);
   for (const number of [...numbers, limits.historyRevisions, limits.historyBytes, limits.quotaBytes]) {
     hash = mix(mix(hash, number | 0), Math.floor(number / 0x1_0000_0000));
   }

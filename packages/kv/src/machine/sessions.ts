@@ -124,6 +124,7 @@ function endSessions(change: Change, ids: readonly number[], end: GrantEnd): voi
     const session = state.sessions.get(id);
     if (session === undefined) continue;
     state.sessions.delete(id);
+    state.answerBytes -= session.answerBytes;
     change.sessions.add(id);
     if (end === "expired") change.expired += 1;
     gone.push(...session.acquisitions.values());

@@ -22,10 +22,14 @@ export interface StoreState {
   /** One more for each entry that changed a key or granted a lease. */
   revision: number;
   pairs: PairMap;
-  /** Of all pairs, see `bytesOfPair`: what the quota is about. Worked out again from the pairs at a restore. */
+  /** Bytes of all pairs (see `bytesOfPair`). Counts towards the quota. Recomputed on restore. */
   bytes: number;
   /** As `bytes`. */
   digest: PairsDigest;
+  /** Bytes of all grants, queue places and lock delays. Counts towards the quota. Recomputed on restore. */
+  leaseBytes: number;
+  /** Bytes of the stored responses of all sessions. Recomputed on restore. */
+  answerBytes: number;
   history: History;
   limits: StoreLimits;
   /** By session id, which is the order in which they were opened. Changed through `sessionToChange`. */
@@ -80,6 +84,8 @@ export function createStore(): StoreState {
     pairs: new PairMap(),
     bytes: 0,
     digest: createDigest(),
+    leaseBytes: 0,
+    answerBytes: 0,
     history: createHistory(),
     limits: defaultStoreLimits,
     sessions: createNumberMap(),

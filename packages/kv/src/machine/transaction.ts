@@ -20,11 +20,13 @@ import {
   unreachable,
 } from "@quorate/client/protocol";
 import type { Change } from "./change.ts";
+import { answerRefusal } from "./exactlyOnce.ts";
 import { holdsLease } from "./leaseReads.ts";
 import { noSession } from "./pairs.ts";
 import { listPairs, pairsIn } from "./reads.ts";
+import { quotaRefusal } from "./storeLimits.ts";
 import type { StoreState } from "./storeState.ts";
-import { attachmentRefusal, bytesOfPair, growthOf, quotaRefusal, type Write, writePair } from "./writes.ts";
+import { attachmentRefusal, bytesOfPair, growthOf, type Write, writePair } from "./writes.ts";
 
 /** What the ops come to, before anything is done. */
 interface Plan {
@@ -70,7 +72,10 @@ export function runTransaction(change: Change, transaction: Transaction): Comman
   if (plan.deletes > maxRangeDeletes || plan.deletedBytes > maxRangeDeleteBytes) return deletesTooLarge;
   const { writes, results } = plan;
   const growth = writes.reduce((sum, write) => sum + growthOf(write), 0);
-  const refusal = quotaRefusal(state, growth) ?? attachmentRefusal(change, writes);
+  const refusal =
+    quotaRefusal(state, growth) ??
+    attachmentRefusal(change, writes) ??
+    answerRefusal(change, { kind: "transacted", revision: state.revision, succeeded, results });
   if (refusal !== undefined) return refusal;
   for (const write of writes) writePair(change, write);
   return { kind: "transacted", revision: state.revision, succeeded, results };

@@ -16,6 +16,8 @@ export function viewOf(state: StoreState): StoreState {
     pairs: state.pairs.clone(),
     bytes,
     digest: { ...digest },
+    leaseBytes: state.leaseBytes,
+    answerBytes: state.answerBytes,
     history: historyView(state.history),
     limits,
     sessions: state.sessions.clone(),

@@ -15,7 +15,6 @@ import { type Change, raisedRevision } from "./change.ts";
 import { addRecord, cutHistory } from "./history.ts";
 import { addToDigest, takeFromDigest } from "./pairsDigest.ts";
 import { sessionToChange } from "./sessionToChange.ts";
-import type { StoreState } from "./storeState.ts";
 
 /** Of a key that the entry has not written before. */
 export interface Write {
@@ -110,13 +109,4 @@ export function attachmentRefusal(
     `The session would have ${attached} keys attached to it, above its limit of ${maxKeysOfSession}. ` +
     "Delete some, or attach them to more sessions.";
   return { kind: "refused", reason };
-}
-
-/** Why the store may not grow by so much. What does not grow it is never refused, even above the quota. */
-export function quotaRefusal(state: StoreState, growth: number): CommandResult | undefined {
-  const neededBytes = state.bytes + growth;
-  const { quotaBytes } = state.limits;
-  return growth > 0 && neededBytes > quotaBytes
-    ? { kind: "quotaExceeded", neededBytes, quotaBytes }
-    : undefined;
 }

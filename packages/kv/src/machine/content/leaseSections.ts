@@ -26,6 +26,7 @@ import {
 import { idleKey, isFree } from "../leaseQueues.ts";
 import { type Acquisition, comesBefore } from "../leaseState.ts";
 import { addToDigest, takeFromDigest } from "../pairsDigest.ts";
+import { bytesOfAcquisition, bytesOfDelay } from "../storeLimits.ts";
 import type { StoreState } from "../storeState.ts";
 import type { ContentWriter } from "./contentWriter.ts";
 import { readValue } from "./readValue.ts";
@@ -120,6 +121,7 @@ export const leasesSection: StateSection = {
         const delayMs = input.varint("delayMs");
         const lease = { name, term, transitions, changed, grant: undefined, queue: [], delayMs, past: [] };
         if (!state.leases.set(name, lease)) input.fail("it has a lease twice");
+        state.leaseBytes += bytesOfDelay(lease);
         // Where something of it is waited for or held, that comes with the acquisitions.
         if (isFree(lease)) state.idleLeases.set(idleKey(lease), name);
       },
@@ -192,6 +194,7 @@ function add(
   input: ByteReader,
 ): void {
   const session = state.sessions.get(acquisition.session);
+  state.leaseBytes += bytesOfAcquisition(acquisition);
   session?.acquisitions.set(acquisition.sequence, acquisition);
   for (const name of acquisition.names) {
     const lease = state.leases.get(name);

@@ -54,7 +54,7 @@ export const answersSection: StateSection = {
         const answer = resultFromWire(readValue(input));
         if (session === undefined || answer === undefined)
           input.fail("an answer is of no session, or is none");
-        else keepAnswer(session, sequence, answer);
+        else keepAnswer(state, session, sequence, answer);
       },
       end: () => {},
     };
