@@ -27,6 +27,11 @@ function pairOf(key: string, value: unknown, format: KeyValue["format"], bytes: 
   };
 }
 
+it("adds the exact bytes of a key that is not valid UTF-8", () => {
+  const pair = { ...pairOf("\ufffd", "", "text", Buffer.of()), keyBytes: Buffer.of(0xff) };
+  expect(pairAsJson(pair)).toMatchObject({ keyBase64: "/w==" });
+});
+
 const text = pairOf("greeting", "hello", "text", Buffer.from("hello"));
 const json = pairOf("job", { state: "new" }, "json", Buffer.from('{"state":"new"}'));
 const raw = pairOf("raw", Buffer.from([0xff, 0]), "bytes", Buffer.from([0xff, 0]));

@@ -149,7 +149,7 @@ describe("what makes no sense", () => {
       [kv.put("k", new Uint8Array(1_048_577)), "TOO_LARGE", /1048577 bytes; at most 1048576/],
       [kv.put("k", "\ud800"), "INVALID_ARGUMENT", /lone surrogate/],
       [kv.put("k", undefined as never), "INVALID_ARGUMENT", /undefined/],
-      [kv.put("k", 1n as never), "INVALID_ARGUMENT", /BigInt/],
+      [kv.put("k", 1n as never), "INVALID_ARGUMENT", /value is a bigint/],
       [kv.get(5 as never), "INVALID_ARGUMENT", /number/],
       [kv.list({ prefix: "" }, { order: "desc" as never }), "INVALID_ARGUMENT", /not "desc"/],
       [kv.list({ prefix: "" }, { keysOnly: "no" as never }), "INVALID_ARGUMENT", /keysOnly is true or false/],

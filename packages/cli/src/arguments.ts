@@ -2,6 +2,8 @@
  * From the words of the command line to an invocation, by the platform's own parser (node:util) and the command
  * table. Refuses what it does not know with a sentence; never guesses. Values are read by optionValues.ts.
  */
+import { isUtf8 } from "node:buffer";
+import { existsSync, readFileSync } from "node:fs";
 import { type ParseArgsConfig, parseArgs } from "node:util";
 import {
   type CommandName,
@@ -40,6 +42,19 @@ export function outlineOf(args: readonly string[]): Outline {
     command: command?.value,
     json: tokens.some((token) => token.kind === "option" && token.name === "json"),
   };
+}
+
+/**
+ * Rejects arguments that are not valid UTF-8. Node.js replaces their bytes with U+FFFD, which would change a key or a
+ * value. If the system does not expose the original bytes, every U+FFFD is rejected.
+ */
+export function requireUtf8(args: readonly string[]): void {
+  const suspect = args.find((argument) => argument.includes("\ufffd"));
+  const original = "/proc/self/cmdline";
+  if (suspect === undefined || (existsSync(original) && isUtf8(readFileSync(original)))) return;
+  throw new UsageError(
+    `The argument ${JSON.stringify(suspect)} is not valid UTF-8. Pass a binary value on standard input: quorate put KEY -.`,
+  );
 }
 
 /** Options may stand before and after the command's name; `--` ends them. */

@@ -103,6 +103,17 @@ export function exitCodeOf(error: unknown): number {
   return (fields && exitCodeOfError[fields.code]) ?? exitCodes.failed;
 }
 
+/** Returns `none` only for errors that are known to occur before any effect. */
+export function outcomeOf(error: unknown): Outcome {
+  const withoutEffect: readonly number[] = [
+    exitCodes.usage,
+    exitCodes.conflict,
+    exitCodes.notFound,
+    exitCodes.notAcquired,
+  ];
+  return quorateError(error)?.outcome ?? (withoutEffect.includes(exitCodeOf(error)) ? "none" : "unknown");
+}
+
 /** Of a command that runs another one: all failures of its own are one code. */
 export function runnerExitCodeOf(error: unknown): number {
   return error instanceof CommandFailure ? error.exitCode : exitCodes.runnerFailed;

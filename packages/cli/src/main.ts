@@ -4,8 +4,8 @@
  * standard error and an exit code.
  */
 import { readFileSync, writeFileSync, writeSync } from "node:fs";
-import { type Invocation, type Outline, outlineOf, parseInvocation } from "./arguments.ts";
-import { exitCodeOf, exitCodes, quorateError, runnerExitCodeOf, sentenceOf } from "./exitCodes.ts";
+import { type Invocation, type Outline, outlineOf, parseInvocation, requireUtf8 } from "./arguments.ts";
+import { exitCodeOf, exitCodes, outcomeOf, quorateError, runnerExitCodeOf, sentenceOf } from "./exitCodes.ts";
 import { UsageError } from "./usageError.ts";
 
 async function run(invocation: Invocation): Promise<number> {
@@ -81,7 +81,8 @@ function report(error: unknown, { command, json }: Outline): void {
   if (json) {
     const fields = quorateError(error);
     const code = fields?.code ?? (error instanceof UsageError ? "INVALID_ARGUMENT" : "FAILED");
-    const { retryable = false, outcome = "none" } = fields ?? {};
+    const retryable = fields?.retryable ?? false;
+    const outcome = outcomeOf(error);
     process.stderr.write(`${JSON.stringify({ error: { code, message: sentence, retryable, outcome } })}\n`);
     return;
   }
@@ -99,6 +100,7 @@ async function main(args: readonly string[]): Promise<void> {
   // The library's timers keep no process alive: this one does, until the command has ended one way or the other.
   const alive = setInterval(() => {}, 60_000);
   try {
+    requireUtf8(args);
     process.exitCode = await run(parseInvocation(args));
   } catch (error) {
     process.exitCode = runsCommand(outline) ? runnerExitCodeOf(error) : exitCodeOf(error);

@@ -28,7 +28,11 @@ export type Json =
   | readonly Json[]
   | { readonly [key: string]: Json | undefined };
 
-/** Stored as they are meant: `Uint8Array` as bytes, a string as text, everything else as JSON. At most 1 MiB. */
+/**
+ * A `Uint8Array` is stored as bytes, a string as text, and everything else as JSON. At most 1 MiB. The value is copied
+ * at the call. As in JSON, `toJSON()` is called and `undefined` properties are omitted. Anything else that would not
+ * read back unchanged, such as `NaN`, a `Map` or a class instance, is rejected with `INVALID_ARGUMENT` and its path.
+ */
 export type Value = Uint8Array | Json;
 
 export interface RequestOptions {
@@ -274,6 +278,9 @@ export interface Cluster extends AsyncDisposable {
   /**
    * Runs `work` unless there is a record that it was done, and keeps that: once per key, as far as that can be. A
    * process that dies between the work and the record leaves none.
+   *
+   * If the result cannot be stored, the call rejects with outcome `unknown`. Later calls reject with `REFUSED` and do
+   * not run the work again.
    */
   once<Result extends Json>(
     key: string,

@@ -8,7 +8,7 @@ import { type Cancel, type Clock, callListener, QuorateError } from "@quorate/ra
 import type { ClientSession, SessionEnd, SessionMember } from "./clientSession.ts";
 import type { RequestOptions, Value } from "./cluster.ts";
 import type { Lease, LeaseCheck, LeaseStatus } from "./leaseApi.ts";
-import { LeaseLostError, type LossReason } from "./leaseLostError.ts";
+import { LeaseLostError, type LossReason, lostDuringWork } from "./leaseLostError.ts";
 import { taken } from "./optionNames.ts";
 import type { LeaseEnding, SessionLease } from "./protocol/index.ts";
 import { sequencerOf } from "./sequencer.ts";
@@ -75,7 +75,7 @@ export class HeldLease implements Lease, SessionMember {
     this.#clock = clock;
     this.#acts = acts;
     this.facts = facts;
-    this.names = facts.names;
+    this.names = Object.freeze([...facts.names]);
     this.name = facts.names[0] ?? "";
     this.term = facts.term;
     this.#sleptMs = clock.bootMs() - clock.nowMs();
@@ -113,9 +113,13 @@ export class HeldLease implements Lease, SessionMember {
 
   async run<Result>(fn: (lease: Lease) => Result | Promise<Result>): Promise<Result> {
     this.check();
-    const result = await fn(this);
-    this.check();
-    return result;
+    try {
+      const result = await fn(this);
+      this.check();
+      return result;
+    } catch (error) {
+      throw this.#loss !== undefined && error === this.#loss ? lostDuringWork(this.#loss) : error;
+    }
   }
 
   progress(): void {

@@ -66,9 +66,8 @@ export function keyValueStore(ports: StorePorts): KeyValueStore {
     delete: async (key, options = {}) => remove(ports, key, taken("kv.delete", options)),
     list: async (keys, options = {}) => list(ports, keys, taken("kv.list", options)),
     count: async (keys, options = {}) => {
-      taken("kv.count", options);
       const { count = 0, revision } = await list(ports, keys, {
-        ...options,
+        ...taken("kv.count", options),
         limit: 1,
         keysOnly: true,
         count: true,
@@ -117,7 +116,7 @@ async function limitStore(
     throw new QuorateError("INVALID_ARGUMENT", `The store cannot be limited so: ${problem}.`);
   }
   const { result, earlierUnanswered } = await run(ports, options, (patience) =>
-    ports.writer.execute({ kind: "limitStore", limits }, patience),
+    ports.writer.execute({ kind: "limitStore", limits: { ...limits } }, patience),
   );
   if (result.kind === "storeLimited") return result.limits;
   throw unexpected(result, earlierUnanswered);

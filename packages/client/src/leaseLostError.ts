@@ -1,5 +1,5 @@
 /** The error that says that a lease is not held any more: the one that its holder branches on. */
-import { QuorateError } from "@quorate/raft";
+import { type ErrorFacts, QuorateError } from "@quorate/raft";
 
 /** Why a lease is not held any more. */
 export type LossReason =
@@ -25,28 +25,38 @@ export type LossReason =
   | "no-progress";
 
 /**
- * Code `LEASE_LOST`, outcome `none`: what was to be done under the lease was not done. Final: nothing revives it. Stop
- * the work, and acquire it again to go on. From a recipe it has as its `cause` what the work threw, if that was
- * something else than the loss.
+ * Code `LEASE_LOST`. The loss is final: stop the work, and acquire the lease again to continue.
+ *
+ * If the call had already started a work function, the outcome is `unknown`, and `cause` is any other error that the
+ * function threw. Otherwise the outcome is `none`.
  */
 export class LeaseLostError extends QuorateError {
   readonly lease: string;
   readonly term: number;
   readonly reason: LossReason;
 
-  /** `cause`: what the work under it threw, of its own, after the loss. */
-  constructor(lease: string, term: number, reason: LossReason, cause?: unknown) {
+  constructor(
+    lease: string,
+    term: number,
+    reason: LossReason,
+    facts: Pick<ErrorFacts, "cause" | "outcome"> = {},
+  ) {
     super(
       "LEASE_LOST",
       `The lease ${JSON.stringify(lease)} of term ${term} is not held any more: ${words[reason]}. ` +
         "Stop what needs it; it may go on only under a lease that is acquired again.",
-      { cause },
+      facts,
     );
     this.name = "LeaseLostError";
     this.lease = lease;
     this.term = term;
     this.reason = reason;
   }
+}
+
+/** Returns the error for a loss after work has started. It is a copy, because the lease's signal shares `loss`. */
+export function lostDuringWork(loss: LeaseLostError, cause?: unknown): LeaseLostError {
+  return new LeaseLostError(loss.lease, loss.term, loss.reason, { outcome: "unknown", cause });
 }
 
 const words: Readonly<Record<LossReason, string>> = {

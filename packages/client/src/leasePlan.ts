@@ -34,6 +34,9 @@ export interface AcquirePlan {
   readonly ownsSession: boolean;
 }
 
+/** No value encodes to empty JSON, so this differs from an empty string and from an empty Uint8Array. */
+const noData = { bytes: new Uint8Array(0), format: "json" } as const;
+
 export function planOf(
   given: string | readonly string[],
   options: LeaseOptions,
@@ -76,6 +79,7 @@ export function planOf(
 }
 
 export function leaseName(name: string): ByteString {
+  if (typeof name !== "string") throw invalid(`A lease name must be a string, but has type ${typeof name}.`);
   const bytes = keyBytes(name, "name of the lease");
   if (bytes.length <= maxLeaseNameBytes) return bytes;
   throw new QuorateError(
@@ -91,7 +95,7 @@ function commandOf(
 ): AcquirePlan["command"] {
   const {
     holder = "",
-    data = new Uint8Array(0),
+    data,
     priority = 0,
     asksHandover = false,
     preempts = false,
@@ -106,7 +110,7 @@ function commandOf(
   if (!Number.isSafeInteger(lockDelayMs))
     throw invalid(`lockDelayMs is ${lockDelayMs}; it has to be an integer.`);
   requireNumber("lockDelayMs", lockDelayMs, 0, maxLockDelayMs);
-  const { bytes, format } = leaseData(data);
+  const { bytes, format } = data === undefined ? noData : leaseData(data);
   return {
     kind: "acquireLease",
     names,
@@ -140,7 +144,7 @@ function word(what: string, text: string): ByteString {
 }
 
 export function leaseData(data: Parameters<typeof encodeValue>[0]): ReturnType<typeof encodeValue> {
-  const encoded = encodeValue(data);
+  const encoded = encodeValue(data, "data");
   if (encoded.bytes.length <= maxLeaseDataBytes) return encoded;
   throw new QuorateError(
     "TOO_LARGE",

@@ -1,5 +1,5 @@
 /** `cluster.lease`: leases as users ask for them, on top of what acquires them (leases.ts). */
-import { QuorateError } from "@quorate/raft";
+import { afterEffect, QuorateError } from "@quorate/raft";
 import { backoffMs } from "./backoff.ts";
 import { type Answer, type CallPolicy, senseless } from "./caller.ts";
 import type { KeyValueStore, RequestOptions } from "./cluster.ts";
@@ -136,11 +136,15 @@ async function release(ports: LeaseStorePorts, lease: HeldLease, options: Reques
   const released = ownsSession(ports, lease)
     ? session.close()
     : session.insist({ kind: "releaseLease", lease: leaseAt(lease) });
-  await run(ports, options, async (patience) => {
-    await within(released, patience);
-    if (patience.ended !== undefined)
-      throw ports.caller.ended(patience, true, "it is released as soon as it can be");
-  });
+  try {
+    await run(ports, options, async (patience) => {
+      await within(released, patience);
+      if (patience.ended !== undefined)
+        throw ports.caller.ended(patience, true, "it is released as soon as it can be");
+    });
+  } catch (error) {
+    throw afterEffect(error, "The release continues in the background.");
+  }
 }
 
 /** Lost here, while its session may live on: the cluster must not keep it for nobody. */
@@ -365,7 +369,10 @@ function infoOf(report: LeaseReport): LeaseInfo {
     transitions,
     holder: session === 0 ? null : textOfByteString(holder),
     session: session === 0 ? null : session,
-    data: data.length === 0 && format === "bytes" ? undefined : decodeValue({ value: data, format }),
+    data:
+      session === 0 || (data.length === 0 && format === "json")
+        ? undefined
+        : decodeValue({ value: data, format }),
     handoverRequested: handover,
     waiting,
   };

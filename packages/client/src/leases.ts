@@ -8,7 +8,7 @@
  * Whatever goes wrong on the way takes the acquire back, as often as it takes: a grant that nobody knows of would be
  * held for as long as this client lives.
  */
-import { QuorateError } from "@quorate/raft";
+import { afterEffect, QuorateError } from "@quorate/raft";
 import { backoffMs } from "./backoff.ts";
 import type { ClientSession } from "./clientSession.ts";
 import { HeldLease, type LeaseActs } from "./heldLease.ts";
@@ -133,6 +133,8 @@ export class LeaseAcquirer {
       const isOurs = granted.isClaimed || (await this.#claimed(session, plan, granted.term, patience));
       outcome = isOurs ? await this.#confirmed(session, lease, patience) : "again";
       return outcome;
+    } catch (error) {
+      throw lease === undefined ? error : afterEffect(error, "The lease was granted and is being released.");
     } finally {
       session.leave(sequence, bid);
       if (outcome !== lease) lease?.discard();
@@ -158,7 +160,12 @@ export class LeaseAcquirer {
           retryable: true,
         });
       case "leaseQueued":
-        return this.#waited(session, plan, bid, patience);
+        return this.#waited(session, plan, bid, patience).catch((error: unknown) => {
+          const { preempts, asksHandover } = plan.command;
+          throw preempts || asksHandover
+            ? afterEffect(error, "The holder may have been told to give up the lease.")
+            : error;
+        });
       case "sessionEnded":
         // It holds nothing now, whatever became of earlier copies.
         session.end();

@@ -42,7 +42,7 @@ export function clusterMembers(ports: AskPorts): ClusterMembers {
     }
     return ask(
       ports,
-      { kind: "changeMembers", changes: [...actions], ifIndex },
+      { kind: "changeMembers", changes: actions.map((action) => ({ ...action })), ifIndex },
       { ...once, clusterId: ports.caller.clusterId },
       options,
     );

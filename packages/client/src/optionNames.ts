@@ -2,9 +2,9 @@
  * The options of every call of a cluster object, by name. What a call does not take is refused, with where it belongs:
  * `docs/reference/options.md` lists the same, which a test compares.
  *
- * The compiler holds each list against its type; nothing is checked here but names.
+ * The compiler holds each list against its type. Names and primitive types are checked here; each call checks ranges.
  */
-import { invariant, type OptionNames, refuseUnknownOptions } from "@quorate/raft";
+import { invariant, type OptionNames, QuorateError, refuseUnknownOptions } from "@quorate/raft";
 import type {
   ListOptions,
   MemberChangeOptions,
@@ -13,6 +13,7 @@ import type {
   RequestOptions,
   SessionListOptions,
   TransferOptions,
+  Value,
   WriteOptions,
 } from "./cluster.ts";
 import type { ConnectOptions } from "./connect.ts";
@@ -21,6 +22,7 @@ import type { LeadOptions } from "./recipes/election.ts";
 import type { ElectionOptions } from "./recipes/electionOptions.ts";
 import type { OnceOptions } from "./recipes/once.ts";
 import type { WorkOptions } from "./recipes/workUnderLease.ts";
+import { copyValue } from "./values.ts";
 import type { WatchOptions } from "./watching.ts";
 
 const request: OptionNames<RequestOptions> = { signal: true, timeoutMs: true };
@@ -169,7 +171,17 @@ const sameThing: readonly (readonly string[])[] = [
   ["timeoutMs", "requestTimeoutMs"],
 ];
 
-/** The options that a call was given; throws `INVALID_OPTIONS` where it does not take one of them. */
+/** Options that JavaScript would coerce, as in `force: "false"`. Durations are recognized by their name. */
+const optionTypes: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    boolean:
+      "asksHandover attached count force ifAbsent insecure learner memory preempt preempts prevKv progress rejoin session",
+    string: "candidate holder target version zone",
+    function: "exit onLost onNewLeader",
+  }).flatMap(([type, names]) => names.split(" ").map((name) => [name, type] as const)),
+);
+
+/** Returns a copy of a call's options. Throws `INVALID_OPTIONS` if one is unknown or has the wrong type. */
 export function taken<Options>(call: string, given: Options): Options {
   return takenIn(clientOptions, call, given);
 }
@@ -179,7 +191,27 @@ export function takenIn<Options>(table: OptionsByCall, call: string, given: Opti
   const names = table[call];
   invariant(names !== undefined, "a call that takes options is in their table", { call });
   refuseUnknownOptions(given, { call: `${call}()`, names, placeOf: (name) => placeOf(table, call, name) });
-  return given;
+  if (given === undefined) return given;
+  const copy: Record<string, unknown> = {};
+  for (const name of Object.keys(names)) {
+    const value = (given as Record<string, unknown>)[name];
+    if (value === undefined) continue;
+    requireOptionType(`${call}()`, name, value);
+    copy[name] = name === "data" ? copyValue(value as Value, name) : value;
+  }
+  return copy as Options;
+}
+
+/** Throws `INVALID_OPTIONS` if the option is set and has the wrong type. */
+export function requireOptionType(call: string, name: string, value: unknown): void {
+  const isDuration = name.endsWith("Ms") && name !== "electionTimeoutMs";
+  const expected = isDuration ? "number" : optionTypes.get(name);
+  if (value === undefined || expected === undefined || typeof value === expected) return;
+  const actual = value === null ? "null" : typeof value;
+  throw new QuorateError(
+    "INVALID_OPTIONS",
+    `The option ${name} of ${call} must be a ${expected}, but has type ${actual}.`,
+  );
 }
 
 /** The same thing as this call names it; or the call beside it that takes it; or any other, the first of the table. */

@@ -55,7 +55,10 @@ async function close(ports: AskPorts, session: number, options: RequestOptions):
     ),
   );
   const { result } = executedOf(answered);
-  if (result.kind === "refused") throw new QuorateError("REFUSED", result.reason);
+  if (result.kind === "refused")
+    throw new QuorateError("REFUSED", result.reason, {
+      outcome: answered.earlierUnanswered ? "unknown" : "none",
+    });
   if (result.kind !== "sessionClosed") throw unexpected(result, answered.earlierUnanswered);
   return result.existed || answered.earlierUnanswered;
 }

@@ -7,7 +7,7 @@
 import { type OptionNames, QuorateError, refuseUnknownOptions } from "@quorate/raft";
 import type { Key, KeySet, KeyValue, RequestOptions, Value } from "./cluster.ts";
 import { rangeOf, requireListOptions } from "./keySets.ts";
-import { taken } from "./optionNames.ts";
+import { requireOptionType, taken } from "./optionNames.ts";
 import {
   type CommandResult,
   type Compare,
@@ -107,10 +107,10 @@ export type TxnResult<Then extends readonly TxnOp[], Else extends readonly TxnOp
 export interface Txn<Then extends readonly TxnOp[] = [], Else extends readonly TxnOp[] = []> {
   /** All of them have to hold. */
   if(...compares: readonly TxnCompare[]): Txn<Then, Else>;
-  /** What is done where they hold; at most 128 operations. */
-  then<const Ops extends readonly TxnOp[]>(...ops: Ops): Txn<Ops, Else>;
-  /** What is done where one does not. */
-  else<const Ops extends readonly TxnOp[]>(...ops: Ops): Txn<Then, Ops>;
+  /** Adds operations that run if all compares hold. A branch has at most 128. */
+  then<const Ops extends readonly TxnOp[]>(...ops: Ops): Txn<[...Then, ...Ops], Else>;
+  /** Adds operations that run if a compare fails. */
+  else<const Ops extends readonly TxnOp[]>(...ops: Ops): Txn<Then, [...Else, ...Ops]>;
   /** Sends it. `revision` is the store's after it. */
   commit(options?: RequestOptions): Promise<TxnResult<Then, Else>>;
 }
@@ -120,10 +120,10 @@ export type CommitTransaction = (
   options: RequestOptions,
 ) => Promise<Extract<CommandResult, { readonly kind: "transacted" }>>;
 
-interface Parts {
-  readonly compares: readonly TxnCompare[];
-  readonly onSuccess: readonly TxnOp[];
-  readonly onFailure: readonly TxnOp[];
+/** Encoded when they are added, so that the caller can reuse its arguments before `commit()`. */
+interface Parts extends Omit<Transaction, "kind"> {
+  /** The error for the first invalid argument. `commit()` rejects with it. */
+  readonly failure?: { readonly error: unknown };
 }
 
 export function transactionBuilder(commit: CommitTransaction): Txn {
@@ -134,14 +134,23 @@ function builder<Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(
   commit: CommitTransaction,
   parts: Parts,
 ): Txn<Then, Else> {
+  const extend = <T extends readonly TxnOp[], E extends readonly TxnOp[]>(
+    encode: () => Partial<Parts>,
+  ): Txn<T, E> => {
+    try {
+      return builder(commit, { ...parts, ...encode() });
+    } catch (error) {
+      return builder(commit, { failure: { error }, ...parts });
+    }
+  };
   return {
-    if: (...compares) => builder(commit, { ...parts, compares: [...parts.compares, ...compares] }),
+    if: (...compares) => extend(() => ({ compares: [...parts.compares, ...compares.map(encodeCompare)] })),
     // biome-ignore lint/suspicious/noThenProperty: it is what every user of a transaction looks for; see refuseAwait.
-    then: <const Ops extends readonly TxnOp[]>(...ops: Ops): Txn<Ops, Else> => {
+    then: (...ops) => {
       refuseAwait(ops);
-      return builder(commit, { ...parts, onSuccess: ops });
+      return extend(() => ({ onSuccess: [...parts.onSuccess, ...ops.map(encodeOp)] }));
     },
-    else: (...ops) => builder(commit, { ...parts, onFailure: ops }),
+    else: (...ops) => extend(() => ({ onFailure: [...parts.onFailure, ...ops.map(encodeOp)] })),
     commit: async (options = {}) => {
       taken("txn.commit", options);
       const transaction = encodeTransaction(parts);
@@ -160,13 +169,9 @@ function refuseAwait(ops: readonly unknown[]): void {
   reject(new QuorateError("INVALID_ARGUMENT", "A transaction is sent by commit(): await that."));
 }
 
-function encodeTransaction({ compares, onSuccess, onFailure }: Parts): Transaction {
-  const transaction: Transaction = {
-    kind: "transaction",
-    compares: compares.map(encodeCompare),
-    onSuccess: onSuccess.map(encodeOp),
-    onFailure: onFailure.map(encodeOp),
-  };
+function encodeTransaction({ failure, ...parts }: Parts): Transaction {
+  if (failure !== undefined) throw failure.error;
+  const transaction: Transaction = { kind: "transaction", ...parts };
   const problem = transactionProblem(transaction);
   if (problem !== undefined) {
     throw new QuorateError("INVALID_ARGUMENT", `The transaction cannot be sent: ${problem}.`);
@@ -219,7 +224,10 @@ function encodeCompare(compare: TxnCompare): Compare {
   }
   const wanted = (compare as Partial<Record<string, unknown>>)[kind];
   if (kind === "value") return { kind, key, operator, value: encodeValue(wanted as Value).bytes };
-  return { kind, key, operator, number: Number(wanted) };
+  // `KeyValue.session` is null for a key that is not attached.
+  const number = kind === "session" && wanted === null ? 0 : wanted;
+  if (typeof number === "number") return { kind, key, operator, number };
+  throw new QuorateError("INVALID_ARGUMENT", `The ${kind} of a compare must be a number.`);
 }
 
 function encodeOp(op: TxnOp): TransactionOp {
@@ -234,12 +242,13 @@ function encodeOp(op: TxnOp): TransactionOp {
   refuseUnknownOptions(op, { call: `a ${name} of a transaction`, names: opNames[name], placeOf });
   if ("put" in op) {
     const { bytes, format } = encodeValue(op.value);
+    requireOptionType("a put in a transaction", "attached", op.attached);
     const attached = op.attached === true ? ({ attached: true } as const) : {};
     return { kind: "put", key: keyBytes(op.put, "key of a put"), value: bytes, format, ...attached };
   }
   if ("get" in op) return { kind: "get", key: keyBytes(op.get, "key of a get") };
   if ("delete" in op) {
-    const isSet = typeof op.delete === "object" && !(op.delete instanceof Uint8Array);
+    const isSet = typeof op.delete === "object" && !ArrayBuffer.isView(op.delete);
     if (isSet) return { kind: "deleteRange", range: rangeOf(op.delete as KeySet) };
     return { kind: "delete", key: keyBytes(op.delete as Key, "key of a delete") };
   }

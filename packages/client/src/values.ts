@@ -2,8 +2,10 @@
  * Keys and values between JavaScript and the store's bytes. Everything is checked here, before anything is sent, and
  * what is refused is refused with a sentence.
  */
+import { types } from "node:util";
 import { QuorateError } from "@quorate/raft";
 import type { Key, KeyValue, Value } from "./cluster.ts";
+import { losslessJson } from "./json.ts";
 import {
   type ByteString,
   byteStringOf,
@@ -52,15 +54,22 @@ export interface EncodedValue {
   readonly format: Format;
 }
 
-export function encodeValue(value: Value): EncodedValue {
-  const encoded = encode(value);
+/** Returns a copy of the value as bytes. `name` names the argument in error messages. */
+export function encodeValue(value: Value, name = "value"): EncodedValue {
+  const encoded = encode(value, name);
   if (encoded.bytes.length > maxValueBytes) {
     throw new QuorateError(
       "TOO_LARGE",
-      `The value has ${encoded.bytes.length} bytes; at most ${maxValueBytes} are taken. Store a reference instead.`,
+      `The ${name} has ${encoded.bytes.length} bytes; at most ${maxValueBytes} are taken. Store a reference instead.`,
     );
   }
   return encoded;
+}
+
+/** Returns the value as a read would return it. Throws like `encodeValue`. */
+export function copyValue(value: Value, name: string): unknown {
+  const { bytes, format } = encodeValue(value, name);
+  return decodeValue({ value: bytes, format });
 }
 
 export function keyValueOf(pair: StoredPair, keysOnly: boolean): KeyValue {
@@ -79,40 +88,24 @@ export function keyValueOf(pair: StoredPair, keysOnly: boolean): KeyValue {
 }
 
 function bytesOfKey(key: unknown, what: string): ByteString {
-  if (key instanceof Uint8Array) return byteStringOf(key);
+  if (types.isUint8Array(key)) return byteStringOf(key);
   throw new QuorateError(
     "INVALID_ARGUMENT",
     `The ${what} is of type ${typeof key}; pass a string or a Uint8Array.`,
   );
 }
 
-function encode(value: Value): EncodedValue {
-  if (value instanceof Uint8Array) return { bytes: value.slice(), format: "bytes" };
-  if (typeof value !== "string") return { bytes: encoder.encode(jsonOf(value)), format: "json" };
+function encode(value: Value, name: string): EncodedValue {
+  // `instanceof` misses arrays from another realm, and `Buffer.prototype.slice` does not copy.
+  if (types.isUint8Array(value)) return { bytes: new Uint8Array(value), format: "bytes" };
+  if (typeof value !== "string") return { bytes: encoder.encode(losslessJson(value, name)), format: "json" };
   if (/\p{Surrogate}/u.test(value)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "The value is text with a lone surrogate, which has no UTF-8. Pass the bytes instead.",
+      `The ${name} is text with a lone surrogate, which has no UTF-8. Pass the bytes instead.`,
     );
   }
   return { bytes: encoder.encode(value), format: "text" };
-}
-
-/** `JSON.stringify` writes lone surrogates as escapes, so its text always has UTF-8. */
-function jsonOf(value: unknown): string {
-  let text: string | undefined;
-  try {
-    text = JSON.stringify(value);
-  } catch (error) {
-    throw new QuorateError("INVALID_ARGUMENT", `The value cannot be written as JSON: ${String(error)}.`, {
-      cause: error,
-    });
-  }
-  if (text !== undefined) return text;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `The value is of type ${typeof value}, which JSON does not have.`,
-  );
 }
 
 /** JSON that was written by others and is none is given as its text. */

@@ -372,7 +372,8 @@ function nodeControl({ id, address, raft }: Parts, closed: Promise<void>): NodeC
   return {
     id,
     address,
-    status: () => raft.status(),
+    // The status refers to the configuration that Raft uses.
+    status: () => structuredClone(raft.status()),
     transferLeadership: async (options) => raft.transferLeadership(taken("node.transferLeadership", options)),
     closed,
   };

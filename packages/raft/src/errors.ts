@@ -69,3 +69,10 @@ export class QuorateError extends Error {
     this.outcome = facts.outcome ?? "none";
   }
 }
+
+/** Corrects the outcome of an error from a later step of a call whose earlier step had an effect. */
+export function afterEffect(error: unknown, effect: string): unknown {
+  if (!(error instanceof QuorateError) || error.outcome === "unknown") return error;
+  const { code, message, retryable, cause } = error;
+  return new QuorateError(code, `${message} ${effect}`, { outcome: "unknown", retryable, cause });
+}

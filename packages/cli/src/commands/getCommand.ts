@@ -1,4 +1,5 @@
 /** `quorate get KEY`: the value's bytes, exactly; with --json also its revisions. */
+import { isUtf8 } from "node:buffer";
 import type { KeyValue } from "@quorate/client";
 import type { GivenOptions } from "../arguments.ts";
 import { CommandFailure, exitCodes } from "../exitCodes.ts";
@@ -29,7 +30,12 @@ export function revisionOption(options: GivenOptions): { readonly revision?: num
 
 /** Bytes are written in base64; `format` tells. */
 export function pairAsJson(pair: KeyValue): object {
-  const { key, format, createRevision, modRevision, version } = pair;
+  const { format, createRevision, modRevision, version } = pair;
   const value = format === "bytes" ? Buffer.from(pair.bytes).toString("base64") : pair.value;
-  return { key, value, format, createRevision, modRevision, version };
+  return { ...keyAsJson(pair), value, format, createRevision, modRevision, version };
+}
+
+/** Adds `keyBase64` if the key is not valid UTF-8, because `key` then contains replacement characters. */
+export function keyAsJson({ key, keyBytes }: Pick<KeyValue, "key" | "keyBytes">): object {
+  return isUtf8(keyBytes) ? { key } : { key, keyBase64: Buffer.from(keyBytes).toString("base64") };
 }

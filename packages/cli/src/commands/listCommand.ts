@@ -4,7 +4,7 @@ import type { GivenOptions } from "../arguments.ts";
 import { exitCodes } from "../exitCodes.ts";
 import { integerOption, textOption } from "../optionValues.ts";
 import { connectionOptions, withCluster } from "./clusterConnection.ts";
-import { pairAsJson, revisionOption } from "./getCommand.ts";
+import { keyAsJson, pairAsJson, revisionOption } from "./getCommand.ts";
 
 export async function runList(positionals: readonly string[], options: GivenOptions): Promise<number> {
   const [prefix = ""] = positionals;
@@ -31,8 +31,8 @@ export async function runList(positionals: readonly string[], options: GivenOpti
 export function pageAsJson(page: Page, keysOnly: boolean): object {
   const entries = page.entries.map((pair) => {
     if (!keysOnly) return pairAsJson(pair);
-    const { key, createRevision, modRevision, version } = pair;
-    return { key, createRevision, modRevision, version };
+    const { createRevision, modRevision, version } = pair;
+    return { ...keyAsJson(pair), createRevision, modRevision, version };
   });
   return { entries, cursor: page.cursor ?? null, revision: page.revision };
 }

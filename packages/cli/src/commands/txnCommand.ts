@@ -52,12 +52,9 @@ export async function runTxn(positionals: readonly string[], options: GivenOptio
 }
 
 async function readDescription(file: string): Promise<string> {
-  if (file === "-") {
-    const bytes = await readStandardInput("The transaction", maxDescriptionBytes);
-    return new TextDecoder().decode(bytes);
-  }
+  const piped = file === "-" ? await readStandardInput("The transaction", maxDescriptionBytes) : undefined;
   try {
-    return readFileSync(file, "utf8");
+    return new TextDecoder("utf-8", { fatal: true }).decode(piped ?? readFileSync(file));
   } catch (error) {
     throw new UsageError(`The transaction cannot be read: ${(error as Error).message}.`);
   }
@@ -71,6 +68,7 @@ export function parseDescription(text: string): Description {
   } catch (error) {
     throw new UsageError(`The transaction is no JSON: ${(error as Error).message}.`);
   }
+  requireExactIntegers(text);
   const shape = 'The transaction is an object {"if": […], "then": […], "else": […]}; each may be left out.';
   if (typeof value !== "object" || value === null || Array.isArray(value)) throw new UsageError(shape);
   // biome-ignore lint/suspicious/noThenProperty: a list, which nobody takes for a promise.
@@ -80,6 +78,17 @@ export function parseDescription(text: string): Description {
     if (!["if", "then", "else"].includes(name) || !isList) throw new UsageError(shape);
   }
   return parts as unknown as Description;
+}
+
+/** `JSON.parse` rounds large integers, such as 64-bit ids. `text` must be valid JSON. */
+function requireExactIntegers(text: string): void {
+  const withoutStrings = text.replace(/\\./g, "").replace(/"[^"]*"/g, "");
+  for (const [literal] of withoutStrings.matchAll(/\d[\d.eE+-]*/g)) {
+    if (/\D/.test(literal) || String(Number(literal)) === literal) continue;
+    throw new UsageError(
+      `The integer ${literal} would be stored as ${Number(literal)}. Write it as a string.`,
+    );
+  }
 }
 
 function resultAsJson(result: OpResult): object {

@@ -8,7 +8,7 @@ import { exitCodes } from "../exitCodes.ts";
 import { integerOption, textOption } from "../optionValues.ts";
 import { UsageError } from "../usageError.ts";
 import { connectionOptions, withCluster } from "./clusterConnection.ts";
-import { pairAsJson } from "./getCommand.ts";
+import { keyAsJson, pairAsJson } from "./getCommand.ts";
 import { onOneLine, pairAsLine } from "./listCommand.ts";
 
 export async function runWatch(positionals: readonly string[], options: GivenOptions): Promise<number> {
@@ -48,11 +48,11 @@ export function eventAsLine(event: ChangeEvent): string {
 }
 
 export function eventAsJson(event: ChangeEvent): string {
-  const { revision, kind, key, last, previous } = event;
+  const { revision, kind, last, previous } = event;
   return JSON.stringify({
     revision,
     kind,
-    ...(event.kind === "put" ? pairAsJson(event.entry) : { key }),
+    ...(event.kind === "put" ? pairAsJson(event.entry) : keyAsJson(event)),
     last,
     ...(previous === undefined ? {} : { previous: pairAsJson(previous) }),
   });

@@ -2,7 +2,7 @@
  * Leader election: candidates for one role, of which one leads at a time, under a term. Written on the public API
  * alone: the cluster decides who leads, by the order and the priorities of those who wait for the lease.
  */
-import { QuorateError } from "@quorate/raft";
+import { afterEffect, QuorateError } from "@quorate/raft";
 import type { Cluster, RequestOptions, Value } from "../cluster.ts";
 import type { Lease, LeaseCandidate, LeaseInfo } from "../leaseApi.ts";
 import type { LeaseLostError } from "../leaseLostError.ts";
@@ -146,8 +146,10 @@ async function standAndWork<Result>(
 ): Promise<Result> {
   const { signal, rejoin = true } = options;
   const stop = signal === undefined ? failed : AbortSignal.any([signal, failed]);
-  for (;;) {
-    const lease = await campaignOn(cluster, election, stop, failed);
+  for (let hasLed = false; ; hasLed = true) {
+    const lease = await campaignOn(cluster, election, stop, failed).catch((error: unknown) => {
+      throw hasLed && !failed.aborted ? afterEffect(error, "The work ran in an earlier term.") : error;
+    });
     const outcome = await workUnder(cluster, lease, work, options);
     if (outcome.kind === "done") return outcome.result;
     if (outcome.kind === "lost") await options.onLost?.(outcome.error);

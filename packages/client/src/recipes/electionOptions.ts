@@ -44,12 +44,9 @@ const maxZones = 1_000;
 const jitterFactor = 1.2;
 
 /** Throws `INVALID_OPTIONS` with the numbers. */
-export function electionLease(options: ElectionOptions): LeaseOptions {
-  const {
-    leaseDurationMs = 15_000,
-    renewDeadlineMs = 10_000,
-    retryPeriodMs = 2_000,
-  } = taken("cluster.election", options);
+export function electionLease(given: ElectionOptions): LeaseOptions {
+  const options = taken("cluster.election", given);
+  const { leaseDurationMs = 15_000, renewDeadlineMs = 10_000, retryPeriodMs = 2_000 } = options;
   for (const [name, value] of Object.entries({ leaseDurationMs, renewDeadlineMs, retryPeriodMs })) {
     if (!(Number.isFinite(value) && value >= 1)) {
       throw invalid(`${name} is ${value}; it has to be a number of milliseconds from 1`);

@@ -2,10 +2,11 @@
  * Work that is to be done once: a record of it is kept under the term of whoever did it. Written on the public API
  * alone.
  *
- * What is promised: as long as there is a record, the work is not run again; and no two run it at the same time who
- * check their lease. What is not: a process that dies after the work and before the record leaves none, so the work is
- * run again. Give an outside service an idempotency key.
+ * Work that is recorded as done does not run again, and two processes that check their lease never run it at the same
+ * time. If a process dies between the work and the record, the work runs again. Give external services an idempotency
+ * key.
  */
+import { afterEffect, QuorateError } from "@quorate/raft";
 import type { Cluster, Json, RequestOptions } from "../cluster.ts";
 import type { Lease, LeaseOptions } from "../leaseApi.ts";
 import { taken } from "../optionNames.ts";
@@ -26,6 +27,14 @@ const prefix = "quorate/once/";
 /** The longest that a request may take. */
 const longestMs = 2_147_483_647;
 
+/**
+ * The value of the key `prefix + key`. "started" is written before the work and is longer than "done". It reserves
+ * enough quota to record that the work ran, even if the store rejects the result. A stored result has no state.
+ */
+type OnceRecord<Result> = { readonly state: "started" | "done" } | { readonly result: Result };
+
+const rejectedResultCodes: readonly string[] = ["INVALID_ARGUMENT", "TOO_LARGE", "QUOTA_EXCEEDED"];
+
 /** `key` names the work: "charge/42/2026-11". The result is kept as JSON, and given to whoever asks later. */
 export async function doOnce<Result extends Json>(
   cluster: Pick<Cluster, "kv" | "lease"> & WorkPorts,
@@ -34,12 +43,24 @@ export async function doOnce<Result extends Json>(
   options: OnceOptions,
 ): Promise<OnceResult<Result>> {
   const { ttlMs, ...request } = taken("cluster.once", options);
+  if (typeof key !== "string") {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `The key of once() must be a string, but has type ${typeof key}.`,
+    );
+  }
   const record = prefix + key;
   const recorded = async (): Promise<OnceResult<Result> | undefined> => {
-    const found = await cluster.kv.get(record, request);
-    return found === undefined
-      ? undefined
-      : { result: (found.value as { readonly result: Result }).result, ran: false };
+    const found = (await cluster.kv.get(record, request))?.value as OnceRecord<Result> | undefined;
+    if (found === undefined) return undefined;
+    if (!("state" in found)) return { result: found.result, ran: false };
+    if (found.state === "started") return undefined;
+    throw new QuorateError(
+      "REFUSED",
+      `The work ${JSON.stringify(key)} has already run, but its result could not be stored. ` +
+        `To run it again, delete the key ${JSON.stringify(record)}.`,
+      { outcome: "unknown" },
+    );
   };
   const before = await recorded();
   if (before !== undefined) return before;
@@ -50,13 +71,37 @@ export async function doOnce<Result extends Json>(
     async (held) => {
       const meanwhile = await recorded();
       if (meanwhile !== undefined) return meanwhile;
-      const result = await held.run(work);
-      // It is done: whoever asked may have gone by now, or be in a hurry, but without a record it would be done again.
-      await cluster.kv.put(record, { result }, { fence: held, signal: held.signal, timeoutMs: longestMs });
+      await cluster.kv.put(record, { state: "started" }, { ...request, fence: held });
+      const result = await held.run(work).catch(async (error: unknown) => {
+        // The caller needs the work's error. If the cleanup fails, the next call overwrites the reservation.
+        await Promise.allSettled([cluster.kv.delete(record, { fence: held, signal: held.signal })]);
+        throw error;
+      });
+      await recordResult(cluster, record, result, held).catch((error: unknown) => {
+        throw afterEffect(error, `The work ${JSON.stringify(key)} has run, but its result was not stored.`);
+      });
       return { result, ran: true };
     },
     {},
   );
   if (outcome.kind === "done") return outcome.result;
   throw outcome.error;
+}
+
+/** Ignores the caller's signal and timeout, because the work would run again without a record. */
+async function recordResult(
+  { kv }: Pick<Cluster, "kv">,
+  record: string,
+  result: Json,
+  lease: Lease,
+): Promise<void> {
+  const options = { fence: lease, signal: lease.signal, timeoutMs: longestMs };
+  try {
+    await kv.put(record, { result }, options);
+  } catch (error) {
+    if (error instanceof QuorateError && rejectedResultCodes.includes(error.code)) {
+      await kv.put(record, { state: "done" }, options);
+    }
+    throw error;
+  }
 }

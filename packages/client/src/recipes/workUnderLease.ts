@@ -4,7 +4,7 @@
  */
 import { type Clock, callListener, QuorateError } from "@quorate/raft";
 import type { Lease } from "../leaseApi.ts";
-import { LeaseLostError } from "../leaseLostError.ts";
+import { LeaseLostError, lostDuringWork } from "../leaseLostError.ts";
 
 const closedUnderWay =
   "The cluster object was closed while work ran under one of its leases, which ended with it: that work may have gone " +
@@ -74,20 +74,18 @@ async function settled<Result>(lease: Lease, work: Work<Result>): Promise<WorkOu
 function judged<Result>(outcome: WorkOutcome<Result>, loss: LeaseLostError | undefined): WorkOutcome<Result> {
   if (loss === undefined || loss.reason === "released") return outcome;
   const failure = outcome.kind === "failed" && !tellsOf(loss, outcome.error) ? outcome : undefined;
-  if (loss.reason !== "closed") return { kind: "lost", error: failure ? caused(loss, failure.error) : loss };
+  if (loss.reason !== "closed") return { kind: "lost", error: lostDuringWork(loss, failure?.error) };
   // Its own error tells more.
   if (failure !== undefined) return failure;
-  return { kind: "failed", error: new QuorateError("CLOSED", closedUnderWay, { cause: loss }) };
+  return {
+    kind: "failed",
+    error: new QuorateError("CLOSED", closedUnderWay, { outcome: "unknown", cause: loss }),
+  };
 }
 
 /** The loss of another lease, which the work held besides, is an error of its own. */
 function tellsOf({ lease, term }: LeaseLostError, error: unknown): boolean {
   return error instanceof LeaseLostError && error.lease === lease && error.term === term;
-}
-
-/** Not the loss itself, which everybody is told who has its signal. */
-function caused({ lease, term, reason }: LeaseLostError, cause: unknown): LeaseLostError {
-  return new LeaseLostError(lease, term, reason, cause);
 }
 
 /** As of now; the signal may not have fired yet. */

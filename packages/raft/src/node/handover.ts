@@ -114,7 +114,8 @@ export class Handover {
       const cancel = clock.after(electionTimeoutMaxMs, () => {
         end();
         const sentence = "This node gave leadership up, and no successor has made itself known yet.";
-        reject(new QuorateError("TRANSFER_FAILED", sentence, { retryable: true, outcome: "unknown" }));
+        // Not retryable: a second request would take leadership away from the successor.
+        reject(new QuorateError("TRANSFER_FAILED", sentence, { outcome: "unknown" }));
       });
       look();
     });

@@ -276,6 +276,8 @@ function transferError(outcome: Exclude<TransferOutcome, { kind: "handedOver" }>
       );
     default:
       return new QuorateError("TRANSFER_FAILED", `${abortSentences[reason]} Writes go on.`, {
+        // The target may have been told to campaign already, and can still win.
+        outcome: "unknown",
         retryable: true,
       });
   }

@@ -92,7 +92,7 @@ const minSecretLength = 16;
 
 export function resolveOptions(options: WebSocketNetworkOptions): ResolvedOptions {
   const resolved: ResolvedOptions = Object.freeze({
-    tls: options.tls,
+    tls: options.tls && copyTls(options.tls),
     secret: options.secret,
     allowedHosts: options.allowedHosts ?? [],
     maxFrameBytes: options.maxFrameBytes ?? maxFrameBytes,
@@ -147,8 +147,18 @@ function checkSecret(secret: string | undefined): void {
 
 const tlsNames: OptionNames<TlsOptions> = { cert: true, key: true, ca: true, requireClientCertificate: true };
 
-function checkTls(tls: TlsOptions | undefined): void {
+/** Every new connection reads these options, and the caller may have cleared its key buffer by then. */
+function copyTls(tls: TlsOptions): TlsOptions {
   refuseUnknownOptions(tls, { call: "tls", names: tlsNames });
+  const copy = { ...tls };
+  for (const name of ["cert", "key", "ca"] as const) {
+    const pem = tls[name];
+    if (ArrayBuffer.isView(pem)) copy[name] = new Uint8Array(pem);
+  }
+  return copy;
+}
+
+function checkTls(tls: TlsOptions | undefined): void {
   if (tls === undefined) return;
   if ((tls.cert === undefined) !== (tls.key === undefined)) {
     throw invalid("A TLS certificate and its key go together: give both or none.");

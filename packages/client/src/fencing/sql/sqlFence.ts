@@ -88,7 +88,8 @@ export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): Sq
     createTable: createTable(dialect, table),
     guardStatements: statementsOf,
     rowStatements: (update) => rowStatements(dialect, update),
-    async guard(connection, act) {
+    async guard(connection, { resource, term }) {
+      const act = { resource, term };
       requireConnection(connection);
       const statements = statementsOf(act);
       if (dialect === "sqlite") await requireTransaction(connection);
@@ -97,7 +98,8 @@ export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): Sq
       await claim(connection, act, statements);
       await ask(connection, bare(`RELEASE SAVEPOINT ${guardSavepoint}`));
     },
-    async transaction(connection, act, work) {
+    async transaction(connection, { resource, term }, work) {
+      const act = { resource, term };
       requireConnection(connection);
       const statements = statementsOf(act);
       return alone(connection, () =>
@@ -230,10 +232,11 @@ async function updateRow(
   update: RowUpdate,
 ): Promise<boolean> {
   const { write, look } = rowStatements(dialect, update);
+  const { table, term } = update;
   const answer = await ask(connection, write);
   if (dialect === "mysql" ? affectedRows(answer) > 0 : termIn(answer) !== undefined) return true;
   const found = termIn(await ask(connection, look));
-  if (found !== undefined && found > update.term) throw new StaleTermError(update.table, update.term, found);
+  if (found !== undefined && found > term) throw new StaleTermError(table, term, found);
   // MySQL counts no row that was already as it should be.
-  return dialect === "mysql" && found === update.term;
+  return dialect === "mysql" && found === term;
 }
