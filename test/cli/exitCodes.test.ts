@@ -6,12 +6,23 @@ import {
   exitCodeMeanings,
   exitCodeOf,
   helpText,
+  outcomeOf,
   sentenceOf,
   UsageError,
 } from "quorate/internal";
 import { describe, expect, it } from "vitest";
 
 describe("exit codes", () => {
+  it("imply the outcome none only if the command cannot have had an effect", () => {
+    const errors = [
+      new UsageError(""),
+      new CommandFailure(5, ""),
+      new CommandFailure(121, ""),
+      new Error("ENOSPC"),
+    ];
+    expect(errors.map(outcomeOf)).toEqual(["none", "none", "unknown", "unknown"]);
+  });
+
   it.each<[ErrorCode, number]>([
     ["CONFLICT", 4],
     ["TIMED_OUT", 3],

@@ -5,6 +5,7 @@ import {
   pageAsJson,
   pairAsJson,
   pairAsLine,
+  parseDescription,
   statusAsJson,
   statusLines,
   textTable,
@@ -30,6 +31,12 @@ function pairOf(key: string, value: unknown, format: KeyValue["format"], bytes: 
 it("adds the exact bytes of a key that is not valid UTF-8", () => {
   const pair = { ...pairOf("\ufffd", "", "text", Buffer.of()), keyBytes: Buffer.of(0xff) };
   expect(pairAsJson(pair)).toMatchObject({ keyBase64: "/w==" });
+});
+
+it("rejects an integer in a transaction that JSON.parse would round", () => {
+  const parse = (value: string) => () => parseDescription(`{"then":[{"put":"k","value":${value}}]}`);
+  expect(parse("-9007199254740993")).toThrow("would be stored as 9007199254740992");
+  expect(parse('["\\"9007199254740993", 0.10, 1e3, 9007199254740991]')).not.toThrow();
 });
 
 const text = pairOf("greeting", "hello", "text", Buffer.from("hello"));

@@ -55,6 +55,17 @@ describe("a session", () => {
     expect(session?.ackedBelow).toBe(50);
   });
 
+  it("acknowledges a large response with one extra command when it becomes idle", async () => {
+    nodes = await FakeCluster.start(1);
+    await using cluster = nodes.connect();
+    await cluster.kv.put("large", new Uint8Array(100_000));
+    await cluster.kv.txn().then({ get: "large" }).commit();
+    expect(nodes.store.answerBytes).toBeGreaterThan(100_000);
+    await nodes.clock.pass(15_000);
+    expect(nodes.store.answerBytes).toBe(64);
+    expect(nodes.node("a").commands("transaction")).toBe(2);
+  });
+
   it("sends a write again under its sequence as long as the server has no room for its answer", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();

@@ -117,7 +117,7 @@ export class Caller {
       // An upgrade takes its time: whoever asked decides whether to wait for it.
       if (!failure.retryable || failure.code === "UPGRADE_PENDING")
         throw errorOf(failure, outcome, policy.advice);
-      if (outcome === "unknown" && policy.resend === "ifNone") throw errorOf(failure, outcome, policy.advice);
+      if (policy.resend === "ifNone" && mayRunTwice(failure)) throw errorOf(failure, outcome, policy.advice);
     }
   }
 
@@ -191,6 +191,11 @@ export class Caller {
 function requireCluster(expected: string | undefined, { clusterId }: Connection, isUnknown: boolean): void {
   if (expected === undefined || expected === clusterId) return;
   throw clusterChanged(expected, clusterId, isUnknown ? "unknown" : "none");
+}
+
+/** A leader that aborted a transfer is asked again, although the first target may still take over. */
+function mayRunTwice({ code, outcome }: Failure): boolean {
+  return outcome === "unknown" && code !== "TRANSFER_FAILED";
 }
 
 /** The node answered with what is no answer to `asked`: it is broken, or speaks another language. */

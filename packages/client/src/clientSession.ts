@@ -10,6 +10,7 @@ import type { Caller, CallPolicy } from "./caller.ts";
 import { certainMs } from "./leaseDeadline.ts";
 import { Patience, pause } from "./patience.ts";
 import {
+  answerBytes,
   type Command,
   encodeProposal,
   type LeaseSet,
@@ -72,6 +73,8 @@ const looks: Readonly<Partial<Record<Command["kind"], string>>> = {
 const lookAtKey = "read the key to see";
 /** A wait for changes is asked again after so long. What it might miss, the next renewal tells. */
 const waitMs = 120_000;
+/** An idle session leaves at most this many bytes of responses stored in the cluster. */
+const maxIdleAnswerBytes = 16_384;
 const pauses: BackoffOptions = { firstMs: 50, factor: 2, capMs: 1_000 };
 
 export class ClientSession implements Renewable {
@@ -92,6 +95,8 @@ export class ClientSession implements Renewable {
   #isAbandoned = false;
   /** The newest sending of what has shown it alive. */
   #confirmedMs: number;
+  /** Bytes of the responses received since a command last acknowledged all earlier ones. */
+  #unacknowledgedBytes = 0;
 
   constructor(ports: SessionPorts, id: number, options: ClientSessionOptions) {
     this.#ports = ports;
@@ -137,6 +142,8 @@ export class ClientSession implements Renewable {
         .call({ kind: "execute", proposal }, repeatable, patience)
         .then(executedOf, (error: unknown) => this.#endedWithCluster(error));
       unanswered ||= executed.earlierUnanswered;
+      if (sequence === ackedBelow) this.#unacknowledgedBytes = 0;
+      this.#unacknowledgedBytes += answerBytes(executed.result);
       const { kind } = executed.result;
       if (kind !== "answersFull" && kind !== "beyondWindow")
         return { ...executed, earlierUnanswered: unanswered };
@@ -238,7 +245,7 @@ export class ClientSession implements Renewable {
     const answered = await this.#ports.caller.call(body, this.#renewing, patience);
     if (this.hasEnded) return;
     if (answered.body.kind === "keptAlive") {
-      if (answered.body.alive) this.#confirmedMs = Math.max(this.#confirmedMs, answered.sentMs);
+      if (answered.body.alive) this.#confirm(answered.sentMs);
       else this.end();
     }
     if (answered.body.kind !== "sessionState") return;
@@ -254,8 +261,17 @@ export class ClientSession implements Renewable {
 
   renewed(sentMs: number, { leases }: LeaseSet): void {
     if (this.hasEnded) return;
-    this.#confirmedMs = Math.max(this.#confirmedMs, sentMs);
+    this.#confirm(sentMs);
     for (const lease of leases) this.#members.get(lease.sequence)?.renewed(sentMs, lease);
+  }
+
+  #confirm(sentMs: number): void {
+    this.#confirmedMs = Math.max(this.#confirmedMs, sentMs);
+    // Only a command acknowledges responses. Without this empty one, idle clients could use up the space for them.
+    if (this.#unacknowledgedBytes > maxIdleAnswerBytes && this.window.isIdle) {
+      this.#unacknowledgedBytes = 0;
+      void this.insist({ kind: "transaction", compares: [], onSuccess: [], onFailure: [] });
+    }
   }
 
   async renewAlone(timeoutMs: number): Promise<void> {

@@ -11,6 +11,7 @@ import type { Lock } from "./recipes/lock.ts";
 import type { OnceOptions, OnceResult } from "./recipes/once.ts";
 import type { ClusterMetrics } from "./seen/clusterMetrics.ts";
 import type { ClusterHealth } from "./seen/health.ts";
+import type { SessionLostEvent } from "./sessionLoss.ts";
 import type { Txn } from "./transaction.ts";
 import type { Watch, WatchEvent, WatchOptions } from "./watching.ts";
 
@@ -62,7 +63,7 @@ export interface WriteOptions extends RequestOptions {
 }
 
 export interface PutOptions extends WriteOptions {
-  /** The key is deleted when the session of this cluster object ends. Default false. */
+  /** The key is deleted when the session of this cluster object ends (see `onSessionLost`). Default false. */
   readonly attached?: boolean;
 }
 
@@ -289,6 +290,12 @@ export interface Cluster extends AsyncDisposable {
   ): Promise<OnceResult<Result>>;
   readonly members: ClusterMembers;
   readonly sessions: ClusterSessions;
+  /**
+   * Calls `listener` each time this object learns that its session has ended, except through `close()`. The session's
+   * attached keys and leases are gone. The next write opens a new session, so the listener can write the keys again.
+   * If the listener throws or rejects, a process warning is emitted. Returns a function that removes the listener.
+   */
+  onSessionLost(listener: (event: SessionLostEvent) => unknown): () => void;
   readonly clock: Clock;
   /** Asks every node that it knows of. Resolves also when some, or all, do not answer. */
   status(options?: RequestOptions): Promise<ClusterStatus>;

@@ -18,6 +18,7 @@ import { Router } from "./router.ts";
 import { type ClusterHealth, healthOf } from "./seen/health.ts";
 import { Observed } from "./seen/observed.ts";
 import { Session } from "./session.ts";
+import { SessionLossReporter } from "./sessionLoss.ts";
 import { clusterSessions } from "./sessions.ts";
 import { takeSnapshot } from "./storeSnapshot.ts";
 import { transferLeadership } from "./transferLeadership.ts";
@@ -66,15 +67,12 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const router = new Router(ports, { endpoints, preferred: preferredEndpoint, limits });
   const calls = new Calls(clock, maxCalls, hold);
   const caller = new Caller(router);
+  const losses = new SessionLossReporter(clock, ports.logger);
   const sessions = options.session
     ? new Session(
         { caller, router, logger: ports.logger },
-        {
-          ttlMs: sessionTtlMs,
-          requestTimeoutMs,
-          maxWaiting: maxWaitingWrites,
-          closeTimeoutMs,
-        },
+        { ttlMs: sessionTtlMs, requestTimeoutMs, maxWaiting: maxWaitingWrites, closeTimeoutMs },
+        losses,
       )
     : undefined;
   const writer = sessions ?? sessionlessWriter(caller);
@@ -106,12 +104,13 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     ...recipesOf(() => cluster, seen.works),
     members: clusterMembers(asking),
     sessions: clusterSessions(asking),
+    onSessionLost: (listener) => losses.subscribe(listener),
     requestJoin: async (request, joinOptions) => requestJoin(asking, request, joinOptions),
     clock,
     status: async (statusOptions = {}) => askAll(router, calls, taken("cluster.status", statusOptions)),
     metrics: () => seen.metrics(),
     health: async (healthOptions = {}) =>
-      askHealth(cluster, { timeoutMs: statusTimeoutMs, ...taken("cluster.health", healthOptions) }),
+      askHealth(cluster, losses, { timeoutMs: statusTimeoutMs, ...taken("cluster.health", healthOptions) }),
     snapshot: async (snapshotOptions = {}) =>
       takeSnapshot(asking, taken("cluster.snapshot", snapshotOptions)),
     transferLeadership: async (transferOptions = {}) =>
@@ -126,12 +125,16 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   return cluster;
 }
 
-async function askHealth(cluster: ClientCluster, options: RequestOptions): Promise<ClusterHealth> {
+async function askHealth(
+  cluster: ClientCluster,
+  losses: SessionLossReporter,
+  options: RequestOptions,
+): Promise<ClusterHealth> {
   const [status, members] = await Promise.all([
     cluster.status(options),
     cluster.members.list(options).catch(problemIn),
   ]);
-  return healthOf({ status, members, metrics: cluster.metrics() });
+  return healthOf({ status, members, metrics: cluster.metrics(), sessionWarnings: losses.warnings() });
 }
 
 function problemIn(error: unknown): { readonly problem: string } {

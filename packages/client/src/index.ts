@@ -19,6 +19,7 @@ export type { LeaseMetrics } from "./seen/leaseCounts.ts";
 export type { Latency, RequestKind, RequestMetrics } from "./seen/requestCounts.ts";
 export type { OverdueWork } from "./seen/workRegister.ts";
 export { parseSequencer, type Sequencer } from "./sequencer.ts";
+export type { SessionLostEvent } from "./sessionLoss.ts";
 export type {
   Txn,
   TxnCompare,

@@ -26,6 +26,11 @@ export class SequenceWindow {
     return this.#ackedBelow;
   }
 
+  /** True if no command is in flight. */
+  get isIdle(): boolean {
+    return this.#ackedBelow === this.#next;
+  }
+
   get waiting(): number {
     return this.#waiters.size;
   }

@@ -14,6 +14,7 @@ import { Patience, within } from "./patience.ts";
 import { type Command, encodeProposal, maxRequestTimeoutMs } from "./protocol/index.ts";
 import { Renewals } from "./renewals.ts";
 import type { ClusterMetrics } from "./seen/clusterMetrics.ts";
+import type { SessionLossReporter } from "./sessionLoss.ts";
 import { type Executed, executedOf, unexpected, type Writer } from "./writer.ts";
 
 export type SessionOptions = Pick<
@@ -29,6 +30,7 @@ const opening: CallPolicy = { target: "leader", resend: "always", hasEffect: fal
 export class Session implements Writer {
   readonly #ports: SessionPorts;
   readonly #options: SessionOptions;
+  readonly #losses: SessionLossReporter;
   /** The one for writes, and those of leases: all that are open, and those whose end the cluster is yet to be told. */
   readonly #sessions: Set<ClientSession> = new Set();
   #current: ClientSession | undefined;
@@ -39,10 +41,11 @@ export class Session implements Writer {
   #openedCount = 0;
   #expiredCount = 0;
 
-  constructor(ports: Omit<SessionPorts, "renewals">, options: SessionOptions) {
+  constructor(ports: Omit<SessionPorts, "renewals">, options: SessionOptions, losses: SessionLossReporter) {
     const { caller, router, logger } = ports;
     this.#ports = { ...ports, renewals: new Renewals({ caller, clock: router.clock, logger }) };
     this.#options = options;
+    this.#losses = losses;
     router.onClusterChanged(() => {
       for (const session of [...this.#sessions]) session.end("cluster-changed");
     });
@@ -77,7 +80,9 @@ export class Session implements Writer {
     for (;;) {
       const session = await this.opened(patience);
       const executed = await session?.execute(command, patience);
-      if (executed !== undefined) return executed;
+      if (session === undefined || executed === undefined) continue;
+      this.#losses.recordWrite(command, executed.result, session.hasEnded);
+      return executed;
     }
   }
 
@@ -160,7 +165,9 @@ export class Session implements Writer {
       clusterId,
       onEnd: (why) => {
         if (why !== "released") this.#expiredCount += 1;
-        if (this.#current === session) this.#current = undefined;
+        if (this.#current !== session) return;
+        this.#current = undefined;
+        if (why !== "released") this.#losses.report(session.id, why);
       },
       onSettled: () => this.#sessions.delete(session),
     });

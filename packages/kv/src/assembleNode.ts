@@ -352,6 +352,7 @@ function handle(parts: Parts): AssembledNode {
     once: (key, work, options) => client.once(key, work, options),
     members: client.members,
     sessions: client.sessions,
+    onSessionLost: client.onSessionLost,
     clock: client.clock,
     status: (options) => client.status(options),
     metrics: () => client.metrics(),

@@ -28,9 +28,10 @@ export interface HealthSources {
   /** Or why no quorum answered. */
   readonly members: MemberList | { readonly problem: string };
   readonly metrics: ClusterMetrics;
+  readonly sessionWarnings: readonly string[];
 }
 
-export function healthOf({ status, members, metrics }: HealthSources): ClusterHealth {
+export function healthOf({ status, members, metrics, sessionWarnings }: HealthSources): ClusterHealth {
   const hasQuorum = !("problem" in members);
   const problems = [
     ...("problem" in members ? [`No quorum answers: ${members.problem}`] : []),
@@ -42,6 +43,7 @@ export function healthOf({ status, members, metrics }: HealthSources): ClusterHe
     ),
   ];
   const warnings = [
+    ...sessionWarnings,
     ...nodeWarnings(status, members),
     ...metrics.leases.held
       .filter((lease) => lease.status === "jeopardy")
