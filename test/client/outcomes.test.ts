@@ -217,3 +217,15 @@ describe("close", () => {
     expect(nodes.node("a").connections).toBe(0);
   });
 });
+
+describe("an aborted leadership transfer", () => {
+  it("is requested again, and keeps its unknown outcome", async () => {
+    nodes = await FakeCluster.start(1);
+    await using cluster = nodes.connect();
+    const responses = [failed("TRANSFER_FAILED", { retryable: true, outcome: "unknown" }), failed("REFUSED")];
+    nodes.node("a").behave = ({ body }, honest) =>
+      (body.kind === "transfer" ? responses.shift() : undefined) ?? honest();
+    const error = await errorFrom(passing(nodes.clock, 4_000, cluster.transferLeadership()));
+    expect(error).toMatchObject({ code: "REFUSED", outcome: "unknown" });
+  });
+});

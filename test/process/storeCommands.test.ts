@@ -1,5 +1,5 @@
 /** `quorate watch`, `txn`, `limits` and reads of the past, against a real cluster whose nodes are killed meanwhile. */
-import { execFile, spawn } from "node:child_process";
+import { execFile, spawn, spawnSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
 import { quorateCommand } from "./rig/nodeProcess.ts";
 import { RealCluster } from "./rig/realCluster.ts";
@@ -43,6 +43,18 @@ function watch(cluster: RealCluster, ...words: readonly string[]): Watching {
 }
 
 describe("the store's commands", () => {
+  it.each([`"$@" put key "$(printf '\\377')"`, `printf '{"then":[{"get":"\\377"}]}' | "$@" txn -`])(
+    "reject input that is not UTF-8: %s",
+    (script) => {
+      const env = { ...process.env, QUORATE_ENDPOINTS: "ws://127.0.0.1:1" };
+      const result = spawnSync("sh", ["-c", script, "sh", process.execPath, quorateCommand], {
+        env,
+        encoding: "utf8",
+      });
+      expect(result).toMatchObject({ status: 2, stderr: expect.stringMatching(/utf-8/i) });
+    },
+  );
+
   it("watch over the death of each node in turn, with every change once and in order", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const client = await cluster.client();

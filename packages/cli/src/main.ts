@@ -82,7 +82,8 @@ function report(error: unknown, { command, json }: Outline): void {
     const fields = quorateError(error);
     const code = fields?.code ?? (error instanceof UsageError ? "INVALID_ARGUMENT" : "FAILED");
     const retryable = fields?.retryable ?? false;
-    const outcome = outcomeOf(error);
+    // A failed request of `elect` may follow a term in which the command ran.
+    const outcome = command === "elect" && fields !== undefined ? "unknown" : outcomeOf(error);
     process.stderr.write(`${JSON.stringify({ error: { code, message: sentence, retryable, outcome } })}\n`);
     return;
   }
