@@ -36,14 +36,16 @@ describe("register", () => {
       ["a write without a completion", null, write(10, 2).slice(0, 1), read(30, 2)],
       ["a stale read", "is stale", write(10, 2), read(20, 1)],
       ["a lost write", "is stale", read(20, null)],
-      ["a read of a failed write", "matches no state", write(10, 2, failed), read(20, 2)],
+      ["a read of a failed write", "fits no order", write(10, 2, failed), read(20, 2)],
       ["a wrong mismatch", "replace 1 with 2", op(10, "cas", [0, [1, 2]], { ...failed, error: "mismatch" })],
     ],
   );
 
   it("reduces a long history to the steps of the violation", () => {
     const legal = Array.from({ length: 100 }, (_, i) => [...write(i * 30, i), ...read(i * 30 + 10, i)]);
-    const [result] = workloads.register!.check(historyOf(...legal, read(1_520, 49)));
+    const [result] = workloads.register!.check(
+      historyOf(...legal, write(1_400, 777, unknown), read(1_520, 49)),
+    );
     expect(result?.counterexample).toMatchObject([
       { text: "write 49", illegal: false },
       { text: "write 50", illegal: false },
@@ -65,7 +67,7 @@ describe("counter", () => {
     [increment(0, 1)],
     [
       ["an unknown increment that applied once", null, increment(10, null, unknown), increment(20, 3)],
-      ["a duplicated increment", "the counter is 1", increment(10, 3)],
+      ["a duplicated increment", "increment → 3", increment(10, 3)],
       ["a lost increment", "is stale", op(10, "read", [0, 0])],
     ],
   );
@@ -90,9 +92,9 @@ describe("append", () => {
   const neverRead = Array.from({ length: 30 }, (_, i) => op(0, "txn", [add(0, 10 + i)], unknown));
   cases("append", neverRead, [
     ["an unknown transaction that committed", null, both, op(10, "txn", [read(0, 1), read(1, 2)])],
-    ["half of a transaction", "matches no state", both, op(10, "txn", [read(0, 1), read(1)])],
-    ["a duplicated element", "matches no state", both, op(10, "txn", [read(0, 1, 1)])],
-    ["write skew", "is stale", op(0, "txn", [read(0), add(1, 1)]), op(1, "txn", [read(1), add(0, 2)])],
+    ["half of a transaction", "fits no order", both, op(10, "txn", [read(0, 1), read(1)])],
+    ["a duplicated element", "fits no order", both, op(10, "txn", [read(0, 1, 1)])],
+    ["write skew", "fits no order", op(0, "txn", [read(0), add(1, 1)]), op(1, "txn", [read(1), add(0, 2)])],
   ]);
 });
 
@@ -214,7 +216,7 @@ describe("lock and election", () => {
         op(99, "write", { token: 1, revision: 6 }),
       ],
       ["a rejected stale write", null, external(120, 1, failed)],
-      ["a stale write to the external resource", "highest accepted token is 5", external(120, 1)],
+      ["a stale write to the external resource", "external resource is stale", external(120, 1)],
     ],
   );
 });

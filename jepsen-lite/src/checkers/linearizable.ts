@@ -116,20 +116,25 @@ function explain<V, S, I, O>(
   const lastCompleted = order.findLastIndex(
     (call) => call.output !== undefined && call.source.end < blocked.calledAt,
   );
-  const selected = [lastPossible - 1, lastPossible, lastCompleted, order.length - 1];
+  // A result is stale if it was already impossible when the operation started. Concurrent writes then do not matter.
+  const stale = lastPossible >= 0 && lastPossible <= lastCompleted;
+  const last = stale ? lastCompleted : order.findLastIndex((call) => call.output !== undefined);
+  const selected = [lastPossible - 1, lastPossible, last];
   const steps = order.flatMap((call, index) =>
     selected.includes(index) || model.isRead?.(call.input)
       ? [step(call.source, `Afterwards, ${describe(states[index + 1] as S)}.`, call.text)]
       : [],
   );
   const concurrent = (verdict.candidates as readonly Call<I, O>[])
-    .filter((call) => call !== blocked)
-    .slice(-2)
+    .filter((call) => !stale && call !== blocked && call.output !== undefined)
+    .slice(0, 3)
     .map((call) => step(call.source, "Concurrent, but does not explain the result.", call.text));
-  const problem = lastPossible >= 0 ? "is stale" : "matches no state";
-  const state = describe(verdict.state);
+  const problem = stale
+    ? "is stale: it ignores an operation that had already completed"
+    : "fits no order of the operations";
+  const note = `Impossible: ${describe(states[last + 1] as S)}.`;
   return {
-    message: `The result of "${blocked.text}" on ${blocked.object} ${problem}: at that point, ${state}.`,
-    steps: [...steps, ...concurrent, illegalStep(blocked.source, `Impossible: ${state}.`, blocked.text)],
+    message: `The result of "${blocked.text}" on ${blocked.object} ${problem}.`,
+    steps: [...steps, ...concurrent, illegalStep(blocked.source, note, blocked.text)],
   };
 }

@@ -25,6 +25,7 @@ export function runOf(history: History): RunEvent {
 export function checkHistory(history: History): Verdict {
   const run = runOf(history);
   const operations = operationsOf(history);
+  const generated = beforeFinalReads(history, operations);
   const progress = operations.filter(
     (operation) => isOk(operation) && workloads[operation.workload]?.required.includes(operation.f),
   );
@@ -34,7 +35,7 @@ export function checkHistory(history: History): Verdict {
     resultOf("run completion", runErrors(history), "Every step of the run succeeded."),
     checkReplicas(history),
     checkRecovery(history, progress),
-    resultOf("successful operations", tooFewSuccesses(history, operations), "Every workload made progress."),
+    resultOf("successful operations", tooFewSuccesses(run, generated), "Every workload made progress."),
     resultOf("nemesis effects", ineffectiveNemeses(history), "Every nemesis had an effect."),
   ];
   const count = (type: string): number => operations.filter((operation) => operation.type === type).length;
@@ -46,7 +47,7 @@ export function checkHistory(history: History): Verdict {
       fail: count("fail"),
       info: count("info"),
       faults: eventsOf(history, "fault").length,
-      longestOutageMs: longestOutage(history, progress),
+      longestOutageMs: longestOutage(history, generated, progress),
     },
   };
 }
@@ -61,6 +62,11 @@ function checkWorkload(history: History, name: string): CheckResult[] {
 
 function phaseTime(history: History, phase: PhaseEvent["phase"]): number | undefined {
   return eventsOf(history, "phase").find((event) => event.phase === phase)?.time;
+}
+
+export function beforeFinalReads(history: History, operations: readonly Operation[]): Operation[] {
+  const final = phaseTime(history, "final") ?? Infinity;
+  return operations.filter(({ start }) => start < final);
 }
 
 function* unexpectedExits(history: History): Iterable<Violation> {
@@ -113,10 +119,9 @@ function checkRecovery(history: History, progress: readonly Operation[]): CheckR
   );
 }
 
-function* tooFewSuccesses(history: History, operations: readonly Operation[]): Iterable<Violation> {
-  const final = phaseTime(history, "final") ?? Infinity;
-  for (const name of runOf(history).workloads) {
-    const attempts = operations.filter(({ workload, start }) => workload === name && start < final);
+function* tooFewSuccesses(run: RunEvent, generated: readonly Operation[]): Iterable<Violation> {
+  for (const name of run.workloads) {
+    const attempts = generated.filter(({ workload }) => workload === name);
     const successes = attempts.filter(isOk);
     if (successes.length < attempts.length * minSuccessRatio) {
       yield { message: `Only ${successes.length} of ${attempts.length} ${name} operations succeeded.` };
@@ -137,8 +142,12 @@ function* ineffectiveNemeses(history: History): Iterable<Violation> {
   if (missing.length > 0) yield { message: `These nemeses had no observed effect: ${missing.join(", ")}.` };
 }
 
-function longestOutage(history: History, progress: readonly Operation[]): number {
-  const to = phaseTime(history, "final") ?? history.at(-1)?.time ?? 0;
+function longestOutage(
+  history: History,
+  generated: readonly Operation[],
+  progress: readonly Operation[],
+): number {
+  const to = generated.at(-1)?.start ?? 0;
   const from = phaseTime(history, "main") ?? to;
   const successes = progress.map(({ end }) => end).filter((time) => time > from && time < to);
   const times = [...successes.sort((a, b) => a - b), to];

@@ -3,6 +3,7 @@ import * as Plot from "@observablehq/plot";
 import { parseHTML } from "linkedom";
 import { holdsOf } from "../checkers/leases.ts";
 import { eventsOf, groupBy, type Operation, operationsOf, seconds } from "../checkers/operations.ts";
+import { beforeFinalReads } from "../checkers/run.ts";
 import type { History, Step } from "../history.ts";
 
 export interface Period {
@@ -150,7 +151,15 @@ function latencyChart(operations: readonly Operation[], period: Period, overlay:
   const byType = groupBy(points, ({ type }) => type);
   return draw("Latency", period, {
     height: 250,
-    y: { type: "log", label: "Latency (ms)", grid: true, ticks: 4, tickFormat: "," },
+    y: {
+      type: "log",
+      label: "Latency (ms)",
+      grid: true,
+      domain: [0.1, 20_000],
+      clamp: true,
+      ticks: [1, 10, 100, 1_000, 10_000],
+      tickFormat: ",",
+    },
     marks: [
       overlay,
       (["ok", "fail", "info"] as const).map((type) =>
@@ -191,7 +200,8 @@ export function timelineCharts(
   history: History,
   violationTimes: readonly number[],
 ): (period: Period) => string {
-  const operations = operationsOf(history);
+  // The final reads have no rate limit, so they would dominate the throughput axis.
+  const operations = beforeFinalReads(history, operationsOf(history));
   const spans = spansOf(history);
   return (period) => {
     const contains = (time: number): boolean => time >= period.start && time <= period.end;

@@ -59,7 +59,7 @@ function violationSection(
   const listed = faults.length > 3 ? [...faults.slice(0, 3), `${faults.length - 3} more`] : faults;
   return `<section class="violation">${heading}
 <p class="hint">Time runs from left to right. Each bar is one step, from its start to its end. A correct system cannot
-produce the red step. The rest of the history is omitted.</p>
+produce the red step. Other steps are omitted.</p>
 ${counterexampleChart(counterexample)}
 ${table(["Step", "Start", "End", "What the client saw", "Explanation"], rows)}
 <p>Faults during these steps: ${escapeHtml(listed.join("; ") || "none")}.</p></section>`;
