@@ -1,6 +1,8 @@
 /** Saves, loads and checks histories. The verdict depends only on the history, so a saved run can be checked again. */
-import { mkdir, readFile, writeFile } from "node:fs/promises";
+import { createWriteStream } from "node:fs";
+import { mkdir, open, writeFile } from "node:fs/promises";
 import { join } from "node:path";
+import { pipeline } from "node:stream/promises";
 import { seconds } from "./checkers/operations.ts";
 import { checkHistory } from "./checkers/run.ts";
 import type { History, HistoryEvent, Verdict } from "./history.ts";
@@ -11,28 +13,34 @@ import { renderReport } from "./report/html.ts";
 export async function analyze(history: History, directory: string): Promise<Verdict> {
   // The history is saved first, so that it survives an error in a checker.
   await mkdir(directory, { recursive: true });
-  await writeFile(
-    join(directory, "history.ndjson"),
-    history.map((event) => `${JSON.stringify(event)}\n`).join(""),
-  );
-  await writeFile(join(directory, "history.edn"), toEdn(history));
+  await pipeline(toNdjson(history), createWriteStream(join(directory, "history.ndjson")));
+  await pipeline(toEdn(history), createWriteStream(join(directory, "history.edn")));
   const verdict = checkHistory(history);
   await writeFile(join(directory, "report.html"), renderReport(history, verdict));
   return verdict;
 }
 
+function* toNdjson(history: History): Iterable<string> {
+  for (const event of history) yield `${JSON.stringify(event)}\n`;
+}
+
 /** Reads a `history.ndjson` file. Rejects with the line number if a line is not an event. */
 export async function readHistory(path: string): Promise<History> {
-  const lines = (await readFile(path, "utf8")).trimEnd().split("\n");
-  const events = lines.map((line, index) => {
+  const events: HistoryEvent[] = [];
+  await using file = await open(path);
+  for await (const line of file.readLines()) {
     try {
       const event = JSON.parse(line) as HistoryEvent | null;
-      if (typeof event?.kind === "string" && typeof event.time === "number") return event;
-      throw new Error('"kind" or "time" is missing');
+      if (typeof event?.kind !== "string" || typeof event.time !== "number") {
+        throw new Error('"kind" or "time" is missing');
+      }
+      events.push(event);
     } catch (cause) {
-      throw new Error(`${path}:${index + 1} is not a history event: ${(cause as Error).message}`, { cause });
+      throw new Error(`${path}:${events.length + 1} is not a history event: ${(cause as Error).message}`, {
+        cause,
+      });
     }
-  });
+  }
   return events.sort((a, b) => a.time - b.time);
 }
 

@@ -6,6 +6,7 @@ import { analyze, formatVerdict, readHistory } from "@quorate/jepsen-lite/analys
 import { checkHistory } from "@quorate/jepsen-lite/checkers/run";
 import type { History } from "@quorate/jepsen-lite/history";
 import { toEdn } from "@quorate/jepsen-lite/report/edn";
+import { renderReport } from "@quorate/jepsen-lite/report/html";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { fault, historyOf, op, validRun } from "./histories.ts";
 
@@ -69,14 +70,15 @@ describe("the output", () => {
     await expect(readHistory(path)).rejects.toThrow(`:${history.length + 1} is not a history event`);
   });
 
+  it("includes a report if the run ended before its first operation", () => {
+    const history = historyOf(run.slice(0, 1), { kind: "error", time: 5, message: "n1 did not start" });
+    expect(renderReport(history, checkHistory(history))).toContain("n1 did not start");
+  });
+
   it("includes the history in Jepsen's EDN format", () => {
     const txn = op(1.5, "txn", [["r", 1, null]], { type: "info", error: 'no "leader"' });
-    const lines = toEdn(
-      historyOf(
-        fault(2, 9),
-        txn.map((event) => ({ ...event, process: 3 })),
-      ),
-    ).split("\n");
+    const events = txn.map((event) => ({ ...event, process: 3 }));
+    const lines = Array.from(toEdn(historyOf(fault(2, 9), events)), (line) => line.trimEnd());
     expect([lines[0], lines[3], lines[5]]).toEqual([
       "{:index 0, :time 1500000, :type :invoke, :process 3, :f :txn, :value [[:r 1 nil]], :workload :register}",
       '{:index 3, :time 6500000, :type :info, :process 3, :f :txn, :value [[:r 1 nil]], :error "no \\"leader\\"", :workload :register}',

@@ -30,10 +30,10 @@ function jepsenOperations(event: HistoryEvent): ({ time: number } & Record<strin
   return [start, start, stop, stop];
 }
 
-export function toEdn(history: History): string {
-  return history
-    .flatMap(jepsenOperations)
-    .sort((a, b) => a.time - b.time)
-    .map((operation, index) => `${edn({ index, ...operation, time: Math.round(operation.time * 1e6) })}\n`)
-    .join("");
+/** Yields one line at a time, because a long history does not fit in a string. */
+export function* toEdn(history: History): Iterable<string> {
+  const operations = history.flatMap(jepsenOperations).sort((a, b) => a.time - b.time);
+  for (const [index, operation] of operations.entries()) {
+    yield `${edn({ index, ...operation, time: Math.round(operation.time * 1e6) })}\n`;
+  }
 }
