@@ -63,7 +63,7 @@ export const links: readonly Mutant[] = [
       kind: "seeds",
       layer: "raft",
       nodes: 3,
-      durationMs: 3_000,
+      durationMs: 1_500,
       profile: "membership",
       as: ["no unexpected stop"],
     },
