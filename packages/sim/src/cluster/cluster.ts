@@ -8,6 +8,7 @@ import {
   type LogStore,
   type MemberChange,
   type MemberId,
+  maxVoters,
   type NodeId,
   QuorateError,
   type RaftOptions,
@@ -50,7 +51,7 @@ export class SimulatedHost implements FaultyHost {
   isSpare: boolean;
   /** How it comes in where its directory knows of no cluster; undefined: it founds one with the others. */
   joins: JoinPlan | undefined;
-  /** If true, its list of peers has every host, so that wiped nodes cannot bootstrap a second cluster. */
+  /** If true, its list of peers is as long as allowed, so that wiped nodes cannot bootstrap a second cluster. */
   listsAllHosts = false;
   /** Of this start, once it is open. */
   log: LogStore | undefined;
@@ -126,7 +127,9 @@ export class SimulatedCluster implements FaultyCluster {
 
   /** What this host is told at its start: the nodes that found the cluster with it, or itself alone where it joins. */
   peersOf(host: SimulatedHost): Readonly<Record<string, string>> {
-    const peers = host.listsAllHosts ? this.hosts : this.founders;
+    const peers = host.listsAllHosts
+      ? [...new Set([host, ...this.hosts])].slice(0, maxVoters)
+      : this.founders;
     const told = host.joins === undefined ? peers : [host];
     return Object.fromEntries(told.map(({ name, address }) => [name, address]));
   }
