@@ -85,7 +85,9 @@ function openWorker(context: WorkerContext, name: string, acquire: Acquire): Wor
     lease = await acquire(client, name);
     const value = { token: lease.term };
     lease.signal.addEventListener("abort", () => context.observe("lease-ended", value));
-    context.setHolding(true);
+    // The deadline is recorded first, because a nemesis can stop this process as soon as it reports the lease.
+    checkLease();
+    context.setHolding(lease !== undefined);
     return { type: "ok", value };
   }
 
