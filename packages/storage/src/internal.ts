@@ -14,7 +14,8 @@ export {
 } from "./conformance/snapshotFilesSuite.ts";
 export { DiskSlotFile } from "./directory/diskSlotFile.ts";
 export { DiskSnapshotFiles } from "./directory/diskSnapshotFiles.ts";
-export { syncDirectory, writeDurably } from "./directory/durableFiles.ts";
+export { writeDurably } from "./directory/durableFiles.ts";
+export { archivePath, replaceDirectory } from "./directory/openDirectory.ts";
 export { LevelOpenError, openLevelBatchStore } from "./level/levelBatchStore.ts";
 export { decodeEntry, encodeEntry } from "./log/entryRecord.ts";
 export { entryKey, recordKey } from "./log/keys.ts";

@@ -43,7 +43,9 @@ export function requireOneNode(dir: string): void {
 }
 
 function isNodeDirectory(dir: string): boolean {
-  return ["identity.json", "witness", "log"].some((name) => existsSync(join(dir, name)));
+  return ["identity.json", "witness", "log", ".staging", ".staged", ".installing"].some((name) =>
+    existsSync(join(dir, name)),
+  );
 }
 
 /** What a crash leaves behind is worth a line, but is healthy: a start makes a full member of it. */

@@ -51,7 +51,7 @@ async function textOf(file: string): Promise<string | undefined> {
 }
 
 async function writeSynced(file: string, text: string): Promise<void> {
-  const handle = await open(file, "w");
+  const handle = await open(file, "w", 0o600);
   try {
     await handle.writeFile(text);
     await handle.sync();

@@ -2,17 +2,15 @@
  * The way back from a lost majority: what one node still has becomes a new cluster, whose only member it is.
  *
  * What the lost nodes had acknowledged and this one never saw is gone; what this one had and nobody acknowledged may be
- * in it. So it is done only by somebody who names the node, and the old directory is kept beside the new one.
+ * in it. So it is done only by somebody who names the node, and the old data is kept in a subdirectory.
  */
-import { readFile, rename, rm } from "node:fs/promises";
-import { dirname, join, resolve } from "node:path";
-import { type Member, membersOf, nodeIdOf, QuorateError, systemRandom } from "@quorate/raft";
-import { openDirectory } from "@quorate/storage";
-import { syncDirectory, writeDurably } from "@quorate/storage/internal";
+import { readFile } from "node:fs/promises";
+import { join, resolve } from "node:path";
+import { type Member, membersOf, nodeIdOf, QuorateError } from "@quorate/raft";
+import { archivePath, replaceDirectory, writeDurably } from "@quorate/storage/internal";
 import { graceNeeded } from "../machine/index.ts";
 import { type DirectoryStore, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
 import type { NewCluster, NewClusterOptions } from "./newCluster.ts";
-import { assertEmpty } from "./snapshots.ts";
 
 /** The file in the new directory that tells what was done. */
 export const recoveryRecordName = "recovered.json";
@@ -56,34 +54,24 @@ export async function recoverDirectory(
   const path = resolve(directory);
   const old = await readDirectoryStore(path);
   const { nodeId, incarnation } = old.identity;
-  const kept = `${path}.before-recovery-${incarnation}`;
-  const made = `${path}.recovering`;
-  await assertEmpty(kept);
-  await rm(made, { recursive: true, force: true });
-  const first = {
-    directory: made,
-    nodeId,
-    address: address ?? addressOf(old),
-    grantsAtOnce,
-    now,
-    minRevision,
-  };
-  const cluster = await makeNewCluster(old, first);
-  const record = recordOf(old, cluster, kept, now);
-  await writeDurably(
-    join(made, recoveryRecordName),
-    Buffer.from(`${JSON.stringify(record, undefined, 2)}\n`),
-  );
-  // Open, and so locked, until it has its new name: no node starts on it in between.
-  const held = await openDirectory(path, { nodeId, random: systemRandom() });
-  try {
-    await rename(path, kept);
-    await rename(made, path);
-    await syncDirectory(dirname(path));
-  } finally {
-    await held.close();
-  }
-  return { record, cluster };
+  const kept = archivePath(path, incarnation);
+  return replaceDirectory(path, { archiveId: incarnation }, async (made) => {
+    const first = {
+      directory: made,
+      nodeId,
+      address: address ?? addressOf(old),
+      grantsAtOnce,
+      now,
+      minRevision,
+    };
+    const cluster = await makeNewCluster(old, first);
+    const record = recordOf(old, cluster, kept, now);
+    await writeDurably(
+      join(made, recoveryRecordName),
+      Buffer.from(`${JSON.stringify(record, undefined, 2)}\n`),
+    );
+    return { record, cluster };
+  });
 }
 
 /** What was recorded when this directory was recovered; undefined where it never was. */

@@ -1,5 +1,4 @@
 /** Saving a store to a file, looking at such a file, and making a new cluster of one. */
-import { readdir } from "node:fs/promises";
 import type { MemberList, StoreSnapshot } from "@quorate/client";
 import {
   asIndex,
@@ -12,9 +11,9 @@ import {
   membersOf,
   type NodeId,
   nodeIdOf,
-  QuorateError,
 } from "@quorate/raft";
 import { contentOfSnapshotFile, inspectSnapshotFile, writeSnapshotFile } from "@quorate/storage";
+import { replaceDirectory } from "@quorate/storage/internal";
 import {
   pairCount,
   restoreContent,
@@ -116,19 +115,8 @@ export async function restoreSnapshot(
   { dataDir, nodeId, ...options }: { readonly dataDir: string; readonly nodeId: NodeId } & NewClusterOptions,
 ): Promise<NewCluster> {
   const { store } = await loadSnapshot(path);
-  await assertEmpty(dataDir);
   const { boundary } = (await inspectSnapshotFile(path)).header;
-  return makeNewCluster({ store, boundary }, { directory: dataDir, nodeId, ...options });
-}
-
-export async function assertEmpty(directory: string): Promise<void> {
-  const names = await readdir(directory).catch((error: NodeJS.ErrnoException) => {
-    if (error.code === "ENOENT") return [];
-    throw error;
-  });
-  if (names.length === 0) return;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `${directory} is not empty. A new cluster begins in a directory of its own: name one that is not there yet.`,
+  return replaceDirectory(dataDir, {}, (directory) =>
+    makeNewCluster({ store, boundary }, { directory, nodeId, ...options }),
   );
 }

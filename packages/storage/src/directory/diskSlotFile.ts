@@ -6,10 +6,10 @@
  * failed sync is never tried again: the log above it stops for good.
  */
 import { constants } from "node:fs";
-import { type FileHandle, open } from "node:fs/promises";
+import type { FileHandle } from "node:fs/promises";
 import type { SlotFile } from "@quorate/raft";
 import { slotBytes } from "../log/slot.ts";
-import { codeOf, createDurably, readIfPresent } from "./durableFiles.ts";
+import { codeOf, createDurably, openFile, readIfPresent } from "./durableFiles.ts";
 
 export const slotFileBytes: number = 2 * slotBytes;
 
@@ -69,10 +69,10 @@ export function slotFileContent(zero: Uint8Array, one: Uint8Array): Uint8Array {
 
 async function openSlotFile(path: string): Promise<FileHandle> {
   try {
-    return await open(path, openFlags);
+    return await openFile(path, openFlags);
   } catch (error) {
     if (codeOf(error) !== "ENOENT") throw error;
     await createDurably(path, Buffer.alloc(slotFileBytes));
-    return await open(path, openFlags);
+    return await openFile(path, openFlags);
   }
 }

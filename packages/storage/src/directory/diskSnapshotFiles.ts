@@ -3,10 +3,11 @@
  *
  * A file that is being written is held open, so that a sync is one of everything that was appended to it.
  */
-import { type FileHandle, mkdir, open, rename, stat, unlink } from "node:fs/promises";
-import { dirname, join } from "node:path";
+import { type FileHandle, rename, stat, unlink } from "node:fs/promises";
+import { join } from "node:path";
 import { QuorateError, type SnapshotFile, type SnapshotFiles } from "@quorate/raft";
-import { codeOf, syncDirectory } from "./durableFiles.ts";
+import { retryTransient } from "../transientErrors.ts";
+import { createDirectory, ignoreMissing, openFile, syncDirectory } from "./durableFiles.ts";
 import { filesIn } from "./layout.ts";
 
 export class DiskSnapshotFiles implements SnapshotFiles {
@@ -19,17 +20,21 @@ export class DiskSnapshotFiles implements SnapshotFiles {
   }
 
   async list(): Promise<readonly SnapshotFile[]> {
-    const names = await filesIn(this.folder);
-    return Promise.all(names.map(async (name) => ({ name, bytes: (await stat(this.path(name))).size })));
+    const files = await Promise.all((await filesIn(this.folder)).map((name) => this.find(name)));
+    return files.filter((file) => file !== undefined);
+  }
+
+  /** Returns undefined if the file does not exist. */
+  async find(name: string): Promise<SnapshotFile | undefined> {
+    const stats = await retryTransient(() => stat(this.path(name))).catch(ignoreMissing);
+    return stats && { name, bytes: stats.size };
   }
 
   async create(name: string): Promise<void> {
     if (this.closed) throw new QuorateError("CLOSED", `The snapshot files in ${this.folder} are closed.`);
     await this.letGo(name);
-    if ((await mkdir(this.folder, { recursive: true })) !== undefined) {
-      await syncDirectory(dirname(this.folder));
-    }
-    this.handles.set(name, await open(this.path(name), "w"));
+    await createDirectory(this.folder);
+    this.handles.set(name, await openFile(this.path(name), "w"));
   }
 
   async append(name: string, bytes: Uint8Array): Promise<void> {
@@ -46,16 +51,12 @@ export class DiskSnapshotFiles implements SnapshotFiles {
 
   async rename(from: string, to: string): Promise<void> {
     await this.letGo(from);
-    await rename(this.path(from), this.path(to));
+    await retryTransient(() => rename(this.path(from), this.path(to)));
   }
 
   async remove(name: string): Promise<void> {
     await this.letGo(name);
-    try {
-      await unlink(this.path(name));
-    } catch (error) {
-      if (codeOf(error) !== "ENOENT") throw error;
-    }
+    await retryTransient(() => unlink(this.path(name))).catch(ignoreMissing);
   }
 
   async syncNames(): Promise<void> {
@@ -63,7 +64,7 @@ export class DiskSnapshotFiles implements SnapshotFiles {
   }
 
   async read(name: string, offset: number, maxBytes: number): Promise<Uint8Array> {
-    const handle = await open(this.path(name), "r");
+    const handle = await openFile(this.path(name), "r");
     try {
       const bytes = Buffer.allocUnsafeSlow(maxBytes);
       let length = 0;

@@ -2,11 +2,26 @@
  * Files that are there whole, or not at all, after a power cut: written under another name, synced, then
  * given their name, and the directory synced.
  */
-import { link, open, readFile, rename, unlink } from "node:fs/promises";
+import { type FileHandle, link, mkdir, open, readFile, rename, unlink } from "node:fs/promises";
 import { dirname } from "node:path";
+import { retryTransient } from "../transientErrors.ts";
+
+/** Opens a file and retries transient errors. A new file is private to its owner. */
+export function openFile(path: string, flags: string | number): Promise<FileHandle> {
+  return retryTransient(() => open(path, flags, 0o600));
+}
+
+/** Durably creates a directory and its missing parents, private to their owner. `path` is absolute. */
+export async function createDirectory(path: string): Promise<void> {
+  const first = await retryTransient(() => mkdir(path, { recursive: true, mode: 0o700 }));
+  if (first === undefined) return;
+  for (let created = path; created.startsWith(first); created = dirname(created)) {
+    await syncDirectory(dirname(created));
+  }
+}
 
 export async function syncDirectory(path: string): Promise<void> {
-  const handle = await open(path, "r");
+  const handle = await openFile(path, "r");
   try {
     await handle.sync();
   } finally {
@@ -17,7 +32,7 @@ export async function syncDirectory(path: string): Promise<void> {
 /** Replaces `path`. */
 export async function writeDurably(path: string, content: Uint8Array): Promise<void> {
   const temporary = await writeTemporary(path, content);
-  await rename(temporary, path);
+  await retryTransient(() => rename(temporary, path));
   await syncDirectory(dirname(path));
 }
 
@@ -25,23 +40,27 @@ export async function writeDurably(path: string, content: Uint8Array): Promise<v
 export async function createDurably(path: string, content: Uint8Array): Promise<void> {
   const temporary = await writeTemporary(path, content);
   try {
-    await link(temporary, path);
+    await retryTransient(() => link(temporary, path));
   } catch (error) {
-    if (codeOf(error) !== "EEXIST") throw error;
+    // Some volumes have no hard links. There, only the directory lock excludes another process.
+    if (["EPERM", "ENOTSUP", "ENOSYS"].includes(String(codeOf(error)))) {
+      if ((await readIfPresent(path)) === undefined) await rename(temporary, path);
+    } else if (codeOf(error) !== "EEXIST") throw error;
   } finally {
-    await unlink(temporary);
+    await unlink(temporary).catch(ignoreMissing);
   }
   await syncDirectory(dirname(path));
 }
 
 /** Undefined where there is no such file. */
 export async function readIfPresent(path: string): Promise<Buffer | undefined> {
-  try {
-    return await readFile(path);
-  } catch (error) {
-    if (codeOf(error) === "ENOENT") return undefined;
-    throw error;
-  }
+  return retryTransient(() => readFile(path)).catch(ignoreMissing);
+}
+
+/** A rejection handler that rethrows every error except `ENOENT`. */
+export function ignoreMissing(error: unknown): undefined {
+  if (codeOf(error) === "ENOENT") return undefined;
+  throw error;
 }
 
 export function codeOf(error: unknown): unknown {
@@ -50,7 +69,7 @@ export function codeOf(error: unknown): unknown {
 
 async function writeTemporary(path: string, content: Uint8Array): Promise<string> {
   const temporary = `${path}.${process.pid}.tmp`;
-  const handle = await open(temporary, "w");
+  const handle = await openFile(temporary, "w");
   try {
     await handle.writeFile(content);
     await handle.sync();

@@ -14,13 +14,14 @@ import { type Evidence, gatherEvidence } from "../log/evidence.ts";
 import { judge } from "../log/judgement.ts";
 import { planRecovery, type Recovery } from "../log/recovery.ts";
 import { isIntact } from "../snapshots/findSnapshots.ts";
+import { holderOf } from "./directoryLock.ts";
 import { DiskSlotFile } from "./diskSlotFile.ts";
 import { DiskSnapshotFiles } from "./diskSnapshotFiles.ts";
 import { codeOf } from "./durableFiles.ts";
 import { readIdentity } from "./identityFile.ts";
 import { filesIn, type Layout, layoutOf } from "./layout.ts";
-import { holderOf } from "./lockFile.ts";
 import { type Report, refusalReport, reportOf, type SnapshotReport } from "./report.ts";
+import { assertNoPartialRestore, hasStagedData, isData } from "./staging.ts";
 
 /** How often a database that changes while it is copied is tried. */
 const copyAttempts = 5;
@@ -30,7 +31,15 @@ const copyAttempts = 5;
  */
 export async function examine(directory: string): Promise<Report> {
   const layout = layoutOf(resolve(directory));
-  if ((await filesIn(layout.directory)).length === 0) {
+  const names = await filesIn(layout.directory);
+  if (hasStagedData(names)) {
+    throw new QuorateError(
+      "WRONG_DIRECTORY",
+      `A restore or recovery of ${layout.directory} was interrupted after it wrote all data. Start the node to complete it.`,
+    );
+  }
+  await assertNoPartialRestore(layout);
+  if (!names.some(isData)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
       `${layout.directory} is empty, or there is no such directory.`,

@@ -5,11 +5,12 @@
  *   witness         two slots: what was promised last
  *   log/            LevelDB
  *   snapshots/      the last two snapshots, once there is one
- *   lock            the process that has it open, for the message only: LevelDB's own lock decides
+ *   lock            the process that has it open, for the message only: see directoryLock.ts
  */
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
-import { codeOf } from "./durableFiles.ts";
+import { retryTransient } from "../transientErrors.ts";
+import { ignoreMissing } from "./durableFiles.ts";
 
 export interface Layout {
   readonly directory: string;
@@ -33,10 +34,5 @@ export function layoutOf(directory: string): Layout {
 
 /** Empty where there is no such directory. */
 export async function filesIn(path: string): Promise<readonly string[]> {
-  try {
-    return await readdir(path);
-  } catch (error) {
-    if (codeOf(error) === "ENOENT") return [];
-    throw error;
-  }
+  return (await retryTransient(() => readdir(path)).catch(ignoreMissing)) ?? [];
 }

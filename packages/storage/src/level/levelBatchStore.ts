@@ -8,6 +8,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { BatchOperation, BatchStore } from "@quorate/raft";
 import type { Level } from "level";
+import { retryTransient } from "../transientErrors.ts";
 
 /** Why a database did not open. `corrupt`: LevelDB itself says that its files are damaged. */
 export type OpenFailure = "locked" | "corrupt" | "failed";
@@ -45,7 +46,7 @@ export async function openLevelBatchStore(path: string): Promise<LevelBatchStore
   const { Level } = await import("level");
   const database: Database = new Level(path, { keyEncoding: "view", valueEncoding: "view" });
   try {
-    await database.open();
+    await retryTransient(() => database.open());
   } catch (error) {
     throw openError(path, error);
   }
@@ -80,7 +81,8 @@ export class LevelBatchStore implements BatchStore {
         taken += 1;
         if (taken % portionOperations === 0) await nextTurn();
       }
-      await (batch as unknown as Writable)._write({ sync: true });
+      // This retries only if LevelDB cannot open its next file, which happens before it writes anything.
+      await retryTransient(() => (batch as unknown as Writable)._write({ sync: true }));
     } catch (error) {
       await batch.close();
       throw error;
@@ -92,10 +94,18 @@ export class LevelBatchStore implements BatchStore {
   }
 
   async get(key: Uint8Array): Promise<Uint8Array | undefined> {
-    return this.database.get(key);
+    return retryTransient(() => this.database.get(key));
   }
 
   async range(from: Uint8Array, to: Uint8Array, limit: number): Promise<[Uint8Array, Uint8Array][]> {
+    return retryTransient(() => this.readRange(from, to, limit));
+  }
+
+  private async readRange(
+    from: Uint8Array,
+    to: Uint8Array,
+    limit: number,
+  ): Promise<[Uint8Array, Uint8Array][]> {
     const iterator = this.database.iterator({
       gte: from,
       lt: to,

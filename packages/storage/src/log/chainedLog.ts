@@ -235,9 +235,10 @@ export class ChainedLog implements LogStore {
   close(): Promise<void> {
     this.closing ??= this.lastStep.then(async () => {
       this.failure ??= new QuorateError("CLOSED", `The log in ${this.location} is closed.`);
-      await this.snapshots.close();
-      await this.stores.slots.close();
-      await this.stores.batches.close();
+      await this.snapshots
+        .close()
+        .finally(() => this.stores.slots.close())
+        .finally(() => this.stores.batches.close());
     });
     return this.closing;
   }

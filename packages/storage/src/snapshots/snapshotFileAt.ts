@@ -51,7 +51,7 @@ export async function writeSnapshotFile(
 export async function inspectSnapshotFile(path: string): Promise<DescribedSnapshot> {
   const name = basename(path);
   const files = new DiskSnapshotFiles(dirname(resolve(path)));
-  const file = (await files.list()).find((one) => one.name === name);
+  const file = await files.find(name);
   if (file === undefined) {
     throw new QuorateError("INVALID_ARGUMENT", `There is no file ${join(dirname(path), name)}.`);
   }

@@ -1,0 +1,80 @@
+/**
+ * Atomic replacement of the data in a directory that cannot be renamed itself, because it may be a mount point.
+ *
+ * The new data is in a subdirectory whose name records the progress:
+ *
+ *   .staging      The new data is being written. The old data is unchanged.
+ *   .staged       The new data is complete. The old data is being moved to the archive inside this subdirectory.
+ *   .installing   The new data and the archive are being moved up into the data directory.
+ *
+ * The rename to `.staged` is the commit point. Every later step can be repeated after a crash. Each of those steps
+ * has the subdirectory in its path, so a process that repeats one too late changes nothing.
+ */
+import { rename, rmdir } from "node:fs/promises";
+import { basename, join } from "node:path";
+import { QuorateError } from "@quorate/raft";
+import { retryTransient } from "../transientErrors.ts";
+import { ignoreMissing, syncDirectory } from "./durableFiles.ts";
+import { filesIn, type Layout } from "./layout.ts";
+
+export const stagingName = ".staging";
+const stagedName = ".staged";
+const installingName = ".installing";
+
+/** The start of the name of a subdirectory that holds replaced data. */
+export const archivePrefix = "before-recovery-";
+
+/** Commits the data in `.staging`. From here on, `installStaged` completes the replacement. */
+export async function commitStaging({ directory }: Layout): Promise<void> {
+  await syncDirectory(join(directory, stagingName));
+  await retryTransient(() => rename(join(directory, stagingName), join(directory, stagedName)));
+  await syncDirectory(directory);
+}
+
+/** Returns true if the file names of a data directory show a committed replacement that is incomplete. */
+export function hasStagedData(names: readonly string[]): boolean {
+  return names.includes(stagedName) || names.includes(installingName);
+}
+
+/** Completes a committed replacement, if there is one. */
+export async function installStaged(layout: Layout): Promise<void> {
+  const { directory } = layout;
+  if (!hasStagedData(await filesIn(directory))) return;
+  const staged = join(directory, stagedName);
+  const installing = join(directory, installingName);
+  const names = await filesIn(staged);
+  const archive = names.find((name) => name.startsWith(archivePrefix));
+  if (archive !== undefined) {
+    for (const name of new Set([...names, basename(layout.snapshots)])) {
+      await moveIfPresent(join(directory, name), join(staged, archive, name));
+    }
+    await syncDirectory(join(staged, archive));
+    await syncDirectory(directory);
+  }
+  await moveIfPresent(staged, installing);
+  await syncDirectory(directory);
+  for (const name of await filesIn(installing))
+    await moveIfPresent(join(installing, name), join(directory, name));
+  await syncDirectory(directory);
+  await rmdir(installing).catch(ignoreMissing);
+  await syncDirectory(directory);
+}
+
+/** Rejects if a restore was interrupted. A node that started here would serve an empty store instead of the backup. */
+export async function assertNoPartialRestore({ directory }: Layout): Promise<void> {
+  const names = await filesIn(directory);
+  if (!names.includes(stagingName) || names.some(isData)) return;
+  throw new QuorateError(
+    "WRONG_DIRECTORY",
+    `A restore into ${directory} did not finish. Run it again, or delete ${join(directory, stagingName)} to start empty.`,
+  );
+}
+
+/** Returns false for what a new volume already contains: `lost+found` and hidden files such as `.snapshot`. */
+export function isData(name: string): boolean {
+  return name !== "lost+found" && !name.startsWith(".");
+}
+
+async function moveIfPresent(from: string, to: string): Promise<void> {
+  await retryTransient(() => rename(from, to)).catch(ignoreMissing);
+}
