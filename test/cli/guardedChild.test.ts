@@ -13,16 +13,19 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-/** A lease that is held for `ms` from now on, unless it is renewed. */
+/** A lease that is held for `ms` unless it is renewed. The time starts at the first use, after the watchdog started. */
 function holding(ms: number): Holding & { renew(ms: number): void; lose(): void; askFor(): void } {
-  let deadlineMs = performance.now() + ms;
+  let deadlineMs: number | undefined;
   const lost = new AbortController();
   const asked = new AbortController();
   return {
     term: 7,
     signal: lost.signal,
     handoverSignal: asked.signal,
-    remainingMs: () => Math.max(0, deadlineMs - performance.now()),
+    remainingMs() {
+      deadlineMs ??= performance.now() + ms;
+      return Math.max(0, deadlineMs - performance.now());
+    },
     renew(again) {
       deadlineMs = performance.now() + again;
     },
@@ -104,10 +107,52 @@ describe("a command under a lease", () => {
     }
   });
 
+  it("has not ended until its process group is empty", async () => {
+    const words = shell(`(sleep 0.3; touch ${folder}/done) & exit 4`);
+    const ending = await runGuarded(holding(Number.POSITIVE_INFINITY), { words, environment, graceMs: 100 });
+    expect([ending, existsSync(join(folder, "done"))]).toEqual([{ kind: "exited", code: 4 }, true]);
+  });
+
+  it("receives SIGTERM in its whole process group", async () => {
+    const lease = holding(3_600_000);
+    const words = shell(`sleep 60 & echo $! > ${folder}/worker; wait`);
+    const running = runGuarded(lease, { words, environment, graceMs: 100 });
+    const worker = await pidIn("worker");
+    lease.askFor();
+    try {
+      await until("the worker exits", () => !isRunning(worker), { withinMs: 5_000 });
+    } finally {
+      lease.lose();
+      await running;
+    }
+  });
+
+  it("is killed if its watchdog is killed", async () => {
+    const lease = holding(3_600_000);
+    const words = shell(`trap 'kill -KILL $PPID' TERM; echo $$ > ${folder}/child; sleep 30 & wait; sleep 30`);
+    const running = runGuarded(lease, { words, environment, graceMs: 100 });
+    const child = await pidIn("child");
+    lease.askFor();
+    await expect(within("the failure", running)).rejects.toThrow(/watchdog process ended unexpectedly/);
+    expect(isRunning(child)).toBe(false);
+  });
+
+  it("ends normally if its watchdog is stopped", async () => {
+    const words = shell("kill -STOP $PPID; exit 3");
+    const running = runGuarded(holding(3_600_000), { words, environment, graceMs: 100 });
+    expect(await within("the end", running)).toEqual({ kind: "exited", code: 3 });
+  });
+
+  it("does not start if the lease has expired", async () => {
+    const words = shell(`touch ${folder}/ran`);
+    expect(await runGuarded(holding(0), { words, environment, graceMs: 100 })).toEqual({ kind: "lost" });
+    expect(existsSync(join(folder, "ran"))).toBe(false);
+  });
+
   it("runs on as long as the lease is renewed", async () => {
-    const lease = holding(300);
-    const renewals = setInterval(() => lease.renew(300), 30);
-    const words = shell("sleep 1; exit 3");
+    const lease = holding(800);
+    const renewals = setInterval(() => lease.renew(800), 30);
+    const words = shell("sleep 1.5; exit 3");
     try {
       expect(await runGuarded(lease, { words, environment, graceMs: 100 })).toEqual({
         kind: "exited",
@@ -167,7 +212,9 @@ describe("a command under a lease", () => {
 
   it("whose end is noticed after the deadline was not under the lease, whatever it says", async () => {
     const lease = holding(3_600_000);
-    const running = runGuarded(lease, { words: shell("exit 0"), environment, graceMs: 100 });
+    const words = shell(`echo $$ > ${folder}/child; exec sleep 30`);
+    const running = runGuarded(lease, { words, environment, graceMs: 100 });
+    process.kill(await pidIn("child"));
     // The machine slept, say: no timer noticed the deadline.
     lease.renew(0);
     expect(await running).toEqual({ kind: "lost" });

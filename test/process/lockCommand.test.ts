@@ -221,6 +221,36 @@ describe("quorate lock", () => {
     }
   });
 
+  it("kills the process group before the next grant if it is killed or stopped itself", async () => {
+    const signals = ["SIGKILL", "SIGSTOP", "SIGTSTP", "SIGALRM"] as const;
+    const checks = signals.map(async (signal) => {
+      const script = `trap '' TERM; sleep 60 & echo $! > ${folder}/${signal}; wait`;
+      const { child, ended } = quorate("lock", signal, "--ttl", "3s", "--", "sh", "-c", script);
+      const worker = await pidIn(signal);
+      child.kill(signal);
+      await using _lease = await within("the next grant", contender.lease.acquire(signal));
+      expect(isRunning(worker), signal).toBe(false);
+      child.kill("SIGCONT");
+      return within("the exit", ended);
+    });
+    expect(await Promise.all(checks)).toEqual([null, 121, 121, null]);
+  });
+
+  it("suspends the command on Ctrl-Z and continues it while the lease is valid", async () => {
+    const script = `trap 'echo $$ > ${folder}/forwarded' USR2; echo $$ > ${folder}/suspended; until read line; do :; done; exit $line`;
+    const { child, ended } = quorate("lock", "suspended", "--", "sh", "-c", script);
+    const pids = [await pidIn("suspended"), child.pid];
+    child.kill("SIGUSR2");
+    await pidIn("forwarded");
+    child.kill("SIGTSTP");
+    await until("both are stopped", () =>
+      pids.every((pid) => /^State:\tT/m.test(readFileSync(`/proc/${pid}/status`, "utf8"))),
+    );
+    child.kill("SIGCONT");
+    child.stdin?.write("6\n");
+    expect(await within("the exit", ended)).toBe(6);
+  });
+
   it("ends the command when an administrator breaks the lease", async () => {
     const { ended, out } = quorate(
       "lock",

@@ -36,7 +36,7 @@ export {
   sentenceOf,
 } from "./exitCodes.ts";
 export { helpText } from "./help.ts";
-export { type Ending, type Holding, runGuarded } from "./lease/guardedChild.ts";
+export { type Holding, runGuarded } from "./lease/guardedChild.ts";
 export { parseConfig, readConfigFile } from "./node/configFile.ts";
 export { collectOnOwnThread, collectorFlags, nodeExecArgv } from "./node/garbageCollection.ts";
 export { nodeEnvironment } from "./node/memoryAllocation.ts";

@@ -81,12 +81,10 @@ export const fences: readonly Mutant[] = [
   {
     name: "what a command started outlives it",
     source: "consul#9788, #1843",
-    file: "packages/cli/src/lease/guardedChild.ts",
-    find: "process.kill(-child.pid, signal);",
-    replace: "process.kill(child.pid, signal);",
-    killedBy: guardedChild(
-      "that does not end when asked is killed before the deadline, with what it has started",
-    ),
+    file: "packages/cli/src/lease/processGroup.ts",
+    find: "process.kill(-groupId, signal);",
+    replace: "process.kill(groupId, signal);",
+    killedBy: guardedChild("receives SIGTERM in its whole process group"),
     search: outside,
   },
 ];

@@ -9,9 +9,10 @@ import { connectionOptions, withCluster } from "../commands/clusterConnection.ts
 import { CommandFailure, exitCodes, quorateError } from "../exitCodes.ts";
 import { durationOption } from "../optionValues.ts";
 import { UsageError } from "../usageError.ts";
-import { type Ending, runGuarded } from "./guardedChild.ts";
+import { runGuarded } from "./guardedChild.ts";
 import { Interruption } from "./interruption.ts";
 import { SilenceNotice } from "./silenceNotice.ts";
+import type { Ending } from "./watchdogProtocol.ts";
 
 export const defaultTtlMs = 15_000;
 

@@ -1,0 +1,62 @@
+/** The process group of a command: the command and its descendants, unless they moved to another group. */
+import { readdirSync, readFileSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+
+const pollMs = 25;
+
+/** Sends a signal to every process in the group. Returns the error if the group belongs to another user. */
+export function signalGroup(groupId: number, signal: NodeJS.Signals): Error | undefined {
+  try {
+    process.kill(-groupId, signal);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== "ESRCH") return error as Error;
+  }
+  return undefined;
+}
+
+/** Resolves when no process in the group can run. Zombies do not count: in a container, nothing may reap them. */
+export async function waitUntilEmpty(groupId: number): Promise<void> {
+  let running: string | undefined;
+  let zombies = "";
+  for (; groupExists(groupId); await sleep(pollMs)) {
+    if (running !== undefined && memberState(running, groupId) === "running") continue;
+    const members = processIds().filter((pid) => memberState(pid, groupId) !== undefined);
+    running = members.find((pid) => memberState(pid, groupId) === "running");
+    if (running !== undefined || members.length === 0) continue;
+    // A scan can miss a process that is forked meanwhile. So two scans must agree, and SIGKILL makes it certain.
+    if (members.join() === zombies) {
+      signalGroup(groupId, "SIGKILL");
+      return;
+    }
+    zombies = members.join();
+  }
+}
+
+function groupExists(groupId: number): boolean {
+  try {
+    return process.kill(-groupId, 0);
+  } catch (error) {
+    return (error as NodeJS.ErrnoException).code !== "ESRCH";
+  }
+}
+
+/** Returns no ids on a system without /proc. */
+function processIds(): readonly string[] {
+  try {
+    return readdirSync("/proc").filter((name) => /^\d+$/.test(name));
+  } catch {
+    return [];
+  }
+}
+
+/** Returns undefined if the process has gone or is in another group. See proc_pid_stat(5). */
+function memberState(pid: string, groupId: number): "running" | "zombie" | undefined {
+  try {
+    const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
+    const { 0: state, 2: group, 17: threads } = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+    if (Number(group) !== groupId) return undefined;
+    return state === "Z" && Number(threads) <= 1 ? "zombie" : "running";
+  } catch {
+    return undefined;
+  }
+}

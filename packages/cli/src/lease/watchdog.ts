@@ -1,0 +1,89 @@
+/**
+ * The watchdog process of `quorate lock` and `quorate elect`. It kills the command's process group at the last deadline
+ * that it received, so the command does not outlive the lease if the lease holder is killed, stopped or blocked.
+ *
+ * The watchdog starts the command itself, so the command never runs without it. It writes no output, because a write
+ * could block.
+ */
+import { type ChildProcess, spawn } from "node:child_process";
+import { once } from "node:events";
+import { constants } from "node:os";
+import { passedOn } from "./interruption.ts";
+import { signalGroup, waitUntilEmpty } from "./processGroup.ts";
+import {
+  type Deadline,
+  deadlineAfter,
+  type Ending,
+  type GuardedCommand,
+  msUntil,
+  type WatchdogEvent,
+  type WatchdogRequest,
+} from "./watchdogProtocol.ts";
+
+/** The descriptors at which the parent passes its standard input, output and error. */
+const commandStdio = [4, 5, 6];
+/** Timers stop while the machine is suspended, so the deadline is checked at least this often. */
+const maxCheckIntervalMs = 250;
+const noticeAfterMs = 1_000;
+
+let killAt: Deadline;
+let groupId: number | undefined;
+let timer: NodeJS.Timeout | undefined;
+let hasExpired = false;
+
+function checkDeadline(): void {
+  clearTimeout(timer);
+  const remainingMs = msUntil(killAt);
+  if (remainingMs > 0) {
+    // setImmediate lets a renewal that is already in the pipe arrive first.
+    timer = setTimeout(() => setImmediate(checkDeadline), Math.min(remainingMs, maxCheckIntervalMs));
+    return;
+  }
+  hasExpired = true;
+  if (groupId !== undefined) signalGroup(groupId, "SIGKILL");
+}
+
+async function run({ words: [program, ...args], environment, graceMs }: GuardedCommand): Promise<Ending> {
+  if (msUntil(killAt) <= 0 || !process.connected) return { kind: "lost" };
+  let child: ChildProcess;
+  try {
+    child = spawn(program, args, { stdio: commandStdio, detached: true, env: environment });
+    await once(child, "spawn");
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException;
+    const isMissing = code === "ENOENT" || code === "ERR_INVALID_ARG_VALUE";
+    return { kind: "notStarted", code: isMissing ? 127 : 126, message };
+  }
+  const pid = child.pid as number;
+  groupId = pid;
+  void send({ kind: "started", groupId });
+  process.once("disconnect", () => {
+    signalGroup(pid, "SIGTERM");
+    killAt = deadlineAfter(() => Math.min(graceMs, msUntil(killAt)));
+    checkDeadline();
+  });
+  const [code, signal] = (await once(child, "exit")) as [number | null, NodeJS.Signals];
+  setTimeout(() => void send({ kind: "waitingForGroup" }), noticeAfterMs);
+  await waitUntilEmpty(pid);
+  groupId = undefined;
+  return hasExpired ? { kind: "lost" } : { kind: "exited", code: code ?? 128 + constants.signals[signal] };
+}
+
+/** An error means that the parent is gone, which the "disconnect" event handles. */
+function send(event: WatchdogEvent): Promise<void> {
+  return new Promise((resolve) => process.send?.(event, undefined, {}, () => resolve()));
+}
+
+// A command that kills every process named "node" or "quorate" must not kill both guards.
+process.title = "lease-watchdog";
+// A service manager signals every process of a service. The parent forwards these signals to the command.
+for (const signal of passedOn) process.on(signal, () => {});
+process.on("message", (request: WatchdogRequest) => {
+  killAt = request.killAt;
+  setImmediate(checkDeadline);
+  if (request.command === undefined) return;
+  void run(request.command)
+    .then(send)
+    .then(() => process.exit());
+});
+void send({ kind: "ready" });

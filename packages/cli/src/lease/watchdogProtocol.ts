@@ -1,0 +1,56 @@
+/** The messages between `quorate lock` or `quorate elect` and its watchdog process. */
+import { uptime } from "node:os";
+
+export interface GuardedCommand {
+  readonly words: readonly [command: string, ...args: string[]];
+  readonly environment: NodeJS.ProcessEnv;
+  /** The time between SIGTERM and the deadline. */
+  readonly graceMs: number;
+}
+
+export type Ending =
+  | { readonly kind: "exited"; readonly code: number }
+  /** The command was stopped because the lease was lost or about to expire. */
+  | { readonly kind: "lost" }
+  | { readonly kind: "notStarted"; readonly code: 126 | 127; readonly message: string };
+
+/** An instant on clocks that all processes share. A duration would grow by the time that it spends in the pipe. */
+export interface Deadline {
+  readonly monotonicMs: number;
+  /** Unlike the monotonic clock, the uptime advances while the machine is suspended. */
+  readonly uptimeMs: number;
+}
+
+/** Sets the time at which the watchdog kills the group. The first message also has the command. */
+export interface WatchdogRequest {
+  readonly killAt: Deadline;
+  readonly command?: GuardedCommand;
+}
+
+/** An `Ending` is the last message. It means that the group is empty. */
+export type WatchdogEvent =
+  | { readonly kind: "ready" }
+  | { readonly kind: "started"; readonly groupId: number }
+  | { readonly kind: "waitingForGroup" }
+  | Ending;
+
+/** Some systems report the uptime in whole seconds. */
+const uptimeResolutionMs = 1_000;
+
+/** Reads the clocks before it calls `remainingMs`, so a pause in between can only make the deadline earlier. */
+export function deadlineAfter(remainingMs: () => number): Deadline {
+  const { monotonicMs, uptimeMs } = now();
+  // JSON has no Infinity.
+  const delayMs = Math.min(remainingMs(), Number.MAX_SAFE_INTEGER);
+  return { monotonicMs: monotonicMs + delayMs, uptimeMs: uptimeMs + delayMs + uptimeResolutionMs };
+}
+
+/** Returns a negative number if the deadline has passed. */
+export function msUntil(deadline: Deadline): number {
+  const { monotonicMs, uptimeMs } = now();
+  return Math.min(deadline.monotonicMs - monotonicMs, deadline.uptimeMs - uptimeMs);
+}
+
+function now(): Deadline {
+  return { monotonicMs: Number(process.hrtime.bigint()) / 1e6, uptimeMs: uptime() * 1_000 };
+}
