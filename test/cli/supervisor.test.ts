@@ -297,6 +297,15 @@ describe("a cluster that is stopped", () => {
     expect(world.exitCode).toBe(0);
   });
 
+  it("fails instead of waiting forever for a node that survives SIGKILL", async () => {
+    const world = new World();
+    world.node("b").handlers.exited = () => {};
+    void world.supervisor.stop();
+    await world.pass(10_000);
+    expect(world.exitCode).toBe(1);
+    expect(world.of("log")).toMatchObject([{ id: "b", line: expect.stringContaining("did not exit") }]);
+  });
+
   it("ends at once when it is told a second time", async () => {
     const world = new World();
     for (const { id } of world.processes) world.node(id).isObedient = false;

@@ -3,7 +3,9 @@
  * be up in a fraction of a second. Must import nothing else statically. All errors end here, as a sentence on
  * standard error and an exit code.
  */
-import { readFileSync, writeFileSync, writeSync } from "node:fs";
+
+import { closeSync, fstatSync, readFileSync, writeFileSync, writeSync } from "node:fs";
+import { isatty } from "node:tty";
 import { type Invocation, type Outline, outlineOf, parseInvocation, requireUtf8 } from "./arguments.ts";
 import { exitCodeOf, exitCodes, outcomeOf, quorateError, runnerExitCodeOf, sentenceOf } from "./exitCodes.ts";
 import { UsageError } from "./usageError.ts";
@@ -95,6 +97,9 @@ function report(error: unknown, { command, json }: Outline): void {
 async function main(args: readonly string[]): Promise<void> {
   const outline = outlineOf(args);
   if (outline.command === "node") showAs(["quorate", ...args]);
+  // This also covers the files of LevelDB. A user's command keeps the user's mask.
+  if (!runsCommand(outline)) process.umask(0o077);
+  process.once("exit", detachClosedTerminal);
   // Who reads our output may go away (`| head`): no reason to fail.
   process.stdout.on("error", endUnlessReaderLeft);
   process.stderr.on("error", endUnlessReaderLeft);
@@ -108,6 +113,21 @@ async function main(args: readonly string[]): Promise<void> {
     report(error, outline);
   } finally {
     clearInterval(alive);
+  }
+  // A server must exit even if nobody reads its output or a part of it did not close in time.
+  if (outline.command === "node" || outline.command === "cluster") {
+    await (await import("./serverOutput.ts")).flushAndExit();
+  }
+}
+
+/** At exit, Node.js restores the terminal's settings and aborts if that fails. It skips closed descriptors. */
+function detachClosedTerminal(): void {
+  for (const fd of [0, 1, 2]) {
+    try {
+      if (fstatSync(fd).isCharacterDevice() && !isatty(fd)) closeSync(fd);
+    } catch {
+      // The descriptor is closed already.
+    }
   }
 }
 

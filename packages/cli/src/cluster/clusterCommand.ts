@@ -6,6 +6,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { GivenOptions } from "../arguments.ts";
+import { serverStderr, serverStdout } from "../serverOutput.ts";
 import { type ClusterOptions, clusterOptions, defaultNodeCount, nodeSpecs } from "./clusterOptions.ts";
 import { settleNodeCount } from "./clusterRecord.ts";
 import { expectFreePorts } from "./freePorts.ts";
@@ -53,14 +54,10 @@ async function supervise(
     report: (event) => (report === undefined ? waiting.push(event) : report(event)),
   });
   supervisor.start();
-  const forget = stopOnSignals(supervisor);
-  try {
-    report = await openReporter(options);
-    for (const event of waiting) report(event);
-    return await supervisor.finished;
-  } finally {
-    forget();
-  }
+  stopOnSignals(supervisor);
+  report = await openReporter(options);
+  for (const event of waiting) report(event);
+  return await supervisor.finished;
 }
 
 function afterDelay(delayMs: number, fn: () => void): () => void {
@@ -69,26 +66,33 @@ function afterDelay(delayMs: number, fn: () => void): () => void {
 }
 
 async function openReporter(options: ClusterOptions): Promise<(event: SupervisorEvent) => void> {
-  if (options.json) return (await import("./jsonReporter.ts")).jsonReporter(process.stdout, process.stderr);
+  if (options.json) return (await import("./jsonReporter.ts")).jsonReporter(serverStdout, serverStderr);
   const { lineReporter } = await import("./lineReporter.ts");
   const { outWriter, liveTable } = await import("./liveTable.ts");
   const isLive = options.table && process.stdout.isTTY === true;
-  const out = isLive ? liveTable(process.stdout) : outWriter(process.stdout, process.stderr);
+  const terminal = {
+    write: (text: string) => serverStdout.write(text),
+    get columns() {
+      return process.stdout.columns;
+    },
+    get rows() {
+      return process.stdout.rows;
+    },
+  };
+  const out = isLive ? liveTable(terminal) : outWriter(serverStdout, serverStderr);
   return lineReporter(out, { cwd: process.cwd(), basePort: options.basePort });
 }
 
-function stopOnSignals(supervisor: Supervisor): () => void {
+/** A second signal kills the nodes, except SIGHUP: a closed terminal sends that more than once. */
+function stopOnSignals(supervisor: Supervisor): void {
   let firstMs: number | undefined;
-  const asked = (): void => {
+  const asked = (signal: NodeJS.Signals): void => {
     const nowMs = performance.now();
     if (firstMs === undefined) {
       firstMs = nowMs;
       void supervisor.stop();
-    } else if (nowMs - firstMs > sameSignalMs) supervisor.stopAtOnce();
+    } else if (signal !== "SIGHUP" && nowMs - firstMs > sameSignalMs) supervisor.stopAtOnce();
   };
   const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
   for (const signal of signals) process.on(signal, asked);
-  return () => {
-    for (const signal of signals) process.off(signal, asked);
-  };
 }

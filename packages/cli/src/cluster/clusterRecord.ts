@@ -67,6 +67,6 @@ function countNodeDirectories(dataDir: string): number | undefined {
 function writeRecord(dataDir: string, nodes: NodeCount): void {
   const path = join(dataDir, "cluster.json");
   const draft = `${path}.${process.pid}`;
-  writeFileSync(draft, `${JSON.stringify({ formatVersion, nodes })}\n`);
+  writeFileSync(draft, `${JSON.stringify({ formatVersion, nodes })}\n`, { flush: true });
   renameSync(draft, path);
 }

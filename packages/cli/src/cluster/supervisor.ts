@@ -15,6 +15,8 @@ import type { SupervisorEvent } from "./supervisorEvents.ts";
 const turnMs = 1_000;
 /** After this long, all that are left are killed. */
 const stopDeadlineMs = 3_000;
+/** How long to wait for a killed node. A process that is blocked in the kernel may never exit. */
+const killTimeoutMs = 2_000;
 /** Reports of the nodes within this time make one status event. */
 const gatherMs = 100;
 /** A majority that serves is called ready this long after it could be, even if another node is not. */
@@ -68,12 +70,17 @@ export class Supervisor {
     const isLeader = (slot: Slot): number => (slot.spec.id === this.#leader?.id ? 1 : 0);
     for (const slot of [...this.#slots].sort((one, other) => isLeader(one) - isLeader(other))) {
       slot.process?.kill("SIGTERM");
-      await this.#exitOf(slot);
+      await this.#exitOf([slot], turnMs);
     }
-    while (this.#slots.some((slot) => slot.process !== undefined)) await this.#nextExit();
+    const hasStopped = await this.#exitOf(this.#slots, stopDeadlineMs + killTimeoutMs);
     cancelDeadline();
+    for (const { spec, process } of this.#slots) {
+      if (process === undefined) continue;
+      const line = `Process ${process.pid} did not exit after SIGKILL. Its disk may not be responding.`;
+      this.#options.report({ kind: "log", id: spec.id, line });
+    }
     this.#options.report({ kind: "stopped" });
-    this.#finish(exitCodes.done);
+    this.#finish(hasStopped ? exitCodes.done : exitCodes.failed);
   }
 
   /** Kills every node; acknowledged data survives that. */
@@ -86,25 +93,19 @@ export class Supervisor {
     for (const slot of this.#slots) slot.process?.kill("SIGKILL");
   }
 
-  /** Resolves when the node is gone or its turn is over. */
-  #exitOf(slot: Slot): Promise<void> {
+  /** Resolves to true when the nodes have exited, or to false after the timeout. */
+  #exitOf(slots: readonly Slot[], timeoutMs: number): Promise<boolean> {
     return new Promise((resolve) => {
-      const cancel = this.#options.clock.after(turnMs, resolve);
+      const cancel = this.#options.clock.after(timeoutMs, () => resolve(false));
       const check = (): void => {
-        if (slot.process !== undefined) {
+        if (slots.some((slot) => slot.process !== undefined)) {
           this.#exitWaiters.push(check);
           return;
         }
         cancel();
-        resolve();
+        resolve(true);
       };
       check();
-    });
-  }
-
-  #nextExit(): Promise<void> {
-    return new Promise((resolve) => {
-      this.#exitWaiters.push(resolve);
     });
   }
 

@@ -3,7 +3,7 @@
  * the lock of one that was killed is told from that of a living one. The nodes' own locks guard the data; this one is
  * for a clear sentence before anything is started.
  */
-import { linkSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { constants, copyFileSync, linkSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CommandFailure, exitCodes } from "../exitCodes.ts";
 
@@ -39,11 +39,21 @@ export function lockDataDir(dataDir: string): SupervisorLock {
 /** A link appears with its content, and only if nothing has the name. */
 function linked(draft: string, path: string): boolean {
   try {
-    linkSync(draft, path);
+    linkOrCopy(draft, path);
     return true;
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === "EEXIST") return false;
     throw error;
+  }
+}
+
+/** Some volumes have no hard links. */
+function linkOrCopy(from: string, to: string): void {
+  try {
+    linkSync(from, to);
+  } catch (error) {
+    if (!["EPERM", "ENOTSUP", "ENOSYS"].includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
+    copyFileSync(from, to, constants.COPYFILE_EXCL);
   }
 }
 

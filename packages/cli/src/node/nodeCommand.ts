@@ -3,11 +3,12 @@
  * node's fault end a process; the library itself never exits.
  */
 import type { NodeCluster } from "@quorate/kv";
-import type { NodeStatus } from "@quorate/raft";
+import type { Logger, NodeStatus } from "@quorate/raft";
 import type { GivenOptions } from "../arguments.ts";
 import { exitCodeOf, exitCodes, quorateError, sentenceOf } from "../exitCodes.ts";
+import { flushAndExit } from "../serverOutput.ts";
 import { collectOnOwnThread } from "./garbageCollection.ts";
-import { type NodeLogger, nodeLogger } from "./nodeLogger.ts";
+import { nodeLogger } from "./nodeLogger.ts";
 import type { NodeSummary } from "./nodeMessages.ts";
 import { type NodeOptions, nodeOptions } from "./nodeOptions.ts";
 import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorLink.ts";
@@ -34,9 +35,6 @@ export async function runNode(given: GivenOptions): Promise<number> {
     // Words typed wrongly are told as every command tells them.
     await link?.send({ kind: "failed", code: "INVALID_OPTIONS", message: sentenceOf(error) });
     throw error;
-  } finally {
-    // The channel and whatever else still keeps the process alive had their time.
-    setImmediate(() => process.exit());
   }
 }
 
@@ -62,8 +60,6 @@ async function runUntilStopped(
     // Of a fault the node has said in its log why it stops; a supervisor is told all the same.
     if (ending?.kind !== "fault" || link !== undefined) await tellFailure(error, logger, link);
     return exitCodeOf(error);
-  } finally {
-    logger.flush();
   }
 }
 
@@ -72,7 +68,8 @@ function stopRequested(link: SupervisorLink | undefined): Promise<Ending> {
     let asked = false;
     for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
       process.on(signal, () => {
-        if (asked) process.exit(exitCodes.done);
+        // A closed terminal sends SIGHUP twice: once from the shell and once from the kernel.
+        if (asked && signal !== "SIGHUP") void flushAndExit();
         asked = true;
         resolve({ kind: "stop", why: signal, withinMs: closeTimeoutMs });
       });
@@ -85,7 +82,7 @@ function stopRequested(link: SupervisorLink | undefined): Promise<Ending> {
   });
 }
 
-async function openNode(options: NodeOptions, logger: NodeLogger): Promise<NodeCluster> {
+async function openNode(options: NodeOptions, logger: Logger): Promise<NodeCluster> {
   const { id, listen, peers, via, learner, dataDir, secret, tls, insecure } = options;
   const { electionTimeoutMs, heartbeatMs, priority, snapshots } = options;
   const { join } = await import("@quorate/kv");
@@ -164,11 +161,7 @@ function roleOf(status: NodeStatus): NodeSummary["role"] {
 }
 
 /** One line on standard error, and to the supervisor, which shows it by itself. */
-async function tellFailure(
-  error: unknown,
-  logger: NodeLogger,
-  link: SupervisorLink | undefined,
-): Promise<void> {
+async function tellFailure(error: unknown, logger: Logger, link: SupervisorLink | undefined): Promise<void> {
   const code = quorateError(error)?.code;
   const message = sentenceOf(error, "node");
   if (link === undefined) logger.error({ code, ...(code === undefined ? { err: error } : {}) }, message);
@@ -176,7 +169,7 @@ async function tellFailure(
 }
 
 /** Also while it starts: what was opened is closed before the process ends, if it can be in time. */
-async function closeWithin(cluster: Promise<NodeCluster>, ending: Ending, logger: NodeLogger): Promise<void> {
+async function closeWithin(cluster: Promise<NodeCluster>, ending: Ending, logger: Logger): Promise<void> {
   if (ending.kind === "fault") throw ending.error;
   logger.info({ why: ending.why }, "stopping");
   const closing = cluster.then((opened) => opened.close());

@@ -7,6 +7,8 @@ import { type NodeMessage, type NodeSummary, supervisedVariable } from "./nodeMe
 
 /** Between two looks at the node's status. */
 const reportIntervalMs = 500;
+/** A suspended supervisor does not read its channel, and must not keep a node from exiting. */
+const sendTimeoutMs = 1_000;
 
 export interface SupervisorLink {
   /** Resolves when the supervisor is gone. */
@@ -24,6 +26,7 @@ export function supervisorLink(): SupervisorLink | undefined {
   });
   const send = (message: NodeMessage): Promise<void> =>
     new Promise((resolve) => {
+      setTimeout(resolve, sendTimeoutMs).unref();
       if (!process.connected || process.send === undefined) resolve();
       // An error here means that the channel is closing, which `gone` tells.
       else process.send(message, undefined, {}, () => resolve());

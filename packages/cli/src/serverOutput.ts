@@ -1,0 +1,86 @@
+/**
+ * Standard output and standard error of `quorate node` and `quorate cluster`.
+ *
+ * A full disk, an unread pipe or a paused terminal costs output, but never blocks the event loop or the exit.
+ * `process.stdout` blocks on a terminal, and pino's destination retries without limit at exit, so neither is used.
+ */
+import { write, writeSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+
+/** New output is dropped while this many bytes wait. */
+const maxBacklogBytes = 1024 * 1024;
+const retryMs = 50;
+const flushTimeoutMs = 1_000;
+const flushPollMs = 5;
+
+class ServerOutput {
+  /** True while a thread is in write(2). */
+  isWriting = false;
+  backlogBytes = 0;
+  readonly #fd: number;
+  readonly #queue: Buffer[] = [];
+
+  constructor(fd: number) {
+    this.#fd = fd;
+  }
+
+  write(text: string): void {
+    if (text === "" || this.backlogBytes >= maxBacklogBytes) return;
+    const bytes = Buffer.from(text);
+    const isIdle = this.backlogBytes === 0;
+    this.#queue.push(bytes);
+    this.backlogBytes += bytes.length;
+    if (isIdle) this.#writeQueue();
+  }
+
+  /** Makes one synchronous attempt to write the queue. */
+  writeNow(): void {
+    try {
+      if (this.#queue.length > 0) writeSync(this.#fd, Buffer.concat(this.#queue));
+    } catch {
+      // There is no other place to report that output cannot be written.
+    }
+  }
+
+  #writeQueue(): void {
+    const bytes = Buffer.concat(this.#queue.splice(0));
+    this.isWriting = true;
+    write(this.#fd, bytes, (error, written) => {
+      this.isWriting = false;
+      if (error?.code === "EAGAIN") {
+        this.#queue.unshift(bytes);
+        setTimeout(() => this.#writeQueue(), retryMs).unref();
+        return;
+      }
+      // Any other error drops these bytes. Later output is tried again, because the disk may have space by then.
+      const done = error === null ? written : bytes.length;
+      if (done < bytes.length) this.#queue.unshift(bytes.subarray(done));
+      this.backlogBytes -= done;
+      if (this.backlogBytes > 0) this.#writeQueue();
+    });
+  }
+}
+
+export const serverStdout: ServerOutput = new ServerOutput(1);
+export const serverStderr: ServerOutput = new ServerOutput(2);
+
+// The last log lines help to explain a crash.
+process.once("uncaughtExceptionMonitor", () => serverStderr.writeNow());
+
+/** Waits about two seconds at most for pending output, then exits with `process.exitCode`. */
+export async function flushAndExit(): Promise<never> {
+  const outputs = [serverStdout, serverStderr];
+  await waitWhile(() => outputs.some(({ backlogBytes }) => backlogBytes > 0));
+  // process.exit() joins the thread pool, so only a signal ends a process with a thread that is blocked in a write.
+  if (await waitWhile(() => outputs.some(({ isWriting }) => isWriting))) {
+    process.kill(process.pid, "SIGKILL");
+  }
+  process.exit();
+}
+
+/** Returns true after a timeout. It counts polls, so that a pause of this process does not use up the time. */
+async function waitWhile(condition: () => boolean): Promise<boolean> {
+  for (let waitedMs = 0; condition() && waitedMs < flushTimeoutMs; waitedMs += flushPollMs)
+    await sleep(flushPollMs);
+  return condition();
+}
