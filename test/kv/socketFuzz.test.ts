@@ -7,12 +7,15 @@ import { connect } from "@quorate/client";
 import { clientHello, readResponses, requestFrames, responseFrames } from "@quorate/client/internal";
 import { encodeProposal, type Request } from "@quorate/client/protocol";
 import { join } from "@quorate/kv";
-import { type Logger, type Network, QuorateError, silentLogger } from "@quorate/raft";
+import { type Channel, type Logger, type Network, QuorateError, silentLogger } from "@quorate/raft";
 import { websocketNetwork } from "@quorate/transport";
+import { encodeFrame } from "@quorate/transport/links";
 import fc from "fast-check";
 import { afterEach, describe, expect, it } from "vitest";
+import { freePortBlock } from "../process/rig/ports.ts";
 import { proposals, requests, responses } from "../protocol/arbitraries.ts";
 import { authority, certificate, key } from "../transport/certificates.ts";
+import { messages } from "../transport/messageArbitraries.ts";
 import { closeAll, closeOf, forLong, secret, server, side, upgradeRequest } from "../transport/tcp.ts";
 import { until } from "../transport/world.ts";
 
@@ -134,6 +137,33 @@ describe("a node", () => {
     }
     expect(served).toBeGreaterThan(runs.numRuns / 4);
     expect(cluster.node.status().role).toBe("leader");
+  });
+});
+
+describe("random messages from a member", () => {
+  // Raft trusts its members, so a node may stop if one of them contradicts its log.
+  it("can stop the node, but not the process", async () => {
+    const port = await freePortBlock(2);
+    const peers = { a: `ws://127.0.0.1:${port}`, b: `ws://127.0.0.1:${port + 1}` };
+    const options = { peers, memory: true, heartbeatMs: 10, electionTimeoutMs: { min: 30, max: 60 } };
+    const batches = fc.array(fc.oneof(...Object.values(messages)), { minLength: 50, maxLength: 50 });
+    for (const batch of fc.sample(batches, { ...runs, numRuns: runs.numRuns / 50 })) {
+      const real = websocketNetwork({ logger });
+      let link: Channel | undefined;
+      const dial: Network["dial"] = async (address, hello, dialOptions) => {
+        const result = await real.dial(address, hello, dialOptions);
+        if (hello.role === "peer") link = result.channel;
+        return result;
+      };
+      await using a = await join({ ...options, id: "a", network: real });
+      await using _b = await join({ ...options, id: "b", network: { ...real, dial } });
+      await until(() => a.node.status().leader !== undefined, "a leader");
+      const { term } = a.node.status();
+      // A node ignores messages from older terms.
+      batch.sort((x, y) => ("term" in x ? x.term : 0) - ("term" in y ? y.term : 0));
+      for (const message of batch) link?.send(encodeFrame(0, [message]));
+      await until(() => a.node.status().term > term || a.node.status().standing === "closed", "an effect");
+    }
   });
 });
 

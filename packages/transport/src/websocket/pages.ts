@@ -53,7 +53,7 @@ export class PlainAnswers {
   async answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
     // A pipelined request has no socket yet. Serving it would let one connection start any number of requests.
     if (response.socket === null) {
-      setImmediate(() => request.socket.destroy());
+      queueMicrotask(() => request.socket.destroy()); // The previous response is written first, if it is ready.
       return;
     }
     try {
