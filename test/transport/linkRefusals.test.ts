@@ -1,9 +1,23 @@
 /** Who is turned away, with which words, and what a bad frame costs. */
 import { ConnectionRefusedError, type Hello, type NodeId, type PeerHello, type Refusal } from "@quorate/raft";
 import { createTransport, encodeFrame, peerVersions, writePeerHello } from "@quorate/transport/internal";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { clusterId, connectAs, forLong, link, node, recorder, warnings, world } from "./linkWorld.ts";
 import { heartbeat, member, nodeSide, seededRandom, settle } from "./world.ts";
+
+it("dials again if the handler for a peer's hello throws", async () => {
+  const at = world();
+  const [a, b] = [await node(at, "a"), await node(at, "b")];
+  vi.spyOn(a.unwanted, "get").mockImplementationOnce(() => {
+    throw new Error("bug");
+  });
+  link(a, "b", b.hello.address);
+  await settle();
+  await at.clock.pass(100);
+  expect(a.lines.filter(({ level }) => level === "error")).toHaveLength(1);
+  expect(a.seen.linked).toEqual([b.hello.member]);
+  await Promise.all([a.stop(), b.stop()]);
+});
 
 describe("a refusal", () => {
   const refusal: Refusal = {

@@ -214,11 +214,11 @@ export class RunningNode<Result> implements RaftNode<Result> {
       hello: () => ownHello(own),
       sequence: () => this.#options.log.sequence,
       admit: (peer) => this.#admit(peer),
-      linked: (peer) => this.#linked(peer),
+      linked: (peer) => this.#guard(() => this.#linked(peer)),
       received: (from, sequence, messages) => this.#received(from, sequence, messages),
       unlinked: (peer) => this.#unlinked(peer),
       lost: (peer, cause) => this.#lost(peer, cause),
-      refusedBy: (node, refusal) => this.#refusedBy(node, refusal),
+      refusedBy: (node, refusal) => this.#guard(() => this.#refusedBy(node, refusal)),
     };
   }
 
@@ -363,12 +363,12 @@ export class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #emit(event: NodeEvent): void {
-    for (const listener of this.#listeners) {
-      callGuarded(
-        () => listener(event),
-        (error) => this.#fail(error),
-      );
-    }
+    for (const listener of this.#listeners) this.#guard(() => listener(event));
+  }
+
+  /** If `fn` throws or rejects, stops the node instead of the process. */
+  #guard(fn: () => unknown): void {
+    callGuarded(fn, (error) => this.#fail(error));
   }
 
   #fail(error: unknown): void {

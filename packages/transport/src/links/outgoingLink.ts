@@ -241,7 +241,15 @@ export class OutgoingLink {
       answer.channel.close("not needed any more");
       return "unreachable";
     }
-    return this.#judge(address, answer.channel, answer.hello);
+    try {
+      return this.#judge(address, answer.channel, answer.hello);
+    } catch (error) {
+      this.#world.logger.error({ err: error, peer: this.#node }, "A connection handler failed.");
+      // If the link is already established, its close handler schedules the next attempt.
+      const attempt = this.#state.kind === "dialling" ? "unreachable" : "linked";
+      answer.channel.close("internal error");
+      return attempt;
+    }
   }
 
   #dialFailed(address: string, error: unknown): Attempt {
