@@ -39,7 +39,10 @@ export type Value = Uint8Array | Json;
 export interface RequestOptions {
   /** Ends the waiting with `ABORTED`. A write that was sent then has an unknown outcome. */
   readonly signal?: AbortSignal;
-  /** How long to try, retries included. Default: the cluster's `requestTimeoutMs`. */
+  /**
+   * How long to try, retries included. Default: the cluster's `requestTimeoutMs`. A call that is fenced by a lease of
+   * this client waits as long as the lease is valid instead, and then rejects with `LeaseLostError`.
+   */
   readonly timeoutMs?: number;
 }
 

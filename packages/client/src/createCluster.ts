@@ -8,6 +8,7 @@ import type { ResolvedClientOptions } from "./clientOptions.ts";
 import type { Cluster, ClusterStatus, MemberList, RequestOptions } from "./cluster.ts";
 import { clusterStatus, type StatusReply } from "./clusterStatus.ts";
 import type { ConnectionLimits } from "./connection.ts";
+import { FencedCalls } from "./fencedCalls.ts";
 import { keyValueStore, patienceOptions } from "./kv.ts";
 import { leaseStore } from "./leaseStore.ts";
 import { clusterMembers, type JoinRequest, requestJoin } from "./members.ts";
@@ -97,10 +98,11 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
 
   const seen = new Observed({ caller, router, sessions });
   const asking = { calls, caller, requestTimeoutMs };
-  const kv = keyValueStore({ ...asking, writer, watches });
+  const fenced = new FencedCalls(clock, requestTimeoutMs);
+  const kv = keyValueStore({ ...asking, fenced, writer, watches });
   const cluster: ClientCluster = {
     kv,
-    lease: leaseStore({ ...asking, router, sessions, writer, kv, counts: seen.leases }),
+    lease: leaseStore({ ...asking, fenced, router, sessions, writer, kv, counts: seen.leases }),
     ...recipesOf(() => cluster, seen.works),
     members: clusterMembers(asking),
     sessions: clusterSessions(asking),

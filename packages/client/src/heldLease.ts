@@ -147,7 +147,7 @@ export class HeldLease implements Lease, SessionMember {
     try {
       await this.#acts.proclaim(this, data, taken("lease.proclaim", options));
     } catch (error) {
-      throw error instanceof LeaseLostError ? (this.#loss ?? error) : error;
+      throw error instanceof LeaseLostError && error.outcome === "none" ? (this.#loss ?? error) : error;
     }
   }
 

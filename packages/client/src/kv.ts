@@ -18,7 +18,9 @@ import type {
   WriteOptions,
 } from "./cluster.ts";
 import { ConflictError } from "./conflictError.ts";
+import type { FencedCalls } from "./fencedCalls.ts";
 import { StaleTermError } from "./fencing/staleTermError.ts";
+import type { HeldLease } from "./heldLease.ts";
 import { CompactedError } from "./historyErrors.ts";
 import { cursorAfter, rangeFrom, rangeOf, requireListOptions } from "./keySets.ts";
 import { leaseName } from "./leasePlan.ts";
@@ -26,6 +28,7 @@ import { taken } from "./optionNames.ts";
 import type { Calls, Patience, PatienceOptions } from "./patience.ts";
 import {
   type ByteString,
+  type Command,
   type CommandResult,
   type Condition,
   type Consistency,
@@ -43,7 +46,7 @@ import { transactionBuilder } from "./transaction.ts";
 import { encodeValue, keyBytes, keyValueOf, shown } from "./values.ts";
 import type { Watches } from "./watches.ts";
 import type { WatchOptions } from "./watching.ts";
-import { unexpected, type Writer } from "./writer.ts";
+import { type Executed, unexpected, type Writer } from "./writer.ts";
 
 /** What every request of a cluster object needs. */
 export interface AskPorts {
@@ -55,6 +58,7 @@ export interface AskPorts {
 export interface StorePorts extends AskPorts {
   readonly writer: Writer;
   readonly watches: Watches;
+  readonly fenced: FencedCalls;
 }
 
 const reading: CallPolicy = { target: "home", resend: "always", hasEffect: false };
@@ -98,9 +102,7 @@ async function transact(
   transaction: Transaction,
   options: RequestOptions,
 ): Promise<Extract<CommandResult, { readonly kind: "transacted" }>> {
-  const { result, earlierUnanswered } = await run(ports, options, (patience) =>
-    ports.writer.execute(transaction, patience),
-  );
+  const { result, earlierUnanswered } = await write(ports, transaction, options);
   if (result.kind === "transacted") return result;
   throw unexpected(result, earlierUnanswered);
 }
@@ -143,12 +145,8 @@ async function put(
   const target = keyBytes(key, "key");
   const condition = conditionOf(options);
   const { bytes, format } = encodeValue(value);
-  const { result, earlierUnanswered } = await run(ports, options, (patience) =>
-    ports.writer.execute(
-      { kind: "put", key: target, value: bytes, format, condition, ...guardOf(options) },
-      patience,
-    ),
-  );
+  const command: Command = { kind: "put", key: target, value: bytes, format, condition, ...guardOf(options) };
+  const { result, earlierUnanswered } = await write(ports, command, options);
   if (result.kind === "put") return { revision: result.revision };
   if (result.kind === "conflict") throw conflict(target, condition, result.modRevision);
   if (result.kind === "staleFence") throw stale(options, result.term);
@@ -168,9 +166,8 @@ async function remove(
       "A delete with ifAbsent could never delete anything; leave it out.",
     );
   }
-  const { result, earlierUnanswered } = await run(ports, options, (patience) =>
-    ports.writer.execute({ kind: "delete", key: target, condition, ...fenceOf(options) }, patience),
-  );
+  const command: Command = { kind: "delete", key: target, condition, ...fenceOf(options) };
+  const { result, earlierUnanswered } = await write(ports, command, options);
   if (result.kind === "deleted") return { revision: result.revision, deleted: result.existed };
   if (result.kind === "conflict") throw conflict(target, condition, result.modRevision);
   if (result.kind === "staleFence") throw stale(options, result.term);
@@ -234,8 +231,29 @@ async function read(
   throw new CompactedError(`the read was of revision ${revision}`, answered.body.floor);
 }
 
+function write(ports: StorePorts, command: Command, options: RequestOptions): Promise<Executed> {
+  const leases = ports.fenced.leasesOf(command);
+  return runFenced(ports, leases, options, (call) =>
+    ports.writer.execute(command, call, leases[0]?.facts.session.id),
+  );
+}
+
+/** Runs a call that depends on `leases`. Without an explicit timeout, it waits as long as all of them are valid. */
+export function runFenced<T>(
+  ports: AskPorts & Pick<StorePorts, "fenced">,
+  leases: readonly HeldLease[],
+  options: RequestOptions,
+  body: (call: Patience) => Promise<T>,
+): Promise<T> {
+  const areHeld = leases.length > 0 && leases.every((lease) => !lease.isOver);
+  if (!areHeld || options.timeoutMs !== undefined) return run(ports, options, body);
+  return run(ports, { ...options, timeoutMs: maxRequestTimeoutMs }, (call) =>
+    ports.fenced.whileHeld(leases, call, body),
+  );
+}
+
 function run<T>(
-  ports: StorePorts,
+  ports: AskPorts,
   options: RequestOptions,
   body: (patience: Patience) => Promise<T>,
 ): Promise<T> {

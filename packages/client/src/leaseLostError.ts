@@ -28,7 +28,7 @@ export type LossReason =
  * Code `LEASE_LOST`. The loss is final: stop the work, and acquire the lease again to continue.
  *
  * If the call had already started a work function, the outcome is `unknown`, and `cause` is any other error that the
- * function threw. Otherwise the outcome is `none`.
+ * function threw. The outcome is also `unknown` for a fenced write in flight. Otherwise it is `none`.
  */
 export class LeaseLostError extends QuorateError {
   readonly lease: string;

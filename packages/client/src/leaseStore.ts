@@ -3,9 +3,10 @@ import { afterEffect, QuorateError } from "@quorate/raft";
 import { backoffMs } from "./backoff.ts";
 import { type Answer, type CallPolicy, senseless } from "./caller.ts";
 import type { KeyValueStore, RequestOptions } from "./cluster.ts";
+import type { FencedCalls } from "./fencedCalls.ts";
 import { StaleTermError } from "./fencing/staleTermError.ts";
 import type { HeldLease, LeaseActs } from "./heldLease.ts";
-import { type AskPorts, patienceOptions } from "./kv.ts";
+import { type AskPorts, patienceOptions, runFenced } from "./kv.ts";
 import type {
   BreakOptions,
   CandidateOptions,
@@ -46,6 +47,7 @@ export interface LeaseStorePorts extends AskPorts {
   readonly writer: Writer;
   readonly kv: KeyValueStore;
   readonly counts: LeaseCounts;
+  readonly fenced: FencedCalls;
 }
 
 const reading: CallPolicy = { target: "home", resend: "always", hasEffect: false };
@@ -54,11 +56,11 @@ const pauses = { firstMs: 50, factor: 2, capMs: 1_000 };
 const checkpointPrefix = "quorate/checkpoint/";
 
 export function leaseStore(ports: LeaseStorePorts): LeaseStore {
-  const { sessions, calls, router } = ports;
+  const { sessions, calls, router, fenced, counts } = ports;
   const acquirer =
     sessions === undefined
       ? undefined
-      : new LeaseAcquirer({ calls, router, sessions, acts: actsOf(ports), counts: ports.counts });
+      : new LeaseAcquirer({ calls, router, sessions, acts: actsOf(ports), counts, fenced });
   const able = (): LeaseAcquirer => {
     if (acquirer !== undefined) return acquirer;
     throw new QuorateError(
@@ -100,7 +102,7 @@ function actsOf(ports: LeaseStorePorts): LeaseActs {
     async proclaim(lease, data, options) {
       const { bytes, format } = leaseData(data);
       const command: Command = { kind: "describeLease", lease: leaseAt(lease), data: bytes, format };
-      const executed = await run(ports, options, (patience) =>
+      const executed = await runFenced(ports, [lease], options, (patience) =>
         lease.facts.session.execute(command, patience),
       );
       if (executed === undefined || executed.result.kind === "leaseNotHeld")
@@ -110,15 +112,21 @@ function actsOf(ports: LeaseStorePorts): LeaseActs {
     async checkpoint(lease, data, options) {
       await ports.kv.put(checkpointPrefix + lease.name, data, { ...options, fence: lease });
     },
-    lastCheckpoint: async (lease, options) =>
-      (await ports.kv.get(checkpointPrefix + lease.name, options))?.value,
+    async lastCheckpoint(lease, options) {
+      const key = keyBytes(checkpointPrefix + lease.name, "key");
+      const { body } = await runFenced(ports, [lease], options, (call) =>
+        ports.caller.call({ kind: "get", key, consistency: "linearizable" }, reading, call),
+      );
+      if (body.kind !== "got") throw senseless("a read", body, "none");
+      return body.pair === undefined ? undefined : decodeValue(body.pair);
+    },
   };
 }
 
 /** Waits no longer than it can be held. */
 async function renew(ports: LeaseStorePorts, lease: HeldLease, options: RequestOptions): Promise<void> {
   const { signal } = lease;
-  await run(ports, options, async (patience) => {
+  await runFenced(ports, [lease], options, async (patience) => {
     // Not `AbortSignal.any`: what that makes of a signal which lives for long is never forgotten by it in Node.js 20.
     const end = (): void => patience.end({ kind: "aborted", reason: signal.reason });
     signal.addEventListener("abort", end, { once: true });

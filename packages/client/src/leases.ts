@@ -11,6 +11,7 @@
 import { afterEffect, QuorateError } from "@quorate/raft";
 import { backoffMs } from "./backoff.ts";
 import type { ClientSession } from "./clientSession.ts";
+import type { FencedCalls } from "./fencedCalls.ts";
 import { HeldLease, type LeaseActs } from "./heldLease.ts";
 import { patienceOptions } from "./kv.ts";
 import type { Lease, LeaseOptions } from "./leaseApi.ts";
@@ -30,6 +31,7 @@ export interface LeasePorts {
   readonly sessions: Session;
   readonly acts: LeaseActs;
   readonly counts: LeaseCounts;
+  readonly fenced: FencedCalls;
 }
 
 type Attempt = HeldLease | "unavailable" | "again";
@@ -66,6 +68,7 @@ export class LeaseAcquirer {
         if (attempt === "unavailable") return undefined;
         if (attempt !== "again") {
           this.#ports.counts.taken(attempt);
+          this.#ports.fenced.add(attempt);
           return attempt;
         }
         const { clock, random } = this.#ports.router;

@@ -33,6 +33,7 @@ export class Session implements Writer {
   readonly #losses: SessionLossReporter;
   /** The one for writes, and those of leases: all that are open, and those whose end the cluster is yet to be told. */
   readonly #sessions: Set<ClientSession> = new Set();
+  readonly #openById: Map<number, ClientSession> = new Map();
   #current: ClientSession | undefined;
   #opening: Promise<ClientSession> | undefined;
   readonly #own: Set<Patience> = new Set();
@@ -76,14 +77,27 @@ export class Session implements Writer {
     return this.#ports.caller.ended(patience, false);
   }
 
-  async execute(command: Command, patience: Patience): Promise<Executed> {
+  async execute(command: Command, patience: Patience, leaseSession?: number): Promise<Executed> {
     for (;;) {
-      const session = await this.opened(patience);
+      const shared = await this.opened(patience);
+      const session = this.#fencedSession(command, leaseSession) ?? shared;
       const executed = await session?.execute(command, patience);
       if (session === undefined || executed === undefined) continue;
       this.#losses.recordWrite(command, executed.result, session.hasEnded);
       return executed;
     }
+  }
+
+  /**
+   * Returns the session of the command's fence if that can outlive the shared session. The shared session could
+   * otherwise expire in an outage, and fail the write while its lease is still valid.
+   */
+  #fencedSession(command: Command, id: number | undefined): ClientSession | undefined {
+    const session = id === undefined ? undefined : this.#openById.get(id);
+    if (session === undefined || session.options.ttlMs <= this.ttlMs / 2) return undefined;
+    const ops = command.kind === "transaction" ? [...command.onSuccess, ...command.onFailure] : [command];
+    // A key is attached to the session that writes it.
+    return ops.some((op) => "attached" in op) ? undefined : session;
   }
 
   /** Ends the sessions, within their bound. Never rejects. */
@@ -165,6 +179,7 @@ export class Session implements Writer {
       clusterId,
       onEnd: (why) => {
         if (why !== "released") this.#expiredCount += 1;
+        this.#openById.delete(session.id);
         if (this.#current !== session) return;
         this.#current = undefined;
         if (why !== "released") this.#losses.report(session.id, why);
@@ -172,6 +187,7 @@ export class Session implements Writer {
       onSettled: () => this.#sessions.delete(session),
     });
     this.#sessions.add(session);
+    this.#openById.set(session.id, session);
     this.#openedCount += 1;
     return session;
   }

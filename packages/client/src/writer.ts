@@ -18,8 +18,8 @@ export interface Executed {
 }
 
 export interface Writer {
-  /** Rejects where the command got no answer, or may not be sent again. */
-  execute(command: Command, patience: Patience): Promise<Executed>;
+  /** Rejects where the command got no answer, or may not be sent again. `leaseSession` holds its fence. */
+  execute(command: Command, patience: Patience, leaseSession?: number): Promise<Executed>;
   /** Never rejects. */
   close(): Promise<void>;
 }

@@ -69,7 +69,7 @@ export async function doOnce<Result extends Json>(
     cluster,
     lease,
     async (held) => {
-      const meanwhile = await recorded();
+      const meanwhile = await (request.timeoutMs === undefined ? retryWhileHeld(held, recorded) : recorded());
       if (meanwhile !== undefined) return meanwhile;
       await cluster.kv.put(record, { state: "started" }, { ...request, fence: held });
       const result = await held.run(work).catch(async (error: unknown) => {
@@ -103,5 +103,17 @@ async function recordResult(
       await kv.put(record, { state: "done" }, options);
     }
     throw error;
+  }
+}
+
+/** A read takes no fence, so it is repeated after each timeout as long as the lease is valid. */
+async function retryWhileHeld<T>(lease: Lease, read: () => Promise<T>): Promise<T> {
+  for (;;) {
+    try {
+      return await read();
+    } catch (error) {
+      if (!(error instanceof QuorateError) || error.code !== "TIMED_OUT") throw error;
+      lease.check();
+    }
   }
 }
