@@ -122,6 +122,7 @@ describe("a command under a lease", () => {
     try {
       await until("the worker exits", () => !isRunning(worker), { withinMs: 5_000 });
     } finally {
+      if (isRunning(worker)) process.kill(worker, "SIGKILL");
       lease.lose();
       await running;
     }

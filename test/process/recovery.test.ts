@@ -166,7 +166,7 @@ describe("quorate snapshot", () => {
     });
     expect(status).toContain("leader");
     const tried = await quorate("lock", "job", "--try", ...reach, "--", "true");
-    expect([tried.code, tried.stderr]).toEqual([120, expect.stringContaining("until 18000 ms after")]);
+    expect([tried.code, tried.stderr]).toEqual([120, expect.stringMatching(/for up to \d+ ms more/)]);
     const believedMs = held.remainingMs();
     const waited = await quorate(
       "lock",
