@@ -68,6 +68,8 @@ export const diskStrikes: Strikes<DiskFault["kind"]> = {
     const host = cluster.host(node);
     const other = cluster.host(from);
     if (host === other || host.directory.isEmpty || other.directory.isEmpty || host.isForeign) return;
+    // The directory that `other` has borrowed may be this host's own.
+    if (other.isForeign) return;
     cluster.lend(host, other);
     cluster.start(host);
     later(forMs, () => {
