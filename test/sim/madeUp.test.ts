@@ -1,5 +1,5 @@
 /** Invariants over made-up messages and states, where no core could be brought to break them by itself. */
-import type { Event, Heartbeat, MemberId, PeerMessage, RaftState } from "@quorate/raft";
+import type { Event, Heartbeat, LogStore, MemberId, PeerMessage, Persist, RaftState } from "@quorate/raft";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { calmCluster, leaderOf, operateFor, verdict } from "./scenarios.ts";
@@ -85,5 +85,23 @@ describe("what a leader knows of a follower", () => {
     peer.match = (peer.match - 1) as typeof peer.match;
     observer.stepped?.(state, answer as unknown as Event, 0);
     expect(verdict(simulation)).toMatch(/^index order: .* entries of .* to be equal, and now/);
+  });
+});
+
+describe("a copy of a committed entry", () => {
+  it("may be truncated only in a term before the one that committed it", () => {
+    const truncateInTerm = (term: number): string => {
+      const simulation = sim.openSimulation({ seed: 1, nodes: 3, layer: "raft" });
+      const { checks } = simulation.cluster;
+      const member = checks.history.of(one);
+      const entry = { index: 1, term: 1, hash: 7 };
+      member.log = [entry];
+      checks.history.committed.push({ ...entry, commitTerm: 3 });
+      const log = { write: () => new Promise(() => {}) } as unknown as LogStore;
+      void checks.log(log, member).write({ term, truncateFrom: 1, entries: [] } as unknown as Persist);
+      return verdict(simulation);
+    };
+    expect(truncateInTerm(2)).toBe("nothing violated");
+    expect(truncateInTerm(3)).toMatch(/^commit agreement/);
   });
 });
