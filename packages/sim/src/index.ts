@@ -59,7 +59,7 @@ export type { Assembly, RunningNode } from "./cluster/assembly.ts";
 export { SimulatedCluster, SimulatedHost } from "./cluster/cluster.ts";
 export type { Fault, FaultKind, PartitionShape, ScheduledFault } from "./faults/fault.ts";
 export type { Damage, FaultyCluster, FaultyHost } from "./faults/faultyCluster.ts";
-export { faultKinds } from "./faults/kinds.ts";
+export { faultKinds, type ReplacementKind, replacementKinds } from "./faults/kinds.ts";
 export {
   type NamedProfile,
   namedProfiles,

@@ -12,6 +12,7 @@ import type { Profile } from "./faults/profile.ts";
 import type { Violation } from "./invariants/history.ts";
 import { checkLiveness } from "./liveness/liveness.ts";
 import { checkRecovery } from "./liveness/recovery.ts";
+import { checkReplacements } from "./replacement/replacement.ts";
 import { requireSimulationOptions } from "./requirements.ts";
 import { type Schedule, scheduleVersion } from "./schedule/schedule.ts";
 import { type FaultySimulation, openSimulation, runFor, type WorldOptions } from "./simulation.ts";
@@ -79,6 +80,7 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   if (history.violations.length === 0 && recovers) await check(simulation);
   const checkedOperations = history.violations.length === 0 ? (simulation.workload.checkHistory?.() ?? 0) : 0;
   const { seed, nodes, layer = settings.machine === undefined ? "store" : "raft" } = settings;
+  if (history.violations.length === 0 && recovers && layer === "store") await checkReplacements(simulation);
   const version: typeof scheduleVersion = scheduleVersion;
   const faults = simulation.nemesis.struck;
   const schedule = { version, seed, nodes, layer, profile, durationMs, recovers, faults, operations };

@@ -10,7 +10,13 @@ import { coreProfile } from "./core/coreFaults.ts";
 import { CoreWorkload } from "./core/coreWorkload.ts";
 import type { FaultyCluster } from "./faults/faultyCluster.ts";
 import { Nemesis } from "./faults/nemesis.ts";
-import { drawLeaseClients, drawProfile, drawSnapshots, type Profile } from "./faults/profile.ts";
+import {
+  drawLeaseClients,
+  drawProfile,
+  drawSnapshots,
+  generateReplacements,
+  type Profile,
+} from "./faults/profile.ts";
 import { Checks } from "./invariants/checks.ts";
 import { History } from "./invariants/history.ts";
 import type { Layer } from "./layer.ts";
@@ -86,7 +92,14 @@ export function openSimulation(options: WorldOptions): FaultySimulation {
   const followsPromises = layer !== "core";
   const world = new World(seed, { keptLines, followsPromises, ...(onLine === undefined ? {} : { onLine }) });
   const leaseClients = drawLeaseClients(world.chance("lease clients"));
-  const chosen: Profile = { leaseClients, ...drawProfile(world.chance("profile")), ...options.profile };
+  const replacements =
+    options.profile?.faults === undefined ? generateReplacements(world.chance("replacements")) : [];
+  const chosen: Profile = {
+    leaseClients,
+    replacements,
+    ...drawProfile(world.chance("profile")),
+    ...options.profile,
+  };
   const given = {
     ...chosen,
     options: { ...drawSnapshots(world.chance("snapshots"), chosen), ...chosen.options },

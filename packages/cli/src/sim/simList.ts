@@ -4,11 +4,12 @@ import { textTable } from "../textTable.ts";
 
 type Catalogue = Pick<
   typeof Sim,
-  "namedProfiles" | "faultKinds" | "invariants" | "requiredMarks" | "seedsForMarks"
+  "namedProfiles" | "faultKinds" | "replacementKinds" | "invariants" | "requiredMarks" | "seedsForMarks"
 >;
 
 export function listLines(sim: Catalogue, asJson: boolean): readonly string[] {
-  const { faultKinds, invariants, requiredMarks, seedsForMarks } = sim;
+  const faultKinds = { ...sim.faultKinds, ...sim.replacementKinds };
+  const { invariants, requiredMarks, seedsForMarks } = sim;
   const profiles = Object.fromEntries(
     Object.entries(sim.namedProfiles).map(([name, { about }]) => [name, about]),
   );

@@ -33,3 +33,12 @@ export const faultKinds: Readonly<Record<FaultKind, string>> = {
     "nodes join, leave, are promoted, demoted and replaced, several at once, the leader killed in between",
   wipe: "the next start finds an empty directory",
 };
+
+export type ReplacementKind = "restoreBackup" | "recoverCluster" | "wipeCluster";
+
+/** Faults that replace the whole cluster while its clients keep running. See `Profile.replacements`. */
+export const replacementKinds: Readonly<Record<ReplacementKind, string>> = {
+  restoreBackup: "all nodes are destroyed, and a backup is restored at the same addresses",
+  recoverCluster: "all nodes stop, and a new cluster is recovered from the directory of one node",
+  wipeCluster: "all nodes lose their disks and bootstrap an empty cluster",
+};

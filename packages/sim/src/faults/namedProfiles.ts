@@ -18,6 +18,7 @@ export const profileNames = [
   "membership",
   "churn",
   "leases",
+  "restores",
 ] as const;
 
 export type ProfileName = (typeof profileNames)[number];
@@ -116,6 +117,15 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
       spares: 2,
       snapshotless: 0,
       meanFaultGapMs: 200,
+    },
+  },
+  restores: {
+    about:
+      "the cluster is wiped, restored twice from one backup and recovered while its clients keep running",
+    profile: {
+      ...calmProfile,
+      meanOperationGapMs: 200,
+      replacements: ["wipeCluster", "restoreBackup", "restoreBackup", "recoverCluster"],
     },
   },
   leases: {

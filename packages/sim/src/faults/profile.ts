@@ -6,6 +6,7 @@ import type { RaftOptions } from "@quorate/raft";
 import { calmWire, type HealMode, type WireTemper } from "../network/paths.ts";
 import type { Chance } from "../world/chance.ts";
 import type { FaultKind } from "./fault.ts";
+import { type ReplacementKind, replacementKinds } from "./kinds.ts";
 
 export interface Profile {
   readonly wire: WireTemper;
@@ -18,6 +19,8 @@ export interface Profile {
   readonly spares: number;
   /** Clients of the store that take leases, 0 to 3. Left out: 0. */
   readonly leaseClients?: number;
+  /** Whole-cluster faults, injected in this order after the liveness phase. Store layer only. Default: none. */
+  readonly replacements?: readonly ReplacementKind[];
   readonly meanFaultGapMs: number;
   /** Faults strike from the beginning, the founding of the cluster included. */
   readonly faultsAtBirth: boolean;
@@ -107,6 +110,12 @@ export function drawProfile(chance: Chance): Profile {
   // Drawn last, so that the rest is as it was before there were snapshots.
   if (chance.happens(0.75)) faults.rotSnapshot = everyFault.rotSnapshot;
   return { ...drawn, faults, spares };
+}
+
+/** Returns two random replacements for one run in five, and none for the others. */
+export function generateReplacements(random: Chance): readonly ReplacementKind[] {
+  const kinds = Object.keys(replacementKinds) as ReplacementKind[];
+  return random.happens(0.2) ? [random.pick(kinds), random.pick(kinds)] : [];
 }
 
 /** In every second run nobody takes leases. Drawn apart, so that the other half is what it would be without them. */

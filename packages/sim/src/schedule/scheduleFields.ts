@@ -3,6 +3,7 @@
  * without its fields here does not compile.
  */
 import { clientCutDirections, type FaultKind, partitionShapes, soleActions } from "../faults/fault.ts";
+import { replacementKinds } from "../faults/kinds.ts";
 import type { Profile } from "../faults/profile.ts";
 import { everyFault } from "../faults/profile.ts";
 import { memberPhases, snapshotPhases } from "../invariants/history.ts";
@@ -190,6 +191,10 @@ export const profileChecks: Readonly<Record<keyof Profile, Check>> = {
   faults: numbers(Object.keys(everyFault)),
   spares: between(0, 2),
   leaseClients: between(0, 3),
+  replacements: (value) =>
+    Array.isArray(value) && value.every((kind) => Object.hasOwn(replacementKinds, kind))
+      ? undefined
+      : `a list of ${Object.keys(replacementKinds).join(", ")}`,
   meanFaultGapMs: lengthMs,
   faultsAtBirth: switched,
   meanOperationGapMs: lengthMs,

@@ -26,6 +26,8 @@ export class World {
   readonly trace: Trace;
   readonly paths: Paths;
   readonly network: SimulatedNetwork;
+  /** The processes that are alive. */
+  readonly processes: Set<SimulatedProcess> = new Set();
   /** Events that have happened. */
   events = 0;
   /**
@@ -58,7 +60,10 @@ export class World {
 
   /** A process whose clock starts anywhere: nothing may compare the times of two. */
   process(name: string): SimulatedProcess {
-    return new SimulatedProcess(name, this.timeline, this.origins.below(1_000_000), this.clockBound);
+    const created = new SimulatedProcess(name, this.timeline, this.origins.below(1_000_000), this.clockBound);
+    this.processes.add(created);
+    created.atDeath(() => this.processes.delete(created));
+    return created;
   }
 
   /** Lets things happen until `untilMs`, or until `isDone` after an event. */

@@ -1,0 +1,236 @@
+/**
+ * The last phase of a run: a cluster is destroyed and replaced at the same addresses while its clients keep running.
+ *
+ * The Raft invariants describe one cluster, so this phase starts its own nodes and has its own checker. It runs the
+ * shipped node, client and restore code.
+ */
+import {
+  type AssembledNode,
+  assembleNode,
+  bearNewCluster,
+  replayLog,
+  type StoreAt,
+} from "@quorate/kv/internal";
+import { restoreContent, viewOf, writeContent } from "@quorate/kv/machine";
+import type { LogStore, NodeId } from "@quorate/raft";
+import { openLog } from "@quorate/storage/internal";
+import { traceLogger } from "../cluster/assembly.ts";
+import { SimulatedDirectory } from "../disk/directory.ts";
+import { calmTemper, openDirectory } from "../disk/stores.ts";
+import type { ReplacementKind } from "../faults/kinds.ts";
+import type { History } from "../invariants/history.ts";
+import { addressOf } from "../network/network.ts";
+import { type FaultySimulation, runFor } from "../simulation.ts";
+import type { Chance } from "../world/chance.ts";
+import type { SimulatedProcess } from "../world/process.ts";
+import type { World } from "../world/world.ts";
+import { type Generation, ReplacementChecker } from "./checker.ts";
+import { Survivor } from "./survivor.ts";
+
+const names = ["ra", "rb", "rc"] as NodeId[];
+const peers = Object.fromEntries(names.map((name) => [name, addressOf(name)]));
+/** The wall clock at virtual time 0. */
+const epochMs = 1_800_000_000_000;
+/** Covers the grace period of 15 s, reconnecting, and one turn at the lease for each client. */
+const progressWithinMs = 60_000;
+
+interface Host {
+  readonly name: NodeId;
+  readonly directory: SimulatedDirectory;
+  readonly process: SimulatedProcess;
+  node?: AssembledNode;
+}
+
+/** Injects the profile's `replacements` in order, and records violations in the simulation's history. */
+export async function checkReplacements({ world, history, profile }: FaultySimulation): Promise<void> {
+  const { replacements = [] } = profile;
+  if (replacements.length === 0) return;
+  // Pausing costs no events and leaves the recorded state of the first cluster as it is.
+  for (const process of world.processes) process.pause();
+  const phase = new ReplacementPhase(world, history);
+  await phase.replace("wipeCluster");
+  for (const kind of replacements) {
+    if (history.violations.length > 0) return;
+    world.trace.note("##", kind);
+    history.mark(`fault ${kind}`);
+    await phase.replace(kind);
+  }
+}
+
+class ReplacementPhase {
+  readonly #world: World;
+  readonly #history: History;
+  readonly #random: Chance;
+  readonly #checker: ReplacementChecker;
+  readonly #clients: readonly Survivor[];
+  #hosts: readonly Host[] = [];
+  #generation: Generation | undefined;
+  /** Loads the only backup. Every restore uses it, so the restored clusters reuse the same log indexes. */
+  #backup: (() => StoreAt) | undefined;
+
+  constructor(world: World, history: History) {
+    this.#world = world;
+    this.#history = history;
+    this.#random = world.chance("replacement");
+    this.#checker = new ReplacementChecker(history);
+    this.#clients = ["s1", "s2", "s3"].map(
+      (name) => new Survivor(world, this.#checker, name, Object.values(peers)),
+    );
+  }
+
+  async replace(kind: ReplacementKind): Promise<void> {
+    const random = this.#random;
+    if (this.#generation !== undefined) await this.#destroy(this.#generation);
+    const generation: Generation = {
+      number: (this.#generation?.number ?? 0) + 1,
+      hasGracePeriod: kind !== "wipeCluster" && random.happens(0.2),
+      keepsTermOrder: kind !== "wipeCluster" || random.happens(0.3),
+      destroyedMs: Number.POSITIVE_INFINITY,
+    };
+    this.#generation = generation;
+    this.#create(kind, generation).catch((error: unknown) => this.#stopped(error));
+    const lagging = (): string[] =>
+      [
+        ...this.#clients.filter(({ last }) =>
+          [last.write, last.event, last.grant].some((one) => one !== generation),
+        ),
+        ...this.#hosts.filter(({ node }) => node === undefined || node.host.store.revision === 0),
+      ].map(({ name }) => name);
+    if (await this.#run(progressWithinMs, () => lagging().length === 0)) this.#backup ??= this.#save();
+    else if (this.#history.violations.length === 0) {
+      this.#history.fail(
+        "liveness",
+        `${lagging().join(", ")} made no progress for ${progressWithinMs} ms after ${kind}`,
+      );
+    }
+  }
+
+  #run(durationMs: number, isDone: () => boolean = () => false): Promise<boolean> {
+    return runFor({ world: this.#world, history: this.#history }, durationMs, () => {
+      this.#checker.checkLeases();
+      return isDone();
+    });
+  }
+
+  #save(): () => StoreAt {
+    const { host, raft } = this.#random.pick(this.#hosts.flatMap(({ node }) => node ?? []));
+    const chunks = Array.from(writeContent(viewOf(host.store)), (chunk) => chunk.slice());
+    const { appliedIndex: index, term } = raft.status();
+    return () => {
+      const restoration = restoreContent();
+      for (const chunk of chunks) restoration.add(chunk);
+      return { store: restoration.finish(), boundary: { index, term } };
+    };
+  }
+
+  async #destroy(generation: Generation): Promise<void> {
+    const { network, timeline } = this.#world;
+    const random = this.#random;
+    // Lost responses leave writes in flight. A client that returns late finds its session id in use.
+    for (const client of this.#clients.filter(() => random.happens(0.5))) {
+      for (const name of names) network.cut(name, client.name);
+      timeline.schedule(random.between(300, 2_000), undefined, () => {
+        for (const name of names) network.heal(name, client.name);
+      });
+    }
+    await this.#run(random.between(1, 300));
+    for (const { process } of this.#hosts) {
+      process.kill();
+      network.processEnded(process, random.happens(0.2));
+    }
+    generation.destroyedMs = timeline.nowMs;
+    await this.#run(random.between(1, 300));
+  }
+
+  async #create(kind: ReplacementKind, generation: Generation): Promise<void> {
+    const world = this.#world;
+    const previous = this.#hosts;
+    const now = new Date(epochMs + world.timeline.nowMs);
+    this.#hosts = names.map((name) => ({
+      name,
+      directory: new SimulatedDirectory(this.#random),
+      process: world.process(name),
+    }));
+    if (kind === "wipeCluster") {
+      const minRevision = generation.keepsTermOrder ? now.getTime() * 1_000 : 0;
+      await Promise.all(this.#hosts.map((host) => this.#start(host, generation, { peers, minRevision })));
+      return;
+    }
+    const from =
+      kind === "restoreBackup" ? this.#backup?.() : await this.#replay(this.#random.pick(previous));
+    if (from === undefined) throw new Error(`There is no store for ${kind}.`);
+    const first = this.#random.pick(this.#hosts);
+    const address = addressOf(first.name);
+    const log = await this.#open(first);
+    await bearNewCluster(log, this.#random, from, { address, now, grantsAtOnce: !generation.hasGracePeriod });
+    await log.close();
+    const via = { endpoints: [address], votes: true };
+    await Promise.all(
+      this.#hosts.map((host) =>
+        this.#start(host, generation, host === first ? { peers: undefined } : { peers: undefined, via }),
+      ),
+    );
+  }
+
+  async #replay(host: Host): Promise<StoreAt | undefined> {
+    const log = await this.#open({ ...host, process: this.#world.process("recover") });
+    const { standing } = log;
+    return standing.kind === "born" ? replayLog(log, standing.restored) : undefined;
+  }
+
+  #open({ name, directory, process }: Host): Promise<LogStore> {
+    const { timeline, trace } = this.#world;
+    const stores = openDirectory(
+      { timeline, trace, chance: this.#random },
+      process,
+      directory,
+      calmTemper(0.5),
+    );
+    return openLog({ ...stores, nodeId: name, random: this.#random });
+  }
+
+  async #start(
+    host: Host,
+    generation: Generation,
+    options: Pick<Parameters<typeof assembleNode>[1], "peers" | "via" | "minRevision">,
+  ): Promise<void> {
+    const { name, process } = host;
+    host.node = await assembleNode(
+      {
+        log: await this.#open(host),
+        network: this.#world.network.portOf(process, name),
+        clock: process.clock,
+        random: this.#random,
+        logger: traceLogger(this.#world, name),
+        wrap: {
+          transport: (transport) => transport,
+          machine: ({ machine, store }) => ({
+            ...machine,
+            apply: (entry) => {
+              const result = machine.apply(entry);
+              this.#checker.applied(generation, entry, store);
+              return result;
+            },
+          }),
+        },
+      },
+      {
+        ...options,
+        id: name,
+        listen: addressOf(name),
+        raft: { heartbeatMs: 50, electionTimeoutMinMs: 150, electionTimeoutMaxMs: 300 },
+        client: { requestTimeoutMs: 2_000, sessionTtlMs: 5_000, session: false },
+        pid: generation.number,
+      },
+    );
+    host.node.node.closed.catch((error: unknown) => this.#stopped(error));
+  }
+
+  #stopped(error: unknown): void {
+    this.#history.fail(
+      "no unexpected stop",
+      `a node of a replacement cluster failed: ${String(error)}`,
+      error,
+    );
+  }
+}

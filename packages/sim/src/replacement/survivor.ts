@@ -1,0 +1,97 @@
+/** A client that keeps writing, watching and competing for a lease while its cluster is replaced. */
+import type { Cluster, Lease } from "@quorate/client";
+import { createCluster } from "@quorate/client/internal";
+import { QuorateError } from "@quorate/raft";
+import { traceLogger } from "../cluster/assembly.ts";
+import type { Chance } from "../world/chance.ts";
+import type { World } from "../world/world.ts";
+import { contendedLease, type Generation, type ReplacementChecker, survivorTtlMs } from "./checker.ts";
+
+const prefix = "survivor/";
+
+export class Survivor {
+  readonly name: string;
+  /** The generation of the last acknowledged write, watch event and lease grant. */
+  readonly last: Partial<Record<"write" | "event" | "grant", Generation | undefined>> = {};
+  readonly #cluster: Cluster;
+  readonly #checker: ReplacementChecker;
+  readonly #random: Chance;
+  #serial = 0;
+  /** Kept after it is lost, so that the client also sends stale fences. */
+  #fence: { readonly holder: string; readonly lease: Lease } | undefined;
+
+  constructor(world: World, checker: ReplacementChecker, name: string, endpoints: readonly string[]) {
+    const process = world.process(name);
+    const random = world.chance(`survivor ${name}`);
+    this.name = name;
+    this.#checker = checker;
+    this.#random = random;
+    this.#cluster = createCluster(
+      {
+        network: world.network.portOf(process, name),
+        clock: process.clock,
+        random,
+        logger: traceLogger(world, name),
+      },
+      { endpoints, requestTimeoutMs: random.pick([500, 5_000]), sessionTtlMs: survivorTtlMs, session: true },
+    );
+    void this.#repeat(() => this.#write());
+    void this.#repeat(() => this.#hold());
+    void this.#repeat(() => this.#watch());
+  }
+
+  /** Errors are expected while no cluster runs. A client that keeps failing violates the progress check. */
+  async #repeat(step: () => Promise<void>): Promise<void> {
+    for (;;) {
+      await this.#sleep(300);
+      await step().catch((error: unknown) => {
+        if (!(error instanceof QuorateError)) throw error;
+      });
+    }
+  }
+
+  #sleep(maxMs: number): Promise<void> {
+    return new Promise((resolve) => this.#cluster.clock.after(this.#random.between(1, maxMs), resolve));
+  }
+
+  #nextId(): string {
+    this.#serial += 1;
+    return `${this.name}-${this.#serial}`;
+  }
+
+  async #write(): Promise<void> {
+    const key = prefix + this.#nextId();
+    const fence = this.#random.happens(0.3) ? this.#fence : undefined;
+    if (fence !== undefined) this.#checker.fenced(key, fence.holder, fence.lease);
+    try {
+      const { revision } = await this.#cluster.kv.put(
+        key,
+        1,
+        fence === undefined ? {} : { fence: fence.lease },
+      );
+      this.#checker.acknowledged(key, revision);
+      this.last.write = this.#checker.generationOf(key);
+    } catch (error) {
+      if (error instanceof QuorateError && error.outcome === "none") this.#checker.failed(key);
+      throw error;
+    }
+  }
+
+  async #hold(): Promise<void> {
+    const holder = this.#nextId();
+    const lease = await this.#cluster.lease.acquire(contendedLease, { holder });
+    this.#fence = { holder, lease };
+    this.last.grant = this.#checker.acquired(holder, lease);
+    await this.#sleep(this.#random.pick([100, 100, 100, 2_000]));
+    await lease.release();
+  }
+
+  async #watch(): Promise<void> {
+    let previous: string | undefined;
+    for await (const { key } of this.#cluster.kv.watch({ prefix })) {
+      this.#checker.watched(previous ?? key, key);
+      this.last.event = this.#checker.generationOf(key);
+      previous = key;
+    }
+  }
+}

@@ -1,0 +1,105 @@
+/** A client that outlives its cluster: an empty cluster starts at the same address and reuses every identifier. */
+import { type Cluster, connect } from "@quorate/client";
+import { type JoinOptions, join, type NodeCluster } from "@quorate/kv";
+import { describe, expect, it, onTestFinished } from "vitest";
+
+const changed = { code: "CLUSTER_CHANGED", retryable: true, outcome: "none" };
+
+async function start(options: Partial<JoinOptions> = {}): Promise<NodeCluster> {
+  const node = await join({ id: "a", listen: "ws://127.0.0.1:0", ...options });
+  onTestFinished(() => node.close());
+  return node;
+}
+
+async function setUp(): Promise<{ client: Cluster; replace: () => Promise<NodeCluster> }> {
+  const first = await start();
+  const client = connect({ endpoints: [first.node.address], requestTimeoutMs: 30_000 });
+  onTestFinished(() => client.close());
+  const replace = async (): Promise<NodeCluster> => {
+    await first.close();
+    return start({ listen: first.node.address });
+  };
+  return { client, replace };
+}
+
+describe("a client whose cluster is replaced", () => {
+  it("writes under a new session if another client has its old session id", async () => {
+    const { client, replace } = await setUp();
+    await client.kv.put("old", 1);
+    const [session] = client.metrics().sessions.open;
+    const second = await replace();
+    for (const n of [1, 2]) await second.kv.put("other", n);
+    expect(second.metrics().sessions.open[0]?.id).toBe(session?.id);
+    await client.kv.put("mine", 1);
+    expect((await second.kv.get("mine"))?.value).toBe(1);
+  });
+
+  it("loses its lease, and cannot use it as a fence if the new cluster grants the same term", async () => {
+    const { client, replace } = await setUp();
+    const lease = await client.lease.acquire("job");
+    const second = await replace();
+    expect((await second.lease.acquire("job")).term).toBe(lease.term);
+    await client.kv.put("k", 0);
+    expect(lease.signal.reason).toMatchObject({ code: "LEASE_LOST", reason: "cluster-changed" });
+    for (const { kv } of [client, second]) {
+      await expect(kv.put("k", 1, { fence: lease })).rejects.toMatchObject(changed);
+      await expect(kv.delete("k", { fence: lease })).rejects.toMatchObject(changed);
+    }
+    expect((await second.kv.get("k"))?.value).toBe(0);
+  });
+
+  it.each<[string, (client: Cluster) => Promise<unknown>]>([
+    ["a conditional put", ({ kv }) => kv.put("k", 3, { ifRevision: 1 })],
+    ["a conditional delete", ({ kv }) => kv.delete("k", { ifRevision: 1 })],
+    ["a read of a past revision", ({ kv }) => kv.get("k", { revision: 1 })],
+    ["a watch from a revision", ({ kv }) => kv.watch("k", { from: 1 }).started()],
+    ["a request to close a session", ({ sessions }) => sessions.close(3)],
+    ["a membership change", ({ members }) => members.remove("a")],
+  ])("does not send %s to the new cluster", async (_, call) => {
+    const first = await start();
+    const client = connect({ endpoints: [first.node.address], session: false, requestTimeoutMs: 30_000 });
+    onTestFinished(() => client.close());
+    await client.kv.put("k", 1);
+    await first.close();
+    const second = await start({ listen: first.node.address });
+    await second.kv.put("k", 2);
+    await expect(call(client)).rejects.toMatchObject(changed);
+    expect((await client.kv.get("k"))?.value).toBe(2);
+  });
+
+  it("fails its watches and cursors", async () => {
+    const { client, replace } = await setUp();
+    for (const key of ["a", "b"]) await client.kv.put(key, 1);
+    const { cursor = "" } = await client.kv.list({ prefix: "" }, { limit: 1 });
+    const watch = client.kv.watch({ prefix: "" });
+    await watch.started();
+    await replace();
+    await expect(watch[Symbol.asyncIterator]().next()).rejects.toMatchObject(changed);
+    await expect(client.kv.list({ prefix: "" }, { cursor })).rejects.toMatchObject(changed);
+  });
+
+  it("continues a lease watch with the state of the new cluster", async () => {
+    const { client, replace } = await setUp();
+    for (let n = 0; n < 10; n += 1) await client.kv.put("k", n);
+    await client.lease.acquire("job", { holder: "old" });
+    const states = client.lease.watch("job")[Symbol.asyncIterator]();
+    expect((await states.next()).value).toMatchObject({ holder: "old", term: 11 });
+    await (await replace()).lease.acquire("job", { holder: "new" });
+    expect((await states.next()).value).toMatchObject({ holder: "new", term: 1 });
+  });
+});
+
+describe("minRevision", () => {
+  it("raises the first revision and term of an empty cluster without ending its watches", async () => {
+    const node = await start({ minRevision: 2e15 });
+    const watch = node.kv.watch("k");
+    await watch.started();
+    expect((await node.lease.acquire("job")).term).toBe(2e15 + 1);
+    await node.kv.put("k", 1);
+    expect((await watch[Symbol.asyncIterator]().next()).value).toMatchObject({ revision: 2e15 + 2 });
+  });
+
+  it.each([-1, 0.5, Number.NaN, 9e15])("rejects %s", async (minRevision) => {
+    await expect(start({ minRevision })).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
+  });
+});
