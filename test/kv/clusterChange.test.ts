@@ -43,6 +43,9 @@ describe("a client whose cluster is replaced", () => {
     expect(lease.signal.reason).toMatchObject({ code: "LEASE_LOST", reason: "cluster-changed" });
     for (const { kv } of [client, second]) {
       await expect(kv.put("k", 1, { fence: lease })).rejects.toMatchObject(changed);
+      await expect(kv.txn().if({ holds: lease }).then({ delete: "k" }).commit()).rejects.toMatchObject(
+        changed,
+      );
       await expect(kv.delete("k", { fence: lease })).rejects.toMatchObject(changed);
     }
     expect((await second.kv.get("k"))?.value).toBe(0);
@@ -51,6 +54,10 @@ describe("a client whose cluster is replaced", () => {
   it.each<[string, (client: Cluster) => Promise<unknown>]>([
     ["a conditional put", ({ kv }) => kv.put("k", 3, { ifRevision: 1 })],
     ["a conditional delete", ({ kv }) => kv.delete("k", { ifRevision: 1 })],
+    [
+      "a conditional transaction",
+      ({ kv }) => kv.txn().if({ key: "k", modRevision: 1 }).then({ delete: "k" }).commit(),
+    ],
     ["a read of a past revision", ({ kv }) => kv.get("k", { revision: 1 })],
     ["a watch from a revision", ({ kv }) => kv.watch("k", { from: 1 }).started()],
     ["a request to close a session", ({ sessions }) => sessions.close(3)],

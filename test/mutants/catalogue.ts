@@ -14,6 +14,7 @@ import { links } from "./catalogue/links.ts";
 import { membership } from "./catalogue/membership.ts";
 import { linearizableReads } from "./catalogue/reads.ts";
 import { replication } from "./catalogue/replication.ts";
+import { restore } from "./catalogue/restore.ts";
 import { snapshots } from "./catalogue/snapshots.ts";
 import { keyValueStore } from "./catalogue/store.ts";
 import { votes } from "./catalogue/votes.ts";
@@ -24,6 +25,7 @@ export const mutants: readonly Mutant[] = [
   ...replication,
   ...membership,
   ...snapshots,
+  ...restore,
   ...linearizableReads,
   ...disk,
   ...keyValueStore,

@@ -132,6 +132,20 @@ class NewNode {
 }
 
 describe("a restored cluster", () => {
+  it.each([1, 6])(
+    "serves surviving clients through a wipe, two restores and a recovery (seed %i)",
+    async (seed) => {
+      const result = await sim.simulate({
+        seed,
+        nodes: 3,
+        durationMs: 100,
+        profile: sim.namedProfiles.restores.profile,
+      });
+      expect(result.violations).toEqual([]);
+      expect(result.marks.get("fault restoreBackup")).toBe(2);
+    },
+  );
+
   it("grants a lease only when the holder that the old one had cannot believe in it any more", async () => {
     for (const seed of [1, 2, 3]) {
       const { world, holder, waiter, made, node } = await restored(seed, false);

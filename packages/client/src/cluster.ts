@@ -62,7 +62,7 @@ export interface WriteOptions extends RequestOptions {
   /** Write only if the key does not exist; otherwise `ConflictError`. */
   readonly ifAbsent?: boolean;
   /** Write only as long as this lease is held in its term, which the cluster decides; otherwise `StaleTermError`. */
-  readonly fence?: { readonly name: string; readonly term: number };
+  readonly fence?: { readonly name: string; readonly term: number; readonly clusterId?: string };
 }
 
 export interface PutOptions extends WriteOptions {

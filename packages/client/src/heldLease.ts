@@ -48,6 +48,7 @@ export class HeldLease implements Lease, SessionMember {
   readonly name: string;
   readonly names: readonly string[];
   readonly term: number;
+  readonly clusterId: string;
   readonly facts: HeldLeaseFacts;
   readonly #clock: Clock;
   readonly #acts: LeaseActs;
@@ -78,6 +79,7 @@ export class HeldLease implements Lease, SessionMember {
     this.names = Object.freeze([...facts.names]);
     this.name = facts.names[0] ?? "";
     this.term = facts.term;
+    this.clusterId = facts.session.options.clusterId;
     this.#sleptMs = clock.bootMs() - clock.nowMs();
     this.#progressedMs = clock.bootMs();
   }

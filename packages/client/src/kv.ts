@@ -61,6 +61,8 @@ export interface StorePorts extends AskPorts {
   readonly fenced: FencedCalls;
 }
 
+type BoundOptions = RequestOptions & Pick<PatienceOptions, "clusterId">;
+
 const reading: CallPolicy = { target: "home", resend: "always", hasEffect: false };
 
 export function keyValueStore(ports: StorePorts): KeyValueStore {
@@ -100,7 +102,7 @@ export function keyValueStore(ports: StorePorts): KeyValueStore {
 async function transact(
   ports: StorePorts,
   transaction: Transaction,
-  options: RequestOptions,
+  options: BoundOptions,
 ): Promise<Extract<CommandResult, { readonly kind: "transacted" }>> {
   const { result, earlierUnanswered } = await write(ports, transaction, options);
   if (result.kind === "transacted") return result;
@@ -231,7 +233,15 @@ async function read(
   throw new CompactedError(`the read was of revision ${revision}`, answered.body.floor);
 }
 
-function write(ports: StorePorts, command: Command, options: RequestOptions): Promise<Executed> {
+/** Terms and revisions have a meaning in one cluster only, so a write that compares them is bound to that cluster. */
+function write(ports: StorePorts, command: Command, given: BoundOptions & WriteOptions): Promise<Executed> {
+  const compares =
+    command.kind === "transaction"
+      ? command.compares.length > 0
+      : (given.fence ?? given.ifRevision) !== undefined;
+  const options = compares
+    ? { ...given, clusterId: given.clusterId ?? given.fence?.clusterId ?? ports.caller.clusterId }
+    : given;
   const leases = ports.fenced.leasesOf(command);
   return runFenced(ports, leases, options, (call) =>
     ports.writer.execute(command, call, leases[0]?.facts.session.id),
@@ -260,7 +270,7 @@ function run<T>(
   return ports.calls.run(patienceOptions(options, ports.requestTimeoutMs), body);
 }
 
-export function patienceOptions(options: RequestOptions, defaultTimeoutMs: number): PatienceOptions {
+export function patienceOptions(options: BoundOptions, defaultTimeoutMs: number): PatienceOptions {
   const timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
   if (!(timeoutMs >= 1 && timeoutMs <= maxRequestTimeoutMs)) {
     throw new QuorateError(
@@ -268,7 +278,7 @@ export function patienceOptions(options: RequestOptions, defaultTimeoutMs: numbe
       `timeoutMs is ${timeoutMs}; it has to be from 1 to ${maxRequestTimeoutMs} ms.`,
     );
   }
-  return { timeoutMs, signal: options.signal };
+  return { timeoutMs, signal: options.signal, clusterId: options.clusterId };
 }
 
 function consistencyOf({ consistency = "linearizable" }: ReadOptions): Consistency {

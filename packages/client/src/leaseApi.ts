@@ -63,6 +63,8 @@ export interface Lease extends AsyncDisposable {
   readonly names: readonly string[];
   /** The fencing token: rises with every grant of the name, whoever gets it. An integer below 2^53. */
   readonly term: number;
+  /** The cluster that granted the lease. A write with this lease as its fence is never sent to another cluster. */
+  readonly clusterId: string;
   readonly status: LeaseStatus;
   /**
    * Aborts when it is lost or released, and before its deadline; its reason is a `LeaseLostError`. A thread that is

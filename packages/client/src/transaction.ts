@@ -38,7 +38,7 @@ export type TxnKeyCompare = {
 
 /** That grant of the lease is in force: what fences a transaction. */
 export interface TxnHolds {
-  readonly holds: { readonly name: Key; readonly term: number };
+  readonly holds: { readonly name: Key; readonly term: number; readonly clusterId?: string };
 }
 
 export type TxnCompare = TxnKeyCompare | TxnHolds;
@@ -117,11 +117,13 @@ export interface Txn<Then extends readonly TxnOp[] = [], Else extends readonly T
 
 export type CommitTransaction = (
   transaction: Transaction,
-  options: RequestOptions,
+  options: RequestOptions & { readonly clusterId: string | undefined },
 ) => Promise<Extract<CommandResult, { readonly kind: "transacted" }>>;
 
 /** Encoded when they are added, so that the caller can reuse its arguments before `commit()`. */
 interface Parts extends Omit<Transaction, "kind"> {
+  /** The cluster that granted the leases in the compares. */
+  readonly clusterId?: string | undefined;
   /** The error for the first invalid argument. `commit()` rejects with it. */
   readonly failure?: { readonly error: unknown };
 }
@@ -144,7 +146,11 @@ function builder<Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(
     }
   };
   return {
-    if: (...compares) => extend(() => ({ compares: [...parts.compares, ...compares.map(encodeCompare)] })),
+    if: (...compares) =>
+      extend(() => ({
+        compares: [...parts.compares, ...compares.map(encodeCompare)],
+        clusterId: compares.reduce(commonCluster, parts.clusterId),
+      })),
     // biome-ignore lint/suspicious/noThenProperty: it is what every user of a transaction looks for; see refuseAwait.
     then: (...ops) => {
       refuseAwait(ops);
@@ -154,7 +160,10 @@ function builder<Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(
     commit: async (options = {}) => {
       taken("txn.commit", options);
       const transaction = encodeTransaction(parts);
-      const { succeeded, revision, results } = await commit(transaction, options);
+      const { succeeded, revision, results } = await commit(transaction, {
+        ...options,
+        clusterId: parts.clusterId,
+      });
       const ops = succeeded ? transaction.onSuccess : transaction.onFailure;
       const told = results.map((result, at) => resultOf(result, ops[at]));
       return { succeeded, revision, results: told } as TxnResult<Then, Else>;
@@ -169,7 +178,17 @@ function refuseAwait(ops: readonly unknown[]): void {
   reject(new QuorateError("INVALID_ARGUMENT", "A transaction is sent by commit(): await that."));
 }
 
-function encodeTransaction({ failure, ...parts }: Parts): Transaction {
+function commonCluster(known: string | undefined, compare: TxnCompare): string | undefined {
+  const clusterId = ("holds" in compare ? compare.holds.clusterId : undefined) ?? known;
+  if (known === undefined || known === clusterId) return clusterId;
+  throw new QuorateError(
+    "CLUSTER_CHANGED",
+    `The transaction uses leases of two clusters: ${known} and ${clusterId}.`,
+    { retryable: true },
+  );
+}
+
+function encodeTransaction({ failure, clusterId: _, ...parts }: Parts): Transaction {
   if (failure !== undefined) throw failure.error;
   const transaction: Transaction = { kind: "transaction", ...parts };
   const problem = transactionProblem(transaction);
