@@ -36,17 +36,17 @@ describe("every reachable state of three nodes is safe", () => {
 });
 
 const planted: readonly { name: string; within: string; finds: RegExp }[] = [
-  { name: "the vote is not persisted", within: "two elections", finds: /^S3|own vote is durable/ },
-  { name: "a vote leaves before it is durable", within: "two elections", finds: /^S3/ },
-  { name: "a step down in the same term clears the vote", within: "two elections", finds: /^S2/ },
-  { name: "an entry of an older term commits by counting", within: "two elections", finds: /^S8/ },
+  { name: "vote-not-persisted", within: "two elections", finds: /^S3|own vote is durable/ },
+  { name: "vote-before-sync", within: "two elections", finds: /^S3/ },
+  { name: "step-down-clears-vote", within: "two elections", finds: /^S2/ },
+  { name: "commit-old-term", within: "two elections", finds: /^S8/ },
   {
-    name: "an append is acknowledged before its sync",
+    name: "ack-before-sync",
     within: "one election, a proposal, a crash, a slow write",
     finds: /^S3: an ack/,
   },
   {
-    name: "every append truncates what follows it, below the commit index too",
+    name: "append-always-truncates",
     within: "one election, a proposal, a message doubled and one overtaken",
     finds: /^S[689]/,
   },
@@ -54,7 +54,7 @@ const planted: readonly { name: string; within: string; finds: RegExp }[] = [
 
 describe("the explorer finds a bug that was put in", () => {
   it.each(planted)("$name", { timeout: 120_000 }, async ({ name, within, finds }) => {
-    const mutant = mutants.find((one) => one.name === name)!;
+    const mutant = mutants.find((one) => one.id === name)!;
     const loaded = await loadMutated(mutant);
     try {
       const mutated = (await loaded.load("packages/raft/src/core/index.ts")) as Core;

@@ -5,7 +5,7 @@
  *
  * NAME: only those whose name has these words. `--minimize` ends with the smallest schedule that shows the bug.
  * `--search` looks for it in the first 200 seeds anew, on all cores; `--refresh` does so and keeps what it found, in
- * kept.json and on the page of the documentation.
+ * kept.json and titles.json.
  */
 import { writeFileSync } from "node:fs";
 import { sizeOf, writeSchedule } from "@quorate/sim";
@@ -13,8 +13,7 @@ import { mutants } from "./catalogue.ts";
 import { type Kept, readKept, writeKept } from "./kept.ts";
 import { killBySeed, survivesCase } from "./killed.ts";
 import type { Mutant } from "./mutant.ts";
-import { runNamedCases } from "./namedCases.ts";
-import { pageFile, pageOf } from "./page.ts";
+import { cacheTitles, runNamedCases } from "./namedCases.ts";
 import { searchedSeeds } from "./search.ts";
 import { searchAll } from "./searchPool.ts";
 import { shrink } from "./shrink.ts";
@@ -24,7 +23,7 @@ const known = ["--minimize", "--search", "--refresh"];
 export async function runCommand(args: readonly string[]): Promise<number> {
   const words = args.filter((word) => !word.startsWith("--")).join(" ");
   const strange = args.find((word) => word.startsWith("--") && !known.includes(word));
-  const chosen = mutants.filter(({ name }) => name.includes(words));
+  const chosen = mutants.filter(({ id, name }) => `${id} ${name}`.includes(words));
   if (strange !== undefined || chosen.length === 0) {
     const what = strange === undefined ? `No mutant has "${words}" in its name` : `There is no ${strange}`;
     process.stderr.write(`${what}. The mutants are:\n${mutants.map(({ name }) => `  ${name}`).join("\n")}\n`);
@@ -44,11 +43,11 @@ async function printTable(chosen: readonly Mutant[]): Promise<number> {
     const { mutant } = outcome;
     const survives = survivesCase(outcome);
     const { by } = await killBySeed(mutant, kept);
-    const isSilent = by === undefined && kept[mutant.name] !== undefined;
+    const isSilent = by === undefined && kept[mutant.id] !== undefined;
     if (survives !== undefined || isSilent) survivors += 1;
     const seeds = isSilent ? "**they say nothing any more: --refresh**" : (by ?? "none are kept");
     process.stdout.write(
-      `| ${mutant.name} | ${survives === undefined ? mutant.killedBy.title : `**${survives}**`} | ${seeds} |\n`,
+      `| ${mutant.name} | ${survives === undefined ? outcome.title : `**${survives}**`} | ${seeds} |\n`,
     );
   }
   process.stdout.write(`${chosen.length} mutants, ${survivors} survived\n`);
@@ -65,9 +64,12 @@ async function search(chosen: readonly Mutant[], keeps: boolean): Promise<number
     if (seeds === "") survivors += 1;
     const also = strange === undefined ? "" : `; not expected: ${strange}`;
     process.stdout.write(`${mutant.name}: ${seeds === "" ? "SURVIVES" : seeds}; of ${tried} seeds${also}\n`);
-    found.set(mutant.name, searched.found);
+    found.set(mutant.id, searched.found);
   });
-  if (keeps) keep(found);
+  if (keeps) {
+    keep(found);
+    cacheTitles(await runNamedCases(chosen));
+  }
   process.stdout.write(`${searchable.length} mutants searched, ${survivors} survived\n`);
   return survivors === 0 ? 0 : 1;
 }
@@ -75,15 +77,14 @@ async function search(chosen: readonly Mutant[], keeps: boolean): Promise<number
 /** What was searched anew replaces what was kept of it; of the others everything stays. */
 function keep(found: ReadonlyMap<string, Kept[string]>): void {
   const before = readKept();
-  const isSearched = (name: string): boolean =>
-    mutants.some((mutant) => mutant.name === name && mutant.search.kind === "seeds");
+  const isSearched = (id: string): boolean =>
+    mutants.some((mutant) => mutant.id === id && mutant.search.kind === "seeds");
   const kept = Object.fromEntries(
     mutants
-      .map(({ name }) => [name, found.get(name) ?? before[name] ?? []] as const)
-      .filter(([name, seeds]) => seeds.length > 0 && isSearched(name)),
+      .map(({ id }) => [id, found.get(id) ?? before[id] ?? []] as const)
+      .filter(([id, seeds]) => seeds.length > 0 && isSearched(id)),
   );
   writeKept(kept);
-  writeFileSync(pageFile, pageOf(mutants, kept));
 }
 
 async function printSmallest(chosen: readonly Mutant[]): Promise<number> {
@@ -97,7 +98,7 @@ async function printSmallest(chosen: readonly Mutant[]): Promise<number> {
       continue;
     }
     const { schedule, violation, runs, from } = shrunk;
-    const file = `quorate-mutant-${mutant.name.replace(/\W+/g, "-")}.json`;
+    const file = `quorate-mutant-${mutant.id}.json`;
     writeFileSync(file, writeSchedule(schedule));
     process.stdout.write(
       `${mutant.name}: from ${sizeOf(from)} events to ${sizeOf(schedule)} in ${runs} runs, in ${file}\n` +

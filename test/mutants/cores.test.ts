@@ -7,17 +7,17 @@ import { mutants } from "./catalogue.ts";
 import { searchSeeds } from "./search.ts";
 
 const chosen = [
-  "the vote is not persisted",
-  "a vote leaves before it is durable",
-  "an entry of an older term commits by counting",
-  "an append is acknowledged before its sync",
-  "every append truncates what follows it, below the commit index too",
+  "vote-not-persisted",
+  "vote-before-sync",
+  "commit-old-term",
+  "ack-before-sync",
+  "append-always-truncates",
 ];
 
 describe("a mutated core, run alone, is found out", () => {
-  it.each(chosen)("%s", { timeout: 120_000 }, async (name) => {
-    const mutant = mutants.find((one) => one.name === name);
-    if (mutant?.search.kind !== "seeds") throw new Error(`there is no mutant "${name}" that is searched`);
+  it.each(chosen)("%s", { timeout: 120_000 }, async (id) => {
+    const mutant = mutants.find((one) => one.id === id);
+    if (mutant?.search.kind !== "seeds") throw new Error(`there is no mutant "${id}" that is searched`);
     const search = { ...mutant.search, nodes: 5, layer: "core", durationMs: 2_000 } as const;
     const { found } = await searchSeeds({ ...mutant, search }, 60, 1);
     expect(found, "no seed of 60 finds it").toHaveLength(1);

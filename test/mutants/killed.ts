@@ -17,7 +17,7 @@ export async function killBySeed(mutant: Mutant, kept: Kept): Promise<Killing> {
   if (search.kind === "none") return { by: undefined, wasApplied: true };
   const loaded = await loadMutated(mutant);
   try {
-    for (const { seed } of kept[mutant.name] ?? []) {
+    for (const { seed } of kept[mutant.id] ?? []) {
       const violation = await violationOf(loaded.sim, search, seed);
       if (violation === undefined || !search.as.includes(violation.invariant)) continue;
       return { by: `seed ${seed}: ${violation.invariant}`, wasApplied: loaded.wasApplied };
@@ -30,9 +30,7 @@ export async function killBySeed(mutant: Mutant, kept: Kept): Promise<Killing> {
 
 /** What is wrong with a mutant, as a clause; undefined where its named case finds it. */
 export function survivesCase({ mutant, state, said, wasApplied }: CaseOutcome): string | undefined {
-  const { file, title } = mutant.killedBy;
-  if (!wasApplied) return `${file} loads nothing of ${mutant.file}`;
-  if (state === "missing")
-    return `${file} has not one test "${title}" that runs${said === "" ? "" : `: ${said}`}`;
-  return state === "passed" ? `"${title}" passes with it` : undefined;
+  if (!wasApplied) return `${mutant.killedBy} does not load ${mutant.file}`;
+  if (state === "missing") return `${mutant.killedBy} ran no test: ${said}`;
+  return state === "passed" ? `${mutant.killedBy} passes with the patch` : undefined;
 }

@@ -3,20 +3,16 @@ import type { InvariantName, ProfileName } from "@quorate/sim";
 import type { Patch } from "./sources.ts";
 
 export interface Mutant extends Patch {
+  /** A stable identifier, used by tests, caches and the command line. */
+  readonly id: string;
   /** What is broken, as a clause. */
   readonly name: string;
   /** Who shipped it, or the rule that it breaks. */
   readonly source: string;
-  /** The named case that fails with it, in every change's tests. */
-  readonly killedBy: NamedCase;
+  /** The test file that passes without the patch and fails with it. */
+  readonly killedBy: string;
   /** How seeds are searched for one that shows it; or why none can. */
   readonly search: Search | Unsearched;
-}
-
-/** Of `it.each`, the title that a run prints. */
-export interface NamedCase {
-  readonly file: string;
-  readonly title: string;
 }
 
 export interface Search {
@@ -34,10 +30,6 @@ export interface Search {
 export interface Unsearched {
   readonly kind: "none";
   readonly because: string;
-}
-
-export function inFile(file: string): (title: string) => NamedCase {
-  return (title) => ({ file, title });
 }
 
 export function unsearched(because: string): Unsearched {

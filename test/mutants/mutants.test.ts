@@ -1,5 +1,4 @@
 /** The catalogue itself: every mutant fits the code that it breaks, and the documentation has all of them. */
-import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { mutants } from "./catalogue.ts";
 import { readKept } from "./kept.ts";
@@ -16,10 +15,11 @@ describe("the catalogue", () => {
 
   it("names each mutant once, and keeps seeds of none that is not searched", () => {
     expect(new Set(mutants.map(({ name }) => name)).size).toBe(mutants.length);
-    expect(searched.map(({ name }) => name)).toEqual(expect.arrayContaining(Object.keys(kept)));
+    expect(new Set(mutants.map(({ id }) => id)).size).toBe(mutants.length);
+    expect(searched.map(({ id }) => id)).toEqual(expect.arrayContaining(Object.keys(kept)));
   });
 
-  it("is what the documentation says: `npx --yes pnpm@12 mutants --refresh` writes it", () => {
-    expect(readFileSync(pageFile, "utf8")).toBe(pageOf(mutants, kept));
+  it("matches the reference page", async () => {
+    await expect(pageOf(mutants)).toMatchFileSnapshot(pageFile);
   });
 });

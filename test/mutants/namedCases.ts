@@ -2,6 +2,7 @@
  * Runs named cases of the test suite, each on sources in which its mutant was put: one Vitest with a project a mutant,
  * so that a case costs no process of its own.
  */
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { createVitest, type Reporter, type TestCase, type TestModule } from "vitest/node";
 import type { Mutant } from "./mutant.ts";
@@ -14,17 +15,34 @@ export interface CaseOutcome {
   readonly mutant: Mutant;
   /** `missing`: no test of the file has the title, or its file could not be loaded. */
   readonly state: "failed" | "passed" | "missing";
+  /** The title of the first test that failed. */
+  readonly title?: string;
   /** The first line of what the failed case said. */
   readonly said: string;
   /** Whether the mutated file was loaded at all: a mutant of dead code proves nothing. */
   readonly wasApplied: boolean;
 }
 
-/** With `isMutated` false, on the sources as they are. */
-export async function runNamedCases(
-  mutants: readonly Mutant[],
-  isMutated: boolean = true,
-): Promise<CaseOutcome[]> {
+/** Caches the title of a test that kills each mutant, by id. A missing or outdated title only costs time. */
+const titlesFile = join(root, "test/mutants/titles.json");
+
+function readTitles(): Record<string, string> {
+  return JSON.parse(readFileSync(titlesFile, "utf8")) as Record<string, string>;
+}
+
+export function cacheTitles(outcomes: readonly CaseOutcome[]): void {
+  const found = Object.fromEntries(outcomes.map(({ mutant, title }) => [mutant.id, title]));
+  writeFileSync(titlesFile, `${JSON.stringify({ ...readTitles(), ...found }, undefined, 2)}\n`);
+}
+
+/** Runs the cached test of each mutant. If that test does not fail, runs the mutant's whole test file. */
+export async function runNamedCases(mutants: readonly Mutant[]): Promise<CaseOutcome[]> {
+  const killed = (await runTests(mutants, readTitles())).filter(({ state }) => state === "failed");
+  const rest = mutants.filter((mutant) => !killed.some((outcome) => outcome.mutant === mutant));
+  return rest.length === 0 ? killed : [...killed, ...(await runTests(rest, {}))];
+}
+
+async function runTests(mutants: readonly Mutant[], titles: Record<string, string>): Promise<CaseOutcome[]> {
   const applied = new Set<Mutant>();
   const running = new Set<string>();
   const reporter: Reporter = {
@@ -39,16 +57,16 @@ export async function runNamedCases(
     projects: mutants.map((mutant) => ({
       ...fromSources,
       root,
-      plugins: isMutated ? [mutation(mutant, () => applied.add(mutant))] : [],
-      test: { name: mutant.name, include: [mutant.killedBy.file], pool: "threads", testTimeout: 60_000 },
+      plugins: [mutation(mutant, () => applied.add(mutant))],
+      test: { name: mutant.name, include: [mutant.killedBy], pool: "threads", testTimeout: 60_000 },
     })),
   });
   try {
-    const specifications = mutants.map(({ name, killedBy }) => {
+    const specifications = mutants.map(({ id, name, killedBy }) => {
       const project = vitest.projects.find((each) => each.name === name);
       if (project === undefined) throw new Error(`Vitest made no project for "${name}".`);
-      return project.createSpecification(join(root, killedBy.file), {
-        testNamePattern: endsWith(killedBy.title),
+      return project.createSpecification(join(root, killedBy), {
+        testNamePattern: endsWith(titles[id] ?? ""),
       });
     });
     const { testModules } = await within(vitest.runTestSpecifications(specifications), maxRunMs, () => [
@@ -56,19 +74,19 @@ export async function runNamedCases(
     ]);
     return mutants.map((mutant) => {
       const module = testModules.find(({ project }) => project.name === mutant.name);
-      return { mutant, ...outcomeOf(module, mutant.killedBy.title), wasApplied: applied.has(mutant) };
+      return { mutant, ...outcomeOf(module), wasApplied: applied.has(mutant) };
     });
   } finally {
     await vitest.close();
   }
 }
 
-function outcomeOf(module: TestModule | undefined, title: string): Pick<CaseOutcome, "state" | "said"> {
-  const cases = [...(module?.children.allTests() ?? [])].filter((each) => each.name === title);
-  const [only] = cases;
-  if (only === undefined || cases.length > 1) return { state: "missing", said: firstError(module) };
-  const { state } = only.result();
-  return { state: state === "failed" || state === "passed" ? state : "missing", said: saidBy(only) };
+/** An error while the file loads does not count as a kill. */
+function outcomeOf(module: TestModule | undefined): Pick<CaseOutcome, "state" | "said" | "title"> {
+  const [failed] = module?.children.allTests("failed") ?? [];
+  if (failed !== undefined) return { state: "failed", said: saidBy(failed), title: failed.name };
+  const [passed] = module?.children.allTests("passed") ?? [];
+  return { state: passed === undefined ? "missing" : "passed", said: firstError(module) };
 }
 
 function saidBy(test: TestCase): string {

@@ -7,23 +7,19 @@ import { shrink } from "./shrink.ts";
 
 /** Two of votes, two of acks and commitment, one of the log. */
 const chosen = [
-  "the vote is not persisted",
-  "an append is acknowledged before its sync",
-  "a vote leaves before it is durable",
-  "a follower commits what it holds, verified or not",
-  "every append truncates what follows it, below the commit index too",
+  "vote-not-persisted",
+  "ack-before-sync",
+  "vote-before-sync",
+  "commit-unverified",
+  "append-always-truncates",
 ];
 
 describe("a killing seed of a mutant is made small", () => {
-  it.each(mutants.filter(({ name }) => chosen.includes(name)))(
-    "$name",
-    { timeout: 240_000 },
-    async (mutant) => {
-      const shrunk = await shrink(mutant, readKept());
-      if (shrunk === undefined || mutant.search.kind === "none") expect.fail("no kept seed shows it");
-      expect(mutant.search.as).toContain(shrunk.violation.invariant);
-      expect(sizeOf(shrunk.schedule)).toBeLessThanOrEqual(15);
-      expect(readSchedule(writeSchedule(shrunk.schedule))).toEqual(shrunk.schedule);
-    },
-  );
+  it.each(mutants.filter(({ id }) => chosen.includes(id)))("$name", { timeout: 240_000 }, async (mutant) => {
+    const shrunk = await shrink(mutant, readKept());
+    if (shrunk === undefined || mutant.search.kind === "none") expect.fail("no kept seed shows it");
+    expect(mutant.search.as).toContain(shrunk.violation.invariant);
+    expect(sizeOf(shrunk.schedule)).toBeLessThanOrEqual(15);
+    expect(readSchedule(writeSchedule(shrunk.schedule))).toEqual(shrunk.schedule);
+  });
 });

@@ -1,11 +1,18 @@
 /** From a kept seed of a mutant to the smallest schedule that still shows the bug. */
 import type { Minimized, MinimizeOptions, Schedule } from "@quorate/sim";
-import { type Kept, optionsOf } from "./kept.ts";
+import { type Kept, type KeptSeed, optionsOf } from "./kept.ts";
 import { loadMutated } from "./loadMutated.ts";
 import type { Mutant } from "./mutant.ts";
+import { searchedSeeds, searchSeeds } from "./search.ts";
 
 export interface Shrunk extends Minimized {
   readonly from: Schedule;
+}
+
+/** Yields the cached seeds, then searches for a new one in case the cache is outdated. */
+async function* seedsOf(mutant: Mutant, kept: Kept): AsyncGenerator<KeptSeed> {
+  yield* kept[mutant.id] ?? [];
+  yield* (await searchSeeds(mutant, searchedSeeds, 1)).found;
 }
 
 /** From the first kept seed that finds it; undefined where none does, or none is searched. */
@@ -18,7 +25,7 @@ export async function shrink(
   if (search.kind === "none") return undefined;
   const { sim, close } = await loadMutated(mutant);
   try {
-    for (const { seed } of kept[mutant.name] ?? []) {
+    for await (const { seed } of seedsOf(mutant, kept)) {
       const { schedule } = await sim.simulate(optionsOf(sim, search, seed));
       const minimized = await sim.minimize(schedule, sim.firstViolation, options);
       if (minimized !== undefined) return { ...minimized, from: schedule };

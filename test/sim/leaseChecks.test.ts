@@ -24,11 +24,11 @@ function leaseRun(sim: Simulator, seed: number): Promise<SimulationResult> {
 
 /** Of the catalogue, by name, and the check that finds it. */
 const broken: readonly (readonly [InvariantName, string])[] = [
-  ["lease deadline", "a holder believes for a whole time to live after its last renewal is answered again"],
-  ["lease exclusion", "a broken lease is finished at once, though its holder does not know"],
-  ["lease exclusion", "a holder believes in its lease until the release is answered"],
-  ["lease terms rise", "the term of a grant does not rise with it"],
-  ["fencing", "a fenced write asks for some holder, not for its own term"],
+  ["lease deadline", "deadline-from-retry"],
+  ["lease exclusion", "immediate-break"],
+  ["lease exclusion", "valid-during-release"],
+  ["lease terms rise", "term-does-not-rise"],
+  ["fencing", "fence-ignores-term"],
 ];
 
 describe("clients that take leases in random runs", () => {
@@ -43,7 +43,7 @@ describe("clients that take leases in random runs", () => {
   });
 
   it.each(broken)("fail %s where %s", { timeout: 120_000 }, async (invariant, name) => {
-    const mutant = leases.find((one) => one.name === name);
+    const mutant = leases.find((one) => one.id === name);
     expect(mutant, "it is in the catalogue").toBeDefined();
     const { sim, close } = await loadMutated(mutant);
     try {

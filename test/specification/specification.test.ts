@@ -67,13 +67,9 @@ describe("the specification refuses", () => {
 });
 
 describe("the comparison finds a bug that was put in", () => {
-  const found = [
-    "an entry of an older term commits by counting",
-    "an append is acknowledged before its sync",
-    "every append truncates what follows it, below the commit index too",
-  ];
+  const found = ["commit-old-term", "ack-before-sync", "append-always-truncates"];
   it.each(found)("%s", { timeout: 120_000 }, async (name) => {
-    const loaded = await loadMutated(mutants.find((mutant) => mutant.name === name));
+    const loaded = await loadMutated(mutants.find((mutant) => mutant.id === name));
     try {
       const mutated = (await loaded.load("test/specification/randomRun.ts")) as {
         runShadowed: typeof runShadowed;

@@ -1,15 +1,14 @@
 /** Bugs of the index of the store's keys. */
-import { inFile, type Mutant, unsearched } from "../mutant.ts";
+import { type Mutant, unsearched } from "../mutant.ts";
 
 const machine = "packages/kv/src/machine";
-const asInMap = inFile("test/machine/keyIndex.test.ts")(
-  "has what a plain map has, in either order, in each clone and its original, whatever is done to either",
-);
+const asInMap = "test/machine/keyIndex.test.ts";
 const byBytes = "coordination, §1: keys compare by bytes";
 const everywhere = unsearched("all nodes have it: their stores agree, and the runs write few keys");
 
 export const keyIndex: readonly Mutant[] = [
   {
+    id: "index-view-shared",
     name: "the index of a view of the state is written on by the machine",
     source: "coordination, §1: a copy-on-write ordered map, whose clone is the snapshot",
     file: `${machine}/keyIndex.ts`,
@@ -19,6 +18,7 @@ export const keyIndex: readonly Mutant[] = [
     search: unsearched("a snapshot of few keys is written before the next entry comes"),
   },
   {
+    id: "leaf-prefix-ignored",
     name: "a key that begins otherwise than all of a leaf is put among them by its next bytes",
     source: byBytes,
     file: `${machine}/keyLeaf.ts`,
@@ -28,6 +28,7 @@ export const keyIndex: readonly Mutant[] = [
     search: everywhere,
   },
   {
+    id: "signed-key-bytes",
     name: "a key whose first byte is above 127 comes before the others",
     source: byBytes,
     file: `${machine}/packedKey.ts`,
@@ -37,6 +38,7 @@ export const keyIndex: readonly Mutant[] = [
     search: everywhere,
   },
   {
+    id: "separator-wrong-leaf",
     name: "a key that separates two leaves is looked for in the first one",
     source: "the B+ tree: a separator is the first that may be in what follows it",
     file: `${machine}/keyNodes.ts`,
@@ -46,6 +48,7 @@ export const keyIndex: readonly Mutant[] = [
     search: everywhere,
   },
   {
+    id: "descending-bound",
     name: "a list that descends begins with the key that it ends before",
     source: "etcd's range: its end is not in it",
     file: `${machine}/keyCursor.ts`,
