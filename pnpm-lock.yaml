@@ -128,9 +128,15 @@ importers:
 
   bench:
     dependencies:
+      '@quorate/client':
+        specifier: workspace:*
+        version: link:../packages/client
       '@quorate/sim':
         specifier: workspace:*
         version: link:../packages/sim
+      '@quorate/transport':
+        specifier: workspace:*
+        version: link:../packages/transport
       quorate:
         specifier: workspace:*
         version: link:../packages/cli

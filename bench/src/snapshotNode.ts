@@ -1,6 +1,6 @@
 /**
- * A node of bench:snapshots, in a process of its own that is started as the command's nodes are: tells its parent of
- * its event loop and of its snapshots.
+ * A node of bench:snapshots and bench:limits, in a process of its own that is started as the command's nodes are:
+ * tells its parent of its event loop and of its snapshots.
  */
 import { join } from "quorate";
 import { collectOnOwnThread } from "quorate/internal";
@@ -31,9 +31,9 @@ const node = await join({
 });
 const pauses = new LoopPauses();
 setInterval(() => {
-  const { role, appliedIndex, commitIndex, snapshot } = node.node.status();
+  const { role, term, appliedIndex, commitIndex, snapshot } = node.node.status();
   const rss = process.memoryUsage.rss();
   const snapshotBytes = snapshot?.bytes;
-  tell({ kind: "state", role, appliedIndex, commitIndex, ...pauses.take(), rss, snapshotBytes });
+  tell({ kind: "state", role, term, appliedIndex, commitIndex, ...pauses.take(), rss, snapshotBytes });
 }, 100);
 process.on("disconnect", () => process.exit(0));

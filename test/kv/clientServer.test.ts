@@ -251,7 +251,7 @@ describe("limits", () => {
   });
 
   it("that are large are given a few at a time to a client that reads, however many it asks for at once", async () => {
-    serve({ busyBytes: 1_000_000, maxBufferedBytes: 4_000_000 });
+    serve({ busyBytes: 1_000_000, maxUnsentBytes: 4_000_000 });
     const wire = connected();
     for (let n = 0; n < 10; n += 1) wire.ask(put(`k${n}`, 50_000));
     await settle();
@@ -266,12 +266,11 @@ describe("limits", () => {
     expect(wire.closedBecause).toBeUndefined();
     const codes = wire.codes().slice(before);
     expect(codes).toHaveLength(100);
-    expect(codes.filter((code) => code === "listed")).toHaveLength(4);
-    expect(codes.filter((code) => code === "OVERLOADED")).toHaveLength(96);
+    expect(new Set(codes)).toEqual(new Set(["listed"]));
   });
 
   it("hold answers back while the client does not read, and send them when it does", async () => {
-    serve({ busyBytes: 1_000, maxBufferedBytes: 100_000 });
+    serve({ busyBytes: 1_000, maxUnsentBytes: 100_000 });
     const wire = connected();
     wire.bufferedBytes = 2_000;
     wire.ask(put("key"), get);
@@ -279,16 +278,16 @@ describe("limits", () => {
     expect(wire.answers).toEqual([]);
     wire.bufferedBytes = 0;
     await clock.pass(20);
-    expect(wire.codes().sort()).toEqual(["OVERLOADED", "executed"]);
+    expect(wire.codes().sort()).toEqual(["executed", "got"]);
   });
 
   it("end the connection of a client that never reads", async () => {
-    serve({ busyBytes: 1_000, maxBufferedBytes: 100_000, maxStalledMs: 500 });
+    serve({ busyBytes: 1_000, maxUnsentBytes: 100_000, maxStalledMs: 500 });
     const wire = connected();
     wire.bufferedBytes = 2_000;
     wire.ask(put("key"));
     await clock.pass(600);
-    expect(wire.closedBecause).toContain("has not read its answers for 500 ms");
+    expect(wire.closedBecause).toContain("has not read its responses for 500 ms");
     const other = connected();
     other.bufferedBytes = 200_000;
     other.ask(put("key"));

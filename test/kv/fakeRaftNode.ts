@@ -17,6 +17,7 @@ import {
   QuorateError,
   type RaftNode,
   type ReadPoint,
+  Scheduler,
   type StateMachine,
   type Succession,
   type TransferOptions,
@@ -27,6 +28,10 @@ import { member } from "../transport/world.ts";
 export class FakeRaftNode implements RaftNode<CommandResult> {
   readonly member = member("a");
   readonly closed: Promise<void> = new Promise(() => {});
+  /** Its clock stands still, so a turn ends after a fixed number of steps. */
+  scheduler: Scheduler = new Scheduler({ nowMs: () => 0, defer: (fn) => void setImmediate(fn) }, (error) => {
+    throw error;
+  });
   readonly proposed: Uint8Array[] = [];
   reads = 0;
   /** Decides what happens to a proposal; undefined: it is committed and applied at once. */

@@ -15,6 +15,7 @@ import {
   type LogStore,
   memberId,
   type NodeId,
+  Scheduler,
   systemRandom,
   votersOnly,
 } from "@quorate/raft";
@@ -172,6 +173,9 @@ class Follower {
           for (let turn = 0; turn < turnsPerWrite; turn += 1) await nextTurn();
         }),
         machine: { ...host.machine, apply: (entry) => this.apply(entry) },
+        scheduler: new Scheduler(this.clock, (error) => {
+          throw error;
+        }),
         waiters: new Waiters(),
         memberships: new MembershipWaiters(),
         observer: {},

@@ -277,7 +277,7 @@ describe("a watch on a node", () => {
   });
 
   it("is told a revision in parts that its connection has room for, however large it is", async () => {
-    serve({ watchBusyBytes: 2_000_000, maxBufferedBytes: 5_000_000 });
+    serve({ busyBytes: 2_000_000, maxUnsentBytes: 8_000_000 });
     const [session, others] = [1, 200];
     applyTo(host.machine, { kind: "openSession", ttlMs: 10_000 });
     for (let n = 0; n < others; n += 1) attach(session, n + 1, `k${n}`, 100_000);
@@ -353,12 +353,12 @@ describe("many watches", () => {
         return wire.watch({ range, from: 1 });
       }),
     );
-    await settle();
+    for (let rounds = 0; rounds < 10; rounds += 1) await settle();
     expect(server.watches).toBe(20_000);
     applyTo(host.machine, put("lease/7/500"));
     applyTo(host.machine, put("lease/7/501/x"));
     applyTo(host.machine, put("elsewhere"));
-    await settle();
+    for (let rounds = 0; rounds < 10; rounds += 1) await settle();
     expect(wires[7]?.told(ids[7]?.[500] as number)).toEqual([1]);
     expect(wires[7]?.told(ids[7]?.[501] as number)).toEqual([2]);
 
@@ -367,7 +367,7 @@ describe("many watches", () => {
     const back = wires.map((wire) =>
       Array.from({ length: 1_000 }, (_, n) => wire.watch({ range: single(`x${n}`) })),
     );
-    for (let turns = 0; turns < 3; turns += 1) await settle();
+    for (let turns = 0; turns < 3; turns += 1) for (let rounds = 0; rounds < 10; rounds += 1) await settle();
     const { user, system } = process.cpuUsage(cpu);
     expect(wires[0]?.of(back[0]?.[0] as number)).toHaveLength(1);
     expect(wires[3]?.told(ids[3]?.[2] as number)).toHaveLength(Math.ceil(watchWindowBytes / (64 + 9 + 1)));

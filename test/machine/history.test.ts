@@ -2,8 +2,7 @@
 import { encodeProposal, type KeyRange, type Proposal, type StoredPair } from "@quorate/client/protocol";
 import {
   applyEntry,
-  beginCount,
-  countOn,
+  countPairsAt,
   createStore,
   getPairAt,
   hashState,
@@ -37,22 +36,29 @@ function expectThePast(state: StoreState, model: StoreModel): void {
   }
 }
 
+function finish<Result>(steps: Generator<void, Result, void>): Result {
+  for (;;) {
+    const step = steps.next();
+    if (step.done === true) return step.value;
+  }
+}
+
 function expectRevision(state: StoreState, model: StoreModel, revision: number): void {
   for (const key of ["a", "b", "a\0", "\u00ff"]) {
-    expect(getPairAt(state, key, revision)).toEqual(model.states[revision]?.get(key));
+    expect(finish(getPairAt(state, key, revision))).toEqual(model.states[revision]?.get(key));
   }
   for (const range of ranges) {
     const all = model.list(revision, range);
     const span = { limit: 3, reverse: false, keysOnly: false };
-    expect(listPairsAt(state, range, revision, span)).toEqual({
+    expect(finish(listPairsAt(state, range, revision, span))).toEqual({
       pairs: all.slice(0, 3),
       more: all.length > 3,
     });
-    const reversed = listPairsAt(state, range, revision, { limit: 2, reverse: true, keysOnly: false });
+    const reversed = finish(
+      listPairsAt(state, range, revision, { limit: 2, reverse: true, keysOnly: false }),
+    );
     expect(reversed.pairs).toEqual(all.reverse().slice(0, 2));
-    const counting = beginCount(state, range, revision);
-    while (!countOn(counting, 2)) {}
-    expect(counting.count).toBe(all.length);
+    expect(finish(countPairsAt(state, range, revision))).toBe(all.length);
   }
 }
 
@@ -136,7 +142,7 @@ describe("the history", () => {
     log.run(put("k", new Uint8Array(1_000_000)));
     log.run(remove("k"));
     expect([history.size, history.floor]).toEqual([1, 2_001]);
-    expect(getPairAt(log.state, "k", 2_001)?.value.length).toBe(1_000_000);
+    expect(finish(getPairAt(log.state, "k", 2_001))?.value.length).toBe(1_000_000);
   });
 
   it("has little memory in its blocks that nothing is in, as it grows and after a restore", () => {
@@ -161,7 +167,7 @@ describe("the history", () => {
     log.run({ kind: "limitStore", limits: { historyRevisions: 3 } });
     for (let n = 1; n <= 700; n += 1) log.run(put(`k${n % 5}`, `w${n}`));
     expect(hashState(view)).toBe(told);
-    expect(getPairAt(view, "k0", 5)?.version).toBe(1);
+    expect(finish(getPairAt(view, "k0", 5))?.version).toBe(1);
     expect(view.history.size).toBe(700);
   });
 

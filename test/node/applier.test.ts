@@ -1,5 +1,5 @@
 /** Committed entries reach the state machine once each, in order, from memory or from disk. */
-import { asIndex, asTerm, type Entry, type Index } from "@quorate/raft";
+import { asIndex, asTerm, type Entry, type Index, Scheduler } from "@quorate/raft";
 import { Applier } from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
 
@@ -40,8 +40,9 @@ function rig(options: {
       nowMs += options.msPerEntry ?? 0;
     },
     applied: () => {},
-    defer: (fn) => deferred.push(fn),
-    nowMs: () => nowMs,
+    queue: new Scheduler({ defer: (fn) => void deferred.push(fn), nowMs: () => nowMs }, (error) =>
+      failures.push(error),
+    ).queue("node"),
     failed: (error) => failures.push(error),
   });
   return { applier, seen, failures, deferred, reads };
@@ -76,11 +77,11 @@ describe("the applier", () => {
     const perTurn: number[] = [];
     while (all.seen.length < 150) {
       const before = all.seen.length;
+      all.deferred.shift()?.();
       for (let hop = 0; hop < 3; hop += 1) await Promise.resolve();
       perTurn.push(all.seen.length - before);
-      all.deferred.shift()?.();
     }
-    expect(Math.max(...perTurn)).toBeLessThanOrEqual(32);
+    expect(Math.max(...perTurn)).toBe(5);
     expect(all.seen).toEqual(Array.from({ length: 150 }, (_, offset) => offset + 1));
     expect(all.reads).toEqual([1, 101]);
   });
@@ -89,13 +90,13 @@ describe("the applier", () => {
     const all = rig({ cachedFrom: 1_000, perPortion: 100, msPerEntry: 1 });
     all.applier.advance(asIndex(150));
     for (let hop = 0; hop < 3; hop += 1) await Promise.resolve();
-    expect(all.seen).toHaveLength(16);
+    expect(all.seen).toHaveLength(5);
     all.applier.hold();
     all.deferred.shift()?.();
-    expect(all.seen).toHaveLength(16);
+    expect(all.seen).toHaveLength(5);
     all.applier.resumeAt(asIndex(120));
     await run(all);
-    expect(all.seen.slice(16)).toEqual(Array.from({ length: 30 }, (_, offset) => offset + 121));
+    expect(all.seen.slice(5)).toEqual(Array.from({ length: 30 }, (_, offset) => offset + 121));
   });
 
   it("stops loudly at the entry that the machine cannot take", async () => {

@@ -9,6 +9,7 @@ import {
   type MemberId,
   memberId,
   type NodeId,
+  Scheduler,
   votersOnly,
 } from "@quorate/raft";
 import {
@@ -60,6 +61,9 @@ class Rig {
       clock,
       log: log as LogStore,
       machine: { apply: () => undefined },
+      scheduler: new Scheduler(clock, (error) => {
+        throw error;
+      }),
       waiters: new Waiters(),
       memberships: new MembershipWaiters(),
       observer: {},

@@ -10,6 +10,7 @@ import {
   memberId,
   type NodeId,
   type ReadPoint,
+  Scheduler,
   votersOnly,
 } from "@quorate/raft";
 import {
@@ -63,6 +64,9 @@ function follower(seed: number, onSend?: (messages: readonly Message[]) => void)
       clock,
       log: { write: async () => void done.push("write") } as unknown as LogStore,
       machine: { apply: () => void done.push("apply") },
+      scheduler: new Scheduler(clock, (error) => {
+        throw error;
+      }),
       waiters: new Waiters<void>(),
       memberships: new MembershipWaiters(),
       observer: {

@@ -2,11 +2,13 @@
  * Requests and responses as frames. The field checks are in the protocol layer and the bytes are the transport's; here
  * only what belongs together in one frame is decided. Both ends use this file.
  */
-import { frameTargetBytes, pack, unpack } from "@quorate/transport/links";
+import { frameTargetBytes, pack, unpack, unpackBatches } from "@quorate/transport/links";
 import {
   answerBytes,
   changeBytes,
   type LeaseReport,
+  maxRenewalsAtOnce,
+  maxRequestBytes,
   type Request,
   type RequestBody,
   type Response,
@@ -37,6 +39,24 @@ export function responseFrames(responses: readonly Response[]): Uint8Array[] {
 /** Undefined where anything in the frame is wrong: its sender is broken or hostile. */
 export function readRequests(frame: Uint8Array): readonly Request[] | undefined {
   return requestsFromWire(unpack(frame));
+}
+
+/** A frame up to this size is decoded at once. */
+const smallFrameBytes = 16_384;
+/** No valid request is larger. */
+const maxRequest = { values: 4 * maxRenewalsAtOnce, bytes: maxRequestBytes + overheadBytes };
+
+/**
+ * Returns the requests of a frame, with undefined in place of a malformed part. A large frame is copied and then
+ * decoded incrementally, so the caller may reuse `frame` and take the requests over several turns.
+ */
+export function requestsIn(frame: Uint8Array): Iterator<Request | undefined> {
+  if (frame.length <= smallFrameBytes) return (readRequests(frame) ?? [undefined]).values();
+  return decodeIncrementally(Uint8Array.prototype.slice.call(frame));
+}
+
+function* decodeIncrementally(frame: Uint8Array): Generator<Request | undefined, void> {
+  for (const batch of unpackBatches(frame, maxRequest)) yield* requestsFromWire(batch) ?? [undefined];
 }
 
 export function readResponses(frame: Uint8Array): readonly Response[] | undefined {

@@ -7,7 +7,15 @@ export {
   type ClusterPorts,
   createCluster,
 } from "./createCluster.ts";
-export { readRequests, readResponses, requestFrames, responseBytes, responseFrames } from "./frames.ts";
+export {
+  readRequests,
+  readResponses,
+  requestBytes,
+  requestFrames,
+  requestsIn,
+  responseBytes,
+  responseFrames,
+} from "./frames.ts";
 export { HeldLease, type HeldLeaseFacts, type LeaseActs } from "./heldLease.ts";
 export { clientHello, clientRole, judgeClient, machineOf, serverHello } from "./hello.ts";
 export { CompactedError, clusterChanged, OverflowError } from "./historyErrors.ts";

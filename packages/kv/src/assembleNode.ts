@@ -81,6 +81,8 @@ export interface NodeOptions {
   readonly minRevision?: number | undefined;
   /** Default: the newest that this release knows; a lower one holds the node back as if it were older. */
   readonly machineVersion?: number;
+  /** See `StartOptions.turnBudgetMs`. */
+  readonly turnBudgetMs?: number | undefined;
   readonly limits?: Partial<ServerLimits>;
 }
 
@@ -215,6 +217,7 @@ function assemble(ports: NodePorts, options: NodeOptions, entrance: Entrance): A
     clock,
     random,
     options: raftOptions,
+    turnBudgetMs: options.turnBudgetMs,
     logger,
     ...(observer === undefined ? {} : { observer }),
   });

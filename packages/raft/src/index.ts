@@ -22,6 +22,7 @@ export type {
   TransferOptions,
   WaitOptions,
 } from "./node/raftNode.ts";
+export { Scheduler, type Steps, scheduled, type WorkClass, type WorkQueue } from "./node/scheduler.ts";
 export { type StartOptions, startNode } from "./node/start.ts";
 export { systemClock } from "./node/systemClock.ts";
 export { systemRandom } from "./node/systemRandom.ts";

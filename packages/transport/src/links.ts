@@ -18,7 +18,7 @@ export {
   isWithin,
 } from "./codec/fields.ts";
 export { decodeFrame, encodeFrame, type Frame } from "./codec/frame.ts";
-export { isPositional, type Positional, pack, unpack } from "./codec/positional.ts";
+export { isPositional, type Positional, pack, unpack, unpackBatches } from "./codec/positional.ts";
 export { FrameDecoder, FrameEncoder } from "./codec/repeatedFrames.ts";
 export * from "./limits.ts";
 export { createTransport, type PeerTransport, type TransportOptions } from "./links/createTransport.ts";

@@ -20,11 +20,11 @@ export type { Acquisition, LeaseState } from "./leaseState.ts";
 export { NewerVersionError } from "./machineVersion.ts";
 export { comparableDigest } from "./pairsDigest.ts";
 export {
-  beginCount,
-  type Counting,
-  countOn,
+  countPairsAt,
   getPairAt,
   listPairsAt,
+  type ReadView,
+  readView,
   type Standing,
   standingOf,
 } from "./pastReads.ts";

@@ -5,10 +5,17 @@
  * Slabs that are used badly are emptied as it is written to: each write looks at a few more of what such a slab holds,
  * and moves what is in use. So no more than a quarter of what is in use is held besides it, at no pause.
  */
-import type { ByteString, StoredPair } from "@quorate/client/protocol";
+import type { ByteString, KeyRange, StoredPair } from "@quorate/client/protocol";
 import { KeyIndex } from "./keyIndex.ts";
 import { compareKeyAt } from "./packedKey.ts";
-import { modRevisionAt, packedBytesAt, packedKeyAt, unpackPair } from "./packedPair.ts";
+import {
+  contentBytesAt,
+  keyBytesAt,
+  modRevisionAt,
+  packedBytesAt,
+  packedKeyAt,
+  unpackPair,
+} from "./packedPair.ts";
 import { PairSlabs } from "./pairSlabs.ts";
 
 /** What may be held besides what is in use: that, and a quarter of it. */
@@ -120,6 +127,25 @@ export class PairMap {
       count += 1;
     }
     return { count };
+  }
+
+  /** Returns the size of the first `most` pairs of a range (the last if `reverse`) without unpacking them. */
+  measure(
+    { from, to }: KeyRange,
+    most: number,
+    reverse: boolean,
+  ): { count: number; keyBytes: number; valueBytes: number } {
+    const cursor = reverse ? this.index.before(to === "" ? undefined : to) : this.index.from(from);
+    const size = { count: 0, keyBytes: 0, valueBytes: 0 };
+    for (let place = cursor.next(); place !== undefined && size.count < most; place = cursor.next()) {
+      const slab = this.slabs.slabAt(place);
+      const at = this.slabs.byteAt(place);
+      if (reverse ? compareKeyAt(slab, at, from) < 0 : to !== "" && compareKeyAt(slab, at, to) >= 0) break;
+      size.count += 1;
+      size.keyBytes += keyBytesAt(slab, at);
+      size.valueBytes += contentBytesAt(slab, at) - keyBytesAt(slab, at);
+    }
+    return size;
   }
 
   /** Bytes of slabs that hold a pair, and all that are held. */

@@ -2,12 +2,27 @@
  * Reads of the store as it was at a kept revision: the present, with what has changed since undone.
  *
  * Their cost grows with how many revisions lie between, which the limits of the history bound; the writes pay nothing
- * for them but their records. A page looks at what has changed since where the page is, and makes nothing of the rest.
+ * for them but their records. Each read is a generator that yields after a bounded amount of work.
  */
-import type { ByteString, KeyRange, StoredPair } from "@quorate/client/protocol";
-import { beforeAt, isOfKey, isOfRange, keyAt, replacesLater, replacesPair } from "./changeBlock.ts";
-import { type ChangePlace, changesAfter, createHistory, historyView } from "./history.ts";
-import type { PairMap } from "./pairMap.ts";
+import {
+  type ByteString,
+  type KeyRange,
+  maxPageBytes,
+  pairOverheadBytes,
+  type StoredPair,
+} from "@quorate/client/protocol";
+import {
+  beforeAt,
+  closedBlock,
+  isOfKey,
+  isOfRange,
+  leavesPair,
+  replacesLater,
+  replacesPair,
+  revisionAt,
+} from "./changeBlock.ts";
+import { changesAfter } from "./history.ts";
+import { createKeyMap } from "./orderedMap.ts";
 import { type ListedPairs, type ListSpan, pageOf, pairsIn } from "./reads.ts";
 import type { StoreState } from "./storeState.ts";
 
@@ -25,146 +40,120 @@ export function standingOf(state: StoreState, revision: number): Standing {
   return revision < floor ? { kind: "compacted", floor } : { kind: "kept" };
 }
 
-/** The revision must be kept. */
-export function getPairAt(state: StoreState, key: ByteString, revision: number): StoredPair | undefined {
-  for (const { block, at } of changesAfter(state.history, revision)) {
+/** What a read needs of the store. It must not change until the read is done. */
+export type ReadView = Pick<StoreState, "pairs" | "history">;
+
+/** Changes or pairs that one step examines. */
+const itemsPerStep = 256;
+const countedPerStep = 4_096;
+
+/** Returns a copy-on-write view that can be read at `revision` while the store changes. */
+export function readView({ pairs, history }: StoreState, revision: number): ReadView {
+  const first = history.blocks.findLastIndex((block) => revisionAt(block, 0) <= revision);
+  const blocks = history.blocks.slice(Math.max(0, first)).map(closedBlock);
+  return { pairs: pairs.clone(), history: { ...history, blocks } };
+}
+
+/** Returns the pair of `key` at `revision`, which must be kept. */
+export function* getPairAt(
+  view: ReadView,
+  key: ByteString,
+  revision: number,
+): Generator<void, StoredPair | undefined, void> {
+  const current = view.pairs.get(key);
+  if (current !== undefined && current.modRevision <= revision) return current;
+  let examined = 0;
+  for (const { block, at } of changesAfter(view.history, revision)) {
     if (isOfKey(block, at, key)) return beforeAt(block, at);
-  }
-  return state.pairs.get(key);
-}
-
-/** As `listPairs`, of that revision, which must be kept. */
-export function listPairsAt(
-  state: StoreState,
-  range: KeyRange,
-  revision: number,
-  span: ListSpan,
-): ListedPairs {
-  return pageOf(pairsAt(state, range, revision, span), span);
-}
-
-/**
- * Part by part of the range, of which the first has as many present pairs as a page may. Of those that came since
- * nothing is left: so each part is larger than the one before.
- */
-function* pairsAt(
-  state: StoreState,
-  range: KeyRange,
-  revision: number,
-  { limit, reverse }: ListSpan,
-): Generator<StoredPair, void> {
-  let rest: KeyRange | undefined = range;
-  for (let most = limit + 1; rest !== undefined; most *= partGrowth) {
-    const end = keyBehind(state, rest, most, reverse);
-    const part: KeyRange = end === undefined ? rest : reverse ? { ...rest, from: end } : { ...rest, to: end };
-    yield* pairsOfPart(state, part, undoneIn(state, part, revision), reverse);
-    rest = end === undefined ? undefined : reverse ? { ...rest, to: end } : { ...rest, from: end };
-  }
-}
-
-const partGrowth = 4;
-
-/** Of the pair behind the first `most` of the range; undefined where it has no more. */
-function keyBehind(
-  state: StoreState,
-  range: KeyRange,
-  most: number,
-  reverse: boolean,
-): ByteString | undefined {
-  let count = 0;
-  for (const { key } of pairsIn(state, range, reverse)) {
-    count += 1;
-    if (count > most) return key;
+    if (++examined % itemsPerStep === 0) yield;
   }
   return undefined;
 }
 
-/** For each key of the range that has changed since `revision`: the pair that it had then. */
-function undoneIn(
-  state: StoreState,
+/**
+ * Returns a page at `revision`, which must be kept. A pair existed then if it was written by then and is either
+ * current or was replaced later.
+ */
+export function* listPairsAt(
+  view: ReadView,
   range: KeyRange,
   revision: number,
-): ReadonlyMap<ByteString, StoredPair | undefined> {
-  const undone = new Map<ByteString, StoredPair | undefined>();
-  for (const [key, { block, at }] of firstChangesIn(state, range, revision))
-    undone.set(key, beforeAt(block, at));
-  return undone;
-}
-
-/** The first change of each key of the range after `revision`. */
-function* firstChangesIn(
-  { history }: Pick<StoreState, "history">,
-  range: KeyRange,
-  revision: number,
-): Generator<readonly [key: ByteString, ChangePlace], void> {
-  const found = new Set<ByteString>();
-  for (const change of changesAfter(history, revision)) {
-    const { block, at } = change;
-    if (!isOfRange(block, at, range) || replacesLater(block, at, revision)) continue;
-    const key = keyAt(block, at);
-    if (found.has(key)) continue;
-    found.add(key);
-    yield [key, change];
+  span: ListSpan,
+): Generator<void, ListedPairs, void> {
+  const page = new PageCandidates(range, span);
+  let examined = 0;
+  for (const pair of pairsIn(view, range, span.reverse)) {
+    if (pair.modRevision <= revision) page.add(pair);
+    if (page.range !== range) break;
+    if (++examined % itemsPerStep === 0) yield;
   }
-}
-
-/** What has not changed since, and what was there and has, in the asked order. */
-function* pairsOfPart(
-  state: StoreState,
-  range: KeyRange,
-  undone: ReadonlyMap<ByteString, StoredPair | undefined>,
-  reverse: boolean,
-): Generator<StoredPair, void> {
-  const then = [...undone.values()].filter((pair) => pair !== undefined);
-  const isBefore = reverse
-    ? (a: ByteString, b: ByteString): boolean => a > b
-    : (a: ByteString, b: ByteString): boolean => a < b;
-  then.sort((a, b) => (isBefore(a.key, b.key) ? -1 : 1));
-  let at = 0;
-  for (const pair of pairsIn(state, range, reverse)) {
-    for (let next = then[at]; next !== undefined && isBefore(next.key, pair.key); next = then[at]) {
-      yield next;
-      at += 1;
+  for (const { block, at } of changesAfter(view.history, revision)) {
+    if (isOfRange(block, at, page.range) && !replacesLater(block, at, revision)) {
+      const pair = beforeAt(block, at);
+      if (pair !== undefined) page.add(pair);
     }
-    if (!undone.has(pair.key)) yield pair;
+    if (++examined % itemsPerStep === 0) yield;
   }
-  yield* then.slice(at);
+  return pageOf(page.inOrder(), span);
 }
 
-/** A count under way: of the store as it was when it began, however long it takes. */
-export interface Counting {
-  readonly pairs: PairMap;
-  readonly range: KeyRange;
-  /** Where it goes on. */
-  from: ByteString;
-  count: number;
-  /** What is still to be undone, before the pairs are counted. */
-  readonly undoing: Iterator<readonly [key: ByteString, ChangePlace]>;
-}
+/** Keeps the pairs that fill one page, and one more to show that the page is not the last. */
+class PageCandidates {
+  /** The keys that can still be on the page. Replaced by a smaller range once the page is full. */
+  range: KeyRange;
+  private readonly span: ListSpan;
+  private readonly pairs = createKeyMap<StoredPair>();
+  private bytes = 0;
 
-/** To undo a change takes as long as to count so many pairs. */
-const pairsPerChange = 16;
-
-/** How many pairs `range` has at `revision`, which must be kept. `countOn` counts, in parts. */
-export function beginCount(state: StoreState, range: KeyRange, revision: number): Counting {
-  const pairs = state.pairs.clone();
-  const history = revision === state.revision ? createHistory(revision) : historyView(state.history);
-  return { pairs, range, from: range.from, count: 0, undoing: firstChangesIn({ history }, range, revision) };
-}
-
-/** Looks at about so many pairs at most; true where that was all. */
-export function countOn(counting: Counting, maxPairs: number): boolean {
-  const { pairs, range, from, undoing } = counting;
-  let left = maxPairs;
-  for (let next = undoing.next(); next.done !== true; next = undoing.next()) {
-    const [key, { block, at }] = next.value;
-    counting.count += (replacesPair(block, at) ? 1 : 0) - (pairs.has(key) ? 1 : 0);
-    left -= pairsPerChange;
-    if (left <= 0) return false;
+  constructor(range: KeyRange, span: ListSpan) {
+    this.range = range;
+    this.span = span;
   }
-  const { count, next } = pairs.count(from, range.to === "" ? undefined : range.to, left);
-  counting.count += count;
-  if (next === undefined) return true;
-  counting.from = next;
-  return false;
+
+  add(pair: StoredPair): void {
+    const { pairs, span } = this;
+    pairs.set(pair.key, pair);
+    this.bytes += this.bytesOf(pair);
+    while (this.overflows(pairs.size, this.bytes)) {
+      const last = (span.reverse ? pairs.minKey() : pairs.maxKey()) as ByteString;
+      this.range = span.reverse ? { ...this.range, from: last } : { ...this.range, to: last };
+      const bytes = this.bytes - this.bytesOf(pairs.get(last) as StoredPair);
+      if (!this.overflows(pairs.size - 1, bytes)) return;
+      pairs.delete(last);
+      this.bytes = bytes;
+    }
+  }
+
+  inOrder(): StoredPair[] {
+    const pairs = this.pairs.valuesArray();
+    return this.span.reverse ? pairs.reverse() : pairs;
+  }
+
+  private overflows(count: number, bytes: number): boolean {
+    return count > this.span.limit || (count > 1 && bytes > (this.span.maxBytes ?? maxPageBytes));
+  }
+
+  private bytesOf({ key, value }: StoredPair): number {
+    return pairOverheadBytes + key.length + (this.span.keysOnly ? 0 : value.length);
+  }
+}
+
+/** Returns how many pairs `range` had at `revision`, which must be kept. */
+export function* countPairsAt(
+  view: ReadView,
+  range: KeyRange,
+  revision: number,
+): Generator<void, number, void> {
+  let [total, examined] = [0, 0];
+  for (const { block, at } of changesAfter(view.history, revision)) {
+    if (isOfRange(block, at, range)) total += Number(replacesPair(block, at)) - Number(leavesPair(block, at));
+    if (++examined % itemsPerStep === 0) yield;
+  }
+  for (let from = range.from; ; ) {
+    const { count, next } = view.pairs.count(from, range.to === "" ? undefined : range.to, countedPerStep);
+    total += count;
+    if (next === undefined) return total;
+    from = next;
+    yield;
+  }
 }

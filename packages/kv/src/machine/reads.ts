@@ -62,7 +62,7 @@ export function pageOf(all: Iterable<StoredPair>, span: ListSpan): ListedPairs {
 
 /** The range's pairs, in the asked order, as they are while the caller takes them: in one turn. */
 export function* pairsIn(
-  { pairs }: StoreState,
+  { pairs }: Pick<StoreState, "pairs">,
   { from, to }: KeyRange,
   reverse: boolean,
 ): Generator<StoredPair, void> {

@@ -67,9 +67,11 @@ export function runTransaction(change: Change, transaction: Transaction): Comman
     deletes: 0,
     deletedBytes: 0,
   };
-  for (const op of succeeded ? transaction.onSuccess : transaction.onFailure) planOp(state, plan, op);
-  if (plan.readBytes > maxPageBytes || plan.answerBytes > answerLimit(state)) return readsTooLarge;
-  if (plan.deletes > maxRangeDeletes || plan.deletedBytes > maxRangeDeleteBytes) return deletesTooLarge;
+  for (const op of succeeded ? transaction.onSuccess : transaction.onFailure) {
+    planOp(state, plan, op);
+    if (plan.readBytes > maxPageBytes || plan.answerBytes > answerLimit(state)) return readsTooLarge;
+    if (plan.deletes > maxRangeDeletes || plan.deletedBytes > maxRangeDeleteBytes) return deletesTooLarge;
+  }
   const { writes, results } = plan;
   const growth = writes.reduce((sum, write) => sum + growthOf(write), 0);
   const refusal =
@@ -78,7 +80,7 @@ export function runTransaction(change: Change, transaction: Transaction): Comman
     answerRefusal(change, { kind: "transacted", revision: state.revision, succeeded, results });
   if (refusal !== undefined) return refusal;
   for (const write of writes) writePair(change, write);
-  return { kind: "transacted", revision: state.revision, succeeded, results };
+  return { kind: "transacted", revision: state.revision, succeeded, results: results.map(ownResult) };
 }
 
 function needsSession({ onSuccess, onFailure }: Transaction): boolean {
@@ -141,7 +143,7 @@ function planOp(state: StoreState, plan: Plan, op: TransactionOp): void {
       const pair = state.pairs.get(op.key);
       plan.readBytes += pair === undefined ? pairOverheadBytes : pair.value.length;
       if (pair !== undefined) plan.answerBytes += bytesOfPair(pair);
-      plan.results.push({ kind: "got", pair: pair && ownCopy(pair) });
+      plan.results.push({ kind: "got", pair });
       return;
     }
     case "list": {
@@ -153,7 +155,7 @@ function planOp(state: StoreState, plan: Plan, op: TransactionOp): void {
         plan.readBytes += pair.value.length;
         plan.answerBytes += bytesOfPair(pair);
       }
-      plan.results.push({ kind: "listed", pairs: pairs.map(ownCopy), more });
+      plan.results.push({ kind: "listed", pairs, more });
       return;
     }
     default:
@@ -167,6 +169,11 @@ function answerLimit({ version }: StoreState): number {
 }
 
 /** Results are kept until the client has them, and must keep no slab alive. */
+function ownResult(result: TransactionOpResult): TransactionOpResult {
+  if (result.kind === "listed") return { ...result, pairs: result.pairs.map(ownCopy) };
+  return result.kind === "got" ? { ...result, pair: result.pair && ownCopy(result.pair) } : result;
+}
+
 function ownCopy(pair: StoredPair): StoredPair {
   return { ...pair, value: pair.value.slice() };
 }

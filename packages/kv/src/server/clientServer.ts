@@ -12,9 +12,13 @@ import {
   type Logger,
   nodeIdOf,
   type RaftNode,
+  type Steps,
+  type WorkQueue,
 } from "@quorate/raft";
 import type { Applied } from "../machine/index.ts";
-import { ClientConnection } from "./clientConnection.ts";
+import { ClientConnection, type SharedCapacity } from "./connections/clientConnection.ts";
+import { Semaphore } from "./connections/semaphore.ts";
+import { UnsentResponses } from "./connections/unsentResponses.ts";
 import { LeaseClock } from "./leaseClock.ts";
 import { LeaseEnds } from "./leaseEnds.ts";
 import { LeaseWaits } from "./leaseWaits.ts";
@@ -53,6 +57,7 @@ export interface ClientServer {
   readonly leaseEnds: LeaseEnds;
   /** Sessions that ended by their silence, of the entries that this process has applied. */
   readonly sessionsExpired: number;
+  readonly unsent: UnsentResponses;
   readonly connections: number;
   readonly requestsUnderWay: number;
   /** Open on all connections. */
@@ -76,6 +81,20 @@ export function createClientServer(ports: ServerPorts, options: ServerOptions): 
   return new Server(ports, options);
 }
 
+function sharedCapacity(
+  clock: Clock,
+  limits: ServerLimits,
+  connections: ReadonlySet<unknown>,
+): SharedCapacity {
+  return {
+    total: { requests: 0, waits: 0, bytes: 0 },
+    connections,
+    unsent: new UnsentResponses(clock, limits),
+    largeFrames: new Semaphore(limits.maxLargeFrames),
+    writeWindow: new Semaphore(limits.maxWriteWeight),
+  };
+}
+
 class Server implements ClientServer {
   readonly sessionClock: SessionClock;
   readonly leaseEnds: LeaseEnds;
@@ -88,7 +107,8 @@ class Server implements ClientServer {
   readonly #upgrade: MachineUpgrade;
   readonly #watches: WatchService;
   readonly #connections: Set<ClientConnection> = new Set();
-  readonly #total = { count: 0 };
+  readonly #shared: SharedCapacity;
+  readonly #queue: WorkQueue;
   #cancelDeadlines: Cancel | undefined;
   #isClosed = false;
 
@@ -96,7 +116,13 @@ class Server implements ClientServer {
     const { node, host, clock, logger } = ports;
     this.#ports = ports;
     this.#options = options;
-    this.#waits = new LeaseWaits(clock, () => node.status().leader !== undefined);
+    this.#shared = sharedCapacity(clock, options.limits, this.#connections);
+    this.#queue = node.scheduler.queue("node");
+    this.#waits = new LeaseWaits(
+      clock,
+      node.scheduler.queue("node"),
+      () => node.status().leader !== undefined,
+    );
     this.leaseEnds = new LeaseEnds(clock, logger);
     this.#upgrade = new MachineUpgrade({ node, host, clock, logger });
     this.#leaseClock = new LeaseClock(
@@ -176,6 +202,10 @@ class Server implements ClientServer {
     this.#waits.applied(applied);
   }
 
+  get unsent(): UnsentResponses {
+    return this.#shared.unsent;
+  }
+
   get watches(): number {
     return this.#watches.size;
   }
@@ -185,7 +215,7 @@ class Server implements ClientServer {
   }
 
   get requestsUnderWay(): number {
-    return this.#total.count;
+    return this.#shared.total.requests;
   }
 
   accept(hello: Hello): Answer {
@@ -214,7 +244,9 @@ class Server implements ClientServer {
             machine: machineOf(hello),
             watches: this.#watches,
             limits,
-            total: this.#total,
+            shared: this.#shared,
+            logger: this.#ports.logger,
+            scheduler: this.#ports.node.scheduler,
             expect: () => this.#watchDeadlines(),
             closed: (closed, reason) => {
               this.#connections.delete(closed);
@@ -231,7 +263,8 @@ class Server implements ClientServer {
 
   async answered(): Promise<void> {
     const turn = (): Promise<void> => new Promise((resolve) => this.#ports.clock.defer(resolve));
-    for (let turns = 0; this.#total.count > 0 && turns < maxFarewellTurns; turns += 1) await turn();
+    const isBusy = (): boolean => this.#shared.total.requests > 0 || this.unsent.bytes > 0;
+    for (let turns = 0; isBusy() && turns < maxFarewellTurns; turns += 1) await turn();
     await turn(); // the last answers leave at the end of a turn
   }
 
@@ -243,6 +276,7 @@ class Server implements ClientServer {
     this.#leaseClock.end();
     this.#cancelDeadlines?.();
     for (const connection of [...this.#connections]) connection.close(reason);
+    this.unsent.stop();
     this.#waits.stop();
     this.#watches.stop();
     this.#handler.stop();
@@ -250,11 +284,15 @@ class Server implements ClientServer {
 
   #watchDeadlines(): void {
     if (this.#cancelDeadlines !== undefined || this.#isClosed) return;
-    this.#cancelDeadlines = this.#ports.clock.after(deadlineStepMs, () => {
-      this.#cancelDeadlines = undefined;
-      const nowMs = this.#ports.clock.nowMs();
-      for (const connection of this.#connections) connection.giveUpOverdue(nowMs);
-      if (this.#total.count > 0) this.#watchDeadlines();
-    });
+    this.#cancelDeadlines = this.#ports.clock.after(deadlineStepMs, () =>
+      this.#queue.run(this.#checkDeadlines()),
+    );
+  }
+
+  *#checkDeadlines(): Steps {
+    const nowMs = this.#ports.clock.nowMs();
+    for (const connection of this.#connections) yield connection.giveUpOverdue(nowMs);
+    this.#cancelDeadlines = undefined;
+    if (this.#shared.total.requests > 0) this.#watchDeadlines();
   }
 }

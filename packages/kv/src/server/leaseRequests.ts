@@ -5,7 +5,7 @@ import {
   type ResponseBody,
   unreachable,
 } from "@quorate/client/protocol";
-import { type Cancel, type Clock, QuorateError } from "@quorate/raft";
+import { type Cancel, type Clock, QuorateError, type WorkQueue } from "@quorate/raft";
 import {
   getLease,
   leaseSetOf,
@@ -19,8 +19,9 @@ import { leaderlessError } from "./leaderless.ts";
 import type { LeaseWaits, WaitEnd } from "./leaseWaits.ts";
 import type { MachineHost } from "./machineHost.ts";
 import type { Verdict } from "./office.ts";
+import { readableBy } from "./olderClients.ts";
 import type { ReadBatch } from "./readBatch.ts";
-import type { Asker, Respond } from "./requestHandler.ts";
+import type { RequestContext, Respond } from "./requestHandler.ts";
 import type { SessionClock } from "./sessionClock.ts";
 
 export interface LeaseRequestPorts {
@@ -46,31 +47,31 @@ export class LeaseRequests {
   }
 
   /** What waits for a change gives back how to end that; it is answered within `timeoutMs`. */
-  handle(body: LeaseRequest, asker: Asker, timeoutMs: number, respond: Respond): Cancel | undefined {
+  handle(body: LeaseRequest, context: RequestContext): Cancel | undefined {
     switch (body.kind) {
       case "renew":
-        this.renew(body, respond);
+        this.renew(body, context.urgent, context.respond);
         return undefined;
       case "renewAll":
-        this.#renewAll(body, respond);
+        this.#renewAll(body, context);
         return undefined;
       case "awaitSession":
-        return this.#awaitSession(body, timeoutMs, respond);
+        return this.#awaitSession(body, context);
       case "awaitLease":
-        return this.#awaitLease(body, timeoutMs, respond);
+        return this.#awaitLease(body, context);
       case "getLease":
       case "leaseHistory":
       case "listLeases":
       case "listSessions":
       case "listCandidates":
-        this.#read(body, asker, respond);
+        this.#read(body, context);
         return undefined;
       default:
         return unreachable(body);
     }
   }
 
-  renew({ session, version }: Pick<Renew, "session" | "version">, respond: Respond): void {
+  renew({ session, version }: Pick<Renew, "session" | "version">, urgent: WorkQueue, respond: Respond): void {
     const { sessionClock, reads, failed } = this.#ports;
     if (!sessionClock.isInOffice) {
       respond(failed(notLeader()));
@@ -80,13 +81,16 @@ export class LeaseRequests {
     const judge = sessionClock.keepAlive(session, (verdict) => {
       respond(why === undefined ? this.#kept(verdict, session, version) : failed(why));
     });
-    reads.add(judge, (error) => {
-      why = error;
-      judge(undefined);
-    });
+    reads.add(
+      (point) => urgent.add(() => judge(point)),
+      (error) => {
+        why = error;
+        urgent.add(() => judge(undefined));
+      },
+    );
   }
 
-  #renewAll({ sessions, versions }: RenewAll, respond: Respond): void {
+  #renewAll({ sessions, versions }: RenewAll, { urgent, respond }: RequestContext): void {
     const { sessionClock, reads, failed } = this.#ports;
     if (!sessionClock.isInOffice) {
       respond(failed(notLeader()));
@@ -94,14 +98,16 @@ export class LeaseRequests {
     }
     const judge = sessionClock.keepAlives(sessions, versions);
     reads.add(
-      (point) => {
-        const apart = judge(point);
-        respond(apart === undefined ? failed(notLeader()) : { kind: "renewedAll", apart });
-      },
-      (error) => {
-        judge(undefined);
-        respond(failed(error));
-      },
+      (point) =>
+        urgent.add(() => {
+          const apart = judge(point);
+          respond(apart === undefined ? failed(notLeader()) : { kind: "renewedAll", apart });
+        }),
+      (error) =>
+        urgent.add(() => {
+          judge(undefined);
+          respond(failed(error));
+        }),
     );
   }
 
@@ -122,22 +128,23 @@ export class LeaseRequests {
   }
 
   #sessionState(session: number, version: number): ResponseBody {
-    const set = leaseSetOf(this.#ports.host.store, session);
-    return {
-      kind: "sessionState",
-      alive: set !== undefined,
-      set: set?.version === version ? undefined : set,
-    };
+    const { store } = this.#ports.host;
+    const current = store.sessions.get(session)?.version;
+    const set = current === version ? undefined : leaseSetOf(store, session);
+    return { kind: "sessionState", alive: current !== undefined, set };
   }
 
-  #awaitSession({ session, version }: AwaitSession, timeoutMs: number, respond: Respond): Cancel | undefined {
+  #awaitSession(
+    { session, version }: AwaitSession,
+    { timeoutMs, respond, read }: RequestContext,
+  ): Cancel | undefined {
     const { host, sessionClock, waits, failed } = this.#ports;
     if (!sessionClock.isInOffice) {
       respond(failed(notLeader()));
       return undefined;
     }
     const tell = (why: WaitEnd): void => {
-      respond(why === "officeLost" ? failed(notLeader()) : this.#sessionState(session, version));
+      read(() => (why === "officeLost" ? failed(notLeader()) : this.#sessionState(session, version)));
     };
     const known = host.store.sessions.get(session)?.version;
     if (known === version) return waits.forSession(session, timeoutMs, tell);
@@ -145,11 +152,11 @@ export class LeaseRequests {
     return undefined;
   }
 
-  #awaitLease({ name, changed }: AwaitLease, timeoutMs: number, respond: Respond): Cancel | undefined {
+  #awaitLease({ name, changed }: AwaitLease, { timeoutMs, read }: RequestContext): Cancel | undefined {
     const { host, waits, failed } = this.#ports;
     const tell = (why: WaitEnd): void => {
-      if (why === "leaderless") respond(failed(leaderlessError()));
-      else respond({ kind: "lease", lease: getLease(host.store, name), revision: revision(host.store) });
+      if (why === "leaderless") read(() => failed(leaderlessError()));
+      else read(() => ({ kind: "lease", lease: getLease(host.store, name), revision: revision(host.store) }));
     };
     // A node that is behind knows an older change; whoever asks waits for a newer one.
     if (getLease(host.store, name).changed <= changed) return waits.forLease(name, timeoutMs, tell);
@@ -157,14 +164,11 @@ export class LeaseRequests {
     return undefined;
   }
 
-  #read(body: Read, asker: Asker, respond: Respond): void {
+  #read(body: Read, { machine, read }: RequestContext): void {
     const { reads, failed } = this.#ports;
-    const now = (): void => {
-      const refusal = asker.refusal();
-      respond(refusal === undefined ? this.#readNow(body) : failed(refusal));
-    };
+    const now = (): void => read(() => readableBy(machine, this.#readNow(body)));
     if (body.consistency === "local") now();
-    else reads.add(now, (error) => respond(failed(error)));
+    else reads.add(now, (error) => read(() => failed(error)));
   }
 
   #readNow(body: Read): ResponseBody {

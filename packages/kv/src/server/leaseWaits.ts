@@ -6,7 +6,7 @@
  * does so by a command, which the state machine judges.
  */
 import type { ByteString } from "@quorate/client/protocol";
-import type { Cancel, Clock } from "@quorate/raft";
+import type { Cancel, Clock, Steps, WorkQueue } from "@quorate/raft";
 import type { Applied } from "../machine/index.ts";
 import { Leaderless, leaderLookMs } from "./leaderless.ts";
 
@@ -20,11 +20,11 @@ export class LeaseWaits {
   readonly #leaderless: Leaderless;
   #cancelLook: Cancel | undefined;
 
-  constructor(clock: Clock, hasLeader: () => boolean) {
+  constructor(clock: Clock, queue: WorkQueue, hasLeader: () => boolean) {
     this.#clock = clock;
     this.#leaderless = new Leaderless(hasLeader);
-    this.#bySession = new WaitList(this.#clock);
-    this.#byLease = new WaitList(this.#clock);
+    this.#bySession = new WaitList(clock, queue);
+    this.#byLease = new WaitList(clock, queue);
   }
 
   get size(): number {
@@ -80,8 +80,10 @@ interface Wait {
 class WaitList<Subject> {
   readonly #clock: Clock;
   readonly #waits: Map<Subject, Set<Wait>> = new Map();
+  readonly #queue: WorkQueue;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, queue: WorkQueue) {
+    this.#queue = queue;
     this.#clock = clock;
   }
 
@@ -92,17 +94,23 @@ class WaitList<Subject> {
   }
 
   add(subject: Subject, timeoutMs: number, end: Wait["end"]): Cancel {
+    let isOver = false;
     const remove = (): void => {
+      isOver = true;
       wait.cancelTimer();
       const waits = this.#waits.get(subject);
       waits?.delete(wait);
       if (waits?.size === 0) this.#waits.delete(subject);
     };
-    const cancelTimer = this.#clock.after(timeoutMs, () => {
-      remove();
-      end("timedOut");
-    });
-    const wait: Wait = { end, cancelTimer };
+    const cancelTimer = this.#clock.after(timeoutMs, () => this.#queue.add(() => wait.end("timedOut")));
+    const wait: Wait = {
+      cancelTimer,
+      end(why) {
+        if (isOver) return;
+        remove();
+        end(why);
+      },
+    };
     const waits = this.#waits.get(subject) ?? new Set();
     this.#waits.set(subject, waits.add(wait));
     return remove;
@@ -112,18 +120,21 @@ class WaitList<Subject> {
     const waits = this.#waits.get(subject);
     if (waits === undefined) return;
     this.#waits.delete(subject);
-    for (const wait of waits) {
-      wait.cancelTimer();
-      wait.end(why);
-    }
+    this.#queue.run(endEach([waits], why));
   }
 
   endAll(why: WaitEnd): void {
-    for (const subject of [...this.#waits.keys()]) this.end(subject, why);
+    const all = [...this.#waits.values()];
+    this.#waits.clear();
+    this.#queue.run(endEach(all, why));
   }
 
   clear(): void {
     for (const waits of this.#waits.values()) for (const wait of waits) wait.cancelTimer();
     this.#waits.clear();
   }
+}
+
+function* endEach(groups: readonly ReadonlySet<Wait>[], why: WaitEnd): Steps {
+  for (const waits of groups) for (const wait of waits) yield wait.end(why);
 }

@@ -5,8 +5,8 @@
  * The node says which reads may share: it gives the same promise until its turn has taken the question. A read that
  * comes later is of the next batch, for what was committed in between is not at the older index.
  *
- * Each is made in the very turn in which the read index is confirmed and applied: made later, it would still be true,
- * but the point that it was confirmed for would not be what it shows.
+ * A read may run in any turn after its read index is applied: a later state is linearizable too. Callbacks only
+ * schedule the work, because a batch can be large.
  */
 import type { QuorateError, RaftNode, ReadPoint } from "@quorate/raft";
 import { asQuorateError } from "./failureOf.ts";

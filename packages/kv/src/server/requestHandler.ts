@@ -16,7 +16,15 @@ import {
   versionOfProposal,
   type WatchMessage,
 } from "@quorate/client/protocol";
-import { type Cancel, type Clock, nodeIdOf, QuorateError, type RaftNode } from "@quorate/raft";
+import {
+  type Cancel,
+  type Clock,
+  nodeIdOf,
+  QuorateError,
+  type RaftNode,
+  type Steps,
+  type WorkQueue,
+} from "@quorate/raft";
 import { graceNotice, quotaAlarm, revision } from "../machine/index.ts";
 import { asQuorateError, failureOf } from "./failureOf.ts";
 import type { LeaseEnds } from "./leaseEnds.ts";
@@ -25,13 +33,13 @@ import type { LeaseWaits } from "./leaseWaits.ts";
 import type { MachineHost } from "./machineHost.ts";
 import type { MachineUpgrade } from "./machineUpgrade.ts";
 import { answerMemberRequest } from "./memberRequests.ts";
-import { readableBy } from "./olderClients.ts";
 import { ReadBatch } from "./readBatch.ts";
 import type { SessionClock } from "./sessionClock.ts";
 import { SnapshotExports } from "./snapshotExports.ts";
 import type { StateComparison } from "./stateComparison.ts";
 import { statusReport } from "./statusReport.ts";
 import { readStore, type StoreRead } from "./storeReads.ts";
+import { type WriteCost, writeCost } from "./writeCost.ts";
 
 export interface HandlerPorts {
   readonly node: RaftNode<CommandResult>;
@@ -71,14 +79,18 @@ const leadersOnly: ReadonlySet<Command["kind"]> = new Set([
   "bumpRevision",
 ]);
 
-export interface Asker {
-  /** The newest version of the state machine that its release knows, as its hello says. */
+/** How one request is scheduled and answered. */
+export interface RequestContext {
+  /** The newest version of the state machine that the client knows. */
   readonly machine: number;
-  /**
-   * Why it is given no large answer now: too many wait to be read by it. Asked when the answer is made, since many are
-   * made in one turn.
-   */
-  readonly refusal: () => QuorateError | undefined;
+  readonly timeoutMs: number;
+  /** For keep-alives. Its tasks run even if the client does not read or has disconnected. */
+  readonly urgent: WorkQueue;
+  readonly respond: Respond;
+  /** Responds with the result of `read` once there is time and room. `read` may run any number of times. */
+  readonly read: (read: () => ResponseBody | Steps<ResponseBody>) => void;
+  /** Responds with the result of `propose`, which runs at most once and must not reject. */
+  readonly write: (cost: () => WriteCost, propose: () => Promise<ResponseBody>) => void;
 }
 
 /** Answered once; watches are streams, and the connection's own. */
@@ -115,7 +127,7 @@ export class RequestHandler {
   }
 
   /** What waits for a change, and may go on for `timeoutMs`, gives back how to end that. */
-  handle(body: AnsweredRequest, asker: Asker, timeoutMs: number, respond: Respond): Cancel | undefined {
+  handle(body: AnsweredRequest, context: RequestContext): Cancel | undefined {
     switch (body.kind) {
       case "renew":
       case "renewAll":
@@ -126,26 +138,25 @@ export class RequestHandler {
       case "listLeases":
       case "listSessions":
       case "listCandidates":
-        return this.#leases.handle(body, asker, timeoutMs, (answer) =>
-          respond(readableBy(asker.machine, answer)),
-        );
+        return this.#leases.handle(body, context);
       default:
-        this.#answer(body, asker, respond);
+        this.#answer(body, context);
         return undefined;
     }
   }
 
-  #answer(body: Exclude<AnsweredRequest, LeaseRequest>, asker: Asker, respond: Respond): void {
+  #answer(body: Exclude<AnsweredRequest, LeaseRequest>, context: RequestContext): void {
+    const { respond } = context;
     switch (body.kind) {
       case "execute":
-        this.#execute(body.proposal, respond);
+        this.#execute(body.proposal, context);
         return;
       case "get":
       case "list":
-        this.#read(body, asker, respond);
+        this.#read(body, context);
         return;
       case "keepAlive":
-        this.#leases.renew({ session: body.session, version: 0 }, (answer) => {
+        this.#leases.renew({ session: body.session, version: 0 }, context.urgent, (answer) => {
           respond(answer.kind === "sessionState" ? { kind: "keptAlive", alive: answer.alive } : answer);
         });
         return;
@@ -159,7 +170,7 @@ export class RequestHandler {
       case "changeMembers":
       case "joinCluster":
         answerMemberRequest(this.#ports.node, body, {
-          shown: asker.machine,
+          shown: context.machine,
           required: () => this.#ports.host.machine.versions.required,
         }).then(
           (membership) => respond({ kind: "members", membership }),
@@ -168,30 +179,24 @@ export class RequestHandler {
         return;
       case "takeSnapshot":
         this.#reads.add(
-          () => this.#respondWith(() => this.#exports.take(), respond),
+          () => context.read(() => this.#orFailure(() => this.#exports.take())),
           (error) => respond(this.failed(error)),
         );
         return;
       case "snapshotPart":
-        this.#respondWith(() => {
-          const refusal = asker.refusal();
-          if (refusal !== undefined) throw refusal;
-          return this.#exports.part(body.snapshot, body.part);
-        }, respond);
+        context.read(() => this.#orFailure(() => this.#exports.part(body.snapshot, body.part)));
         return;
       default:
         unreachable(body);
     }
   }
 
-  #respondWith(answer: () => ResponseBody, respond: Respond): void {
-    let body: ResponseBody;
+  #orFailure(answer: () => ResponseBody): ResponseBody {
     try {
-      body = answer();
+      return answer();
     } catch (error) {
-      body = this.failed(asQuorateError(error));
+      return this.failed(asQuorateError(error));
     }
-    respond(body);
   }
 
   /** The answer to a request that this node does not take, or gives up. */
@@ -209,7 +214,7 @@ export class RequestHandler {
     return leaderAddress ?? candidateAddress ?? "";
   }
 
-  #execute(proposal: Uint8Array, respond: Respond): void {
+  #execute(proposal: Uint8Array, { respond, write }: RequestContext): void {
     const { host, node, upgrade } = this.#ports;
     const version = versionOfProposal(proposal);
     if (version > host.store.version) {
@@ -222,9 +227,13 @@ export class RequestHandler {
       respond(this.failed(new QuorateError("INVALID_ARGUMENT", problem)));
       return;
     }
-    this.#propose(proposal).then(
-      ({ result }) => respond({ kind: "executed", result }),
-      (error: unknown) => respond(this.failed(asQuorateError(error))),
+    write(
+      () => writeCost(host.store, proposal),
+      () =>
+        this.#propose(proposal).then(
+          ({ result }) => ({ kind: "executed", result }),
+          (error: unknown) => this.failed(asQuorateError(error)),
+        ),
     );
   }
 
@@ -266,16 +275,11 @@ export class RequestHandler {
     );
   }
 
-  #read(body: StoreRead, asker: Asker, respond: Respond): void {
-    const { host, clock } = this.#ports;
-    const failed = (error: QuorateError): ResponseBody => this.failed(error);
-    const now = (): void => {
-      const refusal = asker.refusal();
-      if (refusal === undefined) readStore(host.store, body, { clock, respond, failed });
-      else respond(failed(refusal));
-    };
+  #read(body: StoreRead, { read }: RequestContext): void {
+    const now = (): void =>
+      read(() => readStore(this.#ports.host.store, body, (error) => this.failed(error)));
     if (body.consistency === "local") now();
-    else this.#reads.add(now, (error) => respond(this.failed(error)));
+    else this.#reads.add(now, (error) => read(() => this.failed(error)));
   }
 
   #transfer(target: string, respond: Respond): void {

@@ -8,10 +8,19 @@ export interface ServerLimits {
   readonly maxRequests: number;
   /** Requests of one connection that wait for something to change. */
   readonly maxWaitsPerConnection: number;
-  /** Answers not taken by the network yet: above the first, reads are refused; above the second, the client is. */
+  /** The same on all connections. */
+  readonly maxWaits: number;
+  /** Bytes of the requests in flight on all connections. */
+  readonly maxPendingBytes: number;
+  /** Connections that are receiving or decoding a large frame. Others wait. */
+  readonly maxLargeFrames: number;
+  /** The total weight of writes that are proposed and not yet applied (see `writeCost`). Others wait. */
+  readonly maxWriteWeight: number;
+  /** Bytes of unsent responses of one connection, above which its reads, writes and watches wait. */
   readonly busyBytes: number;
-  readonly maxBufferedBytes: number;
-  /** How long a client may leave its answers unread above `busyBytes`. */
+  /** Bytes of unsent responses of the node (see `UnsentResponses`). */
+  readonly maxUnsentBytes: number;
+  /** How long a client with unsent responses may read nothing. */
   readonly maxStalledMs: number;
   /** Sessions in one entry that ends them, marks their silence or renews them. */
   readonly maxExpiriesAtOnce: number;
@@ -20,8 +29,6 @@ export interface ServerLimits {
   /** Open watches, on one connection and on all. */
   readonly maxWatchesPerConnection: number;
   readonly maxWatches: number;
-  /** Bytes of answers that wait to be sent, above which watches of that connection wait. */
-  readonly watchBusyBytes: number;
 }
 
 export const defaultServerLimits: ServerLimits = Object.freeze({
@@ -29,12 +36,15 @@ export const defaultServerLimits: ServerLimits = Object.freeze({
   maxRequestsPerConnection: 8_192,
   maxRequests: 32_768,
   maxWaitsPerConnection: 32_768,
-  busyBytes: 16 * 1024 * 1024,
-  maxBufferedBytes: 64 * 1024 * 1024,
+  maxWaits: 262_144,
+  maxPendingBytes: 128 * 1024 * 1024,
+  maxLargeFrames: 16,
+  maxWriteWeight: 4 * 1024 * 1024,
+  busyBytes: 4 * 1024 * 1024,
+  maxUnsentBytes: 128 * 1024 * 1024,
   maxStalledMs: 10_000,
   maxExpiriesAtOnce: 256,
   maxExpiriesUnderWay: 2,
   maxWatchesPerConnection: 65_536,
   maxWatches: 131_072,
-  watchBusyBytes: 4 * 1024 * 1024,
 });

@@ -1,27 +1,23 @@
 /**
- * Feeds committed entries to the state machine: each once, in order, in bounded portions, so that a long replay never
+ * Feeds committed entries to the state machine: each once, in order, one per scheduler step, so that a backlog never
  * keeps heartbeats waiting. Entries come from memory where they are, from the log store otherwise.
  */
 import { asIndex, type Entry, type Index } from "../core/types.ts";
+import type { WorkQueue } from "./scheduler.ts";
 
 export interface ApplierPorts {
   /** Entries in memory from `from` on, or undefined when they have to be read. */
   cached(from: Index, to: Index, maxBytes: number): readonly Entry[] | undefined;
   read(from: Index, to: Index, maxBytes: number): Promise<readonly Entry[]>;
   apply(entry: Entry): void;
-  /** After each portion. */
+  /** After each entry. */
   applied(upTo: Index): void;
-  defer(fn: () => void): void;
-  nowMs(): number;
+  readonly queue: WorkQueue;
   failed(error: unknown): void;
 }
 
-const portionBytes = 1_048_576;
-const portionEntries = 2_000;
-/** A portion ends with the entries that are applied when so much time has passed. */
-const portionMs = 5;
-/** Entries that are applied from one look at the clock to the next. */
-const entriesPerLook = 16;
+const batchBytes = 1_048_576;
+const batchEntries = 2_000;
 
 export class Applier {
   readonly #ports: ApplierPorts;
@@ -30,8 +26,6 @@ export class Applier {
   #running = false;
   #held = false;
   #stopped = false;
-  /** Read, and not applied in its portion. */
-  #rest: readonly Entry[] = [];
 
   constructor(boundary: Index, ports: ApplierPorts) {
     this.#ports = ports;
@@ -56,7 +50,6 @@ export class Applier {
   resumeAt(boundary: Index): void {
     this.#held = false;
     this.#appliedIndex = boundary;
-    this.#rest = [];
     this.#ports.applied(boundary);
     if (!this.#running) this.#continue();
   }
@@ -69,53 +62,44 @@ export class Applier {
     this.#running = false;
     if (this.#stopped || this.#held || this.#appliedIndex >= this.#target) return;
     const from = asIndex(this.#appliedIndex + 1);
-    if (this.#rest[0]?.index === from) {
-      this.#running = true;
-      this.#take(this.#rest);
-      return;
-    }
-    const to = asIndex(Math.min(this.#target, this.#appliedIndex + portionEntries));
-    const cached = this.#ports.cached(from, to, portionBytes);
+    const before = this.#appliedIndex;
+    const to = asIndex(Math.min(this.#target, this.#appliedIndex + batchEntries));
+    const cached = this.#ports.cached(from, to, batchBytes);
     this.#running = true;
     if (cached !== undefined) {
-      this.#take(cached);
+      this.#take(cached, before);
       return;
     }
-    const before = this.#appliedIndex;
-    this.#ports.read(from, to, portionBytes).then(
-      (entries) => {
-        // Meanwhile a snapshot may have taken the place of these entries.
-        if (this.#held || this.#appliedIndex !== before) this.#continue();
-        else this.#take(entries);
-      },
+    this.#ports.read(from, to, batchBytes).then(
+      (entries) => this.#take(entries, before),
       (error: unknown) => this.#fail(error),
     );
   }
 
-  #take(entries: readonly Entry[]): void {
-    if (this.#stopped) return;
-    try {
-      this.#rest = entries.slice(this.#apply(entries));
-      this.#ports.applied(this.#appliedIndex);
-    } catch (error) {
-      this.#fail(error);
-      return;
-    }
-    if (this.#appliedIndex >= this.#target) this.#running = false;
-    else this.#ports.defer(() => this.#continue());
+  #take(entries: readonly Entry[], before: Index): void {
+    let at = 0;
+    this.#ports.queue.repeat(() => {
+      const entry = entries[at];
+      // A snapshot may have replaced these entries since they were read.
+      const isCurrent = !this.#stopped && !this.#held && this.#appliedIndex === before + at;
+      if (entry !== undefined && isCurrent) {
+        this.#apply(entry);
+        at += 1;
+        if (at < entries.length) return true;
+      }
+      this.#continue();
+      return false;
+    });
   }
 
-  /** How many of them it applied. */
-  #apply(entries: readonly Entry[]): number {
-    const endMs = this.#ports.nowMs() + portionMs;
-    let applied = 0;
-    for (const entry of entries) {
+  #apply(entry: Entry): void {
+    try {
       this.#ports.apply(entry);
       this.#appliedIndex = entry.index;
-      applied += 1;
-      if (applied % entriesPerLook === 0 && this.#ports.nowMs() >= endMs) break;
+      this.#ports.applied(entry.index);
+    } catch (error) {
+      this.#fail(error);
     }
-    return applied;
   }
 
   #fail(error: unknown): void {

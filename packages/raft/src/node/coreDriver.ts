@@ -33,6 +33,7 @@ import { Applier } from "./applier.ts";
 import type { MembershipWaiters } from "./membershipWaiters.ts";
 import type { ResolvedRaftOptions } from "./options.ts";
 import type { ReadPoint } from "./raftNode.ts";
+import type { Scheduler } from "./scheduler.ts";
 import type { SnapshotEvent } from "./snapshotEvents.ts";
 import { SnapshotWork } from "./snapshotWork.ts";
 import type { Waiters } from "./waiters.ts";
@@ -46,6 +47,7 @@ export interface CoreObserver {
 
 export interface DriverPorts<Result> {
   readonly clock: Clock;
+  readonly scheduler: Scheduler;
   readonly log: LogStore;
   readonly machine: StateMachine<Result>;
   readonly waiters: Waiters<Result>;
@@ -93,8 +95,7 @@ export class CoreDriver<Result> {
         this.#snapshots?.applied(entry.data.length);
       },
       applied: (upTo) => ports.waiters.appliedUpTo(upTo),
-      defer: (fn) => ports.clock.defer(fn),
-      nowMs: () => ports.clock.nowMs(),
+      queue: ports.scheduler.queue("node", (error) => this.#fail(error)),
       failed: (error) => this.#fail(error),
     });
     ports.observer.started?.(this.state);

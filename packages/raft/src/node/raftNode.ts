@@ -5,6 +5,7 @@ import type { Role } from "../core/contract.ts";
 import type { MemberChange } from "../core/memberChange.ts";
 import type { Progress } from "../core/progress.ts";
 import type { Configuration, ConfigurationAt, Floor, Index, MemberId, NodeId, Term } from "../core/types.ts";
+import type { Scheduler } from "./scheduler.ts";
 import type { SnapshotEvent } from "./snapshotEvents.ts";
 
 export interface WaitOptions {
@@ -127,6 +128,8 @@ export type NodeEvent =
 
 export interface RaftNode<Result> {
   readonly member: MemberId;
+  /** Runs work within this node's time budget per event-loop turn, so that the work cannot cause an election. */
+  readonly scheduler: Scheduler;
   /**
    * Replicates `data` as a command and resolves with what the state machine made of it.
    *

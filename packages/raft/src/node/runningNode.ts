@@ -51,6 +51,7 @@ import type {
 import { whyNotReady } from "./readiness.ts";
 import { restoreMachine } from "./restoreMachine.ts";
 import { RoleNotes } from "./roleNotes.ts";
+import { Scheduler } from "./scheduler.ts";
 import type { SnapshotEvent } from "./snapshotEvents.ts";
 import type { StartOptions } from "./start.ts";
 import { nodeStatus } from "./status.ts";
@@ -69,6 +70,7 @@ export interface RunningOptions<Result>
 
 export class RunningNode<Result> implements RaftNode<Result> {
   readonly member: MemberId;
+  readonly scheduler: Scheduler;
   readonly closed: Promise<void>;
   readonly #options: RunningOptions<Result>;
   readonly #start: string;
@@ -88,6 +90,7 @@ export class RunningNode<Result> implements RaftNode<Result> {
   constructor(options: RunningOptions<Result>) {
     this.#options = options;
     this.member = options.self;
+    this.scheduler = new Scheduler(options.clock, (error) => this.#fail(error), options.turnBudgetMs);
     this.#start = randomHex(options.random, 16);
     this.closed = new Promise((resolve, reject) => {
       this.#settleClosed = { resolve, reject };
@@ -318,6 +321,7 @@ export class RunningNode<Result> implements RaftNode<Result> {
       clock,
       log,
       machine,
+      scheduler: this.scheduler,
       waiters: this.#waiters,
       memberships: this.#memberships,
       observer,

@@ -31,6 +31,8 @@ export interface StartOptions<Result> {
   readonly transport: Transport;
   readonly machine: StateMachine<Result>;
   readonly clock: Clock;
+  /** Milliseconds of scheduled work per event-loop turn. At least one step runs. Default: 5. */
+  readonly turnBudgetMs?: number | undefined;
   readonly random: Random;
   readonly options?: RaftOptions;
   readonly logger?: Logger;

@@ -17,6 +17,12 @@ export type CloseCause = "local" | "remote" | "failed";
 export interface ChannelHandlers {
   /** One whole frame. The bytes may alias a receive buffer: copy what outlives the call. */
   frame(bytes: Uint8Array): void;
+  /**
+   * Optional flow control. A channel over a socket calls this if input is available, and parses nothing until `read`
+   * is called. `read` delivers the frames that one chunk completes. It returns about how many bytes of an incomplete
+   * frame the channel holds. Other channels deliver frames without calling this.
+   */
+  readable?(read: () => number): void;
   /** Called exactly once, last. */
   closed(cause: CloseCause, reason: string): void;
 }
@@ -31,6 +37,8 @@ export interface Channel {
   readonly bufferedBytes: number;
   /** Says `reason` (at most 120 bytes) to the other side. Idempotent. */
   close(reason: string): void;
+  /** After `close`: discards unsent frames at once instead of waiting for the other side to read them. */
+  abort?(): void;
 }
 
 /** `code` is for programs and decides how soon to try again; `reason` is a sentence. */

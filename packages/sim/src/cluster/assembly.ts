@@ -200,6 +200,8 @@ export function storeAssembly(options: RaftOptions): Assembly {
           },
           client: { requestTimeoutMs: 2_000, sessionTtlMs: 5_000, session: true },
           pid: host.starts,
+          // Simulated work takes no time. Every second start runs one step per turn, as an overloaded node does.
+          turnBudgetMs: host.starts % 2 === 0 ? 0 : undefined,
         },
       );
       return {

@@ -17,5 +17,6 @@ declare module "msgpackr/index-no-eval" {
   export class Unpackr {
     constructor(options: PositionalOptions);
     unpack(bytes: Uint8Array): unknown;
+    unpackMultiple(bytes: Uint8Array): unknown[];
   }
 }

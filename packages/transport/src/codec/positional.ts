@@ -40,9 +40,40 @@ export function unpack(bytes: Uint8Array): Positional | undefined {
 /** Whether the bytes are exactly one positional value within the bounds. */
 export function isPositional(bytes: Uint8Array): boolean {
   if (bytes.length === 0 || bytes.length > maxFrameBytes) return false;
+  return endOfValue(bytes, 0, maxFrameValues) === bytes.length;
+}
+
+/** Bytes after which `unpackBatches` ends a batch. */
+const batchBytes = 16_384;
+
+/**
+ * Decodes an array a few items at a time. Yields undefined and ends if the bytes are malformed, or if an item exceeds
+ * `maxItem`. Byte strings alias `bytes`.
+ */
+export function* unpackBatches(
+  bytes: Uint8Array,
+  maxItem: { readonly values: number; readonly bytes: number },
+): Generator<readonly Positional[] | undefined, void> {
+  const token = bytes[0] ?? 0;
+  let left = arrayLength(bytes, token, 1);
+  let at = 1 + arrayHeaderBytes(token);
+  while (left > 0) {
+    const from = at;
+    for (; left > 0 && at - from < batchBytes; left -= 1) {
+      const end = endOfValue(bytes, at, maxItem.values);
+      if (end < 0 || end - at > maxItem.bytes) return yield undefined;
+      at = end;
+    }
+    yield unpackr.unpackMultiple(bytes.subarray(from, at)) as Positional[];
+  }
+  if (left < 0 || at !== bytes.length) yield undefined;
+}
+
+/** Returns where the value at `from` ends, or -1 if it is not a positional value within the bounds. */
+function endOfValue(bytes: Uint8Array, from: number, maxValues: number): number {
   const end = bytes.length;
   const pending: number[] = [1]; // items still to come, for each array that is open
-  let at = 0;
+  let at = from;
   let values = 0;
   while (pending.length > 0) {
     const depth = pending.length - 1;
@@ -54,21 +85,21 @@ export function isPositional(bytes: Uint8Array): boolean {
     pending[depth] = left - 1;
     values += 1;
     const token = bytes[at];
-    if (token === undefined || values > maxFrameValues) return false;
+    if (token === undefined || values > maxValues) return -1;
     at += 1;
     const items = arrayLength(bytes, token, at);
     if (items >= 0) {
       at += arrayHeaderBytes(token);
       // Each item takes at least a byte, and memory for it would be taken before it is read.
-      if (items > end - at || depth + 1 > maxFrameDepth) return false;
+      if (items > end - at || depth + 1 > maxFrameDepth) return -1;
       pending.push(items);
       continue;
     }
     const next = skipScalar(bytes, token, at);
-    if (next < 0 || next > end) return false;
+    if (next < 0 || next > end) return -1;
     at = next;
   }
-  return at === end;
+  return at;
 }
 
 /**

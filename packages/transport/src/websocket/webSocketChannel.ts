@@ -18,6 +18,8 @@ const unsupportedData = 1_003;
 const internalError = 1_011;
 
 const maxCloseReasonBytes = 120;
+/** The header and mask of a ping or pong from a client (RFC 6455 §5.2). */
+const controlHeaderBytes = 6;
 
 /** Socket errors that say that the other side, or its machine, ended the connection. */
 const remoteErrors: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE"]);
@@ -35,6 +37,8 @@ export class WebSocketChannel implements Channel, Living {
   /** Known as soon as something begins the end; told once the WebSocket has closed. */
   #end: End | undefined;
   #isClosed = false;
+  /** Bytes read since the last complete frame, if the owner controls reading. */
+  #partialBytes = 0;
 
   /** `webSocket` has just opened. `ended` is called once, when it has closed. */
   constructor(
@@ -67,7 +71,31 @@ export class WebSocketChannel implements Channel, Living {
   open(handlers: ChannelHandlers): void {
     this.#handlers = handlers;
     if (this.#isClosed) queueMicrotask(() => this.#tellEnd());
-    else this.#webSocket.resume();
+    else {
+      if (handlers.readable !== undefined) this.#readOnDemand();
+      this.#webSocket.resume();
+    }
+  }
+
+  /** A stream with a `readable` listener emits `data`, which `ws` parses, only during a call of `read`. */
+  #readOnDemand(): void {
+    const read = (): number => {
+      this.#partialBytes += this.#socket.readableLength;
+      if (!this.#socket.destroyed) this.#socket.read();
+      return this.#partialBytes;
+    };
+    const discount = (payload: Buffer): void => {
+      this.#partialBytes = Math.max(0, this.#partialBytes - controlHeaderBytes - payload.length);
+    };
+    this.#webSocket.on("ping", discount).on("pong", discount);
+    this.#webSocket.on("message", () => {
+      this.#partialBytes = 0;
+    });
+    this.#socket.on("readable", () => this.#handlers?.readable?.(read));
+  }
+
+  abort(): void {
+    this.#webSocket.terminate();
   }
 
   send(frame: Uint8Array): void {

@@ -3,25 +3,21 @@
  * the network, the watches wait in the history.
  */
 import type { ResponseBody, WatchRequest } from "@quorate/client/protocol";
-import { type Cancel, type Clock, QuorateError } from "@quorate/raft";
+import { QuorateError, type Steps, type WorkQueue } from "@quorate/raft";
+import type { ResponseWriter } from "../connections/responseWriter.ts";
 import type { ServedWatch, WatchSink } from "./servedWatch.ts";
 import type { WatchService } from "./watchService.ts";
 
 export interface ConnectionWatchesPorts {
-  readonly clock: Clock;
   readonly service: WatchService;
-  /** Bytes that wait to be sent. */
-  readonly waitingBytes: () => number;
-  readonly send: (id: number, body: ResponseBody) => void;
+  readonly queue: WorkQueue;
+  readonly writer: ResponseWriter;
 }
-
-/** How often it is looked whether a connection without room has room again. */
-const roomPollMs = 10;
 
 export class ConnectionWatches implements WatchSink {
   readonly #ports: ConnectionWatchesPorts;
   readonly #watches: Map<number, ServedWatch> = new Map();
-  #cancelPoll: Cancel | undefined;
+  #isResumeDue = false;
   #progress = 0;
 
   constructor(ports: ConnectionWatchesPorts) {
@@ -36,19 +32,15 @@ export class ConnectionWatches implements WatchSink {
     return this.#watches.has(id);
   }
 
-  get hasRoom(): boolean {
-    return this.#ports.waitingBytes() < this.#ports.service.limits.watchBusyBytes;
-  }
-
   begin(id: number, request: WatchRequest): void {
-    const { service, send } = this.#ports;
+    const { service } = this.#ports;
     const { maxWatchesPerConnection, maxWatches } = service.limits;
     if (this.#watches.size >= maxWatchesPerConnection || service.size >= maxWatches) {
       const sentence =
         this.#watches.size >= maxWatchesPerConnection
           ? `${maxWatchesPerConnection} watches of this connection are open, its limit. End some.`
           : `${maxWatches} watches are open on this node, its limit. Try again, or ask another node.`;
-      send(id, service.failed(new QuorateError("OVERLOADED", sentence, { retryable: true })));
+      this.send(id, service.failed(new QuorateError("OVERLOADED", sentence, { retryable: true })));
       return;
     }
     const watch = service.begin(id, request, this);
@@ -77,31 +69,37 @@ export class ConnectionWatches implements WatchSink {
     if (revision <= this.#progress) return;
     for (const { standing } of this.#watches.values()) if (standing === "behind") return;
     this.#progress = revision;
-    if (this.#watches.size > 0) this.#ports.send(0, { kind: "watchProgress", revision });
+    if (this.#watches.size > 0) this.#ports.writer.send(0, { kind: "watchProgress", revision });
   }
 
   endAll(): void {
-    this.#cancelPoll?.();
-    this.#cancelPoll = undefined;
-    for (const id of [...this.#watches.keys()]) this.end(id);
+    this.#ports.queue.run(this.#endEach());
+  }
+
+  *#endEach(): Steps {
+    for (const id of this.#watches.keys()) yield this.end(id);
   }
 
   send(watch: number, body: ResponseBody): void {
-    this.#ports.send(watch, body);
+    this.#ports.writer.send(watch, body);
   }
 
   ended({ id }: ServedWatch): void {
     this.#watches.delete(id);
   }
 
-  waits(): void {
-    this.#cancelPoll ??= this.#ports.clock.after(roomPollMs, () => {
-      this.#cancelPoll = undefined;
-      if (!this.hasRoom) {
-        this.waits();
-        return;
-      }
-      for (const watch of [...this.#watches.values()]) this.#ports.service.resume(watch);
-    });
+  awaitRoom(bytes: number): boolean {
+    const { writer, queue } = this.#ports;
+    if (writer.awaitRoom(bytes, queue)) return true;
+    if (!this.#isResumeDue) {
+      this.#isResumeDue = true;
+      queue.run(this.#resumeEach());
+    }
+    return false;
+  }
+
+  *#resumeEach(): Steps {
+    this.#isResumeDue = false;
+    for (const watch of this.#watches.values()) yield this.#ports.service.resume(watch);
   }
 }

@@ -22,13 +22,11 @@ import type { PairChange } from "../../machine/index.ts";
 
 /** Where its responses go. */
 export interface WatchSink {
-  /** The connection has room for more than it has not sent yet. */
-  readonly hasRoom: boolean;
+  /** Returns true if a response of `bytes` may be sent now. Otherwise the sink resumes its watches later. */
+  awaitRoom(bytes: number): boolean;
   send(watch: number, body: ResponseBody): void;
   /** The watch is over, and its last response sent. */
   ended(watch: ServedWatch): void;
-  /** It waits for room of the connection. */
-  waits(): void;
 }
 
 export class ServedWatch {
@@ -59,7 +57,7 @@ export class ServedWatch {
   /** Nobody consumes a part of a revision: the window is for whole ones. */
   get hasRoom(): boolean {
     const isOpen = this.#toldOfNext > 0 || this.#sentBytes - this.#consumedBytes < watchWindowBytes;
-    return isOpen && this.sink.hasRoom;
+    return isOpen && this.sink.awaitRoom(0);
   }
 
   /** Of all that was sent since it began; false where that is more than was sent, or less than was consumed before. */
@@ -86,15 +84,16 @@ export class ServedWatch {
       const change = { key, pair: after, previous: this.#previous ? before : undefined };
       const bytes = changeBytes(change);
       if (part.length > 0 && (partBytes + bytes > maxChangesBytes || part.length >= maxChangesInResponse)) {
+        if (!this.sink.awaitRoom(partBytes)) return false;
         this.#send({ kind: "changed", revision, changes: part, more: true }, partBytes);
         this.#toldOfNext = at;
-        if (!this.sink.hasRoom) return false;
         part = [];
         partBytes = 0;
       }
       part.push(change);
       partBytes += bytes;
     }
+    if (!this.sink.awaitRoom(partBytes)) return false;
     this.#send({ kind: "changed", revision, changes: part, more: false }, partBytes);
     this.#toldOfNext = 0;
     this.next = revision + 1;

@@ -1,77 +1,94 @@
 /**
  * Tells the watches of a node what changes, in order, each revision whole and once.
  *
- * Live watches are told in the turn in which an entry is applied. Those that are behind, since they begin in the past
- * or had no room, are told from the history, **all of them in one walk**, a portion a turn; when it reaches the present
- * they are live. So thousands that come back at once after a node's death cost one walk, not one each.
+ * Live watches receive each revision after it is applied. Watches that start in the past or had no room are behind, and
+ * share one walk through the history. So thousands that reconnect at once cost one walk. Both run on the node's
+ * scheduler, one watch per step, and any watch may be added or removed between two steps.
  *
  * A watch is never told an older revision than before: one that begins later than this node has applied waits.
  */
-import type { ResponseBody } from "@quorate/client/protocol";
-import type { Clock } from "@quorate/raft";
+import { changeBytes, isInRange, type KeyRange, type ResponseBody } from "@quorate/client/protocol";
+import type { Scheduler, Steps, WorkQueue } from "@quorate/raft";
 import { type PairChange, type RevisionRecord, recordsAfter, type StoreState } from "../../machine/index.ts";
 import type { ServedWatch } from "./servedWatch.ts";
 import { WatchIndex } from "./watchIndex.ts";
 
 export interface WatchHubPorts {
-  readonly clock: Clock;
+  readonly scheduler: Scheduler;
   /** As it is now: another one after a snapshot was installed. */
   readonly store: () => StoreState;
 }
 
-/** Watches that are told from the history together. */
+/** Watches that receive revisions together. */
 interface Walk {
   readonly watches: WatchIndex<ServedWatch>;
-  /** Told them, as far as each wanted it: all up to this revision. */
+  /** The last revision whose delivery has started. */
   at: number;
 }
 
-/** Revisions that one turn looks at, and the changes of them after which it ends. */
-const maxRecordsPerTurn = 1_024;
-const maxChangesPerTurn = 4_096;
+/** Bytes of revisions that are buffered for live watches. Later revisions are read from the history. */
+const maxBufferedBytes = 4_194_304;
+/** If live watches lag by more revisions than this, large groups leave them, so that the others can catch up. */
+const maxLiveLag = 1_024;
+const largeGroup = 64;
 
 export class WatchHub {
+  /** Live watches have received everything up to this revision. */
+  deliveredRevision: number;
   readonly #ports: WatchHubPorts;
-  readonly #live: WatchIndex<ServedWatch> = new WatchIndex();
-  /** Live watches have been told all up to here. */
-  #position: number;
-  #walk: Walk | undefined;
+  readonly #liveQueue: WorkQueue;
+  readonly #walkQueue: WorkQueue;
+  readonly #live: Walk;
+  readonly #behind: Walk = { watches: new WatchIndex(), at: 0 };
   /** Have room, and wait for the next walk. */
   readonly #waiting: Set<ServedWatch> = new Set();
   /** Have no room. */
   readonly #parked: Set<ServedWatch> = new Set();
-  #isTurnDeferred = false;
-  #isStopped = false;
+  #appliedRevision: number;
+  #bufferedBytes = 0;
+  #liveReadsHistory = false;
+  #isWalking = false;
 
   constructor(ports: WatchHubPorts) {
+    const { revision } = ports.store();
     this.#ports = ports;
-    this.#position = ports.store().revision;
+    this.#liveQueue = ports.scheduler.queue("node");
+    this.#walkQueue = ports.scheduler.queue("node");
+    this.#live = { watches: new WatchIndex(), at: revision };
+    this.#appliedRevision = revision;
+    this.deliveredRevision = revision;
   }
 
   /** Watches that have begun and are not over. */
   get size(): number {
-    return this.#live.size + (this.#walk?.watches.size ?? 0) + this.#waiting.size + this.#parked.size;
+    return this.#live.watches.size + this.#behind.watches.size + this.#waiting.size + this.#parked.size;
   }
 
-  /** An entry was applied. In the same turn. */
+  /** Must be called after each applied entry, before the next one. */
   applied(): void {
     const { revision, history, pairs } = this.#ports.store();
-    if (revision === this.#position) return;
-    if (this.#live.size > 0) {
-      for (const record of recordsAfter(history, pairs, this.#position)) this.#tell(record, this.#live);
+    const previous = this.#appliedRevision;
+    this.#appliedRevision = revision;
+    if (revision === previous || this.#liveReadsHistory) return;
+    if (this.#live.watches.size === 0 && this.#bufferedBytes === 0) {
+      this.#live.at = revision;
+      this.deliveredRevision = revision;
+    } else if (this.#bufferedBytes > maxBufferedBytes) this.replaced();
+    else {
+      // A short history may drop the record before it is delivered.
+      const [record = { revision, changes: [] }] = recordsAfter(history, pairs, previous);
+      const bytes = recordBytes(record);
+      this.#bufferedBytes += bytes;
+      this.#liveQueue.run(this.#deliverBuffered(record, bytes));
     }
-    this.#position = revision;
   }
 
-  /** The whole state was replaced, by a later one: a snapshot was installed. */
+  /** Makes live watches continue from the history. Must be called after a snapshot is installed. */
   replaced(): void {
-    const told = this.#position;
-    this.#position = this.#ports.store().revision;
-    for (const watch of [...this.#live]) {
-      this.#live.remove(watch);
-      watch.next = Math.max(watch.next, told + 1);
-      this.#goOn(watch);
-    }
+    this.#appliedRevision = this.#ports.store().revision;
+    if (this.#liveReadsHistory) return;
+    this.#liveReadsHistory = true;
+    this.#liveQueue.run(this.#catchUpLive());
   }
 
   /** `from` as the request has it, resolved: at least 1. */
@@ -84,11 +101,7 @@ export class WatchHub {
 
   /** There may be room again. */
   resume(watch: ServedWatch): void {
-    if (!this.#parked.has(watch)) return;
-    if (!watch.hasRoom) {
-      waitForConnection(watch);
-      return;
-    }
+    if (!this.#parked.has(watch) || !watch.hasRoom) return;
     this.#parked.delete(watch);
     this.#goOn(watch);
   }
@@ -97,10 +110,12 @@ export class WatchHub {
    * A watch whose client reads more slowly than history is cut ends while it can still go on where it was. Looked at
    * from time to time: whoever has gained ground since is only far behind.
    */
-  endSlow(): void {
-    const { revision, history } = this.#ports.store();
-    const { floor } = history;
+  *endSlow(): Steps {
     for (const watch of [...this.#parked]) {
+      yield;
+      if (!this.#parked.has(watch)) continue;
+      const { revision, history } = this.#ports.store();
+      const { floor } = history;
       const ground = this.#groundOf(watch);
       const losesGround = ground < watch.ground;
       watch.ground = ground;
@@ -113,8 +128,8 @@ export class WatchHub {
 
   remove(watch: ServedWatch): void {
     watch.standing = "ended";
-    this.#live.remove(watch);
-    this.#walk?.watches.remove(watch);
+    this.#live.watches.remove(watch);
+    this.#behind.watches.remove(watch);
     this.#waiting.delete(watch);
     this.#parked.delete(watch);
   }
@@ -124,108 +139,109 @@ export class WatchHub {
     watch.end(body);
   }
 
-  endAll(body: ResponseBody): void {
-    for (const watch of this.#all()) this.end(watch, body);
+  *endAll(body: ResponseBody): Steps {
+    for (const watch of this.#all()) if (watch.standing !== "ended") yield this.end(watch, body);
   }
 
   stop(): void {
-    this.#isStopped = true;
     for (const watch of this.#all()) this.remove(watch);
   }
 
   #all(): ServedWatch[] {
-    return [...this.#live, ...(this.#walk?.watches ?? []), ...this.#waiting, ...this.#parked];
+    return [...this.#live.watches, ...this.#behind.watches, ...this.#waiting, ...this.#parked];
   }
 
   #goOn(watch: ServedWatch): void {
     const { floor } = this.#ports.store().history;
     if (watch.next <= floor) {
       this.end(watch, { kind: "compacted", floor });
-    } else if (watch.next > this.#position) {
+    } else if (watch.next > this.#live.at) {
       watch.standing = "live";
-      this.#live.add(watch);
+      this.#live.watches.add(watch);
     } else {
       watch.standing = "behind";
       this.#waiting.add(watch);
-      this.#deferTurn();
+      if (this.#isWalking) return;
+      this.#isWalking = true;
+      this.#walkQueue.run(this.#catchUpWaiting());
     }
   }
 
-  /** Not in this turn: what was applied with it is told first. */
-  #deferTurn(): void {
-    if (this.#isTurnDeferred) return;
-    this.#isTurnDeferred = true;
-    this.#ports.clock.defer(() => {
-      this.#isTurnDeferred = false;
-      if (!this.#isStopped) this.#turn();
-    });
+  *#deliverBuffered(record: RevisionRecord, bytes: number): Steps {
+    yield* this.#deliver(record, this.#live);
+    this.#bufferedBytes -= bytes;
   }
 
-  #turn(): void {
-    this.#walk ??= this.#nextWalk();
-    const walk = this.#walk;
-    if (walk === undefined) return;
-    const { history, pairs } = this.#ports.store();
-    this.#dropCompacted(walk, history.floor);
-    let [records, changes] = [0, 0];
-    for (const record of recordsAfter(history, pairs, walk.at)) {
-      // All of them wait for room, or are over: the rest of the history is of no interest to anybody.
-      if (walk.watches.size === 0) break;
-      if (records >= maxRecordsPerTurn || changes >= maxChangesPerTurn) {
-        this.#deferTurn();
-        return;
+  *#catchUpLive(): Steps {
+    yield* this.#readHistory(this.#live);
+    this.deliveredRevision = this.#live.at;
+    this.#liveReadsHistory = false;
+  }
+
+  *#catchUpWaiting(): Steps {
+    const walk = this.#behind;
+    while (this.#waiting.size > 0) {
+      walk.at = Number.POSITIVE_INFINITY;
+      for (const watch of this.#waiting) {
+        this.#waiting.delete(watch);
+        walk.watches.add(watch);
+        walk.at = Math.min(walk.at, watch.next - 1);
+        yield;
       }
-      records += 1;
-      changes += record.changes.length;
-      this.#tell(record, walk.watches);
-      walk.at = record.revision;
+      // The store may advance between two steps, so the walk continues until its last watch is live.
+      for (const watch of walk.watches) {
+        yield* this.#readHistory(walk);
+        if (!walk.watches.has(watch)) continue;
+        walk.watches.remove(watch);
+        watch.next = Math.max(watch.next, walk.at + 1);
+        yield this.#goOn(watch);
+      }
     }
-    this.#walk = undefined;
+    this.#isWalking = false;
+  }
+
+  /** Returns in a step in which `walk` is at the store's revision. */
+  *#readHistory(walk: Walk): Steps {
+    while (walk.watches.size > 0) {
+      const { history, pairs } = this.#ports.store();
+      if (history.floor > walk.at) {
+        yield* this.#dropCompacted(walk, history.floor);
+        continue;
+      }
+      const [record] = recordsAfter(history, pairs, walk.at);
+      if (record === undefined) break;
+      yield* this.#deliver(record, walk);
+      yield;
+    }
+    walk.at = this.#ports.store().revision;
+  }
+
+  /** Ends the watches whose next revision is no longer in the history. */
+  *#dropCompacted(walk: Walk, floor: number): Steps {
+    walk.at = floor;
     for (const watch of walk.watches) {
-      watch.next = Math.max(watch.next, this.#position + 1);
-      watch.standing = "live";
-      this.#live.add(watch);
-    }
-    if (this.#waiting.size > 0) this.#deferTurn();
-  }
-
-  #nextWalk(): Walk | undefined {
-    if (this.#waiting.size === 0) return undefined;
-    const watches = new WatchIndex<ServedWatch>();
-    let from = Number.POSITIVE_INFINITY;
-    for (const watch of this.#waiting) {
-      watches.add(watch);
-      from = Math.min(from, watch.next);
-    }
-    this.#waiting.clear();
-    return { watches, at: from - 1 };
-  }
-
-  /** What they wanted next was cut away before it was told. */
-  #dropCompacted({ watches, at }: Walk, floor: number): void {
-    if (floor <= at) return;
-    for (const watch of [...watches]) {
-      if (Math.max(watch.next, at + 1) > floor) continue;
-      watches.remove(watch);
-      this.end(watch, { kind: "compacted", floor });
+      if (watch.next <= floor) this.end(watch, { kind: "compacted", floor });
+      yield;
     }
   }
 
-  #tell({ revision, changes }: RevisionRecord, watches: WatchIndex<ServedWatch>): void {
-    let told: Map<ServedWatch, PairChange[]> | undefined;
-    for (const change of changes) {
-      watches.visit(change.key, (watch) => {
-        if (revision < watch.next || !watch.wants(change)) return;
-        told ??= new Map();
-        const some = told.get(watch);
-        if (some === undefined) told.set(watch, [change]);
-        else some.push(change);
-      });
+  *#deliver({ revision, changes }: RevisionRecord, walk: Walk): Steps {
+    const { watches } = walk;
+    const isLive = walk === this.#live;
+    walk.at = revision;
+    const candidates = candidatesOf(changes, watches);
+    const demotes = isLive && candidates.length > largeGroup && this.#appliedRevision - revision > maxLiveLag;
+    let changesIn: ReturnType<typeof rangeSelector> | undefined;
+    for (const watch of candidates) {
+      if (changesIn !== undefined) yield;
+      changesIn ??= rangeSelector(changes);
+      if (revision < watch.next || !watches.has(watch)) continue;
+      const wanted = changesIn(watch.range).filter((change) => watch.wants(change));
+      if (wanted.length === 0) continue;
+      if (demotes || !watch.hasRoom || !watch.tell(revision, wanted)) this.#park(watch, watches, revision);
+      if (demotes) this.resume(watch);
     }
-    if (told === undefined) return;
-    for (const [watch, some] of told) {
-      if (!watch.hasRoom || !watch.tell(revision, some)) this.#park(watch, watches, revision);
-    }
+    if (isLive) this.deliveredRevision = revision;
   }
 
   #park(watch: ServedWatch, watches: WatchIndex<ServedWatch>, revision: number): void {
@@ -234,7 +250,6 @@ export class WatchHub {
     if (watch.standing === "live") watch.ground = this.#groundOf(watch);
     watch.standing = "behind";
     this.#parked.add(watch);
-    waitForConnection(watch);
   }
 
   #groundOf({ next }: ServedWatch): number {
@@ -242,7 +257,42 @@ export class WatchHub {
   }
 }
 
-/** Its client's credit may come before its connection has room: then nobody else would say that it may go on. */
-function waitForConnection({ sink }: ServedWatch): void {
-  if (!sink.hasRoom) sink.waits();
+/** Includes an allowance for the task that delivers the record. */
+function recordBytes({ changes }: RevisionRecord): number {
+  let bytes = 512;
+  for (const { key, before, after } of changes) bytes += changeBytes({ key, pair: after, previous: before });
+  return bytes;
+}
+
+/** Returns at least the watches that the changes affect, some repeatedly, in time linear in changes plus watches. */
+function candidatesOf(changes: readonly PairChange[], watches: WatchIndex<ServedWatch>): ServedWatch[] {
+  const found: ServedWatch[] = [];
+  for (const { key } of changes) {
+    watches.visit(key, (watch) => {
+      if (found.at(-1) !== watch) found.push(watch);
+    });
+    if (found.length > watches.size) return [...watches];
+  }
+  return found;
+}
+
+/** Returns a function that selects the changes within a range, in their original order. */
+function rangeSelector(changes: readonly PairChange[]): (range: KeyRange) => PairChange[] {
+  if (changes.length <= 8) return (range) => changes.filter(({ key }) => isInRange(key, range));
+  const keyAt = (at: number): string => (changes[at] as PairChange).key;
+  const byKey = changes.map((_, at) => at).sort((a, b) => (keyAt(a) < keyAt(b) ? -1 : 1));
+  const firstFrom = (key: string): number => {
+    let [low, high] = [0, byKey.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (keyAt(byKey[middle] as number) < key) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  };
+  return ({ from, to }) =>
+    byKey
+      .slice(firstFrom(from), to === "" ? undefined : firstFrom(to))
+      .sort((a, b) => a - b)
+      .map((at) => changes[at] as PairChange);
 }

@@ -19,6 +19,10 @@ export class WatchIndex<Watch extends Ranged> {
     return this.#all.values();
   }
 
+  has(watch: Watch): boolean {
+    return this.#all.has(watch);
+  }
+
   add(watch: Watch): void {
     if (this.#all.has(watch)) return;
     this.#all.add(watch);

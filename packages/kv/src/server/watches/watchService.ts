@@ -3,7 +3,7 @@
  * because it can keep no promise: without a leader it hears of nothing new, and silence would look like peace.
  */
 import type { ResponseBody, WatchRequest } from "@quorate/client/protocol";
-import type { Cancel, Clock, QuorateError, RaftNode } from "@quorate/raft";
+import type { Cancel, Clock, QuorateError, RaftNode, Steps, WorkQueue } from "@quorate/raft";
 import { Leaderless, leaderLookMs, leaderlessError } from "../leaderless.ts";
 import type { ReadBatch } from "../readBatch.ts";
 import type { ServerLimits } from "../serverLimits.ts";
@@ -11,8 +11,8 @@ import type { ConnectionWatches } from "./connectionWatches.ts";
 import { ServedWatch, type WatchSink } from "./servedWatch.ts";
 import { WatchHub, type WatchHubPorts } from "./watchHub.ts";
 
-export interface WatchServicePorts extends WatchHubPorts {
-  readonly node: Pick<RaftNode<unknown>, "status">;
+export interface WatchServicePorts extends Pick<WatchHubPorts, "store"> {
+  readonly node: Pick<RaftNode<unknown>, "status" | "scheduler">;
   readonly clock: Clock;
   readonly reads: ReadBatch;
   readonly limits: ServerLimits;
@@ -25,12 +25,14 @@ export class WatchService {
   readonly #connections: Set<ConnectionWatches> = new Set();
   readonly #starting: Set<ServedWatch> = new Set();
   readonly #leaderless: Leaderless;
+  readonly #queue: WorkQueue;
   #cancelRound: Cancel | undefined;
   #isStopped = false;
 
   constructor(ports: WatchServicePorts) {
     this.#ports = ports;
-    this.hub = new WatchHub(ports);
+    this.hub = new WatchHub({ store: ports.store, scheduler: ports.node.scheduler });
+    this.#queue = ports.node.scheduler.queue("node");
     this.#leaderless = new Leaderless(() => ports.node.status().leader !== undefined);
   }
 
@@ -65,14 +67,16 @@ export class WatchService {
     }
     this.#starting.add(watch);
     this.#ports.reads.add(
-      () => {
-        if (!this.#starting.delete(watch)) return;
-        watch.next = this.#ports.store().revision + 1;
-        this.hub.begin(watch);
-      },
-      (error) => {
-        if (this.#starting.delete(watch)) watch.end(this.#ports.failed(error));
-      },
+      () =>
+        this.#queue.add(() => {
+          if (!this.#starting.delete(watch)) return;
+          watch.next = this.#ports.store().revision + 1;
+          this.hub.begin(watch);
+        }),
+      (error) =>
+        this.#queue.add(() => {
+          if (this.#starting.delete(watch)) watch.end(this.#ports.failed(error));
+        }),
     );
     return watch;
   }
@@ -96,27 +100,22 @@ export class WatchService {
   /** Watches are told how far they have been told, and the leader is looked for. */
   #armRound(): void {
     if (this.#isStopped) return;
-    this.#cancelRound ??= this.#ports.clock.after(leaderLookMs, () => {
-      this.#cancelRound = undefined;
-      this.#round();
-      if (this.size > 0) this.#armRound();
-    });
+    this.#cancelRound ??= this.#ports.clock.after(leaderLookMs, () => this.#queue.run(this.#round()));
   }
 
-  #round(): void {
-    if (this.#leaderless.isForLong()) {
-      this.#endAll();
-      return;
+  *#round(): Steps {
+    if (this.#leaderless.isForLong()) yield* this.#endAll();
+    else {
+      yield* this.hub.endSlow();
+      for (const connection of this.#connections) yield connection.sayProgress(this.hub.deliveredRevision);
     }
-    this.hub.endSlow();
-    const { revision } = this.#ports.store();
-    for (const connection of this.#connections) connection.sayProgress(revision);
+    this.#cancelRound = undefined;
+    if (this.size > 0) this.#armRound();
   }
 
-  #endAll(): void {
+  *#endAll(): Steps {
     const failed = this.#ports.failed(leaderlessError());
-    for (const watch of this.#starting) watch.end(failed);
-    this.#starting.clear();
-    this.hub.endAll(failed);
+    for (const watch of [...this.#starting]) if (this.#starting.delete(watch)) yield watch.end(failed);
+    yield* this.hub.endAll(failed);
   }
 }

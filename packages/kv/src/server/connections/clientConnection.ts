@@ -1,0 +1,328 @@
+/**
+ * One client's connection: admits its requests and schedules their work.
+ *
+ * Reads and writes wait in separate queues, so that neither delays a keep-alive. Both pause while the client does not
+ * read its responses. A client that breaks the protocol is disconnected, and no other client is affected.
+ */
+import { requestBytes, responseBytes } from "@quorate/client/internal";
+import type { Request, ResponseBody } from "@quorate/client/protocol";
+import {
+  type Cancel,
+  type Channel,
+  type Clock,
+  type Logger,
+  QuorateError,
+  type Scheduler,
+  type Steps,
+  type WorkClass,
+  type WorkQueue,
+} from "@quorate/raft";
+import type { AnsweredRequest, RequestContext, RequestHandler } from "../requestHandler.ts";
+import type { ServerLimits } from "../serverLimits.ts";
+import { ConnectionWatches } from "../watches/connectionWatches.ts";
+import type { WatchService } from "../watches/watchService.ts";
+import type { WriteCost } from "../writeCost.ts";
+import { RequestReader } from "./requestReader.ts";
+import { ResponseWriter } from "./responseWriter.ts";
+import type { Semaphore } from "./semaphore.ts";
+import type { UnsentResponses } from "./unsentResponses.ts";
+
+/** Admitted requests that have no response yet. `waits` are those that wait for a change. */
+export interface Usage {
+  requests: number;
+  waits: number;
+  bytes: number;
+}
+
+/** What all connections of a node share. */
+export interface SharedCapacity {
+  readonly total: Usage;
+  readonly connections: { readonly size: number };
+  readonly unsent: UnsentResponses;
+  readonly largeFrames: Semaphore;
+  /** Limits the cost of writes that are proposed and not yet applied. Reads and keep-alives wait for those. */
+  readonly writeWindow: Semaphore;
+}
+
+export interface ConnectionPorts {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly scheduler: Scheduler;
+  readonly handler: RequestHandler;
+  /** The newest version of the state machine that the client knows. */
+  readonly machine: number;
+  readonly watches: WatchService;
+  readonly limits: ServerLimits;
+  readonly shared: SharedCapacity;
+  /** Called if a request is in flight whose deadline has to be checked. */
+  readonly expect: () => void;
+  readonly closed: (connection: ClientConnection, reason: string) => void;
+}
+
+interface Pending {
+  readonly id: number;
+  readonly kind: "request" | "keepAlive" | "wait";
+  readonly bytes: number;
+  readonly deadlineMs: number;
+  /** The work that waits in a queue. Cleared with the response, so that a paused queue retains no payload. */
+  step: (() => boolean) | undefined;
+  cancel: Cancel | undefined;
+}
+
+/** Keep-alives in flight on one connection that no limit rejects. Enough to renew all sessions of a store. */
+const reservedKeepAlives = 128;
+
+export class ClientConnection {
+  readonly #ports: ConnectionPorts;
+  readonly #channel: Channel;
+  readonly #requests: Map<number, Pending> = new Map();
+  /** These have their own timers and do not delay a shutdown. */
+  readonly #waits: Map<number, Pending> = new Map();
+  readonly #watches: ConnectionWatches;
+  readonly #reader: RequestReader;
+  readonly #writer: ResponseWriter;
+  readonly #urgent: WorkQueue;
+  readonly #reads: WorkQueue;
+  readonly #writes: WorkQueue;
+  #bytes = 0;
+  #keepAlives = 0;
+  /** Tasks in `#reads` and `#writes`, including those of requests that timed out. */
+  #queued = 0;
+  #isClosed = false;
+
+  constructor(ports: ConnectionPorts, channel: Channel) {
+    const { clock, shared } = ports;
+    this.#ports = ports;
+    this.#channel = channel;
+    this.#urgent = this.#queue("io");
+    this.#reads = this.#queue("client");
+    this.#writes = this.#queue("client");
+    const close = (reason: string): void => this.close(reason);
+    this.#writer = new ResponseWriter({ channel, queue: this.#queue("io"), unsent: shared.unsent, close });
+    this.#reader = new RequestReader({
+      clock,
+      queue: this.#queue("io"),
+      largeFrames: shared.largeFrames,
+      take: (request) => this.#take(request),
+      close,
+    });
+    this.#watches = new ConnectionWatches({
+      service: ports.watches,
+      queue: this.#queue("client"),
+      writer: this.#writer,
+    });
+    ports.watches.join(this.#watches);
+    channel.open({
+      readable: (read) => this.#reader.readable(read),
+      frame: (bytes) => this.#reader.frame(bytes),
+      closed: (_cause, reason) => this.#end(reason),
+    });
+  }
+
+  close(reason: string): void {
+    if (this.#isClosed) return;
+    this.#end(reason);
+    this.#channel.close(reason.slice(0, 120));
+  }
+
+  /** Answers the requests for which the client no longer waits. */
+  giveUpOverdue(nowMs: number): void {
+    let failure: ResponseBody | undefined;
+    for (const pending of this.#requests.values()) {
+      if (pending.deadlineMs > nowMs) continue;
+      const message = "It has no answer within the time that the request gave it.";
+      failure ??= this.#ports.handler.failed(
+        new QuorateError("TIMED_OUT", message, { retryable: true, outcome: "unknown" }),
+      );
+      this.#answer(pending, failure);
+    }
+  }
+
+  #queue(workClass: WorkClass): WorkQueue {
+    return this.#ports.scheduler.queue(workClass, (error) => {
+      this.#ports.logger.error(
+        { error: String(error) },
+        "Closed a client connection after an internal error.",
+      );
+      this.close("internal error");
+    });
+  }
+
+  #take(request: Request): void {
+    const { id, body } = request;
+    if (this.#requests.has(id) || this.#waits.has(id) || this.#watches.has(id)) {
+      this.close(`request ${id} is under way already; each needs an id of its own`);
+      return;
+    }
+    switch (body.kind) {
+      case "watch":
+        this.#watches.begin(id, body);
+        return;
+      case "watchCredit": {
+        const problem = this.#watches.credit(body.watch, body.consumedBytes);
+        if (problem !== undefined) this.close(problem);
+        return;
+      }
+      case "unwatch":
+        this.#watches.end(body.watch);
+        return;
+      default:
+        this.#admit(request, body);
+    }
+  }
+
+  #admit({ id, timeoutMs }: Request, body: AnsweredRequest): void {
+    const { clock, handler, machine, expect } = this.#ports;
+    const kind = kindOf(body);
+    const refusal = this.#refusal(kind);
+    if (refusal !== undefined) {
+      this.#writer.send(id, handler.failed(new QuorateError("OVERLOADED", refusal, { retryable: true })));
+      return;
+    }
+    const deadlineMs = clock.nowMs() + timeoutMs;
+    const bytes = kind === "wait" ? 0 : requestBytes(body);
+    const pending: Pending = { id, kind, bytes, deadlineMs, step: undefined, cancel: undefined };
+    this.#tableOf(pending).set(id, pending);
+    this.#count(pending, 1);
+    pending.cancel = handler.handle(body, {
+      machine,
+      timeoutMs,
+      urgent: this.#urgent,
+      respond: (response) => this.#answer(pending, response),
+      read: (read) => this.#read(pending, read),
+      write: (cost, propose) => this.#write(pending, cost, propose),
+    });
+    if (kind !== "wait") expect();
+  }
+
+  #refusal(kind: Pending["kind"]): string | undefined {
+    const { limits, shared } = this.#ports;
+    const { maxRequestsPerConnection, maxWaitsPerConnection } = limits;
+    if (kind === "keepAlive" && this.#keepAlives < reservedKeepAlives) return undefined;
+    if (kind === "wait") {
+      if (this.#waits.size >= maxWaitsPerConnection) {
+        return `${maxWaitsPerConnection} requests of this connection wait for changes, its limit. Send fewer.`;
+      }
+      if (!this.#exceedsShare(this.#waits.size, shared.total.waits, limits.maxWaits)) return undefined;
+      return `Too many requests wait for changes on this node (limit ${limits.maxWaits}). Try again.`;
+    }
+    if (Math.max(this.#requests.size, this.#queued - this.#waits.size) >= maxRequestsPerConnection) {
+      return `This connection has reached its limit of ${maxRequestsPerConnection} requests in flight. Send fewer.`;
+    }
+    if (this.#exceedsShare(this.#requests.size, shared.total.requests, limits.maxRequests)) {
+      return `Too many requests are in flight on this node (limit ${limits.maxRequests}). Try again.`;
+    }
+    if (this.#exceedsShare(this.#bytes, shared.total.bytes, limits.maxPendingBytes)) {
+      return `Too many request bytes are in flight on this node (limit ${limits.maxPendingBytes}). Try again.`;
+    }
+    return undefined;
+  }
+
+  /** The second half of a limit is divided equally, so that a few connections cannot take all of it. */
+  #exceedsShare(own: number, total: number, limit: number): boolean {
+    return total >= limit || (total >= limit / 2 && own >= limit / 2 / this.#ports.shared.connections.size);
+  }
+
+  #enqueue(queue: WorkQueue, pending: Pending, step: () => boolean): void {
+    if (this.#tableOf(pending).get(pending.id) !== pending) return;
+    pending.step = step;
+    this.#queued += 1;
+    queue.repeat(() => {
+      if (!this.#isClosed && pending.step?.() === true) return true;
+      this.#queued -= 1;
+      return false;
+    });
+  }
+
+  #read(pending: Pending, read: Parameters<RequestContext["read"]>[0]): void {
+    let work: ResponseBody | Steps<ResponseBody> | undefined;
+    let bytes = 0;
+    this.#enqueue(this.#reads, pending, () => {
+      if (work === undefined && !this.#writer.awaitRoom(bytes, this.#reads)) return true;
+      work ??= read();
+      const response = "kind" in work ? work : work.next().value;
+      if (response === undefined) return true;
+      // If the response does not fit, the read is repeated later. Keeping the response would bypass the bound.
+      work = undefined;
+      bytes = responseBytes(response);
+      if (!this.#writer.hasRoom(bytes)) return true;
+      this.#answer(pending, response);
+      return false;
+    });
+  }
+
+  #write(pending: Pending, costOf: () => WriteCost, propose: () => Promise<ResponseBody>): void {
+    const { writeWindow } = this.#ports.shared;
+    let weight: number | undefined;
+    this.#enqueue(this.#writes, pending, () => {
+      if (weight === undefined) {
+        const cost = costOf();
+        if (!this.#writer.awaitRoom(cost.responseBytes, this.#writes)) return true;
+        weight = cost.weight;
+        if (!writeWindow.acquire(weight, this.#writes)) {
+          pending.cancel = () => writeWindow.cancel(cost.weight, this.#writes);
+          return true;
+        }
+      }
+      const granted = weight;
+      pending.cancel = undefined;
+      void propose().then((response) => {
+        this.#answer(pending, response);
+        writeWindow.release(granted);
+      });
+      return false;
+    });
+  }
+
+  /** Does nothing if the request was answered before. */
+  #answer(pending: Pending, body: ResponseBody): void {
+    if (this.#remove(pending)) this.#writer.send(pending.id, body);
+  }
+
+  #remove(pending: Pending): boolean {
+    const table = this.#tableOf(pending);
+    if (table.get(pending.id) !== pending) return false;
+    table.delete(pending.id);
+    this.#count(pending, -1);
+    pending.step = undefined;
+    pending.cancel?.();
+    return true;
+  }
+
+  #tableOf({ kind }: Pending): Map<number, Pending> {
+    return kind === "wait" ? this.#waits : this.#requests;
+  }
+
+  #count({ kind, bytes }: Pending, sign: 1 | -1): void {
+    const { total } = this.#ports.shared;
+    if (kind === "wait") total.waits += sign;
+    else total.requests += sign;
+    if (kind === "keepAlive") this.#keepAlives += sign;
+    total.bytes += sign * bytes;
+    this.#bytes += sign * bytes;
+  }
+
+  #end(reason: string): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#reader.close();
+    this.#writer.close();
+    this.#urgent.run(this.#removeAll());
+    this.#ports.watches.leave(this.#watches);
+    this.#ports.closed(this, reason);
+  }
+
+  *#removeAll(): Steps {
+    for (const table of [this.#requests, this.#waits]) {
+      for (const pending of table.values()) {
+        this.#remove(pending);
+        yield;
+      }
+    }
+  }
+}
+
+function kindOf({ kind }: AnsweredRequest): Pending["kind"] {
+  if (kind === "awaitLease" || kind === "awaitSession") return "wait";
+  return kind === "keepAlive" || kind === "renew" || kind === "renewAll" ? "keepAlive" : "request";
+}

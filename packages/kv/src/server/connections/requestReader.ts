@@ -1,0 +1,87 @@
+/**
+ * Reads and decodes the requests of one connection within the node's time budget.
+ *
+ * Reading and decoding share a queue, so the socket is read only after all earlier frames are decoded. A client that
+ * sends faster than that is slowed down by TCP.
+ */
+import { requestsIn } from "@quorate/client/internal";
+import type { Request } from "@quorate/client/protocol";
+import type { Cancel, Clock, WorkQueue } from "@quorate/raft";
+import type { Semaphore } from "./semaphore.ts";
+
+export interface ReaderPorts {
+  readonly clock: Clock;
+  readonly queue: WorkQueue;
+  /** Limits how many connections of the node hold a large frame in memory. */
+  readonly largeFrames: Semaphore;
+  readonly take: (request: Request) => void;
+  readonly close: (reason: string) => void;
+}
+
+const largeFrameBytes = 65_536;
+/** How long a large frame may take to arrive while other connections wait to send theirs. */
+const largeFrameTimeoutMs = 3_000;
+
+export class RequestReader {
+  readonly #ports: ReaderPorts;
+  #isReadDue = false;
+  #holdsSlot = false;
+  #cancelTimeout: Cancel | undefined;
+  #isClosed = false;
+
+  constructor(ports: ReaderPorts) {
+    this.#ports = ports;
+  }
+
+  /** See `ChannelHandlers.readable`. */
+  readable(read: () => number): void {
+    if (this.#isReadDue) return;
+    this.#isReadDue = true;
+    const { queue, largeFrames } = this.#ports;
+    queue.add(() => {
+      this.#isReadDue = false;
+      if (read() <= largeFrameBytes || this.#holdsSlot || this.#isClosed) return;
+      this.#holdsSlot = true;
+      largeFrames.acquire(1, queue);
+      queue.add(() => this.#startTimeout());
+    });
+  }
+
+  frame(bytes: Uint8Array): void {
+    if (this.#isClosed) return;
+    const { queue, take, close } = this.#ports;
+    const requests = requestsIn(bytes);
+    queue.repeat(() => {
+      if (this.#isClosed) return false;
+      const { done, value } = requests.next();
+      if (done === true) return false;
+      if (value !== undefined) take(value);
+      else
+        close("a frame is no list of requests of this protocol; the client is broken or of another version");
+      return true;
+    });
+    this.#releaseSlot();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#releaseSlot();
+  }
+
+  #startTimeout(): void {
+    if (!this.#holdsSlot) return;
+    const { clock, largeFrames, close } = this.#ports;
+    this.#cancelTimeout = clock.after(largeFrameTimeoutMs, () => {
+      if (largeFrames.hasWaiters) close(`a frame did not arrive within ${largeFrameTimeoutMs} ms`);
+      else this.#startTimeout();
+    });
+  }
+
+  #releaseSlot(): void {
+    if (!this.#holdsSlot) return;
+    this.#holdsSlot = false;
+    this.#cancelTimeout?.();
+    // As a task, this runs after the slot is granted and the frame is decoded.
+    this.#ports.queue.add(() => this.#ports.largeFrames.release(1));
+  }
+}

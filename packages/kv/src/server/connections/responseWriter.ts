@@ -1,0 +1,119 @@
+/** Encodes and sends the responses of one connection, in order, within the node's time budget and memory bound. */
+import { responseBytes, responseFrames } from "@quorate/client/internal";
+import type { Response, ResponseBody } from "@quorate/client/protocol";
+import type { Channel, WorkQueue } from "@quorate/raft";
+import type { Recipient, UnsentResponses } from "./unsentResponses.ts";
+
+export interface WriterPorts {
+  readonly channel: Channel;
+  readonly queue: WorkQueue;
+  readonly unsent: UnsentResponses;
+  readonly close: (reason: string) => void;
+}
+
+/** One turn of the node settles many promise chains. After this many microtasks their responses share a frame. */
+const settlingHops = 8;
+/** A batch is encoded in one step. It ends with the response that exceeds this size. */
+const batchBytes = 131_072;
+
+export class ResponseWriter implements Recipient {
+  readonly #ports: WriterPorts;
+  #batches: { readonly responses: Response[]; bytes: number }[] = [];
+  #queuedBytes = 0;
+  /** The channel's buffered bytes at the last check. */
+  #bufferedBytes = 0;
+  /** Paused queues, with the size of the response for which each needs room. */
+  readonly #blocked: Map<WorkQueue, number> = new Map();
+  #isFlushDue = false;
+  #isClosed = false;
+
+  constructor(ports: WriterPorts) {
+    this.#ports = ports;
+  }
+
+  hasRoom(bytes: number): boolean {
+    const { unsent, channel } = this.#ports;
+    return this.#isClosed || unsent.hasRoom(channel.bufferedBytes + this.#queuedBytes, bytes);
+  }
+
+  /** Returns true if a response of `bytes` may be sent now. Otherwise pauses `queue` until there is room. */
+  awaitRoom(bytes: number, queue: WorkQueue): boolean {
+    if (this.hasRoom(bytes)) return true;
+    queue.pause();
+    this.#blocked.set(queue, bytes);
+    this.#account();
+    return false;
+  }
+
+  send(id: number, body: ResponseBody): void {
+    if (this.#isClosed) return;
+    let batch = this.#batches.at(-1);
+    if (batch === undefined || batch.bytes >= batchBytes) {
+      batch = { responses: [], bytes: 0 };
+      this.#batches.push(batch);
+    }
+    const bytes = responseBytes(body);
+    batch.responses.push({ id, body });
+    batch.bytes += bytes;
+    this.#queuedBytes += bytes;
+    this.#ports.unsent.track(this, this.#bufferedBytes + this.#queuedBytes);
+    if (this.#isFlushDue) return;
+    this.#isFlushDue = true;
+    this.#flushAfter(settlingHops);
+  }
+
+  poll(): void {
+    for (const [queue, bytes] of this.#blocked.size === 0 ? [] : [...this.#blocked]) {
+      if (!this.hasRoom(bytes)) continue;
+      this.#blocked.delete(queue);
+      queue.resume();
+    }
+    this.#account();
+  }
+
+  disconnect(reason: string): void {
+    this.#ports.close(reason);
+    this.#ports.channel.abort?.();
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#batches = [];
+    this.#ports.unsent.forget(this);
+    this.poll();
+  }
+
+  #flushAfter(hops: number): void {
+    if (hops < 0) this.#ports.queue.repeat(() => this.#flush());
+    else queueMicrotask(() => this.#flushAfter(hops - 1));
+  }
+
+  #flush(): boolean {
+    const batch = this.#batches.shift();
+    if (batch === undefined) return false;
+    this.#noteProgress();
+    this.#queuedBytes -= batch.bytes;
+    for (const frame of responseFrames(batch.responses)) this.#ports.channel.send(frame);
+    this.poll();
+    this.#isFlushDue = this.#batches.length > 0;
+    return this.#isFlushDue;
+  }
+
+  #noteProgress(): void {
+    const { bufferedBytes } = this.#ports.channel;
+    if (bufferedBytes === 0 || bufferedBytes < this.#bufferedBytes) this.#ports.unsent.progressed(this);
+    this.#bufferedBytes = bufferedBytes;
+  }
+
+  #account(): void {
+    if (this.#isClosed) return;
+    const { unsent } = this.#ports;
+    this.#noteProgress();
+    const bytes = this.#bufferedBytes + this.#queuedBytes;
+    if (bytes === 0 && this.#blocked.size === 0) unsent.forget(this);
+    else {
+      unsent.track(this, bytes);
+      unsent.startPolling();
+    }
+  }
+}

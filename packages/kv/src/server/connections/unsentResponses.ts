@@ -1,0 +1,111 @@
+/**
+ * The one bound of a node on responses that clients have not read yet, over WebSocket and HTTP.
+ *
+ *     above 1/4 of the bound   only clients that have read their earlier responses get more
+ *     above 3/8                clients that have read nothing for a second are disconnected
+ *     above 1/2                large responses wait; small ones are still sent
+ *     above the bound          the client with the most unread bytes is disconnected
+ */
+import type { Cancel, Clock } from "@quorate/raft";
+import type { ServerLimits } from "../serverLimits.ts";
+
+export interface Recipient {
+  /** Called regularly while the recipient is tracked, because a channel does not report when it drains. */
+  poll?(): void;
+  /** Ends the connection and discards its responses. */
+  disconnect(reason: string): void;
+}
+
+interface Account {
+  bytes: number;
+  stalledPolls: number;
+}
+
+const pollMs = 10;
+const smallBytes = 16_384;
+const maxStalledUnderPressureMs = 1_000;
+
+export class UnsentResponses {
+  readonly #clock: Clock;
+  readonly #limits: ServerLimits;
+  readonly #accounts: Map<Recipient, Account> = new Map();
+  #bytes = 0;
+  #cancelPoll: Cancel | undefined;
+  #isStopped = false;
+
+  constructor(clock: Clock, limits: ServerLimits) {
+    this.#clock = clock;
+    this.#limits = limits;
+  }
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Returns true if a client with `unreadBytes` may be given a response of `bytes` now. */
+  hasRoom(unreadBytes: number, bytes: number): boolean {
+    const { busyBytes, maxUnsentBytes } = this.#limits;
+    if (unreadBytes >= busyBytes) return false;
+    if (this.#bytes < maxUnsentBytes / 4) return true;
+    return unreadBytes < smallBytes && (bytes <= smallBytes || this.#bytes < maxUnsentBytes / 2);
+  }
+
+  /** Records the unread bytes of `recipient`. May disconnect any recipient. */
+  track(recipient: Recipient, bytes: number): void {
+    let account = this.#accounts.get(recipient);
+    if (account === undefined) {
+      account = { bytes: 0, stalledPolls: 0 };
+      this.#accounts.set(recipient, account);
+    }
+    this.#bytes += bytes - account.bytes;
+    account.bytes = bytes;
+    while (this.#bytes > this.#limits.maxUnsentBytes) {
+      const [largest, most] = [...this.#accounts].reduce((a, b) => (b[1].bytes > a[1].bytes ? b : a));
+      this.#disconnect(largest, `${most.bytes} bytes of responses were not read by the client`);
+    }
+  }
+
+  /** Records that the client is not the cause of any delay so far. */
+  progressed(recipient: Recipient): void {
+    const account = this.#accounts.get(recipient);
+    if (account !== undefined) account.stalledPolls = 0;
+  }
+
+  forget(recipient: Recipient): void {
+    this.#bytes -= this.#accounts.get(recipient)?.bytes ?? 0;
+    this.#accounts.delete(recipient);
+  }
+
+  /** Polls until no recipient is tracked. */
+  startPolling(): void {
+    if (this.#isStopped) return;
+    this.#cancelPoll ??= this.#clock.after(pollMs, () => {
+      this.#cancelPoll = undefined;
+      for (const [recipient, account] of [...this.#accounts]) this.#poll(recipient, account);
+      if (this.#accounts.size > 0) this.startPolling();
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelPoll?.();
+  }
+
+  #poll(recipient: Recipient, account: Account): void {
+    const { busyBytes, maxUnsentBytes, maxStalledMs } = this.#limits;
+    // Counted in polls, so that a pause of this process disconnects nobody.
+    account.stalledPolls += 1;
+    recipient.poll?.();
+    const isUnderPressure = this.#bytes > (maxUnsentBytes * 3) / 8;
+    if (!isUnderPressure && account.bytes < busyBytes) return;
+    const limitMs = isUnderPressure ? Math.min(maxStalledMs, maxStalledUnderPressureMs) : maxStalledMs;
+    if (account.stalledPolls * pollMs > limitMs) {
+      this.#disconnect(recipient, `the client has not read its responses for ${limitMs} ms`);
+    }
+  }
+
+  #disconnect(recipient: Recipient, reason: string): void {
+    this.forget(recipient);
+    recipient.disconnect(reason);
+  }
+}

@@ -1,0 +1,227 @@
+/**
+ * Gives all client work and background work of a node one time budget per turn of the event loop.
+ *
+ * Raft messages and timers do not pass through the scheduler, so they wait for one budget and one step at most. While
+ * budget is left, a task runs at once. Otherwise busy classes get equal time, and so do the busy queues of a class
+ * (start-time fair queuing: Goyal, Vin and Cheng, SIGCOMM 1996). A queue that has used little time runs next.
+ */
+import type { Clock } from "../ports/index.ts";
+
+/**
+ * - `node`: applying entries, snapshots and leader tasks.
+ * - `io`: decoding requests, encoding responses and keep-alives.
+ * - `client`: all other work for clients.
+ */
+export type WorkClass = "node" | "io" | "client";
+
+/** Work that can be interrupted at each `yield`. A step should take a few milliseconds at most. */
+export type Steps<Result = void> = Generator<void, Result, void>;
+
+/** Runs its tasks in order. A task may start before the call that adds it returns. */
+export interface WorkQueue {
+  /** Adds a task of one step. */
+  add(task: () => void): void;
+  /** Adds a task that is called again for as long as it returns true. */
+  repeat(step: () => boolean): void;
+  /** Adds a task of several steps. */
+  run(steps: Steps): void;
+  /** Runs no further step until `resume` is called. */
+  pause(): void;
+  resume(): void;
+}
+
+const defaultBudgetMs = 5;
+/** Bounds the steps of a turn if the clock does not advance, as in the simulator. */
+const minStepMs = 1 / 512;
+
+/** Shares the time of one node between work queues. */
+export class Scheduler {
+  readonly #clock: Pick<Clock, "nowMs" | "defer">;
+  readonly #failed: (error: unknown) => void;
+  readonly #budgetMs: number;
+  readonly #classes: Record<WorkClass, FairSet<Queue>> = {
+    node: new FairSet(),
+    io: new FairSet(),
+    client: new FairSet(),
+  };
+  readonly #ready: FairSet<FairSet<Queue>> = new FairSet();
+  /** Reset only after it reaches the budget, so that a quiet node needs no callback per turn. */
+  #spentMs = 0;
+  #isBusy = false;
+
+  /** `failed` receives what a task throws, unless its queue has a handler. `budgetMs` defaults to 5. */
+  constructor(
+    clock: Pick<Clock, "nowMs" | "defer">,
+    failed: (error: unknown) => void,
+    budgetMs: number = defaultBudgetMs,
+  ) {
+    this.#clock = clock;
+    this.#failed = failed;
+    this.#budgetMs = budgetMs;
+  }
+
+  /** Returns a new queue, which needs no closing. If a task throws, it is dropped and `failed` is called. */
+  queue(workClass: WorkClass, failed: (error: unknown) => void = this.#failed): WorkQueue {
+    const queues = this.#classes[workClass];
+    return new Queue(failed, (queue) => {
+      queues.add(queue);
+      this.#ready.add(queues);
+      if (!this.#isBusy) this.#drain();
+    });
+  }
+
+  #drain(): void {
+    this.#isBusy = true;
+    let startMs = this.#clock.nowMs();
+    while (this.#spentMs === 0 || this.#spentMs < this.#budgetMs) {
+      const queues = this.#ready.take();
+      if (queues === undefined) {
+        this.#isBusy = false;
+        return;
+      }
+      const queue = queues.take() as Queue;
+      queue.step();
+      const endMs = this.#clock.nowMs();
+      const costMs = Math.max(minStepMs, endMs - startMs);
+      startMs = endMs;
+      this.#spentMs += costMs;
+      // A long step may be a pause of the whole process, for which one queue must not wait afterwards.
+      const chargedMs = Math.min(costMs, 4 * defaultBudgetMs);
+      queues.putBack(queue, chargedMs);
+      this.#ready.putBack(queues, chargedMs);
+    }
+    // Deferred twice, so that Raft first handles the messages and timers that became due during this turn.
+    this.#clock.defer(() =>
+      this.#clock.defer(() => {
+        this.#spentMs = 0;
+        this.#drain();
+      }),
+    );
+  }
+}
+
+/** Runs `task` as one step of `queue`. Resolves with its result, or rejects with what it throws. */
+export function scheduled<Result>(queue: WorkQueue, task: () => Result): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    queue.add(() => {
+      try {
+        resolve(task());
+      } catch (error) {
+        reject(error);
+      }
+    });
+  });
+}
+
+interface Member {
+  usedMs: number;
+  /** True while the member is waiting in its set or running. */
+  isActive: boolean;
+  readonly hasWork: boolean;
+}
+
+class FairSet<Item extends Member> implements Member {
+  usedMs = 0;
+  isActive = false;
+  /** In descending order of `usedMs`. */
+  readonly #items: Item[] = [];
+  #virtualMs = 0;
+
+  get hasWork(): boolean {
+    return this.#items.length > 0;
+  }
+
+  add(item: Item): void {
+    if (item.isActive) return;
+    item.isActive = true;
+    // Idle time earns no credit.
+    item.usedMs = Math.max(item.usedMs, this.#virtualMs);
+    const items = this.#items;
+    let at = items.length;
+    for (; at > 0 && (items[at - 1] as Item).usedMs <= item.usedMs; at -= 1)
+      items[at] = items[at - 1] as Item;
+    items[at] = item;
+  }
+
+  take(): Item | undefined {
+    const item = this.#items.pop();
+    if (item !== undefined) this.#virtualMs = item.usedMs;
+    return item;
+  }
+
+  putBack(item: Item, costMs: number): void {
+    item.usedMs += costMs;
+    item.isActive = false;
+    if (item.hasWork) this.add(item);
+  }
+}
+
+interface Task {
+  readonly step: () => unknown;
+  readonly repeats: boolean;
+  next: Task | undefined;
+}
+
+class Queue implements WorkQueue, Member {
+  usedMs = 0;
+  isActive = false;
+  readonly #failed: (error: unknown) => void;
+  readonly #activate: (queue: Queue) => void;
+  #first: Task | undefined;
+  #last: Task | undefined;
+  #isPaused = false;
+
+  constructor(failed: (error: unknown) => void, activate: (queue: Queue) => void) {
+    this.#failed = failed;
+    this.#activate = activate;
+  }
+
+  get hasWork(): boolean {
+    return this.#first !== undefined && !this.#isPaused;
+  }
+
+  add(step: () => void): void {
+    this.#append({ step, repeats: false, next: undefined });
+  }
+
+  repeat(step: () => boolean): void {
+    this.#append({ step, repeats: true, next: undefined });
+  }
+
+  run(steps: Steps): void {
+    this.repeat(() => steps.next().done !== true);
+  }
+
+  pause(): void {
+    this.#isPaused = true;
+  }
+
+  resume(): void {
+    this.#isPaused = false;
+    this.#wake();
+  }
+
+  step(): void {
+    const task = this.#first;
+    if (task === undefined || this.#isPaused) return;
+    try {
+      if (task.step() === true && task.repeats) return;
+    } catch (error) {
+      this.#failed(error);
+    }
+    this.#first = task.next;
+    task.next = undefined;
+    if (this.#first === undefined) this.#last = undefined;
+  }
+
+  #append(task: Task): void {
+    if (this.#last === undefined) this.#first = task;
+    else this.#last.next = task;
+    this.#last = task;
+    this.#wake();
+  }
+
+  #wake(): void {
+    if (this.hasWork && !this.isActive) this.#activate(this);
+  }
+}
