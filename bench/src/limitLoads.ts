@@ -4,7 +4,7 @@ import {
   type Command,
   type KeyRange,
   maxAcquisitionsOfSession,
-  maxKeyBytes,
+  maxKeyBytes, keyByteWeight,
   maxKeysOfSession,
   maxLeaseDataBytes,
   maxListLimit,
@@ -163,12 +163,17 @@ export const loads: Readonly<Record<string, Load>> = {
       16,
     ),
   async "delete-range"({ client }) {
-    await fill(client, 3 * maxRangeDeletes, Math.floor(maxRangeDeleteBytes / maxRangeDeletes) - 72);
+    await fill(client, 3 * maxRangeDeletes, Math.floor(maxRangeDeleteBytes / maxRangeDeletes) - 192);
     const part = (n: number): KeyRange => ({
       from: keyOf(n * maxRangeDeletes),
       to: keyOf((n + 1) * maxRangeDeletes),
     });
     return () => client.ask(times(3, (n) => txn([{ kind: "deleteRange", range: part(n) }])));
+  },
+  async "delete-long"({ client }) {
+    const count = Math.floor(maxRangeDeleteBytes / (64 + keyByteWeight * maxKeyBytes));
+    await prepare(client, times(count, (n) => put(keyOf(n).padStart(maxKeyBytes, "k"), 0)));
+    return () => client.ask([txn([{ kind: "deleteRange", range }])]);
   },
   async watches(target) {
     await fill(target.client, maxRangeDeletes, 1);
@@ -224,7 +229,7 @@ export const loads: Readonly<Record<string, Load>> = {
   async "close-keys"({ client }) {
     const session = await client.openSession();
     const attach = (n: number): Command => ({
-      ...putOp(keyOf(n), 1_600),
+      ...putOp(keyOf(n), 1_480),
       attached: true,
       condition: { kind: "none" },
     });

@@ -70,7 +70,11 @@ async function measure(name: string, directory: string, children: ChildProcess[]
   const states: NodeState[] = [];
   let leader = "";
   for (const [id, listen] of Object.entries(peers)) {
-    const options = { listen, peers, electionTimeoutMs: { min: electionTimeoutMinMs, max: 2 * electionTimeoutMinMs } };
+    const options = {
+      listen,
+      peers,
+      electionTimeoutMs: { min: electionTimeoutMinMs, max: 2 * electionTimeoutMinMs },
+    };
     const node = fork(new URL("snapshotNode.js", import.meta.url), [
       id,
       join(directory, id),

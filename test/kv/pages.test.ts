@@ -5,7 +5,7 @@ import { join as pathOf } from "node:path";
 import { metricsText } from "@quorate/client/internal";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join, type NodeCluster } from "@quorate/kv";
-import { NodePages } from "@quorate/kv/internal";
+import { type AssembledNode, NodePages } from "@quorate/kv/internal";
 import { systemClock } from "@quorate/raft";
 import { afterEach, describe, expect, it } from "vitest";
 import { watchPage } from "../../packages/kv/src/pages/watchPage.ts";
@@ -65,6 +65,19 @@ describe("a node's port", () => {
       status: 503,
       body: expect.stringMatching(/not belong to a cluster/),
     });
+  });
+
+  it("counts a page as an unsent response until its request ends", async () => {
+    const node = (await alone()) as AssembledNode;
+    const pages = new NodePages();
+    pages.open({ ...node, clock: systemClock() });
+    await node.kv.put("large", "v".repeat(500_000));
+    const ended = new AbortController();
+    const query = new URLSearchParams("key=large&from=1");
+    await pages.answer({ path: "/v1/watch", query, isTrusted: true, signal: ended.signal, disconnect: () => {} });
+    const before = node.server.unsent.bytes;
+    ended.abort();
+    expect(before - node.server.unsent.bytes).toBeGreaterThan(500_000);
   });
 
   it("gives metrics that Prometheus can read", async () => {
@@ -155,10 +168,11 @@ describe("the watch over HTTP", () => {
     const kv = { watch: () => ({ next, return: async () => {} }) };
     const query = new URLSearchParams("key=k&from=1");
     const { signal } = new AbortController();
-    const asked = { path: "/v1/watch", query, isTrusted: true, signal };
+    const asked = { path: "/v1/watch", query, isTrusted: true, disconnect: () => {}, signal };
     const page = await watchPage(
       { kv, clock: systemClock(), raft: { status: () => ({ clusterId: "c" }) } } as never,
       asked,
+ async (make) => make(),
     );
     // Revisions are whole: of the second one both.
     expect(JSON.parse(String(page.body))).toMatchObject({ events: { length: 4 }, next: 5 });
@@ -199,7 +213,7 @@ describe("the watch over HTTP", () => {
 });
 
 it("before the node runs, its pages say that it starts", () => {
-  const asked = { query: new URLSearchParams(), isTrusted: true, signal: new AbortController().signal };
+  const asked = { query: new URLSearchParams(), isTrusted: true, disconnect: () => {}, signal: new AbortController().signal };
   const pages = new NodePages();
   for (const path of ["/healthz", "/readyz", "/metrics", "/v1/watch"]) {
     expect(pages.answer({ ...asked, path })).toMatchObject({ status: 503, body: "This node is starting.\n" });

@@ -91,7 +91,7 @@ describe("A node that snapshots", () => {
       const ready = {
         path: "/readyz",
         query: new URLSearchParams(),
-        isTrusted: true,
+        isTrusted: true, disconnect: () => {},
         signal: new AbortController().signal,
       };
       expect(await pages.answer(ready)).toMatchObject({

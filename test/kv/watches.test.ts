@@ -280,7 +280,7 @@ describe("a watch on a node", () => {
     serve({ busyBytes: 2_000_000, maxUnsentBytes: 8_000_000 });
     const [session, others] = [1, 200];
     applyTo(host.machine, { kind: "openSession", ttlMs: 10_000 });
-    for (let n = 0; n < others; n += 1) attach(session, n + 1, `k${n}`, 100_000);
+    for (let n = 0; n < others; n += 1) attach(session, n + 1, `k${n}`, 80_000);
     const wire = connected();
     const id = wire.watch({ from: others + 1, previous: true });
     applyTo(host.machine, { kind: "expireSessions", office: 1, sessions: [{ session, renewals: 0 }] });
@@ -367,7 +367,7 @@ describe("many watches", () => {
     const back = wires.map((wire) =>
       Array.from({ length: 1_000 }, (_, n) => wire.watch({ range: single(`x${n}`) })),
     );
-    for (let turns = 0; turns < 3; turns += 1) for (let rounds = 0; rounds < 10; rounds += 1) await settle();
+    for (let rounds = 0; rounds < 30; rounds += 1) await settle();
     const { user, system } = process.cpuUsage(cpu);
     expect(wires[0]?.of(back[0]?.[0] as number)).toHaveLength(1);
     expect(wires[3]?.told(ids[3]?.[2] as number)).toHaveLength(Math.ceil(watchWindowBytes / (64 + 9 + 1)));

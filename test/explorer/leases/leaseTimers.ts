@@ -3,7 +3,7 @@
  * when that is due.
  */
 import { type Command, decodeProposal } from "@quorate/client/protocol";
-import { silentLogger } from "@quorate/raft";
+import { Scheduler, silentLogger } from "@quorate/raft";
 import type { Stores } from "./stores.ts";
 import type { Subject } from "./subject.ts";
 import type { Timer } from "./world.ts";
@@ -72,6 +72,9 @@ export class LeaseTimers {
     const clock = new this.#subject.server.LeaseClock(
       {
         node: {
+ scheduler: new Scheduler({ nowMs: () => nowMs, defer: (fn) => fn() }, (error) => {
+throw error;
+}),
           propose: (data) => {
             proposed = data;
             return new Promise(() => {});

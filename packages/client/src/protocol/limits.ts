@@ -46,6 +46,8 @@ export const maxTransactionOps = 128;
  */
 export const maxRangeDeletes = 10_000;
 export const maxRangeDeleteBytes = 16_777_216;
+/** Removing a byte of a key takes about as long as this many bytes of a value, and counts as that many. */
+export const keyByteWeight = 16;
 
 /**
  * Four times the default maximal election timeout (300 ms): a session outlives one change of leader. The server
@@ -68,6 +70,8 @@ export const maxSessionAnswerBytes = 8_388_608;
 
 /** Keys attached to one session, all of which go in the entry that ends it. */
 export const maxKeysOfSession = 10_000;
+/** Bytes of those keys and their values, counted as for `maxRangeDeleteBytes`. */
+export const maxAttachedBytes = 16_777_216;
 
 /** Leases that the store knows: held, waited for, in their delay, or remembered for the count of their grants. */
 export const maxLeases = 200_000;
@@ -81,7 +85,7 @@ export const maxPastGrants = 65_536;
 export const maxNamesAtOnce = 32;
 /** Places in the queue of one name. */
 export const maxPlacesOfName = 10_000;
-/** Leases and places of one session. */
+/** Leases and places of one session. Each name of an acquire counts, because one entry removes them all. */
 export const maxAcquisitionsOfSession = 10_000;
 export const maxLeaseNameBytes = 512;
 export const maxHolderBytes = 256;

@@ -5,7 +5,8 @@
  * is memory for nothing.
  *
  *   revision, next change    8 bytes each, as doubles; next: 0 where there is none yet
- *   flags (8 bytes)          it replaced a pair; it put one
+ *   flags (4 bytes)          it replaced a pair; it put one
+ *   key hash (4 bytes)
  *   pair                     as in a slab; of a key that was absent, one without a value
  */
 import { type ByteString, type KeyRange, pairOverheadBytes, type StoredPair } from "@quorate/client/protocol";
@@ -89,6 +90,7 @@ export function addChange(
   slab.view.setFloat64(end, revision);
   slab.view.setFloat64(end + 8, 0);
   slab.view.setUint32(end + 16, (before === undefined ? 0 : hasBefore) + (puts ? hasAfter : 0));
+  slab.view.setInt32(end + 20, keyHash(key));
   packPair(slab, end + headerBytes, before ?? nothingOf(key));
   block.starts[block.count] = end;
   block.count += 1;
@@ -99,7 +101,8 @@ function nothingOf(key: ByteString): StoredPair {
   return { key, value: noBytes, format: "bytes", createRevision: 0, modRevision: 0, version: 0 };
 }
 
-function reserve(block: ChangeBlock, bytes: number): void {
+/** Makes room for `bytes` more. */
+export function reserve(block: ChangeBlock, bytes: number): void {
   const { slab, end } = block;
   if (end + bytes <= slab.bytes.length) return;
   const larger = createSlab(Math.max(end + bytes, Math.ceil(slab.bytes.length * (1 + 1 / growthPart))));
@@ -126,6 +129,17 @@ export function leavesPair({ slab, starts }: ChangeBlock, at: number): boolean {
 
 export function keyAt({ slab, starts }: ChangeBlock, at: number): ByteString {
   return packedKeyAt(slab, (starts[at] as number) + headerBytes);
+}
+
+/** FNV-1a. Lets a search skip long keys that differ in only a few bytes. */
+export function keyHash(key: ByteString): number {
+  let hash = 0x811c9dc5 | 0;
+  for (let at = 0; at < key.length; at += 1) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193);
+  return hash;
+}
+
+export function keyHashAt({ slab, starts }: ChangeBlock, at: number): number {
+  return slab.view.getInt32((starts[at] as number) + 20);
 }
 
 export function isOfKey({ slab, starts }: ChangeBlock, at: number, key: ByteString): boolean {

@@ -15,9 +15,11 @@ import {
   closedBlock,
   isFull,
   isOfKey,
-  keyAt,
+  keyAt, keyHash, keyHashAt,
   leavesPair,
+  neededBytes,
   nextOf,
+  reserve,
   revisionAt,
   setNext,
 } from "./changeBlock.ts";
@@ -68,6 +70,12 @@ export function addRecord(history: History, revision: number, changes: readonly 
     block = blockAfter(history.nextChange, block);
     history.blocks.push(block);
   }
+  // Growing the block change by change would copy a large revision several times.
+  if (changes.length > 1)
+    reserve(
+      block,
+      changes.reduce((sum, { key, before }) => sum + neededBytes(key, before), 0),
+    );
   for (let at = 0; at < changes.length; at += 1) {
     const { key, before, puts } = changes[at] as NewChange;
     if (before !== undefined) linkTo(history, key, before.modRevision);
@@ -193,9 +201,10 @@ function linkTo(history: History, key: ByteString, modRevision: number): void {
   // One that was begun for this very change is empty yet.
   const block = blocks[lastBlock(blocks, (one) => one.count > 0 && revisionAt(one, 0) <= modRevision)];
   if (block === undefined) return;
+  const hash = keyHash(key);
   for (let at = firstAfter(block, modRevision - 1); at < block.count; at += 1) {
     if (revisionAt(block, at) !== modRevision) return;
-    if (isOfKey(block, at, key)) {
+    if (keyHashAt(block, at) === hash && isOfKey(block, at, key)) {
       setNext(block, at, nextChange);
       return;
     }

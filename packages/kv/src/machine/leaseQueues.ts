@@ -169,6 +169,7 @@ function keep(change: Change, acquisition: Acquisition): void {
   if (session === undefined) return;
   const previous = session.acquisitions.get(acquisition.sequence);
   if (previous !== undefined) change.state.leaseBytes -= bytesOfAcquisition(previous);
+  else session.leaseNames += acquisition.names.length;
   change.state.leaseBytes += bytesOfAcquisition(acquisition);
   session.acquisitions.set(acquisition.sequence, acquisition);
   session.version = change.index;
@@ -179,7 +180,7 @@ function forget(change: Change, acquisition: Acquisition): void {
   change.state.leaseBytes -= bytesOfAcquisition(acquisition);
   const session = sessionToChange(change.state, acquisition.session);
   if (session === undefined) return;
-  session.acquisitions.delete(acquisition.sequence);
+  if (session.acquisitions.delete(acquisition.sequence)) session.leaseNames -= acquisition.names.length;
   session.version = change.index;
   change.sessions.add(acquisition.session);
 }

@@ -244,8 +244,8 @@ function fullness(
   session: SessionState,
   leases: readonly LeaseState[],
 ): string | undefined {
-  if (session.acquisitions.size >= maxAcquisitionsOfSession) {
-    return `The session holds or waits for ${maxAcquisitionsOfSession} leases, its limit. Release some.`;
+  if (session.leaseNames + leases.length > maxAcquisitionsOfSession) {
+    return `The session would hold or wait for more than ${maxAcquisitionsOfSession} leases, its limit. Release some.`;
   }
   const unknown = leases.filter(({ name }) => !state.leases.has(name)).length;
   if (state.leases.size + unknown > maxLeases) {

@@ -5,7 +5,7 @@
  * Slabs that are used badly are emptied as it is written to: each write looks at a few more of what such a slab holds,
  * and moves what is in use. So no more than a quarter of what is in use is held besides it, at no pause.
  */
-import type { ByteString, KeyRange, StoredPair } from "@quorate/client/protocol";
+import { type ByteString, type KeyRange, maxPageBytes, type StoredPair } from "@quorate/client/protocol";
 import { KeyIndex } from "./keyIndex.ts";
 import { compareKeyAt } from "./packedKey.ts";
 import {
@@ -129,7 +129,7 @@ export class PairMap {
     return { count };
   }
 
-  /** Returns the size of the first `most` pairs of a range (the last if `reverse`) without unpacking them. */
+  /** Returns the size of the first `most` pairs of a range (the last if `reverse`). Stops after a page of keys. */
   measure(
     { from, to }: KeyRange,
     most: number,
@@ -137,7 +137,7 @@ export class PairMap {
   ): { count: number; keyBytes: number; valueBytes: number } {
     const cursor = reverse ? this.index.before(to === "" ? undefined : to) : this.index.from(from);
     const size = { count: 0, keyBytes: 0, valueBytes: 0 };
-    for (let place = cursor.next(); place !== undefined && size.count < most; place = cursor.next()) {
+    for (let place = cursor.next(); place !== undefined && size.count < most && size.keyBytes < maxPageBytes; place = cursor.next()) {
       const slab = this.slabs.slabAt(place);
       const at = this.slabs.byteAt(place);
       if (reverse ? compareKeyAt(slab, at, from) < 0 : to !== "" && compareKeyAt(slab, at, to) >= 0) break;

@@ -67,6 +67,10 @@ export interface SessionState {
   readonly acquisitions: Map<number, Acquisition>;
   /** The keys that are attached to it: also in `pairs`. */
   readonly keys: Set<ByteString>;
+  /** Bytes of the attached pairs (see `removalBytes`). Recomputed on restore. */
+  attachedBytes: number;
+  /** The number of names in all acquisitions. Recomputed on restore. */
+  leaseNames: number;
 }
 
 /** A committed entry, of which the machine needs no more than this. */
@@ -120,5 +124,7 @@ export function createSession(ttlMs: number, generation: number): SessionState {
     version: 0,
     acquisitions: new Map(),
     keys: new Set(),
+    attachedBytes: 0,
+    leaseNames: 0,
   };
 }

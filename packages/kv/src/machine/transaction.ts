@@ -8,6 +8,7 @@ import {
   type Compare,
   type CompareOperator,
   type KeyRange,
+  keyByteWeight,
   maxPageBytes,
   maxRangeDeleteBytes,
   maxRangeDeletes,
@@ -26,7 +27,7 @@ import { noSession } from "./pairs.ts";
 import { listPairs, pairsIn } from "./reads.ts";
 import { quotaRefusal } from "./storeLimits.ts";
 import type { StoreState } from "./storeState.ts";
-import { attachmentRefusal, bytesOfPair, growthOf, type Write, writePair } from "./writes.ts";
+import { attachmentRefusal, bytesOfPair, growthOf, removalBytes, type Write, writePair } from "./writes.ts";
 
 /** What the ops come to, before anything is done. */
 interface Plan {
@@ -50,8 +51,8 @@ const readsTooLarge: CommandResult = {
 const deletesTooLarge: CommandResult = {
   kind: "tooLarge",
   reason:
-    `The transaction deletes more than ${maxRangeDeletes} keys or ${maxRangeDeleteBytes} bytes by ranges; ` +
-    "delete in parts.",
+    `The transaction deletes more than ${maxRangeDeletes} keys or ${maxRangeDeleteBytes} bytes by ranges ` +
+ `(a byte of a key counts as ${keyByteWeight}); delete in parts.`,
 };
 
 export function runTransaction(change: Change, transaction: Transaction): CommandResult {
@@ -183,7 +184,7 @@ function planDeletes(state: StoreState, plan: Plan, range: KeyRange): number {
   let count = 0;
   for (const before of pairsIn(state, range, false)) {
     plan.deletes += 1;
-    plan.deletedBytes += bytesOfPair(before);
+    plan.deletedBytes += removalBytes(before);
     if (plan.deletes > maxRangeDeletes || plan.deletedBytes > maxRangeDeleteBytes) break;
     plan.writes.push({ key: before.key, before, put: undefined });
     count += 1;

@@ -7,6 +7,8 @@ import {
   boundedEntries,
   type CommandResult,
   type Format,
+  keyByteWeight,
+  maxAttachedBytes,
   maxKeysOfSession,
   pairOverheadBytes,
   type StoredPair,
@@ -15,6 +17,7 @@ import { type Change, raisedRevision } from "./change.ts";
 import { addRecord, cutHistory } from "./history.ts";
 import { addToDigest, takeFromDigest } from "./pairsDigest.ts";
 import { sessionToChange } from "./sessionToChange.ts";
+import type { SessionState } from "./storeState.ts";
 
 /** Of a key that the entry has not written before. */
 export interface Write {
@@ -37,8 +40,8 @@ export function writePair(change: Change, { key, before, put }: Write): number {
   const { state } = change;
   const revision = raisedRevision(change);
   const after = put === undefined ? undefined : pairOf(key, before, put, revision);
-  if (before?.session !== undefined) sessionToChange(state, before.session)?.keys.delete(key);
-  if (after?.session !== undefined) sessionToChange(state, after.session)?.keys.add(key);
+  if (before?.session !== undefined) countAttached(sessionToChange(state, before.session), before, -1);
+  if (after?.session !== undefined) countAttached(sessionToChange(state, after.session), after, 1);
   if (before !== undefined) {
     state.bytes -= bytesOfPair(before);
     takeFromDigest(state.digest, before);
@@ -51,6 +54,14 @@ export function writePair(change: Change, { key, before, put }: Write): number {
   }
   change.writes.push({ key, before, puts: after !== undefined });
   return revision;
+}
+
+/** Adds the pair to the session's attached keys (1) or removes it (-1). */
+export function countAttached(session: SessionState | undefined, pair: StoredPair, sign: 1 | -1): void {
+  if (session === undefined) return;
+  if (sign === 1) session.keys.add(pair.key);
+  else session.keys.delete(pair.key);
+  session.attachedBytes += sign * removalBytes(pair);
 }
 
 function pairOf(
@@ -89,6 +100,11 @@ export function bytesOfPair({ key, value }: StoredPair): number {
   return pairOverheadBytes + key.length + value.length;
 }
 
+/** Returns what a pair counts towards the limits on what one entry removes. */
+export function removalBytes({ key, value }: Pick<StoredPair, "key" | "value">): number {
+  return pairOverheadBytes + keyByteWeight * key.length + value.length;
+}
+
 /** By how many bytes the store grows; negative where it shrinks. */
 export function growthOf({ key, before, put }: Write): number {
   const freed = before === undefined ? 0 : bytesOfPair(before);
@@ -102,6 +118,16 @@ export function attachmentRefusal(
 ): CommandResult | undefined {
   if (sender === undefined || state.version < boundedEntries) return undefined;
   const { session } = sender;
+  if (!writes.some(({ put }) => put?.session === session)) return undefined;
+  let bytes = state.sessions.get(session)?.attachedBytes ?? 0;
+  for (const { key, before, put } of writes) {
+    if (before?.session === session) bytes -= removalBytes(before);
+    if (put?.session === session) bytes += removalBytes({ key, value: put.value });
+  }
+  if (bytes > maxAttachedBytes) {
+    const reason = `The keys attached to the session would count as ${bytes} bytes, above its limit of ${maxAttachedBytes}.`;
+    return { kind: "refused", reason };
+  }
   const more = writes.filter(({ before, put }) => put?.session === session && before?.session !== session);
   const attached = more.length + (state.sessions.get(session)?.keys.size ?? 0);
   if (more.length === 0 || attached <= maxKeysOfSession) return undefined;

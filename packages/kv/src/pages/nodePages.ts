@@ -10,8 +10,8 @@
  * The last two ask for the shared secret where there is one.
  */
 import { metricsText, metricsType } from "@quorate/client/internal";
-import type { NodeStatus } from "@quorate/raft";
-import type { Page, PageRequest } from "@quorate/transport";
+import { type NodeStatus, scheduled, type WorkQueue } from "@quorate/raft";
+import type { Page, PageRequest, Pages } from "@quorate/transport";
 import { type MetricSources, NodeMetrics } from "./nodeMetrics.ts";
 import { type WatchPageSources, watchPage } from "./watchPage.ts";
 
@@ -23,6 +23,8 @@ type PageSources = MetricSources & WatchPageSources;
 interface Opened {
   readonly sources: PageSources;
   readonly metrics: NodeMetrics;
+  /** All HTTP requests together get the share of one client connection. Health checks bypass it. */
+  readonly queue: WorkQueue;
 }
 
 export class NodePages {
@@ -30,23 +32,31 @@ export class NodePages {
 
   /** From now on, of this node. */
   open(sources: PageSources): void {
-    this.#node = { sources, metrics: new NodeMetrics(sources) };
+    this.#node = {
+      sources,
+      metrics: new NodeMetrics(sources),
+      queue: sources.raft.scheduler.queue("client"),
+    };
   }
 
-  answer(request: PageRequest): Page | Promise<Page> | undefined {
+  answer(request: PageRequest): ReturnType<Pages> {
     switch (request.path) {
       case "/healthz":
         return this.#health(() => undefined);
       case "/readyz":
         return this.#health(whyNotReady);
       case "/metrics":
-        return this.#trusted(request, ({ metrics }) => ({
-          status: 200,
-          contentType: metricsType,
-          body: metricsText(metrics.gather()),
+        return this.#trusted(request, (node) => ({
+          queued: render(node, request, () => ({
+            status: 200,
+            contentType: metricsType,
+            body: metricsText(node.metrics.gather()),
+          })),
         }));
       case "/v1/watch":
-        return this.#trusted(request, ({ sources }) => watchPage(sources, request));
+        return this.#trusted(request, (node) =>
+          watchPage(node.sources, request, (make) => render(node, request, make)),
+        );
       default:
         return undefined;
     }
@@ -65,6 +75,26 @@ export class NodePages {
     }
     return this.#node === undefined ? words(503, "This node is starting.") : page(this.#node);
   }
+}
+
+/** Makes a page within the node's time budget, and counts it as an unsent response until its request ends. */
+function render(
+  { sources, queue }: Opened,
+  { signal, disconnect }: PageRequest,
+  make: () => Page,
+): Promise<Page> {
+  const { unsent } = sources.server;
+  return scheduled(queue, () => {
+    if (signal.aborted) return words(503, "The request was aborted.");
+    const page = make();
+    const bytes = Buffer.byteLength(page.body);
+    if (!unsent.hasRoom(0, bytes)) return words(503, "This node has too many unsent responses. Try again.");
+    const recipient = { disconnect };
+    signal.addEventListener("abort", () => unsent.forget(recipient), { once: true });
+    unsent.track(recipient, bytes);
+    unsent.startPolling();
+    return page;
+  });
 }
 
 function whyNotReady(status: NodeStatus): string | undefined {

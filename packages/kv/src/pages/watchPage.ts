@@ -25,17 +25,27 @@ interface Asked {
   readonly timeoutMs: number;
 }
 
+interface Changes {
+  readonly events: readonly ChangeEvent[];
+  readonly next: number;
+}
+
 const defaultTimeoutMs = 30_000;
 const maxTimeoutMs = 300_000;
 /** Whole revisions up to this many changes, or bytes of values; one revision is never cut. */
 const maxEvents = 1_000;
 const maxBytes = 1_048_576;
 
-export async function watchPage(sources: WatchPageSources, { query, signal }: PageRequest): Promise<Page> {
+export async function watchPage(
+  sources: WatchPageSources,
+  { query, signal }: PageRequest,
+  render: (make: () => Page) => Promise<Page>,
+): Promise<Page> {
   try {
     const asked = readQuery(query);
     const cluster = clusterOf(sources, query.get("cluster"));
-    return json(200, { ...(await changes(sources, asked, signal)), cluster });
+    const { events, next } = await changes(sources, asked, signal);
+    return await render(() => json(200, { events: events.map(eventAsJson), next, cluster }));
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     const { code, message, retryable } = error;
@@ -54,7 +64,7 @@ function clusterOf({ raft }: WatchPageSources, expected: string | null): string 
   return clusterId;
 }
 
-async function changes({ kv, clock }: WatchPageSources, asked: Asked, signal: AbortSignal): Promise<object> {
+async function changes({ kv, clock }: WatchPageSources, asked: Asked, signal: AbortSignal): Promise<Changes> {
   const { keys, from } = asked;
   const watch = kv.watch(keys, { ...(from === undefined ? {} : { from }), progress: true, signal });
   try {
@@ -68,7 +78,7 @@ async function collected(
   watch: Watch<WatchEvent>,
   { from, timeoutMs }: Asked,
   clock: Clock,
-): Promise<object> {
+): Promise<Changes> {
   if (from === undefined) return { events: [], next: (await watch.started({ timeoutMs })).revision + 1 };
   const events: ChangeEvent[] = [];
   let next = from;
@@ -88,7 +98,7 @@ async function collected(
     }
     if (whole >= maxEvents || (bytes >= maxBytes && whole === events.length)) break;
   }
-  return { events: events.slice(0, whole).map(eventAsJson), next };
+  return { events: events.slice(0, whole), next };
 }
 
 /** Undefined where it takes longer. */

@@ -7,9 +7,11 @@ import type { SessionState } from "../machine/index.ts";
 /** Keys and leases that go in one entry, where it has more than one session. */
 export const maxEndedAtOnce = 2_048;
 
-/** What goes with it. */
+/** Returns how many keys and leases end with the session. Large values count as one key per 2 KiB. */
 export function weightOf(session: SessionState | undefined): number {
-  return session === undefined ? 0 : session.keys.size + session.acquisitions.size;
+  return session === undefined
+    ? 0
+    : Math.max(session.keys.size, session.attachedBytes / 2_048) + session.leaseNames;
 }
 
 /** In their order, each of `most` at most. */

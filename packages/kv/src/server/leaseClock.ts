@@ -21,12 +21,19 @@ import {
   maxBatchedItems,
   type TimerProgress,
 } from "@quorate/client/protocol";
-import { type Cancel, type Clock, type Logger, QuorateError, type RaftNode } from "@quorate/raft";
+import {
+  type Cancel,
+  type Clock,
+  type Logger,
+  QuorateError,
+  type RaftNode,
+  type WorkQueue,
+} from "@quorate/raft";
 import { isItsTurn, type LeaseState, type StoreState } from "../machine/index.ts";
 import { nextMarkMs } from "./office.ts";
 
 export interface LeaseClockPorts {
-  readonly node: Pick<RaftNode<CommandResult>, "propose">;
+  readonly node: Pick<RaftNode<CommandResult>, "propose" | "scheduler">;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly store: Pick<StoreState, "sessions" | "leases" | "graceMs" | "version">;
@@ -47,12 +54,13 @@ interface Timer extends LeaseDue {
   readonly markMs: number;
 }
 
-/** Leases that one turn looks at. */
+/** Leases that one step looks at. */
 const lookedAtOnce = 4_096;
 
 export class LeaseClock {
   readonly #ports: LeaseClockPorts;
   readonly #options: LeaseClockOptions;
+  readonly #queue: WorkQueue;
   readonly #timers: Map<ByteString, Timer> = new Map();
   /** The Raft term of the office; undefined where this node does not lead. */
   #office: number | undefined;
@@ -68,6 +76,7 @@ export class LeaseClock {
   constructor(ports: LeaseClockPorts, options: LeaseClockOptions) {
     this.#ports = ports;
     this.#options = options;
+    this.#queue = ports.node.scheduler.queue("node");
   }
 
   get timers(): number {
@@ -105,7 +114,7 @@ export class LeaseClock {
     let looked = 0;
     for (const [name, lease] of store.leases.entries(from)) {
       if (looked >= lookedAtOnce) {
-        clock.defer(() => this.#lookAtAll(office, markMs, name));
+        this.#queue.add(() => this.#lookAtAll(office, markMs, name));
         return;
       }
       looked += 1;
@@ -187,7 +196,7 @@ export class LeaseClock {
     this.#cancel = this.#ports.clock.after(delayMs, () => {
       this.#cancel = undefined;
       // A claim that has arrived while this process stood still counts first.
-      this.#ports.clock.defer(() => this.#run());
+      this.#ports.clock.defer(() => this.#queue.add(() => this.#run()));
     });
   }
 
@@ -199,9 +208,13 @@ export class LeaseClock {
     const nowMs = clock.bootMs();
     const due: LeaseDue[] = [];
     let nextMs = this.#endGraceBy(office, nowMs);
+    let names = 0;
     for (const timer of this.#timers.values()) {
+      if (names >= maxBatchedItems) break;
       const { what, name, term, dueMs } = timer;
-      if (dueMs <= nowMs && due.length < maxBatchedItems) {
+      if (dueMs <= nowMs) {
+        // The timer of a grant affects all of its names.
+        names += this.#ports.store.leases.get(name)?.grant?.names.length ?? 1;
         // One that was never granted has no term, and a command has to name one.
         due.push({ what, name, term: Math.max(1, term) });
         // What is applied changes the lease, and ends the timer; what fails is tried again.

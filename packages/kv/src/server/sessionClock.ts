@@ -20,6 +20,7 @@ import {
   QuorateError,
   type RaftNode,
   type ReadPoint,
+  type WorkQueue,
 } from "@quorate/raft";
 import { effectiveTtlMs, type SessionState, type StoreState } from "../machine/index.ts";
 import { portionsOf, weightOf } from "./expiryPortions.ts";
@@ -46,11 +47,17 @@ export interface SessionClockOptions {
   readonly maxExpiriesUnderWay: number;
 }
 
+type SessionEntry = readonly [number, SessionState];
+
+const sessionsPerStep = 1_024;
+
 export class SessionClock {
+  readonly #queue: WorkQueue;
   readonly #ports: SessionClockPorts;
   readonly #options: SessionClockOptions;
   readonly #stopObserving: () => void;
   #office: Office | undefined;
+  #isForgetting = false;
   /** The term whose leader this node currently knows, and since when. */
   #ledTerm: { readonly term: number; readonly sinceMs: number } | undefined;
   /** How long this node knew the previous leader. It starts at 0, so that a crash loop counts as unstable. */
@@ -59,6 +66,7 @@ export class SessionClock {
   constructor(ports: SessionClockPorts, options: SessionClockOptions) {
     this.#ports = ports;
     this.#options = options;
+    this.#queue = ports.node.scheduler.queue("node");
     this.#stopObserving = ports.node.observe((event) => this.#observed(event));
     const { role, term, leader } = ports.node.status();
     this.#measureTerm(leader === undefined ? undefined : term);
@@ -270,25 +278,58 @@ export class SessionClock {
   }
 
   #forgetEnded(office: Office): void {
-    for (const session of office.heardMs.keys()) {
-      if (this.#session(session) === undefined) office.forget(session);
-    }
+    if (this.#isForgetting) return;
+    this.#isForgetting = true;
+    const known = [...office.heardMs.keys()];
+    this.#queue.repeat(() => {
+      for (const session of known.splice(-sessionsPerStep)) {
+        if (this.#session(session) === undefined) office.forget(session);
+      }
+      this.#isForgetting = known.length > 0;
+      return this.#isForgetting;
+    });
+  }
+
+  /** Visits all sessions, one batch per scheduler step. Calls `done` in the last step. */
+  #scan(visit: (batch: readonly SessionEntry[]) => void, done: () => void): void {
+    let from = 0;
+    this.#queue.repeat(() => {
+      const batch = this.#ports.store.sessions.getRange(from, Number.MAX_SAFE_INTEGER, true, sessionsPerStep);
+      visit(batch);
+      from = (batch.at(-1)?.[0] ?? 0) + 1;
+      if (batch.length >= sessionsPerStep) return true;
+      done();
+      return false;
+    });
   }
 
   #armEarliest(office: Office): void {
     this.#forgetEnded(office);
     const soonMs = this.#ports.clock.bootMs() + this.#options.heartbeatMs;
-    let dueMs = Number.POSITIVE_INFINITY;
-    for (const [session, state] of this.#ports.store.sessions.entries()) {
-      if (office.expiring.has(session)) continue;
-      const ttlMs = effectiveTtlMs(state);
-      const nextMs = Math.min(office.expiryMs(session, ttlMs), office.markMs(session, ttlMs));
-      dueMs = Math.min(dueMs, office.isAwaited(session) ? Math.max(soonMs, nextMs) : nextMs);
-    }
-    this.#arm(office, dueMs);
+    office.isSweeping = true;
+    office.dueMs = Number.POSITIVE_INFINITY;
+    this.#scan(
+      (batch) => {
+        for (const [session, state] of batch) {
+          if (office.expiring.has(session)) continue;
+          const ttlMs = effectiveTtlMs(state);
+          const nextMs = Math.min(office.expiryMs(session, ttlMs), office.markMs(session, ttlMs));
+          office.dueMs = Math.min(
+            office.dueMs,
+            office.isAwaited(session) ? Math.max(soonMs, nextMs) : nextMs,
+          );
+        }
+      },
+      () => {
+        office.isSweeping = false;
+        this.#arm(office, office.dueMs);
+      },
+    );
   }
 
   #arm(office: Office, dueMs: number): void {
+    // A session may change after a scan has passed it.
+    office.dueMs = Math.min(office.dueMs, dueMs);
     if (office.isSweeping || this.#office !== office) return;
     office.cancelTimer?.();
     office.cancelTimer = undefined;
@@ -303,7 +344,7 @@ export class SessionClock {
 
   async #sweep(office: Office): Promise<void> {
     office.isSweeping = true;
-    while (this.#office === office && isAnyone(this.#due(office))) {
+    while (this.#office === office && isAnyone(await this.#due(office))) {
       // After a pause of this process its clock has jumped and its clients' keep-alives may still be on their way.
       const isConfirmed = await this.#isConfirmed(office);
       const isSteady = this.#office === office && (await this.#pass(office, this.#options.heartbeatMs));
@@ -319,7 +360,8 @@ export class SessionClock {
    */
   async #endDue(office: Office): Promise<void> {
     const { maxExpiriesAtOnce: most, maxExpiriesUnderWay: underWay } = this.#options;
-    const { expired, silent } = this.#due(office);
+    const { expired, silent } = await this.#due(office);
+    if (this.#office !== office) return;
     const ends = portionsOf(expired, most, ({ session }) => weightOf(this.#session(session)));
     const marks = portionsOf(silent, most, () => 0);
     const portions = Array.from({ length: Math.max(ends.length, marks.length) }, (_, at): Due => {
@@ -356,8 +398,15 @@ export class SessionClock {
     return office.passing;
   }
 
-  #due(office: Office): Due {
-    return office.due(this.#ports.store.sessions.entries(), this.#ports.clock.bootMs());
+  #due(office: Office): Promise<Due> {
+    const nowMs = this.#ports.clock.bootMs();
+    const due: Record<keyof Due, SessionAt[]> = { expired: [], silent: [] };
+    const visit = (batch: readonly SessionEntry[]): void => {
+      const { expired, silent } = office.due(batch, nowMs);
+      due.expired.push(...expired);
+      due.silent.push(...silent);
+    };
+    return new Promise((resolve) => this.#scan(visit, () => resolve(due)));
   }
 
   /** Keep-alives may have come while the portion before was under way. */

@@ -6,6 +6,7 @@
  */
 import {
   decodeProposal,
+  keyByteWeight,
   maxPageBytes,
   maxRangeDeletes,
   pairOverheadBytes,
@@ -58,8 +59,8 @@ function branchCost({ pairs }: StoreState, ops: readonly TransactionOp[]): Write
     if (op.kind === "list" || op.kind === "deleteRange") {
       const most = Math.min(left, op.kind === "list" ? op.limit : maxRangeDeletes);
       const { count, keyBytes, valueBytes } = pairs.measure(op.range, most, op.kind === "list" && op.reverse);
-      left -= count;
-      if (op.kind === "deleteRange") weight += changeWeight * count + keyBytes + valueBytes;
+      left -= count + keyBytes / pairOverheadBytes;
+      if (op.kind === "deleteRange") weight += changeWeight * count + keyByteWeight * keyBytes + valueBytes;
       else {
         weight += readWeight * count;
         responseBytes += Math.min(
@@ -70,7 +71,7 @@ function branchCost({ pairs }: StoreState, ops: readonly TransactionOp[]): Write
     } else {
       const bytes = pairs.get(op.key)?.value.length ?? 0;
       if (op.kind === "get") responseBytes += bytes;
-      else weight += bytes;
+      else weight += keyByteWeight * op.key.length + bytes;
     }
   }
   return { weight: weight + responseBytes, responseBytes };

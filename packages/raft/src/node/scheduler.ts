@@ -1,5 +1,5 @@
 /**
- * Gives all client work and background work of a node one time budget per turn of the event loop.
+ * Gives the client work and background work of a node one time budget per turn of the event loop.
  *
  * Raft messages and timers do not pass through the scheduler, so they wait for one budget and one step at most. While
  * budget is left, a task runs at once. Otherwise busy classes get equal time, and so do the busy queues of a class
@@ -8,7 +8,7 @@
 import type { Clock } from "../ports/index.ts";
 
 /**
- * - `node`: applying entries, snapshots and leader tasks.
+ * - `node`: applying entries, delivering to watches and leader tasks.
  * - `io`: decoding requests, encoding responses and keep-alives.
  * - `client`: all other work for clients.
  */

@@ -17,6 +17,8 @@ export interface PageRequest {
   readonly isTrusted: boolean;
   /** Aborted when nobody waits for the page any more. */
   readonly signal: AbortSignal;
+  /** Closes the connection and discards what the client has not read. */
+  readonly disconnect: () => void;
 }
 
 export interface Page {
@@ -25,8 +27,13 @@ export interface Page {
   readonly body: string;
 }
 
-/** Undefined: there is no such page. A rejection is answered with 500 and logged. */
-export type Pages = (request: PageRequest) => Page | Promise<Page> | undefined;
+/**
+ * Returns undefined if there is no such page. A promise counts as a long poll; a `queued` page waits only for CPU time
+ * and does not. A rejection is answered with 500 and logged.
+ */
+export type Pages = (
+  request: PageRequest,
+) => Page | Promise<Page> | { readonly queued: Promise<Page> } | undefined;
 
 const text = "text/plain; charset=utf-8";
 
@@ -87,7 +94,14 @@ export class PlainAnswers {
     const gone = new AbortController();
     response.once("close", () => gone.abort());
     const isTrusted = secret === undefined || isEqual(`Bearer ${secret}`, request.headers.authorization);
-    const page = pages?.({ path: url.pathname, query: url.searchParams, isTrusted, signal: gone.signal });
+    const page = pages?.({
+      path: url.pathname,
+      query: url.searchParams,
+      isTrusted,
+      signal: gone.signal,
+      disconnect: () => void response.destroy(),
+    });
+    if (page !== undefined && "queued" in page) return page.queued;
     if (page instanceof Promise && isTrusted) return this.#longPoll(request, page);
     return page ?? sentence(404, "There is no such page at this Quorate node.");
   }

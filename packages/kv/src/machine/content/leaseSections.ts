@@ -7,6 +7,7 @@
  *   timers        of leases with recorded timer progress: name, kind, term, remainingMs
  *   acquisitions  each once: the grant or the place that it is for all of its names
  */
+
 import {
   type ByteReader,
   type ByteString,
@@ -28,6 +29,7 @@ import { type Acquisition, comesBefore } from "../leaseState.ts";
 import { addToDigest, takeFromDigest } from "../pairsDigest.ts";
 import { bytesOfAcquisition, bytesOfDelay } from "../storeLimits.ts";
 import type { StoreState } from "../storeState.ts";
+import { countAttached } from "../writes.ts";
 import type { ContentWriter } from "./contentWriter.ts";
 import { readValue } from "./readValue.ts";
 import type { StateSection } from "./sections.ts";
@@ -94,7 +96,7 @@ export const attachmentsSection: StateSection = {
         takeFromDigest(state.digest, pair);
         addToDigest(state.digest, attached);
         state.pairs.set(key, attached);
-        session.keys.add(key);
+        countAttached(session, attached, 1);
       },
       end: () => {},
     };
@@ -195,6 +197,8 @@ function add(
 ): void {
   const session = state.sessions.get(acquisition.session);
   state.leaseBytes += bytesOfAcquisition(acquisition);
+  if (session?.acquisitions.has(acquisition.sequence) === false)
+    session.leaseNames += acquisition.names.length;
   session?.acquisitions.set(acquisition.sequence, acquisition);
   for (const name of acquisition.names) {
     const lease = state.leases.get(name);

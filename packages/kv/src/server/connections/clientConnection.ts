@@ -140,10 +140,7 @@ export class ClientConnection {
 
   #queue(workClass: WorkClass): WorkQueue {
     return this.#ports.scheduler.queue(workClass, (error) => {
-      this.#ports.logger.error(
-        { error: String(error) },
-        "Closed a client connection after an internal error.",
-      );
+      this.#ports.logger.error({ err: error }, "Closed a client connection after an internal error.");
       this.close("internal error");
     });
   }
