@@ -3,8 +3,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import {
   type Command,
   type KeyRange,
+  keyByteWeight,
   maxAcquisitionsOfSession,
-  maxKeyBytes, keyByteWeight,
+  maxKeyBytes,
   maxKeysOfSession,
   maxLeaseDataBytes,
   maxListLimit,
@@ -172,7 +173,10 @@ export const loads: Readonly<Record<string, Load>> = {
   },
   async "delete-long"({ client }) {
     const count = Math.floor(maxRangeDeleteBytes / (64 + keyByteWeight * maxKeyBytes));
-    await prepare(client, times(count, (n) => put(keyOf(n).padStart(maxKeyBytes, "k"), 0)));
+    await prepare(
+      client,
+      times(count, (n) => put(keyOf(n).padStart(maxKeyBytes, "k"), 0)),
+    );
     return () => client.ask([txn([{ kind: "deleteRange", range }])]);
   },
   async watches(target) {

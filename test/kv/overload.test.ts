@@ -1,6 +1,12 @@
 /** The server under more load than one turn or its memory can take. Work is counted, never timed. */
 import { setImmediate as turn } from "node:timers/promises";
-import { type Command, encodeProposal, type RequestBody, requestsToWire, type Transaction } from "@quorate/client/protocol";
+import {
+  type Command,
+  encodeProposal,
+  type RequestBody,
+  requestsToWire,
+  type Transaction,
+} from "@quorate/client/protocol";
 import { type ClientServer, createMachineHost, type ServerLimits } from "@quorate/kv/internal";
 import { type ChannelHandlers, Scheduler } from "@quorate/raft";
 import { pack } from "@quorate/transport/links";

@@ -74,7 +74,13 @@ describe("a node's port", () => {
     await node.kv.put("large", "v".repeat(500_000));
     const ended = new AbortController();
     const query = new URLSearchParams("key=large&from=1");
-    await pages.answer({ path: "/v1/watch", query, isTrusted: true, signal: ended.signal, disconnect: () => {} });
+    await pages.answer({
+      path: "/v1/watch",
+      query,
+      isTrusted: true,
+      signal: ended.signal,
+      disconnect: () => {},
+    });
     const before = node.server.unsent.bytes;
     ended.abort();
     expect(before - node.server.unsent.bytes).toBeGreaterThan(500_000);
@@ -172,7 +178,7 @@ describe("the watch over HTTP", () => {
     const page = await watchPage(
       { kv, clock: systemClock(), raft: { status: () => ({ clusterId: "c" }) } } as never,
       asked,
- async (make) => make(),
+      async (make) => make(),
     );
     // Revisions are whole: of the second one both.
     expect(JSON.parse(String(page.body))).toMatchObject({ events: { length: 4 }, next: 5 });
@@ -213,7 +219,12 @@ describe("the watch over HTTP", () => {
 });
 
 it("before the node runs, its pages say that it starts", () => {
-  const asked = { query: new URLSearchParams(), isTrusted: true, disconnect: () => {}, signal: new AbortController().signal };
+  const asked = {
+    query: new URLSearchParams(),
+    isTrusted: true,
+    disconnect: () => {},
+    signal: new AbortController().signal,
+  };
   const pages = new NodePages();
   for (const path of ["/healthz", "/readyz", "/metrics", "/v1/watch"]) {
     expect(pages.answer({ ...asked, path })).toMatchObject({ status: 503, body: "This node is starting.\n" });

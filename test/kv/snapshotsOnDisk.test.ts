@@ -91,7 +91,8 @@ describe("A node that snapshots", () => {
       const ready = {
         path: "/readyz",
         query: new URLSearchParams(),
-        isTrusted: true, disconnect: () => {},
+        isTrusted: true,
+        disconnect: () => {},
         signal: new AbortController().signal,
       };
       expect(await pages.answer(ready)).toMatchObject({

@@ -72,9 +72,9 @@ export class LeaseTimers {
     const clock = new this.#subject.server.LeaseClock(
       {
         node: {
- scheduler: new Scheduler({ nowMs: () => nowMs, defer: (fn) => fn() }, (error) => {
-throw error;
-}),
+          scheduler: new Scheduler({ nowMs: () => nowMs, defer: (fn) => fn() }, (error) => {
+            throw error;
+          }),
           propose: (data) => {
             proposed = data;
             return new Promise(() => {});

@@ -137,7 +137,11 @@ export class PairMap {
   ): { count: number; keyBytes: number; valueBytes: number } {
     const cursor = reverse ? this.index.before(to === "" ? undefined : to) : this.index.from(from);
     const size = { count: 0, keyBytes: 0, valueBytes: 0 };
-    for (let place = cursor.next(); place !== undefined && size.count < most && size.keyBytes < maxPageBytes; place = cursor.next()) {
+    for (
+      let place = cursor.next();
+      place !== undefined && size.count < most && size.keyBytes < maxPageBytes;
+      place = cursor.next()
+    ) {
       const slab = this.slabs.slabAt(place);
       const at = this.slabs.byteAt(place);
       if (reverse ? compareKeyAt(slab, at, from) < 0 : to !== "" && compareKeyAt(slab, at, to) >= 0) break;

@@ -52,7 +52,7 @@ const deletesTooLarge: CommandResult = {
   kind: "tooLarge",
   reason:
     `The transaction deletes more than ${maxRangeDeletes} keys or ${maxRangeDeleteBytes} bytes by ranges ` +
- `(a byte of a key counts as ${keyByteWeight}); delete in parts.`,
+    `(a byte of a key counts as ${keyByteWeight}); delete in parts.`,
 };
 
 export function runTransaction(change: Change, transaction: Transaction): CommandResult {

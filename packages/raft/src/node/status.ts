@@ -69,7 +69,10 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
   const { index: configurationIndex, configuration } = newestConfiguration(state.log);
   return {
     // Not spread: V8 is many times slower at adding properties after a spread, and requests call this.
- member, standing: common.standing, clusterId: common.clusterId, boot: common.boot,
+    member,
+    standing: common.standing,
+    clusterId: common.clusterId,
+    boot: common.boot,
     waitsFor: undefined,
     complaints: isMember(configuration, member) ? complaints : [...complaints, whyNotNamed(sources)],
     role: state.role,
