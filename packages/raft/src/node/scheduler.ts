@@ -45,9 +45,10 @@ export class Scheduler {
     client: new FairSet(),
   };
   readonly #ready: FairSet<FairSet<Queue>> = new FairSet();
-  /** Reset only after it reaches the budget, so that a quiet node needs no callback per turn. */
+  /** Not reset while it is small, so that a quiet node needs no callback per turn. */
   #spentMs = 0;
   #isBusy = false;
+  #isResetDue = false;
 
   /** `failed` receives what a task throws, unless its queue has a handler. `budgetMs` defaults to 5. */
   constructor(
@@ -70,6 +71,15 @@ export class Scheduler {
     });
   }
 
+  #resetNextTurn(): void {
+    if (this.#isResetDue) return;
+    this.#isResetDue = true;
+    this.#clock.defer(() => {
+      this.#isResetDue = false;
+      this.#spentMs = 0;
+    });
+  }
+
   #drain(): void {
     this.#isBusy = true;
     let startMs = this.#clock.nowMs();
@@ -77,6 +87,7 @@ export class Scheduler {
       const queues = this.#ready.take();
       if (queues === undefined) {
         this.#isBusy = false;
+        if (this.#spentMs > this.#budgetMs / 4) this.#resetNextTurn();
         return;
       }
       const queue = queues.take() as Queue;
