@@ -181,17 +181,18 @@ export class Waiters<Result> {
    * is kept, and its results come when it is applied.
    */
   leadershipLost(commitIndex: Index): void {
+    // Shared, because capturing thousands of stack traces would delay the election.
+    let error: QuorateError | undefined;
     for (const [index, { waiter }] of [...this.#appended]) {
       if (index <= commitIndex) continue;
       this.#appended.delete(index);
-      waiter.reject(
-        new QuorateError(
-          "PROPOSAL_LOST",
-          "This node lost leadership while the write was under way; it may have been kept. " +
-            "Read the key to see, or write through a session, which retries safely.",
-          { retryable: true, outcome: "unknown" },
-        ),
+      error ??= new QuorateError(
+        "PROPOSAL_LOST",
+        "This node lost leadership while the write was under way; it may have been kept. " +
+          "Read the key to see, or write through a session, which retries safely.",
+        { retryable: true, outcome: "unknown" },
       );
+      waiter.reject(error);
     }
   }
 

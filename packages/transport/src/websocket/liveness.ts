@@ -21,6 +21,9 @@ interface Pulse {
   silentRounds: number;
 }
 
+/** Each ping is a system call, and thousands in one turn would delay heartbeats. */
+const checksPerTurn = 64;
+
 export class Liveness {
   readonly #intervalMs: number;
   readonly #pulses = new Map<Living, Pulse>();
@@ -32,7 +35,7 @@ export class Liveness {
 
   watch(connection: Living): void {
     this.#pulses.set(connection, { bytesRead: connection.bytesRead, silentRounds: 0 });
-    this.#timer ??= setInterval(() => this.#round(), this.#intervalMs).unref();
+    this.#timer ??= setInterval(() => this.#round([...this.#pulses]), this.#intervalMs).unref();
   }
 
   forget(connection: Living): void {
@@ -42,8 +45,10 @@ export class Liveness {
     this.#timer = undefined;
   }
 
-  #round(): void {
-    for (const [connection, pulse] of [...this.#pulses]) {
+  #round(remaining: [Living, Pulse][]): void {
+    if (remaining.length > checksPerTurn) setImmediate(() => this.#round(remaining));
+    for (const [connection, pulse] of remaining.splice(0, checksPerTurn)) {
+      if (!this.#pulses.has(connection)) continue;
       const { bytesRead } = connection;
       if (bytesRead !== pulse.bytesRead) {
         pulse.bytesRead = bytesRead;

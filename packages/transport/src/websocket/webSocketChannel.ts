@@ -119,6 +119,8 @@ export class WebSocketChannel implements Channel, Living {
   }
 
   giveUp(): void {
+    // The other side is not silent if its input is waiting for the owner to read it.
+    if (this.#handlers?.readable !== undefined && this.#socket.readableLength > 0) return;
     this.#begin({ cause: "failed", reason: "the other side went silent" });
     this.#webSocket.terminate();
   }
