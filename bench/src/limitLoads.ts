@@ -1,5 +1,5 @@
 /** The loads of bench:limits. Each prepares a store and returns the function that applies the load. */
-import { setTimeout as sleep } from "node:timers/promises";
+import { setTimeout as sleep, setImmediate as turn } from "node:timers/promises";
 import {
   type Command,
   type KeyRange,
@@ -104,7 +104,15 @@ async function flood(
   const clients: RawClient[] = [];
   while (clients.length < connections) clients.push(await dial());
   const requests = times(count, (n) => bodies[n % bodies.length] as RequestBody);
-  return () => Promise.all(clients.map((client) => client.ask(requests)));
+  return async () => {
+    const responses: Promise<unknown>[] = [];
+    for (const client of clients) {
+      responses.push(client.ask(requests));
+      // Encoding everything in one turn would make this process look dead to the node.
+      await turn();
+    }
+    await Promise.all(responses);
+  };
 }
 
 export const loads: Readonly<Record<string, Load>> = {
@@ -220,10 +228,15 @@ export const loads: Readonly<Record<string, Load>> = {
   },
   async renewals(target) {
     const sessions = await openSessions(target.client, maxRenewalsAtOnce);
-    return flood(target, [
-      { kind: "renewAll", sessions, versions: sessions.map(() => 0) },
-      { kind: "renew", session: sessions[0] as number, version: 1 },
-    ]);
+    return flood(
+      target,
+      [
+        { kind: "renewAll", sessions, versions: sessions.map(() => 0) },
+        { kind: "renew", session: sessions[0] as number, version: 1 },
+      ],
+      inFlight,
+      2,
+    );
   },
   async "session-expiry"({ client }) {
     await openSessions(client, maxSessions - 10, 8_000);
@@ -281,9 +294,10 @@ export const loads: Readonly<Record<string, Load>> = {
   async "slow-readers"({ client, dial }) {
     await prepare(client, [put("k", maxValueBytes)]);
     const get: RequestBody = { kind: "get", key: "k", consistency };
+    const slow = await Promise.all(times(100, () => dial(false)));
     return async () => {
-      for (let n = 0; n < 100; n += 1)
-        void (await dial(false)).ask(times(64, () => (n % 2 === 0 ? get : { ...watch, from: 1 })));
+      for (const [n, reader] of slow.entries())
+        void reader.ask(times(64, () => (n % 2 === 0 ? get : { ...watch, from: 1 })));
       for (let n = 0; n < 40; n += 1) await Promise.all([client.ask([get]), sleep(100)]);
     };
   },

@@ -14,7 +14,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { RequestBody } from "@quorate/client/protocol";
 import { loads } from "./limitLoads.ts";
 import { freePort } from "./localNodes.ts";
-import { execute, outcomeOf, RawClient } from "./rawClient.ts";
+import { execute, RawClient } from "./rawClient.ts";
 
 interface NodeState {
   readonly kind: string;
@@ -36,7 +36,7 @@ async function applyLoad(name: string, endpoint: string): Promise<void> {
   const count = (outcome: string): void => void outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
   const dial = async (reads?: boolean): Promise<RawClient> => {
     const client = await RawClient.dial(endpoint, reads);
-    client.onResponse = (body) => count(outcomeOf(body));
+    client.onOutcome = count;
     return client;
   };
   const http = (path: string): Promise<void> =>

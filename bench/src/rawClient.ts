@@ -29,7 +29,7 @@ export function outcomeOf(body: ResponseBody | undefined): string {
 }
 
 export class RawClient {
-  onResponse: (body: ResponseBody | undefined) => void = () => {};
+  onOutcome: (outcome: string) => void = () => {};
   readonly #channel: Channel;
   readonly #pending: Map<number, (body: ResponseBody | undefined) => void> = new Map();
   #nextId = 1;
@@ -50,14 +50,14 @@ export class RawClient {
     channel.open({
       frame: (bytes) => {
         for (const { id, body } of readResponses(bytes) ?? []) {
-          this.onResponse(body);
+          this.onOutcome(outcomeOf(body));
           this.#pending.get(id)?.(body);
           this.#pending.delete(id);
         }
       },
-      closed: () => {
+      closed: (_cause, reason) => {
         this.#isClosed = true;
-        this.onResponse(undefined);
+        this.onOutcome(`disconnected (${reason})`);
         for (const resolve of this.#pending.values()) resolve(undefined);
       },
     });

@@ -145,9 +145,9 @@ describe("many reads in one transaction", () => {
     log.run({ kind: "raiseVersion", office: log.term, version: 3 });
     const most = answerOf(log, 3);
     expect(most.kind).toBe("transacted");
-    expect(most.bytes).toBeGreaterThan(3_000_000);
+    expect(most.bytes).toBeGreaterThan(2_000_000);
     // The last page is as long as there is room, as for values.
-    expect(answerOf(log, 5).bytes).toBeLessThan(4_200_000);
+    expect(answerOf(log, 5).bytes).toBeLessThan(2_100_000);
     expect(answerOf(log, 16)).toMatchObject({ kind: "tooLarge" });
     log.run(put("large", new Uint8Array(maxValueBytes)));
     const get: TransactionOp = { kind: "get", key: "large" };

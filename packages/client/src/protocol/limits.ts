@@ -35,7 +35,7 @@ export const pairOverheadBytes = 64;
  * What a transaction may answer, in bytes of the keys and values that it reads and their overhead; of values alone a
  * page at most. It is one answer, kept until its client has it.
  */
-export const maxTransactionAnswerBytes = 4_194_304;
+export const maxTransactionAnswerBytes = 2_097_152;
 
 /** Compares of a transaction, and operations of each of its branches. */
 export const maxTransactionOps = 128;

@@ -165,9 +165,12 @@ export class NodeMetrics {
 
   #leases(): readonly Metric[] {
     const { host, server } = this.#sources;
-    const { leases } = listLeases(host.store, { from: "", to: "" }, maxLeases);
+    const leases = listLeases(host.store, { from: "", to: "" }, maxLeases).leases.map((lease) => ({
+      ...lease,
+      name: textOfByteString(lease.name),
+    }));
     const each = (value: (lease: (typeof leases)[number]) => number): readonly Sample[] =>
-      leases.map((lease) => ({ labels: { name: textOfByteString(lease.name) }, value: value(lease) }));
+      leases.map((lease) => ({ labels: { name: lease.name }, value: value(lease) }));
     return [
       gauge("store_leases", "Names of leases that the store knows", host.store.leases.size),
       {
@@ -189,7 +192,7 @@ export class NodeMetrics {
         kind: "gauge",
         help: "1 where the lease is held, by the name of the lease and its holder",
         samples: leases.map(({ name, holder, state }) => ({
-          labels: { name: textOfByteString(name), holder: textOfByteString(holder) },
+          labels: { name, holder: textOfByteString(holder) },
           value: Number(state === "held" || state === "ending"),
         })),
       },

@@ -9,7 +9,7 @@ import type { Clock } from "../ports/index.ts";
 
 /**
  * - `node`: applying entries, delivering to watches and leader tasks.
- * - `io`: decoding requests, encoding responses and keep-alives.
+ * - `io`: decoding requests, encoding small responses and keep-alives.
  * - `client`: all other work for clients.
  */
 export type WorkClass = "node" | "io" | "client";

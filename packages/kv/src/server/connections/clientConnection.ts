@@ -98,7 +98,13 @@ export class ClientConnection {
     this.#reads = this.#queue("client");
     this.#writes = this.#queue("client");
     const close = (reason: string): void => this.close(reason);
-    this.#writer = new ResponseWriter({ channel, queue: this.#queue("io"), unsent: shared.unsent, close });
+    this.#writer = new ResponseWriter({
+      channel,
+      queue: this.#queue("io"),
+      bulkQueue: this.#queue("client"),
+      unsent: shared.unsent,
+      close,
+    });
     this.#reader = new RequestReader({
       clock,
       queue: this.#queue("io"),

@@ -19,12 +19,14 @@ export interface ReaderPorts {
 }
 
 const largeFrameBytes = 65_536;
-/** How long a large frame may take to arrive while other connections wait to send theirs. */
+/** While other connections wait, this much of a large frame must arrive per timeout. */
+const minProgressBytes = 262_144;
 const largeFrameTimeoutMs = 3_000;
 
 export class RequestReader {
   readonly #ports: ReaderPorts;
   #isReadDue = false;
+  #partialBytes = 0;
   #holdsSlot = false;
   #cancelTimeout: Cancel | undefined;
   #isClosed = false;
@@ -40,7 +42,8 @@ export class RequestReader {
     const { queue, largeFrames } = this.#ports;
     queue.add(() => {
       this.#isReadDue = false;
-      if (read() <= largeFrameBytes || this.#holdsSlot || this.#isClosed) return;
+      this.#partialBytes = read();
+      if (this.#partialBytes <= largeFrameBytes || this.#holdsSlot || this.#isClosed) return;
       this.#holdsSlot = true;
       largeFrames.acquire(1, queue);
       queue.add(() => this.#startTimeout());
@@ -71,8 +74,11 @@ export class RequestReader {
   #startTimeout(): void {
     if (!this.#holdsSlot) return;
     const { clock, largeFrames, close } = this.#ports;
+    const expectedBytes = this.#partialBytes + minProgressBytes;
     this.#cancelTimeout = clock.after(largeFrameTimeoutMs, () => {
-      if (largeFrames.hasWaiters) close(`a frame did not arrive within ${largeFrameTimeoutMs} ms`);
+      // If input is waiting to be read, the delay is not the client's.
+      if (largeFrames.hasWaiters && !this.#isReadDue && this.#partialBytes < expectedBytes)
+        close(`a frame did not arrive within ${largeFrameTimeoutMs} ms`);
       else this.#startTimeout();
     });
   }

@@ -7,6 +7,8 @@ import type { Recipient, UnsentResponses } from "./unsentResponses.ts";
 export interface WriterPorts {
   readonly channel: Channel;
   readonly queue: WorkQueue;
+  /** For full batches, which would otherwise delay the keep-alives of other connections. */
+  readonly bulkQueue: WorkQueue;
   readonly unsent: UnsentResponses;
   readonly close: (reason: string) => void;
 }
@@ -84,19 +86,27 @@ export class ResponseWriter implements Recipient {
   }
 
   #flushAfter(hops: number): void {
-    if (hops < 0) this.#ports.queue.repeat(() => this.#flush());
+    if (hops < 0) this.#scheduleFlush();
     else queueMicrotask(() => this.#flushAfter(hops - 1));
   }
 
-  #flush(): boolean {
+  #scheduleFlush(): void {
+    const { queue, bulkQueue } = this.#ports;
+    queue.add(() => {
+      if ((this.#batches[0]?.bytes ?? 0) < batchBytes) this.#flush();
+      else bulkQueue.add(() => this.#flush());
+    });
+  }
+
+  #flush(): void {
     const batch = this.#batches.shift();
-    if (batch === undefined) return false;
+    if (batch === undefined) return;
     this.#noteProgress();
     this.#queuedBytes -= batch.bytes;
     for (const frame of responseFrames(batch.responses)) this.#ports.channel.send(frame);
     this.poll();
     this.#isFlushDue = this.#batches.length > 0;
-    return this.#isFlushDue;
+    if (this.#isFlushDue) this.#scheduleFlush();
   }
 
   #noteProgress(): void {

@@ -18,7 +18,7 @@ export interface Recipient {
 
 interface Account {
   bytes: number;
-  stalledPolls: number;
+  stalledMs: number;
 }
 
 const pollMs = 10;
@@ -54,7 +54,7 @@ export class UnsentResponses {
   track(recipient: Recipient, bytes: number): void {
     let account = this.#accounts.get(recipient);
     if (account === undefined) {
-      account = { bytes: 0, stalledPolls: 0 };
+      account = { bytes: 0, stalledMs: 0 };
       this.#accounts.set(recipient, account);
     }
     this.#bytes += bytes - account.bytes;
@@ -68,7 +68,7 @@ export class UnsentResponses {
   /** Records that the client is not the cause of any delay so far. */
   progressed(recipient: Recipient): void {
     const account = this.#accounts.get(recipient);
-    if (account !== undefined) account.stalledPolls = 0;
+    if (account !== undefined) account.stalledMs = 0;
   }
 
   forget(recipient: Recipient): void {
@@ -79,9 +79,12 @@ export class UnsentResponses {
   /** Polls until no recipient is tracked. */
   startPolling(): void {
     if (this.#isStopped) return;
+    const startMs = this.#clock.nowMs();
     this.#cancelPoll ??= this.#clock.after(pollMs, () => {
       this.#cancelPoll = undefined;
-      for (const [recipient, account] of [...this.#accounts]) this.#poll(recipient, account);
+      // Capped, so that a pause of this process disconnects nobody.
+      const elapsedMs = Math.min(this.#clock.nowMs() - startMs, 10 * pollMs);
+      for (const [recipient, account] of [...this.#accounts]) this.#poll(recipient, account, elapsedMs);
       if (this.#accounts.size > 0) this.startPolling();
     });
   }
@@ -91,15 +94,14 @@ export class UnsentResponses {
     this.#cancelPoll?.();
   }
 
-  #poll(recipient: Recipient, account: Account): void {
+  #poll(recipient: Recipient, account: Account, elapsedMs: number): void {
     const { busyBytes, maxUnsentBytes, maxStalledMs } = this.#limits;
-    // Counted in polls, so that a pause of this process disconnects nobody.
-    account.stalledPolls += 1;
+    account.stalledMs += elapsedMs;
     recipient.poll?.();
     const isUnderPressure = this.#bytes > (maxUnsentBytes * 3) / 8;
     if (!isUnderPressure && account.bytes < busyBytes) return;
     const limitMs = isUnderPressure ? Math.min(maxStalledMs, maxStalledUnderPressureMs) : maxStalledMs;
-    if (account.stalledPolls * pollMs > limitMs) {
+    if (account.stalledMs > limitMs) {
       this.#disconnect(recipient, `the client has not read its responses for ${limitMs} ms`);
     }
   }
