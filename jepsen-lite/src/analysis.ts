@@ -7,7 +7,6 @@ import { seconds } from "./checkers/operations.ts";
 import { checkHistory } from "./checkers/run.ts";
 import type { History, HistoryEvent, Verdict } from "./history.ts";
 import { toEdn } from "./report/edn.ts";
-import { renderReport } from "./report/html.ts";
 
 /** Checks a history and writes `history.ndjson`, `history.edn` and `report.html` to `directory`. */
 export async function analyze(history: History, directory: string): Promise<Verdict> {
@@ -16,6 +15,8 @@ export async function analyze(history: History, directory: string): Promise<Verd
   await pipeline(toNdjson(history), createWriteStream(join(directory, "history.ndjson")));
   await pipeline(toEdn(history), createWriteStream(join(directory, "history.edn")));
   const verdict = checkHistory(history);
+  // The plotting library takes a second to load, which would delay usage errors and the start of a run.
+  const { renderReport } = await import("./report/html.ts");
   await writeFile(join(directory, "report.html"), renderReport(history, verdict));
   return verdict;
 }
