@@ -133,6 +133,7 @@ export const requestsAtLimits: Nemesis = {
   async inject(context) {
     await using client = connectAdmin(context);
     const served: string[] = [];
+    const failed: string[] = [];
     for (const [name, load] of context.random.shuffled(Object.entries(loads))) {
       try {
         await load(client);
@@ -140,11 +141,12 @@ export const requestsAtLimits: Nemesis = {
       } catch (error) {
         // The cluster may be overloaded or unavailable, but it must not call a legal request illegal.
         if (!(error instanceof QuorateError) || /^(TOO_LARGE|INVALID_)/.test(error.code)) throw error;
+        failed.push(`not ${name} (${error.code})`);
       }
     }
     return {
       targets: idsOf(context.cluster.members),
-      effect: served.length > 0 && `served ${served.join("; ")}`,
+      effect: served.length > 0 && `served ${[...served, ...failed].join("; ")}`,
     };
   },
 };
