@@ -99,14 +99,7 @@ export const clockDrift: Nemesis = {
       context,
       { FAKETIME: `+0 x${rate}`, FAKETIME_DONT_FAKE_MONOTONIC: "0" },
       async (node) => {
-        const sample = async () => {
-          const metric = await metricsOf(node.address, AbortSignal.timeout(10_000));
-          return { fake: metric("quorate_raft_leader_tenure_seconds") * 1_000, real: performance.now() };
-        };
-        const start = await sample();
-        await sleep(context.durationMs);
-        const end = await sample();
-        const measured = (end.fake - start.fake) / (end.real - start.real);
+        const measured = await measureClockRate(node, context.durationMs);
         const matches = Math.abs(measured - rate) < Math.abs(1 - rate) / 2;
         return matches && `the monotonic clock ran at ${measured.toFixed(3)} times real time`;
       },
@@ -114,3 +107,20 @@ export const clockDrift: Nemesis = {
     return rate > 1.02 ? { ...fault, exceedsClockBound: true } : fault;
   },
 };
+
+/** Counts only intervals in which the node stayed the leader. Returns NaN if there were none. */
+async function measureClockRate({ address }: TestNode, durationMs: number): Promise<number> {
+  const elapsed = { fake: 0, real: 0 };
+  let previous = { fake: 0, real: 0, term: 0 };
+  for (const end = performance.now() + durationMs; performance.now() < end; await sleep(200)) {
+    const metric = await metricsOf(address, AbortSignal.timeout(10_000));
+    const fake = metric("quorate_raft_leader_tenure_seconds") * 1_000;
+    const current = { fake, real: performance.now(), term: metric("quorate_raft_term") };
+    if (previous.fake > 0 && current.fake > 0 && current.term === previous.term) {
+      elapsed.fake += current.fake - previous.fake;
+      elapsed.real += current.real - previous.real;
+    }
+    previous = current;
+  }
+  return elapsed.fake / elapsed.real;
+}

@@ -30,7 +30,7 @@ export const mutants: Readonly<Record<string, Mutant>> = {
   },
   "no-fence-check": {
     patches: [["kv/dist/machine/leaseReads.js", "grant?.term === term && grant.claimed", "true"]],
-    options: { workload: ["lock"], nemesis: ["pause-holder"], time: 10 },
+    options: { workload: ["lock"], nemesis: ["pause-holder"], time: 8 },
   },
 };
 
