@@ -115,12 +115,12 @@ describe("quorate snapshot", () => {
     expect(Number(put.stdout)).toBe(cluster.revision + 1);
 
     const reachZ = ["--endpoints", peers.z as string];
-    expect(await quorate("lease", "grant-at-once", ...reachZ)).toMatchObject({ code: 0, stderr: "" });
+    expect(await quorate("lease", "skip-grace-period", ...reachZ)).toMatchObject({ code: 0, stderr: "" });
     expect(await quorate("lock", "job", "--try", ...reachZ, "--", "true")).toMatchObject({
       code: 0,
       stderr: "",
     });
-    const late = await quorate("lease", "grant-at-once", ...reachZ);
+    const late = await quorate("lease", "skip-grace-period", ...reachZ);
     expect([late.code, late.stderr]).toEqual([5, expect.stringContaining("grants leases already")]);
 
     const joining = new NodeProcess({
@@ -242,7 +242,7 @@ describe("quorate recover", () => {
       "a",
       "--min-revision",
       String(7e15),
-      "--grant-at-once",
+      "--skip-grace-period",
       "--json",
     );
     expect(done).toMatchObject({ code: 0, stderr: "" });

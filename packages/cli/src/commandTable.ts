@@ -43,7 +43,7 @@ export type OptionName =
   | "ephemeral"
   | "events"
   | "from"
-  | "grant-at-once"
+  | "skip-grace-period"
   | "help"
   | "history-bytes"
   | "history-revisions"
@@ -121,7 +121,7 @@ export const optionTable: Readonly<Record<OptionName, OptionSpec>> = {
   ephemeral: flag("keep the data in a temporary directory, removed at the end"),
   events: taking("N", "stop misbehaving after so many events of a seed"),
   from: taking("N", "begin with the changes of revision N (default: what happens from now on)"),
-  "grant-at-once": flag(
+  "skip-grace-period": flag(
     "do not wait for holders of the old cluster's leases: none of them believes in one any more",
   ),
   help: flag("show help"),
@@ -285,7 +285,7 @@ export const commandTable: Readonly<Record<CommandName, CommandSpec>> = {
   snapshot: {
     positionals: ["ACTION", "FILE"],
     about: "save|inspect|restore: back the store up, look at a backup, make a new cluster of it",
-    options: ["data-dir", "id", "listen", "grant-at-once", "min-revision", ...connection],
+    options: ["data-dir", "id", "listen", "skip-grace-period", "min-revision", ...connection],
     abouts: {
       "data-dir": "save: the directory of a stopped node; restore: one to be made",
       id: "restore: the first member's name",
@@ -295,12 +295,12 @@ export const commandTable: Readonly<Record<CommandName, CommandSpec>> = {
       "save FILE, of a cluster that runs, or with --data-dir DIR of a stopped node; inspect FILE;\n" +
       "restore FILE --data-dir DIR --id ID --listen ADDRESS makes a new cluster of one node, which others join:\n" +
       "sessions are ended, the revision jumps, and no lease is granted until the longest time to live of the old ones\n" +
-      "is over, unless --grant-at-once says that nobody believes in one any more.",
+      "is over, unless --skip-grace-period says that nobody believes in one any more.",
   },
   recover: {
     positionals: ["DIR"],
     about: "a majority is lost for good: make one node the only member of a new cluster",
-    options: ["confirm", "listen", "grant-at-once", "min-revision", "json"],
+    options: ["confirm", "listen", "skip-grace-period", "min-revision", "json"],
     abouts: { listen: "ws://host:port at which it will listen (default: as before)" },
     notes:
       "Says what may be lost, and does nothing without --confirm ID. The old directory is kept. Leases: as in\n" +
@@ -331,14 +331,14 @@ export const commandTable: Readonly<Record<CommandName, CommandSpec>> = {
   },
   lease: {
     positionals: ["ACTION", "[NAME]"],
-    about: "acquire|release|show|list|break|grant-at-once: look at leases, hold one, end one",
+    about: "acquire|release|show|list|break|skip-grace-period: look at leases, hold one, end one",
     options: ["ttl", "try", "wait", "after", "force", "limit", ...connection],
     abouts: { limit: "list: at most so many, 1 to 10000 (default 1000)" },
     notes:
       "acquire NAME prints the term, and holds the lease until it is interrupted, asked for, or its standard input ends;\n" +
       "release NAME asks the holder to finish; show NAME and who held it before; list [PREFIX]; break NAME takes it from the holder, after --after TIME.\n" +
       "--force grants it to the next one at once, though the holder may not know: only fencing protects then.\n" +
-      "grant-at-once ends the grace period of a restored cluster: nobody believes in a lease of the old one any more.",
+      "skip-grace-period ends the grace period of a restored cluster: nobody believes in a lease of the old one any more.",
   },
   session: {
     positionals: ["ACTION", "[ID]"],

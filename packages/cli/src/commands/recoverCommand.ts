@@ -30,7 +30,7 @@ export async function runRecover(positionals: readonly string[], given: GivenOpt
       ].join("\n"),
     );
   }
-  const grantsAtOnce = given["grant-at-once"] === true;
+  const grantsAtOnce = given["skip-grace-period"] === true;
   const options = {
     now: new Date(),
     grantsAtOnce,

@@ -20,7 +20,7 @@ export async function runSnapshot(positionals: readonly string[], given: GivenOp
     case "inspect":
       refuseOptions(
         given,
-        ["data-dir", "id", "listen", "grant-at-once", "min-revision", ...connectionOptionNames],
+        ["data-dir", "id", "listen", "skip-grace-period", "min-revision", ...connectionOptionNames],
         "inspect",
       );
       return inspect(file, given);
@@ -32,7 +32,7 @@ export async function runSnapshot(positionals: readonly string[], given: GivenOp
 }
 
 async function save(file: string, given: GivenOptions): Promise<number> {
-  refuseOptions(given, ["id", "listen", "grant-at-once", "min-revision"], "save");
+  refuseOptions(given, ["id", "listen", "skip-grace-period", "min-revision"], "save");
   const directory = textOption(given, "data-dir");
   const { saveDirectory, saveStoreSnapshot } = await import("@quorate/kv/recovery");
   if (directory !== undefined) {
@@ -61,7 +61,7 @@ async function restore(file: string, given: GivenOptions): Promise<number> {
   const nodeId = requiredOption(given, "id", usage);
   const address = checkAddress(requiredOption(given, "listen", usage), "--listen");
   if (!isNodeId(nodeId)) throw new UsageError(`--id is "${nodeId}", which is no name of a node.`);
-  const grantsAtOnce = given["grant-at-once"] === true;
+  const grantsAtOnce = given["skip-grace-period"] === true;
   const { newClusterSentences, restoreSnapshot } = await import("@quorate/kv/recovery");
   const cluster = await restoreSnapshot(file, {
     dataDir,

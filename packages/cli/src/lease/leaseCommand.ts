@@ -27,11 +27,11 @@ export async function runLease(positionals: readonly string[], options: GivenOpt
       return withCluster(connectionOptions(options), (cluster) =>
         breakLease(cluster, named(name, action), options),
       );
-    case "grant-at-once":
+    case "skip-grace-period":
       return withCluster(connectionOptions(options), grantAtOnce);
     default:
       throw new UsageError(
-        `There is no action "${action}": acquire, release, show, list, break or grant-at-once.`,
+        `There is no action "${action}": acquire, release, show, list, break or skip-grace-period.`,
       );
   }
 }

@@ -132,7 +132,7 @@ export function lossSentences({
       : [`It once had entries up to ${floor.lastIndex} itself, and lost those after ${boundary.index}.`]),
     "Its last entries may never have been acknowledged, and are kept nevertheless.",
     `Its sessions end, with their leases; no lease is granted until ${graceNeeded(store) / 1_000} s after the new ` +
-      "cluster's leader took office, unless --grant-at-once says that nobody believes in one any more.",
+      "cluster's leader took office, unless --skip-grace-period says that nobody believes in one any more.",
     "The other members can never come back to it: their directories belong to the old cluster. Should a majority " +
       "of them be started again, two clusters go on, and each takes writes.",
   ];
