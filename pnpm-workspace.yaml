@@ -23,7 +23,6 @@ catalog:
   node-sqlite3-wasm: 0.8.60
   pg: 8.23.1
   pino: 10.4.0
-  pino-pretty: 13.2.0
   playwright-core: 1.65.1
   publint: 0.3.25
   rolldown: 1.2.19

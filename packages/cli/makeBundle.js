@@ -8,14 +8,7 @@ import { bundleIsCurrent } from "./bin/bundle.js";
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
 
 /** Native code, what starts workers of its own, what `ws` does without, and the commands that are run as compiled. */
-const external = [
-  "level",
-  "pino",
-  "pino-pretty",
-  "bufferutil",
-  "utf-8-validate",
-  /\/(commands|demo|sim)\/\w+Command\.js$/,
-];
+const external = ["level", "pino", "bufferutil", "utf-8-validate", /\/(commands|demo|sim)\/\w+Command\.js$/];
 
 if (!bundleIsCurrent()) {
   const { build } = await import("rolldown");

@@ -15,6 +15,12 @@ describe("the command line", () => {
     [["--endpoints", "ws://h:1", "get", "k"], { command: "get", options: { endpoints: "ws://h:1" } }],
     [["get", "k", "--endpoints=ws://h:1"], { options: { endpoints: "ws://h:1" } }],
     [["put", "k", "v", "--if-revision", "7"], { options: { "if-revision": "7" } }],
+    [["del", "k"], { command: "delete" }],
+    [["get", "-5"], { positionals: ["-5"] }],
+    [
+      ["--json", "lease", "--limit", "1", "list", "--", "-x"],
+      { positionals: ["list", "-x"], options: { json: true, limit: "1" } },
+    ],
     [["list"], { command: "list", positionals: [] }],
     [["list", "jobs/", "--keys-only"], { positionals: ["jobs/"], options: { "keys-only": true } }],
     [["cluster", "--nodes", "5", "--ephemeral"], { options: { nodes: "5", ephemeral: true } }],
@@ -31,7 +37,10 @@ describe("the command line", () => {
   it("asks for help and version in every place that people try", () => {
     expect(parse("--version")).toEqual({ kind: "version" });
     for (const args of [["--help"], ["-h"], ["help"]]) {
-      expect(parse(...args)).toEqual({ kind: "help", command: undefined });
+      expect(parse(...args)).toEqual({
+        kind: "help",
+        text: expect.stringContaining("Usage: quorate [options]"),
+      });
     }
     for (const args of [
       ["put", "--help"],
@@ -39,34 +48,33 @@ describe("the command line", () => {
       ["help", "put"],
       ["put", "-h"],
     ]) {
-      expect(parse(...args)).toEqual({ kind: "help", command: "put" });
+      expect(parse(...args)).toEqual({ kind: "help", text: expect.stringContaining("Usage: quorate put") });
     }
   });
 
   it.each([
     [[], "No command given"],
-    [["frobnicate"], 'no command "frobnicate"'],
-    [["get"], "KEY is missing: quorate get KEY."],
-    [["lock", "x"], "CMD… is missing: quorate lock NAME -- CMD…."],
-    [["lock", "--", "x", "y"], "Use it so: quorate lock NAME -- CMD…"],
-    [["lock", "my", "job", "--", "rm", "x"], "before it is NAME alone"],
-    [["elect", "x", "y"], "The command to run is all that stands after --"],
-    [["put", "k"], "VALUE|- is missing"],
+    [["frobnicate"], "unknown command 'frobnicate'"],
+    [["stauts"], "Did you mean status?"],
+    [["member", "add"], "quorate node --join"],
+    [["get"], "missing required argument 'KEY'"],
+    [["lock", "x"], "missing required argument 'CMD'"],
+    [["lock", "--", "x", "y"], "quorate lock [options] <NAME> -- <CMD...>"],
+    [["lock", "my", "job", "--", "rm", "x"], "only NAME before --"],
+    [["elect", "x", "y"], "the command to run after it"],
+    [["put", "k"], "argument 'VALUE'"],
     [["get", "k", "--endpoints", ""], "--endpoints needs a value"],
-    [["get", "k", "extra"], '"extra" is one too many'],
-    [["status", "extra"], "takes no arguments"],
-    [["get", "k", "--frob"], "There is no option --frob"],
-    [["get", "-5"], "goes after --"],
-    [["get", "k", "--ephemeral"], "quorate get does not take --ephemeral. It takes --revision, --endpoints"],
-    [["demo", "billing", "--json"], "quorate demo does not take --json. It takes none."],
-    [["get", "k", "--timeout"], "--timeout needs a value: --timeout TIME."],
+    [["get", "k", "extra"], "Expected 1 argument but got 2"],
+    [["status", "extra"], "Expected 0 arguments"],
+    [["get", "k", "--frob"], "unknown option '--frob'"],
+    [["get", "-k"], "Put -- before"],
+    [["get", "k", "--ephemeral"], "unknown option '--ephemeral'"],
+    [["demo", "billing", "--json"], "unknown option '--json'"],
+    [["get", "k", "--timeout"], "'--timeout <TIME>' argument missing"],
     [["node", "--listen", "--peers", "a=ws://h:1"], "--listen needs a value"],
-    [
-      ["sim", "--minimize", "f.json"],
-      "is one too many. The schedule in a file is made small with --replay FILE",
-    ],
-    [["sim", "--minimize=f.json"], "The schedule in a file is made small with --replay FILE --minimize."],
-    [["get", "k", "--json=yes"], "--json takes no value"],
+    [["sim", "--minimize", "f.json"], "Shrink it with --replay FILE"],
+    [["sim", "--minimize=f.json"], "Shrink it with --replay FILE --minimize."],
+    [["get", "k", "--json=yes"], "unknown option '--json=yes'"],
     [["get", "k", "--json", "--json"], "--json is given twice"],
   ])("%j is refused in words", (args, sentence) => {
     expect(() => parse(...args)).toThrow(UsageError);
@@ -83,9 +91,9 @@ describe("the command line", () => {
   });
 
   it("gives every command what it needs: no option twice, brackets only at the end", () => {
-    for (const spec of Object.values(commandTable)) {
-      expect(new Set(spec.options).size).toBe(spec.options.length);
-      const isOptional = spec.positionals.map((name) => name.startsWith("["));
+    for (const spec of commandTable.flatMap((spec) => spec.subcommands ?? [spec])) {
+      expect(new Set(spec.options).size).toBe(spec.options?.length ?? 0);
+      const isOptional = spec.usage.split(" ").map((name) => name.startsWith("["));
       expect(isOptional).toEqual([...isOptional].sort());
     }
   });

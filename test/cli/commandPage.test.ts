@@ -11,13 +11,13 @@ const page: string = readFileSync(
 
 describe("the command's reference page", () => {
   it("has a section or a line for every command", () => {
-    for (const name of Object.keys(commandTable))
+    for (const name of commandTable.map(({ usage }) => usage.split(" ")[0]))
       expect(page).toMatch(new RegExp(`^\\| \\[\`${name}\\b`, "m"));
   });
 
   it("tells every option, and no option that there is not", () => {
     const told = new Set([...page.matchAll(/--([a-z][a-z-]+)/g)].map(([, name]) => name));
-    const known = new Set([...Object.keys(optionTable), "yes"]);
+    const known = new Set([...Object.keys(optionTable), "help", "version", "yes"]);
     expect([...told].filter((name) => !known.has(name ?? ""))).toEqual([]);
     expect([...known].filter((name) => !told.has(name))).toEqual([]);
   });

@@ -5,12 +5,17 @@ import {
   commandTable,
   exitCodeMeanings,
   exitCodeOf,
-  helpText,
   outcomeOf,
+  parseInvocation,
   sentenceOf,
   UsageError,
 } from "quorate/internal";
 import { describe, expect, it } from "vitest";
+
+function helpText(command: string | undefined): string {
+  const parsed = parseInvocation(["help", ...(command?.split(" ") ?? [])]);
+  return parsed.kind === "help" ? parsed.text.replace(/\n {10,}/g, " ") : "";
+}
 
 describe("exit codes", () => {
   it("imply the outcome none only if the command cannot have had an effect", () => {
@@ -65,19 +70,20 @@ describe("exit codes", () => {
 
 describe("--help", () => {
   it("keeps what a command does apart from its words, however many they are", () => {
-    expect(helpText("session")).toMatch(/--limit N +list: .*default: all/);
-    expect(helpText("lease")).toMatch(/--limit N +list: .*default 1000/);
-    expect(helpText("demo")).toMatch(/^Usage: quorate demo STORY\n/);
+    expect(helpText("session list")).toMatch(/--limit <N> .*default: all/);
+    expect(helpText("lease list")).toMatch(/--limit <N> .*default: 1000/);
+    expect(helpText("demo")).toMatch(/^Usage: quorate demo \[options\] <STORY>\n/);
     const lines = helpText(undefined).split("\n");
-    for (const [name, { about }] of Object.entries(commandTable)) {
+    for (const { usage, alias, about } of commandTable) {
+      const name = usage.split(" ")[0] + (alias ? `|${alias}` : "");
       expect(lines.find((line) => line.startsWith(`  ${name} `))?.endsWith(`  ${about}`)).toBe(true);
     }
   });
 
   it("puts the command of another program behind --, and options before that", () => {
-    expect(helpText(undefined)).toContain("lock NAME -- CMD…");
-    expect(helpText("elect")).toContain("Usage: quorate elect [OPTIONS] NAME -- CMD…\n");
-    expect(helpText("member")).toContain("Usage: quorate member ACTION [ID] [ENDPOINT] [OPTIONS]\n");
+    expect(helpText(undefined)).toContain("lock <NAME> -- <CMD...>");
+    expect(helpText("elect")).toContain("Usage: quorate elect [options] <NAME> -- <CMD...>\n");
+    expect(helpText("member move")).toContain("Usage: quorate member move [options] <ID> <ENDPOINT>\n");
   });
 });
 

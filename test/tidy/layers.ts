@@ -33,7 +33,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
     "@electric-sql/pglite",
     "commander",
     "pino",
-    "pino-pretty",
+    "commander",
     "valibot",
   ],
 };

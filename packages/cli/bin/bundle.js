@@ -1,6 +1,6 @@
 /**
  * Whether the bundle of the commands `node` and `cluster` was made of the sources as they are: in the project's own
- * checkout they may have been compiled since. An installed package has no bundle.
+ * checkout they may have been compiled since. The bundle of an installed package is always current.
  */
 import { statSync } from "node:fs";
 

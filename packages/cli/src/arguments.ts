@@ -1,30 +1,22 @@
-/**
- * From the words of the command line to an invocation, by the platform's own parser (node:util) and the command
- * table. Refuses what it does not know with a sentence; never guesses. Values are read by optionValues.ts.
- */
+/** Builds the commander program from the command table and parses the command line. */
 import { isUtf8 } from "node:buffer";
 import { existsSync, readFileSync } from "node:fs";
-import { type ParseArgsConfig, parseArgs } from "node:util";
-import {
-  type CommandName,
-  commandTable,
-  isCommandName,
-  isOptionName,
-  type OptionName,
-  optionTable,
-  wordsOf,
-} from "./commandTable.ts";
+import { parseArgs } from "node:util";
+import { Command, CommanderError } from "commander";
+import { type CommandSpec, commandTable, type OptionName, optionTable } from "./commandTable.ts";
+import { exitCodeMeanings } from "./exitCodes.ts";
 import { UsageError } from "./usageError.ts";
 
 /** Text for options that take a value, `true` for switches. */
 export type GivenOptions = Readonly<Partial<Record<OptionName, string | true>>>;
 
 export type Invocation =
-  | { readonly kind: "help"; readonly command: CommandName | undefined }
+  | { readonly kind: "help"; readonly text: string }
   | { readonly kind: "version" }
   | {
       readonly kind: "command";
-      readonly command: CommandName;
+      readonly command: string;
+      /** Starts with the name of the subcommand, if there is one. */
       readonly positionals: readonly string[];
       readonly options: GivenOptions;
     };
@@ -39,7 +31,9 @@ export function outlineOf(args: readonly string[]): Outline {
   const tokens = tokensOf(args);
   const command = tokens.find((token) => token.kind === "positional");
   return {
-    command: command?.value,
+    command:
+      commandTable.find(({ alias }) => alias && alias === command?.value)?.usage.split(" ")[0] ??
+      command?.value,
     json: tokens.some((token) => token.kind === "option" && token.name === "json"),
   };
 }
@@ -57,124 +51,115 @@ export function requireUtf8(args: readonly string[]): void {
   );
 }
 
-/** Options may stand before and after the command's name; `--` ends them. */
+/** Locates the command name even if the command line is invalid. */
+function tokensOf(args: readonly string[]) {
+  const valued = Object.entries(optionTable).filter(([, { value }]) => value !== undefined);
+  const options = Object.fromEntries(valued.map(([name]) => [name, { type: "string" as const }]));
+  return parseArgs({ args: [...args], options, strict: false, tokens: true }).tokens;
+}
+
+/** Moves the command name to the front, because commander only accepts a command's options after it. */
+function commandFirst(args: readonly string[]): readonly string[] {
+  const words = tokensOf(args).filter((token) => token.kind === "positional");
+  if (words[0]?.value === "help") return [...words.slice(1).map(({ value }) => value), "--help"];
+  const isGroup = commandTable.some((spec) => spec.subcommands && spec.usage === words[0]?.value);
+  const path = words.slice(0, isGroup ? 2 : 1);
+  return [
+    ...path.map(({ value }) => value),
+    ...args.filter((_, at) => !path.some(({ index }) => index === at)),
+  ];
+}
+
+/** Parses the arguments without running the command. Throws `UsageError` if they are invalid. */
 export function parseInvocation(args: readonly string[]): Invocation {
-  const { options, positionals, beforeDashes } = readWords(args);
-  const [name, ...rest] = positionals;
-  if (options.version) return { kind: "version" };
-  if (name === undefined || name === "help") {
-    const about = rest[0] !== undefined && isCommandName(rest[0]) ? rest[0] : undefined;
-    if (options.help || name === "help") return { kind: "help", command: about };
-    throw new UsageError(`No command given. The commands are ${commandNames()}; quorate --help shows more.`);
-  }
-  if (!isCommandName(name)) {
-    throw new UsageError(`There is no command "${name}". The commands are ${commandNames()}.`);
-  }
-  if (options.help) return { kind: "help", command: name };
-  checkOptions(name, options);
-  checkPositionals(name, rest);
-  checkDashes(name, beforeDashes - 1);
-  return { kind: "command", command: name, positionals: rest, options };
-}
-
-function commandNames(): string {
-  return Object.keys(commandTable).join(", ");
-}
-
-interface Words {
-  readonly options: GivenOptions;
-  readonly positionals: readonly string[];
-  /** How many positionals stand before `--`; all of them where there is none. */
-  readonly beforeDashes: number;
-}
-
-type Token = NonNullable<ReturnType<typeof parseArgs>["tokens"]>[number];
-
-function tokensOf(args: readonly string[]): readonly Token[] {
-  const config: ParseArgsConfig = {
-    args: [...args],
-    allowPositionals: true,
-    strict: false,
-    tokens: true,
-    options: parserOptions(),
+  let text = "";
+  let invocation: Invocation | undefined;
+  const write = (part: string): void => {
+    text += part;
   };
-  return parseArgs(config).tokens ?? [];
+  const codes = exitCodeMeanings.map(([code, meaning]) => `${String(code).padStart(5)}  ${meaning}`);
+  const program = new Command("quorate")
+    .description("A linearizable key-value store with leases, replicated by Raft.")
+    .version("", "--version", "print the version")
+    .enablePositionalOptions()
+    .exitOverride()
+    .configureOutput({ writeOut: write, writeErr: write })
+    .configureHelp({
+      subcommandTerm: (command) =>
+        `${[command.name(), ...command.aliases()].join("|")} ${command.usage().replace(/\[options\] ?/, "")}`,
+    })
+    .addHelpText("after", "\nExamples:\n  quorate cluster\n  quorate put greeting hello")
+    .addHelpText("afterAll", ({ error }) => (error ? "" : `\nExit codes:\n${codes.join("\n")}`));
+  for (const spec of commandTable)
+    addCommand(program, spec, args, (parsed) => {
+      invocation = parsed;
+    });
+  try {
+    program.parse(commandFirst(args), { from: "user" });
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    if (error.code === "commander.version") return { kind: "version" };
+    if (error.code === "commander.help" && error.exitCode !== 0) text = `No command given.\n\n${text}`;
+    if (error.code === "commander.unknownOption")
+      text += "Put -- before a key or value that starts with a dash.";
+    if (error.exitCode !== 0) throw new UsageError(text.replace(/^error: /, "").trimEnd());
+  }
+  return invocation ?? { kind: "help", text };
 }
 
-function readWords(args: readonly string[]): Words {
-  const options: Partial<Record<OptionName, string | true>> = {};
-  const positionals: string[] = [];
-  let beforeDashes: number | undefined;
-  for (const token of tokensOf(args)) {
-    if (token.kind === "positional") positionals.push(token.value);
-    if (token.kind === "option-terminator") beforeDashes = positionals.length;
-    if (token.kind !== "option") continue;
-    if (!isOptionName(token.name)) throw new UsageError(`There is no option ${token.rawName}. ${dashAdvice}`);
-    if (options[token.name] !== undefined) throw new UsageError(`${token.rawName} is given twice.`);
-    options[token.name] = optionValue(token.name, token.value, token.inlineValue === true);
-  }
-  return { options, positionals, beforeDashes: beforeDashes ?? positionals.length };
-}
-
-const minimizeAdvice = "The schedule in a file is made small with --replay FILE --minimize.";
-const dashAdvice = "(A key or value that begins with a dash goes after --.)";
-
-function parserOptions(): NonNullable<ParseArgsConfig["options"]> {
-  const options: NonNullable<ParseArgsConfig["options"]> = {};
-  for (const [name, spec] of Object.entries(optionTable)) {
-    options[name] = { type: spec.value === undefined ? "boolean" : "string" };
-  }
-  options.help = { type: "boolean", short: "h" };
-  return options;
-}
-
-function optionValue(name: OptionName, value: string | undefined, inline: boolean): string | true {
-  const placeholder = optionTable[name].value;
-  if (placeholder === undefined) {
-    if (value !== undefined) {
-      const advice = name === "minimize" ? ` ${minimizeAdvice}` : "";
-      throw new UsageError(`--${name} takes no value, but was given "${value}".${advice}`);
-    }
-    return true;
-  }
-  if (value === "" && optionTable[name].mayBeEmpty) return value;
-  // `--listen --peers …` is a forgotten value, not a value that begins with two dashes.
-  if (value === undefined || value === "" || (!inline && value.startsWith("--"))) {
-    throw new UsageError(`--${name} needs a value: --${name} ${placeholder}.`);
-  }
-  return value;
-}
-
-function checkOptions(command: CommandName, options: GivenOptions): void {
-  const known = commandTable[command].options;
-  for (const name of Object.keys(options) as OptionName[]) {
-    if (known.includes(name)) continue;
-    const list = known.map((option) => `--${option}`).join(", ") || "none";
-    throw new UsageError(`quorate ${command} does not take --${name}. It takes ${list}.`);
-  }
-}
-
-function checkPositionals(command: CommandName, given: readonly string[]): void {
-  const names = commandTable[command].positionals;
-  const missing = names.slice(given.length).find((name) => !name.startsWith("["));
-  if (missing !== undefined) {
-    throw new UsageError(`${missing} is missing: quorate ${command} ${wordsOf(command).join(" ")}.`);
-  }
-  if (given.length > names.length && names.at(-1)?.endsWith("…") !== true) {
-    const expected = names.length === 0 ? "no arguments" : names.join(" ");
-    const advice = command === "sim" ? minimizeAdvice : "(Quote words with spaces.)";
-    throw new UsageError(
-      `quorate ${command} takes ${expected}; "${given[names.length]}" is one too many. ${advice}`,
-    );
-  }
-}
-
-/** The command of another program stands behind `--`, and nothing else does: `lock my job -- rm x` is no lock "my". */
-function checkDashes(command: CommandName, beforeDashes: number): void {
-  const names = commandTable[command].positionals;
-  if (names.at(-1)?.endsWith("…") !== true || beforeDashes === names.length - 1) return;
-  throw new UsageError(
-    `Use it so: quorate ${command} ${wordsOf(command).join(" ")}. The command to run is all that stands after --, and ` +
-      `before it is ${names.slice(0, -1).join(" ")} alone. (Quote words with spaces.)`,
+function examplesOf(parent: string, spec: CommandSpec): readonly string[] {
+  const path = `${parent} ${spec.usage.split(" ")[0]}`;
+  return (
+    spec.subcommands?.flatMap((child) => examplesOf(path, child)) ?? [
+      `  ${path} ${spec.example ?? ""}`.trimEnd(),
+    ]
   );
+}
+
+function addCommand(
+  parent: Command,
+  spec: CommandSpec,
+  args: readonly string[],
+  accept: (invocation: Invocation) => void,
+): void {
+  const command = parent.command(spec.usage).description(spec.about);
+  const group = parent.parent === null ? [] : [parent.name()];
+  const prefix = ["quorate", ...group].join(" ");
+  const options = addOptions(command, spec, args);
+  const runsProgram = spec.usage.endsWith("<CMD...>");
+  if (runsProgram) command.usage("[options] <NAME> -- <CMD...>");
+  if (spec.alias) command.alias(spec.alias);
+  for (const child of spec.subcommands ?? []) addCommand(command, child, args, accept);
+  const usage = `Usage: ${prefix} ${command.name()} ${command.usage()}`;
+  const notes = spec.notes ? `\n${spec.notes}\n` : "";
+  command.showHelpAfterError(`${usage}${notes.trimEnd()}`);
+  command.addHelpText("after", `${notes}\nExamples:\n${examplesOf(prefix, spec).join("\n")}`);
+  if (spec.subcommands) return;
+  command.action(() => {
+    // Otherwise, `lock my job -- rm x` would run "job" under the lock "my".
+    if (runsProgram && args.indexOf("--") !== args.length - command.args.length) {
+      command.error("Specify only NAME before --, and the command to run after it.");
+    }
+    const [name = "", ...positionals] = [...group, command.name(), ...command.args];
+    accept(
+      name === "version" ? { kind: "version" } : { kind: "command", command: name, positionals, options },
+    );
+  });
+}
+
+/** Returns an object that receives the options during parsing. */
+function addOptions(command: Command, spec: CommandSpec, args: readonly string[]): GivenOptions {
+  const given: Partial<Record<OptionName, string | true>> = {};
+  for (const name of spec.options ?? []) {
+    const { value, about } = optionTable[name];
+    command.option(value ? `--${name} <${value}>` : `--${name}`, spec.abouts?.[name] ?? about);
+    command.on(`option:${name}`, (text?: string) => {
+      if (name in given) command.error(`--${name} is given twice.`);
+      // Both cases usually come from an unset shell variable.
+      const isOption = text?.startsWith("--") && !args.includes(`--${name}=${text}`);
+      if (isOption || (text === "" && name !== "prefix")) command.error(`--${name} needs a value.`);
+      given[name] = text ?? true;
+    });
+  }
+  return given;
 }

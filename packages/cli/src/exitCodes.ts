@@ -88,12 +88,20 @@ export function quorateError(error: unknown): ErrorFields | undefined {
 /** An error that carries the exit code to end with. */
 export class CommandFailure extends Error {
   readonly exitCode: number;
+  readonly code: string;
 
-  constructor(exitCode: number, message: string) {
+  constructor(exitCode: number, message: string, code = "FAILED") {
     super(message);
+    this.code = code;
     this.name = "CommandFailure";
     this.exitCode = exitCode;
   }
+}
+
+/** Returns the `code` field of a JSON error. */
+export function errorCodeOf(error: unknown): string {
+  if (error instanceof CommandFailure) return error.code;
+  return quorateError(error)?.code ?? (error instanceof UsageError ? "INVALID_ARGUMENT" : "FAILED");
 }
 
 export function exitCodeOf(error: unknown): number {

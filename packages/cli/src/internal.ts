@@ -24,7 +24,7 @@ export { pageAsJson, pairAsLine } from "./commands/listCommand.ts";
 export { valueFrom, writeCondition } from "./commands/putCommand.ts";
 export { statusAsJson, statusLines } from "./commands/statusCommand.ts";
 export { parseDescription } from "./commands/txnCommand.ts";
-export { type CommandName, commandTable, type OptionName, optionTable } from "./commandTable.ts";
+export { commandTable, type OptionName, optionTable } from "./commandTable.ts";
 export { chapters, type Outcome as ChapterOutcome } from "./demo/billing/chapters.ts";
 export { type TimelineEvent, timelineLines } from "./demo/billing/timeline.ts";
 export {
@@ -35,7 +35,6 @@ export {
   outcomeOf,
   sentenceOf,
 } from "./exitCodes.ts";
-export { helpText } from "./help.ts";
 export { type Holding, runGuarded } from "./lease/guardedChild.ts";
 export { parseConfig, readConfigFile } from "./node/configFile.ts";
 export { collectOnOwnThread, collectorFlags, nodeExecArgv } from "./node/garbageCollection.ts";

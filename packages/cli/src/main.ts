@@ -7,13 +7,19 @@
 import { closeSync, fstatSync, readFileSync, writeFileSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 import { type Invocation, type Outline, outlineOf, parseInvocation, requireUtf8 } from "./arguments.ts";
-import { exitCodeOf, exitCodes, outcomeOf, quorateError, runnerExitCodeOf, sentenceOf } from "./exitCodes.ts";
-import { UsageError } from "./usageError.ts";
+import {
+  errorCodeOf,
+  exitCodeOf,
+  exitCodes,
+  outcomeOf,
+  quorateError,
+  runnerExitCodeOf,
+  sentenceOf,
+} from "./exitCodes.ts";
 
 async function run(invocation: Invocation): Promise<number> {
   if (invocation.kind === "help") {
-    const { helpText } = await import("./help.ts");
-    process.stdout.write(helpText(invocation.command));
+    process.stdout.write(invocation.text);
     return exitCodes.done;
   }
   if (invocation.kind === "version") {
@@ -42,6 +48,13 @@ async function run(invocation: Invocation): Promise<number> {
       return (await import("./commands/limitsCommand.ts")).runLimits(options);
     case "status":
       return (await import("./commands/statusCommand.ts")).runStatus(options);
+    case "health":
+      return (await import("./commands/statusCommand.ts")).runHealth(options);
+    case "completion":
+      process.stdout.write(
+        (await import("./commands/completionCommand.ts")).completionScript(positionals[0]),
+      );
+      return exitCodes.done;
     case "transfer":
       return (await import("./commands/transferCommand.ts")).runTransfer(positionals, options);
     case "member":
@@ -65,12 +78,8 @@ async function run(invocation: Invocation): Promise<number> {
     case "demo":
       return (await import("./demo/demoCommand.ts")).runDemo(positionals);
     default:
-      return unknownCommand(command);
+      throw new Error(`The command ${command} has no implementation.`);
   }
-}
-
-function unknownCommand(command: never): never {
-  throw new Error(`unreachable: the command ${command as string}`);
 }
 
 function readVersion(): string {
@@ -82,7 +91,7 @@ function report(error: unknown, { command, json }: Outline): void {
   const sentence = sentenceOf(error, command);
   if (json) {
     const fields = quorateError(error);
-    const code = fields?.code ?? (error instanceof UsageError ? "INVALID_ARGUMENT" : "FAILED");
+    const code = errorCodeOf(error);
     const retryable = fields?.retryable ?? false;
     // A failed request of `elect` may follow a term in which the command ran.
     const outcome = command === "elect" && fields !== undefined ? "unknown" : outcomeOf(error);

@@ -58,13 +58,13 @@ export function checkAddress(text: string, where: string): string {
   throw new UsageError(`${where} must be ws://host:port or wss://host:port, but is "${text}".`);
 }
 
-/** `ws://h:p,ws://h:p` */
-export function parseEndpoints(text: string, where: string): readonly string[] {
+/** Parses comma-separated addresses. If `scheme` is given, a bare `host:port` uses it. */
+export function parseEndpoints(text: string, where: string, scheme?: string): readonly string[] {
   const endpoints = text
     .split(",")
     .map((part) => part.trim())
     .filter((part) => part !== "")
-    .map((part) => checkAddress(part, where));
+    .map((part) => checkAddress(scheme && /^[^/]+:\d+$/.test(part) ? `${scheme}://${part}` : part, where));
   if (endpoints.length === 0) throw new UsageError(`${where} is empty: give ws://host:port,… .`);
   return endpoints;
 }

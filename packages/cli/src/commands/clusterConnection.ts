@@ -23,16 +23,24 @@ export function connectionOptions(
 ): ConnectionOptions {
   const caFile = textOption(options, "tls-ca");
   return Object.freeze({
-    endpoints: chooseEndpoints(textOption(options, "endpoints"), environment.QUORATE_ENDPOINTS),
+    endpoints: chooseEndpoints(
+      textOption(options, "endpoints"),
+      environment.QUORATE_ENDPOINTS,
+      caFile === undefined ? "ws" : "wss",
+    ),
     timeoutMs: durationOption(options, "timeout") ?? 5_000,
     secret: readSecret(textOption(options, "secret-file"), environment, "--secret-file"),
     ca: caFile === undefined ? undefined : readOptionFile(caFile, "--tls-ca"),
   });
 }
 
-function chooseEndpoints(given: string | undefined, variable: string | undefined): readonly string[] {
-  if (given !== undefined) return parseEndpoints(given, "--endpoints");
-  if (variable !== undefined && variable !== "") return parseEndpoints(variable, "QUORATE_ENDPOINTS");
+function chooseEndpoints(
+  given: string | undefined,
+  variable: string | undefined,
+  scheme: string,
+): readonly string[] {
+  if (given !== undefined) return parseEndpoints(given, "--endpoints", scheme);
+  if (variable !== undefined && variable !== "") return parseEndpoints(variable, "QUORATE_ENDPOINTS", scheme);
   return localEndpoints;
 }
 

@@ -12,7 +12,7 @@ export async function runGet(positionals: readonly string[], options: GivenOptio
     cluster.kv.get(key, revisionOption(options)),
   );
   if (pair === undefined)
-    throw new CommandFailure(exitCodes.notFound, `There is no key ${JSON.stringify(key)}.`);
+    throw new CommandFailure(exitCodes.notFound, `There is no key ${JSON.stringify(key)}.`, "KEY_NOT_FOUND");
   if (options.json) {
     process.stdout.write(`${JSON.stringify(pairAsJson(pair))}\n`);
   } else {

@@ -21,38 +21,13 @@ export async function runMember(positionals: readonly string[], given: GivenOpti
 }
 
 function actionOf(positionals: readonly string[], given: GivenOptions): Action {
-  const [name = "", id, endpoint] = positionals;
+  const [name, id = "", endpoint = ""] = positionals;
   const options = changeOptions(given);
-  switch (name) {
-    case "list":
-      checkCount(positionals, 1, "list");
-      return (cluster) => cluster.members.list();
-    case "promote":
-    case "demote":
-    case "remove": {
-      checkCount(positionals, 2, `${name} ID`);
-      const member = id ?? "";
-      return (cluster) => cluster.members[name](member, options);
-    }
-    case "move": {
-      checkCount(positionals, 3, "move ID ENDPOINT");
-      const member = id ?? "";
-      const address = checkAddress(endpoint ?? "", "ENDPOINT");
-      return (cluster) => cluster.members.move(member, address, options);
-    }
-    case "add":
-    case "replace":
-      throw new UsageError(
-        `A node that is to be added, or to take its own place again, asks for it itself: start it with quorate node ` +
-          `--id ${id ?? "ID"} --listen ADDRESS --data-dir DIR --join ADDRESSES, the addresses of members.`,
-      );
-    default:
-      throw new UsageError(`There is no action "${name}": list, promote, demote, remove and move are there.`);
-  }
-}
-
-function checkCount(positionals: readonly string[], count: number, usage: string): void {
-  if (positionals.length !== count) throw new UsageError(`Use it so: quorate member ${usage}.`);
+  if (name === "list") return (cluster) => cluster.members.list();
+  if (name === "promote" || name === "demote" || name === "remove")
+    return (cluster) => cluster.members[name](id, options);
+  const address = checkAddress(endpoint, "ENDPOINT");
+  return (cluster) => cluster.members.move(id, address, options);
 }
 
 function changeOptions(given: GivenOptions): MemberChangeOptions {

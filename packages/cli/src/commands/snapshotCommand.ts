@@ -14,25 +14,11 @@ const connectionOptionNames: readonly OptionName[] = ["endpoints", "timeout", "s
 
 export async function runSnapshot(positionals: readonly string[], given: GivenOptions): Promise<number> {
   const [action = "", file = ""] = positionals;
-  switch (action) {
-    case "save":
-      return save(file, given);
-    case "inspect":
-      refuseOptions(
-        given,
-        ["data-dir", "id", "listen", "skip-grace-period", "min-revision", ...connectionOptionNames],
-        "inspect",
-      );
-      return inspect(file, given);
-    case "restore":
-      return restore(file, given);
-    default:
-      throw new UsageError(`There is no action "${action}": save, inspect and restore are there.`);
-  }
+  if (action === "save") return save(file, given);
+  return action === "inspect" ? inspect(file, given) : restore(file, given);
 }
 
 async function save(file: string, given: GivenOptions): Promise<number> {
-  refuseOptions(given, ["id", "listen", "skip-grace-period", "min-revision"], "save");
   const directory = textOption(given, "data-dir");
   const { saveDirectory, saveStoreSnapshot } = await import("@quorate/kv/recovery");
   if (directory !== undefined) {
@@ -56,7 +42,6 @@ async function inspect(file: string, given: GivenOptions): Promise<number> {
 
 async function restore(file: string, given: GivenOptions): Promise<number> {
   const usage = "restore FILE --data-dir DIR --id ID --listen ADDRESS";
-  refuseOptions(given, connectionOptionNames, "restore");
   const dataDir = requiredOption(given, "data-dir", usage);
   const nodeId = requiredOption(given, "id", usage);
   const address = checkAddress(requiredOption(given, "listen", usage), "--listen");

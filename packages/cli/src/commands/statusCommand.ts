@@ -15,6 +15,13 @@ export async function runStatus(options: GivenOptions): Promise<number> {
   return exitCodes.done;
 }
 
+/** A linearizable read succeeds only if a leader can reach a quorum. The key need not exist. */
+export async function runHealth(options: GivenOptions): Promise<number> {
+  await withCluster(connectionOptions(options), (cluster) => cluster.kv.get("health"));
+  process.stdout.write(options.json ? '{"healthy":true}\n' : "healthy\n");
+  return exitCodes.done;
+}
+
 /** Exactly these fields: scripts and monitors read them. */
 export function statusAsJson(status: ClusterStatus): object {
   const { clusterId, leader, term, revision } = status;

@@ -9,36 +9,15 @@ import { UsageError } from "../usageError.ts";
 import { acquired, waitingOptions, withLeases } from "./lockCommand.ts";
 
 export async function runLease(positionals: readonly string[], options: GivenOptions): Promise<number> {
-  const [action, name] = positionals;
-  switch (action) {
-    case "acquire":
-      return hold(named(name, action), options);
-    case "release":
-      return withCluster(connectionOptions(options), (cluster) =>
-        askForHandover(cluster, named(name, action)),
-      );
-    case "show":
-      return withCluster(connectionOptions(options), (cluster) =>
-        show(cluster, named(name, action), options),
-      );
-    case "list":
-      return withCluster(connectionOptions(options), (cluster) => list(cluster, name ?? "", options));
-    case "break":
-      return withCluster(connectionOptions(options), (cluster) =>
-        breakLease(cluster, named(name, action), options),
-      );
-    case "skip-grace-period":
-      return withCluster(connectionOptions(options), grantAtOnce);
-    default:
-      throw new UsageError(
-        `There is no action "${action}": acquire, release, show, list, break or skip-grace-period.`,
-      );
-  }
-}
-
-function named(name: string | undefined, action: string): string {
-  if (name !== undefined) return name;
-  throw new UsageError(`NAME is missing: quorate lease ${action} NAME.`);
+  const [action, name = ""] = positionals;
+  if (action === "acquire") return hold(name, options);
+  return withCluster(connectionOptions(options), (cluster) => {
+    if (action === "release") return askForHandover(cluster, name);
+    if (action === "show") return show(cluster, name, options);
+    if (action === "break") return breakLease(cluster, name, options);
+    if (action === "skip-grace-period") return grantAtOnce(cluster);
+    return list(cluster, name, options);
+  });
 }
 
 /** Until a signal, the end of the standard input, somebody's asking for it, or the loss. */

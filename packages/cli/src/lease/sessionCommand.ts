@@ -10,20 +10,11 @@ import { UsageError } from "../usageError.ts";
 const pageSize = 1_000;
 
 export async function runSession(positionals: readonly string[], options: GivenOptions): Promise<number> {
-  const [action, id, ...more] = positionals;
-  switch (action) {
-    case "list":
-      if (id !== undefined) throw new UsageError("Use it so: quorate session list.");
-      return withCluster(connectionOptions(options), (cluster) => list(cluster, options));
-    case "close": {
-      if (id === undefined || more.length > 0 || !/^[1-9]\d{0,15}$/.test(id)) {
-        throw new UsageError("Use it so: quorate session close ID, with an ID that session list shows.");
-      }
-      return withCluster(connectionOptions(options), (cluster) => close(cluster, Number(id)));
-    }
-    default:
-      throw new UsageError(`There is no action "${action}": list or close.`);
-  }
+  const [action, id = ""] = positionals;
+  if (action === "list") return withCluster(connectionOptions(options), (cluster) => list(cluster, options));
+  if (!/^[1-9]\d{0,15}$/.test(id))
+    throw new UsageError(`Invalid session ID "${id}". See quorate session list.`);
+  return withCluster(connectionOptions(options), (cluster) => close(cluster, Number(id)));
 }
 
 async function list(cluster: Cluster, options: GivenOptions): Promise<number> {

@@ -38,7 +38,13 @@ function openWriter(level: LogLevel, nodeId: string): Pino {
   const makePino = load("pino") as typeof pino;
   const options = { level, base: { node: nodeId } };
   if (!process.stderr.isTTY) return makePino(options, serverStderr);
-  const { prettyFactory } = load("pino-pretty") as typeof import("pino-pretty");
-  const format = prettyFactory({ singleLine: true, ignore: "node", translateTime: "SYS:HH:MM:ss.l" });
-  return makePino(options, { write: (line) => serverStderr.write(format(line)) });
+  return makePino(options, { write: (line) => serverStderr.write(terminalLine(line)) });
+}
+
+function terminalLine(line: string): string {
+  const { time, level, msg, node: _node, ...fields } = JSON.parse(line);
+  // pino numbers its levels in steps of 10, with debug at 20.
+  const label = logLevels[level / 10 - 2]?.toUpperCase();
+  const details = Object.keys(fields).length === 0 ? "" : ` ${JSON.stringify(fields)}`;
+  return `[${new Date(time).toISOString()}] ${label}: ${msg}${details}\n`;
 }
