@@ -1,5 +1,13 @@
 /** The words of the command line: what they mean, and what is said of words that mean nothing. */
-import { commandTable, type Invocation, outlineOf, parseInvocation, UsageError } from "quorate/internal";
+import {
+  commandTable,
+  completionScript,
+  connectionOptions,
+  type Invocation,
+  outlineOf,
+  parseInvocation,
+  UsageError,
+} from "quorate/internal";
 import { describe, expect, it } from "vitest";
 
 function parse(...args: string[]): Invocation {
@@ -96,5 +104,23 @@ describe("the command line", () => {
       const isOptional = spec.usage.split(" ").map((name) => name.startsWith("["));
       expect(isOptional).toEqual([...isOptional].sort());
     }
+  });
+
+  it.each(commandTable)("shows valid examples for $usage", ({ usage }) => {
+    const help = parse("help", ...usage.split(" ", 1));
+    const examples = help.kind === "help" ? (help.text.match(/(?<=^ {2}quorate ).*/gm) ?? []) : [];
+    expect(examples).not.toEqual([]);
+    for (const example of examples) expect(parse(...example.split(" ")).kind).not.toBe("help");
+  });
+
+  it.each(["bash", "zsh", "fish"])("lists subcommand options in the %s completion", (shell) => {
+    expect(completionScript(shell)).toMatch(/"lease break .*--after --force/);
+  });
+
+  it("accepts endpoints without a scheme", () => {
+    expect(connectionOptions({ endpoints: "a:1,[::1]:2" }, {}).endpoints).toEqual([
+      "ws://a:1",
+      "ws://[::1]:2",
+    ]);
   });
 });

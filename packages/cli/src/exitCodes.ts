@@ -33,20 +33,20 @@ export const exitCodes: {
 
 /** Shown by `--help` and in docs/reference/command.md. */
 export const exitCodeMeanings: readonly (readonly [code: number, meaning: string])[] = [
-  [exitCodes.done, "done"],
-  [exitCodes.failed, "failed, or found something wrong (doctor, sim)"],
-  [exitCodes.usage, "wrong usage or unsafe options"],
+  [exitCodes.done, "success"],
+  [exitCodes.failed, "failure, or a check found a problem (doctor, sim)"],
+  [exitCodes.usage, "invalid usage or unsafe options"],
   [exitCodes.unavailable, "unavailable or timed out; a write's outcome may be unknown"],
   [exitCodes.conflict, "conflict: the condition of a write did not hold"],
   [exitCodes.notFound, "the key does not exist"],
-  [exitCodes.removed, "node: it was removed from its cluster"],
+  [exitCodes.removed, "node: removed from the cluster"],
   [exitCodes.storageFault, "stopped by a storage fault, or by data of a newer release"],
-  [exitCodes.notAcquired, "lock, lease acquire: not acquired, somebody else has it"],
+  [exitCodes.notAcquired, "lock, lease acquire: the lease was not acquired"],
   [
     exitCodes.leaseLost,
-    "lock, elect --once, lease acquire: the lease was lost, or was asked for and the command ended for it",
+    "lock, elect --once, lease acquire: the lease was lost, or the command was stopped to hand it over",
   ],
-  [exitCodes.runnerFailed, "lock, elect: quorate itself failed; 126 and 127 as of env"],
+  [exitCodes.runnerFailed, "lock, elect: quorate itself failed (126: cannot run CMD; 127: CMD not found)"],
 ];
 
 const exitCodeOfError: Partial<Record<ErrorCode, number>> = {

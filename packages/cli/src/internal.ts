@@ -18,6 +18,7 @@ export { Supervisor } from "./cluster/supervisor.ts";
 export type { NodeView, SupervisorEvent } from "./cluster/supervisorEvents.ts";
 export { lockDataDir } from "./cluster/supervisorLock.ts";
 export { connectionOptions, localEndpoints } from "./commands/clusterConnection.ts";
+export { completionScript } from "./commands/completionCommand.ts";
 export { isHealthy, nodeDirectories, reportLines, requireOneNode } from "./commands/doctorCommand.ts";
 export { pairAsJson } from "./commands/getCommand.ts";
 export { pageAsJson, pairAsLine } from "./commands/listCommand.ts";
