@@ -22,7 +22,6 @@ import {
   revisionAt,
 } from "./changeBlock.ts";
 import { changesAfter } from "./history.ts";
-import { createKeyMap } from "./orderedMap.ts";
 import { type ListedPairs, type ListSpan, pageOf, pairsIn } from "./reads.ts";
 import type { StoreState } from "./storeState.ts";
 
@@ -102,7 +101,9 @@ class PageCandidates {
   /** The keys that can still be on the page. Replaced by a smaller range once the page is full. */
   range: KeyRange;
   private readonly span: ListSpan;
-  private readonly pairs = createKeyMap<StoredPair>();
+  private readonly pairs: StoredPair[] = [];
+  /** What was added since the last trim. Trimming once per page keeps the cost per pair low. */
+  private added = 0;
   private bytes = 0;
 
   constructor(range: KeyRange, span: ListSpan) {
@@ -111,22 +112,28 @@ class PageCandidates {
   }
 
   add(pair: StoredPair): void {
-    const { pairs, span } = this;
-    pairs.set(pair.key, pair);
+    this.pairs.push(pair);
+    this.added += 1;
     this.bytes += this.bytesOf(pair);
-    while (this.overflows(pairs.size, this.bytes)) {
-      const last = (span.reverse ? pairs.minKey() : pairs.maxKey()) as ByteString;
-      this.range = span.reverse ? { ...this.range, from: last } : { ...this.range, to: last };
-      const bytes = this.bytes - this.bytesOf(pairs.get(last) as StoredPair);
-      if (!this.overflows(pairs.size - 1, bytes)) return;
-      pairs.delete(last);
-      this.bytes = bytes;
-    }
+    if (this.overflows(this.added, this.bytes)) this.trim();
   }
 
   inOrder(): StoredPair[] {
-    const pairs = this.pairs.valuesArray();
-    return this.span.reverse ? pairs.reverse() : pairs;
+    const sign = this.span.reverse ? -1 : 1;
+    return this.pairs.sort((a, b) => (a.key < b.key ? -sign : sign));
+  }
+
+  private trim(): void {
+    let bytes = 0;
+    const last = this.inOrder().findIndex((pair, at) => {
+      bytes += this.bytesOf(pair);
+      return this.overflows(at + 1, bytes);
+    });
+    const { key } = this.pairs[last] as StoredPair;
+    this.range = this.span.reverse ? { ...this.range, from: key } : { ...this.range, to: key };
+    this.pairs.length = last + 1;
+    this.added = 0;
+    this.bytes = 0;
   }
 
   private overflows(count: number, bytes: number): boolean {
