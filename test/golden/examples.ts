@@ -1,0 +1,328 @@
+/** Examples of every command and message, by kind. A kind without an example does not compile. */
+import type { Command, CommandResult, RequestBody, ResponseBody } from "@quorate/client/protocol";
+import {
+  asIndex,
+  asTerm,
+  type Entry,
+  type MemberId,
+  type NodeId,
+  type PeerMessage,
+  votersOnly,
+} from "@quorate/raft";
+
+type Examples<Union extends { kind: string }> = {
+  readonly [Each in Union as Each["kind"]]: readonly Omit<Each, "kind">[];
+};
+
+function examples<Union extends { kind: string }>(byKind: Examples<Union>): Union[] {
+  return Object.entries(byKind).flatMap(([kind, list]) =>
+    (list as object[]).map((fields) => ({ kind, ...fields }) as Union),
+  );
+}
+
+export const member = "a.0123456789abcdef" as MemberId;
+export const clusterId = "00112233445566778899aabbccddeeff";
+const endpoint = "ws://a:7101";
+const key = "k\u00ff";
+const value = Uint8Array.of(9, 8);
+const name = "x";
+const holder = "me";
+const session = 5;
+const revision = 300;
+const term = asTerm(7);
+const index = asIndex(11);
+const lease = { name, term };
+const range = { from: "a", to: "b" };
+const consistency = "local";
+const limits = { historyRevisions: 10, historyBytes: 4_096, quotaBytes: 65_536 };
+const candidate = { preference: 2, version: "1", zone: "eu" };
+const stored = { key, value, format: "json" } as const;
+const pair = { ...stored, createRevision: 3, modRevision: 4, version: 1 };
+const page = { range, limit: 20, reverse: true, keysOnly: false };
+const acquire = { names: [name, "y"], holder, format: "text", data: value, lockDelayMs: 500 } as const;
+
+export const commandExamples = examples<Command>({
+  put: [
+    { ...stored, condition: { kind: "none" } },
+    { ...stored, condition: { kind: "absent" }, attached: true },
+    { ...stored, condition: { kind: "revision", revision }, fence: lease },
+    { ...stored, condition: { kind: "none" }, attached: true, fence: lease },
+  ],
+  delete: [
+    { key, condition: { kind: "absent" } },
+    { key, condition: { kind: "none" }, fence: lease },
+  ],
+  transaction: [
+    {
+      compares: [
+        { kind: "version", key, operator: "=", number: 1 },
+        { kind: "createRevision", key, operator: "!=", number: 2 },
+        { kind: "modRevision", key, operator: "<", number: 3 },
+        { kind: "session", key, operator: ">", number: 4 },
+        { kind: "value", key, operator: "=", value },
+        { kind: "holds", lease },
+      ],
+      onSuccess: [
+        { kind: "put", ...stored },
+        { kind: "delete", key: "d" },
+        { kind: "deleteRange", range },
+      ],
+      onFailure: [
+        { kind: "put", ...stored, attached: true },
+        { kind: "get", key },
+        { kind: "list", ...page },
+      ],
+    },
+  ],
+  openSession: [{ ttlMs: 1_200 }, { ttlMs: Number.POSITIVE_INFINITY }],
+  closeSession: [{ session }],
+  expireSession: [{ session, term }],
+  expireSessions: [{ office: 2, sessions: [{ session, renewals: 1 }] }],
+  markSilence: [{ office: 2, sessions: [{ session, renewals: 0, silentMs: 9 }] }],
+  renewSessions: [{ sessions: [5, 6] }],
+  leasesDue: [
+    {
+      office: 2,
+      due: (["passOn", "revoke", "finish", "endDelay", "grant"] as const).map((what) => ({ what, ...lease })),
+    },
+  ],
+  acquireLease: [
+    { ...acquire, wait: false, asksHandover: true, priority: -3 },
+    { ...acquire, wait: true, asksHandover: false, priority: 3, preempts: true, candidate },
+  ],
+  cancelAcquire: [{ sequence: 4 }],
+  claimLease: [{ lease }],
+  releaseLease: [{ lease }],
+  loseLease: [{ lease }],
+  describeLease: [{ lease, format: "bytes", data: value }],
+  breakLease: [{ name, afterMs: 5, force: true }],
+  requestHandover: [{ name }],
+  markTimers: [{ office: 2, timers: [{ what: "finish", ...lease, remainingMs: 9 }] }],
+  markGrace: [{ office: 2, remainingMs: 9 }],
+  endGrace: [{ office: 2 }],
+  grantAtOnce: [{}],
+  limitStore: [{ limits }, { limits: {} }],
+  compareStates: [{ index, digest: [1, 0xffffffff], node: "a" }],
+  raiseVersion: [{ office: 2, version: 3 }],
+  bumpRevision: [{ revision }],
+});
+
+export const requestExamples = examples<RequestBody>({
+  execute: [{ proposal: value }],
+  get: [
+    { key, consistency: "linearizable" },
+    { key, consistency, revision },
+  ],
+  list: [
+    { ...page, consistency },
+    { ...page, consistency, revision, count: true },
+  ],
+  keepAlive: [{ session }],
+  status: [{}],
+  transfer: [{ target: "b" }],
+  listMembers: [{}],
+  changeMembers: [
+    {
+      changes: [
+        { kind: "promote", member: "a" },
+        { kind: "demote", member: "b" },
+        { kind: "remove", member: "c" },
+        { kind: "move", member, endpoint },
+      ],
+      ifIndex: -1,
+    },
+  ],
+  joinCluster: [{ member, endpoint, votes: true }],
+  renew: [{ session, version: 1 }],
+  renewAll: [{ sessions: [5, 6], versions: [1, 2] }],
+  awaitSession: [{ session, version: 1 }],
+  getLease: [{ name, consistency }],
+  leaseHistory: [{ name, consistency }],
+  awaitLease: [{ name, changed: 3 }],
+  listLeases: [{ range, limit: 20, consistency }],
+  listCandidates: [{ name, limit: 20, consistency }],
+  listSessions: [{ from: 3, limit: 20, consistency }],
+  watch: [{ range, from: 3, filter: "deletes", previous: true }],
+  watchCredit: [{ watch: 3, consumedBytes: 100 }],
+  unwatch: [{ watch: 3 }],
+  takeSnapshot: [{}],
+  snapshotPart: [{ snapshot: "s", part: 3 }],
+});
+
+const results = examples<CommandResult>({
+  put: [{ revision }],
+  deleted: [{ revision, existed: true }],
+  conflict: [{ modRevision: 4 }],
+  sessionOpened: [{ session }],
+  sessionClosed: [{ existed: true }],
+  sessionEnded: [{}],
+  alreadyAcknowledged: [{}],
+  beyondWindow: [{}],
+  answersFull: [{}],
+  malformed: [{ reason: "r" }],
+  refused: [{ reason: "r" }],
+  transacted: [
+    {
+      revision,
+      succeeded: true,
+      results: [
+        { kind: "put" },
+        { kind: "deleted", count: 2 },
+        { kind: "got", pair },
+        { kind: "listed", pairs: [pair], more: false },
+      ],
+    },
+  ],
+  quotaExceeded: [{ neededBytes: 4, quotaBytes: 3 }],
+  tooLarge: [{ reason: "r" }],
+  storeLimited: [{ limits }],
+  nothing: [{}],
+  leaseGranted: [{ term }],
+  leaseQueued: [{ ahead: 2 }],
+  leaseUnavailable: [{ at: 1, term, holder }],
+  gracePeriod: [{ forMs: 9 }],
+  leaseDone: [{ term }],
+  leaseNotHeld: [{ term }],
+  acquireCancelled: [{}],
+  staleFence: [{ term }],
+});
+
+const membership = {
+  clusterId,
+  index,
+  members: [{ id: "a", member, endpoint, role: "learner", leaving: false, promotes: true, replaces: "" }],
+} as const;
+const report = {
+  ...lease,
+  state: "held",
+  transitions: 3,
+  changed: 4,
+  session,
+  holder,
+  data: value,
+  format: "text",
+  handover: true,
+  waiting: 6,
+} as const;
+
+export const responseExamples = examples<ResponseBody>({
+  executed: results.map((result) => ({ result })),
+  got: [
+    { pair: { ...pair, session }, revision },
+    { pair: undefined, revision },
+  ],
+  listed: [
+    { pairs: [pair], more: true, revision },
+    { pairs: [], more: false, revision, count: 2 },
+  ],
+  keptAlive: [{ alive: true }],
+  status: [
+    {
+      status: {
+        id: "a",
+        pid: 1,
+        standing: "born",
+        clusterId,
+        role: "leader",
+        term,
+        leader: "b",
+        commitIndex: 9,
+        appliedIndex: 8,
+        lastIndex: 10,
+        revision,
+        mute: false,
+        members: [{ id: "a", endpoint }],
+        complaints: ["c"],
+      },
+    },
+  ],
+  failed: [
+    { failure: { code: "C", message: "m", retryable: true, outcome: "unknown", leaderEndpoint: endpoint } },
+  ],
+  transferred: [{ leader: "b", term }],
+  members: [{ membership }],
+  sessionState: [
+    { alive: false, set: undefined },
+    {
+      alive: true,
+      set: { version: 3, leases: [{ sequence: 4, term, claimed: true, ending: "revoked", handover: false }] },
+    },
+  ],
+  renewedAll: [{ apart: [session] }],
+  lease: [{ lease: report, revision }],
+  leaseHistory: [{ lease: report, past: [{ term, session, holder, toRevision: 9, end: "lost" }], revision }],
+  leases: [{ leases: [report], more: true, revision }],
+  candidates: [
+    { candidates: [{ session, holder, priority: -3, state: "granted", ...candidate }], more: true, revision },
+  ],
+  sessions: [
+    {
+      sessions: [{ session, ttlMs: 1_200, silentMs: 9, held: 1, waiting: 2, keys: 3, holder }],
+      more: true,
+      revision,
+    },
+  ],
+  compacted: [{ floor: 3 }],
+  overflowed: [{ revision }],
+  watching: [{ revision }],
+  changed: [
+    {
+      revision,
+      changes: [
+        { key, pair, previous: undefined },
+        { key, pair: undefined, previous: pair },
+      ],
+      more: true,
+    },
+  ],
+  watchProgress: [{ revision }],
+  snapshotTaken: [{ snapshot: "s", index, term, revision, membership }],
+  snapshotPart: [{ bytes: value }],
+});
+
+export const configuration = votersOnly([{ id: member, address: endpoint }]);
+export const header = {
+  boundary: { index, term },
+  chain: 12,
+  configuration: { index: asIndex(3), configuration },
+  bytes: 13,
+  checksum: 14,
+};
+export const entries = (["noop", "command", "configuration"] as const).map(
+  (kind, at): Entry => ({ kind, term, index: asIndex(index + 1 + at), data: value }),
+);
+const logEnd = { lastIndex: index, lastTerm: asTerm(6) };
+const commitIndex = asIndex(10);
+const requestId = { boot: 2, counter: 3 };
+const peers = [{ nodeId: "a" as NodeId, address: endpoint }];
+
+export const peerExamples = examples<PeerMessage>({
+  preVoteRequest: [{ term, ...logEnd }],
+  preVoteResponse: [{ term, granted: true }],
+  voteRequest: [
+    { term, ...logEnd, transfer: false },
+    { term, ...logEnd, transfer: true },
+  ],
+  voteResponse: [{ term, granted: false }],
+  appendRequest: [{ term, session: 5, prevIndex: index, prevTerm: asTerm(6), commitIndex, entries }],
+  appendResponse: [
+    { term, session: 5, result: { kind: "matched", matchIndex: index } },
+    {
+      term,
+      session: 5,
+      result: { kind: "rejected", rejectedIndex: index, hintIndex: asIndex(4), hintTerm: asTerm(3) },
+    },
+  ],
+  heartbeat: [{ term, session: 5, commitIndex, token: 3 }],
+  heartbeatResponse: [{ term, session: 5, token: 3 }],
+  timeoutNow: [{ term, ...logEnd }],
+  readIndexRequest: [{ term, requestId }],
+  readIndexResponse: [{ term, requestId, readIndex: index }],
+  snapshotChunk: [{ term, session: 5, header, offset: 4, data: value }],
+  snapshotResponse: [{ term, session: 5, index, answers: 4, offset: 6 }],
+  birthQuery: [{ peers }],
+  birthPromise: [{ founder: member, peers }],
+  birthRefusal: [{ reason: "r" }],
+  birthNotice: [{ birth: { clusterId, configuration } }],
+  birthAck: [{ clusterId }],
+});

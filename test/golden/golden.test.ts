@@ -1,0 +1,125 @@
+/**
+ * Compares the wire and disk formats with recorded bytes. After an intended change, record them again with
+ * `vitest run test/golden -u`. The files contain no names, so renaming an identifier does not change them.
+ */
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+import { requestFrames, responseFrames } from "@quorate/client/internal";
+import { encodeProposal } from "@quorate/client/protocol";
+import { beginGrace, viewOf, writeContent } from "@quorate/kv/machine";
+import { asIndex, asTerm, incarnationOf, nodeIdOf } from "@quorate/raft";
+import { encodeFrame } from "@quorate/transport/internal";
+import { expect, it } from "vitest";
+import { writeIdentity } from "../../packages/storage/src/directory/identityFile.ts";
+import { encodeBirth } from "../../packages/storage/src/log/birthRecord.ts";
+import { encodeEntry } from "../../packages/storage/src/log/entryRecord.ts";
+import { birthKey, entryKey, recordKey, seenKey } from "../../packages/storage/src/log/keys.ts";
+import { encodeSeen } from "../../packages/storage/src/log/seenRecord.ts";
+import { encodeSlot } from "../../packages/storage/src/log/slot.ts";
+import { encodeStateRecord, newbornRecord } from "../../packages/storage/src/log/stateRecord.ts";
+import { encodeTrailer, preamble } from "../../packages/storage/src/snapshots/snapshotFile.ts";
+import { createLog, put, remove } from "../machine/log.ts";
+import { expire, Party } from "../machine/party.ts";
+import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
+import {
+  clusterId,
+  commandExamples,
+  configuration,
+  entries,
+  header,
+  member,
+  peerExamples,
+  requestExamples,
+  responseExamples,
+} from "./examples.ts";
+
+/** Writes one line of hexadecimal digits per record, with long runs of zeros abbreviated. */
+async function expectRecorded(file: string, records: readonly Uint8Array[]): Promise<void> {
+  const text = records.map((bytes) => `${Buffer.from(bytes).toString("hex")}\n`).join("");
+  const abbreviated = text.replace(/(?:00){32,}/g, (zeros) => ` 00*${zeros.length / 2} `);
+  await expect(abbreviated.replaceAll(" \n", "\n")).toMatchFileSnapshot(`testdata/${file}.txt`);
+}
+
+it("encodes commands as recorded", async () => {
+  const origin = { kind: "session", session: 7, sequence: 300, ackedBelow: 299 } as const;
+  await expectRecorded("commands", [
+    ...commandExamples.map((command) => encodeProposal({ origin: { kind: "anonymous" }, command })),
+    encodeProposal({ origin, command: put("k", "v") }),
+  ]);
+});
+
+it("encodes client requests as recorded", async () => {
+  const frames = requestExamples.flatMap((body) => requestFrames([{ id: 1, timeoutMs: 2, body }]));
+  await expectRecorded("requests", frames);
+});
+
+it("encodes responses as recorded", async () => {
+  const frames = responseExamples.flatMap((body) => responseFrames([{ id: 1, body }]));
+  await expectRecorded("responses", frames);
+});
+
+it("encodes peer messages as recorded", async () => {
+  const frames = peerExamples.map((message) => encodeFrame(1, [message]));
+  await expectRecorded("peers", frames);
+});
+
+it("encodes disk records as recorded", async () => {
+  const identity = join(temporaryDirectory(), "identity.json");
+  await writeIdentity(identity, { nodeId: nodeIdOf(member), incarnation: incarnationOf(member) });
+  const membership = { clusterId, genesis: 15 };
+  const state = encodeStateRecord({
+    member,
+    k: 1,
+    boot: 2,
+    term: asTerm(8),
+    vote: member,
+    floor: { lastIndex: asIndex(30), lastTerm: asTerm(8) },
+    boundary: { ...header.boundary, chain: 3 },
+    last: { index: asIndex(20), term: asTerm(8), chain: 4 },
+    membership,
+    promisedTo: member,
+    seen: 5,
+    quarantine: "q",
+  });
+  await expectRecorded("disk", [
+    readFileSync(identity),
+    ...entries.flatMap((entry) => [entryKey(entry.index), encodeEntry(entry, 12).bytes]),
+    recordKey,
+    state,
+    encodeSlot(encodeStateRecord(newbornRecord(member))),
+    birthKey,
+    encodeBirth({ clusterId, configuration }).bytes,
+    seenKey,
+    encodeSeen(new Map([[member, { start: "fedcba9876543210", boot: 2, sequence: 3 }]])).bytes,
+    preamble,
+    encodeTrailer({ header, membership }),
+  ]);
+});
+
+it("encodes the content of a snapshot as recorded", async () => {
+  const log = createLog();
+  for (const command of [put("a", "1"), put("a", "2"), put("b", "3"), remove("b")]) log.run(command);
+  log.run({ kind: "limitStore", limits: { historyRevisions: 50 } });
+  const [holder, waiter, expired] = [new Party(log), new Party(log), new Party(log)];
+  holder.run({
+    kind: "put",
+    key: "c",
+    value: Uint8Array.of(4),
+    format: "bytes",
+    condition: { kind: "none" },
+    attached: true,
+  });
+  holder.acquire("x");
+  waiter.acquire("x", {
+    priority: 1,
+    preempts: true,
+    candidate: { preference: 2, version: "1", zone: "eu" },
+  });
+  expired.acquire("y", { lockDelayMs: 500 });
+  const term = log.state.revision;
+  expire(log, expired);
+  log.run({ kind: "markTimers", office: 1, timers: [{ what: "endDelay", name: "y", term, remainingMs: 9 }] });
+  beginGrace(log.state, 20_000);
+  log.state.version = 2;
+  await expectRecorded("snapshot", [...writeContent(viewOf(log.state))]);
+});
