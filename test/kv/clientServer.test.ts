@@ -1,6 +1,7 @@
 /** The server of the client protocol, frame by frame, on a node whose Raft does what the test says. */
+
 import { clientHello, requestFrames } from "@quorate/client/internal";
-import { type Command, encodeProposal, type RequestBody } from "@quorate/client/protocol";
+import { type Command, encodeProposal, machineVersion, type RequestBody } from "@quorate/client/protocol";
 import {
   type ClientServer,
   createMachineHost,
@@ -10,6 +11,7 @@ import {
 import { QuorateError } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type ManyTimers, manyTimers } from "../client/manyTimers.ts";
+import { commandExamples } from "../golden/examples.ts";
 import { settle } from "../transport/world.ts";
 import { ClientWire, connect, serverOf } from "./clientWire.ts";
 import { FakeRaftNode, Gate } from "./fakeRaftNode.ts";
@@ -218,6 +220,47 @@ describe("answers", () => {
 });
 
 describe("commands that a client may not give", () => {
+  // Listed separately from the table, so that opening a command to clients needs a change here too.
+  const allowed: readonly Command["kind"][] = [
+    "put",
+    "delete",
+    "transaction",
+    "openSession",
+    "closeSession",
+    "acquireLease",
+    "cancelAcquire",
+    "claimLease",
+    "releaseLease",
+    "loseLease",
+    "describeLease",
+    "breakLease",
+    "requestHandover",
+    "grantAtOnce",
+    "limitStore",
+  ];
+
+  it.each(commandExamples)("include $kind only if it is internal", async (command) => {
+    host.store.version = machineVersion;
+    const wire = connected();
+    wire.ask(execute(command));
+    await settle();
+    const isAllowed = allowed.includes(command.kind);
+    expect(wire.codes()).toEqual([isAllowed ? "executed" : "INVALID_ARGUMENT"]);
+    expect(node.proposed).toHaveLength(isAllowed ? 1 : 0);
+  });
+
+  it.each([
+    ["a missing opcode", [1], "INVALID_ARGUMENT"],
+    ["an unknown encoding", [9, 3, 0, 5], "INVALID_ARGUMENT"],
+    ["an unknown opcode", [1, 255, 0], "UPGRADE_PENDING"],
+  ])("include one with %s", async (_what, bytes, code) => {
+    const wire = connected();
+    wire.ask({ kind: "execute", proposal: Uint8Array.from(bytes) });
+    await settle();
+    expect(wire.codes()).toEqual([code]);
+    expect(node.proposed).toEqual([]);
+  });
+
   it("are refused before they are proposed", async () => {
     const wire = connected();
     wire.ask(

@@ -103,12 +103,12 @@ describe("the version of an encoded command", () => {
     expect(versionOfProposal(Uint8Array.of(1, 22, 0, 2, 2))).toBe(1);
     expect(versionOfProposal(Uint8Array.of(1, 23, 0))).toBe(2);
     expect(versionOfProposal(Uint8Array.of(1, 24, 0))).toBe(3);
-    expect(versionOfProposal(Uint8Array.of(1, 25, 0))).toBe(Number.POSITIVE_INFINITY);
+    expect(versionOfProposal(Uint8Array.of(1, 255, 0))).toBe(Number.POSITIVE_INFINITY);
     // What is no proposal at all is malformed for everybody.
     expect(versionOfProposal(Uint8Array.of(9, 24, 0))).toBe(1);
     expect(versionOfProposal(new Uint8Array(0))).toBe(1);
     const log = createLog();
-    const entry = { index: 1, term: 1, kind: "command", data: Uint8Array.of(1, 25, 0) };
+    const entry = { index: 1, term: 1, kind: "command", data: Uint8Array.of(1, 255, 0) };
     expect(applyEntry(log.state, entry).kind).toBe("malformed");
   });
 });

@@ -7,9 +7,7 @@ import type {
   Failure,
   Format,
   KeyRange,
-  LeaderCommand,
   LeaseAt,
-  LeaseCommand,
   LeaseRequest,
   LeaseResult,
   MembershipChange,
@@ -58,7 +56,7 @@ const sessionsAt = fc.array(fc.record({ session: counts, renewals: naturals }), 
   maxLength: 4,
 });
 
-const leaseCommands: fc.Arbitrary<LeaderCommand | LeaseCommand> = fc.oneof(
+const leaseCommands: fc.Arbitrary<Command> = fc.oneof(
   fc.record({
     kind: fc.constant("expireSessions" as const),
     office: counts,
@@ -78,7 +76,7 @@ const leaseCommands: fc.Arbitrary<LeaderCommand | LeaseCommand> = fc.oneof(
   }),
   fc.record({ kind: fc.constant("markGrace" as const), office: counts, remainingMs: counts }),
   fc.record({ kind: fc.constant("endGrace" as const), office: counts }),
-  fc.constant<LeaseCommand>({ kind: "grantAtOnce" }),
+  fc.constant<Command>({ kind: "grantAtOnce" }),
   fc.record({
     kind: fc.constant("renewSessions" as const),
     sessions: fc.array(counts, { minLength: 1, maxLength: 4 }),

@@ -1,8 +1,11 @@
 /** Proposals as bytes: there and back, one encoding each, and a reason for all that is refused. */
+
 import {
   type Command,
+  commandSpecs,
   decodeProposal,
   encodeProposal,
+  machineVersion,
   maxKeyBytes,
   maxRequestBytes,
   maxValueBytes,
@@ -11,6 +14,7 @@ import {
 } from "@quorate/client/protocol";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { commandExamples } from "../golden/examples.ts";
 import { proposals } from "./arbitraries.ts";
 
 const anonymous = { kind: "anonymous" } as const;
@@ -92,6 +96,24 @@ function reasonFor(bytes: readonly number[]): string {
   const decoded = decodeProposal(Uint8Array.from(bytes));
   return decoded.kind === "malformed" ? decoded.reason : "none";
 }
+
+describe("the command table", () => {
+  it("gives each encoding a unique one-byte opcode", () => {
+    const opcodes = Object.values(commandSpecs).flatMap(({ opcode, extended }) =>
+      extended === undefined ? [opcode] : [opcode, extended.opcode],
+    );
+    expect([...new Set(Uint8Array.from(opcodes))]).toEqual(opcodes);
+  });
+
+  it("has no command that needs an unsupported version", () => {
+    for (const { since } of Object.values(commandSpecs)) expect(since).toBeLessThanOrEqual(machineVersion);
+  });
+
+  it.each(commandExamples)("round-trips $kind", (command) => {
+    const proposal = { origin: anonymous, command };
+    expect(decodeProposal(encodeProposal(proposal))).toStrictEqual({ kind: "proposal", proposal });
+  });
+});
 
 describe("an encoded proposal", () => {
   it("decodes to the proposal that was encoded", () => {
@@ -196,8 +218,8 @@ describe("an encoded proposal", () => {
       "its session is above 2^53 - 1",
     ],
     ["a varint without an end", [1, 3, 0, ...Array<number>(20).fill(0xff)], "its session is above 2^53 - 1"],
-    ["session 0", [1, 3, 0, 0], "its session is no integer from 1"],
-    ["an empty key", [1, 1, 0, 0, 0], "its key is not 1 to 4096 bytes"],
+    ["session 0", [1, 3, 0, 0], "session must be an integer from 1"],
+    ["an empty key", [1, 1, 0, 0, 0], "key must have 1 to 4096 bytes"],
     ["a key that is not all there", [1, 1, 0, 0, 3, 97], "it ends before its key"],
     [
       "a key of 4,097 bytes",
@@ -207,11 +229,11 @@ describe("an encoded proposal", () => {
     ["trailing bytes", [1, 3, 0, 5, 0], "it has bytes after its end"],
     ["flags that nobody knows", [1, 5, 0, 4, 0, 0, 1, 97, 0], "its flags are unknown"],
     ["no flags where there are some", [1, 5, 0, 0, 0, 0, 1, 97, 0], "its flags are unknown"],
-    ["a term of 0", [1, 13, 0, 1, 120, 0], "its term is no integer from 1"],
-    ["a lease without a name", [1, 17, 0, 0], "its name is not 1 to 512 bytes"],
+    ["a term of 0", [1, 13, 0, 1, 120, 0], "term must be an integer from 1"],
+    ["a lease without a name", [1, 17, 0, 0], "name must have 1 to 512 bytes"],
     ["a lease named twice", [1, 11, 0, 0, 2, 1, 120, 1, 120, 0, 0, 0, 0, 0], "it names a lease twice"],
     ["too many names", [1, 11, 0, 0, 33], "it has more than 32 names"],
-    ["an empty batch", [1, 9, 0, 0], "it has not 1 to 1024 items"],
+    ["an empty batch", [1, 9, 0, 0], "sessions must have 1 to 1024 items"],
     [
       "a TTL above a day",
       [1, 2, 0, 129, 184, 153, 41],

@@ -1,9 +1,9 @@
 /** Lists of sessions and of candidates, as they are asked for and answered; and what a candidate says of itself. */
-import type { LeaseCommand, RequestBody, ResponseBody } from "@quorate/client/protocol";
+import type { CommandOf, RequestBody, ResponseBody } from "@quorate/client/protocol";
 import fc from "fast-check";
 import type { Basics } from "./storeArbitraries.ts";
 
-type Acquire = Extract<LeaseCommand, { kind: "acquireLease" }>;
+type Acquire = CommandOf<"acquireLease">;
 
 const words = fc.stringMatching(/^[a-z/0-9]{0,12}$/);
 const candidacy = { preference: fc.nat(1_023), version: words, zone: words };

@@ -4,6 +4,7 @@
  * Made from any error that has the fields of a `QuorateError`; the client makes one of it again. Pure, so that server
  * and client agree on the words without agreeing on a class.
  */
+
 import { maxCodeChars, maxEndpointChars, maxMessageChars } from "./limits.ts";
 import type { Failure } from "./requests.ts";
 

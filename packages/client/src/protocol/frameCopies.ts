@@ -1,8 +1,3 @@
-/**
- * Copies of byte strings that come out of one frame and outlive it. Small ones lie one after the other in arrays that
- * they share: with one of its own each costs more memory than it has bytes, and the garbage collector much of its time.
- */
-
 /** One that is kept keeps no more than this of its neighbours. */
 const sharedBytes = 65_536;
 /** Larger ones have an array of their own. */

@@ -1,5 +1,4 @@
 /** Leases as they are read, as positional arrays, checked field by field (requestCodec.ts). */
-import type { Format } from "./commands.ts";
 import type {
   CandidateReport,
   GrantEnd,
@@ -21,6 +20,7 @@ import {
   ttlFromWire,
   ttlToWire,
 } from "./limits.ts";
+import { formats } from "./types.ts";
 import {
   copyOf,
   everyItem,
@@ -48,7 +48,6 @@ export const grantEnds: readonly GrantEnd[] = [
 ];
 const endings: readonly LeaseEnding[] = ["none", "revoked", "preempted"];
 const standings: readonly CandidateReport["state"][] = ["waiting", "granted", "held", "ending"];
-const formats: readonly Format[] = ["bytes", "text", "json"];
 
 export function reportToWire(report: LeaseReport): unknown[] {
   return [

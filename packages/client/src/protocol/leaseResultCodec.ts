@@ -1,5 +1,5 @@
 /** Results of commands about leases as positional arrays, `[kind, ...fields]` (resultCodec.ts). */
-import type { LeaseResult } from "./leaseCommands.ts";
+import type { LeaseResult } from "./commands/results.ts";
 import { maxHolderBytes, maxNamesAtOnce } from "./limits.ts";
 import { unreachable } from "./unreachable.ts";
 import { isByteText, isInteger, isTuple } from "./wireFields.ts";

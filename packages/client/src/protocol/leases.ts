@@ -1,6 +1,7 @@
 /** Leases as they are read: by anyone, by name, and by the session that holds or waits. */
-import type { ByteString, Format } from "./commands.ts";
-import type { Candidacy } from "./leaseCommands.ts";
+
+import type { Candidacy } from "./commands/lease.ts";
+import type { ByteString, Format } from "./types.ts";
 
 /** Why a grant is about to end though its holder did not release it; `none`: it is not. */
 export type LeaseEnding = "none" | "revoked" | "preempted";

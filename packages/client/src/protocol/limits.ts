@@ -4,7 +4,7 @@
  * These are constants of the protocol's version, the same on every node: `apply` may therefore use them. A limit that
  * an operator can set is checked before proposing, never here.
  */
-import type { ByteString } from "./commands.ts";
+import type { ByteString } from "./types.ts";
 
 export const maxKeyBytes = 4_096;
 

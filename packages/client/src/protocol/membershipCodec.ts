@@ -2,6 +2,7 @@
  * Members and their changes as positional arrays, for requests (requestCodec.ts) and responses (responseCodec.ts).
  * Rare, and checked field by field like everything else.
  */
+
 import { maxEndpointChars, maxIdChars, maxMembershipChanges, maxReportedMembers } from "./limits.ts";
 import type { MemberReport, MembershipChange, MembershipReport } from "./requests.ts";
 import { unreachable } from "./unreachable.ts";

@@ -1,10 +1,8 @@
 /** Pairs of the store as positional arrays, checked field by field (requestCodec.ts). */
-import type { Format } from "./commands.ts";
-import { maxValueBytes } from "./limits.ts";
-import type { StoredPair } from "./requests.ts";
-import { copyOf, isBytes, isInteger, isTuple, isWireKey, wordAt } from "./wireFields.ts";
 
-const formats: readonly Format[] = ["bytes", "text", "json"];
+import { maxValueBytes } from "./limits.ts";
+import { formats, type StoredPair } from "./types.ts";
+import { copyOf, isBytes, isInteger, isTuple, isWireKey, wordAt } from "./wireFields.ts";
 
 export function pairToWire(pair: StoredPair): unknown[] {
   const { key, value, createRevision, modRevision, version } = pair;

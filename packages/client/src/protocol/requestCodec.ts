@@ -7,7 +7,7 @@
  * Keys travel as strings of one character a byte. ASCII keys, so nearly all of them, then cost neither a conversion
  * nor an extra byte; a byte from 0x80 costs two. Byte arrays would cost an object and a conversion for every key.
  */
-import type { ByteString } from "./commands.ts";
+
 import { FrameCopies, maxSharedBytes } from "./frameCopies.ts";
 import {
   maxEndpointChars,
@@ -21,6 +21,7 @@ import {
 import { changesFromWire, changeToWire } from "./membershipCodec.ts";
 import type { Consistency, LeaseRequest, Request, RequestBody } from "./requests.ts";
 import { snapshotRequestFromWire } from "./snapshotCodec.ts";
+import type { ByteString } from "./types.ts";
 import { unreachable } from "./unreachable.ts";
 import { watchFromWire, watchToWire } from "./watchCodec.ts";
 import {

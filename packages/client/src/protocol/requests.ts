@@ -1,17 +1,13 @@
 /**
  * What a client asks and what a server answers. Sent as positional arrays (requestCodec.ts), many in one frame.
  */
-import type { ByteString, CommandResult, Format } from "./commands.ts";
+
+import type { CommandResult } from "./commands/results.ts";
 import type { CandidateReport, LeaseReport, LeaseSet, PastGrant, SessionReport } from "./leases.ts";
+import type { ByteString, KeyRange, StoredPair } from "./types.ts";
 import type { WatchedChange, WatchRequest } from "./watches.ts";
 
 export type Consistency = "linearizable" | "local";
-
-/** A set of keys: `from` ≤ key < `to`; an empty `to` means no upper bound. A prefix is such a range. */
-export interface KeyRange {
-  readonly from: ByteString;
-  readonly to: ByteString;
-}
 
 export type RequestBody =
   /** `proposal` is an encoded `Proposal`. Only the leader takes it. */
@@ -128,18 +124,6 @@ export interface Request {
   /** The server gives up after this long, so that nothing waits for a client that has gone. */
   readonly timeoutMs: number;
   readonly body: RequestBody;
-}
-
-export interface StoredPair {
-  readonly key: ByteString;
-  /** Empty where only keys were asked for. */
-  readonly value: Uint8Array;
-  readonly format: Format;
-  readonly createRevision: number;
-  readonly modRevision: number;
-  readonly version: number;
-  /** That it is attached to; left out where it is attached to none. */
-  readonly session?: number;
 }
 
 export interface ReportedMember {

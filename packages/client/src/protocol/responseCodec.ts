@@ -4,6 +4,7 @@
  * Checked field by field like requests (requestCodec.ts). Texts and lists that could be longer than the client takes
  * are cut by the sender, so that a long complaint never makes a whole frame unreadable.
  */
+
 import {
   candidateFromWire,
   candidateToWire,

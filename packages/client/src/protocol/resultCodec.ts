@@ -1,7 +1,7 @@
 /**
  * Results of commands as positional arrays, `[kind, ...fields]`, checked field by field (requestCodec.ts).
  */
-import type { CommandResult } from "./commands.ts";
+import type { CommandResult } from "./commands/results.ts";
 import { leaseResultFields, leaseResultFromWire } from "./leaseResultCodec.ts";
 import { maxMessageChars } from "./limits.ts";
 import { storeResultFields, storeResultFromWire } from "./transactionResultCodec.ts";

@@ -1,4 +1,5 @@
 /** Snapshots that clients take, as positional arrays: see requestCodec.ts and responseCodec.ts. */
+
 import { maxIdChars, maxSnapshotPartBytes } from "./limits.ts";
 import { membershipFromWire, membershipToWire } from "./membershipCodec.ts";
 import type { SnapshotRequest, SnapshotResponse } from "./requests.ts";

@@ -1,9 +1,9 @@
 /** Results of transactions and of changed limits, as the fields after their kind (resultCodec.ts). */
-import type { CommandResult } from "./commands.ts";
+import type { CommandResult } from "./commands/results.ts";
+import type { TransactionOpResult } from "./commands/txn.ts";
 import { maxListLimit, maxMessageChars, maxTransactionOps } from "./limits.ts";
 import { optionalPairFromWire, optionalPairToWire, pairFromWire, pairToWire } from "./pairCodec.ts";
 import { storeLimitNames } from "./storeLimits.ts";
-import type { TransactionOpResult } from "./transactions.ts";
 import { unreachable } from "./unreachable.ts";
 import { everyItem, isBoolean, isInteger, isText, isTuple, wordAt } from "./wireFields.ts";
 

@@ -5,8 +5,7 @@
  * replaces what is no UTF-8 by U+FFFD as the WHATWG Encoding Standard does ("maximal subpart"), and keeps a byte
  * order mark.
  */
-import type { ByteString } from "./commands.ts";
-import type { KeyRange } from "./requests.ts";
+import type { ByteString, KeyRange } from "./types.ts";
 
 /** Arguments of one call of `String.fromCharCode`; far below any engine's limit. */
 const chunkBytes = 8_192;

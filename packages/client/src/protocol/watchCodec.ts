@@ -1,4 +1,5 @@
 /** Requests and changes of watches as positional arrays, checked field by field (requestCodec.ts). */
+
 import { optionalPairFromWire, optionalPairToWire, pairFromWire, pairToWire } from "./pairCodec.ts";
 import type { ResponseBody } from "./requests.ts";
 import { maxChangesInResponse, type WatchedChange, type WatchFilter, type WatchRequest } from "./watches.ts";

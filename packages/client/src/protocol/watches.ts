@@ -5,9 +5,9 @@
  * A server sends no more than a window of bytes that the client has not yet consumed. So what a slow reader keeps
  * waiting is bounded at both ends, and what it has not been sent is kept nowhere but in the store's history.
  */
-import type { ByteString } from "./commands.ts";
+
 import { pairOverheadBytes } from "./limits.ts";
-import type { KeyRange, StoredPair } from "./requests.ts";
+import type { ByteString, KeyRange, StoredPair } from "./types.ts";
 
 /** Which changes a watch is told. */
 export type WatchFilter = "all" | "puts" | "deletes";

@@ -2,8 +2,9 @@
  * Checks of single fields of a decoded frame. Nothing that came over a network is what its type says before one of
  * these has said so.
  */
-import type { ByteString } from "./commands.ts";
+
 import { isByteString, isKey, maxRangeBoundBytes } from "./limits.ts";
+import type { ByteString } from "./types.ts";
 
 /** An array of exactly `length` fields. */
 export function isTuple(value: unknown, length: number): value is readonly unknown[] {

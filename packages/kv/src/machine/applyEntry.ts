@@ -9,38 +9,17 @@
 import {
   type ByteString,
   type Command,
+  type CommandKind,
   type CommandResult,
   decodeProposal,
-  type LeaderCommand,
-  unreachable,
-  type VersionRaise,
 } from "@quorate/client/protocol";
-import { type Change, changeOf, type EndedGrant } from "./change.ts";
+import { type Change, changeOf, type EndedGrant, type Handlers } from "./change.ts";
 import { answerOnce } from "./exactlyOnce.ts";
-import { endGrace, grantAtOnce, markGrace } from "./grace.ts";
 import { settleQueues } from "./leaseQueues.ts";
-import {
-  acquireLease,
-  breakLease,
-  cancelAcquire,
-  claimLease,
-  describeLease,
-  leaseDue,
-  loseLease,
-  markTimer,
-  releaseLease,
-  requestHandover,
-} from "./leases.ts";
+import { leaseHandlers } from "./leases.ts";
 import { isTooNew, raiseVersion } from "./machineVersion.ts";
-import { deletePair, putPair } from "./pairs.ts";
-import {
-  closeSession,
-  expireSession,
-  expireSessions,
-  markSilence,
-  openSession,
-  renewSessions,
-} from "./sessions.ts";
+import { kvHandlers } from "./pairs.ts";
+import { sessionHandlers } from "./sessions.ts";
 import { limitStore } from "./storeLimits.ts";
 import { type AppliedEntry, bumpRevision, type StoreState } from "./storeState.ts";
 import { runTransaction } from "./transaction.ts";
@@ -66,6 +45,19 @@ const unknownCommand: CommandResult = {
 const none: ReadonlySet<never> = new Set();
 const untouched: Omit<Applied, "result"> = { leases: none, sessions: none, ended: [], expired: 0 };
 
+/** A command without a handler does not compile. */
+const handlers: Handlers<CommandKind> = {
+  ...kvHandlers,
+  ...sessionHandlers,
+  ...leaseHandlers,
+  transaction: runTransaction,
+  limitStore: (change, { limits }) => limitStore(change, limits),
+  bumpRevision: ({ state }, { revision }) => bumpRevision(state, revision),
+  // The server compares the digests. The state does not change.
+  compareStates: () => nothing,
+  raiseVersion,
+};
+
 /** Entries are applied in the order of the log, each exactly once. */
 export function applyEntry(state: StoreState, entry: AppliedEntry): CommandResult {
   return applyAndTell(state, entry).result;
@@ -90,77 +82,6 @@ export function applyAndTell(state: StoreState, entry: AppliedEntry): Applied {
 }
 
 function runCommand(change: Change, command: Command): CommandResult {
-  switch (command.kind) {
-    case "put":
-      return putPair(change, command);
-    case "delete":
-      return deletePair(change, command);
-    case "transaction":
-      return runTransaction(change, command);
-    case "limitStore":
-      return limitStore(change, command.limits);
-    case "bumpRevision":
-      bumpRevision(change.state, command.revision);
-      return nothing;
-    case "compareStates":
-      return nothing;
-    case "grantAtOnce":
-      return grantAtOnce(change);
-    case "openSession":
-      return openSession(change, command.ttlMs);
-    case "closeSession":
-      return closeSession(change, command.session);
-    case "expireSession":
-      return expireSession(change, command);
-    case "acquireLease":
-      return acquireLease(change, command);
-    case "cancelAcquire":
-      return cancelAcquire(change, command.sequence);
-    case "claimLease":
-      return claimLease(change, command.lease);
-    case "releaseLease":
-      return releaseLease(change, command.lease);
-    case "loseLease":
-      return loseLease(change, command.lease);
-    case "describeLease":
-      return describeLease(change, command);
-    case "breakLease":
-      return breakLease(change, command);
-    case "requestHandover":
-      return requestHandover(change, command.name);
-    default:
-      runLeaderCommand(change, command);
-      return nothing;
-  }
-}
-
-function runLeaderCommand(change: Change, command: LeaderCommand | VersionRaise): void {
-  switch (command.kind) {
-    case "expireSessions":
-      expireSessions(change, command);
-      return;
-    case "markSilence":
-      markSilence(change, command);
-      return;
-    case "markTimers":
-      if (command.office === change.term) for (const timer of command.timers) markTimer(change, timer);
-      return;
-    case "markGrace":
-      markGrace(change, command.office, command.remainingMs);
-      return;
-    case "renewSessions":
-      renewSessions(change, command.sessions);
-      return;
-    case "leasesDue":
-      if (command.office === change.term) for (const due of command.due) leaseDue(change, due);
-      return;
-    case "raiseVersion":
-      raiseVersion(change, command);
-      return;
-    case "endGrace":
-      endGrace(change, command.office);
-      return;
-    default:
-      unreachable(command);
-  }
+  const handler = handlers[command.kind] as (change: Change, command: Command) => CommandResult | undefined;
+  return handler(change, command) ?? nothing;
 }

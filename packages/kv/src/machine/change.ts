@@ -2,7 +2,7 @@
  * What one entry changes. Its writes and grants share one revision, and the queues of all leases that it touched are
  * settled once, when all else is done: at most one grant a name and revision.
  */
-import type { ByteString, GrantEnd } from "@quorate/client/protocol";
+import type { ByteString, CommandKind, CommandOf, CommandResult, GrantEnd } from "@quorate/client/protocol";
 import type { NewChange } from "./history.ts";
 import type { AppliedEntry, StoreState } from "./storeState.ts";
 
@@ -56,3 +56,10 @@ export function raisedRevision(change: Change): number {
   }
   return change.revision;
 }
+
+/** One handler per command. A handler without a return value has the result `nothing`. */
+export type Handlers<Kinds extends CommandKind> = {
+  readonly [Kind in Kinds]: Handler<Kind, CommandResult> | Handler<Kind, void>;
+};
+
+type Handler<Kind extends CommandKind, Result> = (change: Change, command: CommandOf<Kind>) => Result;

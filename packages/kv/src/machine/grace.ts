@@ -9,8 +9,8 @@
 import {
   boundedEntries,
   type CommandResult,
+  commandSpecs,
   defaultSessionTtlMs,
-  versionOfCommand,
 } from "@quorate/client/protocol";
 import type { Change } from "./change.ts";
 import { settleAll } from "./leaseQueues.ts";
@@ -35,7 +35,7 @@ export function graceNeeded(state: StoreState): number {
  */
 export function beginGrace(state: StoreState, forMs: number): void {
   state.graceMs = forMs;
-  setVersion(state, Math.max(state.version, versionOfCommand("endGrace")));
+  setVersion(state, Math.max(state.version, commandSpecs.endGrace.since));
 }
 
 /** Shortens the grace period to what the leader of `term` has not yet counted. */

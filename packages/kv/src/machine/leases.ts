@@ -4,11 +4,13 @@
  *
  * Whatever names a term touches that grant and no other.
  */
+
+import type { leaseCommands } from "@quorate/client/protocol";
 import {
   boundedEntries,
+  type CommandOf,
   type CommandResult,
   type LeaseAt,
-  type LeaseCommand,
   type LeaseDue,
   maxAcquisitionsOfSession,
   maxLeases,
@@ -17,8 +19,9 @@ import {
   sessionWindow,
   type TimerProgress,
 } from "@quorate/client/protocol";
-import type { Change } from "./change.ts";
+import type { Change, Handlers } from "./change.ts";
 import { areAnswersFull, keepAnswer } from "./exactlyOnce.ts";
+import { endGrace, grantAtOnce, markGrace } from "./grace.ts";
 import { drop, endDelay, enqueue, isFree, leaseOf, replaceGrant, settleQueues } from "./leaseQueues.ts";
 import { type Acquisition, isBetter, type LeaseState, type Rank } from "./leaseState.ts";
 import { endBroken } from "./sessions.ts";
@@ -26,9 +29,9 @@ import { sessionToChange } from "./sessionToChange.ts";
 import { bytesOfAcquisition, leaseQuotaRefusal } from "./storeLimits.ts";
 import type { SessionState } from "./storeState.ts";
 
-type Acquire = Extract<LeaseCommand, { kind: "acquireLease" }>;
-type Describe = Extract<LeaseCommand, { kind: "describeLease" }>;
-type Break = Extract<LeaseCommand, { kind: "breakLease" }>;
+type Acquire = CommandOf<"acquireLease">;
+type Describe = CommandOf<"describeLease">;
+type Break = CommandOf<"breakLease">;
 interface Sender {
   readonly id: number;
   readonly sequence: number;
@@ -38,7 +41,27 @@ interface Sender {
 const cancelled: CommandResult = { kind: "acquireCancelled" };
 const beyondWindow: CommandResult = { kind: "beyondWindow" };
 
-export function acquireLease(change: Change, command: Acquire): CommandResult {
+export const leaseHandlers: Handlers<keyof typeof leaseCommands> = {
+  acquireLease,
+  cancelAcquire: (change, { sequence }) => cancelAcquire(change, sequence),
+  claimLease: (change, { lease }) => claimLease(change, lease),
+  releaseLease: (change, { lease }) => releaseLease(change, lease),
+  loseLease: (change, { lease }) => loseLease(change, lease),
+  describeLease,
+  breakLease,
+  requestHandover: (change, { name }) => requestHandover(change, name),
+  leasesDue(change, command) {
+    if (command.office === change.term) for (const due of command.due) leaseDue(change, due);
+  },
+  markTimers(change, command) {
+    if (command.office === change.term) for (const timer of command.timers) markTimer(change, timer);
+  },
+  markGrace: (change, { office, remainingMs }) => markGrace(change, office, remainingMs),
+  endGrace: (change, { office }) => endGrace(change, office),
+  grantAtOnce,
+};
+
+function acquireLease(change: Change, command: Acquire): CommandResult {
   const sender = senderOf(change);
   if (sender === undefined) return sessionNeeded;
   const leases = command.names.map((name) => leaseOf(change.state, name));
@@ -82,7 +105,7 @@ export function acquireLease(change: Change, command: Acquire): CommandResult {
 }
 
 /** Also where the acquire has not arrived: then this is its answer. */
-export function cancelAcquire(change: Change, sequence: number): CommandResult {
+function cancelAcquire(change: Change, sequence: number): CommandResult {
   const sender = senderOf(change);
   if (sender === undefined) return sessionNeeded;
   const { acquisitions, answers, ackedBelow } = sender.session;
@@ -96,24 +119,24 @@ export function cancelAcquire(change: Change, sequence: number): CommandResult {
   return cancelled;
 }
 
-export function claimLease(change: Change, lease: LeaseAt): CommandResult {
+function claimLease(change: Change, lease: LeaseAt): CommandResult {
   return ofHolder(change, lease, (grant) => {
     if (!grant.claimed) replaceGrant(change, { ...grant, claimed: true });
   });
 }
 
-export function releaseLease(change: Change, lease: LeaseAt): CommandResult {
+function releaseLease(change: Change, lease: LeaseAt): CommandResult {
   return ofHolder(change, lease, (grant) => drop(change, grant, "released"));
 }
 
 /** As the leader's timers would end it later: its holder stopped when it lost it, wherever it was. */
-export function loseLease(change: Change, lease: LeaseAt): CommandResult {
+function loseLease(change: Change, lease: LeaseAt): CommandResult {
   return ofHolder(change, lease, (grant) =>
     drop(change, grant, grant.ending === "none" ? "lost" : grant.ending),
   );
 }
 
-export function describeLease(change: Change, { lease, data, format }: Describe): CommandResult {
+function describeLease(change: Change, { lease, data, format }: Describe): CommandResult {
   let refusal: CommandResult | undefined;
   const result = ofHolder(change, lease, (grant) => {
     refusal = leaseQuotaRefusal(change.state, data.length - grant.data.length);
@@ -122,7 +145,7 @@ export function describeLease(change: Change, { lease, data, format }: Describe)
   return refusal ?? result;
 }
 
-export function breakLease(change: Change, { name, afterMs, force }: Break): CommandResult {
+function breakLease(change: Change, { name, afterMs, force }: Break): CommandResult {
   const lease = leaseOf(change.state, name);
   const { grant } = lease;
   if (grant === undefined) {
@@ -146,14 +169,14 @@ export function breakLease(change: Change, { name, afterMs, force }: Break): Com
   return { kind: "leaseDone", term: grant.term };
 }
 
-export function requestHandover(change: Change, name: string): CommandResult {
+function requestHandover(change: Change, name: string): CommandResult {
   const { grant } = leaseOf(change.state, name);
   if (grant === undefined) return { kind: "leaseNotHeld", term: 0 };
   ask(change, grant);
   return { kind: "leaseDone", term: grant.term };
 }
 
-export function leaseDue(change: Change, { what, name, term }: LeaseDue): void {
+function leaseDue(change: Change, { what, name, term }: LeaseDue): void {
   const lease = leaseOf(change.state, name);
   const { grant } = lease;
   if (what === "grant") {
@@ -176,7 +199,7 @@ export function leaseDue(change: Change, { what, name, term }: LeaseDue): void {
 }
 
 /** Records a timer's progress. Clients cannot see it, so the lease does not count as changed. */
-export function markTimer({ state }: Change, { what, name, term, remainingMs }: TimerProgress): void {
+function markTimer({ state }: Change, { what, name, term, remainingMs }: TimerProgress): void {
   const lease = state.leases.get(name);
   if (lease?.term === term) state.leases.set(name, { ...lease, timer: { what, term, remainingMs } });
 }

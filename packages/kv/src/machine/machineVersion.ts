@@ -2,7 +2,7 @@
  * The version of the machine that the log is of: see the protocol's machineVersion.ts. It is part of the state, and
  * rises by an entry alone.
  */
-import { type Command, machineVersion, type VersionRaise, versionOfCommand } from "@quorate/client/protocol";
+import { type Command, type CommandOf, commandSpecs, machineVersion } from "@quorate/client/protocol";
 import type { Change } from "./change.ts";
 import type { StoreState } from "./storeState.ts";
 
@@ -21,7 +21,7 @@ export class NewerVersionError extends Error {
 }
 
 /** Throws `NewerVersionError`, and the state is as it was. In the term of the leader that has asked the members. */
-export function raiseVersion({ state, term }: Change, { office, version }: VersionRaise): void {
+export function raiseVersion({ state, term }: Change, { office, version }: CommandOf<"raiseVersion">): void {
   if (office === term) setVersion(state, Math.max(version, state.version));
 }
 
@@ -33,5 +33,5 @@ export function setVersion(state: StoreState, version: number): void {
 
 /** Members that do not know it may still be there, and call it malformed: so does everybody. */
 export function isTooNew({ version }: StoreState, { kind }: Command): boolean {
-  return versionOfCommand(kind) > version;
+  return commandSpecs[kind].since > version;
 }

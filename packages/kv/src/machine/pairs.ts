@@ -2,8 +2,9 @@
  * Puts and deletes, each under a condition and a fence. A write that changes a key raises the store's revision; a
  * write that was refused, or had nothing to delete, does not.
  */
-import type { Command, CommandResult, Condition, LeaseAt } from "@quorate/client/protocol";
-import type { Change } from "./change.ts";
+
+import type { Command, CommandResult, Condition, kvCommands, LeaseAt } from "@quorate/client/protocol";
+import type { Change, Handlers } from "./change.ts";
 import { holdsLease, termInForce } from "./leaseReads.ts";
 import { quotaRefusal } from "./storeLimits.ts";
 import type { StoreState } from "./storeState.ts";
@@ -12,7 +13,12 @@ import { attachmentRefusal, growthOf, removePair, type Write, writePair } from "
 type Put = Extract<Command, { kind: "put" }>;
 type Delete = Extract<Command, { kind: "delete" }>;
 
-export function putPair(change: Change, command: Put): CommandResult {
+export const kvHandlers: Handlers<keyof typeof kvCommands> = {
+  put: putPair,
+  delete: deletePair,
+};
+
+function putPair(change: Change, command: Put): CommandResult {
   const { state, sender } = change;
   const { key, value, format, condition, fence, attached = false } = command;
   if (attached && sender === undefined) return noSession;
@@ -26,7 +32,7 @@ export function putPair(change: Change, command: Put): CommandResult {
   return refusal ?? { kind: "put", revision: writePair(change, write) };
 }
 
-export function deletePair(change: Change, { key, condition, fence }: Delete): CommandResult {
+function deletePair(change: Change, { key, condition, fence }: Delete): CommandResult {
   const { state } = change;
   const refusal = refusalOf(state, condition, fence, state.pairs.modRevisionOf(key));
   if (refusal !== undefined) return refusal;

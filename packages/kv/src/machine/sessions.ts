@@ -8,30 +8,40 @@
  * At a session's end its attached keys, its leases and its places in queues go, in one revision; of several that end in
  * one entry, all go before anything is granted.
  */
+
+import type { sessionCommands } from "@quorate/client/protocol";
 import {
-  type Command,
+  type CommandOf,
   type CommandResult,
   emptySessionTtlMs,
   type GrantEnd,
-  type LeaderCommand,
   maxSessions,
   type SessionAt,
 } from "@quorate/client/protocol";
-import type { Change } from "./change.ts";
+import type { Change, Handlers } from "./change.ts";
 import { dropAll } from "./leaseQueues.ts";
 import type { Acquisition } from "./leaseState.ts";
 import { sessionToChange } from "./sessionToChange.ts";
 import { createSession, type SessionState, type StoreState } from "./storeState.ts";
 import { removePair } from "./writes.ts";
 
-type Expire = Extract<Command, { kind: "expireSession" }>;
-type Expiries = Extract<LeaderCommand, { kind: "expireSessions" }>;
-type IdleMarks = Extract<LeaderCommand, { kind: "markSilence" }>;
+type Expire = CommandOf<"expireSession">;
+type Expiries = CommandOf<"expireSessions">;
+type IdleMarks = CommandOf<"markSilence">;
 
 const nothing: CommandResult = { kind: "nothing" };
 
+export const sessionHandlers: Handlers<keyof typeof sessionCommands> = {
+  openSession: (change, { ttlMs }) => openSession(change, ttlMs),
+  closeSession: (change, { session }) => closeSession(change, session),
+  expireSession,
+  expireSessions,
+  markSilence,
+  renewSessions: (change, { sessions }) => renewSessions(change, sessions),
+};
+
 /** The session's id is its entry's index: unique in the log, so never used twice. */
-export function openSession({ state, index }: Change, ttlMs: number): CommandResult {
+function openSession({ state, index }: Change, ttlMs: number): CommandResult {
   if (state.sessions.size >= maxSessions) {
     const reason = `The store has ${maxSessions} sessions, its limit. Close some, or wait until some have ended.`;
     return { kind: "refused", reason };
@@ -44,7 +54,7 @@ export function openSession({ state, index }: Change, ttlMs: number): CommandRes
  * By its own process, which knows that its leases are over. Anybody else may close only a session that holds none and
  * waits for none: its process would go on believing in them.
  */
-export function closeSession(change: Change, session: number): CommandResult {
+function closeSession(change: Change, session: number): CommandResult {
   const found = change.state.sessions.get(session);
   if (found === undefined) return { kind: "sessionClosed", existed: false };
   if (change.sender?.session !== session && found.acquisitions.size > 0) {
@@ -57,14 +67,14 @@ export function closeSession(change: Change, session: number): CommandResult {
   return { kind: "sessionClosed", existed: true };
 }
 
-export function expireSession(change: Change, { session, term }: Expire): CommandResult {
+function expireSession(change: Change, { session, term }: Expire): CommandResult {
   if (term !== change.term) return nothing;
   const existed = change.state.sessions.has(session);
   endSessions(change, [session], "expired");
   return { kind: "sessionClosed", existed };
 }
 
-export function expireSessions(change: Change, { office, sessions }: Expiries): void {
+function expireSessions(change: Change, { office, sessions }: Expiries): void {
   if (office !== change.term) return;
   const silent = sessions.filter((one) => isUpToDate(change.state, one));
   endSessions(
@@ -84,7 +94,7 @@ export function effectiveTtlMs({ ttlMs, acquisitions, keys }: SessionState): num
   return emptySessionTtlMs;
 }
 
-export function markSilence({ state, term }: Change, { office, sessions }: IdleMarks): void {
+function markSilence({ state, term }: Change, { office, sessions }: IdleMarks): void {
   if (office !== term) return;
   for (const one of sessions) {
     const session = sessionToChange(state, one.session);
@@ -93,7 +103,7 @@ export function markSilence({ state, term }: Change, { office, sessions }: IdleM
   }
 }
 
-export function renewSessions({ state }: Change, sessions: readonly number[]): void {
+function renewSessions({ state }: Change, sessions: readonly number[]): void {
   for (const id of sessions) {
     const session = sessionToChange(state, id);
     if (session === undefined) continue;

@@ -3,8 +3,8 @@
  * are all answers.
  */
 import {
-  type Command,
   type CommandResult,
+  commandSpecs,
   decodeProposal,
   encodeProposal,
   type LeaseRequest,
@@ -63,21 +63,6 @@ export interface HandlerFacts {
 }
 
 export type Respond = (body: ResponseBody) => void;
-
-/** What the leader's timers say. */
-const leadersOnly: ReadonlySet<Command["kind"]> = new Set([
-  "expireSession",
-  "expireSessions",
-  "markSilence",
-  "renewSessions",
-  "leasesDue",
-  "endGrace",
-  "markTimers",
-  "markGrace",
-  "raiseVersion",
-  "compareStates",
-  "bumpRevision",
-]);
 
 /** How one request is scheduled and answered. */
 export interface RequestContext {
@@ -259,9 +244,9 @@ export class RequestHandler {
   /** What depends on this node's own options is checked here: the machine, the same everywhere, may not know them. */
   #problemOf(proposal: Uint8Array): string | undefined {
     const kind = peekCommandKind(proposal);
-    if (kind !== undefined && leadersOnly.has(kind)) {
-      return "Only a leader lets time run out; close the session, or release the lease, instead.";
-    }
+    if (kind === undefined) return "The command is malformed: its header cannot be read.";
+    if (commandSpecs[kind].proposer !== "client")
+      return `Clients cannot submit the internal command ${kind}.`;
     if (kind !== "openSession") return undefined;
     const decoded = decodeProposal(proposal);
     if (decoded.kind === "malformed") return decoded.reason;

@@ -5,11 +5,18 @@
  * decided before anything changes: it happens whole, in one revision, or not at all. The rules here read the command
  * alone; the client and every node apply the same ones.
  */
-import type { ByteString, Format } from "./commands.ts";
-import { leaseAtProblem } from "./leaseCommandCodec.ts";
-import type { LeaseAt } from "./leaseCommands.ts";
-import { isKey, maxKeyBytes, maxListLimit, maxTransactionOps, maxValueBytes } from "./limits.ts";
-import type { KeyRange, StoredPair } from "./requests.ts";
+import type { ByteReader, ByteSink } from "../byteStreams.ts";
+import {
+  isKey,
+  maxKeyBytes,
+  maxListLimit,
+  maxRangeBoundBytes,
+  maxTransactionOps,
+  maxValueBytes,
+} from "../limits.ts";
+import type { ByteString, Format, KeyRange, LeaseAt, StoredPair } from "../types.ts";
+import { unreachable } from "../unreachable.ts";
+import { command, leaseRef, readList, valueFormat } from "./field.ts";
 
 export type CompareOperator = "=" | "!=" | "<" | ">";
 
@@ -84,7 +91,7 @@ export function transactionProblem({ compares, onSuccess, onFailure }: Transacti
 }
 
 function compareProblem(compare: Compare): string | undefined {
-  if (compare.kind === "holds") return leaseAtProblem(compare.lease);
+  if (compare.kind === "holds") return leaseRef.validate(compare.lease, "lease");
   if (!isKey(compare.key)) return `a compare's key is not 1 to ${maxKeyBytes} bytes`;
   if (compare.kind === "value") {
     return compare.value.length > maxValueBytes
@@ -135,3 +142,129 @@ function isAnyWrittenTwice(ops: readonly TransactionOp[]): boolean {
     return before !== undefined && (before.to === "" || from < before.to);
   });
 }
+
+/** All by their numbers on disk: only ever add at the end. */
+const compareKinds = ["version", "createRevision", "modRevision", "session", "value", "holds"] as const;
+const operators: readonly CompareOperator[] = ["=", "!=", "<", ">"];
+const opKinds = ["put", "delete", "deleteRange", "get", "list", "attachedPut"] as const;
+
+/** What a list takes with it in one byte. */
+const reverseBit = 1;
+const keysOnlyBit = 2;
+
+function writeTransaction(sink: ByteSink, { compares, onSuccess, onFailure }: Transaction): void {
+  sink.varint(compares.length);
+  for (const compare of compares) writeCompare(sink, compare);
+  for (const ops of [onSuccess, onFailure]) {
+    sink.varint(ops.length);
+    for (const op of ops) writeOp(sink, op);
+  }
+}
+
+function readTransaction(reader: ByteReader): Transaction {
+  return {
+    kind: "transaction",
+    compares: readList(reader, "compares", maxTransactionOps, readCompare),
+    onSuccess: readList(reader, "operations", maxTransactionOps, readOp),
+    onFailure: readList(reader, "operations", maxTransactionOps, readOp),
+  };
+}
+
+function writeCompare(sink: ByteSink, compare: Compare): void {
+  sink.byte(compareKinds.indexOf(compare.kind));
+  if (compare.kind === "holds") {
+    leaseRef.write(sink, compare.lease);
+    return;
+  }
+  sink.byte(operators.indexOf(compare.operator));
+  sink.byteString(compare.key);
+  if (compare.kind === "value") sink.run(compare.value);
+  else sink.varint(compare.number);
+}
+
+function readCompare(reader: ByteReader): Compare {
+  const kind = compareKinds[reader.byte("compare")];
+  if (kind === undefined) reader.fail("its compare is unknown");
+  if (kind === "holds") return { kind, lease: leaseRef.read(reader, "lease") };
+  const operator = operators[reader.byte("operator")];
+  if (operator === undefined) reader.fail("its operator is unknown");
+  const key = reader.byteString("key", maxKeyBytes);
+  const known = { key, operator: operator ?? "=" } as const;
+  if (kind === "value") return { kind, ...known, value: reader.run("value", maxValueBytes) };
+  return { kind: kind ?? "version", ...known, number: reader.varint("number") };
+}
+
+function writeOp(sink: ByteSink, op: TransactionOp): void {
+  sink.byte(opKinds.indexOf(op.kind === "put" && op.attached === true ? "attachedPut" : op.kind));
+  switch (op.kind) {
+    case "put":
+      valueFormat.write(sink, op.format);
+      sink.byteString(op.key);
+      sink.run(op.value);
+      return;
+    case "delete":
+    case "get":
+      sink.byteString(op.key);
+      return;
+    case "deleteRange":
+      writeRange(sink, op.range);
+      return;
+    case "list":
+      sink.byte((op.reverse ? reverseBit : 0) | (op.keysOnly ? keysOnlyBit : 0));
+      writeRange(sink, op.range);
+      sink.varint(op.limit);
+      return;
+    default:
+      unreachable(op);
+  }
+}
+
+function readOp(reader: ByteReader): TransactionOp {
+  const kind = opKinds[reader.byte("operation")];
+  switch (kind) {
+    case undefined:
+      reader.fail("its operation is unknown");
+      return { kind: "get", key: "" };
+    case "put":
+    case "attachedPut": {
+      const format = valueFormat.read(reader, "format");
+      const key = reader.byteString("key", maxKeyBytes);
+      const value = reader.view("value", maxValueBytes);
+      const attached = kind === "attachedPut" ? ({ attached: true } as const) : {};
+      return { kind: "put", format, key, value, ...attached };
+    }
+    case "delete":
+    case "get":
+      return { kind, key: reader.byteString("key", maxKeyBytes) };
+    case "deleteRange":
+      return { kind, range: readRange(reader) };
+    case "list": {
+      const flags = reader.byte("flags");
+      if (flags > (reverseBit | keysOnlyBit)) reader.fail("its flags are unknown");
+      const [reverse, keysOnly] = [(flags & reverseBit) !== 0, (flags & keysOnlyBit) !== 0];
+      return { kind, range: readRange(reader), limit: reader.varint("limit"), reverse, keysOnly };
+    }
+    default:
+      return unreachable(kind);
+  }
+}
+
+function writeRange(sink: ByteSink, { from, to }: KeyRange): void {
+  sink.byteString(from);
+  sink.byteString(to);
+}
+
+function readRange(reader: ByteReader): KeyRange {
+  const from = reader.byteString("range", maxRangeBoundBytes);
+  return { from, to: reader.byteString("range", maxRangeBoundBytes) };
+}
+
+export const txnCommands = {
+  /** Encoded as three lists. Each list is a count followed by its items. */
+  transaction: command({
+    opcode: 18,
+    since: 1,
+    proposer: "client",
+    codec: { write: writeTransaction, read: readTransaction, validate: transactionProblem },
+  }),
+};

@@ -1,0 +1,118 @@
+/** Commands that write a single key. */
+
+import { maxKeyBytes, maxValueBytes } from "../limits.ts";
+import type { ByteString, Format, LeaseAt } from "../types.ts";
+import {
+  byteArray,
+  byteString,
+  command,
+  type Field,
+  leaseRef,
+  nonNegative,
+  oneOf,
+  struct,
+  valueFormat,
+} from "./field.ts";
+
+/** What must be true of the key for the command to take effect. */
+export type Condition =
+  | { readonly kind: "none" }
+  | { readonly kind: "absent" }
+  | { readonly kind: "revision"; readonly revision: number };
+
+export interface KeyWrite {
+  readonly key: ByteString;
+  readonly condition: Condition;
+  /** The write takes effect only while this grant is in force. */
+  readonly fence?: LeaseAt;
+}
+
+export interface Put extends KeyWrite {
+  readonly value: Uint8Array;
+  readonly format: Format;
+  /** The key is deleted when the session that sent the command ends. */
+  readonly attached?: true;
+}
+
+const keyField = byteString(1, maxKeyBytes);
+const valueField = byteArray(maxValueBytes);
+const conditionKind = oneOf(["none", "absent", "revision"] as const);
+
+const conditionField: Field<Condition> = {
+  write(sink, condition) {
+    conditionKind.write(sink, condition.kind);
+    if (condition.kind === "revision") sink.varint(condition.revision);
+  },
+  read(reader, name) {
+    const kind = conditionKind.read(reader, name);
+    return kind === "revision" ? { kind, revision: reader.varint("revision") } : { kind };
+  },
+  validate: (condition) =>
+    condition.kind === "revision" ? nonNegative.validate(condition.revision, "revision") : undefined,
+};
+
+const plainDelete: Field<KeyWrite> = struct({ condition: conditionField, key: keyField });
+const fencedDelete: Field<KeyWrite> = struct({ fence: leaseRef, condition: conditionField, key: keyField });
+
+/** Written by hand because it is the hot path. The value is not copied here, because the store copies it. */
+const plainPut: Field<Put> = {
+  write(sink, put) {
+    valueFormat.write(sink, put.format);
+    conditionField.write(sink, put.condition);
+    sink.byteString(put.key);
+    sink.run(put.value);
+  },
+  read: (reader) => ({
+    format: valueFormat.read(reader, "format"),
+    condition: conditionField.read(reader, "condition"),
+    key: reader.byteString("key", maxKeyBytes),
+    value: reader.view("value", maxValueBytes),
+  }),
+  validate: (put) =>
+    valueField.validate(put.value, "value") ??
+    keyField.validate(put.key, "key") ??
+    conditionField.validate(put.condition, "condition"),
+};
+
+const attachedBit = 1;
+const fencedBit = 2;
+
+function guardFlags({ attached, fence }: Put): number {
+  return (attached === true ? attachedBit : 0) | (fence === undefined ? 0 : fencedBit);
+}
+
+const guardedPut: Field<Put> = {
+  write(sink, put) {
+    sink.byte(guardFlags(put));
+    if (put.fence !== undefined) leaseRef.write(sink, put.fence);
+    plainPut.write(sink, put);
+  },
+  read(reader, name) {
+    const flags = reader.byte("flags");
+    if (flags < 1 || flags > (attachedBit | fencedBit)) reader.fail("its flags are unknown");
+    return {
+      ...((flags & attachedBit) === 0 ? {} : { attached: true }),
+      ...((flags & fencedBit) === 0 ? {} : { fence: leaseRef.read(reader, "fence") }),
+      ...plainPut.read(reader, name),
+    };
+  },
+  validate: (put, name) =>
+    plainPut.validate(put, name) ?? (put.fence && leaseRef.validate(put.fence, "fence")),
+};
+
+export const kvCommands = {
+  put: command({
+    opcode: 0,
+    since: 1,
+    proposer: "client",
+    codec: plainPut,
+    extended: { opcode: 5, codec: guardedPut, isNeeded: (put: Put) => guardFlags(put) !== 0 },
+  }),
+  delete: command({
+    opcode: 1,
+    since: 1,
+    proposer: "client",
+    codec: plainDelete,
+    extended: { opcode: 6, codec: fencedDelete, isNeeded: ({ fence }: KeyWrite) => fence !== undefined },
+  }),
+};

@@ -1,0 +1,205 @@
+/** Commands that acquire, release and end leases. */
+
+import {
+  maxBreakAfterMs,
+  maxCandidateWordBytes,
+  maxHolderBytes,
+  maxLeaseDataBytes,
+  maxLockDelayMs,
+  maxNamesAtOnce,
+  maxPreference,
+  maxPriority,
+} from "../limits.ts";
+import type { ByteString, Format, LeaseAt } from "../types.ts";
+import {
+  byteArray,
+  byteString,
+  command,
+  type Field,
+  integer,
+  leaseNameField,
+  leaseRef,
+  listOf,
+  oneOf,
+  positive,
+  proposalTerm,
+  signedInteger,
+  struct,
+  valueFormat,
+} from "./field.ts";
+
+/** What a candidate for a lease says of itself. */
+export interface Candidacy {
+  /** Compared before the priority; higher ones come first. From 0. */
+  readonly preference: number;
+  /** For people, UTF-8; empty where it has none. */
+  readonly version: ByteString;
+  readonly zone: ByteString;
+}
+
+export const plainCandidacy: Candidacy = { preference: 0, version: "", zone: "" };
+
+/** It says nothing. */
+export function isPlainCandidacy({ preference, version, zone }: Candidacy): boolean {
+  return preference === 0 && version === "" && zone === "";
+}
+
+/** Which of the leader's timers has run out for a grant. */
+export type DueKind =
+  /** It was granted to a waiter, which has not claimed it in time. */
+  | "passOn"
+  /** The time that a break left to its holder is over: it is ending from now on. */
+  | "revoke"
+  /** It was ending, and its holder cannot believe in it any more. */
+  | "finish"
+  /** The delay after its unclean end is over. */
+  | "endDelay"
+  /** It waited for the end of the grace period, which is over. Of `boundedEntries`. */
+  | "grant";
+
+/** By their numbers on disk: only ever add at the end. */
+export const dueKinds: readonly DueKind[] = ["passOn", "revoke", "finish", "endDelay", "grant"];
+
+export interface LeaseDue extends LeaseAt {
+  readonly what: DueKind;
+}
+
+/** A running lease timer and the time that it has left. */
+export interface TimerProgress extends LeaseDue {
+  readonly remainingMs: number;
+}
+
+export interface Acquire {
+  readonly names: readonly ByteString[];
+  /** Joins the queue if the lease cannot be granted now. */
+  readonly wait: boolean;
+  /** Orders waiters of equal preference, highest first. Equal priorities are served in order of arrival. */
+  readonly priority: number;
+  /** Asks a lower-ranked holder to hand the lease over. */
+  readonly asksHandover: boolean;
+  /** Revokes the lease of a lower-ranked holder. */
+  readonly preempts?: true;
+  /** Must be omitted if it equals `plainCandidacy`. */
+  readonly candidate?: Candidacy;
+  /** A display name in UTF-8. */
+  readonly holder: ByteString;
+  readonly data: Uint8Array;
+  readonly format: Format;
+  /** How long the lease stays unavailable if it is lost instead of released. */
+  readonly lockDelayMs: number;
+}
+
+export interface LeaseUpdate {
+  readonly lease: LeaseAt;
+  readonly format: Format;
+  readonly data: Uint8Array;
+}
+
+const leaseData = byteArray(maxLeaseDataBytes);
+const dueFields = { what: oneOf(dueKinds), name: leaseNameField, term: positive };
+const candidacy = struct<Candidacy>({
+  preference: integer(0, maxPreference),
+  version: byteString(0, maxCandidateWordBytes),
+  zone: byteString(0, maxCandidateWordBytes),
+});
+const acquireFields = struct({
+  names: listOf(leaseNameField, maxNamesAtOnce),
+  priority: signedInteger(maxPriority),
+  holder: byteString(0, maxHolderBytes),
+  format: valueFormat,
+  data: leaseData,
+  lockDelayMs: integer(0, maxLockDelayMs),
+});
+
+const waitBit = 1;
+const handoverBit = 2;
+const preemptBit = 4;
+const candidateBit = 8;
+
+/** One byte of flags, the required fields, and then the candidacy if there is one. */
+const acquireCodec: Field<Acquire> = {
+  write(sink, acquire) {
+    const { wait, asksHandover, preempts, candidate } = acquire;
+    sink.byte(
+      (wait ? waitBit : 0) |
+        (asksHandover ? handoverBit : 0) |
+        (preempts ? preemptBit : 0) |
+        (candidate === undefined ? 0 : candidateBit),
+    );
+    acquireFields.write(sink, acquire);
+    if (candidate !== undefined) candidacy.write(sink, candidate);
+  },
+  read(reader, name) {
+    const flags = reader.byte("flags");
+    if (flags > (waitBit | handoverBit | preemptBit | candidateBit)) reader.fail("its flags are unknown");
+    return {
+      wait: (flags & waitBit) !== 0,
+      asksHandover: (flags & handoverBit) !== 0,
+      ...acquireFields.read(reader, name),
+      ...((flags & preemptBit) === 0 ? {} : { preempts: true }),
+      ...((flags & candidateBit) === 0 ? {} : { candidate: candidacy.read(reader, "candidate") }),
+    };
+  },
+  validate(acquire, name) {
+    const { names, candidate } = acquire;
+    if (new Set(names).size < names.length) return "it names a lease twice";
+    if (candidate !== undefined && isPlainCandidacy(candidate)) return "an empty candidate must be omitted";
+    return acquireFields.validate(acquire, name) ?? (candidate && candidacy.validate(candidate, "candidate"));
+  },
+};
+
+export const leaseCommands = {
+  /** Acquires all of the names or none. The command's sequence number identifies the grant or the queue position. */
+  acquireLease: command({ opcode: 11, since: 1, proposer: "client", codec: acquireCodec }),
+  /** Undoes the session's acquire with this sequence number, even if that acquire has not arrived yet. */
+  cancelAcquire: command({ opcode: 12, since: 1, proposer: "client", fields: { sequence: positive } }),
+  /** Confirms a grant that the session received while it waited. The grant is in force from then on. */
+  claimLease: command({ opcode: 13, since: 1, proposer: "client", fields: { lease: leaseRef } }),
+  releaseLease: command({ opcode: 14, since: 1, proposer: "client", fields: { lease: leaseRef } }),
+  /** Reports that the holder's deadline passed, or that it saw a revocation. Its session stays open. */
+  loseLease: command({ opcode: 24, since: 3, proposer: "client", fields: { lease: leaseRef } }),
+  /** Replaces the data of a held lease. */
+  describeLease: command<LeaseUpdate>({
+    opcode: 15,
+    since: 1,
+    proposer: "client",
+    fields: { lease: leaseRef, format: valueFormat, data: leaseData },
+  }),
+  /** Revokes a lease. With `force`, the next waiter gets it immediately, possibly before the holder knows. */
+  breakLease: command({
+    opcode: 16,
+    since: 1,
+    proposer: "client",
+    fields: { force: oneOf([false, true]), afterMs: integer(0, maxBreakAfterMs), name: leaseNameField },
+  }),
+  /** Asks the holder to finish its work and release the lease. */
+  requestHandover: command({ opcode: 17, since: 1, proposer: "client", fields: { name: leaseNameField } }),
+  /** Reports lease timers that have expired on the leader. */
+  leasesDue: command({
+    opcode: 10,
+    since: 1,
+    proposer: "internal",
+    fields: { office: proposalTerm, due: listOf(struct<LeaseDue>(dueFields)) },
+  }),
+  /** Records the progress of lease timers, so that a later leader resumes them. */
+  markTimers: command({
+    opcode: 26,
+    since: 1,
+    proposer: "internal",
+    fields: {
+      office: proposalTerm,
+      timers: listOf(struct<TimerProgress>({ ...dueFields, remainingMs: positive })),
+    },
+  }),
+  /** Records how much of the grace period is left. */
+  markGrace: command({
+    opcode: 27,
+    since: 1,
+    proposer: "internal",
+    fields: { office: proposalTerm, remainingMs: positive },
+  }),
+  /** Ends the grace period after a restore, once every lease of the old cluster has expired. */
+  endGrace: command({ opcode: 21, since: 2, proposer: "internal", fields: { office: proposalTerm } }),
+  /** Ends the grace period early. The administrator asserts that no client holds a lease of the old cluster. */
+  grantAtOnce: command({ opcode: 23, since: 2, proposer: "client", fields: {} }),
+};

@@ -1,0 +1,61 @@
+/** Commands that open, renew and end sessions. */
+
+import { isSessionTtl, maxSessionTtlMs, ttlFromWire, ttlToWire } from "../limits.ts";
+import { command, type Field, listOf, nonNegative, positive, proposalTerm, struct } from "./field.ts";
+
+/** Answers of a session kept at most; a sequence this far above `ackedBelow` is refused. */
+export const sessionWindow = 1_024;
+
+/** A session, and how many of its renewals were logged when that was written: a later one makes it out of date. */
+export interface SessionAt {
+  readonly session: number;
+  readonly renewals: number;
+}
+
+/** How long leaders have observed a session to be idle, in total, since its last confirmed renewal. */
+export interface IdleSession extends SessionAt {
+  readonly silentMs: number;
+}
+
+const timeToLive: Field<number> = {
+  write: (sink, ttlMs) => sink.varint(ttlToWire(ttlMs)),
+  read: (reader, name) => ttlFromWire(reader.varint(name)),
+  validate: (ttlMs) =>
+    isSessionTtl(ttlMs) ? undefined : `its time to live is not from 1 to ${maxSessionTtlMs} milliseconds`,
+};
+const sessionRef = struct<SessionAt>({ session: positive, renewals: nonNegative });
+const idleSession = struct<IdleSession>({ session: positive, renewals: nonNegative, silentMs: positive });
+
+export const sessionCommands = {
+  /** The session id is the index of the entry. If `ttlMs` is Infinity, the session never expires. */
+  openSession: command({ opcode: 2, since: 1, proposer: "client", fields: { ttlMs: timeToLive } }),
+  closeSession: command({ opcode: 3, since: 1, proposer: "client", fields: { session: positive } }),
+  /** Expires a session regardless of its renewals. A restore uses it for the sessions of the old cluster. */
+  expireSession: command({
+    opcode: 4,
+    since: 1,
+    proposer: "internal",
+    fields: { session: positive, term: proposalTerm },
+  }),
+  /** Expires each session unless a later renewal is in the log. */
+  expireSessions: command({
+    opcode: 7,
+    since: 1,
+    proposer: "internal",
+    fields: { office: proposalTerm, sessions: listOf(sessionRef) },
+  }),
+  /** Records idle time, so that a later leader does not wait for it again. */
+  markSilence: command({
+    opcode: 8,
+    since: 1,
+    proposer: "internal",
+    fields: { office: proposalTerm, sessions: listOf(idleSession) },
+  }),
+  /** Clears the recorded idle time of the sessions. */
+  renewSessions: command({
+    opcode: 9,
+    since: 1,
+    proposer: "internal",
+    fields: { sessions: listOf(positive) },
+  }),
+};

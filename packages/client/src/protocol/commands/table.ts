@@ -1,0 +1,156 @@
+/**
+ * The command table, and the encoding of a proposal: encoding version, opcode, origin, then the command's fields.
+ *
+ * The client encodes a proposal once, and every node decodes it when it applies the entry. The encoding is canonical:
+ * each proposal has exactly one. An opcode never changes its meaning, because old entries stay in logs.
+ */
+import { ByteCounter, ByteReader, type ByteSink, ByteWriter } from "../byteStreams.ts";
+import { adminCommands } from "./admin.ts";
+import { type CommandSpec, type Field, nonNegative, positive } from "./field.ts";
+import { kvCommands } from "./kv.ts";
+import { leaseCommands } from "./lease.ts";
+import { sessionCommands } from "./session.ts";
+import { txnCommands } from "./txn.ts";
+
+export const commandSpecs = {
+  ...kvCommands,
+  ...txnCommands,
+  ...sessionCommands,
+  ...leaseCommands,
+  ...adminCommands,
+};
+
+export type CommandKind = keyof typeof commandSpecs;
+type FieldsOf<Kind extends CommandKind> = ReturnType<(typeof commandSpecs)[Kind]["codec"]["read"]>;
+export type CommandOf<Kind extends CommandKind> = {
+  [Each in Kind]: Readonly<{ kind: Each } & FieldsOf<Each>>;
+}[Kind];
+export type Command = CommandOf<CommandKind>;
+
+/**
+ * The newest state machine version that this release supports.
+ *
+ * A node treats an unknown opcode as malformed, so its store would diverge from nodes that run the command. The
+ * replicated state therefore has a version, which the leader raises once every member supports it. No node proposes or
+ * runs a command whose `since` is above that version.
+ */
+export const machineVersion: number = 3;
+
+/**
+ * From this version on the end of a grace period grants nothing by itself, but lets the leader grant in portions; a
+ * session has no more than so many keys attached, since they go in one entry; and what a transaction reads is counted
+ * with its keys.
+ */
+export const boundedEntries = 3;
+
+/** Who sent a command. A command with a session is executed once, however often it arrives. */
+export type Origin =
+  | { readonly kind: "anonymous" }
+  | {
+      readonly kind: "session";
+      readonly session: number;
+      /** From 1, one more for each command of the session. */
+      readonly sequence: number;
+      /** The client has the answers of every sequence below this one; the server may forget them. */
+      readonly ackedBelow: number;
+    };
+
+export interface Proposal {
+  readonly origin: Origin;
+  readonly command: Command;
+}
+
+export interface Malformed {
+  readonly kind: "malformed";
+  readonly reason: string;
+}
+
+const encodingVersion = 1;
+const anonymous: Origin = { kind: "anonymous" };
+
+const byOpcode = new Map<number | undefined, { readonly kind: CommandKind; readonly codec: Field<object> }>();
+for (const kind of Object.keys(commandSpecs) as CommandKind[]) {
+  const { opcode, codec, extended }: CommandSpec<object> = commandSpecs[kind];
+  byOpcode.set(opcode, { kind, codec });
+  if (extended !== undefined) byOpcode.set(extended.opcode, { kind, codec: extended.codec });
+}
+
+/** Encodes a proposal. Throws a `RangeError` if a field is invalid, so callers validate user input first. */
+export function encodeProposal({ origin, command }: Proposal): Uint8Array {
+  const spec: CommandSpec<object> = commandSpecs[command.kind];
+  const { opcode, codec } = spec.extended?.isNeeded(command) ? spec.extended : spec;
+  const problem = codec.validate(command, command.kind) ?? originProblem(origin);
+  if (problem !== undefined) throw new RangeError(`A proposal cannot be encoded: ${problem}.`);
+  const counter = new ByteCounter();
+  writeOrigin(counter, origin);
+  codec.write(counter, command);
+  const writer = new ByteWriter(2 + counter.length);
+  writer.byte(encodingVersion);
+  writer.byte(opcode);
+  writeOrigin(writer, origin);
+  codec.write(writer, command);
+  return writer.bytes;
+}
+
+/** Decodes a proposal and never throws. The values of puts are views of `bytes`. Everything else is copied. */
+export function decodeProposal(
+  bytes: Uint8Array,
+): { readonly kind: "proposal"; readonly proposal: Proposal } | Malformed {
+  const reader = new ByteReader(bytes);
+  const version = reader.byte("version");
+  if (version !== encodingVersion) reader.fail(`its version is ${version}, not ${encodingVersion}`);
+  const row = byOpcode.get(reader.byte("command"));
+  const origin = readOrigin(reader);
+  if (row === undefined) return malformed(reader.problem ?? "its command is unknown");
+  const fields: { kind?: CommandKind } = row.codec.read(reader, row.kind);
+  reader.end();
+  const problem = reader.problem ?? row.codec.validate(fields, row.kind) ?? originProblem(origin);
+  if (problem !== undefined) return malformed(problem);
+  fields.kind = row.kind;
+  return { kind: "proposal", proposal: { origin, command: fields as Command } };
+}
+
+function malformed(problem: string): Malformed {
+  return { kind: "malformed", reason: `The command is malformed: ${problem}.` };
+}
+
+/** Returns the kind of an encoded proposal from its first two bytes. The rest may still be malformed. */
+export function peekCommandKind(bytes: Uint8Array): CommandKind | undefined {
+  return bytes[0] === encodingVersion ? byOpcode.get(bytes[1])?.kind : undefined;
+}
+
+/** Returns the first state machine version that runs an encoded proposal, or Infinity if its opcode is unknown. */
+export function versionOfProposal(bytes: Uint8Array): number {
+  const kind = peekCommandKind(bytes);
+  if (kind !== undefined) return commandSpecs[kind].since;
+  return bytes[0] === encodingVersion && bytes.length >= 2 ? Number.POSITIVE_INFINITY : 1;
+}
+
+function writeOrigin(sink: ByteSink, origin: Origin): void {
+  sink.byte(origin.kind === "anonymous" ? 0 : 1);
+  if (origin.kind === "anonymous") return;
+  sink.varint(origin.session);
+  sink.varint(origin.sequence);
+  sink.varint(origin.ackedBelow);
+}
+
+function readOrigin(reader: ByteReader): Origin {
+  const kind = reader.byte("origin");
+  if (kind === 0) return anonymous;
+  if (kind !== 1) reader.fail("its origin is unknown");
+  return {
+    kind: "session",
+    session: reader.varint("session"),
+    sequence: reader.varint("sequence"),
+    ackedBelow: reader.varint("acknowledged sequence"),
+  };
+}
+
+function originProblem(origin: Origin): string | undefined {
+  if (origin.kind === "anonymous") return undefined;
+  return (
+    nonNegative.validate(origin.ackedBelow, "acknowledged sequence") ??
+    positive.validate(origin.session, "session") ??
+    positive.validate(origin.sequence, "sequence")
+  );
+}
