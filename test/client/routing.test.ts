@@ -305,7 +305,7 @@ describe("a client", () => {
     await using cluster = nodes.connect();
     const error = await errorFrom(passing(nodes.clock, 6_000, cluster.kv.get("n")));
     expect(error.message).toMatch(/7-9/);
-    expect(error.message).toMatch(/1-3/);
+    expect(error.message).toMatch(/1-1/);
   });
 
   it("survives a node that answers nonsense", async () => {

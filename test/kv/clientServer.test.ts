@@ -57,7 +57,7 @@ describe("a hello", () => {
   it("of an unknown version is refused with both ranges", () => {
     const answer = server.accept(clientHello({ min: 7, max: 9 }));
     expect(answer).toMatchObject({ kind: "refuse", code: "VERSION" });
-    expect(answer.kind === "refuse" && answer.reason).toMatch(/7-9.*1-3/);
+    expect(answer.kind === "refuse" && answer.reason).toMatch(/7-9.*1-1/);
   });
 
   it("of somebody who is no client is refused", () => {

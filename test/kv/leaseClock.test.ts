@@ -199,7 +199,6 @@ describe("a crowd that waits for the end of the grace period", () => {
   beforeEach(() => {
     leaseClock.end();
     beginGrace(host.store, 20_000);
-    host.store.version = 3;
     leaseClock.begin(1);
     commit({ kind: "openSession", ttlMs: Number.POSITIVE_INFINITY });
     for (let n = 0; n < crowd; n += 1) {

@@ -28,6 +28,7 @@ beforeEach(() => {
 
 function endGrace(office: number = log.term): void {
   log.run({ kind: "endGrace", office });
+  log.run({ kind: "leasesDue", office, due: ["x", "y"].map((name) => ({ what: "grant", name, term: 1 })) });
 }
 
 function restoredFrom(state: StoreState): StoreState {
@@ -84,7 +85,7 @@ describe("in the grace period", () => {
     endGrace();
     expect(getLease(log.state, "x").state).toBe("granted");
     const digest = hashState(log.state);
-    endGrace();
+    log.run({ kind: "endGrace", office: log.term });
     expect(hashState(log.state)).toBe(digest);
   });
 
@@ -120,16 +121,15 @@ describe("in the grace period", () => {
   });
 });
 
-describe("from the version on that bounds what one entry does", () => {
+describe("after the grace period", () => {
   it("its end grants nothing by itself: the leader grants in portions, in the order of each queue", () => {
     a.acquire("x");
     b.acquire(["x", "y"]);
     due(log, "grant", "x", 1);
     expect(getLease(log.state, "x").state).toBe("delayed");
-    log.run({ kind: "raiseVersion", office: log.term, version: 3 });
     a.acquire("z");
     const before = log.state.revision;
-    endGrace();
+    log.run({ kind: "endGrace", office: log.term });
     expect(getLease(log.state, "x")).toMatchObject({ state: "free", session: 0, waiting: 2 });
     expect(log.state.revision).toBe(before);
     expect(b.acquire("x", { wait: false }).kind).toBe("leaseUnavailable");
@@ -145,7 +145,6 @@ describe("from the version on that bounds what one entry does", () => {
   });
 
   it("so does an administrator who grants at once", () => {
-    log.run({ kind: "raiseVersion", office: log.term, version: 3 });
     a.acquire("x");
     expect(log.run({ kind: "grantAtOnce" })).toEqual({ kind: "gracePeriod", forMs: graceMs });
     due(log, "grant", "x", 1);

@@ -88,7 +88,6 @@ describe("keys that go with a session", () => {
     fill();
     expect(a.run(attach("one more")).kind).toBe("put");
     log.run({ kind: "delete", key: "one more", condition: always });
-    log.run({ kind: "raiseVersion", office: log.term, version: 3 });
     const transaction = { kind: "transaction", compares: [], onFailure: [] } as const;
     const op = { kind: "put", key: "one more", value: new Uint8Array(1), format: "bytes" } as const;
     expect(a.run(attach("one more")).kind).toBe("refused");

@@ -18,8 +18,8 @@ export interface Log {
   openSession(ttlMs?: number): number;
 }
 
-export function createLog(): Log {
-  const state = createStore();
+export function createLog(supportedVersion?: number): Log {
+  const state = createStore(supportedVersion);
   const entries: AppliedEntry[] = [];
   const log: Log = {
     state,

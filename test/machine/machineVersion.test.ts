@@ -1,5 +1,6 @@
 /** The version of the machine: what may be run, who raises it, and what becomes of one that is not known. */
-import { type Command, machineVersion, versionOfProposal } from "@quorate/client/protocol";
+
+import { versionOfProposal } from "@quorate/client/protocol";
 import {
   applyEntry,
   hashState,
@@ -11,13 +12,14 @@ import {
 } from "@quorate/kv/machine";
 import { describe, expect, it } from "vitest";
 import { createLog, type Log, put } from "./log.ts";
+import { nextVersion, useNextVersion } from "./nextVersion.ts";
 
 function raise(log: Log, version: number, office: number = log.term): void {
   log.run({ kind: "raiseVersion", office, version });
 }
 
 function restoredFrom(state: StoreState): StoreState {
-  const restoration = restoreContent();
+  const restoration = restoreContent(nextVersion);
   for (const piece of writeContent(viewOf(state), 20)) restoration.add(piece);
   return restoration.finish();
 }
@@ -26,9 +28,11 @@ function tagsOf(state: StoreState): readonly (number | undefined)[] {
   return [...writeContent(viewOf(state))].slice(1).map((frame) => frame[0]);
 }
 
+useNextVersion();
+
 describe("a command of a later version than the state's", () => {
   it("is malformed, as for a release that does not know it, and changes nothing until an entry raises the version", () => {
-    const log = createLog();
+    const log = createLog(nextVersion);
     log.run(put("k", "v"));
     const digest = hashState(log.state);
     expect(log.run({ kind: "grantAtOnce" })).toEqual({
@@ -41,23 +45,18 @@ describe("a command of a later version than the state's", () => {
   });
 
   it("uses up no sequence of its session", () => {
-    const log = createLog();
+    const log = createLog(nextVersion);
     const session = log.openSession();
     const origin = { session, sequence: 1, ackedBelow: 1 };
     expect(log.runIn(origin, { kind: "grantAtOnce" }).kind).toBe("malformed");
     raise(log, 2);
     expect(log.runIn(origin, { kind: "grantAtOnce" }).kind).toBe("gracePeriod");
-    const next = { ...origin, sequence: 2 };
-    const lost: Command = { kind: "loseLease", lease: { name: "x", term: 1 } };
-    expect(log.runIn(next, lost).kind).toBe("malformed");
-    raise(log, 3);
-    expect(log.runIn(next, lost).kind).toBe("leaseNotHeld");
   });
 });
 
 describe("the version", () => {
   it("is raised by the leader of the term alone, and never lowered", () => {
-    const log = createLog();
+    const log = createLog(nextVersion);
     log.term = 2;
     raise(log, 2, 1);
     expect(log.state.version).toBe(1);
@@ -68,7 +67,7 @@ describe("the version", () => {
   });
 
   it("is in the digest and, from the second on, in snapshots, before everything else", () => {
-    const log = createLog();
+    const log = createLog(nextVersion);
     log.run(put("k", "v"));
     expect(tagsOf(log.state)).not.toContain(14);
     const before = hashState(log.state);
@@ -81,17 +80,17 @@ describe("the version", () => {
   });
 
   it("that this release does not know is refused with a sentence, in the log and in a snapshot, and nothing changes", () => {
-    const log = createLog();
+    const log = createLog(nextVersion);
     log.run(put("k", "v"));
     const digest = hashState(log.state);
-    expect(() => raise(log, machineVersion + 1)).toThrow(NewerVersionError);
-    expect(() => raise(log, machineVersion + 1)).toThrow(
-      `is of version ${machineVersion + 1} of the state machine, and this release knows none above ${machineVersion}`,
+    expect(() => raise(log, nextVersion + 1)).toThrow(NewerVersionError);
+    expect(() => raise(log, nextVersion + 1)).toThrow(
+      `is of version ${nextVersion + 1} of the state machine, and this release knows none above ${nextVersion}`,
     );
     expect(hashState(log.state)).toBe(digest);
     log.term = 2;
-    expect(() => raise(log, machineVersion + 1, 1)).not.toThrow();
-    log.state.version = machineVersion + 1;
+    expect(() => raise(log, nextVersion + 1, 1)).not.toThrow();
+    log.state.version = nextVersion + 1;
     expect(() => restoredFrom(log.state)).toThrow(NewerVersionError);
   });
 });
@@ -99,15 +98,15 @@ describe("the version", () => {
 describe("the version of an encoded command", () => {
   it("is told by its number alone; one that is not known is of a later release", () => {
     expect(versionOfProposal(Uint8Array.of(1, 0, 0))).toBe(1);
-    expect(versionOfProposal(Uint8Array.of(1, 21, 0, 2))).toBe(2);
+    expect(versionOfProposal(Uint8Array.of(1, 21, 0, 2))).toBe(1);
     expect(versionOfProposal(Uint8Array.of(1, 22, 0, 2, 2))).toBe(1);
     expect(versionOfProposal(Uint8Array.of(1, 23, 0))).toBe(2);
-    expect(versionOfProposal(Uint8Array.of(1, 24, 0))).toBe(3);
+    expect(versionOfProposal(Uint8Array.of(1, 24, 0))).toBe(1);
     expect(versionOfProposal(Uint8Array.of(1, 255, 0))).toBe(Number.POSITIVE_INFINITY);
     // What is no proposal at all is malformed for everybody.
     expect(versionOfProposal(Uint8Array.of(9, 24, 0))).toBe(1);
     expect(versionOfProposal(new Uint8Array(0))).toBe(1);
-    const log = createLog();
+    const log = createLog(nextVersion);
     const entry = { index: 1, term: 1, kind: "command", data: Uint8Array.of(1, 255, 0) };
     expect(applyEntry(log.state, entry).kind).toBe("malformed");
   });

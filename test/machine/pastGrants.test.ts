@@ -58,7 +58,6 @@ describe("the past of a lease", () => {
   });
 
   it("tells of one that its holder has lost and gives back, and of one that it loses since it was to end", () => {
-    log.run({ kind: "raiseVersion", office: log.term, version: 3 });
     a.acquire("x", { lockDelayMs: 1_000 });
     expect(lose(b, "x", 1)).toEqual({ kind: "leaseNotHeld", term: 1 });
     expect(lose(a, "x", 1)).toEqual({ kind: "leaseDone", term: 1 });

@@ -138,11 +138,9 @@ describe("many reads in one transaction", () => {
     return { kind: result.kind, bytes: answerBytes(result) };
   }
 
-  it("are bounded by what they answer, keys included, from the version on that bounds what one entry does", () => {
+  it("are bounded by what they answer, keys included", () => {
     const log = createLog();
     for (let n = 0; n < 10_000; n += 1) log.run(put(`${n}`.padStart(100, "k"), "v"));
-    expect(answerOf(log, 16).bytes).toBeGreaterThan(16 * 1_000_000);
-    log.run({ kind: "raiseVersion", office: log.term, version: 3 });
     const most = answerOf(log, 3);
     expect(most.kind).toBe("transacted");
     expect(most.bytes).toBeGreaterThan(2_000_000);

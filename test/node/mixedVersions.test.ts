@@ -1,7 +1,4 @@
-/**
- * A rolling upgrade: nodes of three versions of the protocol in one cluster. Each is sent only what it knows, and what
- * it missed for that reach it once it was upgraded.
- */
+/** Nodes with different ranges of peer protocol versions negotiate a common one during a rolling upgrade. */
 import type { LogStore } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { memoryNetwork, peerVersions } from "@quorate/transport/links";
@@ -93,7 +90,7 @@ afterEach(async () => {
 it("writes go on while each node in turn is stopped and comes back as a newer version", async () => {
   const written: string[] = [];
   for (const name of names) await upgrades.start(name, 1);
-  for (const max of [2, peerVersions.max]) {
+  for (const max of [peerVersions.max + 1, peerVersions.max + 2]) {
     for (const name of names) {
       written.push(...(await upgrades.writeMany(`before ${name} speaks ${max}/`, 5)));
       await upgrades.stop(name);
@@ -102,24 +99,5 @@ it("writes go on while each node in turn is stopped and comes back as a newer ve
       await upgrades.allHave(written);
     }
   }
-  for (const { applied } of upgrades.nodes.values()) expect(applied).toEqual(written);
-});
-
-it("an old version is sent no snapshot: it stays behind, harms nobody, and gets it after its upgrade", async () => {
-  await upgrades.start("a", peerVersions.max);
-  await upgrades.start("b", peerVersions.max);
-  await upgrades.start("c", 1);
-  const written = await upgrades.writeMany("together/", 5);
-  await upgrades.allHave(written);
-  await upgrades.stop("c");
-  written.push(...(await upgrades.writeMany("without c/", 100)));
-  await upgrades.start("c", 1);
-  await until("c follows again", () => upgrades.nodes.get("c")?.node.status().leader);
-  written.push(...(await upgrades.writeMany("c is too old/", 200)));
-  expect(upgrades.nodes.get("c")?.applied.length).toBeLessThanOrEqual(5);
-  expect(upgrades.nodes.get("c")?.node.status().complaints).toEqual([]);
-  await upgrades.stop("c");
-  await upgrades.start("c", peerVersions.max);
-  await upgrades.allHave(written);
   for (const { applied } of upgrades.nodes.values()) expect(applied).toEqual(written);
 });

@@ -1,18 +1,16 @@
-/**
- * A cluster that is upgraded one node at a time, in virtual time: the shipped nodes, of which some own up to knowing
- * the first version of the state machine alone and show none in their hellos, as releases before versions do. No
- * command of a later version reaches them, and once the cluster is of one, they do not come in again.
- */
+/** Upgrades a cluster to a test-only state machine version, one node at a time, in virtual time. */
+
 import type { Cluster } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
-import { type Command, encodeProposal, machineVersion, peekCommandKind } from "@quorate/client/protocol";
+import { type Command, encodeProposal, peekCommandKind } from "@quorate/client/protocol";
 import { type AssembledNode, assembleNode } from "@quorate/kv/internal";
 import { hashState } from "@quorate/kv/machine";
-import { type Hello, type Network, type NodeId, type QuorateError, silentLogger } from "@quorate/raft";
+import { type NodeId, type QuorateError, silentLogger } from "@quorate/raft";
 import type { World } from "@quorate/sim";
 import * as sim from "@quorate/sim";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
+import { nextVersion, useNextVersion } from "../machine/nextVersion.ts";
 import { outcomeIn } from "./outcome.ts";
 
 const founders = ["a", "b", "c"];
@@ -28,7 +26,7 @@ interface Running {
 }
 
 interface StartOptions {
-  /** A release that knows no versions. */
+  /** Supports only version 1. */
   readonly isOld?: boolean;
   /** Asks those to be taken in. */
   readonly via?: readonly string[];
@@ -37,24 +35,21 @@ interface StartOptions {
 class Fleet {
   readonly running = new Map<string, Running>();
   readonly client: Cluster;
-  /** Of a release that knows of no versions. */
-  readonly oldClient: Cluster;
   readonly #simulation: sim.Simulation;
   readonly #directories = new Map<string, ReturnType<typeof newDirectory>>();
   #starts = 0;
 
   constructor(seed: number) {
     this.#simulation = simulation(seed);
-    this.client = this.#connect("client", (network) => network);
-    this.oldClient = this.#connect("old client", withoutVersions);
+    this.client = this.#connect("client");
   }
 
-  #connect(name: string, over: (network: Network) => Network): Cluster {
+  #connect(name: string): Cluster {
     const { world } = this.#simulation;
     const process = world.process(name);
     return createCluster(
       {
-        network: over(world.network.portOf(process, name)),
+        network: world.network.portOf(process, name),
         clock: process.clock,
         random: world.chance(name),
         logger: silentLogger,
@@ -104,7 +99,7 @@ class Fleet {
     const starting = assembleNode(
       {
         log: await openLog({ ...directory, nodeId: name as NodeId, random }),
-        network: isOld ? withoutVersions(network) : network,
+        network,
         clock: process.clock,
         random,
         logger: silentLogger,
@@ -132,7 +127,7 @@ class Fleet {
         raft: { heartbeatMs: 50, electionTimeoutMinMs: 150, electionTimeoutMaxMs: 300 },
         client: { requestTimeoutMs: 2_000, sessionTtlMs: 5_000, session: false },
         pid: this.#starts,
-        ...(isOld ? { machineVersion: 1 } : {}),
+        machineVersion: isOld ? 1 : nextVersion,
       },
     );
     const running: Running = {
@@ -208,26 +203,14 @@ function newDirectory(): {
   };
 }
 
-/** The hellos of a release that knows of no versions of the machine. */
-function withoutVersions(network: Network): Network {
-  const stripped = ({ machine: _, ...hello }: Hello): Hello => hello;
-  return {
-    dial: (address, hello, options) => network.dial(address, stripped(hello), options),
-    listen: (address, accept) =>
-      network.listen(address, (hello) => {
-        const answer = accept(hello);
-        return answer.kind === "accept" ? { ...answer, hello: stripped(answer.hello) } : answer;
-      }),
-  };
-}
-
 const newKinds: readonly (Command["kind"] | undefined)[] = [
   "raiseVersion",
   "grantAtOnce",
-  "endGrace",
-  "loseLease",
+
   undefined,
 ];
+
+useNextVersion();
 
 describe("a rolling upgrade", () => {
   it("lets no command of a new version into the log while an old member is there, and all of them afterwards", async () => {
@@ -250,7 +233,7 @@ describe("a rolling upgrade", () => {
         await fleet.start(name);
       }
       await fleet.until("the version is raised", () =>
-        fleet.versions.every((version) => version === machineVersion),
+        fleet.versions.every((version) => version === nextVersion),
       );
       expect(await fleet.outcome(fleet.client.lease.grantAtOnce())).toBe(false);
       await fleet.settled();
@@ -278,7 +261,7 @@ describe("a rolling upgrade", () => {
     );
     await fleet.outcome(fleet.client.members.remove("c"));
     await fleet.until("the version is raised", () =>
-      ["a", "b"].every((name) => fleet.running.get(name)?.node.host.store.version === machineVersion),
+      ["a", "b"].every((name) => fleet.running.get(name)?.node.host.store.version === nextVersion),
     );
     expect(await fleet.outcome(fleet.client.lease.grantAtOnce())).toBe(false);
     expect(c?.kinds.filter((kind) => newKinds.includes(kind))).toEqual([]);
@@ -300,33 +283,6 @@ describe("a rolling upgrade", () => {
     expect((await fleet.outcome(fleet.client.members.list())).members).toHaveLength(2);
   });
 
-  it("lets a holder give back what it lost as releases before did, and as lost afterwards, which an old client is not told", async () => {
-    const fleet = new Fleet(7);
-    await Promise.all(founders.map((name) => fleet.start(name, { isOld: name === "c" })));
-    await fleet.lead("a");
-    const lose = async (): Promise<void> => {
-      // Between two renewals of its session.
-      const lease = await fleet.outcome(fleet.client.lease.acquire("x", { renewDeadlineMs: 300 }));
-      await fleet.until("it is lost", () => lease.status === "lost");
-      await fleet.outcome((await fleet.outcome(fleet.client.lease.acquire("x"))).release());
-    };
-    const ends = async (client: Cluster): Promise<readonly unknown[]> =>
-      (await fleet.outcome(client.lease.history("x"))).map(({ end }) => end);
-    await lose();
-    expect(await ends(fleet.client)).toEqual(["released", "released"]);
-    for (const { kinds } of fleet.running.values()) expect(kinds).not.toContain("loseLease");
-    await fleet.stop("c");
-    await fleet.start("c");
-    await fleet.until("the version is raised", () =>
-      fleet.versions.every((version) => version === machineVersion),
-    );
-    await lose();
-    expect(await ends(fleet.client)).toEqual(["released", "released", "lost", "released"]);
-    expect(await ends(fleet.oldClient)).toEqual(["released", "released", "released", "released"]);
-    await fleet.settled();
-    expect(fleet.hashes.size).toBe(1);
-  });
-
   it("waits for a member that was not heard of yet", async () => {
     const fleet = new Fleet(5);
     await Promise.all(founders.map((name) => fleet.start(name, { isOld: true })));
@@ -342,7 +298,7 @@ describe("a rolling upgrade", () => {
     expect(fleet.versions).toEqual([1, 1]);
     await fleet.start("c");
     await fleet.until("the version is raised", () =>
-      fleet.versions.every((version) => version === machineVersion),
+      fleet.versions.every((version) => version === nextVersion),
     );
   });
 
@@ -354,12 +310,12 @@ describe("a rolling upgrade", () => {
     const office = leader?.node.raft.status().term ?? 0;
     const later = encodeProposal({
       origin: { kind: "anonymous" },
-      command: { kind: "raiseVersion", office, version: machineVersion + 1 },
+      command: { kind: "raiseVersion", office, version: nextVersion + 1 },
     });
     leader?.node.raft.propose(later).catch(() => {});
     const refusal = {
       code: "NEWER_VERSION",
-      message: expect.stringContaining(`is of version ${machineVersion + 1} of the state machine`),
+      message: expect.stringContaining(`is of version ${nextVersion + 1} of the state machine`),
     };
     // Whoever is left has no majority to tell it that the entry is committed.
     const haveStopped = (): Running[] =>

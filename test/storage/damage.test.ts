@@ -303,7 +303,7 @@ describe("A data directory that is not the right one", () => {
     writeFileSync(path, witness);
     const before = fingerprint(directory);
     await expect(open(directory)).rejects.toMatchObject({ code: "WRONG_DIRECTORY" });
-    await expect(open(directory)).rejects.toThrow(/format 9; this version reads up to format 2/);
+    await expect(open(directory)).rejects.toThrow(/format 9; this version reads up to format 1/);
     expect(fingerprint(directory)).toBe(before);
   });
 

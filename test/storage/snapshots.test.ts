@@ -218,7 +218,7 @@ describe("Compaction", () => {
     expect(await stored(batches)).toEqual([]);
   });
 
-  it("is written in format 2, and a log that never was compacted in format 1", async () => {
+  it("does not change the record format", async () => {
     const { store, batches } = await logOf(5);
     const record = async (): Promise<string> =>
       Buffer.from((await batches.get(Buffer.from("m/record")))!).toString();
@@ -226,6 +226,6 @@ describe("Compaction", () => {
     await snapshotOf(store, at(3), "newer");
     expect(await record()).toContain('{"format":1,');
     await store.compact(asIndex(2));
-    expect(await record()).toContain('{"format":2,');
+    expect(await record()).toContain('{"format":1,');
   });
 });

@@ -186,21 +186,10 @@ export class ClientSession implements Renewable {
     }
   }
 
-  /**
-   * Until it is executed, however long the cluster is away; or until the session is over. `older` in its place, where
-   * members of the cluster do not know it yet. Never rejects.
-   */
-  insist(command: Command, older: Command = command): Promise<void> {
+  /** Retries the command until it is executed or the session ends. Never rejects. */
+  insist(command: Command): Promise<void> {
     const isOver = (): boolean => this.hasEnded || this.#isClosing;
-    let known = command;
-    return this.#until(isOver, async (patience) => {
-      try {
-        await this.execute(known, patience);
-      } catch (error) {
-        if (error instanceof QuorateError && error.code === "UPGRADE_PENDING") known = older;
-        throw error;
-      }
-    });
+    return this.#until(isOver, (patience) => this.execute(command, patience));
   }
 
   /** Once it was done, or there is no need any more. */

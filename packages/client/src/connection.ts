@@ -7,15 +7,9 @@
  */
 import type { Cancel, Channel, Clock, Network } from "@quorate/raft";
 import { readResponses, requestBytes, requestFrames } from "./frames.ts";
-import { clientHello, judgeServer, versionOfRequest } from "./hello.ts";
+import { clientHello, judgeServer } from "./hello.ts";
 import type { Patience } from "./patience.ts";
-import {
-  type Failure,
-  maxRequestTimeoutMs,
-  type Request,
-  type RequestBody,
-  type ResponseBody,
-} from "./protocol/index.ts";
+import { maxRequestTimeoutMs, type Request, type RequestBody, type ResponseBody } from "./protocol/index.ts";
 
 export type Attempt =
   | { readonly kind: "answered"; readonly body: ResponseBody }
@@ -50,8 +44,7 @@ export interface Stream {
 export type OpenedStream =
   | { readonly kind: "open"; readonly credit: (consumedBytes: number) => void; readonly close: () => void }
   /** It never left this process. */
-  | { readonly kind: "unsent"; readonly reason: string }
-  | { readonly kind: "refused"; readonly failure: Failure };
+  | { readonly kind: "unsent"; readonly reason: string };
 
 interface Pending {
   readonly finish: (attempt: Attempt) => void;
@@ -74,8 +67,7 @@ export async function dialNode(
     timeoutMs: limits.dialTimeoutMs,
   });
   const judged = judgeServer(hello);
-  const version = typeof judged === "number" ? judged : 0;
-  const connection = new Connection(ports.clock, endpoint, channel, limits, version);
+  const connection = new Connection(ports.clock, endpoint, channel, limits);
   connection.clusterId = hello.cluster ?? "";
   if (typeof judged === "string") connection.close(`${endpoint} cannot be talked to: ${judged}`);
   return connection;
@@ -91,8 +83,6 @@ export class Connection {
   readonly #clock: Clock;
   readonly #channel: Channel;
   readonly #limits: ConnectionLimits;
-  /** Of the client protocol, as agreed with this node. */
-  readonly #version: number;
   readonly #pending: Map<number, Pending> = new Map();
   readonly #streams: Map<number, Stream> = new Map();
   readonly #closeListeners: Set<() => void> = new Set();
@@ -109,9 +99,8 @@ export class Connection {
   #probed = false;
   #cancelWatch: Cancel | undefined;
 
-  constructor(clock: Clock, endpoint: string, channel: Channel, limits: ConnectionLimits, version: number) {
+  constructor(clock: Clock, endpoint: string, channel: Channel, limits: ConnectionLimits) {
     this.endpoint = endpoint;
-    this.#version = version;
     this.#clock = clock;
     this.#channel = channel;
     this.#limits = limits;
@@ -150,12 +139,6 @@ export class Connection {
     if (this.#closedBecause !== undefined) {
       return Promise.resolve({ kind: "unsent", reason: this.#closedBecause });
     }
-    if (versionOfRequest(body) > this.#version) {
-      return Promise.resolve({
-        kind: "answered",
-        body: { kind: "failed", failure: unknownTo(this.endpoint) },
-      });
-    }
     const bytes = requestBytes(body);
     const { maxRequests, maxBufferedBytes } = this.#limits;
     const isFull =
@@ -173,7 +156,6 @@ export class Connection {
   /** A request that is answered by a stream of responses. */
   openStream(body: RequestBody, stream: Stream): OpenedStream {
     if (this.#closedBecause !== undefined) return { kind: "unsent", reason: this.#closedBecause };
-    if (versionOfRequest(body) > this.#version) return { kind: "refused", failure: unknownTo(this.endpoint) };
     const id = this.#nextId++;
     if (this.#pending.size + this.#streams.size === 0) this.#noteSignOfLife();
     this.#streams.set(id, stream);
@@ -340,10 +322,4 @@ export class Connection {
     this.#closeListeners.clear();
     for (const listener of listeners) listener();
   }
-}
-
-/** Told here, since a node that does not know the request closes the connection of whoever sends it. */
-function unknownTo(endpoint: string): Failure {
-  const message = `${endpoint} runs an older version, which does not know this request. Upgrade it first.`;
-  return { code: "REFUSED", message, retryable: false, outcome: "none", leaderEndpoint: "" };
 }

@@ -4,47 +4,13 @@
  */
 import type { Hello } from "@quorate/raft";
 import { formatVersions, type Negotiated, negotiate, type VersionRange } from "@quorate/transport/links";
-import { machineVersion, type RequestBody } from "./protocol/index.ts";
+import { machineVersion } from "./protocol/index.ts";
 
 /** The value of `role` in a client's hello. */
 export const clientRole = "client";
 
-/**
- * The versions of the client protocol that this build speaks. Version 2 added transfers of leadership and members,
- * version 3 leases, watches, reads of the past and snapshots.
- */
-export const clientVersions: VersionRange = { min: 1, max: 3 };
-
-const sinceVersion2: ReadonlySet<RequestBody["kind"]> = new Set([
-  "transfer",
-  "listMembers",
-  "changeMembers",
-  "joinCluster",
-]);
-
-const sinceVersion3: ReadonlySet<RequestBody["kind"]> = new Set([
-  "renew",
-  "renewAll",
-  "awaitSession",
-  "getLease",
-  "awaitLease",
-  "listLeases",
-  "leaseHistory",
-  "listSessions",
-  "listCandidates",
-  "watch",
-  "watchCredit",
-  "unwatch",
-  "takeSnapshot",
-  "snapshotPart",
-]);
-
-/** The first version that knows the request. */
-export function versionOfRequest(body: RequestBody): number {
-  const isOfThePast = (body.kind === "get" || body.kind === "list") && body.revision !== undefined;
-  if (isOfThePast || (body.kind === "list" && body.count === true) || sinceVersion3.has(body.kind)) return 3;
-  return sinceVersion2.has(body.kind) ? 2 : 1;
-}
+/** The client protocol versions that this release supports. */
+export const clientVersions: VersionRange = { min: 1, max: 1 };
 
 export function clientHello(versions: VersionRange = clientVersions): Hello {
   return { role: clientRole, protocol: formatVersions(versions), machine: String(machineVersion) };

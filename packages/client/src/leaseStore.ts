@@ -164,8 +164,7 @@ function giveUp(ports: LeaseStorePorts, lease: HeldLease): void {
     if (session.isEndless) void session.close();
     else session.giveUp();
   } else {
-    const at = leaseAt(lease);
-    void session.insist({ kind: "loseLease", lease: at }, { kind: "releaseLease", lease: at });
+    void session.insist({ kind: "loseLease", lease: leaseAt(lease) });
   }
 }
 

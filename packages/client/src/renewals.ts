@@ -147,9 +147,6 @@ export class Renewals {
       await this.#renewTogether(sessions, patience);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      // An older node, which does not know this request.
-      if (error.code === "REFUSED")
-        for (const session of sessions) void session.renewAlone(patience.remainingMs);
       // Not a verdict: a session is over when the server says so, and until then the next renewal may succeed.
       const facts = { sessions: sessions.length, error: String(error) };
       this.#ports.logger.debug(facts, "A renewal of sessions failed.");

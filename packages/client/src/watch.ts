@@ -219,8 +219,7 @@ export class KeyWatch implements Watch<WatchEvent> {
       if (opened.kind === "open") {
         this.#finishStream = finish;
         this.#sendCredit = opened.credit;
-      } else if (opened.kind === "unsent") resolve({ kind: "lost", reason: opened.reason });
-      else resolve({ kind: "failed", failure: opened.failure });
+      } else resolve({ kind: "lost", reason: opened.reason });
     });
   }
 

@@ -79,7 +79,7 @@ export interface NodeOptions {
   readonly pid: number;
   /** See `JoinOptions.minRevision`. */
   readonly minRevision?: number | undefined;
-  /** Default: the newest that this release knows; a lower one holds the node back as if it were older. */
+  /** Overrides the newest supported state machine version, for upgrade tests. */
   readonly machineVersion?: number;
   /** See `StartOptions.turnBudgetMs`. */
   readonly turnBudgetMs?: number | undefined;

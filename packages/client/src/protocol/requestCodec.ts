@@ -267,7 +267,7 @@ function isLeaseName(value: unknown): value is ByteString {
   return isByteText(value, maxLeaseNameBytes) && value.length > 0;
 }
 
-/** What came with version 3 stands after the rest, and only where it says something: older servers never see it. */
+/** Optional fields come last and are omitted if they are not set. */
 function getFromWire(fields: readonly unknown[]): RequestBody | undefined {
   const [, , , key, , revision = 0] = fields;
   const consistency = wordAt(consistencies, fields[4]);

@@ -6,15 +6,8 @@
  *
  * The machine knows no time: leaders count the period, record what is left of it, and end it with a command.
  */
-import {
-  boundedEntries,
-  type CommandResult,
-  commandSpecs,
-  defaultSessionTtlMs,
-} from "@quorate/client/protocol";
+import { type CommandResult, defaultSessionTtlMs } from "@quorate/client/protocol";
 import type { Change } from "./change.ts";
-import { settleAll } from "./leaseQueues.ts";
-import { setVersion } from "./machineVersion.ts";
 import type { StoreState } from "./storeState.ts";
 
 /**
@@ -29,13 +22,9 @@ export function graceNeeded(state: StoreState): number {
   return longestMs;
 }
 
-/**
- * For a new cluster that is made of an old one's store. 0: grants begin at once. It needs members that know of grace
- * periods, and has no others: so it begins in that version.
- */
+/** Starts the grace period of a restored store. If `forMs` is 0, there is none. */
 export function beginGrace(state: StoreState, forMs: number): void {
   state.graceMs = forMs;
-  setVersion(state, Math.max(state.version, commandSpecs.endGrace.since));
 }
 
 /** Shortens the grace period to what the leader of `term` has not yet counted. */
@@ -50,12 +39,9 @@ export function endGrace(change: Change, office: number): void {
 
 /** An administrator knows that nobody believes in a lease of the old store any more. */
 export function grantAtOnce(change: Change): CommandResult {
-  const { graceMs, version } = change.state;
-  if (graceMs > 0) {
-    change.state.graceMs = 0;
-    // Later ones leave it to the leader's timers: thousands of names in one entry would stop each node.
-    if (version < boundedEntries) settleAll(change);
-  }
+  const { graceMs } = change.state;
+  // The leader grants the leases in batches, because thousands of grants in one entry would stall every node.
+  change.state.graceMs = 0;
   return { kind: "gracePeriod", forMs: graceMs };
 }
 

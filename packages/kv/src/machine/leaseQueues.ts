@@ -101,11 +101,6 @@ export function settleQueues(change: Change): void {
   }
 }
 
-/** As if each of them had been touched: what kept all of them from being granted is over. */
-export function settleAll({ state, touched }: Change): void {
-  for (const [name, { queue }] of state.leases.entries()) if (queue.length > 0) touched.add(name);
-}
-
 /** By when it was last changed, then by name: those of one entry are forgotten in an order, too. */
 export function idleKey({ name, changed }: LeaseState): ByteString {
   return String(changed).padStart(16, "0") + name;

@@ -7,7 +7,6 @@
 
 import type { leaseCommands } from "@quorate/client/protocol";
 import {
-  boundedEntries,
   type CommandOf,
   type CommandResult,
   type LeaseAt,
@@ -180,7 +179,7 @@ function leaseDue(change: Change, { what, name, term }: LeaseDue): void {
   const lease = leaseOf(change.state, name);
   const { grant } = lease;
   if (what === "grant") {
-    if (change.state.version >= boundedEntries) change.touched.add(name);
+    change.touched.add(name);
     return;
   }
   if (what === "endDelay") {

@@ -1,8 +1,5 @@
-/**
- * The version of the machine that the log is of: see the protocol's machineVersion.ts. It is part of the state, and
- * rises by an entry alone.
- */
-import { type Command, type CommandOf, commandSpecs, machineVersion } from "@quorate/client/protocol";
+/** The replicated version of the state machine. See `machineVersion` in the command table. */
+import { type Command, type CommandOf, commandSpecs } from "@quorate/client/protocol";
 import type { Change } from "./change.ts";
 import type { StoreState } from "./storeState.ts";
 
@@ -10,9 +7,9 @@ import type { StoreState } from "./storeState.ts";
 export class NewerVersionError extends Error {
   readonly version: number;
 
-  constructor(version: number) {
+  constructor(version: number, supported: number) {
     super(
-      `The state is of version ${version} of the state machine, and this release knows none above ${machineVersion}: it ` +
+      `The state is of version ${version} of the state machine, and this release knows none above ${supported}: it ` +
         "would misread it. Start a newer release on this directory, which is as it should be",
     );
     this.name = "NewerVersionError";
@@ -27,7 +24,7 @@ export function raiseVersion({ state, term }: Change, { office, version }: Comma
 
 /** Throws `NewerVersionError`. */
 export function setVersion(state: StoreState, version: number): void {
-  if (version > machineVersion) throw new NewerVersionError(version);
+  if (version > state.supportedVersion) throw new NewerVersionError(version, state.supportedVersion);
   state.version = version;
 }
 

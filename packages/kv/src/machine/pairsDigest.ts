@@ -39,8 +39,7 @@ export function comparableDigest(state: StoreState): readonly [number, number] {
   for (const number of [...numbers, limits.historyRevisions, limits.historyBytes, limits.quotaBytes]) {
     hash = mix(mix(hash, number | 0), Math.floor(number / 0x1_0000_0000));
   }
-  // Members of releases that know no versions are compared, too: they are of the first.
-  if (state.version > 1) hash = mix(mix(hash, state.version), state.graceMs);
+  hash = mix(mix(hash, state.version), state.graceMs);
   return [(digest.first + finish(hash)) >>> 0, (digest.second + finish(hash ^ 0x5bd1e995)) >>> 0];
 }
 

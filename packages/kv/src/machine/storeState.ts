@@ -6,6 +6,7 @@ import {
   type ByteString,
   type CommandResult,
   defaultStoreLimits,
+  machineVersion,
   type StoreLimits,
 } from "@quorate/client/protocol";
 import { createHistory, type History } from "./history.ts";
@@ -41,6 +42,8 @@ export interface StoreState {
   pastGrants: number;
   /** Nothing is granted until the leader says that this is over: see grace.ts. 0: it is. */
   graceMs: number;
+  /** The highest `version` that this node accepts. Not replicated. */
+  readonly supportedVersion: number;
   /** Of the machine: commands of a later one are not run. See machineVersion.ts. */
   version: number;
   /** How many views were taken of it. Of this node alone: no result depends on it, and no digest has it. */
@@ -82,8 +85,9 @@ export interface AppliedEntry {
   readonly data: Uint8Array;
 }
 
-export function createStore(): StoreState {
+export function createStore(supportedVersion: number = machineVersion): StoreState {
   return {
+    supportedVersion,
     revision: 0,
     pairs: new PairMap(),
     bytes: 0,

@@ -3,7 +3,6 @@
  * written, and whether it fits. Only then is anything changed, all in one revision; so a refusal changes nothing.
  */
 import {
-  boundedEntries,
   type CommandResult,
   type Compare,
   type CompareOperator,
@@ -70,7 +69,7 @@ export function runTransaction(change: Change, transaction: Transaction): Comman
   };
   for (const op of succeeded ? transaction.onSuccess : transaction.onFailure) {
     planOp(state, plan, op);
-    if (plan.readBytes > maxPageBytes || plan.answerBytes > answerLimit(state)) return readsTooLarge;
+    if (plan.readBytes > maxPageBytes || plan.answerBytes > maxTransactionAnswerBytes) return readsTooLarge;
     if (plan.deletes > maxRangeDeletes || plan.deletedBytes > maxRangeDeleteBytes) return deletesTooLarge;
   }
   const { writes, results } = plan;
@@ -149,7 +148,7 @@ function planOp(state: StoreState, plan: Plan, op: TransactionOp): void {
     }
     case "list": {
       // A page has one pair at least: where even that is too much, the budget is exceeded and the whole refused.
-      const left = Math.min(maxPageBytes - plan.readBytes, answerLimit(state) - plan.answerBytes);
+      const left = Math.min(maxPageBytes - plan.readBytes, maxTransactionAnswerBytes - plan.answerBytes);
       const maxBytes = Math.max(1, left);
       const { pairs, more } = listPairs(state, op.range, { ...op, maxBytes });
       for (const pair of pairs) {
@@ -162,11 +161,6 @@ function planOp(state: StoreState, plan: Plan, op: TransactionOp): void {
     default:
       unreachable(op);
   }
-}
-
-/** As members of releases before have it, whose answers must not differ. */
-function answerLimit({ version }: StoreState): number {
-  return version < boundedEntries ? Number.POSITIVE_INFINITY : maxTransactionAnswerBytes;
 }
 
 /** Results are kept until the client has them, and must keep no slab alive. */

@@ -26,6 +26,7 @@ export function viewOf(state: StoreState): StoreState {
     pastGrants,
     graceMs,
     version,
+    supportedVersion: state.supportedVersion,
     generation,
   };
   state.generation += 1;

@@ -4,7 +4,6 @@
  */
 import {
   type ByteString,
-  boundedEntries,
   type CommandResult,
   type Format,
   keyByteWeight,
@@ -116,7 +115,7 @@ export function attachmentRefusal(
   { state, sender }: Change,
   writes: readonly Write[],
 ): CommandResult | undefined {
-  if (sender === undefined || state.version < boundedEntries) return undefined;
+  if (sender === undefined) return undefined;
   const { session } = sender;
   if (!writes.some(({ put }) => put?.session === session)) return undefined;
   let bytes = state.sessions.get(session)?.attachedBytes ?? 0;

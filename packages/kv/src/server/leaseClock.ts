@@ -12,7 +12,6 @@
  */
 import {
   type ByteString,
-  boundedEntries,
   type Command,
   type CommandResult,
   type DueKind,
@@ -183,7 +182,7 @@ export class LeaseClock {
   /** By the end of the grace period alone: all else grants in the entry that it is. */
   #isLeftUngranted({ name, queue: [first] }: LeaseState): boolean {
     const { store } = this.#ports;
-    if (first === undefined || store.version < boundedEntries || first.names[0] !== name) return false;
+    if (first === undefined || first.names[0] !== name) return false;
     return isItsTurn(store, first);
   }
 

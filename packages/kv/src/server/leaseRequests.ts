@@ -19,7 +19,6 @@ import { leaderlessError } from "./leaderless.ts";
 import type { LeaseWaits, WaitEnd } from "./leaseWaits.ts";
 import type { MachineHost } from "./machineHost.ts";
 import type { Verdict } from "./office.ts";
-import { readableBy } from "./olderClients.ts";
 import type { ReadBatch } from "./readBatch.ts";
 import type { RequestContext, Respond } from "./requestHandler.ts";
 import type { SessionClock } from "./sessionClock.ts";
@@ -164,9 +163,9 @@ export class LeaseRequests {
     return undefined;
   }
 
-  #read(body: Read, { machine, read }: RequestContext): void {
+  #read(body: Read, { read }: RequestContext): void {
     const { reads, failed } = this.#ports;
-    const now = (): void => read(() => readableBy(machine, this.#readNow(body)));
+    const now = (): void => read(() => this.#readNow(body));
     if (body.consistency === "local") now();
     else reads.add(now, (error) => read(() => failed(error)));
   }

@@ -31,7 +31,7 @@ export interface MachineHost {
 }
 
 export function createMachineHost(known: number = machineVersion): MachineHost {
-  const store = createStore();
+  const store = createStore(known);
   let demanded = 1;
   const host: MachineHost = {
     store,
@@ -55,7 +55,7 @@ export function createMachineHost(known: number = machineVersion): MachineHost {
         return { chunks: () => writeContent(view) };
       },
       restore() {
-        const { add, finish } = restoreContent();
+        const { add, finish } = restoreContent(known);
         return {
           add: (chunk) => readingState(() => add(chunk)),
           finish() {

@@ -170,7 +170,7 @@ const wireFields: Readonly<Record<keyof Profile["wire"], Check>> = {
   silenceMs: lengthMs,
 };
 
-/** What the first files of this version do not have; left out it never happens. */
+/** Optional fault rates, which default to 0. */
 const addedLater: ReadonlySet<string> = new Set(["swapping", "corruption"]);
 
 const wire: Check = (value) => {

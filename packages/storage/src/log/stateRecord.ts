@@ -19,12 +19,22 @@ import {
 } from "@quorate/raft";
 import { getUint32, putUint32 } from "./bytes.ts";
 
-/**
- * The newest format that this version reads. Format 2 is format 1 with a boundary that may lie above 0: what
- * was never compacted is written as format 1, so that the version before can still open it.
- */
-export const recordFormat = 2;
-const firstFormat = 1;
+export const recordFormat = 1;
+
+/** Marks state records and snapshots. Pre-release builds used the same format numbers but did not write it. */
+export const magic = "quorate";
+
+/** Throws `WRONG_DIRECTORY` if a record with a valid checksum is in an unsupported format. */
+export function assertFormat(record: Fields, supported: number): void {
+  if (record.magic !== magic) {
+    throw new QuorateError(
+      "WRONG_DIRECTORY",
+      "The data was written by a pre-release build of Quorate, and this version cannot read it. " +
+        "Export the keys with that build, and write them to a new cluster. Nothing was changed.",
+    );
+  }
+  if (record.format !== supported) throw newerFormat(record.format, supported);
+}
 
 /** A place in the log and the chain value there. */
 export interface Position {
@@ -60,8 +70,7 @@ export interface StateRecord {
 }
 
 export function encodeStateRecord(record: StateRecord): Uint8Array {
-  const format = record.boundary.index === 0 ? firstFormat : recordFormat;
-  const json = JSON.stringify({ format, ...record });
+  const json = JSON.stringify({ format: recordFormat, magic, ...record });
   const length = Buffer.byteLength(json, "utf8");
   const bytes = Buffer.allocUnsafe(8 + length);
   putUint32(bytes, 4, length);
@@ -77,8 +86,7 @@ export function decodeStateRecord(bytes: Uint8Array): StateRecord | undefined {
   if (end > bytes.length || crc32(bytes.subarray(4, end)) !== getUint32(bytes, 0)) return undefined;
   const value: unknown = parse(Buffer.from(bytes.subarray(8, end)).toString("utf8"));
   if (!isObject(value)) return undefined;
-  const { format } = value;
-  if (format !== firstFormat && format !== recordFormat) throw newerFormat(format, recordFormat);
+  assertFormat(value, recordFormat);
   return validated(value);
 }
 

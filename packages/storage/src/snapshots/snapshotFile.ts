@@ -19,7 +19,15 @@ import {
   type SnapshotHeader,
 } from "@quorate/raft";
 import { getUint32, putUint32 } from "../log/bytes.ts";
-import { isCount, isMembership, isObject, type Membership, newerFormat, parse } from "../log/stateRecord.ts";
+import {
+  assertFormat,
+  isCount,
+  isMembership,
+  isObject,
+  type Membership,
+  magic,
+  parse,
+} from "../log/stateRecord.ts";
 
 export const snapshotFormat = 1;
 
@@ -43,6 +51,7 @@ export function encodeTrailer({ header, membership }: DescribedSnapshot): Uint8A
   const members = Buffer.from(encodeConfiguration(configuration.configuration)).toString("base64");
   const json = JSON.stringify({
     format: snapshotFormat,
+    magic,
     ...rest,
     configurationIndex: configuration.index,
     configuration: members,
@@ -63,7 +72,7 @@ export function decodeTrailer(bytes: Uint8Array): DescribedSnapshot | undefined 
   if (crc32(bytes.subarray(4)) !== getUint32(bytes, 0)) return undefined;
   const value = parse(Buffer.from(bytes.subarray(8)).toString("utf8"));
   if (!isObject(value)) return undefined;
-  if (value.format !== snapshotFormat) throw newerFormat(value.format, snapshotFormat);
+  assertFormat(value, snapshotFormat);
   const { boundary, chain, bytes: length, checksum, membership } = value;
   const configuration = configurationOf(value.configurationIndex, value.configuration);
   if (!isObject(boundary) || !isCount(boundary.index) || !isCount(boundary.term)) return undefined;

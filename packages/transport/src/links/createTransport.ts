@@ -124,13 +124,10 @@ class Links implements PeerTransport {
   send(to: MemberId, messages: readonly PeerMessage[]): void {
     const link = this.#outgoing.get(nodeIdOf(to));
     if (this.#world === undefined || link?.member !== to || !link.canSend()) return;
-    const known = messages.every((message) => link.understands(message))
-      ? messages
-      : messages.filter((message) => link.understands(message));
-    if (known.length === 0) return;
+    if (messages.length === 0) return;
     const sequence = this.#world.handlers.sequence();
-    if (known.length === 1) link.send(sequence, known);
-    else for (const part of frameParts(known)) link.send(sequence, part);
+    if (messages.length === 1) link.send(sequence, messages);
+    else for (const part of frameParts(messages)) link.send(sequence, part);
   }
 
   close(): Promise<void> {

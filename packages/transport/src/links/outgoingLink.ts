@@ -31,7 +31,7 @@ import { FrameEncoder } from "../codec/repeatedFrames.ts";
 import type { OpenChannels } from "./openChannels.ts";
 import { type Pace, refusedRetryMs, retryMs } from "./pace.ts";
 import { readPeerHello, writePeerHello } from "./peerHello.ts";
-import { negotiate, type VersionRange, versionOf } from "./versions.ts";
+import { negotiate, type VersionRange } from "./versions.ts";
 
 /** What all links of a node share. */
 export interface LinkWorld {
@@ -49,8 +49,6 @@ interface Standing {
   readonly kind: "standing";
   readonly channel: Channel;
   readonly peer: PeerHello;
-  /** Of the protocol, as agreed with this peer. */
-  readonly version: number;
   readonly sinceMs: number;
   /** Set while too much is buffered: ends the link unless it drains. */
   jam: Cancel | undefined;
@@ -93,11 +91,6 @@ export class OutgoingLink {
   /** The member that the link stands to. */
   get member(): MemberId | undefined {
     return this.#state.kind === "standing" ? this.#state.peer.member : undefined;
-  }
-
-  /** Whether the peer knows such a message. */
-  understands(message: PeerMessage): boolean {
-    return this.#state.kind === "standing" && versionOf(message) <= this.#state.version;
   }
 
   /**
@@ -277,7 +270,7 @@ export class OutgoingLink {
     if (agreed.kind === "refuse") return this.#turnAway(address, channel, agreed.reason, "refused");
     const refusal = this.#world.handlers.admit(peer);
     if (refusal !== undefined) return this.#turnAway(address, channel, refusal.reason, "refused");
-    this.#stand(channel, peer, agreed.version);
+    this.#stand(channel, peer);
     return "linked";
   }
 
@@ -287,10 +280,10 @@ export class OutgoingLink {
     return attempt;
   }
 
-  #stand(channel: Channel, peer: PeerHello, version: number): void {
+  #stand(channel: Channel, peer: PeerHello): void {
     const { channels, clock, handlers } = this.#world;
     const sinceMs = clock.nowMs();
-    const state: Standing = { kind: "standing", channel, peer, version, sinceMs, jam: undefined };
+    const state: Standing = { kind: "standing", channel, peer, sinceMs, jam: undefined };
     this.#state = state;
     this.#complaints.clear();
     channels.open(channel, {

@@ -4,9 +4,8 @@
  *     role=peer  protocol=1-1  cluster=9f86…  node=a  incarnation=d081884c7d659a2f  start=60b725f10c9c85c7
  *     boot=4  sequence=1207  address=ws://10.0.0.1:7101  priority=10  machine=2  to=b
  *
- * `cluster` is missing while the node is unborn; `to` is only in the dialler's: whom it means to reach. A release that
- * knows no priorities shows none: it has the lowest, 1. `machine` is the newest version of the state machine that it
- * knows; a release that shows none knows version 1.
+ * `cluster` is missing while the node is unborn; `to` is only in the dialler's: whom it means to reach.
+ * `machine` is the newest state machine version that the node supports. `priority` and `machine` default to 1.
  */
 import {
   type Hello,

@@ -4,33 +4,15 @@
  * The choice is computed on both sides from the same two ranges, so that it needs no further message; an
  * upgrade of one node at a time works as long as neighbouring releases share a version.
  */
-import type { PeerMessage, Refusal } from "@quorate/raft";
+import type { Refusal } from "@quorate/raft";
 
 export interface VersionRange {
   readonly min: number;
   readonly max: number;
 }
 
-/** What this release speaks with other members. Version 2 added the transfer of leadership, 3 snapshots. */
-export const peerVersions: VersionRange = { min: 1, max: 3 };
-
-/**
- * The first version that knows the message. To a member of an older one it is not sent: a transfer to it, or with its
- * vote, comes to nothing, and is over after an election timeout. One that needs a snapshot gets it once it is upgraded.
- */
-export function versionOf(message: PeerMessage): number {
-  switch (message.kind) {
-    case "snapshotChunk":
-    case "snapshotResponse":
-      return 3;
-    case "timeoutNow":
-      return 2;
-    case "voteRequest":
-      return message.transfer ? 2 : 1;
-    default:
-      return 1;
-  }
-}
+/** The peer protocol versions that this release supports. */
+export const peerVersions: VersionRange = { min: 1, max: 1 };
 
 /** `1-3`, as it stands in a hello. */
 export function formatVersions(range: VersionRange): string {

@@ -54,7 +54,7 @@ export type DueKind =
   | "finish"
   /** The delay after its unclean end is over. */
   | "endDelay"
-  /** It waited for the end of the grace period, which is over. Of `boundedEntries`. */
+  /** The grace period has ended, so the first waiter can get the lease. */
   | "grant";
 
 /** By their numbers on disk: only ever add at the end. */
@@ -157,7 +157,7 @@ export const leaseCommands = {
   claimLease: command({ opcode: 13, since: 1, proposer: "client", fields: { lease: leaseRef } }),
   releaseLease: command({ opcode: 14, since: 1, proposer: "client", fields: { lease: leaseRef } }),
   /** Reports that the holder's deadline passed, or that it saw a revocation. Its session stays open. */
-  loseLease: command({ opcode: 24, since: 3, proposer: "client", fields: { lease: leaseRef } }),
+  loseLease: command({ opcode: 24, since: 1, proposer: "client", fields: { lease: leaseRef } }),
   /** Replaces the data of a held lease. */
   describeLease: command<LeaseUpdate>({
     opcode: 15,
@@ -199,7 +199,7 @@ export const leaseCommands = {
     fields: { office: proposalTerm, remainingMs: positive },
   }),
   /** Ends the grace period after a restore, once every lease of the old cluster has expired. */
-  endGrace: command({ opcode: 21, since: 2, proposer: "internal", fields: { office: proposalTerm } }),
+  endGrace: command({ opcode: 21, since: 1, proposer: "internal", fields: { office: proposalTerm } }),
   /** Ends the grace period early. The administrator asserts that no client holds a lease of the old cluster. */
-  grantAtOnce: command({ opcode: 23, since: 2, proposer: "client", fields: {} }),
+  grantAtOnce: command({ opcode: 23, since: 1, proposer: "client", fields: {} }),
 };

@@ -34,14 +34,7 @@ export type Command = CommandOf<CommandKind>;
  * replicated state therefore has a version, which the leader raises once every member supports it. No node proposes or
  * runs a command whose `since` is above that version.
  */
-export const machineVersion: number = 3;
-
-/**
- * From this version on the end of a grace period grants nothing by itself, but lets the leader grant in portions; a
- * session has no more than so many keys attached, since they go in one entry; and what a transaction reads is counted
- * with its keys.
- */
-export const boundedEntries = 3;
+export const machineVersion: number = 1;
 
 /** Who sent a command. A command with a session is executed once, however often it arrives. */
 export type Origin =

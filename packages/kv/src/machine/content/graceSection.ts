@@ -1,7 +1,4 @@
-/**
- * For how long nothing is granted, in a store that was made of another one: one item, the milliseconds. Only where that
- * is not over, so that a release which knows nothing of it refuses such a snapshot, and takes every other one.
- */
+/** The remaining grace period in milliseconds. Omitted if there is none. */
 import { maxSessionTtlMs } from "@quorate/client/protocol";
 import { beginGrace } from "../grace.ts";
 import type { StateSection } from "./sections.ts";

@@ -20,8 +20,8 @@ export interface ContentRestoration {
 
 const byTag: ReadonlyMap<number, StateSection> = new Map(sections.map((section) => [section.tag, section]));
 
-export function restoreContent(): ContentRestoration {
-  const state = createStore();
+export function restoreContent(supportedVersion?: number): ContentRestoration {
+  const state = createStore(supportedVersion);
   const queue = new ByteQueue();
   const opened = new Map<number, SectionRestoration>();
   let items = 0;

@@ -1,8 +1,4 @@
-/**
- * The version of the machine: one item, the number, before everything else. Not where it is 1, as a release that knows
- * no versions expects; of any later one, such a release refuses the section, and another one a version that it does not
- * know.
- */
+/** The state machine version. It is the first section, and is omitted if the version is 1. */
 import { setVersion } from "../machineVersion.ts";
 import type { StateSection } from "./sections.ts";
 

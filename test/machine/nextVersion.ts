@@ -1,0 +1,14 @@
+/** A test-only version 2 of the state machine. */
+import { commandSpecs } from "@quorate/client/protocol";
+import { beforeAll } from "vitest";
+
+export const nextVersion = 2;
+
+/** Treats `grantAtOnce` as new in `nextVersion` for the tests of the calling file. */
+export function useNextVersion(): void {
+  beforeAll(() => {
+    const { since } = commandSpecs.grantAtOnce;
+    Object.assign(commandSpecs.grantAtOnce, { since: nextVersion });
+    return () => Object.assign(commandSpecs.grantAtOnce, { since });
+  });
+}
