@@ -35,8 +35,6 @@ async function withFakeClock(
   node.start({
     ...environment,
     LD_PRELOAD: `${node.environment.LD_PRELOAD ?? ""} ${findLibrary()}`,
-    // A killed process would leave its shared memory behind.
-    FAKETIME_DISABLE_SHM: "1",
   });
   await context.cluster.healthy();
   await using admin = connectAdmin(context);

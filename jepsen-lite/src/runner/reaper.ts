@@ -5,11 +5,17 @@
 import { rm } from "node:fs/promises";
 import { createInterface } from "node:readline";
 
+/** libfaketime creates these files for each process, and cannot remove them if the process is killed. */
+async function removeSharedMemory(pid: number): Promise<void> {
+  for (const name of ["faketime_shm", "sem.faketime_sem"])
+    await rm(`/dev/shm/${name}_${pid}`, { force: true }).catch(console.error);
+}
+
 const pids = new Set<number>();
 for await (const line of createInterface({ input: process.stdin })) {
   const pid = Number(line);
   if (pid > 0) pids.add(pid);
-  else pids.delete(-pid);
+  else if (pids.delete(-pid)) await removeSharedMemory(-pid);
 }
 for (const pid of pids) {
   try {
@@ -17,5 +23,6 @@ for (const pid of pids) {
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== "ESRCH") console.error(error);
   }
+  await removeSharedMemory(pid);
 }
 await rm(process.argv[2] as string, { recursive: true, force: true, maxRetries: 10 });
