@@ -1,5 +1,5 @@
-/** The words that client and server share. Pure. */
-export { ByteReader } from "./byteStreams.ts";
+/** The commands, messages and encodings that clients and servers share. This layer is pure. */
+export * from "./bytes.ts";
 export * from "./commands/admin.ts";
 export * from "./commands/kv.ts";
 export * from "./commands/lease.ts";
@@ -7,17 +7,10 @@ export * from "./commands/results.ts";
 export * from "./commands/session.ts";
 export * from "./commands/table.ts";
 export * from "./commands/txn.ts";
-export * from "./failures.ts";
-export { FrameCopies } from "./frameCopies.ts";
-export { grantEnds } from "./leaseCodec.ts";
-export type * from "./leases.ts";
 export * from "./limits.ts";
-export * from "./requestCodec.ts";
-export type * from "./requests.ts";
-export * from "./responseCodec.ts";
-export * from "./resultCodec.ts";
-export * from "./storeLimits.ts";
+export * from "./rpc/lease.ts";
+export * from "./rpc/messages.ts";
+export * from "./rpc/requests.ts";
+export * from "./rpc/responses.ts";
+export * from "./rpc/results.ts";
 export * from "./types.ts";
-export { unreachable } from "./unreachable.ts";
-export * from "./utf8.ts";
-export * from "./watches.ts";

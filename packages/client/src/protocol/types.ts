@@ -33,3 +33,8 @@ export interface LeaseAt {
   /** The store's revision of the grant: the fencing token. From 1. */
   readonly term: number;
 }
+
+/** The compiler proves that this is never reached. */
+export function unreachable(value: never): never {
+  throw new Error(`Broken invariant: every member of the union is handled ${JSON.stringify(value)}`);
+}

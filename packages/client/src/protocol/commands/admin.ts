@@ -1,7 +1,6 @@
 /** Commands that maintain the store as a whole. */
 
-import { maxIdChars } from "../limits.ts";
-import { type StoreLimits, storeLimitNames, storeLimitProblem } from "../storeLimits.ts";
+import { maxIdChars, type StoreLimits, storeLimitNames, storeLimitProblem } from "../limits.ts";
 import { byteString, command, type Field, integer, positive, proposalTerm } from "./field.ts";
 
 /** An omitted limit is written as 0, which is not a valid value of any limit. */

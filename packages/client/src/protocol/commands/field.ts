@@ -1,5 +1,5 @@
 /** The building blocks of the command table: fields, which encode and validate one value, and rows. */
-import type { ByteReader, ByteSink } from "../byteStreams.ts";
+import type { ByteReader, ByteSink } from "../bytes.ts";
 import { isByteString, maxBatchedItems, maxLeaseNameBytes } from "../limits.ts";
 import { type ByteString, formats, type LeaseAt } from "../types.ts";
 

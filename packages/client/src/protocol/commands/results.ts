@@ -1,7 +1,6 @@
 /** The results that the state machine returns for commands. */
 
-import { pairOverheadBytes } from "../limits.ts";
-import type { StoreLimits } from "../storeLimits.ts";
+import { pairOverheadBytes, type StoreLimits } from "../limits.ts";
 import type { ByteString, StoredPair } from "../types.ts";
 import type { TransactionOpResult } from "./txn.ts";
 

@@ -4,7 +4,7 @@
  * The client encodes a proposal once, and every node decodes it when it applies the entry. The encoding is canonical:
  * each proposal has exactly one. An opcode never changes its meaning, because old entries stay in logs.
  */
-import { ByteCounter, ByteReader, type ByteSink, ByteWriter } from "../byteStreams.ts";
+import { ByteCounter, ByteReader, type ByteSink, ByteWriter } from "../bytes.ts";
 import { adminCommands } from "./admin.ts";
 import { type CommandSpec, type Field, nonNegative, positive } from "./field.ts";
 import { kvCommands } from "./kv.ts";

@@ -5,7 +5,7 @@
  * decided before anything changes: it happens whole, in one revision, or not at all. The rules here read the command
  * alone; the client and every node apply the same ones.
  */
-import type { ByteReader, ByteSink } from "../byteStreams.ts";
+import type { ByteReader, ByteSink } from "../bytes.ts";
 import {
   isKey,
   maxKeyBytes,
@@ -14,8 +14,14 @@ import {
   maxTransactionOps,
   maxValueBytes,
 } from "../limits.ts";
-import type { ByteString, Format, KeyRange, LeaseAt, StoredPair } from "../types.ts";
-import { unreachable } from "../unreachable.ts";
+import {
+  type ByteString,
+  type Format,
+  type KeyRange,
+  type LeaseAt,
+  type StoredPair,
+  unreachable,
+} from "../types.ts";
 import { command, leaseRef, readList, valueFormat } from "./field.ts";
 
 export type CompareOperator = "=" | "!=" | "<" | ">";

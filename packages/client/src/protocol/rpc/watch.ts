@@ -1,9 +1,25 @@
-/** Requests and changes of watches as positional arrays, checked field by field (requestCodec.ts). */
+/** Requests and changes of watches as positional arrays, checked field by field (requests.ts). */
 
-import { optionalPairFromWire, optionalPairToWire, pairFromWire, pairToWire } from "./pairCodec.ts";
-import type { ResponseBody } from "./requests.ts";
-import { maxChangesInResponse, type WatchedChange, type WatchFilter, type WatchRequest } from "./watches.ts";
-import { everyItem, isBoolean, isInteger, isRangeBound, isTuple, isWireKey, wordAt } from "./wireFields.ts";
+import {
+  everyItem,
+  isBoolean,
+  isInteger,
+  isRangeBound,
+  isTuple,
+  isWireKey,
+  optionalPairFromWire,
+  optionalPairToWire,
+  pairFromWire,
+  pairToWire,
+  wordAt,
+} from "./fields.ts";
+import {
+  maxChangesInResponse,
+  type ResponseBody,
+  type WatchedChange,
+  type WatchFilter,
+  type WatchRequest,
+} from "./messages.ts";
 
 /** By their numbers on the wire: only ever add at the end. */
 const filters: readonly WatchFilter[] = ["all", "puts", "deletes"];

@@ -1,18 +1,30 @@
 /**
- * Members and their changes as positional arrays, for requests (requestCodec.ts) and responses (responseCodec.ts).
+ * Members and their changes as positional arrays, for requests (requests.ts) and responses (responseCodec.ts).
  * Rare, and checked field by field like everything else.
  */
 
-import { maxEndpointChars, maxIdChars, maxMembershipChanges, maxReportedMembers } from "./limits.ts";
-import type { MemberReport, MembershipChange, MembershipReport } from "./requests.ts";
-import { unreachable } from "./unreachable.ts";
-import { everyItem, isBoolean, isInteger, isText, isTuple, wordAt } from "./wireFields.ts";
+import {
+  maxEndpointChars,
+  maxIdChars,
+  maxMembershipChanges,
+  maxReportedMembers,
+  maxSnapshotPartBytes,
+} from "../limits.ts";
+import { unreachable } from "../types.ts";
+import { copyOf, everyItem, isBoolean, isBytes, isInteger, isText, isTuple, wordAt } from "./fields.ts";
+import type {
+  MemberReport,
+  MembershipChange,
+  MembershipReport,
+  SnapshotRequest,
+  SnapshotResponse,
+} from "./messages.ts";
 
 /** By their numbers on the wire: only ever add at the end. */
 const changeKinds = ["promote", "demote", "remove", "move"] as const;
 const memberRoles: readonly MemberReport["role"][] = ["voter", "learner"];
 
-export function changeToWire(change: MembershipChange): unknown[] {
+export function memberChangeToWire(change: MembershipChange): unknown[] {
   const kind = changeKinds.indexOf(change.kind);
   return change.kind === "move" ? [kind, change.member, change.endpoint] : [kind, change.member];
 }
@@ -65,4 +77,39 @@ function memberFromWire(value: unknown): MemberReport | undefined {
     return undefined;
   if (!isText(endpoint, maxEndpointChars) || !isBoolean(leaving) || !isBoolean(promotes)) return undefined;
   return role === undefined ? undefined : { id, member, endpoint, role, leaving, promotes, replaces };
+}
+
+/** `fields` with what comes before: three fields of every request. */
+export function snapshotRequestFromWire(
+  kind: SnapshotRequest["kind"],
+  fields: readonly unknown[],
+): SnapshotRequest | undefined {
+  if (kind === "takeSnapshot") return isTuple(fields, 3) ? { kind } : undefined;
+  const [, , , snapshot, part] = fields;
+  if (!isTuple(fields, 5) || !isText(snapshot, 2 * maxIdChars) || !isInteger(part, 0)) return undefined;
+  return { kind, snapshot, part };
+}
+
+export function snapshotResponseFields(body: SnapshotResponse): unknown[] {
+  if (body.kind === "snapshotPart") return [body.bytes];
+  const { snapshot, index, term, revision, membership } = body;
+  return [snapshot, index, term, revision, membershipToWire(membership)];
+}
+
+/** `fields` with what comes before: two fields of every response. */
+export function snapshotResponseFromWire(
+  kind: SnapshotResponse["kind"],
+  fields: readonly unknown[],
+): SnapshotResponse | undefined {
+  if (kind === "snapshotPart") {
+    const bytes = fields[2];
+    return isTuple(fields, 3) && isBytes(bytes, maxSnapshotPartBytes)
+      ? { kind, bytes: copyOf(bytes) }
+      : undefined;
+  }
+  const [, , snapshot, index, term, revision] = fields;
+  const membership = isTuple(fields, 7) ? membershipFromWire(fields[6]) : undefined;
+  if (membership === undefined || !isText(snapshot, 2 * maxIdChars)) return undefined;
+  if (!isInteger(index, 0) || !isInteger(term, 0) || !isInteger(revision, 0)) return undefined;
+  return { kind, snapshot, index, term, revision, membership };
 }

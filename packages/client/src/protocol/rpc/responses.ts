@@ -1,10 +1,41 @@
 /**
  * Responses as positional arrays, which the transport packs: `[id, kind, ...fields]`.
  *
- * Checked field by field like requests (requestCodec.ts). Texts and lists that could be longer than the client takes
+ * Checked field by field like requests (requests.ts). Texts and lists that could be longer than the client takes
  * are cut by the sender, so that a long complaint never makes a whole frame unreadable.
  */
 
+import {
+  maxCodeChars,
+  maxComplaints,
+  maxEndpointChars,
+  maxIdChars,
+  maxListLimit,
+  maxMessageChars,
+  maxPastGrantsOfName,
+  maxRenewalsAtOnce,
+  maxReportedMembers,
+} from "../limits.ts";
+import { unreachable } from "../types.ts";
+import {
+  membershipFromWire,
+  membershipToWire,
+  snapshotResponseFields,
+  snapshotResponseFromWire,
+} from "./admin.ts";
+import {
+  everyItem,
+  integersFrom,
+  isBoolean,
+  isInteger,
+  isText,
+  isTuple,
+  optionalPairFromWire,
+  optionalPairToWire,
+  pairFromWire,
+  pairToWire,
+  wordAt,
+} from "./fields.ts";
 import {
   candidateFromWire,
   candidateToWire,
@@ -16,26 +47,10 @@ import {
   reportToWire,
   sessionReportFromWire,
   sessionReportToWire,
-} from "./leaseCodec.ts";
-import {
-  maxCodeChars,
-  maxComplaints,
-  maxEndpointChars,
-  maxIdChars,
-  maxListLimit,
-  maxMessageChars,
-  maxPastGrantsOfName,
-  maxRenewalsAtOnce,
-  maxReportedMembers,
-} from "./limits.ts";
-import { membershipFromWire, membershipToWire } from "./membershipCodec.ts";
-import { optionalPairFromWire, optionalPairToWire, pairFromWire, pairToWire } from "./pairCodec.ts";
-import type { Failure, ReportedMember, ReportedStatus, Response, ResponseBody } from "./requests.ts";
-import { resultFromWire, resultToWire } from "./resultCodec.ts";
-import { snapshotResponseFields, snapshotResponseFromWire } from "./snapshotCodec.ts";
-import { unreachable } from "./unreachable.ts";
-import { watchResponseFields, watchResponseFromWire } from "./watchCodec.ts";
-import { everyItem, integersFrom, isBoolean, isInteger, isText, isTuple, wordAt } from "./wireFields.ts";
+} from "./lease.ts";
+import type { Failure, ReportedMember, ReportedStatus, Response, ResponseBody } from "./messages.ts";
+import { resultFromWire, resultToWire } from "./results.ts";
+import { watchResponseFields, watchResponseFromWire } from "./watch.ts";
 
 /** By their numbers on the wire: only ever add at the end. */
 const bodyKinds = [
@@ -317,4 +332,29 @@ function memberFromWire(value: unknown): ReportedMember | undefined {
 
 function complaintFromWire(value: unknown): string | undefined {
   return isText(value, maxMessageChars) ? value : undefined;
+}
+
+// Errors as data: what a server sends in place of an answer.
+//
+// Made from any error that has the fields of a `QuorateError`; the client makes one of it again. Pure, so that server
+// and client agree on the words without agreeing on a class.
+
+/** The fields that every error of Quorate has. */
+export interface FailureFacts {
+  readonly code: string;
+  /** What happened, where, and what to do. */
+  readonly message: string;
+  readonly retryable: boolean;
+  readonly outcome: "none" | "unknown";
+}
+
+/** `leaderEndpoint` is where to try instead; empty where unknown. */
+export function failure(facts: FailureFacts, leaderEndpoint: string = ""): Failure {
+  return {
+    code: facts.code.slice(0, maxCodeChars),
+    message: facts.message.slice(0, maxMessageChars),
+    retryable: facts.retryable,
+    outcome: facts.outcome,
+    leaderEndpoint: leaderEndpoint.length > maxEndpointChars ? "" : leaderEndpoint,
+  };
 }

@@ -8,7 +8,7 @@
  * nor an extra byte; a byte from 0x80 costs two. Byte arrays would cost an object and a conversion for every key.
  */
 
-import { FrameCopies, maxSharedBytes } from "./frameCopies.ts";
+import { FrameCopies, maxSharedBytes } from "../bytes.ts";
 import {
   maxEndpointChars,
   maxIdChars,
@@ -17,13 +17,9 @@ import {
   maxRenewalsAtOnce,
   maxRequestBytes,
   maxRequestTimeoutMs,
-} from "./limits.ts";
-import { changesFromWire, changeToWire } from "./membershipCodec.ts";
-import type { Consistency, LeaseRequest, Request, RequestBody } from "./requests.ts";
-import { snapshotRequestFromWire } from "./snapshotCodec.ts";
-import type { ByteString } from "./types.ts";
-import { unreachable } from "./unreachable.ts";
-import { watchFromWire, watchToWire } from "./watchCodec.ts";
+} from "../limits.ts";
+import { type ByteString, unreachable } from "../types.ts";
+import { changesFromWire, memberChangeToWire, snapshotRequestFromWire } from "./admin.ts";
 import {
   everyItem,
   integersFrom,
@@ -36,7 +32,9 @@ import {
   isTuple,
   isWireKey,
   wordAt,
-} from "./wireFields.ts";
+} from "./fields.ts";
+import type { Consistency, LeaseRequest, Request, RequestBody } from "./messages.ts";
+import { watchFromWire, watchToWire } from "./watch.ts";
 
 /** By their numbers on the wire: only ever add at the end. */
 const bodyKinds = [
@@ -115,7 +113,7 @@ export function requestToWire(request: Request): unknown[] {
     case "transfer":
       return [id, timeoutMs, kind, body.target];
     case "changeMembers":
-      return [id, timeoutMs, kind, body.changes.map(changeToWire), body.ifIndex];
+      return [id, timeoutMs, kind, body.changes.map(memberChangeToWire), body.ifIndex];
     case "joinCluster":
       return [id, timeoutMs, kind, body.member, body.endpoint, body.votes];
     case "renew":

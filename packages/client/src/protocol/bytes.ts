@@ -1,0 +1,270 @@
+/**
+ * Writes and reads the numbers and byte runs of encoded commands.
+ *
+ * A varint is little-endian base 128, of the fewest bytes, up to 2^53 - 1. The reader is total: at the first thing
+ * that is wrong it stops, remembers why, and gives zeros from then on; `problem` is looked at once, at the end.
+ */
+import type { ByteString, KeyRange } from "./types.ts";
+
+export function varintBytes(value: number): number {
+  let length = 1;
+  for (let rest = value; rest >= 0x80; rest = Math.floor(rest / 0x80)) length += 1;
+  return length;
+}
+
+/** What bytes are written to: a buffer, or a count of how many there would be. */
+export interface ByteSink {
+  byte(value: number): void;
+  varint(value: number): void;
+  byteString(value: string): void;
+  run(value: Uint8Array): void;
+}
+
+export class ByteCounter implements ByteSink {
+  length = 0;
+
+  byte(): void {
+    this.length += 1;
+  }
+
+  varint(value: number): void {
+    this.length += varintBytes(value);
+  }
+
+  byteString(value: string): void {
+    this.length += varintBytes(value.length) + value.length;
+  }
+
+  run(value: Uint8Array): void {
+    this.length += varintBytes(value.length) + value.length;
+  }
+}
+
+/** Fills a buffer whose size was computed before. */
+export class ByteWriter implements ByteSink {
+  readonly bytes: Uint8Array;
+  private at = 0;
+
+  constructor(length: number) {
+    this.bytes = new Uint8Array(length);
+  }
+
+  byte(value: number): void {
+    this.bytes[this.at] = value;
+    this.at += 1;
+  }
+
+  varint(value: number): void {
+    let rest = value;
+    while (rest >= 0x80) {
+      this.byte((rest % 0x80) | 0x80);
+      rest = Math.floor(rest / 0x80);
+    }
+    this.byte(rest);
+  }
+
+  byteString(value: string): void {
+    this.varint(value.length);
+    writeByteString(this.bytes, this.at, value);
+    this.at += value.length;
+  }
+
+  run(value: Uint8Array): void {
+    this.varint(value.length);
+    this.bytes.set(value, this.at);
+    this.at += value.length;
+  }
+}
+
+export class ByteReader {
+  /** The first thing that was wrong. */
+  problem: string | undefined;
+  private readonly bytes: Uint8Array;
+  private at = 0;
+
+  constructor(bytes: Uint8Array) {
+    this.bytes = bytes;
+  }
+
+  get isAtEnd(): boolean {
+    return this.at >= this.bytes.length;
+  }
+
+  fail(problem: string): void {
+    this.problem ??= problem;
+  }
+
+  byte(what: string): number {
+    const value = this.bytes[this.at];
+    if (value === undefined || this.problem !== undefined) {
+      this.fail(`it ends before its ${what}`);
+      return 0;
+    }
+    this.at += 1;
+    return value;
+  }
+
+  varint(what: string): number {
+    let value = 0;
+    let unit = 1;
+    for (let length = 1; length <= 8; length += 1) {
+      const next = this.byte(what);
+      value += (next & 0x7f) * unit;
+      unit *= 0x80;
+      if (next >= 0x80) continue;
+      if (next === 0 && length > 1) this.fail(`its ${what} is not of the fewest bytes`);
+      else if (value <= Number.MAX_SAFE_INTEGER) return value;
+      break;
+    }
+    this.fail(`its ${what} is above 2^53 - 1`);
+    return 0;
+  }
+
+  byteString(what: string, maxLength: number): string {
+    const from = this.runStart(what, maxLength);
+    return byteStringOf(this.bytes, from, this.at);
+  }
+
+  /** A copy. */
+  run(what: string, maxLength: number): Uint8Array {
+    const from = this.runStart(what, maxLength);
+    const copy = new Uint8Array(this.at - from);
+    copy.set(this.bytes.subarray(from, this.at));
+    return copy;
+  }
+
+  /** Not a copy: it is as good as the bytes that are read. */
+  view(what: string, maxLength: number): Uint8Array {
+    const from = this.runStart(what, maxLength);
+    return this.bytes.subarray(from, this.at);
+  }
+
+  end(): void {
+    if (this.at < this.bytes.length) this.fail("it has bytes after its end");
+  }
+
+  /** Moves past the run; on a problem the run is empty. */
+  private runStart(what: string, maxLength: number): number {
+    const length = this.varint(`${what}'s length`);
+    const from = this.at;
+    if (length > maxLength) this.fail(`its ${what} is longer than ${maxLength} bytes`);
+    else if (length > this.bytes.length - from) this.fail(`it ends before its ${what}`);
+    if (this.problem === undefined) this.at = from + length;
+    return from;
+  }
+}
+
+/** Arguments of one call of `String.fromCharCode`; far below any engine's limit. */
+const chunkBytes = 8_192;
+
+/** The bytes from `from` to before `to`, one character a byte: a flat string, which holds nothing of `bytes`. */
+export function byteStringOf(bytes: Uint8Array, from: number = 0, to: number = bytes.length): ByteString {
+  let result = "";
+  for (let at = from; at < to; at += chunkBytes) {
+    // As a list of just that length, which the engine makes arguments of much faster than of bytes of an array.
+    const units = new Array<number>(Math.min(chunkBytes, to - at));
+    for (let n = 0; n < units.length; n += 1) units[n] = bytes[at + n] as number;
+    result += String.fromCharCode.apply(null, units);
+  }
+  return result;
+}
+
+/** A new array. Characters above U+00FF are not checked for: see `isByteString`. */
+export function bytesOf(key: ByteString): Uint8Array {
+  const bytes = new Uint8Array(key.length);
+  writeByteString(bytes, 0, key);
+  return bytes;
+}
+
+export function writeByteString(target: Uint8Array, at: number, key: ByteString): void {
+  for (let n = 0; n < key.length; n += 1) target[at + n] = key.charCodeAt(n);
+}
+
+/** All keys that begin with `prefix`. A prefix that is empty, or all 0xff, has no upper bound. */
+export function prefixRange(prefix: ByteString): KeyRange {
+  let end = prefix.length;
+  while (end > 0 && prefix.charCodeAt(end - 1) === 0xff) end -= 1;
+  if (end === 0) return { from: prefix, to: "" };
+  return { from: prefix, to: prefix.slice(0, end - 1) + String.fromCharCode(prefix.charCodeAt(end - 1) + 1) };
+}
+
+/** The one key. */
+export function singleKeyRange(key: ByteString): KeyRange {
+  return { from: key, to: keyAfter(key) };
+}
+
+/** The first possible key after `key`: where the page after it begins. */
+export function keyAfter(key: ByteString): ByteString {
+  return `${key}\0`;
+}
+
+// This layer compiles without platform types. Both classes are deterministic.
+declare const TextEncoder: new () => { encode(text: string): Uint8Array };
+declare const TextDecoder: new (
+  label: string,
+  options: { ignoreBOM: boolean },
+) => { decode(bytes: Uint8Array): string };
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+const nonAscii = /[\u0080-\uffff]/;
+
+/** Returns undefined if `text` has a lone surrogate, because two different keys must never have the same bytes. */
+export function encodeUtf8(text: string): Uint8Array | undefined {
+  return /\p{Surrogate}/u.test(text) ? undefined : encoder.encode(text);
+}
+
+/** Replaces invalid UTF-8 with U+FFFD and keeps a byte order mark. */
+export function decodeUtf8(bytes: Uint8Array): string {
+  return decoder.decode(bytes);
+}
+
+/** Like `encodeUtf8`, but returns a byte string. */
+export function utf8ByteString(text: string): ByteString | undefined {
+  if (!nonAscii.test(text)) return text;
+  const bytes = encodeUtf8(text);
+  return bytes && byteStringOf(bytes);
+}
+
+/** Like `decodeUtf8`, but takes a byte string. */
+export function textOfByteString(key: ByteString): string {
+  return nonAscii.test(key) ? decodeUtf8(bytesOf(key)) : key;
+}
+
+/** Returns whether the bytes are valid UTF-8. */
+export function isUtf8(key: ByteString): boolean {
+  return utf8ByteString(textOfByteString(key)) === key;
+}
+
+const sharedBytes = 65_536;
+/** Larger ones have an array of their own. */
+export const maxSharedBytes: number = sharedBytes / 8;
+
+export class FrameCopies {
+  /** Of small ones, that were not copied yet: an array has no room but for them, since nobody counts it as taken. */
+  private left: number;
+  private shared: Uint8Array = new Uint8Array(0);
+  private used = 0;
+
+  /** `smallBytes`: what all of them have together that are not larger than `maxSharedBytes`. */
+  constructor(smallBytes: number) {
+    this.left = smallBytes;
+  }
+
+  copyOf(bytes: Uint8Array): Uint8Array {
+    const { length } = bytes;
+    const copy = length > maxSharedBytes ? new Uint8Array(length) : this.reserve(length);
+    copy.set(bytes);
+    return copy;
+  }
+
+  private reserve(length: number): Uint8Array {
+    if (this.used + length > this.shared.length) {
+      this.shared = new Uint8Array(Math.max(length, Math.min(sharedBytes, this.left)));
+      this.used = 0;
+    }
+    this.used += length;
+    this.left -= length;
+    return this.shared.subarray(this.used - length, this.used);
+  }
+}
