@@ -205,7 +205,7 @@ describe("expensive writes", () => {
         }),
       ).result.kind;
     const attach = (n: number): string => run({ ...put(`k${n}`, 2 ** 20), attached: true });
-    expect(times(16, 0).map((_, n) => attach(n))).toEqual([...times(15, "put"), "refused"]);
+    expect(times(4, 0).map((_, n) => attach(n))).toEqual([...times(3, "put"), "refused"]);
     expect([attach(0), run(put("k0")), attach(16)]).toEqual(["put", "put", "put"]);
     const acquire = (n: number): string =>
       run({
@@ -219,9 +219,9 @@ describe("expensive writes", () => {
         format: "bytes",
         lockDelayMs: 0,
       });
-    expect(times(401, 0).map((_, n) => acquire(n))).toEqual([...times(400, "leaseGranted"), "refused"]);
+    expect(times(82, 0).map((_, n) => acquire(n))).toEqual([...times(81, "leaseGranted"), "refused"]);
     run({ kind: "cancelAcquire", sequence: sequence - 1 });
-    expect(acquire(401)).toBe("leaseGranted");
+    expect(acquire(82)).toBe("leaseGranted");
   });
 });
 

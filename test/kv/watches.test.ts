@@ -277,16 +277,16 @@ describe("a watch on a node", () => {
   });
 
   it("is told a revision in parts that its connection has room for, however large it is", async () => {
-    serve({ busyBytes: 2_000_000, maxUnsentBytes: 8_000_000 });
+    serve({ busyBytes: 500_000, maxUnsentBytes: 2_000_000 });
     const [session, others] = [1, 200];
     applyTo(host.machine, { kind: "openSession", ttlMs: 10_000 });
-    for (let n = 0; n < others; n += 1) attach(session, n + 1, `k${n}`, 80_000);
+    for (let n = 0; n < others; n += 1) attach(session, n + 1, `k${n}`, 20_000);
     const wire = connected();
     const id = wire.watch({ from: others + 1, previous: true });
     applyTo(host.machine, { kind: "expireSessions", office: 1, sessions: [{ session, renewals: 0 }] });
     puts(1);
     for (let turns = 0; turns < 20; turns += 1) {
-      wire.bufferedBytes = 2_500_000;
+      wire.bufferedBytes = 625_000;
       await clock.pass(50);
       wire.bufferedBytes = 0;
       await clock.pass(50);

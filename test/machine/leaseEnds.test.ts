@@ -86,8 +86,6 @@ describe("keys that go with a session", () => {
 
   it("have a limit, from the version on that bounds what one entry does", () => {
     fill();
-    expect(a.run(attach("one more")).kind).toBe("put");
-    log.run({ kind: "delete", key: "one more", condition: always });
     const transaction = { kind: "transaction", compares: [], onFailure: [] } as const;
     const op = { kind: "put", key: "one more", value: new Uint8Array(1), format: "bytes" } as const;
     expect(a.run(attach("one more")).kind).toBe("refused");

@@ -152,7 +152,7 @@ function busy(clock: Clock): Clock {
 }
 
 function heldOn(clock: Clock): HeldLease {
-  const session = { leave: () => {} } as unknown as HeldLeaseFacts["session"];
+  const session = { options: { clusterId: "c" }, leave: () => {} } as unknown as HeldLeaseFacts["session"];
   return new HeldLease(clock, acts, {
     names: ["x"],
     term: 1,

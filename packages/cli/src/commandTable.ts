@@ -148,7 +148,7 @@ export const commandTable: readonly CommandSpec[] = [
     about: "Delete a key, or all keys with a prefix",
     options: ["prefix", "if-revision", ...connection],
     example: "--prefix jobs/",
-    notes: "Prints the revision. A prefix is deleted atomically, up to 10000 keys and 16 MiB.",
+    notes: "Prints the revision. A prefix is deleted atomically, up to 2,048 keys and 4 MiB.",
     alias: "del",
   },
   {

@@ -116,7 +116,7 @@ export interface KeyValueStore {
   list(keys: KeySet, options?: ListOptions): Promise<Page>;
   /** How many pairs there are. */
   count(keys: KeySet, options?: ReadOptions): Promise<{ readonly count: number; readonly revision: number }>;
-  /** In one revision, at most 10,000 keys and 16 MiB: otherwise `TOO_LARGE`, and nothing is deleted. */
+  /** In one revision, at most 2,048 keys and 4 MiB: otherwise `TOO_LARGE`, and nothing is deleted. */
   deleteRange(
     keys: KeySet,
     options?: RequestOptions,

@@ -24,7 +24,7 @@ const acts: LeaseActs = {
   checkpoint: () => Promise.resolve(),
   lastCheckpoint: () => Promise.resolve(undefined),
 };
-const session = { leave: () => {} } as unknown as HeldLeaseFacts["session"];
+const session = { options: { clusterId: "c" }, leave: () => {} } as unknown as HeldLeaseFacts["session"];
 
 export class Holder {
   /** What a renewal allows, in ticks of true time, whole ones. */

@@ -44,8 +44,8 @@ export const maxTransactionOps = 128;
  * What one transaction deletes by ranges, in keys and in bytes of what they hold: it is one revision, and one revision
  * reaches a watch whole. Above it the transaction is refused, and has to be done in parts.
  */
-export const maxRangeDeletes = 10_000;
-export const maxRangeDeleteBytes = 16_777_216;
+export const maxRangeDeletes = 2_048;
+export const maxRangeDeleteBytes = 4_194_304;
 /** Removing a byte of a key takes about as long as this many bytes of a value, and counts as that many. */
 export const keyByteWeight = 16;
 
@@ -69,9 +69,9 @@ export const maxSessions = 100_000;
 export const maxSessionAnswerBytes = 8_388_608;
 
 /** Keys attached to one session, all of which go in the entry that ends it. */
-export const maxKeysOfSession = 10_000;
+export const maxKeysOfSession = 2_048;
 /** Bytes of those keys and their values, counted as for `maxRangeDeleteBytes`. */
-export const maxAttachedBytes = 16_777_216;
+export const maxAttachedBytes = 4_194_304;
 
 /** Leases that the store knows: held, waited for, in their delay, or remembered for the count of their grants. */
 export const maxLeases = 200_000;
@@ -86,7 +86,7 @@ export const maxNamesAtOnce = 32;
 /** Places in the queue of one name. */
 export const maxPlacesOfName = 10_000;
 /** Leases and places of one session. Each name of an acquire counts, because one entry removes them all. */
-export const maxAcquisitionsOfSession = 10_000;
+export const maxAcquisitionsOfSession = 2_048;
 export const maxLeaseNameBytes = 512;
 export const maxHolderBytes = 256;
 export const maxLeaseDataBytes = 65_536;

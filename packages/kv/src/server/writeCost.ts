@@ -54,7 +54,7 @@ export function writeCost(store: StoreState, proposal: Uint8Array): WriteCost {
 function branchCost({ pairs }: StoreState, ops: readonly TransactionOp[]): WriteCost {
   let [weight, responseBytes] = [changeWeight * ops.length, 0];
   // Bounds the work of the estimate itself.
-  let left = 4 * maxRangeDeletes;
+  let left = 20 * maxRangeDeletes;
   for (const op of ops) {
     if (op.kind === "list" || op.kind === "deleteRange") {
       const most = Math.min(left, op.kind === "list" ? op.limit : maxRangeDeletes);
