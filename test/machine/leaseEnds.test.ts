@@ -2,7 +2,7 @@
 import { type Command, maxKeysOfSession } from "@quorate/client/protocol";
 import { getLease, getPair, hashState, isAlive, leaseSetOf } from "@quorate/kv/machine";
 import { beforeEach, describe, expect, it } from "vitest";
-import { always, createLog, type Log, put } from "./log.ts";
+import { createLog, type Log, put } from "./log.ts";
 import { due, expire, Party, takenTerm } from "./party.ts";
 
 let log: Log;
