@@ -4,7 +4,7 @@ packages:
   - jepsen-lite
   - bench
 
-# Exact versions, each in this one place.
+# All dependency versions are pinned here.
 catalog:
   "@arethetypeswrong/cli": 0.18.5
   "@biomejs/biome": 2.6.8
@@ -33,7 +33,7 @@ catalog:
   vitest: 4.1.12
   ws: 8.23.0
 
-# Prebuilt binaries load as they are; nothing is compiled at install.
+# These packages ship prebuilt binaries, so they need no build step.
 allowBuilds:
   classic-level: false
   esbuild: false

@@ -1,4 +1,4 @@
-/** What takes too long for every change: `pnpm nightly`. Alone on the machine, one file at a time. */
+/** Long-running tests (`pnpm nightly`). They run one file at a time and need an idle machine. */
 import { defineConfig } from "vitest/config";
 
 export default defineConfig({

@@ -1,12 +1,12 @@
 /**
- * Tests that need root or Debian packages (strace, nftables, a mount of their own): `pnpm test:system`. Where something
- * is missing they skip, and say what.
+ * Tests that need root or Debian packages such as strace and nftables (`pnpm test:system`). A test is skipped
+ * with a reason if a requirement is missing.
  */
 import { defineConfig } from "vitest/config";
 
 export default defineConfig({
   resolve: { conditions: ["development"] },
-  // Without "import": it would reach `require` as well, and pg would be given the modules of its own that are not its.
+  // Omit "import": it would also apply to `require`, and pg would load the wrong builds of its dependencies.
   ssr: { resolve: { conditions: ["development", "node", "module", "default"] } },
   test: {
     include: ["test/system/**/*.test.ts"],

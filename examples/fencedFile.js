@@ -1,4 +1,4 @@
-/** A file that takes no write of a leader that another has replaced, whatever it believes by then. */
+/** Protects a file with a fencing token, so that a replaced leader cannot write to it. */
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";

@@ -1,4 +1,4 @@
-/** One of all that run this leads; when it dies, another goes on. */
+/** Elects one leader among all processes that run this script. If the leader dies, another takes over. */
 import { connect } from "quorate";
 
 const cluster = connect({ endpoints: ["ws://127.0.0.1:7101", "ws://127.0.0.1:7102", "ws://127.0.0.1:7103"] });

@@ -1,4 +1,4 @@
-/** Only one of all that run this is inside at a time; what it writes under an older term is refused. */
+/** Increments a counter under a lock. The write is fenced, so it fails if the lock was lost. */
 import { connect } from "quorate";
 
 const cluster = connect({ endpoints: ["ws://127.0.0.1:7101", "ws://127.0.0.1:7102", "ws://127.0.0.1:7103"] });

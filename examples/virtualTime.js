@@ -1,4 +1,4 @@
-/** An election through a leader that stands still, in virtual time: no cluster runs, and half a minute takes no time. */
+/** Tests failover from a paused leader in virtual time, without a real cluster or real waiting. */
 import { virtualCluster } from "@quorate/sim";
 
 const durations = { leaseDurationMs: 4_000, renewDeadlineMs: 3_000, retryPeriodMs: 800 };
@@ -18,6 +18,6 @@ await virtualCluster({ nodes: 3, seed: 1 }, async (world) => {
   void lead("b");
   await world.until(() => led.length === 1);
   world.pause(led[0], 30_000);
-  console.log(`${world.nowMs} ms: ${led[0]} stands still`);
+  console.log(`${world.nowMs} ms: ${led[0]} is paused`);
   await world.until(() => led.length === 2);
 });

@@ -1,6 +1,6 @@
 /**
- * The least that three processes can do that exchange an idle cluster's frames: every 50 ms one of them sends each of
- * the others a frame of a heartbeat's size, and they answer, each over the connection that it dialled itself.
+ * The baseline for an idle cluster: three processes that only exchange frames. Every 50 ms the leader sends a
+ * heartbeat-sized frame to the others, and each replies on the connection that it dialled.
  *
  *   node bareProcess.js <own port> <leader port> <other port>...
  */

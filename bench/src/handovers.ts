@@ -1,14 +1,14 @@
 /**
- * Handovers: from the call that gives a lease up to when the next one in the queue has it.
+ * Measures lease handover, from the release call until the next waiter holds the lease.
  *
- * The leader's thread and the clients' are on the way of each. How long they were ready and had no processor is told
- * apart: where there are more processes than processors, that is the system's doing as much as the program's.
+ * The time that the leader and the clients wait for a CPU is reported separately, because on a busy machine
+ * it depends on the operating system as much as on the program.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Cluster, Lease } from "quorate";
 import { ProcessorWait } from "./processorWait.ts";
 
-/** How leases are handed on: who takes one, who waits for it, and what the first one calls to give it up. */
+/** A handover scenario: `a` acquires the lease, `b` waits for it, and `a` releases it. */
 type Handover = (
   a: Cluster,
   b: Cluster,
@@ -35,11 +35,11 @@ export const byResignation: Handover = (a, b) => {
 
 export interface HandoverTime {
   readonly tookMs: number;
-  /** Without what the leader's thread or the clients' waited for a processor, whichever is more. */
+  /** The duration minus the CPU wait of the leader or the clients, whichever is longer. */
   readonly ownMs: number;
 }
 
-/** Of clients of this process, who take leases of nodes on this machine. */
+/** The clients must run in this process, and the nodes on this machine. */
 export class Handovers {
   readonly #waits: readonly ProcessorWait[];
 
@@ -47,7 +47,7 @@ export class Handovers {
     this.#waits = [new ProcessorWait(leaderPid), new ProcessorWait(process.pid)];
   }
 
-  /** To one who has been waiting for `waitedMs`. */
+  /** Measures a handover to a client that has waited for `waitedMs`. */
   async measure({ take, wait, giveUp }: ReturnType<Handover>, waitedMs: number): Promise<HandoverTime> {
     const held = await take();
     const next = wait();

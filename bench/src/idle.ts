@@ -1,5 +1,5 @@
 /**
- * What an idle 3-node cluster costs, beside three bare processes that exchange the same frames, in one run.
+ * Compares the CPU use of an idle three-node cluster with three bare processes that exchange the same frames.
  *
  *   pnpm bench:idle [seconds]
  */
@@ -13,7 +13,7 @@ import { shareOfOneCore } from "./processTime.ts";
 async function measureQuorate(seconds: number): Promise<number> {
   const { endpoints, nodes, stop } = await startNodes();
   try {
-    // A write that is acknowledged: the cluster is there, and from now on nothing happens.
+    // An acknowledged write shows that the cluster is ready.
     const cluster = connect({ endpoints, requestTimeoutMs: 20_000 });
     await cluster.kv.put("ready", true);
     await cluster.close();

@@ -1,13 +1,9 @@
-/**
- * The clients of bench:leases, in a process of their own: told by messages what to do, and killed in the end.
- *
- * Each lease has a session of its own, since its time to live is another than that of its cluster object.
- */
+/** The client process of bench:leases, controlled by messages from its parent. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Cluster, connect, type Lease, type LeaseLostError } from "quorate";
 
 export type Order =
-  /** `count` leases over so many cluster objects; with `watches`, each with a watch of a key. */
+  /** Acquires `count` leases, spread over `clusters` clients. `watches` adds one key watch per lease. */
   | {
       readonly kind: "hold";
       readonly count: number;
@@ -15,7 +11,7 @@ export type Order =
       readonly ttlMs: number;
       readonly watches: boolean;
     }
-  /** One more place in the queue of `name` for each, of as many sessions. */
+  /** Queues `count` waiters for the lease `name`, each with its own session. */
   | {
       readonly kind: "wait";
       readonly name: string;
@@ -23,23 +19,23 @@ export type Order =
       readonly clusters: number;
       readonly ttlMs: number;
     }
-  /** Looks at each `step`th of the leases that are held from now on, and says when they are nobody's any more. */
+  /** Watches every `step`th lease, and reports when all of them have ended. */
   | { readonly kind: "observe"; readonly count: number; readonly step: number; readonly clusters: number }
-  /** Stands still, so that all sessions are renewed together; says when that was; and is gone. */
+  /** Pauses so that all sessions renew together, reports the lease deadlines, and kills the process. */
   | { readonly kind: "dieTogether"; readonly pauseMs: number }
-  /** Nothing, but the report. */
+  /** Only requests a report. */
   | { readonly kind: "tell" }
   | { readonly kind: "close" };
 
 export type Report =
-  /** With the leases that were lost so far, by the reason that their holders were told. */
+  /** `lost` counts the leases lost so far, by reason. */
   | { readonly kind: "done"; readonly lost: Readonly<Record<string, number>> }
-  /** Until when the holder of each believes in it, by its name, as the machine's uptime. */
+  /** The holder's deadline for each lease name, in machine uptime. */
   | { readonly kind: "renewed"; readonly untilMs: Readonly<Record<string, number>> }
-  /** When each was seen to be nobody's any more, since `observe`, by its name, as the machine's uptime. */
+  /** The time at which each observed lease ended, in machine uptime. */
   | { readonly kind: "ended"; readonly atMs: Readonly<Record<string, number>> };
 
-/** All that begin with one digit fit into one list. */
+/** Pads the number, so that all names with the same first digit fit in one list response. */
 function heldName(n: number): string {
   return `held/${String(n).padStart(5, "0")}`;
 }
@@ -49,13 +45,13 @@ const clusters: Cluster[] = [];
 const leases: Lease[] = [];
 const endedMs: Record<string, number> = {};
 const lost: Record<string, number> = {};
-/** Time of this machine, which other processes count alike. */
+/** A clock that all processes on this machine share. */
 const uptimeMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 const report = (told: Report): Promise<void> =>
   new Promise((resolve) => process.send?.(told, undefined, undefined, () => resolve()));
 
 function open(count: number): Cluster[] {
-  // Its own session has another time to live than the leases are asked for, which so have one of their own each.
+  // This TTL differs from the lease TTL, so each lease gets its own session.
   const made = Array.from({ length: count }, () =>
     connect({ endpoints, sessionTtlMs: 600_000, requestTimeoutMs: 60_000 }),
   );
@@ -63,7 +59,7 @@ function open(count: number): Cluster[] {
   return made;
 }
 
-/** So many at once: the cluster is to be filled soon, not to be tried. */
+/** Limits concurrency, so that the setup is fast but does not overload the cluster. */
 async function each(count: number, underWay: number, act: (n: number) => Promise<unknown>): Promise<void> {
   let next = 0;
   const worker = async (): Promise<void> => {
@@ -99,7 +95,7 @@ async function wait(order: Extract<Order, { kind: "wait" }>): Promise<void> {
         return lease.release();
       })
       .catch((error: unknown) => {
-        if (leases.length < order.count) console.error("A waiter was turned away:", error);
+        if (leases.length < order.count) console.error("A waiter failed:", error);
       });
   }
   const [cluster] = made as [Cluster];
@@ -113,7 +109,7 @@ async function observe(order: Extract<Order, { kind: "observe" }>): Promise<void
     const name = heldName(n * order.step);
     const seen = (made[n % made.length] as Cluster).lease.watch(name)[Symbol.asyncIterator]();
     const first = await seen.next();
-    if (first.value?.state !== "held") throw new Error(`${name} is ${first.value?.state} to begin with.`);
+    if (first.value?.state !== "held") throw new Error(`Expected ${name} to be held, but it is ${first.value?.state}.`);
     void (async () => {
       for (;;) {
         const next = await seen.next();
@@ -128,14 +124,14 @@ async function observe(order: Extract<Order, { kind: "observe" }>): Promise<void
   await Promise.all(begun);
 }
 
-/** When the renewal was sent that its deadline counts from. */
+/** Returns the lease deadline in machine uptime. It advances with each renewal. */
 function renewedMs(lease: Lease): number {
   return uptimeMs() + lease.remainingMs();
 }
 
 async function dieTogether(pauseMs: number): Promise<void> {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, pauseMs);
-  // All renewals that were due meanwhile go out now. The deadline of each lease tells when its last one was sent.
+  // All overdue renewals are sent now. Wait until every deadline has advanced.
   const before = leases.map(renewedMs);
   while (leases.some((lease, n) => renewedMs(lease) - (before[n] as number) < pauseMs / 2)) await sleep(10);
   const after = leases.map(renewedMs);
@@ -161,7 +157,6 @@ async function obey(order: Order): Promise<void> {
   }
 }
 
-/** Whoever gave the orders is gone. */
 process.on("disconnect", () => process.exit());
 
 process.on("message", (message) => {

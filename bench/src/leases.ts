@@ -1,13 +1,13 @@
 /**
- * Sessions, leases and watches by the thousands on a cluster of three, all on this machine.
+ * Measures thousands of sessions, leases and watches on a local three-node cluster.
  *
- *   pnpm bench:leases [sessions, by default 20000] [part]...
+ *   pnpm bench:leases [sessions, default 20000] [part]...
  *
- * The parts, each on the same cluster, one after the other; by default all:
- *   handover   how long until the next one in the queue has the lease: after a release, a resignation, a crash
- *   waiters    the same with a thousand waiters for one name, each of which gives it back at once
- *   keepAlives what so many sessions that are renewed cost the leader, beside as many watches
- *   expiry     all of them fall silent at the same instant: when is the last one ended, and how long do writes take
+ * The parts run in order on the same cluster. Default: all.
+ *   handover    the time until the next waiter holds the lease after a release, a resignation or a crash
+ *   waiters     the same with 1,000 waiters for one name, each of which releases immediately
+ *   keepAlives  the leader's CPU use for renewing the sessions, with one watch per session
+ *   expiry      the expiry delay and write latency if all sessions stop renewing at once
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
@@ -26,13 +26,13 @@ const warmUps = 500;
 const handoverBoundMs = 10;
 const crashes = 3;
 const waiters = 1_000;
-/** Each opens a connection to each node. */
+/** Each client opens a connection to each node. */
 const clusterObjects = 40;
 const ttlMs = 15_000;
 const crashTtlMs = 2_000;
 const windowS = 30;
 const putEveryMs = 5;
-/** Of the leases that expire, each so many is looked at by somebody; after a second, all are listed. */
+/** Every nth lease is watched. All leases are listed one second after they are due. */
 const lookedAtStep = 20;
 
 const program = fileURLToPath(new URL("./leaseHolders.js", import.meta.url));
@@ -58,7 +58,7 @@ async function told<Kind extends Report["kind"]>(
   kind: Kind,
 ): Promise<Extract<Report, { kind: Kind }>> {
   const gone = new AbortController();
-  const onExit = (): void => gone.abort(new Error(`The clients ended before they had said "${kind}".`));
+  const onExit = (): void => gone.abort(new Error(`The client process exited before it reported "${kind}".`));
   clients.once("exit", onExit);
   try {
     for (;;) {
@@ -76,12 +76,12 @@ async function order(clients: ChildProcess, what: Order): Promise<Extract<Report
   return done;
 }
 
-/** On a machine that is too busy, holders stand still past their deadlines: then there is nothing to measure. */
+/** On a busy machine, holders can miss their deadlines, which invalidates the measurement. */
 async function requireAllHeld(holders: ChildProcess): Promise<void> {
   const { lost } = await order(holders, { kind: "tell" });
   if (Object.keys(lost).length === 0) return;
   throw new Error(
-    `Holders lost leases, by reason: ${JSON.stringify(lost)}. Measure on a machine that is at rest.`,
+    `Holders lost leases: ${JSON.stringify(lost)}. Run the benchmark on an idle machine.`,
   );
 }
 
@@ -106,15 +106,15 @@ async function measureHandovers(measured: Handovers, a: Cluster, b: Cluster, of:
   }
 }
 
-/** First of processes that have just begun and run most of their code uncompiled, then of such that have worked. */
+/** Measures before and after JIT warm-up. */
 async function measureHandover(a: Cluster, b: Cluster): Promise<void> {
   const measured = new Handovers(await leaderPid(a));
-  await measureHandovers(measured, a, b, "processes that have just begun");
+  await measureHandovers(measured, a, b, "cold processes");
   for (let n = 0; n < warmUps; n += 1) {
     await measured.measure(byRelease(a, b), 0);
     await measured.measure(byResignation(a, b), 0);
   }
-  await measureHandovers(measured, a, b, "processes that have worked");
+  await measureHandovers(measured, a, b, "warm processes");
 }
 
 async function measureCrash(b: Cluster): Promise<void> {
@@ -154,7 +154,7 @@ async function measureWaiters(a: Cluster): Promise<void> {
 async function leaderPid(cluster: Cluster): Promise<number> {
   const { nodes } = await cluster.status();
   const pid = nodes.find(({ role }) => role === "leader")?.pid;
-  if (typeof pid !== "number") throw new Error("Nobody leads.");
+  if (typeof pid !== "number") throw new Error("There is no leader.");
   return pid;
 }
 
@@ -163,7 +163,7 @@ async function measureKeepAlives(cluster: Cluster): Promise<void> {
   tell({ figure: "keep-alives", sessions, ttlMs, watches: sessions, leaderPercentOfOneCore: round(share) });
 }
 
-/** One every few milliseconds, however long those before take. */
+/** Writes at a fixed interval, without waiting for earlier writes. */
 async function writeUntil(cluster: Cluster, isOver: () => boolean): Promise<{ atMs: number; ms: number }[]> {
   const puts: { atMs: number; ms: number }[] = [];
   const underWay: Promise<void>[] = [];
@@ -194,7 +194,7 @@ async function measureExpiry(cluster: Cluster, holders: ChildProcess): Promise<v
   const renewed = told(holders, "renewed");
   holders.send({ kind: "dieTogether", pauseMs: ttlMs / 4 } satisfies Order);
   const { untilMs } = await renewed;
-  // Of a session's time to live, its leases' holders leave the last part unused, see leaseDeadline.ts.
+  // A holder's deadline precedes the session's expiry by the clock drift allowance and a safety margin.
   const unusedMs = 0.02 * ttlMs + 0.05 * ttlMs + 10;
   const dueMs = Object.values(untilMs).map((until) => until + unusedMs);
   const [firstDueMs, lastDueMs] = [Math.min(...dueMs), Math.max(...dueMs)];
@@ -210,7 +210,7 @@ async function measureExpiry(cluster: Cluster, holders: ChildProcess): Promise<v
   );
   const silent = puts.filter(({ atMs: at }) => at >= lastDueMs - ttlMs + 1_000 && at < firstDueMs - 100);
   tell({
-    figure: "expiry of all together",
+    figure: "mass expiry",
     sessions,
     dueWithinMs: round(lastDueMs - firstDueMs),
     looked: { count: lateMs.length, late: shares(lateMs) },

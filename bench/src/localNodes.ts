@@ -1,4 +1,4 @@
-/** Three nodes of the built command on this machine, each a process, in a directory that goes with them. */
+/** Runs three local nodes with the built CLI, as separate processes in a temporary directory. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -19,7 +19,7 @@ export async function freePort(): Promise<number> {
   const address = server.address();
   server.close();
   await once(server, "close");
-  if (address === null || typeof address === "string") throw new Error("The system gave no port.");
+  if (address === null || typeof address === "string") throw new Error("Failed to allocate a port.");
   return address.port;
 }
 

@@ -1,16 +1,15 @@
 /**
- * The longest pauses of this process's event loop, from one look to the next: how long each took, and how long without
- * the time in which the loop's thread waited for a processor, which Linux tells. On a machine with more to do than it
- * has processors the first is the system's doing as much as the program's.
+ * Measures the longest event-loop pause, with and without the time spent waiting for a CPU (Linux only). On a
+ * busy machine, the total depends on the operating system as much as on the program.
  */
 import { ProcessorWait } from "./processorWait.ts";
 
-/** How often the loop is asked for a sign of life: what is told is that much too high at most. */
+/** The sampling interval, which bounds the measurement error. */
 const everyMs = 2;
 
 export interface WorstPauses {
   readonly pauseMs: number;
-  /** Of the pause for which this is most. Where the system does not tell who waited: as `pauseMs`. */
+  /** The longest pause without CPU wait. Equals `pauseMs` if the system does not report CPU wait. */
   readonly ownPauseMs: number;
 }
 
@@ -24,7 +23,7 @@ export class LoopPauses {
     setInterval(() => this.#look(), everyMs);
   }
 
-  /** Since it was called last. */
+  /** Returns the longest pauses since the previous call. */
   take(): WorstPauses {
     this.#look();
     const worst = this.#worst;

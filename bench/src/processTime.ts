@@ -1,4 +1,4 @@
-/** How much processor time a process has used, from Linux's `/proc`. */
+/** Reads CPU time and CPU wait from Linux's `/proc`. */
 import { execFileSync } from "node:child_process";
 import { readFileSync } from "node:fs";
 
@@ -7,12 +7,12 @@ const ticksPerSecond = Number(execFileSync("getconf", ["CLK_TCK"], { encoding: "
 /** Seconds of user and system time since the process began. */
 export function processorSeconds(pid: number): number {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-  // The command's name stands in brackets and may hold spaces; what follows it does not.
+  // The command name is in parentheses and may contain spaces. Later fields do not.
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
   return (Number(fields[11]) + Number(fields[12])) / ticksPerSecond;
 }
 
-/** The share of one core, in per cent, that these processes used together over `seconds`. */
+/** Returns the combined CPU use of the processes over `seconds`, as a percentage of one core. */
 export async function shareOfOneCore(pids: readonly number[], seconds: number): Promise<number> {
   const before = pids.map(processorSeconds);
   const began = performance.now();

@@ -1,7 +1,6 @@
-/** For how long a thread was ready to run and had no processor, from Linux's `/proc`. */
 import { openSync, readSync } from "node:fs";
 
-/** Of the main thread of a process, or of the calling thread. */
+/** Measures how long a process's main thread, or the calling thread, was runnable but waiting for a CPU. */
 export class ProcessorWait {
   readonly #schedule: number | undefined;
   readonly #buffer: Buffer = Buffer.alloc(128);
@@ -10,7 +9,7 @@ export class ProcessorWait {
     this.#schedule = openSchedule(of);
   }
 
-  /** Since the thread began, in milliseconds. Where the system does not tell: always 0. */
+  /** Returns the wait since the thread started, or 0 if the system does not report it. */
   totalMs(): number {
     if (this.#schedule === undefined) return 0;
     const length = readSync(this.#schedule, this.#buffer, 0, this.#buffer.length, 0);
@@ -19,7 +18,7 @@ export class ProcessorWait {
   }
 }
 
-/** Time on a processor, time of waiting for one, both in nanoseconds, and how often it got one. */
+/** The file contains the run time and the wait time in nanoseconds, and the number of time slices. */
 function openSchedule(of: number | "thread-self"): number | undefined {
   try {
     return openSync(`/proc/${of}/schedstat`, "r");

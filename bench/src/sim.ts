@@ -1,13 +1,12 @@
 /**
- * How many events a second the simulator gets through on one core, with every invariant and the client oracle on: five
- * nodes, and the character of each run as its seed draws it.
+ * Measures simulator events per second on one core, with five nodes, all invariants and the client oracle.
  *
  *   pnpm bench:sim [seeds] [layer]...
  *
- * By default 100 seeds, and 400 of the bare core, whose seeds take a quarter of the time. Each layer has a process of
- * its own, and all that this uses counts: loading, compiling, and the threads that collect garbage. `warm` is the rate
- * without the first fifth of the seeds, in which nearly all is compiled. The wall clock is that of a machine with other
- * work; processor time is what can be compared.
+ * The default is 100 seeds, or 400 for the core layer, which is four times faster. Each layer runs in its own
+ * process, and its CPU time includes loading, compilation and garbage collection. The `warm` rate excludes
+ * the first fifth of the seeds, during which most code is compiled. Compare CPU time, because wall time
+ * depends on other load.
  */
 import { execFileSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
@@ -67,7 +66,7 @@ const names = asked.length === 0 ? Object.keys(seedsByDefault) : asked;
 const [only, ...more] = names;
 if (only !== undefined && more.length === 0) {
   if (!isLayer(only))
-    throw new Error(`There is no layer ${only}; there are ${Object.keys(seedsByDefault).join(", ")}.`);
+    throw new Error(`Unknown layer ${only}. Choose from ${Object.keys(seedsByDefault).join(", ")}.`);
   await measure(only, seeds ?? seedsByDefault[only]);
 } else {
   const program = fileURLToPath(import.meta.url);

@@ -1,6 +1,6 @@
 /**
- * A node of bench:snapshots and bench:limits, in a process of its own that is started as the command's nodes are:
- * tells its parent of its event loop and of its snapshots.
+ * The node process of bench:snapshots and bench:limits, tuned like the CLI's nodes. It reports event-loop
+ * pauses and snapshots to its parent.
  */
 import { join } from "quorate";
 import { collectOnOwnThread } from "quorate/internal";

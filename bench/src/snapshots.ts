@@ -1,15 +1,15 @@
 /**
- * What snapshots cost while a cluster of three works: pauses of the event loop, throughput and memory; how long a new
- * node takes to join by one, and a killed node to serve again.
+ * Measures the effect of snapshots on a three-node cluster: event-loop pauses, throughput and memory. Also
+ * measures the time to add a node and to restart a killed node.
  *
- *   pnpm bench:snapshots [keys, by default 1000000] [writes a second of the steady load, by default 5000]
+ *   pnpm bench:snapshots [keys, default 1000000] [steady writes per second, default 5000]
  *
- * Values have 256 bytes. First as many writes as the machine can do: all keys, and on until a new node has joined. Then
- * a steady load, from ten seconds after its beginning until every node has taken a snapshot in it.
+ * Values have 256 bytes. The first phase writes at full speed until all keys exist and a new node has joined.
+ * The second applies a steady load. It is measured from its tenth second until every node has taken a
+ * snapshot.
  *
- * All nodes and the client share this machine. Where it is saturated and has fewer cores than processes, a pause is
- * mostly the waiting for a processor. So there are two figures of the worst one, of any of the three nodes: all of it,
- * and what is left without the waiting.
+ * All processes share this machine. If it is saturated, a pause is mostly CPU wait, so the longest pause is
+ * reported both with and without that wait.
  */
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
@@ -42,12 +42,12 @@ interface Running {
 
 const valueBytes = 256;
 const underWay = 512;
-/** How often a node tells of itself. */
+/** The interval between a node's state reports. */
 const reportMs = 100;
 const keys = Number(process.argv[2] ?? 1_000_000);
 const steadyWritesPerS = Number(process.argv[3] ?? 5_000);
 const tickMs = 5;
-/** The nodes have work left of what was before, and new code to compile. */
+/** The time for the nodes to finish the first phase's work and compile new code paths. */
 const settlingMs = 10_000;
 const directory = mkdtempSync(join(tmpdir(), "quorate-snapshots-"));
 const program = fileURLToPath(new URL("./snapshotNode.js", import.meta.url));
@@ -71,7 +71,7 @@ function start(id: string, place: Record<string, unknown>): Running {
 async function until(what: string, withinS: number, isTrue: () => boolean): Promise<number> {
   const beganMs = nowMs();
   while (!isTrue()) {
-    if (nowMs() - beganMs > withinS * 1_000) throw new Error(`After ${withinS} s there was no ${what}.`);
+    if (nowMs() - beganMs > withinS * 1_000) throw new Error(`Timed out after ${withinS} s waiting for the ${what}.`);
     await sleep(20);
   }
   return nowMs() - beganMs;
@@ -80,7 +80,7 @@ async function until(what: string, withinS: number, isTrue: () => boolean): Prom
 const lastState = ({ reports }: Running): Report | undefined =>
   reports.findLast(({ kind }) => kind === "state");
 
-/** Acknowledged writes, by when. */
+/** The time of each acknowledged write. */
 const acknowledgedMs: number[] = [];
 
 const ids = ["a", "b", "c"];
@@ -99,7 +99,7 @@ async function put(n: number): Promise<void> {
   acknowledgedMs.push(nowMs());
 }
 
-/** As many as can be done, with so many under way. */
+/** Writes at full speed with a fixed number of requests in flight. */
 async function saturate(isOver: (written: number) => boolean): Promise<void> {
   let next = 0;
   const worker = async (): Promise<void> => {
@@ -111,7 +111,7 @@ async function saturate(isOver: (written: number) => boolean): Promise<void> {
   await Promise.all(Array.from({ length: underWay }, worker));
 }
 
-/** So many a second, whether or not those before were acknowledged. */
+/** Writes at a fixed rate, without waiting for acknowledgements. */
 async function writeSteadily(isOver: () => boolean): Promise<void> {
   const beganMs = nowMs();
   const writes: Promise<void>[] = [];
@@ -123,7 +123,7 @@ async function writeSteadily(isOver: () => boolean): Promise<void> {
   await Promise.all(writes);
 }
 
-/** When a node took snapshots: from, to. */
+/** Returns the start and end time of each snapshot that the node took. */
 function intervals({ reports }: Running): (readonly [number, number])[] {
   return reports
     .filter(({ kind }) => kind === "snapshotTaken")
@@ -138,7 +138,6 @@ const round = (value: number): number => Math.round(value * 10) / 10;
 
 type PauseKind = "pauseMs" | "ownPauseMs";
 
-/** Of the benchmark: from, to. */
 interface Phase {
   readonly fromMs: number;
   readonly toMs: number;
@@ -150,7 +149,7 @@ async function phase(work: Promise<void>): Promise<Phase> {
   return { fromMs, toMs: nowMs() };
 }
 
-/** The worst one of any node, while that node took a snapshot or while it took none. */
+/** Returns the longest pause of any node, either during or outside that node's snapshots. */
 function worstPause({ fromMs, toMs }: Phase, kind: PauseKind, during: boolean): number {
   let worst = 0;
   for (const member of members) {
@@ -163,7 +162,7 @@ function worstPause({ fromMs, toMs }: Phase, kind: PauseKind, during: boolean): 
   return round(worst);
 }
 
-/** Pauses of the three nodes, and the throughput while the leader took snapshots and while it took none. */
+/** Reports pauses, and the throughput during and outside the leader's snapshots. */
 function figures(name: string, over: Phase, leader: Running): Record<string, unknown> {
   const isIn = (atMs: number): boolean => atMs >= over.fromMs && atMs <= over.toMs;
   const taking = intervals(leader).filter(([from, to]) => isIn(from) && isIn(to));
@@ -195,15 +194,15 @@ try {
   const saturated = phase(saturate((written) => written >= keys && hasJoined));
   await until("first write of each key", 600, () => acknowledgedMs.length >= keys);
   const leader = members.find((node) => lastState(node)?.role === "leader");
-  if (leader === undefined) throw new Error("Nobody leads.");
+  if (leader === undefined) throw new Error("There is no leader.");
   const d = start("d", { via: endpoints, listen: addresses.get("d") });
   nodes.set("d", d);
   const target = lastState(leader)?.commitIndex ?? 0;
-  const joinMs = await until("new node that is up to date", 300, () => {
+  const joinMs = await until("new node to catch up", 300, () => {
     return (lastState(d)?.appliedIndex ?? 0) >= target;
   });
   hasJoined = true;
-  console.log(JSON.stringify(figures("as much as can be done", await saturated, leader)));
+  console.log(JSON.stringify(figures("saturated", await saturated, leader)));
 
   let isSteadyOver = false;
   const steadyLoad = writeSteadily(() => isSteadyOver);
@@ -214,7 +213,7 @@ try {
   const steady = phase(steadyLoad);
   await until("snapshot of every node under the steady load", 600, haveTaken);
   isSteadyOver = true;
-  console.log(JSON.stringify(figures(`${steadyWritesPerS} a second`, await steady, leader)));
+  console.log(JSON.stringify(figures(`${steadyWritesPerS} writes/s`, await steady, leader)));
 
   const isBySnapshot = d.reports.some(({ kind }) => kind === "snapshotInstalled");
   const b = [...nodes].find(([id, node]) => id !== "d" && node !== leader);
@@ -225,7 +224,7 @@ try {
   const committed = lastState(leader)?.commitIndex ?? 0;
   const again = start(id, { peers, listen: peers[id] });
   nodes.set(id, again);
-  const restartMs = await until("node that serves again", 300, () => {
+  const restartMs = await until("restarted node to catch up", 300, () => {
     return (lastState(again)?.appliedIndex ?? 0) >= committed;
   });
   const dataBytes = keys * (valueBytes + 11);

@@ -1,6 +1,6 @@
 /**
- * How long it takes until `ready` is printed: in a fresh clone with an empty package store, in the same clone when
- * everything is installed, and by the command itself.
+ * Measures the time until `ready` is printed: in a fresh clone with an empty package store, in the same clone
+ * after installation, and with the CLI alone.
  *
  *   pnpm bench:start
  */
@@ -18,8 +18,8 @@ const clone = join(folder, "clone");
 const options = ["--json", "--ephemeral", "--base-port", "18101"];
 
 /**
- * A new user's: nothing of the package manager that may have started this, which tells its children not to install;
- * and with folders of its own for the store and for what is downloaded.
+ * Returns a new user's environment, with an empty package store and cache. Variables from a parent package
+ * manager are removed, because they would disable installation.
  */
 function environment(): NodeJS.ProcessEnv {
   const inherited = Object.entries(process.env).filter(([name]) => !/^p?npm_/i.test(name));
@@ -39,9 +39,9 @@ async function msUntilReady(command: string, words: readonly string[]): Promise<
     for await (const line of createInterface({ input: child.stdout })) {
       if (line.includes('"event":"ready"')) return Math.round(performance.now() - startMs);
     }
-    throw new Error("It ended before it was ready.");
+    throw new Error("The process exited before it was ready.");
   } finally {
-    // As a terminal's Ctrl-C would: to the whole group.
+    // Signal the whole process group, as Ctrl-C does.
     process.kill(-(child.pid as number), "SIGINT");
     await once(child, "exit");
   }

@@ -1,7 +1,6 @@
 /**
- * The checker against the definition of linearizability, tried in every order, and against a second
- * algorithm, on histories by chance. And its own evidence: the order that it gives is legal and keeps real
- * time.
+ * Compares the checker with brute force and with a second algorithm on random histories, and verifies the
+ * orders that it returns.
  */
 import {
   type CheckOptions,
@@ -27,14 +26,14 @@ import {
   versionedRegister,
 } from "./subjects.ts";
 
-/** Few enough for every order. */
+/** Small enough to try every permutation. */
 const few = { maxLength: 8, overlap: 6, leastGap: 0, unanswered: 15 };
-/** Few enough at a time for a search in breadth. */
+/** Little enough concurrency for a breadth-first search. */
 const some = { maxLength: 24, overlap: 3, leastGap: 1, unanswered: 2 };
-/** More than fit into one word of bits. */
+/** More operations than fit in one word of the bit set. */
 const many = { maxLength: 80, overlap: 4, leastGap: 1, unanswered: 2 };
 
-/** Legal from the initial state, and nothing is placed before what had returned before its call. */
+/** Checks that the order is legal from the initial state and respects real time. */
 function expectLegal<S, I, O>(model: Model<S, I, O>, order: LegalOrder<I, O>): void {
   let state = model.initial;
   for (const { end, input } of order.operations) {
@@ -47,7 +46,7 @@ function expectLegal<S, I, O>(model: Model<S, I, O>, order: LegalOrder<I, O>): v
   }
 }
 
-/** Whether the history is linearizable, once all evidence was looked at. */
+/** Verifies the verdict's details, and returns true if the history is linearizable. */
 function verdictOf<S, I, O>(
   model: Model<S, I, O>,
   history: readonly Operation<I, O>[],
@@ -73,11 +72,11 @@ function verdictOf<S, I, O>(
 function agreeOn<S, I, O>(name: string, subject: Subject<S, I, O>): void {
   const { model } = subject;
   describe(`on histories of a ${name}, the checker`, () => {
-    it("accepts every honest one", () => {
+    it("accepts every valid history", () => {
       fc.assert(fc.property(honestHistories(subject, many), (history) => verdictOf(model, history)));
     });
 
-    it("agrees with every order tried out", () => {
+    it("agrees with brute force", () => {
       let bad = 0;
       fc.assert(
         fc.property(bentHistories(subject, few), (history) => {
@@ -87,7 +86,7 @@ function agreeOn<S, I, O>(name: string, subject: Subject<S, I, O>): void {
         }),
         { numRuns: 400 },
       );
-      // Otherwise the comparison would have been of nothing.
+      // Both verdicts must occur for the comparison to be meaningful.
       expect(bad).toBeGreaterThan(20);
       expect(bad).toBeLessThan(380);
     });

@@ -1,7 +1,3 @@
-/**
- * The checker on histories that are hard: its memory and its steps stay within their bounds, no hopeless
- * object hides the mistake in another, and what could not be decided is no pass.
- */
 import {
   assertLinearizable,
   checkLinearizability,
@@ -31,8 +27,8 @@ function get(key: string, value: number, calledAt: number, at: number): KeyedOpe
 }
 
 /**
- * Writes that all overlap, and a value that nobody wrote: no order fits, and there are 2^writes × writes to
- * try.
+ * Overlapping writes and a read of an unwritten value. No order is legal, and there are 2^writes × writes
+ * states.
  */
 function hopeless(key: string, writes: number): KeyedOperation[] {
   const puts = Array.from({ length: writes }, (_, value) => put(key, value, 0, 10));
@@ -41,8 +37,8 @@ function hopeless(key: string, writes: number): KeyedOperation[] {
 
 const mib = 1024 * 1024;
 
-describe("a hopeless search", () => {
-  it("stops at the bound on memory, and says which object it gave up", () => {
+describe("an intractable search", () => {
+  it("stops at the memory limit and names the undecided object", () => {
     const before = process.memoryUsage().arrayBuffers;
     const verdict = checkLinearizability(registers, hopeless("a", 40), { maxMemoryBytes: 16 * mib });
     const after = process.memoryUsage().arrayBuffers;
@@ -52,27 +48,27 @@ describe("a hopeless search", () => {
     expect(after - before).toBeLessThan(64 * mib);
   });
 
-  it("stops at the bound on steps", () => {
+  it("stops at the step limit", () => {
     const verdict = checkLinearizability(registers, hopeless("a", 40), { maxSteps: 10_000 });
     expect(verdict).toMatchObject({ kind: "unknown", reason: "steps", objects: ["a"] });
     expect(verdict.effort.steps).toBe(10_000);
   });
 
-  it("does not keep a mistake elsewhere from being found", () => {
-    const keys = Array.from({ length: 8 }, (_, index) => `hopeless ${index}`);
+  it("does not hide a violation in another object", () => {
+    const keys = Array.from({ length: 8 }, (_, index) => `intractable ${index}`);
     const history = [...keys.flatMap((key) => hopeless(key, 40)), put("z", 1, 0, 1), get("z", 2, 2, 3)];
     const verdict = checkLinearizability(registers, history, { maxSteps: 100_000 });
     expect(verdict).toMatchObject({ kind: "illegal", longest: { object: "z" } });
   });
 
-  it("does not keep a mistake elsewhere from being found once it has run out of memory", () => {
+  it("does not hide a violation in another object after running out of memory", () => {
     const chain = Array.from({ length: 3_000 }, (_, index) => put("z", index, 2 * index, 2 * index + 1));
     const history = [...hopeless("a", 40), ...chain, get("z", 5, 10_000, 10_001)];
     const verdict = checkLinearizability(registers, history, { maxMemoryBytes: mib });
     expect(verdict).toMatchObject({ kind: "illegal", longest: { object: "z" } });
   });
 
-  it("gives its memory back, for the objects after it", () => {
+  it("releases its memory for later objects", () => {
     const keys = Array.from({ length: 50 }, (_, index) => `key ${index}`);
     const history = keys.flatMap((key) =>
       Array.from({ length: 200 }, (_, value) => put(key, value, value, value + 6)),
@@ -82,15 +78,15 @@ describe("a hopeless search", () => {
     expect(verdict.effort.peakMemoryBytes).toBeLessThan(mib / 4);
   });
 
-  it("is a failure for assertLinearizable, with advice", () => {
+  it("makes assertLinearizable throw with advice", () => {
     const undecided = (): void => assertLinearizable(registers, hopeless("a", 40), { maxMemoryBytes: mib });
-    expect(undecided).toThrow(/Not decided.*bound on memory.*'a'.*no pass.*shorter.*maxMemoryBytes/s);
+    expect(undecided).toThrow(/Could not decide.*limit on memory.*'a'.*not a pass.*shorter.*maxMemoryBytes/s);
     expect(undecided).toThrow(expect.objectContaining({ code: "TOO_LARGE" }));
   });
 });
 
 describe("the search", () => {
-  it("is not slowed by writes of which nobody knows whether they happened", () => {
+  it("stays short despite writes with unknown outcomes", () => {
     const lost = Array.from({ length: 60 }, (_, value) => put("a", 1_000 + value, value, undefined));
     const kept = Array.from({ length: 60 }, (_, value) => put("a", value, 300 + 2 * value, 301 + 2 * value));
     const verdict = checkLinearizability(registers, [...lost, ...kept, get("a", -1, 900, 901)]);

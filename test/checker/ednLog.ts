@@ -1,7 +1,8 @@
 /**
- * Reads a history of text values by key, one EDN map a line: `{:process 9, :type :invoke, :f :append, :key
- * "0", :value "x"}`. Only the EDN that such lines need: keywords, integers, strings, `nil`. Time is the
- * number of the line.
+ * Parses a key-value history with one EDN map per line. Supports only keywords, integers, strings and `nil`.
+ * The line number is the time.
+ *
+ *   {:process 9, :type :invoke, :f :append, :key "0", :value "x"}
  */
 import { type Model, type Operation, perKey, unanswered } from "@quorate/sim";
 import { pairUp } from "./pairing.ts";
@@ -10,7 +11,7 @@ export type TextInput =
   | { readonly kind: "get"; readonly key: string }
   | { readonly kind: "put" | "append"; readonly key: string; readonly text: string };
 
-/** A text of each key, empty at first. Only a get answers with one. */
+/** One string per key, initially empty. Only a get returns a value. */
 export const textStore: Model<string, TextInput, string | null> = perKey({
   name: "text",
   initial: "",
@@ -43,7 +44,7 @@ function inputOf(f: unknown, key: string, value: unknown): TextInput {
   if (f === ":get") return { kind: "get", key };
   if (f === ":put" || f === ":append")
     return { kind: f === ":put" ? "put" : "append", key, text: String(value) };
-  throw new Error(`not a verb of such histories: ${String(f)}`);
+  throw new Error(`unknown operation: ${String(f)}`);
 }
 
 function readMap(written: string): Readonly<Record<string, unknown>> {

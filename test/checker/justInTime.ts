@@ -1,17 +1,15 @@
 /**
- * A second algorithm for the same question: just-in-time linearization (Lowe, Testing for Linearizability,
- * 2017, section 5; the same idea as `knossos.linear`). It walks once over the events and keeps every
- * configuration that is possible so far; a pending operation takes effect only when the return of one demands
- * it.
+ * An independent checker: just-in-time linearization (Lowe, Testing for Linearizability, 2017, section 5, as
+ * in `knossos.linear`). It keeps every possible configuration, and applies pending operations only when one
+ * returns.
  *
- * Breadth first where the checker goes depth first, so mistakes of one are not likely to be those of the
- * other.
+ * It searches breadth first and the real checker searches depth first, so they are unlikely to share bugs.
  */
 import { type Model, type Operation, unanswered } from "@quorate/sim";
 
 interface Configuration<S> {
   readonly state: S;
-  /** Called, not returned, and already in effect. */
+  /** The pending operations that have already taken effect. */
   readonly inEffect: ReadonlySet<number>;
 }
 

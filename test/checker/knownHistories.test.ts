@@ -1,7 +1,6 @@
 /**
- * Histories of other people's tests, with the verdicts that their checkers gave: the test data of porcupine,
- * laid beside the checkout. Where they are not, this file says so; its own lines in both formats are read
- * everywhere.
+ * Compares verdicts with Porcupine's test data, which is expected next to the checkout. Those tests are
+ * skipped with a warning if the data is missing. The parser tests always run.
  */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,8 +11,7 @@ import { readJepsenLog } from "./jepsenLog.ts";
 
 const folder = join(import.meta.dirname, "..", "..", "..", "shared", "histories");
 const missing =
-  `${folder} is missing: no history of others was checked. ` +
-  "It holds porcupine's test data, as jepsen-etcd/ and kv/.";
+  `${folder} is missing, so no third-party history was checked. ` + "It should contain Porcupine's test data in jepsen-etcd/ and kv/.";
 const isThere = existsSync(folder);
 if (!isThere) process.stderr.write(`${missing}\n`);
 
@@ -27,7 +25,7 @@ function textOf(name: string, file: string): string {
   return readFileSync(join(folder, name, file), "utf8");
 }
 
-describe("the checker and other people's histories", () => {
+describe("the checker on third-party histories", () => {
   it("agrees on every run of Jepsen's etcd test", ({ skip }) => {
     if (!isThere) skip(missing);
     const files = filesIn("jepsen-etcd");
@@ -57,7 +55,7 @@ describe("the checker and other people's histories", () => {
 describe("readJepsenLog", () => {
   const log = (...lines: string[]): string => lines.map((line) => `INFO  jepsen.util - ${line}\n`).join("");
 
-  it("reads what a register does and answers", () => {
+  it("parses register operations and their results", () => {
     const text = log(
       "0\t:invoke\t:read\tnil",
       "1\t:invoke\t:write\t3",
@@ -87,7 +85,7 @@ describe("readJepsenLog", () => {
     ]);
   });
 
-  it("takes timeouts and calls without an end for unknown outcomes", () => {
+  it("treats timeouts and unfinished calls as unknown outcomes", () => {
     const text = log(
       "0\t:invoke\t:write\t1",
       "0\t:info\t:write\t:timed-out",
@@ -98,7 +96,7 @@ describe("readJepsenLog", () => {
     expect(readJepsenLog(text).map(({ end }) => end.kind)).toEqual(["unknown", "unknown", "unknown"]);
   });
 
-  it("refuses a line that is none, and an end without a call", () => {
+  it("rejects a malformed line and a return without a call", () => {
     expect(() => readJepsenLog("hello\n")).toThrow(/not a line/);
     expect(() => readJepsenLog(log("0\t:ok\t:read\t1"))).toThrow(/no call is open/);
   });
@@ -123,7 +121,7 @@ describe("readEdnLog", () => {
     expect(checkLinearizability(textStore, history).kind).toBe("linearizable");
   });
 
-  it("refuses a line that is no such map", () => {
+  it("rejects a map with missing fields", () => {
     expect(() => readEdnLog("{:process 1}")).toThrow(/five fields/);
   });
 });

@@ -1,7 +1,3 @@
-/**
- * Each model, one step at a time: what it allows, what it refuses, and what it makes of an answer that got
- * lost.
- */
 import {
   appendListModel,
   fencedResourceModel,
@@ -16,7 +12,7 @@ import {
 } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 
-/** The state after all of these, or `undefined` from the first illegal one on. */
+/** Returns the final state, or `undefined` if any step is illegal. */
 function run<S, I, O>(model: Model<S, I, O>, ...steps: (readonly [I, O | Unanswered])[]): S | undefined {
   let state: S | undefined = model.initial;
   for (const [input, output] of steps) {
@@ -33,13 +29,13 @@ describe("the register", () => {
   const model = registerModel({ versions: true });
   const put = (value: number) => [{ kind: "put", value }, done] as const;
 
-  it("counts versions from the last absence", () => {
+  it("restarts versions after a delete", () => {
     expect(run(model, put(1), put(2))).toEqual({ value: 2, version: 2 });
     expect(run(model, put(1), [{ kind: "delete" }, done])).toEqual(model.initial);
     expect(run(model, put(1), [{ kind: "delete" }, done], put(3))).toEqual({ value: 3, version: 1 });
   });
 
-  it("puts on a version only where that is the one", () => {
+  it("accepts a conditional put only at the expected version", () => {
     const onOne = { kind: "put", value: 9, ifVersion: 1 } as const;
     expect(run(model, put(1), [onOne, { kind: "done", version: 2 }])).toEqual({ value: 9, version: 2 });
     expect(run(model, put(1), [onOne, refused])).toBeUndefined();
@@ -55,7 +51,7 @@ describe("the register", () => {
     expect(run(model, put(1), [cas, refused])).toEqual({ value: 1, version: 1 });
   });
 
-  it("is read with its version, where that was told", () => {
+  it("checks the version of a read if the response has one", () => {
     const read = (value: number, version?: number) =>
       [{ kind: "get" }, { kind: "value", value, ...(version === undefined ? {} : { version }) }] as const;
     expect(run(model, put(1), read(1), read(1, 1))).toBeDefined();
@@ -63,7 +59,7 @@ describe("the register", () => {
     expect(run(model, put(1), read(2))).toBeUndefined();
   });
 
-  it("tells 1 and the text 1 apart", () => {
+  it("distinguishes the number 1 from the string 1", () => {
     expect(model.key({ value: 1, version: 1 })).not.toBe(model.key({ value: "1", version: 1 }));
     expect(model.key({ value: null, version: 1 })).not.toBe(model.key({ value: undefined, version: 1 }));
   });
@@ -78,13 +74,13 @@ describe("the lock", () => {
     ] as const;
   const released = (owner: string, token: number) => [{ kind: "release", owner, token }, done] as const;
 
-  it("is granted to one at a time", () => {
+  it("has one holder at a time", () => {
     expect(run(model, granted("a", 1), granted("b", 2))).toBeUndefined();
     expect(run(model, granted("a", 1), [{ kind: "acquire", owner: "b" }, { kind: "held" }])).toBeDefined();
     expect(run(model, granted("a", 1), released("a", 1), granted("b", 2))).toBeDefined();
   });
 
-  it("is granted again once a lease ran out", () => {
+  it("is granted again after the lease expires", () => {
     expect(
       run(model, granted("a", 1), [{ kind: "expire", owner: "a" }, unanswered], granted("b", 2)),
     ).toBeDefined();
@@ -93,12 +89,12 @@ describe("the lock", () => {
     ).toBeUndefined();
   });
 
-  it("never lets a token come back or fall", () => {
+  it("requires increasing tokens", () => {
     expect(run(model, granted("a", 5), released("a", 5), granted("b", 5))).toBeUndefined();
     expect(run(model, granted("a", 5), released("a", 5), granted("a", 4))).toBeUndefined();
   });
 
-  it("does not release or keep alive a grant that is over", () => {
+  it("rejects a release or keep-alive of an ended grant", () => {
     const old = { kind: "keepAlive", owner: "a", token: 1 } as const;
     const again = [granted("a", 1), released("a", 1), granted("a", 2)] as const;
     expect(run(model, ...again, [old, done])).toBeUndefined();
@@ -106,7 +102,7 @@ describe("the lock", () => {
     expect(run(model, ...again, released("a", 1))).toBeUndefined();
   });
 
-  it("learns the token of a grant whose answer got lost", () => {
+  it("learns the token of a grant whose response was lost", () => {
     const lost = [{ kind: "acquire", owner: "a" }, unanswered] as const;
     expect(run(model, granted("b", 3), released("b", 3), lost)).toEqual({
       floor: 4,
@@ -126,7 +122,7 @@ describe("the fenced resource", () => {
   const write = (token: number, kind: "accepted" | "rejected") =>
     [{ kind: "write", token, value: `by ${token}` }, { kind }] as const;
 
-  it("takes tokens that do not fall, and no others", () => {
+  it("accepts only non-decreasing tokens", () => {
     expect(run(model, write(1, "accepted"), write(1, "accepted"), write(3, "accepted"))?.value).toBe("by 3");
     expect(run(model, write(3, "accepted"), write(2, "accepted"))).toBeUndefined();
     expect(run(model, write(3, "accepted"), write(2, "rejected"))?.value).toBe("by 3");
@@ -154,7 +150,7 @@ describe("the list", () => {
 describe("the session counter", () => {
   const model = sessionCounterModel();
 
-  it("counts each increment once, also those without an answer", () => {
+  it("counts each increment once, including those without a response", () => {
     const read = (value: number) => [{ kind: "read" }, { kind: "value", value }] as const;
     const lost = [{ kind: "increment" }, unanswered] as const;
     expect(
@@ -169,7 +165,7 @@ describe("the key-value store", () => {
   const model = keyValueModel();
   const put = (key: string, value: number) => [{ kind: "put", key, value }, done] as const;
 
-  it("lists exactly what is there", () => {
+  it("lists exactly the stored pairs", () => {
     const list = (...pairs: [string, number][]) => [{ kind: "list" }, { kind: "pairs", pairs }] as const;
     expect(run(model, put("a", 1), put("b", 2), list(["b", 2], ["a", 1]))).toBeDefined();
     expect(run(model, put("a", 1), put("b", 2), list(["a", 1]))).toBeUndefined();
@@ -177,20 +173,20 @@ describe("the key-value store", () => {
     expect(run(model, put("a", 1), [{ kind: "delete", key: "a" }, done], list())).toBeDefined();
   });
 
-  it("has equal keys for equal states, whatever their history", () => {
+  it("has equal keys for equal states, regardless of write order", () => {
     const one = run(model, put("a", 1), put("b", 2));
     const other = run(model, put("b", 2), put("a", 1));
     expect(one && model.key(one)).toBe(other && model.key(other));
   });
 
-  it("is split by key unless everything is listed", () => {
+  it("is split by key, except for list", () => {
     expect(model.objectOf?.({ kind: "get", key: "a" })).toBe("a");
     expect(model.objectOf?.({ kind: "list" })).toBeUndefined();
   });
 });
 
 describe("perKey", () => {
-  it("makes one object of each key", () => {
+  it("treats each key as a separate object", () => {
     const model = perKey(sessionCounterModel());
     expect(model.objectOf?.({ kind: "read", key: "k" })).toBe("k");
     expect(model.isRead?.({ kind: "read", key: "k" })).toBe(true);

@@ -1,8 +1,6 @@
 /**
- * Makes operations of a log that tells calls and ends line by line: the end belongs to the open call of its
- * client.
- *
- * A call that has no end is unknown. Time is the number of the line.
+ * Pairs each return in a log with its client's open call. A call without a return has an unknown outcome. The
+ * line number is the time.
  */
 import type { Operation, OperationEnd } from "@quorate/sim";
 
@@ -18,7 +16,7 @@ export type LogLine<I, O> =
 
 export function pairUp<I, O>(text: string, read: (line: string) => LogLine<I, O>): Operation<I, O>[] {
   const operations: Operation<I, O>[] = [];
-  /** Where in `operations` the open call of a client is. */
+  /** The index in `operations` of each client's open call. */
   const open = new Map<string, number>();
   for (const [at, written] of text.trimEnd().split("\n").entries()) {
     const line = read(written);

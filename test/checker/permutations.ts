@@ -1,12 +1,10 @@
 /**
- * The definition of linearizability, tried out in every order: for histories of a handful of operations.
- *
- * It shares nothing with the checker but the model: no bits, no cache, no splitting, no assumption that
- * models are total.
+ * A brute-force checker for very short histories. It shares only the model with the real checker, and does
+ * not assume that models accept every operation without a response.
  */
 import { type Model, type Operation, unanswered } from "@quorate/sim";
 
-/** Is there an order of all answered and any of the unknown operations that is legal and keeps real time? */
+/** Returns true if all completed operations and some subset of the unknown ones have a legal real-time order. */
 export function somePermutationIsLegal<S, I, O>(
   model: Model<S, I, O>,
   history: readonly Operation<I, O>[],

@@ -1,22 +1,19 @@
 /**
- * Histories by chance: honest ones, made by giving each operation a moment at which it takes effect, and bent
- * ones, in which some answers, times or outcomes were changed afterwards.
+ * Generates valid histories by choosing a linearization point for each operation, and mutated histories by
+ * then changing outputs, times or outcomes.
  */
 import type { Operation, OperationEnd } from "@quorate/sim";
 import fc from "fast-check";
 import type { Subject } from "./subjects.ts";
 
-/**
- * How an operation came out in truth: `lost` took effect and nobody was told, `dropped` never did, and nobody
- * was told.
- */
+/** The true outcome. A `lost` operation took effect and a `dropped` one did not. Neither has a response. */
 type Fate = "answered" | "lost" | "dropped" | "failed";
 
 interface Plan<I> {
   readonly client: number;
   readonly input: I;
   readonly fate: Fate;
-  /** Since the effect of the one before. */
+  /** The time since the previous operation took effect. */
   readonly gap: number;
   readonly before: number;
   readonly after: number;
@@ -26,9 +23,9 @@ export interface HistorySize {
   readonly maxLength: number;
   /** How long before and after its effect an operation may be called and return. */
   readonly overlap: number;
-  /** Time between two effects, so that not all operations overlap: bias is towards the least. */
+  /** The minimum time between effects. fast-check favours small values, which would make all operations overlap. */
   readonly leastGap: number;
-  /** Of 30 operations that were answered, how many others were not. */
+  /** The number of operations without a response per 30 completed ones. */
   readonly unanswered: number;
 }
 
@@ -55,7 +52,7 @@ export function honestHistories<S, I, O>(
   return honestRuns(subject, size).map((run) => run.map(({ operation }) => operation));
 }
 
-/** Each operation with what a log would tell of it; undefined: it never took effect. */
+/** An operation and its effect according to the log. `effect` is undefined if it never took effect. */
 export interface TrueOperation<I, O> {
   readonly operation: Operation<I, O>;
   readonly effect: { readonly output: O; readonly at: number } | undefined;
@@ -78,7 +75,7 @@ function execute<S, I, O>(subject: Subject<S, I, O>, plans: readonly Plan<I>[]):
     if (fate === "dropped") return { operation: { ...called, end: { kind: "unknown" } }, effect: undefined };
     const output = subject.answer(state, input);
     const next = subject.model.step(state, input, output);
-    if (next === undefined) throw new Error(`${subject.model.name} refuses its own answer`);
+    if (next === undefined) throw new Error(`${subject.model.name} rejects its own output`);
     state = next;
     const end: OperationEnd<O> =
       fate === "lost" ? { kind: "unknown" } : { kind: "ok", output, at: effectAt + after };
@@ -86,7 +83,7 @@ function execute<S, I, O>(subject: Subject<S, I, O>, plans: readonly Plan<I>[]):
   });
 }
 
-/** Honest ones with a few changes: some are still linearizable, most are not. */
+/** Valid histories with a few mutations. Most are no longer linearizable. */
 export function bentHistories<S, I, O>(
   subject: Subject<S, I, O>,
   size: HistorySize,

@@ -1,7 +1,3 @@
-/**
- * Unknown outcomes settled by the log: whatever the log says, nothing that is wrong is hidden by it; and where it tells
- * the truth, nothing that is right is called wrong.
- */
 import {
   checkLinearizability,
   type KnownEffect,
@@ -28,9 +24,9 @@ const put = (value: number): RegisterInput => ({ kind: "put", value });
 const value = (of: number | undefined): RegisterOutput => ({ kind: "value", value: of });
 const done: RegisterOutput = { kind: "done" };
 
-describe("unknown outcomes that the log settles", () => {
+describe("unknown outcomes resolved from the log", () => {
   it.each(subjects.map((subject) => ({ name: subject.model.name, subject })))(
-    "hide no violation of a $name, even where the log lies",
+    "hide no violation of a $name, even if the log is wrong",
     ({ subject }) => {
       type Input = Parameters<typeof subject.answer>[1];
       type Output = ReturnType<typeof subject.answer>;
@@ -57,7 +53,7 @@ describe("unknown outcomes that the log settles", () => {
   );
 
   it.each(subjects.map((subject) => ({ name: subject.model.name, subject })))(
-    "leave a history of a sound $name linearizable",
+    "keep the history of a correct $name linearizable",
     ({ subject }) => {
       fc.assert(
         fc.property(honestRuns(subject as never, many), (run) => {
@@ -70,7 +66,7 @@ describe("unknown outcomes that the log settles", () => {
     },
   );
 
-  it("show a read that missed a write of which nobody was told", () => {
+  it("expose a read that missed an unacknowledged write", () => {
     const recorder = new OperationRecorder<RegisterInput, RegisterOutput>();
     const lost = recorder.call("a", put(1));
     lost.unknown();
@@ -80,13 +76,13 @@ describe("unknown outcomes that the log settles", () => {
     expect(checkLinearizability(register, recorder.settled()).kind).toBe("illegal");
   });
 
-  it("are decided at once, also where there are hundreds, and a stale read among them is found", () => {
+  it("make hundreds of unknown writes tractable and expose a stale read among them", () => {
     const verdictOf = (isStale: boolean): readonly [asTold: string, settled: string, steps: number] => {
       const recorder = new OperationRecorder<RegisterInput, RegisterOutput>();
       for (let at = 1; at <= 300; at += 1) {
         const write = recorder.call("writer", put(at));
         write.unknown();
-        // Of every other one the log knows nothing.
+        // Only every second write is in the log.
         if (at % 2 === 0) write.tookEffect(done);
         const seen = at - (at % 2);
         recorder.call("reader", get).ok(value((isStale && at === 290 ? seen - 2 : seen) || undefined));
@@ -103,7 +99,7 @@ describe("unknown outcomes that the log settles", () => {
     expect(stale).toBe("illegal");
   });
 
-  it("stay as they were where a client was told", () => {
+  it("leave known outcomes unchanged", () => {
     const recorder = new OperationRecorder<RegisterInput, RegisterOutput>();
     const answered = recorder.call("a", put(1));
     answered.tookEffect(value(7));

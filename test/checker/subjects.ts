@@ -1,7 +1,4 @@
-/**
- * Sequential objects to make histories of: each model of the checker with arbitrary inputs, an honest answer
- * to each, and arbitrary answers that are mostly lies.
- */
+/** For each model: random inputs, a reference implementation, and random outputs that are usually wrong. */
 import {
   type AppendListInput,
   type AppendListOutput,
@@ -35,7 +32,7 @@ export interface Subject<S, I, O> {
   readonly model: Model<S, I, O>;
   readonly inputs: fc.Arbitrary<I>;
   readonly outputs: fc.Arbitrary<O>;
-  /** What a correct object answers in this state. */
+  /** Returns the correct output in this state. */
   answer(state: S, input: I): O;
 }
 
@@ -83,7 +80,7 @@ export const versionedRegister: Subject<RegisterState, RegisterInput, RegisterOu
   answer: answerRegister,
 };
 
-/** Few states and many ways to them: the hardest for caches. */
+/** Has few states and many paths to them, which stresses the caches. */
 export const plainRegister: Subject<RegisterState, RegisterInput, RegisterOutput> = {
   model: registerModel({ initial: 0 }),
   inputs: registerInputs.filter((input) => input.kind !== "put" || input.ifVersion === undefined),
@@ -178,7 +175,7 @@ function answerKeyValue(state: KeyValueState, input: KeyValueInput): KeyValueOut
   return { kind: "pairs", pairs };
 }
 
-/** Searched key by key, unless it holds a list. */
+/** Searched key by key, unless the history contains a list. */
 export const keyValue: Subject<KeyValueState, KeyValueInput, KeyValueOutput> = {
   model: keyValueModel(),
   inputs: fc.oneof(

@@ -1,4 +1,3 @@
-/** What a verdict says, what a history must look like, and the models' duties: all in small examples. */
 import {
   assertLinearizable,
   checkLinearizability,
@@ -35,36 +34,36 @@ function kindOf(...history: RegisterOperation[]): string {
 }
 
 describe("real time", () => {
-  it("orders what does not overlap", () => {
+  it("orders operations that do not overlap", () => {
     expect(kindOf(answered(put(1), done, 0, 1), answered(get, value(undefined), 2, 3))).toBe("illegal");
   });
 
-  it("leaves open what overlaps, in any order of the list", () => {
+  it("allows any order of overlapping operations", () => {
     expect(kindOf(answered(get, value(undefined), 1, 3), answered(put(1), done, 0, 2))).toBe("linearizable");
   });
 
-  it("lets operations overlap that touch at one moment", () => {
+  it("treats operations that share an instant as overlapping", () => {
     expect(kindOf(answered(put(1), done, 0, 1), answered(get, value(undefined), 1, 2))).toBe("linearizable");
   });
 
-  it("does not let a later read go back", () => {
+  it("does not let a later read return an older value", () => {
     const write = answered(put(1), done, 0, 9);
     const seen = answered(get, value(1), 1, 2);
     expect(kindOf(write, seen, answered(get, value(undefined), 3, 4))).toBe("illegal");
     expect(kindOf(write, seen, answered(get, value(undefined), 2, 4))).toBe("linearizable");
   });
 
-  it("refuses times that no clock can have given", () => {
+  it("rejects invalid timestamps", () => {
     expect(() => kindOf(answered(get, value(1), 5, 4))).toThrow(/called at 5, returned at 4/);
     expect(() => kindOf(answered(get, value(1), Number.NaN, 4))).toThrow(/finite/);
-    expect(() => kindOf(answered(get, value(1), 0, Number.NaN))).toThrow(/no return is before/);
+    expect(() => kindOf(answered(get, value(1), 0, Number.NaN))).toThrow(/return must not precede/);
   });
 });
 
 describe("an unknown outcome", () => {
   const lost: RegisterOperation = { client: "c", input: put(1), calledAt: 0, end: { kind: "unknown" } };
 
-  it("may have taken effect, late, or never", () => {
+  it("may take effect late or never", () => {
     expect(kindOf(lost, answered(get, value(undefined), 1, 2), answered(get, value(1), 3, 4))).toBe(
       "linearizable",
     );
@@ -81,7 +80,7 @@ describe("an unknown outcome", () => {
     expect(kindOf(lost, answered(get, value(1), 1, 2), ...again)).toBe("illegal");
   });
 
-  it("of a compare-and-set that no longer matches is no contradiction", () => {
+  it("is legal for a compare-and-set that no longer matches", () => {
     const cas = { kind: "cas", expected: 7, value: 8 } as const;
     const unknownCas: RegisterOperation = { client: "c", input: cas, calledAt: 0, end: { kind: "unknown" } };
     expect(kindOf(unknownCas, answered(put(1), done, 1, 2), answered(get, value(1), 3, 4))).toBe(
@@ -89,7 +88,7 @@ describe("an unknown outcome", () => {
     );
   });
 
-  it("is used up by one way to a state, and left by another to the same", () => {
+  it("stays available if another operation can reach the same state", () => {
     const cas = { kind: "cas", expected: undefined, value: 1 } as const;
     const other: RegisterOperation = { client: "d", input: cas, calledAt: 0, end: { kind: "unknown" } };
     const twice = [
@@ -102,7 +101,7 @@ describe("an unknown outcome", () => {
     expect(kindOf(other, other, ...twice)).toBe("illegal");
   });
 
-  it("is none where the operation failed for certain", () => {
+  it("differs from a definite failure, which cannot take effect", () => {
     expect(kindOf({ ...lost, end: { kind: "failed" } }, answered(get, value(1), 1, 2))).toBe("illegal");
   });
 });
@@ -115,7 +114,7 @@ describe("a verdict", () => {
     answered(put(3), done, 4, 9),
   ];
 
-  it("tells how far a legal order went and what cannot follow", () => {
+  it("reports the longest legal order and the blocked operations", () => {
     const verdict = checkLinearizability(register, history);
     expect(verdict).toMatchObject({
       kind: "illegal",
@@ -126,7 +125,7 @@ describe("a verdict", () => {
     });
   });
 
-  it("is thrown in words", () => {
+  it("is explained in the error message", () => {
     const check = (): void => assertLinearizable(register, history);
     expect(check).toThrow(expect.objectContaining({ code: "INVARIANT_BROKEN" }));
     expect(check).toThrow(
@@ -134,7 +133,7 @@ describe("a verdict", () => {
     );
   });
 
-  it("is cut to its end in words where it is long", () => {
+  it("shows only the end of a long order", () => {
     const long = Array.from({ length: 40 }, (_, index) =>
       answered(put(index), done, 2 * index, 2 * index + 1),
     );
@@ -144,7 +143,7 @@ describe("a verdict", () => {
     expect(words.split("\n")).toHaveLength(2 + 12 + 2);
   });
 
-  it("of nothing is good", () => {
+  it("is linearizable for an empty history", () => {
     expect(checkLinearizability(register, [])).toMatchObject({
       kind: "linearizable",
       effort: { parts: 0, steps: 0 },
@@ -161,32 +160,32 @@ describe("a model", () => {
     key: (state) => state,
   };
 
-  it("must be total where nobody knows the answer", () => {
+  it("must accept operations without a response", () => {
     const history: Operation<"next", number>[] = [
       { client: "a", input: "next", calledAt: 0, end: { kind: "unknown" } },
       { client: "b", input: "next", calledAt: 1, end: { kind: "ok", output: 1, at: 2 } },
     ];
     expect(() => checkLinearizability({ ...broken, step: () => undefined }, history)).toThrow(
-      /"broken" refuses an unanswered operation/,
+      /"broken" rejected an operation without a response/,
     );
   });
 
-  it("must not call a read what changes the state", () => {
+  it("must not change the state in a read", () => {
     const history: Operation<"next", number>[] = [
       { client: "b", input: "next", calledAt: 1, end: { kind: "ok", output: 1, at: 2 } },
     ];
     expect(() => checkLinearizability({ ...broken, isRead: () => true }, history)).toThrow(
-      /calls this a read/,
+      /changed the state .* reports as a read/,
     );
   });
 
-  it("without versions refuses a history that names them", () => {
+  it("without versions rejects a history that contains them", () => {
     expect(() => kindOf(answered(put(1), { kind: "done", version: 1 }, 0, 1))).toThrow(/versions: true/);
   });
 });
 
 describe("OperationRecorder", () => {
-  it("writes down calls and ends in their order, and takes what is open for unknown", () => {
+  it("records calls and returns in order, and treats open calls as unknown", () => {
     const recorder = new OperationRecorder<RegisterInput, RegisterOutput>();
     const first = recorder.call("a", put(1));
     const second = recorder.call("b", put(2));
@@ -203,7 +202,7 @@ describe("OperationRecorder", () => {
     expect(checkLinearizability(register, recorder.operations()).kind).toBe("linearizable");
   });
 
-  it("lets an operation end once", () => {
+  it("rejects ending an operation twice", () => {
     const open = new OperationRecorder<RegisterInput, RegisterOutput>().call("a", get);
     open.unknown();
     expect(() => open.ok(value(1))).toThrow(/client a ended twice/);

@@ -1,4 +1,4 @@
-/** Whoever campaigns for a lease, or acquires one, goes on through refusals of a moment, and ends of sessions. */
+/** Campaigns and acquires survive transient rejections and expired sessions. */
 import { decodeProposal, encodeProposal, type RequestBody } from "@quorate/client/protocol";
 import { afterEach, describe, expect, it } from "vitest";
 import { errorFrom, FakeCluster, passing } from "./fakeCluster.ts";
@@ -15,7 +15,7 @@ function commandOf(body: RequestBody): string | undefined {
   return decoded.kind === "malformed" ? undefined : decoded.proposal.command.kind;
 }
 
-/** As the leader does with a session that it has not heard for its time to live. */
+/** Expires a session as the leader would after its TTL. */
 function expire(session: number): void {
   const command = { kind: "expireSession", session, term: nodes.term } as const;
   nodes.apply(encodeProposal({ origin: { kind: "anonymous" }, command }));
@@ -26,7 +26,7 @@ function newestSession(): number {
 }
 
 describe("a candidate", () => {
-  it("whose claim may have been executed before its session ended stands again", async () => {
+  it("campaigns again if its session ends while its claim is in flight", async () => {
     nodes = await FakeCluster.start(2);
     await using a = nodes.connect();
     await using b = nodes.connect();
@@ -52,7 +52,7 @@ describe("a candidate", () => {
     expect(terms[0]).toBeGreaterThan(held.term + 1);
   });
 
-  it("that is refused for the moment tries again with pauses", async () => {
+  it("retries transient rejections with backoff", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     let refusals = 0;
@@ -72,7 +72,7 @@ describe("a candidate", () => {
     expect(await passing(nodes.clock, 2_000, led)).toBe("done");
   });
 
-  it("ends at once with its signal, also while it pauses", async () => {
+  it("aborts immediately, even during backoff", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     nodes.node("a").behave = ({ body }, honest) =>
@@ -89,7 +89,7 @@ describe("a candidate", () => {
 });
 
 describe("a leader", () => {
-  it("whose session has ended is told so by what it proclaims, not of a break", async () => {
+  it("gets the reason expired from proclaim() if its session has ended", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     const lease = await cluster.election("x").campaign();
@@ -105,8 +105,8 @@ describe("a leader", () => {
   });
 });
 
-describe("an acquire that is given up", () => {
-  it("while nobody answers it says that it is taken back, and is", async () => {
+describe("an acquire that times out", () => {
+  it("is cancelled in the background, as its error says", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 1);
@@ -118,15 +118,15 @@ describe("an acquire that is given up", () => {
     expect(await asked).toMatchObject({
       code: "TIMED_OUT",
       outcome: "unknown",
-      message: expect.stringContaining("It may have taken effect: it is taken back"),
+      message: expect.stringContaining("The request may have taken effect: the acquire is being cancelled"),
     });
     await nodes.clock.pass(100);
     expect(await cluster.lease.get("x")).toMatchObject({ state: "free", transitions: 1 });
   });
 });
 
-describe("an acquire without an end", () => {
-  it("opens another session where that by which it was opening one has ended meanwhile", async () => {
+describe("an acquire with an infinite TTL", () => {
+  it("retries if the shared session ends while it opens the dedicated session", async () => {
     nodes = await FakeCluster.start(2);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 1);

@@ -1,6 +1,6 @@
 /**
- * Nodes that speak the client protocol over a memory network, with one true store behind them and no Raft: they do
- * what a test tells them, such as executing a write and keeping the answer to themselves.
+ * Scriptable nodes that serve the client protocol over an in-memory network. They share one real state
+ * machine and do not run Raft.
  */
 import {
   type ClientCluster,
@@ -38,10 +38,10 @@ import { memoryNetwork } from "@quorate/transport/links";
 import { seededRandom } from "../transport/world.ts";
 import { type ManyTimers, manyTimers } from "./manyTimers.ts";
 
-/** What a node does with a request instead of answering it: nothing, or ending the connection. */
+/** A node can respond to a request, ignore it, or close the connection. */
 export type Reaction = ResponseBody | "silence" | "hang up";
 
-/** A promise is answered later. */
+/** Return a promise to delay the response. */
 export type Behaviour = (request: Request, honest: () => ResponseBody) => Reaction | Promise<Reaction>;
 
 export class FakeNode {
@@ -49,10 +49,10 @@ export class FakeNode {
   readonly endpoint: string;
   clusterId = "0123456789abcdef0123456789abcdef";
   readonly asked: RequestBody[] = [];
-  /** What it says that it is while it does not lead. */
+  /** The role that the node reports while it is not the leader. */
   role: "follower" | "candidate" | "preCandidate" = "follower";
   behave: Behaviour = (_request, honest) => honest();
-  /** Connections that were ever asked for. */
+  /** The total number of connection attempts. */
   dials = 0;
   answerHello: () => Answer | undefined = () => undefined;
   readonly #cluster: FakeCluster;
@@ -73,14 +73,14 @@ export class FakeNode {
     this.#listener = await this.#cluster.network.listen(this.endpoint, (hello) => this.#accept(hello));
   }
 
-  /** As if its process were killed. */
+  /** Simulates a process crash. */
   async stop(): Promise<void> {
     await this.#listener?.close();
     this.#listener = undefined;
     for (const channel of [...this.#channels]) channel.close("stopped");
   }
 
-  /** The commands that it was asked to execute. */
+  /** Counts the received commands, optionally of one kind. */
   commands(kind?: string): number {
     return this.asked.filter((body) => {
       if (body.kind !== "execute") return false;
@@ -159,7 +159,7 @@ export class FakeCluster {
     return found;
   }
 
-  /** How the leader answers what is asked about members. */
+  /** Handles membership requests on the leader. */
   onMembers: (body: RequestBody) => ResponseBody = () => failed("CHANGE_REFUSED");
 
   elect(id: string): void {
@@ -172,7 +172,7 @@ export class FakeCluster {
     return applyEntry(this.store, { index: this.#index, term: this.term, kind: "command", data });
   }
 
-  /** Whoever waits for a change of leases waits. */
+  /** True if the request is a long poll that must keep waiting. */
   isUnchanged(body: RequestBody): boolean {
     if (body.kind === "awaitLease") return getLease(this.store, body.name).changed <= body.changed;
     if (body.kind !== "awaitSession") return false;
@@ -302,21 +302,21 @@ export function failed(
   const { retryable = false, outcome = "none", leaderEndpoint = "" } = facts;
   return {
     kind: "failed",
-    failure: { code, message: `It said ${code}.`, retryable, outcome, leaderEndpoint },
+    failure: { code, message: `Failed with ${code}.`, retryable, outcome, leaderEndpoint },
   };
 }
 
-/** The error that a promise rejects with; fails where it resolves. */
+/** Returns the rejection reason of a promise. Throws if the promise resolves. */
 export async function errorFrom(promise: Promise<unknown>): Promise<Record<string, unknown> & Error> {
   try {
     await promise;
   } catch (error) {
     return error as Record<string, unknown> & Error;
   }
-  throw new Error("it resolved, but was to reject");
+  throw new Error("expected a rejection, but the promise resolved");
 }
 
-/** What a promise comes to while virtual time passes. */
+/** Advances virtual time, then returns the result of the promise. */
 export async function passing<T>(clock: ManyTimers, durationMs: number, promise: Promise<T>): Promise<T> {
   promise.catch(() => {});
   await clock.pass(durationMs);

@@ -1,4 +1,4 @@
-/** `lease.watch`: how it ends. What it tells is tried in test/sim/leases.test.ts. */
+/** Tests how `lease.watch` ends. The simulation tests cover the events that it yields. */
 import { afterEach, describe, expect, it } from "vitest";
 import { settle } from "../transport/world.ts";
 import { errorFrom, FakeCluster, passing } from "./fakeCluster.ts";
@@ -9,14 +9,14 @@ afterEach(() => {
   expect(nodes.clock.timers).toBe(0);
 });
 
-/** Until the watch ends. */
+/** Collects states until the watch ends. */
 async function all(watch: AsyncIterable<{ readonly state: string }>, seen: string[] = []): Promise<string[]> {
   for await (const { state } of watch) seen.push(state);
   return seen;
 }
 
-describe("a watch of a lease", () => {
-  it("rejects CLOSED at once where the cluster object is closed, and where it was", async () => {
+describe("lease.watch()", () => {
+  it("rejects with CLOSED if the client is closed before or during the watch", async () => {
     nodes = await FakeCluster.start(1);
     const cluster = nodes.connect();
     const seen: string[] = [];
@@ -29,7 +29,7 @@ describe("a watch of a lease", () => {
   });
 
   it.each([0, 1])(
-    "ends with its signal, also where that aborts before the first answer: %s answered",
+    "ends if its signal aborts after %s responses",
     async (n) => {
       nodes = await FakeCluster.start(1);
       await using cluster = nodes.connect();
@@ -49,7 +49,7 @@ describe("a watch of a lease", () => {
     },
   );
 
-  it("goes on after the time that one question may take, and keeps its process alive meanwhile", async () => {
+  it("polls again after a long poll times out, and keeps the process alive", async () => {
     nodes = await FakeCluster.start(1);
     let holds = 0;
     const hold = (): (() => void) => {

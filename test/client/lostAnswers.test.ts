@@ -1,4 +1,3 @@
-/** Every answer to every request that changes something is lost once, after it was applied; all ends exact. */
 import type { RequestBody } from "@quorate/client/protocol";
 import { getLease } from "@quorate/kv/machine";
 import { afterEach, describe, expect, it } from "vitest";
@@ -10,7 +9,7 @@ afterEach(() => {
   expect(nodes.clock.timers).toBe(0);
 });
 
-/** Applied, and the connection lost before the answer, the first time that it comes. */
+/** Applies the first copy of each write, then closes the connection instead of responding. */
 function loseEachAnswerOnce(): { lost: number } {
   const seen = new Set<string>();
   const count = { lost: 0 };
@@ -33,12 +32,12 @@ let renewals = 0;
 function keyOf(body: RequestBody): string | undefined {
   if (body.kind === "execute") return Buffer.from(body.proposal).toString("hex");
   if (body.kind !== "renew" && body.kind !== "keepAlive") return undefined;
-  // Each renewal is one of its own; every second one is lost.
+  // Renewals have no identity, so drop every second response.
   renewals += 1;
   return `${body.kind} ${Math.floor(renewals / 2)}`;
 }
 
-describe("while each answer is lost once", () => {
+describe("if the first response to every write is lost", () => {
   it("counters are exact", async () => {
     nodes = await FakeCluster.start(3);
     const { clock } = nodes;
@@ -57,7 +56,7 @@ describe("while each answer is lost once", () => {
     expect(count.lost).toBeGreaterThan(30);
   });
 
-  it("leases are granted, waited for, and given back, each exactly once", async () => {
+  it("leases are queued, granted and released exactly once", async () => {
     nodes = await FakeCluster.start(3);
     const { clock } = nodes;
     const count = loseEachAnswerOnce();

@@ -1,13 +1,13 @@
-/** Virtual time for tests with thousands of timers: cancelling is cheap, and timers of one instant run together. */
+/** A virtual clock for thousands of timers. Cancelling is cheap, and timers with the same due time run together. */
 import type { Cancel, Clock } from "@quorate/raft";
 import { settle } from "../transport/world.ts";
 
 export interface ManyTimers extends Clock {
-  /** Lets time pass, from instant to instant, and everything happen in between. */
+  /** Advances time, and settles pending work after each group of timers. */
   pass(durationMs: number): Promise<void>;
-  /** Time jumps, as for a process that stood still: all timers due meanwhile run at the end, before anything else. */
+  /** Simulates a process pause: jumps ahead, then runs all overdue timers before any other work. */
   stall(durationMs: number): void;
-  /** The machine sleeps: only `bootMs` goes on. */
+  /** Simulates a machine suspend: only `bootMs` advances. */
   sleep(durationMs: number): void;
   readonly timers: number;
 }

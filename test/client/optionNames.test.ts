@@ -1,14 +1,13 @@
-/** Options that a call does not take: refused by name, with where they belong. */
 import { type Cluster, connect } from "@quorate/client";
 import { clientOptions } from "@quorate/client/internal";
 import { describe, expect, it } from "vitest";
 
-/** Reaches nobody: what is refused is refused before anything is sent. */
+/** The endpoint is unreachable. Options are validated before anything is sent. */
 function opened() {
   return connect({ endpoints: ["ws://127.0.0.1:1"], requestTimeoutMs: 50 });
 }
 
-/** Whatever its type says: plain JavaScript has none. */
+/** Bypasses type checks, as a JavaScript caller would. */
 type Loose = Record<string, (...given: readonly unknown[]) => unknown>;
 
 function looseLock(cluster: Cluster): (...given: readonly unknown[]) => unknown {
@@ -24,18 +23,18 @@ async function refusalOf(call: () => unknown): Promise<string> {
   return "nothing was refused";
 }
 
-describe("an option that a call does not take", () => {
+describe("an unknown option", () => {
   it.each([
-    ["election.lead", { ttlMs: 5 }, "it is called leaseDurationMs and given to cluster.election()"],
-    ["election.lead", { candidate: "a" }, "it is given to cluster.election()"],
-    ["election.campaign", { rejoin: false }, "it is given to election.lead()"],
-    ["lock.acquire", { exitOnLossMs: 5 }, "it is given to lock.run()"],
-    ["lock.acquire", { leaseDurationMs: 5 }, "here it is called ttlMs"],
+    ["election.lead", { ttlMs: 5 }, "pass it to cluster.election() as leaseDurationMs"],
+    ["election.lead", { candidate: "a" }, "pass it to cluster.election()"],
+    ["election.campaign", { rejoin: false }, "pass it to election.lead()"],
+    ["lock.acquire", { exitOnLossMs: 5 }, "pass it to lock.run()"],
+    ["lock.acquire", { leaseDurationMs: 5 }, "use ttlMs instead"],
     ["lock.acquire", { timeout: 5 }, "it takes timeoutMs"],
-    ["kv.get", { ifRevision: 5 }, "it is given to kv.put()"],
-    ["kv.get", { requestTimeoutMs: 5 }, "here it is called timeoutMs"],
+    ["kv.get", { ifRevision: 5 }, "pass it to kv.put()"],
+    ["kv.get", { requestTimeoutMs: 5 }, "use timeoutMs instead"],
     ["kv.get", { nonsense: 5 }, "it takes signal, timeoutMs, consistency, revision"],
-  ])("of %s, such as %j, is told where it belongs", async (call, options, place) => {
+  ])("of %s, such as %j, is rejected with a hint", async (call, options, place) => {
     await using cluster = opened();
     const [subject, method] = call.split(".") as [string, string];
     const subjects: Readonly<Record<string, unknown>> = {
@@ -51,19 +50,19 @@ describe("an option that a call does not take", () => {
     );
   });
 
-  it("is refused at once by what gives an object", () => {
+  it("makes synchronous calls throw", () => {
     const cluster = opened();
     const election = (): unknown => cluster.election("x", { ttlMs: 5 } as never);
     expect(election).toThrow(
-      /ttlMs is no option of cluster.election\(\): here it is called leaseDurationMs\./,
+      /ttlMs is no option of cluster.election\(\): use leaseDurationMs instead\./,
     );
     const lock = (): unknown => looseLock(cluster)("x", { ttlMs: 5 });
-    expect(lock).toThrow(/ttlMs is no option of cluster.lock\(\): it is given to lock.acquire\(\)\./);
+    expect(lock).toThrow(/ttlMs is no option of cluster.lock\(\): pass it to lock.acquire\(\)\./);
     const connecting = (): unknown => connect({ endpoints: [], ttlMs: 5 } as never);
-    expect(connecting).toThrow(/ttlMs is no option of connect\(\): here it is called sessionTtlMs\./);
+    expect(connecting).toThrow(/ttlMs is no option of connect\(\): use sessionTtlMs instead\./);
   });
 
-  it("may be undefined, and the options left out", async () => {
+  it("is ignored if it is undefined", async () => {
     await using cluster = opened();
     expect(looseLock(cluster)("x", { ttlMs: undefined })).toBeDefined();
     expect(looseLock(cluster)("x", undefined)).toBeDefined();
@@ -73,7 +72,7 @@ describe("an option that a call does not take", () => {
     [5_000, "a number"],
     [null, "null"],
     [["x"], "a list"],
-  ])("is none where the options are %j", async (options, what) => {
+  ])("is reported as a type error if the options argument is %j", async (options, what) => {
     await using cluster = opened();
     expect(await refusalOf(() => cluster.lock("x").acquire(options as never))).toBe(
       `INVALID_OPTIONS: The options of lock.acquire() are an object, and ${what} was given.`,
@@ -81,7 +80,7 @@ describe("an option that a call does not take", () => {
   });
 });
 
-/** A call of each, with the options in their place. */
+/** The arguments that precede the options of each call. */
 const calls: Readonly<Record<string, readonly unknown[]>> = {
   "kv.get": ["k"],
   "kv.put": ["k", 1],
@@ -114,7 +113,7 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "cluster.lease.history": ["x"],
   "cluster.lease.watch": ["x"],
   "cluster.lease.break": ["x"],
-  "cluster.lease.grantAtOnce": [],
+  "cluster.lease.skipGracePeriod": [],
   "cluster.lease.requestHandover": ["x"],
   "members.list": [],
   "members.promote": ["a"],
@@ -130,16 +129,16 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "cluster.transferLeadership": [],
 };
 
-/** Of objects that a running cluster gives: tried in test/kv/optionNames.test.ts. */
+/** These calls need a running cluster, so the kv tests cover them. */
 const held = /^(lease|txn|watch)\./;
 
-describe("every call of a cluster object", () => {
-  it("that takes options is tried here, or where there is a lease to call", () => {
+describe("every client call", () => {
+  it("that accepts options is covered here or in the kv tests", () => {
     const untried = Object.keys(clientOptions).filter((call) => !held.test(call) && call !== "connect");
     expect(untried).toEqual(Object.keys(calls));
   });
 
-  it.each(Object.entries(calls))("refuses a strange option: %s", async (call, before) => {
+  it.each(Object.entries(calls))("rejects an unknown option: %s", async (call, before) => {
     await using cluster = opened();
     const path = call.replace(/^cluster\./, "").split(".");
     const roots: Readonly<Record<string, unknown>> = {
@@ -156,7 +155,7 @@ describe("every call of a cluster object", () => {
   });
 });
 
-describe("what is asked for by name", () => {
+describe("an unknown property of an argument", () => {
   it.each<[string, (cluster: Cluster) => unknown, string]>([
     [
       "a limit",
@@ -170,7 +169,7 @@ describe("what is asked for by name", () => {
           .txn()
           .then({ put: "k", value: 1, ifRevision: 7 } as never)
           .commit(),
-      "ifRevision is no option of a put of a transaction: what has to hold stands in if().",
+      "ifRevision is no option of a put in a transaction: put conditions in if().",
     ],
     [
       "a part of an operation",
@@ -179,7 +178,7 @@ describe("what is asked for by name", () => {
           .txn()
           .then({ list: { prefix: "k" }, limits: 7 } as never)
           .commit(),
-      "limits is no option of a list of a transaction: it takes limit.",
+      "limits is no option of a list in a transaction: it takes limit.",
     ],
     [
       "a part of a compare",
@@ -193,9 +192,9 @@ describe("what is asked for by name", () => {
     [
       "a bound of keys",
       ({ kv }) => kv.list({ prefix: "k", until: "l" } as never),
-      "until is no option of a set of keys: it takes prefix, from, to.",
+      "until is no option of a key set: it takes prefix, from, to.",
     ],
-  ])("and is not there is refused: %s", async (_what, call, sentence) => {
+  ])("is rejected: %s", async (_what, call, sentence) => {
     await using cluster = opened();
     expect(await refusalOf(() => call(cluster))).toBe(`INVALID_OPTIONS: ${sentence}`);
   });

@@ -1,4 +1,3 @@
-/** When a client switches to another cluster that answers at one of its endpoints. */
 import { describe, expect, it } from "vitest";
 import { errorFrom, FakeCluster, passing } from "./fakeCluster.ts";
 

@@ -1,4 +1,4 @@
-/** What a call says of its outcome when answers are lost, time runs out, a signal aborts, or the object closes. */
+/** The `outcome` that a call reports after a lost response, a timeout, an abort or a close. */
 import { getEventListeners } from "node:events";
 import { afterEach, describe, expect, it } from "vitest";
 import { settle } from "../transport/world.ts";
@@ -10,8 +10,8 @@ afterEach(async () => {
   expect(nodes.clock.timers).toBe(0);
 });
 
-describe("a write whose answer is lost", () => {
-  it("is executed once, though it is sent to two leaders", async () => {
+describe("a write whose response is lost", () => {
+  it("is executed once, even if it is sent to two leaders", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -26,7 +26,7 @@ describe("a write whose answer is lost", () => {
     expect(await cluster.kv.get("n")).toMatchObject({ value: 1, version: 2, modRevision: revision });
   });
 
-  it("is not sent again without a session, and says that its outcome is unknown", async () => {
+  it("is not retried without a session, and has outcome unknown", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect({ session: false });
     nodes.node("a").behave = (request, honest) => {
@@ -39,20 +39,20 @@ describe("a write whose answer is lost", () => {
     expect(nodes.node("b").commands()).toBe(0);
   });
 
-  it("is unknown at the end of its time, and tells what each endpoint said", async () => {
+  it("times out with outcome unknown and the status of each endpoint", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
     nodes.node("a").behave = (request, honest) => (request.body.kind === "execute" ? "silence" : honest());
     const error = await errorFrom(passing(nodes.clock, 600, cluster.kv.put("n", 1, { timeoutMs: 500 })));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "unknown" });
-    expect(error.message).toContain("ws://10.0.0.1:7101: it leads in term 1");
+    expect(error.message).toContain("ws://10.0.0.1:7101: leader in term 1");
     nodes.node("a").behave = (_request, honest) => honest();
   });
 });
 
-describe("what is unknown", () => {
-  it("says where to look: who leads after a transfer, who is there after the end of a session", async () => {
+describe("an error with outcome unknown", () => {
+  it("explains how to check whether the call took effect", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -61,15 +61,15 @@ describe("what is unknown", () => {
     const told = async (call: Promise<unknown>): Promise<string> =>
       (await errorFrom(passing(nodes.clock, 600, call))).message;
     const options = { timeoutMs: 500 };
-    expect(await told(cluster.transferLeadership(options))).toContain("to see who leads");
-    expect(await told(cluster.sessions.close(7, options))).toContain("list the sessions to see");
-    expect(await told(cluster.kv.put("n", 1, options))).toContain("read the key to see");
+    expect(await told(cluster.transferLeadership(options))).toContain("status for the current leader");
+    expect(await told(cluster.sessions.close(7, options))).toContain("list the sessions to check");
+    expect(await told(cluster.kv.put("n", 1, options))).toContain("read the key to check");
     nodes.node("a").behave = (_request, honest) => honest();
   });
 });
 
-describe("a write that certainly did nothing", () => {
-  it("is sent again, also without a session", async () => {
+describe("a write that definitely had no effect", () => {
+  it("is retried, even without a session", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect({ session: false });
     await cluster.kv.put("n", 0);
@@ -85,26 +85,26 @@ describe("a write that certainly did nothing", () => {
     expect(nodes.node("c").commands("put")).toBe(4);
   });
 
-  it("has the outcome none when no leader was found in time", async () => {
+  it("has outcome none if no leader is found in time", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     nodes.elect("");
     const error = await errorFrom(passing(nodes.clock, 6_000, cluster.kv.put("n", 1)));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "none" });
-    expect(error.message).toContain("ws://10.0.0.3:7101: it knows no leader in term 2");
+    expect(error.message).toContain("ws://10.0.0.3:7101: no known leader in term 2");
   });
 
-  it("is told why it was refused for as long as it was tried, and by whose bound", async () => {
+  it("reports the last rejection and the timeout", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
     nodes.onMembers = () => failed("CHANGE_REFUSED", { retryable: true });
     const error = await errorFrom(passing(nodes.clock, 6_000, cluster.members.remove("a")));
     expect(error).toMatchObject({ code: "CHANGE_REFUSED", outcome: "none", retryable: true });
-    expect(error.message).toContain("It was asked for again and again for 5000 ms");
+    expect(error.message).toContain("The request was retried for 5000 ms");
   });
 
-  it("is told also where the last of its tries was not answered", async () => {
+  it("reports the last rejection even if the final attempt gets no response", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -116,10 +116,10 @@ describe("a write that certainly did nothing", () => {
     };
     const error = await errorFrom(passing(nodes.clock, 6_000, cluster.members.remove("a")));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "unknown" });
-    expect(error.message).toMatch(/list the members to see.*Refused at last: /);
+    expect(error.message).toMatch(/list the members to check.*Last error: /);
   });
 
-  it("has the outcome none when nobody listens", async () => {
+  it("has outcome none if no node is listening", async () => {
     nodes = new FakeCluster(2);
     await using cluster = nodes.connect();
     const error = await errorFrom(passing(nodes.clock, 6_000, cluster.kv.put("n", 1)));
@@ -127,7 +127,7 @@ describe("a write that certainly did nothing", () => {
     expect(error.message).toContain("Nobody listens at ws://10.0.0.2:7101");
   });
 
-  it("fails at once when every node refuses this client", async () => {
+  it("fails immediately if every node refuses the client", async () => {
     nodes = await FakeCluster.start(2);
     for (const node of nodes.nodes) {
       node.answerHello = () => ({ kind: "refuse", code: "SECRET", reason: "You do not know the secret." });
@@ -138,7 +138,7 @@ describe("a write that certainly did nothing", () => {
     expect(error.message).toContain("You do not know the secret.");
   });
 
-  it("is final when the leader says that it never can succeed", async () => {
+  it("is not retried after a non-retryable error", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect({ session: false });
     nodes.node("a").behave = (request, honest) =>
@@ -152,7 +152,7 @@ describe("a write that certainly did nothing", () => {
 });
 
 describe("a signal", () => {
-  it("that aborted before the call lets nothing be sent", async () => {
+  it("prevents any request if it is already aborted", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     const call = cluster.kv.put("n", 1, { signal: AbortSignal.abort(new Error("no")) });
@@ -160,7 +160,7 @@ describe("a signal", () => {
     expect(nodes.node("a").asked).toEqual([]);
   });
 
-  it("ends a write that was sent with an unknown outcome, a read with none", async () => {
+  it("aborts a sent write with outcome unknown, and a read with outcome none", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -176,7 +176,7 @@ describe("a signal", () => {
     nodes.node("a").behave = (_request, honest) => honest();
   });
 
-  it("is let go of when its call is over", async () => {
+  it("has no listeners left after the call", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     const { signal } = new AbortController();
@@ -187,7 +187,7 @@ describe("a signal", () => {
 });
 
 describe("close", () => {
-  it("ends what is under way: unknown where it was sent, none where it was not", async () => {
+  it("rejects sent writes with outcome unknown, and unsent writes with outcome none", async () => {
     nodes = await FakeCluster.start(1);
     const cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -207,7 +207,7 @@ describe("close", () => {
     expect(nodes.node("a").connections).toBe(0);
   });
 
-  it("does not wait long for a cluster that does not answer", async () => {
+  it("gives up quickly on an unresponsive cluster", async () => {
     nodes = await FakeCluster.start(1);
     const cluster = nodes.connect();
     await cluster.kv.put("n", 0);

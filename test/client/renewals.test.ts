@@ -1,4 +1,3 @@
-/** Many sessions of one cluster object: renewed together, each by itself where it has to be. */
 import type { Lease } from "@quorate/client";
 import type { ClientCluster } from "@quorate/client/internal";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -10,7 +9,7 @@ let nodes: FakeCluster;
 let cluster: ClientCluster;
 let leases: Lease[];
 
-/** Each in a session of its own, since its time to live is another than that of the cluster object. */
+/** Each lease gets a dedicated session, because its TTL differs from the client's. */
 beforeEach(async () => {
   nodes = await FakeCluster.start(2);
   cluster = nodes.connect({ sessionTtlMs: 600_000 });
@@ -29,7 +28,7 @@ function asked(kind: string, id: string = "a"): number {
 }
 
 describe("sessions that are due together", () => {
-  it("are renewed by one request, four times in their time to live", async () => {
+  it("are renewed by one request, four times per TTL", async () => {
     await nodes.clock.pass(ttlMs + 100);
     expect(leases.map(({ status }) => status).filter((status) => status !== "held")).toEqual([]);
     expect(asked("renew")).toBe(0);
@@ -38,14 +37,14 @@ describe("sessions that are due together", () => {
     for (const lease of leases) expect(lease.remainingMs()).toBeGreaterThan(ttlMs / 2);
   });
 
-  it("are confirmed by the next leader, when the first is no leader any more", async () => {
+  it("are renewed by the new leader after a leader change", async () => {
     nodes.elect("b");
     await nodes.clock.pass(2 * ttlMs);
     expect(asked("renewAll", "b")).toBeGreaterThanOrEqual(4);
     for (const lease of leases) expect(lease.remainingMs()).toBeGreaterThan(ttlMs / 2);
   });
 
-  it("are each asked for alone where the answer leaves them out, and only then extended", async () => {
+  it("need an individual renewal if the batch response excludes them", async () => {
     const [apart] = leases as [Lease];
     const session = sessionOf(apart);
     nodes.node("a").behave = ({ body }, honest) => {
@@ -60,7 +59,7 @@ describe("sessions that are due together", () => {
     expect(leases.filter(({ status }) => status !== "held")).toEqual([apart]);
   });
 
-  it("learn that one of them has ended, and the others go on", async () => {
+  it("stay alive if one of them ends", async () => {
     const [gone] = leases as [Lease];
     nodes.store.sessions.delete(sessionOf(gone));
     await nodes.clock.pass(ttlMs / 4 + 100);
@@ -68,13 +67,13 @@ describe("sessions that are due together", () => {
     expect(leases.filter(({ status }) => status !== "held")).toEqual([gone]);
   });
 
-  it("are lost in their time where no answer comes", async () => {
+  it("are lost at their deadline if no response arrives", async () => {
     nodes.node("a").behave = ({ body }, honest) => (body.kind === "renewAll" ? "silence" : honest());
     await nodes.clock.pass(ttlMs + 100);
     expect(leases.filter(({ status }) => status !== "lost")).toEqual([]);
   });
 
-  it("are renewed one by one at a node that does not know the request", async () => {
+  it("are renewed individually if the node rejects the batch", async () => {
     const message = "This node does not know it.";
     nodes.node("a").behave = ({ body }, honest) =>
       body.kind === "renewAll"
@@ -88,7 +87,7 @@ describe("sessions that are due together", () => {
     expect(leases.filter(({ status }) => status !== "held")).toEqual([]);
   });
 
-  it("are not renewed any more once they are released", async () => {
+  it("are no longer renewed after their leases are released", async () => {
     await passing(nodes.clock, 1_000, Promise.all(leases.map((lease) => lease.release())));
     nodes.node("a").asked.length = 0;
     await nodes.clock.pass(ttlMs);

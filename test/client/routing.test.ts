@@ -1,4 +1,4 @@
-/** How a client finds nodes, leaves those that do not serve it, and never asks in a hot loop. In virtual time. */
+/** Node discovery, failover and backoff, in virtual time. */
 import { afterEach, describe, expect, it } from "vitest";
 import { settle } from "../transport/world.ts";
 import { errorFrom, FakeCluster, failed, passing } from "./fakeCluster.ts";
@@ -14,7 +14,7 @@ function requests(): number {
 }
 
 describe("a client", () => {
-  it("finds the leader through an endpoint of a follower, and learns the others from it", async () => {
+  it("discovers the leader and the other members through a follower", async () => {
     nodes = await FakeCluster.start(3);
     nodes.elect("c");
     await using cluster = nodes.connect({ endpoints: [nodes.node("a").endpoint] });
@@ -26,7 +26,7 @@ describe("a client", () => {
     expect(nodes.node("b").commands("put")).toBe(1);
   });
 
-  it("opens a connection to each member when it has lived for a second, and keeps it", async () => {
+  it("connects to every member after one second and stays connected", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     for (let n = 0; n < 10; n += 1) {
@@ -45,14 +45,14 @@ describe("a client", () => {
     expect(nodes.nodes.map((node) => node.connections)).toEqual([1, 1, 1]);
   });
 
-  it("is back at a member that restarts within a fraction of a second, also while another one is away for long", async () => {
+  it("reconnects quickly to a restarted member, even if another has been down for a long time", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
     await nodes.clock.pass(1_100);
     await nodes.node("b").stop();
     await nodes.clock.pass(600_000);
-    expect(nodes.node("b").dials, "tries at one that is away become rare").toBeLessThan(100);
+    expect(nodes.node("b").dials, "reconnects back off").toBeLessThan(100);
     await nodes.node("c").stop();
     await nodes.clock.pass(500);
     await nodes.node("c").start();
@@ -60,7 +60,7 @@ describe("a client", () => {
     expect(nodes.nodes.map((node) => node.connections)).toEqual([1, 0, 1]);
   });
 
-  it("needs no new connection when the leader that it used hands over", async () => {
+  it("needs no new connection after a leadership transfer", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -92,7 +92,7 @@ describe("a client", () => {
     expect(new Set(seenAt).size).toBe(1);
   });
 
-  it("looks for a new leader once, however many writes wait for it", async () => {
+  it("shares one leader search among all waiting writes", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -108,7 +108,7 @@ describe("a client", () => {
   });
 
   it.each(["candidate", "preCandidate"] as const)(
-    "sends what is pending to a %s, which keeps it until it leads",
+    "sends pending writes to a %s before its election is decided",
     async (role) => {
       nodes = await FakeCluster.start(3);
       await using cluster = nodes.connect();
@@ -125,14 +125,14 @@ describe("a client", () => {
       expect(nodes.node("b").commands("put")).toBe(0);
       nodes.node("c").behave = (_request, honest) => honest();
       nodes.elect("c");
-      await nodes.node("c").stop(); // what it kept is lost, and sent again
+      await nodes.node("c").stop(); // The buffered write is lost and must be resent.
       nodes.elect("b");
       await passing(nodes.clock, 1_000, write);
       expect(nodes.node("b").commands("put")).toBe(1);
     },
   );
 
-  it("sends what is pending to whom a node names, without asking that one first", async () => {
+  it("follows a leader hint without waiting for that node's status", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -163,9 +163,9 @@ describe("a client", () => {
     expect(nodes.node("b").commands("put")).toBe(1);
   });
 
-  // The order in which nodes are asked is drawn: both ways, and in several rounds.
+  // Nodes are queried in random order, so test both roles and several rounds.
   it.each(["bc", "cb"].flatMap((names) => [30, 36, 42].map((afterMs) => [names, afterMs] as const)))(
-    "asks all that it is connected to at once: of %s the first stands still %i ms on",
+    "queries connected nodes in parallel (nodes %s, the first hangs after %i ms)",
     async (names, afterMs) => {
       nodes = await FakeCluster.start(3);
       await using cluster = nodes.connect();
@@ -182,7 +182,7 @@ describe("a client", () => {
     },
   );
 
-  it("never asks in a hot loop, not even a node that claims to lead and denies it", async () => {
+  it("backs off if a node reports that it is leader but returns NOT_LEADER", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     nodes.node("a").behave = (request, honest) =>
@@ -192,7 +192,7 @@ describe("a client", () => {
     expect(requests()).toBeLessThan(80);
   });
 
-  it("gives up a connection that is silent though answers are due, and asks another node", async () => {
+  it("closes an unresponsive connection and tries another node", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -203,7 +203,7 @@ describe("a client", () => {
     expect(nodes.node("b").commands("put")).toBe(1);
   });
 
-  it("leaves a leader that stands still as soon as another node leads, and not before", async () => {
+  it("leaves a paused leader as soon as another is elected, but no earlier", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -217,7 +217,7 @@ describe("a client", () => {
     expect(nodes.node("a").connections).toBe(0);
   });
 
-  it("does not leave a late leader for one of an older term, and asks the others ever less often", async () => {
+  it("stays with a slow leader if no node has a newer term, and backs off its search", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -240,7 +240,7 @@ describe("a client", () => {
     nodes.node("a").behave = (_request, honest) => honest();
   });
 
-  it("waits for a slow answer as long as the node gives signs of life", async () => {
+  it("waits for a slow response while the node responds to probes", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -254,7 +254,7 @@ describe("a client", () => {
     nodes.node("a").behave = (_request, honest) => honest();
   });
 
-  it("reads from another node when its own cannot serve it", async () => {
+  it("reads from another node if the home node fails", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 1);
@@ -267,7 +267,7 @@ describe("a client", () => {
     expect(await passing(nodes.clock, 1_000, cluster.kv.get("n"))).toMatchObject({ value: 1 });
   });
 
-  it("returns to the node that it prefers soon after that can serve reads again", async () => {
+  it("returns to the preferred node soon after it recovers", async () => {
     nodes = await FakeCluster.start(3);
     const own = nodes.node("b");
     await using cluster = nodes.connect({ preferredEndpoint: own.endpoint });
@@ -284,7 +284,7 @@ describe("a client", () => {
     expect(reads()).toBe(3);
   });
 
-  it("makes at most 16,384 calls at once", async () => {
+  it("allows at most 16,384 concurrent calls", async () => {
     nodes = await FakeCluster.start(1);
     const cluster = nodes.connect();
     await cluster.kv.get("n");
@@ -295,7 +295,7 @@ describe("a client", () => {
     expect(await reads[0]).toMatchObject({ code: "CLOSED" });
   });
 
-  it("is refused by a node of another version with both versions in the message", async () => {
+  it("reports both version ranges if a node is incompatible", async () => {
     nodes = await FakeCluster.start(1);
     nodes.node("a").answerHello = () => ({
       kind: "accept",
@@ -308,7 +308,7 @@ describe("a client", () => {
     expect(error.message).toMatch(/1-1/);
   });
 
-  it("survives a node that answers nonsense", async () => {
+  it("recovers from a malformed response", async () => {
     nodes = await FakeCluster.start(2);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 1);
@@ -323,7 +323,7 @@ describe("a client", () => {
 });
 
 describe("status", () => {
-  it("asks every node that any of them knows, and reports those that are silent", async () => {
+  it("queries all discovered nodes and reports the unreachable ones", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect({ endpoints: [nodes.node("b").endpoint] });
     await cluster.kv.put("n", 1);
@@ -336,10 +336,10 @@ describe("status", () => {
       ["c", "unreachable"],
     ]);
     expect(status.nodes[2]).toMatchObject({ pid: null, endpoint: nodes.node("c").endpoint });
-    expect(status.nodes[2]?.complaints[0]).toContain("Nobody listens");
+    expect(status.nodes[2]?.complaints[0]).toContain("No listener");
   });
 
-  it("resolves within its time though nobody answers", async () => {
+  it("resolves within its timeout if no node responds", async () => {
     nodes = await FakeCluster.start(2);
     for (const node of nodes.nodes) node.behave = () => "silence";
     await using cluster = nodes.connect();

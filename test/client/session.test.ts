@@ -1,4 +1,4 @@
-/** Writes that are executed once: sequences, their window, renewals, and what happens when the session has ended. */
+/** Exactly-once writes: sequence numbers, the window, renewals and session expiry. */
 import { decodeProposal, type RequestBody } from "@quorate/client/protocol";
 import { afterEach, describe, expect, it } from "vitest";
 import { settle } from "../transport/world.ts";
@@ -10,7 +10,7 @@ afterEach(() => {
   expect(nodes.clock.timers).toBe(0);
 });
 
-/** Session, sequence and ackedBelow of a put. */
+/** Returns the session origin of a command, if it has one. */
 function originOf(body: RequestBody): { session: number; sequence: number; ackedBelow: number } | undefined {
   if (body.kind !== "execute") return undefined;
   const decoded = decodeProposal(body.proposal);
@@ -23,7 +23,7 @@ function endAllSessions(): void {
 }
 
 describe("a session", () => {
-  it("is opened by the first write, not by a read, and once for many writes", async () => {
+  it("is opened once by the first writes, and not by reads", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.get("n");
@@ -33,7 +33,7 @@ describe("a session", () => {
     expect(nodes.store.sessions.size).toBe(1);
   });
 
-  it("is renewed four times in its time to live, through the leader", async () => {
+  it("is renewed through the leader four times per TTL", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect({ sessionTtlMs: 8_000 });
     await cluster.kv.put("n", 1);
@@ -46,7 +46,7 @@ describe("a session", () => {
     );
   });
 
-  it("acknowledges answers, so that the server may forget them", async () => {
+  it("acknowledges responses so that the server can discard them", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     for (let n = 0; n < 50; n += 1) await cluster.kv.put("n", n);
@@ -66,7 +66,7 @@ describe("a session", () => {
     expect(nodes.node("a").commands("transaction")).toBe(2);
   });
 
-  it("sends a write again under its sequence as long as the server has no room for its answer", async () => {
+  it("retries with the same sequence number while the server has no space for the response", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     let refusals = 0;
@@ -86,7 +86,7 @@ describe("a session", () => {
     refusals = 3;
   });
 
-  it("has at most 1,024 writes unanswered; others wait for their turn", async () => {
+  it("keeps at most 1,024 writes in flight and queues the rest", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -109,14 +109,14 @@ describe("a session", () => {
     }
   });
 
-  it("lets waiting writes go on as answers come", async () => {
+  it("sends queued writes as responses arrive", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await Promise.all(Array.from({ length: 3_000 }, (_, n) => cluster.kv.put(`key/${n}`, n)));
     expect((await cluster.kv.list({ prefix: "key/" }, { limit: 10_000 })).entries).toHaveLength(3_000);
   });
 
-  it("refuses writes beyond what may wait", async () => {
+  it("rejects writes if the queue is full", async () => {
     nodes = await FakeCluster.start(1);
     const cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -133,7 +133,7 @@ describe("a session", () => {
 });
 
 describe("when the session has ended", () => {
-  it("a write that may have been executed is unknown, and is never sent under another session", async () => {
+  it("a write that may have run has outcome unknown and is not resent in another session", async () => {
     nodes = await FakeCluster.start(2);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -153,7 +153,7 @@ describe("when the session has ended", () => {
     expect(nodes.node("b").commands("openSession")).toBe(1);
   });
 
-  it("a write that certainly was not executed goes on under a new one", async () => {
+  it("a write that definitely did not run is retried in a new session", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -165,7 +165,7 @@ describe("when the session has ended", () => {
     ]);
   });
 
-  it("a renewal finds it out, and the next write opens another", async () => {
+  it("a renewal detects it, and the next write opens a new session", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect({ sessionTtlMs: 4_000 });
     await cluster.kv.put("n", 0);
@@ -182,7 +182,7 @@ describe("when the session has ended", () => {
 });
 
 describe("close", () => {
-  it("ends the session at the cluster", async () => {
+  it("ends the session on the server", async () => {
     nodes = await FakeCluster.start(1);
     const cluster = nodes.connect();
     await cluster.kv.put("n", 0);
@@ -190,7 +190,7 @@ describe("close", () => {
     expect(nodes.store.sessions.size).toBe(0);
   });
 
-  it("during an opening leaves nothing that goes on", async () => {
+  it("cancels a session that is still opening", async () => {
     nodes = await FakeCluster.start(1);
     const cluster = nodes.connect();
     nodes.node("a").behave = (request, honest) => (request.body.kind === "execute" ? "silence" : honest());

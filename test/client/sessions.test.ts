@@ -1,4 +1,3 @@
-/** What administrators see of the sessions of all clients, and how they end one. */
 import { afterEach, describe, expect, it } from "vitest";
 import { errorFrom, FakeCluster, passing } from "./fakeCluster.ts";
 
@@ -8,8 +7,8 @@ afterEach(() => {
   expect(nodes.clock.timers).toBe(0);
 });
 
-describe("a list of sessions", () => {
-  it("has each client's time to live, what it holds and waits for, and its keys, the oldest first", async () => {
+describe("sessions.list()", () => {
+  it("returns the TTL, lease counts and key count of each session, oldest first", async () => {
     nodes = await FakeCluster.start(3);
     await using a = nodes.connect({ sessionTtlMs: 8_000 });
     await using b = nodes.connect();
@@ -33,7 +32,7 @@ describe("a list of sessions", () => {
     await passing(nodes.clock, 5_000, waiting);
   });
 
-  it("refuses a limit and an id that are none", async () => {
+  it("rejects invalid limits and ids", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     for (const options of [{ limit: 0 }, { limit: 10_001 }, { after: -1 }, { after: Number.NaN }]) {
@@ -43,8 +42,8 @@ describe("a list of sessions", () => {
   });
 });
 
-describe("a session that is closed by somebody else", () => {
-  it("takes its keys with it, but is left alone while it holds a lease, also by its own client", async () => {
+describe("sessions.close()", () => {
+  it("deletes attached keys, but is rejected for any caller while the session holds a lease", async () => {
     nodes = await FakeCluster.start(1);
     await using holder = nodes.connect();
     await using admin = nodes.connect();

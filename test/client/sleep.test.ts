@@ -1,4 +1,4 @@
-/** Leases of a machine that sleeps: its timers count no sleep, and the deadline does. */
+/** Timers stop while the machine is suspended, but lease deadlines keep approaching. */
 import { decodeProposal, type RequestBody } from "@quorate/client/protocol";
 import { describe, expect, it } from "vitest";
 import { settle } from "../transport/world.ts";
@@ -6,7 +6,10 @@ import { FakeCluster, type FakeNode, passing } from "./fakeCluster.ts";
 
 const sessionTtlMs = 2_000;
 
-/** The first request of that kind is answered when this is called, and nothing after it any more. */
+/**
+ * Delays the first matching request until the returned function is called. After that, the node stops
+ * responding.
+ */
 function lastAnswer(node: FakeNode, isIt: (body: RequestBody) => boolean): () => void {
   let release = (): void => {};
   const released = new Promise<void>((resolve) => {
@@ -33,7 +36,7 @@ function isClaim(body: RequestBody): boolean {
 }
 
 describe("the signal of a lease aborts in time", () => {
-  it("where the machine slept between the confirming renewal and the answer to the claim", async () => {
+  it("if the machine is suspended between the confirming renewal and the claim response", async () => {
     const nodes = await FakeCluster.start(1);
     const { clock } = nodes;
     const [a, b] = [nodes.connect({ sessionTtlMs }), nodes.connect({ sessionTtlMs })];
@@ -52,7 +55,7 @@ describe("the signal of a lease aborts in time", () => {
     await passing(clock, 60_000, Promise.all([a.close(), b.close()]));
   });
 
-  it("where it slept while a renewal was under way that is answered then", async () => {
+  it("if the machine is suspended while a renewal is in flight", async () => {
     const nodes = await FakeCluster.start(1);
     const { clock } = nodes;
     const cluster = nodes.connect({ sessionTtlMs });

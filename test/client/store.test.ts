@@ -1,4 +1,3 @@
-/** The store as its users call it: values, conditions, pages, and arguments that are refused at once. */
 import { ConflictError } from "@quorate/client";
 import type { ClientCluster } from "@quorate/client/internal";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -17,7 +16,7 @@ afterEach(async () => {
 });
 
 describe("values", () => {
-  it("come back as what they were put as", async () => {
+  it("are read back in their original format", async () => {
     const bytes = Uint8Array.of(0, 255, 128);
     const values = { bytes, text: "grüße \u{1f331}", json: { a: [1, null, "x\ud800"] } };
     for (const [key, value] of Object.entries(values)) await cluster.kv.put(key, value);
@@ -26,7 +25,7 @@ describe("values", () => {
     expect(await cluster.kv.get("json")).toMatchObject({ format: "json", value: values.json });
   });
 
-  it("are taken as they were when put was called", async () => {
+  it("are copied when put() is called", async () => {
     const bytes = Uint8Array.of(1);
     const put = cluster.kv.put("key", bytes);
     bytes[0] = 2;
@@ -34,7 +33,7 @@ describe("values", () => {
     expect((await cluster.kv.get("key"))?.value).toEqual(Uint8Array.of(1));
   });
 
-  it("carry when they were created and written, and how often", async () => {
+  it("have a create revision, a mod revision and a version", async () => {
     const first = await cluster.kv.put("key", 1);
     const second = await cluster.kv.put("key", 2);
     expect(second.revision).toBe(first.revision + 1);
@@ -47,7 +46,7 @@ describe("values", () => {
 });
 
 describe("deletes", () => {
-  it("say whether there was anything", async () => {
+  it("report whether the key existed", async () => {
     await cluster.kv.put("key", 1);
     expect(await cluster.kv.delete("key")).toEqual({ revision: 2, deleted: true });
     expect(await cluster.kv.delete("key")).toEqual({ revision: 2, deleted: false });
@@ -56,7 +55,7 @@ describe("deletes", () => {
 });
 
 describe("conditional writes", () => {
-  it("tell the current revision when the condition does not hold", async () => {
+  it("report the current revision on a conflict", async () => {
     const { revision } = await cluster.kv.put("key", 1);
     await cluster.kv.put("key", 2, { ifRevision: revision });
     const error = await errorFrom(cluster.kv.put("key", 3, { ifRevision: revision }));
@@ -66,7 +65,7 @@ describe("conditional writes", () => {
     expect((await cluster.kv.get("key"))?.value).toBe(2);
   });
 
-  it("create only what is absent", async () => {
+  it("check whether the key exists", async () => {
     await cluster.kv.put("key", 1, { ifAbsent: true });
     expect(await errorFrom(cluster.kv.put("key", 2, { ifAbsent: true }))).toMatchObject({ code: "CONFLICT" });
     expect(await errorFrom(cluster.kv.delete("gone", { ifRevision: 1 }))).toMatchObject({
@@ -74,7 +73,7 @@ describe("conditional writes", () => {
     });
   });
 
-  it("refuse conditions that contradict each other", async () => {
+  it("reject contradictory conditions", async () => {
     const both = { ifRevision: 4, ifAbsent: true };
     expect(await errorFrom(cluster.kv.put("key", 1, both))).toMatchObject({ code: "INVALID_ARGUMENT" });
     expect(await errorFrom(cluster.kv.delete("key", { ifAbsent: true }))).toMatchObject({
@@ -91,7 +90,7 @@ describe("lists", () => {
     for (const key of ["a/1", "a/2", "a/3", "a/4", "b/1"]) await cluster.kv.put(key, key);
   });
 
-  it("give pages in byte order, forwards and backwards, until there is no cursor", async () => {
+  it("paginate in ascending and descending byte order", async () => {
     for (const order of ["ascending", "descending"] as const) {
       const keys: string[] = [];
       let cursor: string | undefined;
@@ -108,7 +107,7 @@ describe("lists", () => {
     }
   });
 
-  it("take one key, a prefix, a range, and everything", async () => {
+  it("accept a key, a prefix, a range or an empty prefix", async () => {
     const keysOf = async (set: Parameters<typeof cluster.kv.list>[0]): Promise<string[]> =>
       (await cluster.kv.list(set)).entries.map((entry) => entry.key);
     expect(await keysOf("a/2")).toEqual(["a/2"]);
@@ -117,12 +116,12 @@ describe("lists", () => {
     expect(await keysOf({ prefix: "" })).toHaveLength(5);
   });
 
-  it("leave the values away where only keys are asked for", async () => {
+  it("omit values with keysOnly", async () => {
     const { entries } = await cluster.kv.list({ prefix: "b" }, { keysOnly: true });
     expect(entries).toMatchObject([{ key: "b/1", value: undefined, bytes: new Uint8Array(0) }]);
   });
 
-  it("refuse a cursor of another list", async () => {
+  it("reject a cursor from a different list", async () => {
     const { cursor } = await cluster.kv.list({ prefix: "a/" }, { limit: 1 });
     expect(cursor).toBeDefined();
     const wrong = [
@@ -134,8 +133,8 @@ describe("lists", () => {
   });
 });
 
-describe("what makes no sense", () => {
-  it("is refused with a sentence before anything is sent", async () => {
+describe("an invalid argument", () => {
+  it("is rejected with a clear message before anything is sent", async () => {
     const { kv } = cluster;
     const listed = async (options: object): Promise<unknown> =>
       kv
@@ -152,14 +151,14 @@ describe("what makes no sense", () => {
       [kv.put("k", 1n as never), "INVALID_ARGUMENT", /value is a bigint/],
       [kv.get(5 as never), "INVALID_ARGUMENT", /number/],
       [kv.list({ prefix: "" }, { order: "desc" as never }), "INVALID_ARGUMENT", /not "desc"/],
-      [kv.list({ prefix: "" }, { keysOnly: "no" as never }), "INVALID_ARGUMENT", /keysOnly is true or false/],
+      [kv.list({ prefix: "" }, { keysOnly: "no" as never }), "INVALID_ARGUMENT", /keysOnly must be true or false/],
       [listed({ order: "desc" as never }), "INVALID_ARGUMENT", /not "desc"/],
-      [listed({ keysOnly: 1 as never }), "INVALID_ARGUMENT", /keysOnly is true or false/],
+      [listed({ keysOnly: 1 as never }), "INVALID_ARGUMENT", /keysOnly must be true or false/],
       [kv.get("k", { consistency: "eventual" as never }), "INVALID_ARGUMENT", /eventual/],
       [kv.get("k", { timeoutMs: 0 }), "INVALID_ARGUMENT", /timeoutMs is 0/],
       [kv.list({ prefix: "a" }, { limit: 10_001 }), "INVALID_ARGUMENT", /limit is 10001/],
-      [kv.list({ from: "b", to: "a" }), "INVALID_ARGUMENT", /after its `to`/],
-      [kv.list({ prefix: "a", from: "b" } as never), "INVALID_ARGUMENT", /set of keys/],
+      [kv.list({ from: "b", to: "a" }), "INVALID_ARGUMENT", /sorts after `to`/],
+      [kv.list({ prefix: "a", from: "b" } as never), "INVALID_ARGUMENT", /key set/],
       [kv.list({ prefix: "a" }, { order: "random" as never }), "INVALID_ARGUMENT", /random/],
     ];
     for (const [call, code, sentence] of calls) {

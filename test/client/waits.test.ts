@@ -1,4 +1,3 @@
-/** Requests that wait for something to happen, by the thousands, keep nobody else from being answered. */
 import { setMaxListeners } from "node:events";
 import { afterEach, expect, it } from "vitest";
 import { settle } from "../transport/world.ts";
@@ -10,7 +9,7 @@ afterEach(() => {
   expect(nodes.clock.timers).toBe(0);
 });
 
-it("5,000 waits on one connection leave room for renewals and reads, and are no sign of a node that stands still", async () => {
+it("5,000 long polls neither block other requests nor make the connection look stalled", async () => {
   nodes = await FakeCluster.start(1);
   await using cluster = nodes.connect();
   await cluster.kv.put("n", 1);

@@ -1,4 +1,3 @@
-/** The client's side of a watch, at nodes that do what the test says. */
 import type { ChangeEvent } from "@quorate/client";
 import type { ResponseBody } from "@quorate/client/protocol";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -14,7 +13,7 @@ afterEach(() => {
   expect(nodes.clock.timers).toBe(0);
 });
 
-/** Each node answers a watch with what `answer` gives for the `n`th request of all, from 0. */
+/** Scripts the response to the `n`th watch request (from 0) across all nodes. Returns a request counter. */
 function onWatch(answer: (n: number) => ResponseBody | "silence" | "hang up"): () => number {
   let asked = 0;
   for (const node of nodes.nodes) {
@@ -41,8 +40,8 @@ async function passing<T>(promise: Promise<T>, durationMs: number): Promise<T> {
   return result;
 }
 
-describe("a watch that its nodes refuse for a while", () => {
-  it("goes on asking, however short a request of its client may take", async () => {
+describe("a watch on failing nodes", () => {
+  it("keeps retrying, even with a short request timeout", async () => {
     const asked = onWatch((n) => (n < 14 ? overloaded : { kind: "watching", revision: 7 }));
     const cluster = nodes.connect({ requestTimeoutMs: 100 });
     const watch = cluster.kv.watch("k");
@@ -51,7 +50,7 @@ describe("a watch that its nodes refuse for a while", () => {
     await cluster.close();
   });
 
-  it("asks from where it was after its connection is gone, and tells what it then gets once", async () => {
+  it("resumes from the next revision after losing its connection", async () => {
     const froms: number[] = [];
     const answers: (ResponseBody | "hang up")[] = [
       { kind: "watching", revision: 4 },
@@ -77,17 +76,17 @@ describe("a watch that its nodes refuse for a while", () => {
     await cluster.close();
   });
 
-  it("ends with the reason where it is refused for good, or where the answer makes no sense", async () => {
+  it("fails on a permanent rejection or an unexpected response", async () => {
     onWatch(() => refused);
     const cluster = nodes.connect();
     expect(await errorFrom(passing(cluster.kv.watch("k").next(), 1_000))).toMatchObject({ code: "REFUSED" });
     onWatch(() => ({ kind: "keptAlive", alive: true }));
     const error = await errorFrom(passing(cluster.kv.watch("k").next(), 1_000));
-    expect(error.message).toContain("makes no sense");
+    expect(error.message).toContain('Unexpected response "keptAlive"');
     await cluster.close();
   });
 
-  it("says where to go on when its node says that it is too slow", async () => {
+  it("reports the revision to resume from after an overflow", async () => {
     onWatch(() => ({ kind: "overflowed", revision: 12 }));
     const cluster = nodes.connect();
     const error = await errorFrom(passing(cluster.kv.watch("k").next(), 1_000));
@@ -96,8 +95,8 @@ describe("a watch that its nodes refuse for a while", () => {
   });
 });
 
-describe("a watch that nobody reads", () => {
-  it("keeps no more than a window, however often its connection is lost, and goes on when it is read", async () => {
+describe("an unread watch", () => {
+  it("buffers at most one window across reconnects, and resumes when it is read", async () => {
     const froms: number[] = [];
     for (const node of nodes.nodes) {
       node.behave = ({ body }, honest) => {
@@ -131,8 +130,8 @@ describe("a watch that nobody reads", () => {
   });
 });
 
-describe("a watch whose node falls silent", () => {
-  it("is given to another one after a sign of life was asked for and did not come", async () => {
+describe("a watch whose node stops responding", () => {
+  it("moves to another node after a failed probe", async () => {
     const asked = onWatch((n) => ({ kind: "watching", revision: n }));
     const cluster = nodes.connect();
     await passing(cluster.kv.watch("k").started(), 1_000);
@@ -149,8 +148,8 @@ describe("a watch whose node falls silent", () => {
   });
 });
 
-describe("a watch at nodes that were removed, and stand as if nothing were the matter", () => {
-  it("comes to one that serves it, though connections stand to the others alone", async () => {
+describe("a watch on removed nodes that look healthy", () => {
+  it("finds a working node, even without an open connection to it", async () => {
     nodes = await FakeCluster.start(5);
     onWatch(() => overloaded);
     const serving = nodes.nodes.slice(2);

@@ -1,9 +1,8 @@
 /**
- * Cores in memory, for tests that want every step in their own hands: a queue of messages, disks that finish
- * a write only when told to, and one clock.
+ * A synchronous, deterministic cluster of cores. The test controls the message queue, the disks and the
+ * clock.
  *
- * What is checked by itself: every message leaves only after what backs it is on its sender's disk. Nothing
- * here waits, and nothing is decided by chance.
+ * The harness checks that no message is sent before the state that it depends on is durable.
  */
 import {
   asIndex,
@@ -49,9 +48,9 @@ export interface Node {
   readonly id: MemberId;
   state: RaftState;
   disk: Disk;
-  /** The write that was started and is not finished. */
+  /** The write in flight. */
   writing: Persist | undefined;
-  /** Not answered yet. */
+  /** Pending log reads. */
   loads: Load[];
   applied: Entry[];
   proposals: ProposalOutcome[];
@@ -68,7 +67,7 @@ export interface Flight extends Envelope {
 export interface ClusterOptions {
   readonly nodes: readonly string[];
   readonly core?: Partial<Omit<CoreOptions, "self">>;
-  /** Writes finish at once; switched per node by `slowDisks`. */
+  /** The initial disk content of each node. */
   readonly disks?: Partial<Record<string, Partial<Disk>>>;
 }
 
@@ -77,11 +76,11 @@ export interface Cluster {
   readonly nodes: Map<string, Node>;
   /** Sent and not yet delivered, oldest first. */
   queue: Flight[];
-  /** Names whose writes wait for `finishWrite`. */
+  /** Nodes whose writes wait for `finishWrite`. Other writes complete immediately. */
   readonly slowDisks: Set<string>;
-  /** True leaves loads in `Node.loads` for the test to answer. */
+  /** If true, loads stay in `Node.loads` until the test completes them. */
   slowLoads: boolean;
-  /** Undefined drops nothing; otherwise true drops. */
+  /** Returns true to drop a message. */
   drop: ((flight: Flight) => boolean) | undefined;
   /** Called after every turn, before its effects are carried out. */
   observe: ((node: Node) => void) | undefined;
@@ -123,7 +122,7 @@ export function bytes(text: string): Uint8Array {
   return new TextEncoder().encode(text);
 }
 
-/** Entries with these terms, from index 1 on: the row of a figure. */
+/** Returns entries with these terms, starting at index 1. */
 export function entriesOf(terms: readonly number[]): Entry[] {
   return terms.map((term, at) => ({
     term: asTerm(term),
@@ -183,7 +182,7 @@ export function createCluster(options: ClusterOptions): Cluster {
   return cluster;
 }
 
-/** Starts a node that no configuration names yet: an empty disk with the birth of the cluster. */
+/** Starts a node that has only the bootstrap record and is not a member yet. */
 export function addNode(cluster: Cluster, name: string): void {
   boot(cluster, name, { term: asTerm(0), vote: undefined, floor: undefined, entries: [], boot: 1 });
 }
@@ -215,7 +214,7 @@ export function nodeOf(cluster: Cluster, name: string): Node {
   return node;
 }
 
-/** Steps a node with all `events` of one turn and carries its effects out. */
+/** Runs one turn of a node with the given events and performs its effects. */
 export function turn(cluster: Cluster, name: string, ...events: Event[]): Effects {
   const node = nodeOf(cluster, name);
   for (const event of events) step(node.state, event, cluster.nowMs);
@@ -237,7 +236,7 @@ export function turn(cluster: Cluster, name: string, ...events: Event[]): Effect
   return effects;
 }
 
-/** Reads what the log store holds of it: all, or no more than `most` entries. */
+/** Completes a load with up to `limit` entries. */
 export function answerLoad(
   cluster: Cluster,
   name: string,
@@ -257,11 +256,11 @@ function startWrite(cluster: Cluster, node: Node, persist: Persist): void {
   if (!cluster.slowDisks.has(nameOf(node.id))) finishWrite(cluster, nameOf(node.id));
 }
 
-/** The disk finishes the write under way, and the node hears of it. */
+/** Completes the write in flight and notifies the node. */
 export function finishWrite(cluster: Cluster, name: string): Effects {
   const node = nodeOf(cluster, name);
   const persist = node.writing;
-  if (persist === undefined) throw new Error(`${name} has no write under way`);
+  if (persist === undefined) throw new Error(`${name} has no write in flight`);
   node.writing = undefined;
   writeTo(node.disk, persist);
   return turn(cluster, name, { kind: "persisted", sequence: persist.sequence });
@@ -278,15 +277,15 @@ export function writeTo(disk: Disk, persist: Persist): void {
   }
 }
 
-/** Rule by rule what must be on the disk of a sender before the message may leave it. */
+/** Checks that the state behind a message is on the sender's disk. */
 export function checkBacked(node: Node, message: Message): void {
   const { disk, state } = node;
   if (message.kind === "preVoteRequest" || (message.kind === "preVoteResponse" && message.granted)) return;
   if (message.kind === "voteRequest") {
-    // It asks in a term that its disk may not know yet; the log that it is judged by is there.
+    // The term need not be durable yet, but the advertised log must be.
     const last = disk.entries[message.lastIndex - 1];
     const held = message.lastIndex === state.log.boundary.index ? state.log.boundary.term : last?.term;
-    expect(held, "the log behind a request for votes, on disk").toBe(message.lastTerm);
+    expect(held, "the log in a vote request is durable").toBe(message.lastTerm);
     if (disk.term === message.term) expect([undefined, node.id]).toContain(disk.vote);
     return;
   }
@@ -311,7 +310,7 @@ function applyCommitted(cluster: Cluster, node: Node): void {
   for (let index = from; index <= to; index += 1) {
     const at = asIndex(index);
     const entry = cachedEntries(node.state, at, at, 1)?.[0] ?? node.disk.entries[index - 1];
-    if (entry?.index !== index) throw new Error(`entry ${index} of ${node.id} is nowhere`);
+    if (entry?.index !== index) throw new Error(`entry ${index} of ${node.id} is missing`);
     node.applied.push(entry);
   }
   turn(cluster, nameOf(node.id), { kind: "applied", upTo: asIndex(to) });
@@ -323,15 +322,15 @@ export function deliver(cluster: Cluster, flight: Flight): void {
     turn(cluster, nameOf(flight.to), { kind: "received", from: flight.from, message: flight.message });
 }
 
-/** Delivers what is under way, and what follows from it, until all is quiet. */
+/** Delivers messages until the queue is empty. */
 export function settle(cluster: Cluster, limit = 10_000): void {
   for (let count = 0; cluster.queue.length > 0; count += 1) {
-    if (count === limit) throw new Error("messages never end");
+    if (count === limit) throw new Error("the message queue never drains");
     deliver(cluster, cluster.queue.shift()!);
   }
 }
 
-/** Lets time pass in steps, ticking and delivering, so that no node seems paused. */
+/** Advances time, ticks and delivers messages. Uses small steps, so that no node detects a pause. */
 export function advance(cluster: Cluster, ms: number, stepMs = 5): void {
   const end = cluster.nowMs + ms;
   while (cluster.nowMs < end) {
@@ -343,13 +342,13 @@ export function advance(cluster: Cluster, ms: number, stepMs = 5): void {
   }
 }
 
-/** Makes `name` time out now, with everybody else silent, and delivers what follows. */
+/** Makes only this node time out, and delivers the resulting messages. */
 export function campaign(cluster: Cluster, name: string): void {
   timeOut(cluster, name);
   settle(cluster);
 }
 
-/** Moves the clock in small steps to the election timeout of `name` and ticks it alone. */
+/** Advances the clock to the node's election timeout, ticking only that node. */
 export function timeOut(cluster: Cluster, name: string): void {
   const node = nodeOf(cluster, name);
   const { role } = node.state;
@@ -365,13 +364,13 @@ export function propose(cluster: Cluster, name: string, text: string, id = 0): E
   return turn(cluster, name, { kind: "proposed", id, entry: "command", data: bytes(text) });
 }
 
-/** Asks `name` to hand leadership to `target`, or to whom it likes. */
+/** Requests a leadership transfer. Without `target`, the leader chooses one. */
 export function transfer(cluster: Cluster, name: string, target?: string, id = 1): Effects {
   const to = target === undefined ? undefined : idOf(target);
   return turn(cluster, name, { kind: "transferRequested", id, target: to });
 }
 
-/** The process dies: what was not written is gone, or all of the write under way is there. */
+/** Crashes a node. The write in flight is either lost or completely persisted. */
 export function crash(cluster: Cluster, name: string, writeMadeIt = false): void {
   const node = nodeOf(cluster, name);
   if (writeMadeIt && node.writing !== undefined) writeTo(node.disk, node.writing);
@@ -384,7 +383,7 @@ export function restart(cluster: Cluster, name: string): void {
   boot(cluster, name, { ...disk, boot: disk.boot + 1, entries: [...disk.entries] });
 }
 
-/** Cuts every link between the groups; a name in no group hears nobody. */
+/** Cuts every link between the groups. A node that is in no group is isolated. */
 export function partition(cluster: Cluster, ...groups: readonly string[][]): void {
   cluster.drop = ({ from, to }) =>
     !groups.some((group) => group.includes(nameOf(from)) && group.includes(nameOf(to)));
@@ -394,7 +393,7 @@ export function heal(cluster: Cluster): void {
   cluster.drop = undefined;
 }
 
-/** Hands `message` to one node as if `from` had sent it. */
+/** Delivers `message` as if `from` had sent it. */
 export function receive(cluster: Cluster, to: string, from: string, message: Message): Effects {
   return turn(cluster, to, { kind: "received", from: idOf(from), message });
 }

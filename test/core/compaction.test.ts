@@ -1,4 +1,3 @@
-/** The log when its beginning is cut off: what is still known of it is what a plain array of terms says. */
 import {
   asIndex,
   asTerm,
@@ -24,7 +23,7 @@ import { takeSnapshot } from "./snapshotSteps.ts";
 
 const names = ["a", "b", "c"];
 
-/** `a` follows, and knows all of these entries to be committed. */
+/** Makes `a` a follower that has committed all these entries. */
 function holding(terms: readonly number[]): Cluster {
   const cluster = createCluster({ nodes: names, disks: { a: { entries: entriesOf(terms) } } });
   receive(cluster, "a", "b", append(9, [terms.length, terms.at(-1) ?? 0], [], { commit: terms.length }));
@@ -35,8 +34,8 @@ function termsFrom(log: LogState): (number | undefined)[] {
   return Array.from({ length: log.lastIndex + 2 }, (_, index) => termAt(log, asIndex(index)));
 }
 
-describe("a log that is compacted", () => {
-  it("knows the terms from its boundary on, and no others, wherever it was cut", () => {
+describe("a compacted log", () => {
+  it("knows exactly the terms from its last included entry onwards", () => {
     const rising = fc
       .array(fc.nat(2), { minLength: 1, maxLength: 20 })
       .map((steps) =>
@@ -57,7 +56,7 @@ describe("a log that is compacted", () => {
     );
   });
 
-  it("canonical/raft#250: the configuration of a snapshot is the one at its boundary, not a newer one that is open", () => {
+  it("gives a snapshot the configuration at its index, not a newer uncommitted one (canonical/raft#250)", () => {
     const cluster = holding([1, 1, 1]);
     const { log } = nodeOf(cluster, "a").state;
     const data = encodeConfiguration(configurationFor(["a", "b", "d"]));
@@ -70,11 +69,11 @@ describe("a log that is compacted", () => {
     receive(cluster, "a", "c", append(10, [3, 1], [{ ...change, kind: "noop", term: asTerm(10) }]));
     expect(
       log.configurations.map(({ index }) => index),
-      "cut off with its entry",
+      "truncated with its entry",
     ).toEqual([0]);
   });
 
-  it("takes no snapshot that is older than its boundary", () => {
+  it("ignores a snapshot that is older than its last included entry", () => {
     const cluster = holding([1, 1, 1, 1]);
     const { state } = nodeOf(cluster, "a");
     takeSnapshot(cluster, "a", { index: 3 });

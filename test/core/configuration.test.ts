@@ -1,10 +1,9 @@
-/** A configuration as bytes: it comes back as it was, or is refused. */
 import { type Configuration, decodeConfiguration, encodeConfiguration, votersOnly } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { bytes, configurationFor, idOf } from "./cluster.ts";
 
 describe("an encoded configuration", () => {
-  it("is ASCII and comes back as it was, whatever is in an address", () => {
+  it("is ASCII and round-trips any address", () => {
     const configuration = votersOnly([
       { id: idOf("a"), address: "ws://[::1]:7101" },
       { id: idOf("b"), address: 'wss://bücher.example/"\\\u{1f680}\u0007' },
@@ -14,7 +13,7 @@ describe("an encoded configuration", () => {
     expect(decodeConfiguration(encoded)).toEqual(configuration);
   });
 
-  it("keeps both lists of a joint one, and what is to become of its learners", () => {
+  it("round-trips a joint configuration with learners", () => {
     const { voters } = configurationFor(["a", "b", "c"]);
     const [, , third] = configurationFor(["d", "e", "f"]).voters;
     const configuration: Configuration = {
@@ -28,14 +27,14 @@ describe("an encoded configuration", () => {
     expect(decodeConfiguration(encodeConfiguration(configuration))).toEqual(configuration);
   });
 
-  it("is written as before where it is not joint and has no learners", () => {
+  it("omits empty lists", () => {
     const encoded = encodeConfiguration(configurationFor(["a"]));
     expect(new TextDecoder().decode(encoded)).toBe(
       '{"voters":[{"id":"a.0123456789abcdef","address":"ws://a:1"}]}',
     );
   });
 
-  it("is refused when it is anything else", () => {
+  it("is rejected if malformed", () => {
     const [member] = configurationFor(["a"]).voters;
     const learner = { ...configurationFor(["b"]).voters[0], promotes: true };
     const bad: unknown[] = [

@@ -1,8 +1,6 @@
 /**
- * Promises leave after the write that backs them, and what does not need the disk does not wait for it.
- *
- * Writes finish only when a test says so (`finishWrite`); the harness checks every message against its
- * sender's disk.
+ * Votes and acks wait for their write, and other messages do not. The harness checks every message against
+ * the sender's disk.
  */
 import { asIndex, asTerm } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
@@ -36,7 +34,7 @@ function slowFollower(terms: readonly number[] = [], term = terms.at(-1) ?? 0): 
 }
 
 describe("votes", () => {
-  it("a vote leaves once term and vote are durable in one write (sofa-jraft#1241, hashicorp/raft#661)", () => {
+  it("a vote is sent after one write persists term and vote (sofa-jraft#1241, hashicorp/raft#661)", () => {
     const cluster = slowFollower();
     const effects = receive(cluster, "a", "b", voteRequest(3));
     expect(effects.send).toEqual([]);
@@ -44,17 +42,17 @@ describe("votes", () => {
     expect(finishWrite(cluster, "a").send).toEqual([{ to: idOf("b"), message: vote(3) }]);
   });
 
-  it("a vote in a term that is durable already waits for its own write", () => {
+  it("a vote waits for its write even if the term is already durable", () => {
     const cluster = slowFollower([], 3);
     expect(receive(cluster, "a", "b", voteRequest(3)).send).toEqual([]);
     expect(
       sentOf(receive(cluster, "a", "c", voteRequest(3)), "voteResponse"),
-      "a refusal is none",
+      "a rejection does not wait",
     ).toHaveLength(1);
     expect(finishWrite(cluster, "a").send).toEqual([{ to: idOf("b"), message: vote(3) }]);
   });
 
-  it("RequestVote leaves at once, and nobody leads before the own vote is durable (sofa-jraft#1245)", () => {
+  it("a candidate requests votes immediately, but leads only once its own vote is durable (sofa-jraft#1245)", () => {
     const cluster = slowFollower();
     timeOut(cluster, "a");
     expect(sentOf(receive(cluster, "a", "b", preVote(1)), "voteRequest")).toHaveLength(2);
@@ -67,7 +65,7 @@ describe("votes", () => {
     expect(state).toMatchObject({ role: "leader", vote: id });
   });
 
-  it("RequestVote waits for the log that it claims, which comes to the disk with the vote", () => {
+  it("a vote request waits until the advertised log is durable", () => {
     const cluster = slowFollower([1]);
     receive(cluster, "a", "b", append(1, [1, 1], entriesAfter(1, [1])));
     finishWrite(cluster, "a");
@@ -78,7 +76,7 @@ describe("votes", () => {
     expect(sentOf(finishWrite(cluster, "a"), "voteRequest")[0]).toMatchObject({ lastIndex: 3, lastTerm: 1 });
   });
 
-  it("RequestVote that waits for its log does not leave any more when the candidacy is over", () => {
+  it("a delayed vote request is dropped if the candidacy has ended", () => {
     const cluster = slowFollower([1]);
     receive(cluster, "a", "b", append(1, [1, 1], entriesAfter(1, [1])));
     timeOut(cluster, "a");
@@ -91,7 +89,7 @@ describe("votes", () => {
     expect(nodeOf(cluster, "a").state.disk.durable.term).toBe(3);
   });
 
-  it("a crash before the vote's write takes a vote back that was only asked with: it goes to another", () => {
+  it("a candidate that crashes before persisting its own vote may vote for another node", () => {
     const cluster = slowFollower();
     timeOut(cluster, "a");
     receive(cluster, "a", "b", preVote(1));
@@ -101,10 +99,10 @@ describe("votes", () => {
     expect(sentOf(receive(cluster, "a", "c", voteRequest(1)), "voteResponse")).toEqual([]);
     expect(queued(cluster, "voteResponse", "c")).toEqual([vote(1)]);
     receive(cluster, "a", "b", vote(1));
-    expect(nodeOf(cluster, "a").state.role, "the late answer counts for nothing").toBe("follower");
+    expect(nodeOf(cluster, "a").state.role, "the late response is ignored").toBe("follower");
   });
 
-  it("a vote stands over a crash: the other candidate of the term is refused", () => {
+  it("a vote survives a crash", () => {
     const cluster = slowFollower();
     receive(cluster, "a", "b", voteRequest(3));
     crash(cluster, "a", true);
@@ -114,12 +112,12 @@ describe("votes", () => {
     expect(queued(cluster, "voteResponse")).toEqual([vote(3, false)]);
   });
 
-  it("a step down in the same term keeps the vote (CCF#5891, #8094)", () => {
+  it("stepping down in the same term keeps the vote (CCF#5891, #8094)", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     timeOut(cluster, "a");
     receive(cluster, "a", "b", preVote(1));
     expect(nodeOf(cluster, "a").state.role).toBe("candidate");
-    receive(cluster, "a", "b", append(1, [5, 1], [])); // does not match: nothing is taken from it
+    receive(cluster, "a", "b", append(1, [5, 1], [])); // The log does not match, so nothing is appended.
     receive(cluster, "a", "c", voteRequest(1));
     expect(queued(cluster, "voteResponse", "c")).toEqual([vote(1, false)]);
     for (let ms = 0; ms < 300; ms += 50) {
@@ -131,7 +129,7 @@ describe("votes", () => {
     expect(queued(cluster, "voteResponse", "c").at(-1)).toEqual(vote(1, false));
   });
 
-  it("the election timer starts when the vote is durable, so a slow disk brings no second election (RATIS-980)", () => {
+  it("the election timer starts when the vote is durable (RATIS-980)", () => {
     const cluster = slowFollower();
     cluster.nowMs += 140;
     receive(cluster, "a", "b", voteRequest(1));
@@ -144,7 +142,7 @@ describe("votes", () => {
     expect(nodeOf(cluster, "a").state.election.deadlineMs - cluster.nowMs).toBeGreaterThanOrEqual(150);
   });
 
-  it("a candidate whose disk is slow asks once, and has a full timeout from then on", () => {
+  it("a candidate with a slow disk requests votes once and gets a full timeout after its write", () => {
     const cluster = slowFollower();
     timeOut(cluster, "a");
     receive(cluster, "a", "b", preVote(1));
@@ -153,11 +151,11 @@ describe("votes", () => {
       turn(cluster, "a", { kind: "tick" });
     }
     expect(nodeOf(cluster, "a").state).toMatchObject({ role: "candidate", currentTerm: 1 });
-    expect(sentOf(finishWrite(cluster, "a"), "voteRequest"), "they left before").toEqual([]);
+    expect(sentOf(finishWrite(cluster, "a"), "voteRequest"), "the requests were already sent").toEqual([]);
     expect(nodeOf(cluster, "a").state.election.deadlineMs - cluster.nowMs).toBeGreaterThanOrEqual(150);
   });
 
-  it("no message speaks of a term that is not durable", () => {
+  it("no response is sent before its term is durable", () => {
     const cluster = slowFollower();
     receive(cluster, "a", "b", heartbeat(4));
     const asked = [
@@ -177,7 +175,7 @@ describe("votes", () => {
     );
   });
 
-  it("what waits for a hung disk is bounded", () => {
+  it("the messages that wait for a stalled disk are bounded", () => {
     const cluster = slowFollower();
     receive(cluster, "a", "b", heartbeat(4));
     for (let round = 0; round < 500; round += 1) {
@@ -193,7 +191,7 @@ describe("votes", () => {
 });
 
 describe("acks", () => {
-  it("an ack claims only what is durable, and another one follows the write", () => {
+  it("an ack covers only durable entries, and another ack follows the write", () => {
     const cluster = slowFollower([1], 1);
     const first = receive(cluster, "a", "b", append(1, [1, 1], entriesAfter(1, [1, 1])));
     expect(sentOf(first, "appendResponse")).toMatchObject([{ result: { kind: "matched", matchIndex: 1 } }]);
@@ -202,7 +200,7 @@ describe("acks", () => {
     ]);
   });
 
-  it("an empty or repeated append and a heartbeat acknowledge nothing that is only in memory (yugabyte#32875)", () => {
+  it("empty appends, duplicates and heartbeats do not acknowledge unwritten entries (yugabyte#32875)", () => {
     const cluster = slowFollower([1], 1);
     const entries = entriesAfter(1, [1, 1]);
     const messages = [append(1, [1, 1], entries), append(1, [1, 1], entries), append(1, [3, 1], [])];
@@ -214,7 +212,7 @@ describe("acks", () => {
     expect(beat.send.map(({ message }) => message)).toMatchObject([{ kind: "heartbeatResponse", token: 4 }]);
   });
 
-  it("an ack claims no more than this session's appends have verified (CCF#6016)", () => {
+  it("an ack covers only entries that were verified in this epoch (CCF#6016)", () => {
     const cluster = createCluster({
       nodes: ["a", "b", "c"],
       disks: { a: { entries: entriesOf([1, 1, 1, 2, 2]), term: asTerm(2) } },
@@ -225,7 +223,7 @@ describe("acks", () => {
     expect(queued(cluster, "appendResponse").at(-1)).toMatchObject({ session: 2, result: { matchIndex: 1 } });
   });
 
-  it("answers to heartbeats do not wait for entries that are being written", () => {
+  it("heartbeat responses do not wait for entries to be written", () => {
     const cluster = slowFollower([1], 1);
     receive(cluster, "a", "b", append(1, [1, 1], entriesAfter(1, [1])));
     expect(sentOf(receive(cluster, "a", "b", heartbeat(1)), "heartbeatResponse")).toHaveLength(1);
@@ -233,19 +231,19 @@ describe("acks", () => {
 });
 
 describe("the leader's own disk", () => {
-  it("appends leave before the leader's own write, and its own match counts after it (D36, etcd#14370)", () => {
+  it("the leader sends appends before its own write, and counts itself after it (etcd#14370)", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     campaign(cluster, "a");
     cluster.slowDisks.add("a");
     expect(sentOf(propose(cluster, "a", "x"), "appendRequest")).toHaveLength(2);
     cluster.queue = cluster.queue.filter(({ to }) => to !== idOf("b"));
     settle(cluster);
-    expect(commitOf(cluster, "a"), "one follower and no own disk are no quorum").toBe(1);
+    expect(commitOf(cluster, "a"), "one durable copy is not a quorum").toBe(1);
     finishWrite(cluster, "a");
     expect(commitOf(cluster, "a")).toBe(2);
   });
 
-  it("a quorum of followers commits without it", () => {
+  it("a quorum of followers commits without the leader's write", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     campaign(cluster, "a");
     cluster.slowDisks.add("a");
@@ -266,7 +264,7 @@ describe("the leader's own disk", () => {
 });
 
 describe("writes", () => {
-  it("one write at a time; what comes meanwhile forms the next", () => {
+  it("changes during a write are batched into the next write", () => {
     const cluster = createCluster({ nodes: ["a"] });
     turn(cluster, "a", { kind: "tick" });
     cluster.slowDisks.add("a");
@@ -279,14 +277,14 @@ describe("writes", () => {
     });
   });
 
-  it("a mere rise of the commit index writes nothing (etcd#10063)", () => {
+  it("advancing the commit index causes no write (etcd#10063)", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"], disks: { a: { entries: entriesOf([1]) } } });
     receive(cluster, "a", "b", append(1, [1, 1], []));
     expect(receive(cluster, "a", "b", heartbeat(1, { commit: 1 })).persist).toBeUndefined();
     expect(commitOf(cluster, "a")).toBe(1);
   });
 
-  it("a completion whose entries were overwritten since marks nothing durable (etcd/raft, the ABA race)", () => {
+  it("a completed write does not mark overwritten entries as durable (etcd/raft, the ABA race)", () => {
     const cluster = slowFollower([1], 1);
     const node = nodeOf(cluster, "a");
     receive(cluster, "a", "b", append(2, [1, 1], entriesAfter(1, [2, 2]))); // A: being written
@@ -302,7 +300,7 @@ describe("writes", () => {
     expect(queued(cluster, "appendResponse")).toMatchObject([{ term: 4, result: { matchIndex: 3 } }]);
   });
 
-  it("a truncation while nothing of it was written needs no cut on disk", () => {
+  it("truncating unwritten entries needs no truncation on disk", () => {
     const cluster = slowFollower([1], 1);
     receive(cluster, "a", "b", heartbeat(2)); // the term is being written
     receive(cluster, "a", "b", append(2, [1, 1], entriesAfter(1, [2, 2])));
@@ -311,7 +309,7 @@ describe("writes", () => {
     expect(persist).toMatchObject({ term: 3, truncateFrom: undefined, entries: [{ index: 2, term: 3 }] });
   });
 
-  it("a write reported twice, or a late report of an older one, changes nothing", () => {
+  it("a duplicate or stale write completion is ignored", () => {
     const cluster = slowFollower();
     receive(cluster, "a", "b", voteRequest(1));
     finishWrite(cluster, "a");
@@ -322,7 +320,7 @@ describe("writes", () => {
     expect(nodeOf(cluster, "a").state.disk.durableIndex).toBe(1);
   });
 
-  it("a restart begins with what the disk holds", () => {
+  it("a restart restores the state on disk", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     campaign(cluster, "a");
     propose(cluster, "a", "x");

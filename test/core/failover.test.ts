@@ -1,6 +1,4 @@
-/**
- * Fast failover, rule 13: what a follower makes of the end of its leader's connection, and what it leaves alone.
- */
+/** Fast failover: how followers react when the leader's connection closes. */
 import { describe, expect, it } from "vitest";
 import {
   advance,
@@ -22,7 +20,7 @@ import { voteRequest } from "./messages.ts";
 
 const names = ["a", "b", "c"];
 
-/** Led by a, and quiet. */
+/** Returns an idle cluster with leader `a`. */
 function ledByA(nodes: readonly string[] = names, seed = 1): Cluster {
   const cluster = createCluster({ nodes, core: { seed } });
   campaign(cluster, "a");
@@ -35,7 +33,7 @@ function lose(cluster: Cluster, name: string, peer: string): void {
   turn(cluster, name, { kind: "peerLost", peer: idOf(peer) });
 }
 
-/** Virtual milliseconds until a node of `of` leads. */
+/** Returns the virtual milliseconds until one of the given nodes is the leader. */
 function timeToLeader(cluster: Cluster, of: readonly string[], withinMs: number): number {
   const startMs = cluster.nowMs;
   while (!of.some((name) => nodeOf(cluster, name).state.role === "leader")) {
@@ -46,7 +44,7 @@ function timeToLeader(cluster: Cluster, of: readonly string[], withinMs: number)
 }
 
 describe("a leader whose process died", () => {
-  it.each([3, 5, 7])("of %i nodes is replaced within the spread, by one election", (size) => {
+  it.each([3, 5, 7])("is replaced by one election within the random delay (%i nodes)", (size) => {
     const nodes = [..."abcdefg"].slice(0, size);
     for (let seed = 1; seed <= 50; seed += 1) {
       const cluster = ledByA(nodes, seed);
@@ -61,7 +59,7 @@ describe("a leader whose process died", () => {
     }
   });
 
-  it("is forgotten at once, so that nobody refuses its successor, and forwarded reads end", () => {
+  it("is forgotten immediately, and reads forwarded to it are rejected", () => {
     const cluster = ledByA();
     turn(cluster, "b", { kind: "readRequested", id: 5 });
     crash(cluster, "a");
@@ -70,7 +68,7 @@ describe("a leader whose process died", () => {
     expect(nodeOf(cluster, "b").reads).toEqual([{ kind: "refused", id: 5, reason: "notLeader" }]);
   });
 
-  it("is waited for no longer than a timeout by one that does not hear of its death", () => {
+  it("is replaced after a timeout if one follower misses the disconnect", () => {
     const cluster = ledByA();
     crash(cluster, "a");
     lose(cluster, "b", "a");
@@ -78,8 +76,8 @@ describe("a leader whose process died", () => {
   });
 });
 
-describe("two that start at the same moment", () => {
-  it("ask each other, and the one with the lower name goes on", () => {
+describe("two simultaneous pre-candidates", () => {
+  it("elect the one with the lower id", () => {
     const cluster = ledByA();
     crash(cluster, "a");
     for (const name of ["b", "c"]) lose(cluster, name, "a");
@@ -91,7 +89,7 @@ describe("two that start at the same moment", () => {
     expect(["b", "c"].map((name) => nodeOf(cluster, name).state.role)).toEqual(["leader", "follower"]);
   });
 
-  it("let the one with the newer log go on, whatever its name", () => {
+  it("elect the one with the newer log, regardless of its id", () => {
     const cluster = ledByA();
     partition(cluster, ["a", "c"]);
     propose(cluster, "a", "only c has it");
@@ -103,7 +101,7 @@ describe("two that start at the same moment", () => {
     expect(["b", "c"].map((name) => nodeOf(cluster, name).state.role)).toEqual(["follower", "leader"]);
   });
 
-  it("are one once a pre-vote was granted: who granted waits a full timeout for the other", () => {
+  it("do not compete: granting a pre-vote restarts the election timer", () => {
     const cluster = ledByA([..."abcde"]);
     crash(cluster, "a");
     lose(cluster, "b", "a");
@@ -118,19 +116,19 @@ describe("two that start at the same moment", () => {
   });
 });
 
-describe("followers that notice one after the other", () => {
-  it("do not wait for a timeout: the last one is granted what the first one was refused", () => {
+describe("followers that notice the disconnect at different times", () => {
+  it("elect the last one without waiting for a timeout", () => {
     const cluster = ledByA();
     crash(cluster, "a");
     lose(cluster, "b", "a");
     settle(cluster);
-    expect(nodeOf(cluster, "b").state.role, "c hears the leader still").not.toBe("candidate");
+    expect(nodeOf(cluster, "b").state.role, "c still has a live leader").not.toBe("candidate");
     lose(cluster, "c", "a");
     expect(timeToLeader(cluster, ["b", "c"], 400)).toBeLessThanOrEqual(1);
     expect(nodeOf(cluster, "c").state.role).toBe("leader");
   });
 
-  it("do not wait either where the last one's log is older: who has to refuse it goes instead", () => {
+  it("elect the first one immediately if its log is newer", () => {
     const cluster = ledByA();
     partition(cluster, ["a", "b"]);
     propose(cluster, "a", "only b has it");
@@ -145,15 +143,15 @@ describe("followers that notice one after the other", () => {
   });
 });
 
-describe("proposals that come while a successor is awaited", () => {
-  /** What became of proposals at `name`, by their number. */
+describe("proposals during a failover", () => {
+  /** Returns the index or the rejection reason of each proposal. */
   function answered(cluster: Cluster, name: string): unknown[] {
     return nodeOf(cluster, name).proposals.map((outcome) =>
       outcome.kind === "appended" ? outcome.index : outcome.reason,
     );
   }
 
-  it("are appended behind the no-op where it is this one, in the write of the no-op", () => {
+  it("are written together with the no-op if this node wins", () => {
     const cluster = ledByA();
     crash(cluster, "a");
     lose(cluster, "b", "a");
@@ -171,7 +169,7 @@ describe("proposals that come while a successor is awaited", () => {
     expect(nodeOf(cluster, "b").state.disk.outstanding?.upTo).toBe(before + 3);
   });
 
-  it("are refused as soon as there is another leader to be named", () => {
+  it("are rejected as soon as another leader is known", () => {
     const cluster = ledByA();
     crash(cluster, "a");
     lose(cluster, "c", "a");
@@ -186,7 +184,7 @@ describe("proposals that come while a successor is awaited", () => {
     expect(answered(cluster, other).at(-1)).toBe("notLeader");
   });
 
-  it("are refused as soon as another candidate has this one's vote, which can be named", () => {
+  it("are rejected as soon as this node votes for another candidate", () => {
     const cluster = ledByA();
     crash(cluster, "a");
     lose(cluster, "c", "a");
@@ -196,7 +194,7 @@ describe("proposals that come while a successor is awaited", () => {
     expect(answered(cluster, "c")).toEqual(["notLeader"]);
   });
 
-  it("are refused after an election timeout where none comes, and at once after that", () => {
+  it("are rejected if no leader appears within an election timeout", () => {
     const cluster = ledByA();
     crash(cluster, "a");
     crash(cluster, "c");
@@ -210,7 +208,7 @@ describe("proposals that come while a successor is awaited", () => {
     expect(answered(cluster, "b")).toEqual(["notLeader", "notLeader"]);
   });
 
-  it("are bounded like what is not committed", () => {
+  it("are subject to the limit on uncommitted entries", () => {
     const cluster = createCluster({ nodes: names, core: { maxUncommittedEntries: 2 } });
     campaign(cluster, "a");
     advance(cluster, 100);
@@ -221,8 +219,8 @@ describe("proposals that come while a successor is awaited", () => {
   });
 });
 
-describe("a link that broke while its leader lives", () => {
-  it("changes nothing: the others refuse, and the next heartbeat brings the follower back", () => {
+describe("a broken connection to a live leader", () => {
+  it("does not depose the leader", () => {
     const cluster = ledByA();
     lose(cluster, "b", "a");
     advance(cluster, 300);
@@ -230,7 +228,7 @@ describe("a link that broke while its leader lives", () => {
     expect(nodeOf(cluster, "b").state).toMatchObject({ role: "follower", currentTerm: 1, leader: idOf("a") });
   });
 
-  it("changes nothing either when its follower hears nothing for a while: a failed round is not repeated soon", () => {
+  it("causes only one early pre-vote", () => {
     const cluster = ledByA();
     cluster.drop = ({ from, to }) => from === idOf("a") && to === idOf("b");
     const asked: number[] = [];
@@ -247,8 +245,8 @@ describe("a link that broke while its leader lives", () => {
   });
 });
 
-describe("the end of a connection", () => {
-  it("with another peer than the leader is no reason to start", () => {
+describe("a closed connection", () => {
+  it("starts no election unless the peer is the leader", () => {
     const cluster = ledByA();
     const before = nodeOf(cluster, "b").state.election.deadlineMs;
     lose(cluster, "b", "c");
@@ -257,7 +255,7 @@ describe("the end of a connection", () => {
     expect(nodeOf(cluster, "a").state.role).toBe("leader");
   });
 
-  it("makes no mute member campaign, and leaves a candidacy under way alone", () => {
+  it("does not affect the timer of a recovering member or a pre-candidate", () => {
     const cluster = createCluster({
       nodes: names,
       disks: { b: { floor: { lastIndex: 9, lastTerm: 9 } as never } },
@@ -274,7 +272,7 @@ describe("the end of a connection", () => {
     expect(nodeOf(cluster, "c").state).toMatchObject({ role: "preCandidate", election: { deadlineMs } });
   });
 
-  it("does not keep the sooner start once the leader was heard again", () => {
+  it("no longer causes an early election after the next heartbeat", () => {
     const cluster = ledByA();
     lose(cluster, "b", "a");
     receive(cluster, "b", "a", {

@@ -1,4 +1,4 @@
-/** A member that lost acknowledged entries is mute until its durable log has regained them. */
+/** A member that lost acknowledged entries cannot vote until they are durable again. */
 import { asIndex, asTerm, type Floor } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
@@ -24,8 +24,8 @@ function mute(terms: readonly number[] = []): Cluster {
   });
 }
 
-describe("below its floor", () => {
-  it("a member grants no vote and no pre-vote, and says so", () => {
+describe("a recovering member", () => {
+  it("rejects votes and pre-votes", () => {
     const cluster = mute();
     receive(cluster, "a", "b", preVoteRequest(3));
     receive(cluster, "a", "b", voteRequest(3));
@@ -43,28 +43,28 @@ describe("below its floor", () => {
     expect(nodeOf(alone, "a").state.role).toBe("follower");
   });
 
-  it("forgets a leader that is silent", () => {
+  it("forgets an unresponsive leader", () => {
     const cluster = mute();
     receive(cluster, "a", "b", append(2, [0, 0], []));
     timeOut(cluster, "a");
     expect(nodeOf(cluster, "a").state.leader).toBeUndefined();
   });
 
-  it("takes entries and acknowledges them truthfully", () => {
+  it("accepts entries and acknowledges only those that it has", () => {
     const cluster = mute();
     receive(cluster, "a", "b", append(2, [0, 0], entriesAfter(0, [1, 1])));
     expect(queued(cluster, "appendResponse")).toEqual([matched(2, 0), matched(2, 2)]);
   });
 
-  it("two of three mute members leave the cluster without a leader", () => {
+  it("cannot help elect a leader if two of three members are recovering", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"], disks: { a: { floor }, b: { floor } } });
     advance(cluster, 3000);
     for (const { state } of cluster.nodes.values()) expect(state.role).not.toBe("leader");
   });
 });
 
-describe("the floor is reached", () => {
-  it("by the index, once the entries are durable, and the next write says so at once", () => {
+describe("recovery", () => {
+  it("ends when the target index is durable, and the next write persists that", () => {
     const cluster = mute();
     cluster.slowDisks.add("a");
     const node = nodeOf(cluster, "a");
@@ -80,7 +80,7 @@ describe("the floor is reached", () => {
     expect(node.state.role).toBe("preCandidate");
   });
 
-  it("by the index, but not by entries that are only in memory when another write completes", () => {
+  it("does not end while the target index is only in memory", () => {
     const cluster = mute();
     cluster.slowDisks.add("a");
     receive(cluster, "a", "b", append(2, [0, 0], entriesAfter(0, [1, 1])));
@@ -91,7 +91,7 @@ describe("the floor is reached", () => {
     expect(nodeOf(cluster, "a").state.floor).toBeUndefined();
   });
 
-  it("by a last term above the floor's", () => {
+  it("ends when the last term exceeds the target's term", () => {
     const cluster = mute();
     receive(cluster, "a", "b", append(3, [0, 0], entriesAfter(0, [1])));
     expect(nodeOf(cluster, "a").disk.floor).toEqual(floor);
@@ -99,13 +99,13 @@ describe("the floor is reached", () => {
     expect(nodeOf(cluster, "a").disk.floor).toBeUndefined();
   });
 
-  it("already when the directory is opened, if the log is long enough", () => {
+  it("ends at startup if the log is long enough", () => {
     const cluster = mute([1, 1, 2]);
     expect(nodeOf(cluster, "a").state.floor).toBeUndefined();
     expect(nodeOf(cluster, "a").disk.floor).toBeUndefined();
   });
 
-  it("in a cluster: the mute member catches up and then votes like any other", () => {
+  it("lets a member catch up and vote again", () => {
     const full = entriesOf([1, 1, 2]);
     const cluster = createCluster({
       nodes: ["a", "b", "c"],

@@ -1,7 +1,3 @@
-/**
- * What a follower takes from appends and heartbeats: truncation, commit bounds, hints, and its log against an
- * array.
- */
 import {
   asIndex,
   asTerm,
@@ -47,7 +43,7 @@ function answers(cluster: Cluster): unknown[] {
 }
 
 describe("below the commit index", () => {
-  it("an append is an ack, not a conflict, whatever it says of its previous entry (openraft#511 lost data)", () => {
+  it("an append is acknowledged regardless of its previous term (openraft#511)", () => {
     const cluster = follower([1, 1, 2, 2], { commit: 3 });
     receive(cluster, "a", "b", append(9, [1, 7], []));
     receive(cluster, "a", "b", append(9, [2, 1], entriesAfter(2, [2])));
@@ -55,18 +51,18 @@ describe("below the commit index", () => {
     expect(termsOf(nodeOf(cluster, "a"))).toEqual([1, 1, 2, 2]);
   });
 
-  it("it acknowledges what is committed and durable, in a session that has verified nothing else", () => {
+  it("an append in a new epoch acknowledges the committed, durable entries", () => {
     const cluster = follower([1, 1, 2, 2], { commit: 3 });
     receive(cluster, "a", "b", append(9, [1, 1], [], { session: 2 }));
     expect(answers(cluster)).toEqual([matched(9, 3, 2)]);
   });
 
-  it("nothing is ever cut: a leader that asks for it has broken Raft, and the node stops", () => {
+  it("a conflicting entry stops the node", () => {
     const cluster = follower([1, 1, 2, 2], { commit: 3 });
     expect(() => receive(cluster, "a", "b", append(9, [1, 1], entriesAfter(1, [3])))).toThrow(InvariantError);
   });
 
-  it("entries of such an append that reach beyond it are taken", () => {
+  it("an append that extends past the commit index is stored", () => {
     const cluster = follower([1, 1, 2, 2], { commit: 3 });
     receive(cluster, "a", "b", append(9, [1, 1], entriesAfter(1, [1, 2, 5, 5])));
     expect(termsOf(nodeOf(cluster, "a"))).toEqual([1, 1, 2, 5, 5]);
@@ -75,7 +71,7 @@ describe("below the commit index", () => {
 });
 
 describe("truncation", () => {
-  it("begins at the first entry that conflicts, and not where an old append ends", () => {
+  it("starts at the first conflict, not at the end of a stale append", () => {
     const cluster = follower([1, 1, 1, 1]);
     receive(cluster, "a", "b", append(9, [0, 0], entriesAfter(0, [1, 1])));
     expect(termsOf(nodeOf(cluster, "a")), "the rest may be newer").toEqual([1, 1, 1, 1]);
@@ -83,7 +79,7 @@ describe("truncation", () => {
     expect(termsOf(nodeOf(cluster, "a"))).toEqual([1, 1, 9]);
   });
 
-  it("takes back the configuration that a cut entry had set", () => {
+  it("reverts the configuration of a truncated entry", () => {
     const cluster = follower([1]);
     const { state } = nodeOf(cluster, "a");
     const newer = configurationFor(["a", "b", "d"]);
@@ -94,12 +90,12 @@ describe("truncation", () => {
       data: encodeConfiguration(newer),
     };
     receive(cluster, "a", "b", append(2, [1, 1], [entry]));
-    expect(configurationOf(state.log), "in force as soon as it is in the log").toEqual(newer);
+    expect(configurationOf(state.log), "effective as soon as it is appended").toEqual(newer);
     receive(cluster, "a", "c", append(3, [1, 1], entriesAfter(1, [3])));
     expect(configurationOf(state.log)).toEqual(configurationFor(["a", "b", "c"]));
   });
 
-  it("a configuration that nobody understands stops the node", () => {
+  it("a malformed configuration stops the node", () => {
     const cluster = follower([1]);
     const entry: Entry = { term: asTerm(2), index: asIndex(2), kind: "configuration", data: bytes("?") };
     expect(() => receive(cluster, "a", "b", append(2, [1, 1], [entry]))).toThrow(InvariantError);
@@ -107,7 +103,7 @@ describe("truncation", () => {
 });
 
 describe("the commit index of a follower", () => {
-  it("is at most what the append itself has verified (CCF#8172)", () => {
+  it("does not exceed the entries that the append verified (CCF#8172)", () => {
     const table: [prev: [number, number], entries: number[], commit: number, expected: number][] = [
       [[1, 1], [], 4, 1],
       [[1, 1], [1], 4, 2],
@@ -123,7 +119,7 @@ describe("the commit index of a follower", () => {
     }
   });
 
-  it("rises by a heartbeat only to what this session verified; more makes it ask to be probed", () => {
+  it("follows a heartbeat only up to the verified index, and a higher value triggers a probe", () => {
     const cluster = follower([1, 1, 2, 2]);
     receive(cluster, "a", "b", append(9, [2, 1], []));
     cluster.queue = [];
@@ -134,17 +130,17 @@ describe("the commit index of a follower", () => {
     expect(commitOf(cluster, "a")).toBe(2);
     expect(answers(cluster)).toEqual([rejected(9, 4, [4, 2])]);
     receive(cluster, "a", "b", heartbeat(9, { commit: 2, session: 2 }));
-    expect(answers(cluster), "what is committed needs no probe").toHaveLength(1);
+    expect(answers(cluster), "committed entries need no probe").toHaveLength(1);
   });
 
-  it("never goes beyond the log, though the leader says so to one that lost its entries (etcd#13509)", () => {
+  it("never exceeds the log after entries were lost (etcd#13509)", () => {
     const cluster = follower([]);
     receive(cluster, "a", "b", heartbeat(9, { commit: 50 }));
     expect(commitOf(cluster, "a")).toBe(0);
     expect(answers(cluster)).toEqual([rejected(9, 50, [0, 0])]);
   });
 
-  it("never falls", () => {
+  it("never decreases", () => {
     const cluster = follower([1, 1, 2, 2], { commit: 3 });
     receive(cluster, "a", "b", append(9, [4, 2], [], { commit: 1 }));
     receive(cluster, "a", "b", heartbeat(9, { commit: 2 }));
@@ -152,8 +148,8 @@ describe("the commit index of a follower", () => {
   });
 });
 
-describe("what is no append", () => {
-  it("gets no answer and changes nothing", () => {
+describe("invalid input", () => {
+  it("a malformed append is ignored", () => {
     const [first, second] = entriesAfter(1, [2, 3]);
     const bad = [
       [second!],
@@ -170,18 +166,18 @@ describe("what is no append", () => {
     }
   });
 
-  it("a second leader in one term stops the node: nothing can be trusted any more", () => {
+  it("a second leader in one term stops the node", () => {
     const cluster = follower([1]);
     receive(cluster, "a", "b", heartbeat(9));
     expect(() => receive(cluster, "a", "c", heartbeat(9))).toThrow(InvariantError);
   });
 
-  it("a message from oneself is nobody's", () => {
+  it("a message from the node itself is ignored", () => {
     const cluster = follower([1]);
     expect(receive(cluster, "a", "a", heartbeat(9)).send).toEqual([]);
   });
 
-  it("only what is committed can have been applied", () => {
+  it("applying an uncommitted entry stops the node", () => {
     const cluster = follower([1, 1], { commit: 1 });
     expect(() => turn(cluster, "a", { kind: "applied", upTo: asIndex(2) })).toThrow(InvariantError);
   });
@@ -203,9 +199,7 @@ const aStep: fc.Arbitrary<Step> = fc.record({
   slow: fc.boolean(),
 });
 
-/**
- * The plain model: the log is an array, a leader of each term cuts it where it likes above the commit index.
- */
+/** The model is an array that each new leader may truncate anywhere above the commit index. */
 function applyStep(cluster: Cluster, model: Entry[], at: { term: number; commit: number }, next: Step): void {
   const { state } = nodeOf(cluster, "a");
   const prev = Math.min(model.length, Math.max(at.commit, next.newTerm ? next.prev : model.length));
@@ -227,7 +221,7 @@ function applyStep(cluster: Cluster, model: Entry[], at: { term: number; commit:
 }
 
 describe("the log", () => {
-  it("is what a plain array would be, whatever is appended and cut, and so is the disk in the end", () => {
+  it("matches an array model in memory and on disk under random appends and truncations", () => {
     const maxCachedBytes = fc.constantFrom(0, entryOverheadBytes + 3, 10_000);
     fc.assert(
       fc.property(maxCachedBytes, fc.array(aStep, { minLength: 0, maxLength: 25 }), (cached, steps) => {
@@ -265,7 +259,7 @@ describe("the log", () => {
     );
   });
 
-  it("hands out entries by count and by bytes, at least one", () => {
+  it("limits reads by count and bytes, but returns at least one entry", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     const { state } = nodeOf(cluster, "a");
     const entries = entriesOf([1, 1, 1, 1]); // four entries of three bytes
@@ -282,7 +276,7 @@ describe("the log", () => {
     expect(cachedEntries(state, asIndex(1), asIndex(1), 9)![0]).toBe(entries[0]);
   });
 
-  it("lets go of old entries without growing for ever", () => {
+  it("evicts old entries to bound its memory", () => {
     const cluster = createCluster({ nodes: ["a"], core: { maxCachedBytes: 2_000 } });
     turn(cluster, "a", { kind: "tick" });
     const { log } = nodeOf(cluster, "a").state;
@@ -293,7 +287,7 @@ describe("the log", () => {
     expect(log.lastIndex).toBe(20_001);
     expect(log.tailBytes).toBeLessThanOrEqual(2_000);
     expect(log.tail.length).toBeLessThan(3000);
-    // What it let go of is not in memory any more, though its place in the list is.
+    // Evicted entries are released even while their array slots remain.
     expect(log.tail.filter((each) => each !== undefined)).toHaveLength(
       Math.floor(2_000 / (entryOverheadBytes + 1)),
     );

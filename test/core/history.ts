@@ -1,7 +1,6 @@
 /**
- * What must be true of every history, checked at the event that establishes it and against all that ever
- * happened, not by comparing present states (two published specifications hold "invariants" that legal states
- * of Raft break).
+ * Checks Raft's safety properties at each event against the whole history. Comparing only current states is
+ * unreliable: two published specifications have such "invariants" that legal Raft states violate.
  */
 import {
   cachedEntries,
@@ -17,7 +16,7 @@ import { type Cluster, type Node, nameOf } from "./cluster.ts";
 interface Committed {
   readonly term: Term;
   readonly text: string;
-  /** The lowest term in which anybody called it committed. */
+  /** The lowest term in which any node considered the entry committed. */
   readonly commitTerm: Term;
 }
 
@@ -33,16 +32,13 @@ interface Before {
 
 export interface History {
   readonly leaders: Map<Term, MemberId>;
-  /**
-   * (index, term) → the entry and the term of the one before it: by induction, equal here is equal all the
-   * way down.
-   */
+  /** Maps (index, term) to the entry and the previous term. By induction, a match implies equal prefixes. */
   readonly entries: Map<string, string>;
   readonly votes: Map<string, MemberId>;
   readonly committed: Committed[];
   readonly before: Map<MemberId, Before>;
   readonly readFloors: Map<string, number>;
-  /** By node: entries that were checked where they stand. */
+  /** The entries already checked, per node. */
   readonly checked: Map<MemberId, WeakSet<Entry>>;
   readonly seen: Set<string>;
 }
@@ -62,7 +58,7 @@ export function recordHistory(cluster: Cluster): History {
   return history;
 }
 
-/** Asked millions of times: an assertion that costs nothing when it holds. */
+/** A cheap assertion, because it runs millions of times. */
 function must(holds: boolean, sentence: string, data: () => unknown = () => ""): asserts holds {
   if (!holds) throw new Error(`${sentence} ${JSON.stringify(data())}`);
 }
@@ -92,7 +88,7 @@ function check(cluster: Cluster, history: History, node: Node): void {
   });
 }
 
-/** Terms, commit index and matches only rise; a leader only appends; indexes keep their order. */
+/** Checks that terms and indexes never decrease and are consistent, and that a leader only appends. */
 function checkOrder({ state, disk }: Node, last: Before | undefined, before: Before | undefined): void {
   const { log, leading, currentTerm, commitIndex } = state;
   if (last !== undefined && last.boot < state.boot)
@@ -102,12 +98,12 @@ function checkOrder({ state, disk }: Node, last: Before | undefined, before: Bef
   for (const peer of leading?.peers.values() ?? []) {
     must(peer.match < peer.next && peer.next <= log.lastIndex + 1, "match < next ≤ last + 1", () => peer);
     const was = before?.term === currentTerm ? before.matches.get(`${peer.id}/${peer.session}`) : undefined;
-    must(peer.match >= (was ?? 0), "match never falls within a session", () => peer);
+    must(peer.match >= (was ?? 0), "match never decreases within an epoch", () => peer);
   }
-  must((leading !== undefined) === (state.role === "leader"), "leading belongs to the leader");
+  must((leading !== undefined) === (state.role === "leader"), "only the leader has leader state");
   if (before === undefined) return;
-  must(currentTerm >= before.term, "the term never falls");
-  must(commitIndex >= before.commitIndex, "the commit index never falls");
+  must(currentTerm >= before.term, "the term never decreases");
+  must(commitIndex >= before.commitIndex, "the commit index never decreases");
   const stayed = before.role === "leader" && state.role === "leader" && before.term === currentTerm;
   must(!stayed || log.lastIndex >= before.lastIndex, "a leader only appends");
 }
@@ -133,17 +129,17 @@ function checkLogMatching(history: History, { id, state }: Node): void {
   }
 }
 
-/** At most one vote a term, over crashes too. */
+/** A node votes at most once per term, even across crashes. */
 function checkVote(history: History, { options, currentTerm, vote, disk }: RaftState): void {
   if (disk.durable.vote === undefined) return;
   const key = `${options.self}/${disk.durable.term}`;
   const known = history.votes.get(key);
   if (known === undefined) history.votes.set(key, disk.durable.vote);
   else must(disk.durable.vote === known, `one vote in term ${disk.durable.term}`, () => known);
-  if (currentTerm === disk.durable.term) must(vote === disk.durable.vote, "a vote stands for its term");
+  if (currentTerm === disk.durable.term) must(vote === disk.durable.vote, "a vote does not change within its term");
 }
 
-/** One leader a term; it holds everything that was committed in an older term. */
+/** Each term has one leader, which has all entries committed in older terms. */
 function checkElection(history: History, { id, state }: Node): void {
   const { currentTerm } = state;
   const known = history.leaders.get(currentTerm);
@@ -156,7 +152,7 @@ function checkElection(history: History, { id, state }: Node): void {
   }
 }
 
-/** Everybody commits the same; a leader only what a quorum holds on disk, and that of its own term. */
+/** All nodes commit the same entries. A leader commits only an entry of its own term that is durable on a quorum. */
 function checkCommit(cluster: Cluster, history: History, node: Node, before: Before | undefined): void {
   const { state } = node;
   const { commitIndex, currentTerm, log } = state;
@@ -182,7 +178,7 @@ function checkCommit(cluster: Cluster, history: History, node: Node, before: Bef
   must(holders > cluster.nodes.size / 2, `${commitIndex} is durable on a quorum`);
 }
 
-/** Call it when a read is asked for: nothing that is committed anywhere by then may be missed. */
+/** Records the start of a read, which must observe every entry committed so far. */
 export function noteRead(history: History, name: string, id: number): void {
   history.readFloors.set(`${name}/${id}`, history.committed.length);
 }

@@ -1,11 +1,11 @@
-/** A leader whose follower b is played by the test: what it sends to it, and what it knows of it. */
+/** Helpers for testing leader `a` while the test acts as follower `b`. */
 import type { Effects, Progress } from "@quorate/raft";
 import { expect } from "vitest";
 import { type Cluster, type ClusterOptions, createCluster, idOf, nodeOf, receive, turn } from "./cluster.ts";
 import { heartbeatResponse, matched, preVote, rejected, vote } from "./messages.ts";
 import { sentOf } from "./views.ts";
 
-/** `a` leads term 1, or one more than its log's last; the test plays b. */
+/** Returns a cluster in which `a` has just won the next term. */
 export function leading(more: Partial<ClusterOptions> = {}): Cluster {
   const cluster = createCluster({ nodes: ["a", "b", "c"], ...more });
   const term = nodeOf(cluster, "a").state.currentTerm + 1;
@@ -23,7 +23,7 @@ export function peer(cluster: Cluster, name = "b"): Progress {
   return nodeOf(cluster, "a").state.leading!.peers.get(idOf(name))!;
 }
 
-/** What the last turn of `a` sent to b in appends: [prevIndex, number of entries]. */
+/** Returns [prevIndex, entry count] for each append to `b`. */
 export function appends(effects: Effects): [number, number][] {
   const toB = effects.send.filter(({ to }) => to === idOf("b"));
   return sentOf({ ...effects, send: toB }, "appendRequest").map(({ prevIndex, entries }) => [
@@ -39,7 +39,7 @@ export function replicating(more: Partial<ClusterOptions> = {}): Cluster {
   return cluster;
 }
 
-/** b answers a heartbeat in the session that `a` is in. */
+/** Delivers a heartbeat response from `b` in the current epoch. */
 export function beat(cluster: Cluster, term = 1): Effects {
   return receive(cluster, "a", "b", heartbeatResponse(term, { session: peer(cluster).session }));
 }

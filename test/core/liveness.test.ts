@@ -1,4 +1,4 @@
-/** Pre-vote, stickiness and check-quorum: that there is always one leader soon, and nobody deposes a good one. */
+/** Pre-vote, leader stickiness and check-quorum: a leader is elected soon, and a healthy one is not deposed. */
 import { asIndex, asTerm, type Role } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
@@ -47,7 +47,7 @@ function role(cluster: Cluster, name: string): Role {
 }
 
 describe("pre-vote", () => {
-  it("changes neither term nor vote of anybody", () => {
+  it("changes no node's term or vote", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     timeOut(cluster, "a");
     const asked = hold(cluster, () => true);
@@ -57,7 +57,7 @@ describe("pre-vote", () => {
     }
   });
 
-  it("a node that comes back from a partition deposes nobody", () => {
+  it("a node that returns from a partition does not depose the leader", () => {
     const cluster = led(["a", "b", "c"], "a");
     partition(cluster, ["a", "b"]);
     advance(cluster, 5000);
@@ -68,7 +68,7 @@ describe("pre-vote", () => {
     expect(nodeOf(cluster, "a").state.currentTerm).toBe(1);
   });
 
-  it("one whose log lags cannot depose a leader, nor win in a gap between leaders (NuRaft#134)", () => {
+  it("a node with a stale log cannot depose a leader or win an election (NuRaft#134)", () => {
     const cluster = led(["a", "b", "c"], "a");
     partition(cluster, ["a", "b"]);
     propose(cluster, "a", "x");
@@ -82,7 +82,7 @@ describe("pre-vote", () => {
     expect(leaderOf(cluster)?.id).toBe(idOf("b"));
   });
 
-  it("a refusal is said and its higher term is adopted, so that a lower term stops nobody (etcd#8243)", () => {
+  it("a pre-candidate adopts the higher term of a rejection (etcd#8243)", () => {
     const cluster = createCluster({
       nodes: ["a", "b", "c"],
       disks: {
@@ -97,7 +97,7 @@ describe("pre-vote", () => {
     expect(leaderOf(cluster)?.id).toBe(idOf("a"));
   });
 
-  it("a node of a higher term and a shorter log does not block the others (etcd#8501)", () => {
+  it("a node with a higher term and a shorter log does not block the others (etcd#8501)", () => {
     const cluster = createCluster({
       nodes: ["a", "b", "c"],
       disks: { a: { entries: entriesOf([1, 2]) }, b: { entries: entriesOf([1, 2]) }, c: { term: asTerm(9) } },
@@ -108,7 +108,7 @@ describe("pre-vote", () => {
     expect(nodeOf(cluster, "c").state.leader).toBe(leaderOf(cluster)!.id);
   });
 
-  it("a pre-candidate forgets its leader, so that two of them can elect one another (etcd#9586)", () => {
+  it("a pre-candidate forgets its leader, so it can vote for another node (etcd#9586)", () => {
     const cluster = led(["a", "b", "c"], "a");
     crash(cluster, "a");
     timeOut(cluster, "b");
@@ -119,7 +119,7 @@ describe("pre-vote", () => {
     expect(leaderOf(cluster)?.state.currentTerm).toBeGreaterThan(1);
   });
 
-  it("a pre-vote granted for another term counts for nothing", () => {
+  it("a pre-vote granted for another term is ignored", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"], disks: { a: { term: asTerm(4) } } });
     timeOut(cluster, "a");
     receive(cluster, "a", "b", preVote(4));
@@ -129,7 +129,7 @@ describe("pre-vote", () => {
     expect(role(cluster, "a")).toBe("candidate");
   });
 
-  it("one swallowed answer stops nobody for long (NuRaft#609)", () => {
+  it("lost responses only delay the election (NuRaft#609)", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     let swallowed = 0;
     cluster.drop = ({ message }) => {
@@ -142,7 +142,7 @@ describe("pre-vote", () => {
     expect(leaderOf(cluster)).toBeDefined();
   });
 
-  it("whoever lost an election waits as long as it would have without the refusals", () => {
+  it("losing an election does not change the election deadline", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     timeOut(cluster, "a");
     const { deadlineMs } = nodeOf(cluster, "a").state.election;
@@ -155,7 +155,7 @@ describe("pre-vote", () => {
 });
 
 describe("stickiness", () => {
-  it("a node that hears its leader refuses votes and pre-votes without touching its term (Dissertation §4.2.3)", () => {
+  it("a node with a live leader rejects votes and pre-votes and keeps its term (Dissertation §4.2.3)", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     receive(cluster, "a", "b", heartbeat(1));
     cluster.queue = [];
@@ -169,7 +169,7 @@ describe("stickiness", () => {
     expect(cluster.queue.at(-1)?.message).toEqual(vote(7));
   });
 
-  it("a leader that asks for votes itself is no reason to refuse it (hashicorp/raft#606)", () => {
+  it("a vote request from the old leader itself is granted (hashicorp/raft#606)", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     receive(cluster, "a", "b", heartbeat(1));
     receive(cluster, "a", "b", preVoteRequest(2));
@@ -177,7 +177,7 @@ describe("stickiness", () => {
     expect(cluster.queue.slice(1).map(({ message }) => message)).toEqual([preVote(2), vote(2)]);
   });
 
-  it("whoever follows a leader votes for nobody else in its term, however long the leader is silent", () => {
+  it("a follower never votes for another node in its leader's term", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     receive(cluster, "a", "b", heartbeat(1));
     cluster.nowMs += 149;
@@ -188,20 +188,20 @@ describe("stickiness", () => {
     expect(nodeOf(cluster, "a").state.vote).toBeUndefined();
   });
 
-  it("a leader refuses too, and answers with its term", () => {
+  it("a leader rejects a vote request with its own term", () => {
     const cluster = led(["a", "b", "c"], "a");
     receive(cluster, "a", "c", voteRequest(9));
     expect(cluster.queue.at(-1)?.message).toEqual(vote(1, false));
     expect(role(cluster, "a")).toBe("leader");
   });
 
-  it("a vote depends on no configuration: a candidate that ours does not name is heard", () => {
+  it("a node can vote for a candidate that is not in its configuration", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     receive(cluster, "a", "stranger", voteRequest(3));
     expect(cluster.queue.at(-1)).toMatchObject({ to: idOf("stranger"), message: vote(3) });
   });
 
-  it("but an answer of a stranger is never counted", () => {
+  it("votes from non-members are not counted", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     timeOut(cluster, "a");
     receive(cluster, "a", "stranger", preVote(1));
@@ -211,7 +211,7 @@ describe("stickiness", () => {
     expect(role(cluster, "a")).toBe("candidate");
   });
 
-  it("a node whose term ran ahead comes back: the leader learns its term and a new one follows", () => {
+  it("a node with a higher term rejoins by causing a new election", () => {
     const cluster = led(["a", "b", "c"], "a");
     crash(cluster, "c");
     nodeOf(cluster, "c").disk.term = asTerm(20);
@@ -223,7 +223,7 @@ describe("stickiness", () => {
 });
 
 describe("check-quorum", () => {
-  it("a leader that a quorum does not answer steps down within an election timeout, and is silent then", () => {
+  it("a leader without a quorum steps down within an election timeout and stops sending heartbeats", () => {
     const cluster = led(five, "a");
     partition(cluster, ["a", "b"], ["c", "d", "e"]);
     const start = cluster.nowMs;
@@ -240,7 +240,7 @@ describe("check-quorum", () => {
     expect(beats).toEqual([]);
   });
 
-  it("answers of a quorum keep it, whichever voters they come from", () => {
+  it("a leader stays as long as any quorum responds", () => {
     const cluster = createCluster({ nodes: five });
     campaign(cluster, "a");
     cluster.drop = () => true;
@@ -257,10 +257,10 @@ describe("check-quorum", () => {
       turn(cluster, "a", { kind: "tick" });
       for (const name of ["b", "stranger", "other"]) receive(cluster, "a", name, heartbeatResponse(1));
     }
-    expect(role(cluster, "a"), "one follower and strangers are no quorum").toBe("follower");
+    expect(role(cluster, "a"), "one follower and two non-members are not a quorum").toBe("follower");
   });
 
-  it("answers of an older term are not heard", () => {
+  it("responses from an older term are ignored", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"], disks: { a: { term: asTerm(4) } } });
     timeOut(cluster, "a");
     receive(cluster, "a", "b", preVote(5));
@@ -273,7 +273,7 @@ describe("check-quorum", () => {
     expect(role(cluster, "a")).toBe("follower");
   });
 
-  it("a bridge: a leader that only the bridge hears gives way to the connected majority (openraft#2080)", () => {
+  it("a leader that reaches only a bridge node gives way to the connected majority (openraft#2080)", () => {
     const cluster = led(["a", "b", "bridge", "lead", "gone"], "lead");
     crash(cluster, "gone");
     links(cluster, ["a-b", "a-bridge", "b-bridge", "bridge-lead"]);
@@ -285,7 +285,7 @@ describe("check-quorum", () => {
     expect(leader!.applied.at(-1)?.kind).toBe("command");
   });
 
-  it("two leaves: whoever lost the leader alone does not disturb those who hear it (openraft#2111)", () => {
+  it("two leaf nodes that cannot reach the leader do not disrupt the others (openraft#2111)", () => {
     const cluster = led(["n1", "n2", "n3", "n4", "n5"], "n3");
     links(cluster, ["n5-n1", "n1-n3", "n1-n2", "n2-n3", "n2-n4"]);
     advance(cluster, 5000);
@@ -301,7 +301,7 @@ describe("check-quorum", () => {
     expect(nodeOf(cluster, "c").state.currentTerm).toBe(1);
   });
 
-  it("a node that hears nobody, and that all hear, starts no storm of elections", () => {
+  it("a node that can send but not receive causes no election", () => {
     const cluster = led(["a", "b", "c"], "a");
     cluster.drop = ({ to }) => to === idOf("c");
     advance(cluster, 10_000);
@@ -309,7 +309,7 @@ describe("check-quorum", () => {
     expect(leaderOf(cluster)?.state.currentTerm).toBe(1);
   });
 
-  it("a node that nobody hears, and that hears the leader, does nothing either", () => {
+  it("a node that can receive but not send causes no election", () => {
     const cluster = led(["a", "b", "c"], "a");
     cluster.drop = ({ from }) => from === idOf("c");
     advance(cluster, 10_000);

@@ -1,4 +1,3 @@
-/** What a change makes of a configuration, in tables and against brute force. */
 import { type Configuration, hasQuorum, type MemberChange, reachedByQuorum, votersOnly } from "@quorate/raft";
 import { changeMembers, leaveJoint, promote, towards } from "@quorate/raft/internal";
 import fc from "fast-check";
@@ -35,16 +34,16 @@ describe("changing a configuration", () => {
         "nameTaken",
       ],
       ["promoting a voter", abc, [{ kind: "promote", id: idOf("a") }], "unchanged"],
-      ["promoting a stranger", abc, [{ kind: "promote", id: idOf("z") }], "unknownMember"],
-      ["demoting a lasting learner", withLearner, [{ kind: "demote", id: idOf("d") }], "unchanged"],
-      ["removing a stranger", abc, [{ kind: "remove", id: idOf("z") }], "unknownMember"],
+      ["promoting a non-member", abc, [{ kind: "promote", id: idOf("z") }], "unknownMember"],
+      ["demoting a permanent learner", withLearner, [{ kind: "demote", id: idOf("d") }], "unchanged"],
+      ["removing a non-member", abc, [{ kind: "remove", id: idOf("z") }], "unknownMember"],
       [
-        "replacing a stranger",
+        "replacing a non-member",
         abc,
         [{ kind: "replace", id: idOf("z"), by: memberNamed("y") }],
         "unknownMember",
       ],
-      ["moving to where it is", abc, [{ kind: "move", id: idOf("a"), address: "ws://a:1" }], "unchanged"],
+      ["moving to the same address", abc, [{ kind: "move", id: idOf("a"), address: "ws://a:1" }], "unchanged"],
       [
         "removing the last voter",
         votersOnly([memberNamed("a")]),
@@ -54,11 +53,11 @@ describe("changing a configuration", () => {
       ["an eighth voter", configurationFor(names.slice(0, 7)), [add("h")], "tooManyMembers"],
     ];
 
-  it.each(refused)("refuses %s", (_, from, changes, refusal) => {
+  it.each(refused)("rejects %s", (_, from, changes, refusal) => {
     expect(changeMembers(from, changes)).toBe(refusal);
   });
 
-  it("lets a wiped node take the place of what it was, under the same name", () => {
+  it("lets a wiped node replace its old incarnation", () => {
     const wiped = { id: "c.00000000000000c2" as never, address: "ws://c:1" };
     const next = changeMembers(abc, [{ kind: "replace", id: idOf("c"), by: wiped }]) as Configuration;
     expect(next.voters).toEqual(abc.voters);
@@ -70,7 +69,7 @@ describe("changing a configuration", () => {
     ]);
   });
 
-  it("makes a learner of a demoted voter at once", () => {
+  it("makes a demoted voter a learner immediately", () => {
     const next = changeMembers(abc, [{ kind: "demote", id: idOf("b") }]) as Configuration;
     expect(next.voters.map((voter) => voter.id)).toEqual([idOf("a"), idOf("c")]);
     expect(next.learners).toEqual([{ ...memberNamed("b"), promotes: false, replaces: undefined }]);
@@ -82,7 +81,7 @@ describe("every step of a change", () => {
   const voters = fc.subarray(names, { minLength: 1, maxLength: 7 }).map((list) => configurationFor(list));
   const granted = fc.subarray(names).map((list) => new Set(list.map(idOf)));
 
-  it("leaves no two quorums that could decide apart (Dissertation §4.1, §4.3)", () => {
+  it("has no quorum that is disjoint from a quorum of the previous step (Dissertation §4.1, §4.3)", () => {
     fc.assert(
       fc.property(voters, voters, granted, (before, after, some) => {
         const others = (id: ReturnType<typeof idOf>): boolean => !some.has(id);
@@ -99,7 +98,7 @@ describe("every step of a change", () => {
     );
   });
 
-  it("asks a majority of each list, of values as of votes", () => {
+  it("requires a majority of both voter lists, for indexes and for votes", () => {
     const values = fc.array(fc.nat(9), { minLength: names.length, maxLength: names.length });
     fc.assert(
       fc.property(voters, voters, values, (incoming, outgoing, reached) => {

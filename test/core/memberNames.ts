@@ -1,4 +1,4 @@
-/** Short words for tests of membership on cores in memory. */
+/** Helpers for membership tests. */
 import {
   type Configuration,
   configurationOf,
@@ -23,7 +23,7 @@ export function leaderOf(cluster: Cluster): string {
   const leaders = [...cluster.nodes].filter(([, node]) => node.up && node.state.role === "leader");
   leaders.sort(([, one], [, other]) => other.state.currentTerm - one.state.currentTerm);
   const [leader] = leaders;
-  if (leader === undefined) throw new Error("nobody leads");
+  if (leader === undefined) throw new Error("there is no leader");
   return leader[0];
 }
 
@@ -38,7 +38,7 @@ export function request(
   return memberships[0]!;
 }
 
-/** Asks for it, and lets it end. */
+/** Requests a change and waits for it to complete. */
 export function change(cluster: Cluster, ...changes: MemberChange[]): void {
   expect(request(cluster, changes)).toMatchObject({ kind: "appended" });
   advance(cluster, 400);
@@ -74,7 +74,7 @@ export function votersSeenBy(cluster: Cluster, name: string): string {
   return outgoing === "" ? voters : `${voters}/${outgoing}`;
 }
 
-/** A cluster of these with a leader, the first of them, that has committed. */
+/** Returns a cluster in which the first node is the leader and has committed its no-op. */
 export function ledCluster(...nodes: string[]): Cluster {
   const cluster = createCluster({ nodes });
   if (nodes.length === 1) turn(cluster, nodes[0]!, { kind: "tick" });

@@ -1,4 +1,3 @@
-/** Changes of membership on cores in memory: what is in force, who counts, and who goes on with it. */
 import { asIndex, configurationOf, isJoint, type MembershipOutcome, nodeIdOf } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
@@ -27,8 +26,8 @@ import {
   votersSeenBy,
 } from "./memberNames.ts";
 
-describe("a change of membership", () => {
-  it("brings a new voter in as a learner and promotes it when it has caught up", () => {
+describe("a membership change", () => {
+  it("adds a voter as a learner and promotes it once it has caught up", () => {
     const cluster = ledCluster("a", "b", "c");
     for (let count = 0; count < 20; count += 1) propose(cluster, "a", `w${count}`);
     settle(cluster);
@@ -45,7 +44,7 @@ describe("a change of membership", () => {
     expect(nodeOf(cluster, "d").applied).toHaveLength(nodeOf(cluster, "a").applied.length);
   });
 
-  it("never blocks the quorum for one that is not there", () => {
+  it("does not block the quorum if the new node is down", () => {
     const cluster = ledCluster("a", "b", "c");
     addNode(cluster, "z");
     crash(cluster, "z");
@@ -56,7 +55,7 @@ describe("a change of membership", () => {
     expect(nodeOf(cluster, "a").state.commitIndex).toBe(nodeOf(cluster, "a").state.log.lastIndex);
   });
 
-  it("takes a cluster from one to three to five to three to one", () => {
+  it("grows a cluster from one to five voters and shrinks it to one", () => {
     const cluster = ledCluster("a");
     for (const name of ["b", "c", "d", "e"]) {
       addNode(cluster, name);
@@ -75,7 +74,7 @@ describe("a change of membership", () => {
     expect(commitIndex).toBe(log.lastIndex);
   });
 
-  it("goes by way of a joint configuration when more than one voter differs, and out of it by itself", () => {
+  it("enters and leaves a joint configuration if more than one voter changes", () => {
     const cluster = ledCluster("a", "b", "c");
     const seen: string[] = [];
     cluster.observe = (node) => {
@@ -94,7 +93,7 @@ describe("a change of membership", () => {
   it("needs a majority of both lists while it is joint (CCF#3948)", () => {
     const cluster = ledCluster("a", "b", "c", "d", "e");
     partition(cluster, ["a", "b", "c"], ["d"], ["e"]);
-    // a, b and c are a majority of the old five, but a alone is none of the new three.
+    // a, b and c are a majority of the old five voters, but not of the new three.
     const outcome = request(cluster, [remove("b"), remove("c")]);
     advance(cluster, 100);
     expect(outcome).toMatchObject({ kind: "appended" });
@@ -106,10 +105,10 @@ describe("a change of membership", () => {
     expect(isJoint(configurationOf(nodeOf(cluster, leader).state.log))).toBe(false);
   });
 
-  it("is carried on by the next leader, out of the joint configuration (etcd#12136)", () => {
+  it("is completed by the next leader (etcd#12136)", () => {
     const cluster = ledCluster("a", "b", "c", "d", "e");
     request(cluster, [remove("d"), remove("e")]);
-    // The joint entry reaches everybody, and its leader dies before it can lead out of it.
+    // The joint entry reaches all nodes, and the leader crashes before it leaves the joint configuration.
     while (cluster.queue.length > 0) {
       const flight = cluster.queue.shift()!;
       if (flight.to === idOf("a")) continue;
@@ -121,7 +120,7 @@ describe("a change of membership", () => {
     expect(votersSeenBy(cluster, leaderOf(cluster))).toBe("abc");
   });
 
-  it("promotes a learner under the next leader too: the intent is in the log", () => {
+  it("promotes a learner after a leader change", () => {
     const cluster = ledCluster("a", "b", "c");
     addNode(cluster, "d");
     partition(cluster, ["a", "b", "c"], ["d"]);
@@ -146,7 +145,7 @@ describe("a change of membership", () => {
     expect(nodeOf(cluster, "a").state.commitIndex).toBe(nodeOf(cluster, "a").state.log.lastIndex);
   });
 
-  it("lets a removed leader commit its own removal, and then go (Dissertation §4.2.2)", () => {
+  it("lets a leader commit its own removal and then step down (Dissertation §4.2.2)", () => {
     const cluster = ledCluster("a", "b", "c");
     const { index } = request(cluster, [remove("a")]) as Extract<MembershipOutcome, { kind: "appended" }>;
     expect(nodeOf(cluster, "a").state.role).toBe("leader");
@@ -162,7 +161,7 @@ describe("a change of membership", () => {
     expect(state.commitIndex).toBe(state.log.lastIndex);
   });
 
-  it("counts without the leader that is going: both others have to have its removal", () => {
+  it("does not count a removed leader towards the quorum", () => {
     const cluster = ledCluster("a", "b", "c");
     partition(cluster, ["a", "b"], ["c"]);
     const { index } = request(cluster, [remove("a")]) as Extract<MembershipOutcome, { kind: "appended" }>;
@@ -171,7 +170,7 @@ describe("a change of membership", () => {
     expect(nodeOf(cluster, "a").state.commitIndex).toBeLessThan(index);
   });
 
-  it("removes one of two (etcd#10563)", () => {
+  it("removes one of two voters (etcd#10563)", () => {
     const cluster = ledCluster("a", "b");
     change(cluster, remove("b"));
     crash(cluster, "b");
@@ -182,7 +181,7 @@ describe("a change of membership", () => {
     expect(state.commitIndex).toBe(state.log.lastIndex);
   });
 
-  it("tells the one that is removed, so that it does not campaign in vain", () => {
+  it("notifies the removed node, so that it does not campaign", () => {
     const cluster = ledCluster("a", "b", "c");
     change(cluster, remove("c"));
     expect(votersSeenBy(cluster, "c")).toBe("ab");
@@ -193,7 +192,7 @@ describe("a change of membership", () => {
     expect(nodeOf(cluster, "a").state.leading?.peers.has(idOf("c"))).toBe(false);
   });
 
-  it("is not disturbed by a removed node that was never told (hashicorp#524)", () => {
+  it("is not disrupted by a node that missed its removal (hashicorp#524)", () => {
     const cluster = ledCluster("a", "b", "c");
     partition(cluster, ["a", "b"], ["c"]);
     change(cluster, remove("c"));
@@ -205,7 +204,7 @@ describe("a change of membership", () => {
     expect(nodeOf(cluster, "a").state.currentTerm).toBe(currentTerm);
   });
 
-  it("starts a new session with one that is removed and added again in one term (raft-rs#571)", () => {
+  it("starts a new epoch for a node that is removed and added in one term (raft-rs#571)", () => {
     const cluster = ledCluster("a", "b", "c");
     const before = nodeOf(cluster, "a").state.leading!.peers.get(idOf("c"))!.session;
     partition(cluster, ["a", "b"], ["c"]);
@@ -227,7 +226,7 @@ describe("a change of membership", () => {
     expect(votersSeenBy(cluster, "a")).toBe("abc");
   });
 
-  it("goes with the entry that carried it when a new leader overwrites that", () => {
+  it("is reverted if a new leader overwrites its entry", () => {
     const cluster = ledCluster("a", "b", "c");
     partition(cluster, ["a"], ["b", "c"]);
     request(cluster, [remove("b"), remove("c")]);
@@ -242,7 +241,7 @@ describe("a change of membership", () => {
     expect(new Set(ends).size).toBe(1);
   });
 
-  it("stands in the log after a restart in the middle of it", () => {
+  it("survives a restart during the joint phase", () => {
     const cluster = ledCluster("a", "b", "c", "d", "e");
     partition(cluster, ["a", "b", "c"], ["d"], ["e"]);
     request(cluster, [remove("b"), remove("c")]);

@@ -1,4 +1,3 @@
-/** Who may change the membership and when; what learners and members on their way out may do. */
 import { asIndex, asTerm, encodeConfiguration } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
@@ -31,7 +30,7 @@ import {
 } from "./memberNames.ts";
 
 describe("a request to change the membership", () => {
-  it("is refused before the leader has committed in its own term (the bug of 2015)", () => {
+  it("is rejected until the leader has committed in its own term (the single-server change bug of 2015)", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c", "d"] });
     cluster.drop = ({ message }) => message.kind === "appendRequest";
     campaign(cluster, "a");
@@ -39,14 +38,14 @@ describe("a request to change the membership", () => {
     expect(request(cluster, [remove("b")])).toMatchObject({ kind: "refused", reason: "notReady" });
   });
 
-  it("is refused while another one is under way, joint phase included", () => {
+  it("is rejected while another change is in progress, including its joint phase", () => {
     const cluster = ledCluster("a", "b", "c", "d", "e");
     partition(cluster, ["a"]);
     request(cluster, [remove("b"), remove("c")]);
     expect(request(cluster, [remove("d")])).toMatchObject({ kind: "refused", reason: "changing" });
   });
 
-  it("is refused when the configuration is not the one that it was made for", () => {
+  it("is rejected if ifIndex does not match", () => {
     const cluster = ledCluster("a", "b", "c");
     const inForce = nodeOf(cluster, "a").state.log.configurations.at(-1)!.index;
     change(cluster, remove("b"));
@@ -58,7 +57,7 @@ describe("a request to change the membership", () => {
     expect(request(cluster, [remove("c")], now)).toMatchObject({ kind: "appended" });
   });
 
-  it("is refused by one that does not lead", () => {
+  it("is rejected by a follower", () => {
     const cluster = ledCluster("a", "b", "c");
     const { memberships } = turn(cluster, "b", {
       kind: "membershipRequested",
@@ -71,7 +70,7 @@ describe("a request to change the membership", () => {
 });
 
 describe("a learner", () => {
-  it("never counts, neither for commits nor for votes", () => {
+  it("never counts towards a quorum", () => {
     const cluster = ledCluster("a", "b", "c");
     addNode(cluster, "d");
     change(cluster, { kind: "add", member: memberNamed("d"), promotes: false });
@@ -94,7 +93,7 @@ describe("a learner", () => {
     expect(nodeOf(cluster, "d").state.role).toBe("follower");
   });
 
-  it("gives its vote when it is asked: it may have been promoted without knowing (etcd#10998)", () => {
+  it("grants votes, because it may have missed its promotion (etcd#10998)", () => {
     const cluster = ledCluster("a", "b");
     addNode(cluster, "d");
     change(cluster, { kind: "add", member: memberNamed("d"), promotes: false });
@@ -115,8 +114,8 @@ describe("a learner", () => {
 });
 
 describe("a voter whose removal is not committed", () => {
-  it("may be needed to lead, and then does not count itself (openraft#2091)", () => {
-    // c was told of its own removal and has the longest log; b has not heard of it, a is gone.
+  it("may campaign, but does not count its own vote (openraft#2091)", () => {
+    // Only c has the entry that removes it, so it has the longest log.
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     const removal = {
       term: asTerm(1),
@@ -142,8 +141,8 @@ describe("a voter whose removal is not committed", () => {
   });
 });
 
-describe("taking voters away while others are gone", () => {
-  it("is refused where those that are left could commit nothing, and taken where they could", () => {
+describe("removing voters while others are down", () => {
+  it("is accepted only if a quorum of the remaining voters is reachable", () => {
     const cluster = ledCluster("a", "b", "c", "d", "e");
     propose(cluster, "a", "w");
     settle(cluster);
@@ -163,7 +162,7 @@ describe("taking voters away while others are gone", () => {
     expect(nodeOf(cluster, "a").state.commitIndex).toBe(nodeOf(cluster, "a").state.log.lastIndex);
   });
 
-  it("is refused by a new leader too, which has not heard from those that are gone", () => {
+  it("is rejected by a new leader that has no response from the failed voters", () => {
     const cluster = ledCluster("a", "b", "c", "d", "e");
     crash(cluster, "d");
     crash(cluster, "e");
@@ -174,7 +173,7 @@ describe("taking voters away while others are gone", () => {
     expect(request(cluster, [remove("d")])).toMatchObject({ kind: "appended" });
   });
 
-  it("is refused by a leader whose process stood still too, until those that are there have answered again", () => {
+  it("is rejected after a leader pause until the live voters respond again", () => {
     const cluster = ledCluster("a", "b", "c", "d", "e");
     crash(cluster, "b");
     crash(cluster, "c");

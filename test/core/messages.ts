@@ -1,4 +1,4 @@
-/** Messages as a peer would send them, with what a test does not care about filled in. */
+/** Message builders with defaults. */
 import { asIndex, asTerm, type Entry, type Message } from "@quorate/raft";
 import { bytes } from "./cluster.ts";
 
@@ -30,7 +30,7 @@ export function append(
   };
 }
 
-/** Entries of these terms that follow index `after`. */
+/** Returns entries with these terms that follow index `after`. */
 export function entriesAfter(after: number, terms: readonly number[]): Entry[] {
   return terms.map((term, offset) => {
     const index = asIndex(after + 1 + offset);

@@ -1,7 +1,4 @@
-/**
- * The Raft paper (Ongaro and Ousterhout, ATC 2014, extended version), sentence by sentence: a title says what
- * the paper says, the test shows that a core does it.
- */
+/** Each test checks one statement of the Raft paper (Ongaro and Ousterhout, ATC 2014, extended version). */
 import { asIndex, asTerm, type Message } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
@@ -49,7 +46,7 @@ describe("§5.1 Raft basics", () => {
       ];
       for (const message of messages) {
         const cluster = inRole(role);
-        if (role === "leader" && message.kind === "voteRequest") continue; // refused: it leads, see Dissertation §4.2.3
+        if (role === "leader" && message.kind === "voteRequest") continue; // Rejected, see Dissertation §4.2.3.
         receive(cluster, "a", "b", message);
         expect(nodeOf(cluster, "a").state).toMatchObject({ currentTerm: 9, role: "follower" });
       }
@@ -69,7 +66,7 @@ describe("§5.1 Raft basics", () => {
     expect(nodeOf(cluster, "a").state.leader).toBeUndefined();
   });
 
-  it("a leader that learns from an answer that its term is out of date reverts to follower", () => {
+  it("a leader that learns from a response that its term is out of date reverts to follower", () => {
     const cluster = inRole("leader");
     receive(cluster, "a", "c", {
       kind: "appendResponse",
@@ -155,7 +152,7 @@ describe("§5.2 Leader election", () => {
     expect(ask("b"), "the same candidate may ask again").toBe(true);
   });
 
-  it("a voter is counted once, and its first answer stands (coyote's Raft sample counted doubles)", () => {
+  it("only the first response of each voter counts (Coyote's Raft sample counted duplicates)", () => {
     const cluster = createCluster({ nodes: names });
     timeOut(cluster, "a");
     const grant = (kind: "preVoteResponse" | "voteResponse", from: string, granted = true): void => {
@@ -197,7 +194,7 @@ describe("§5.2 Leader election", () => {
     expect(nodeOf(cluster, "a").state).toMatchObject({ role: "leader", currentTerm: 2 });
   });
 
-  it("election timeouts are chosen randomly from a fixed interval, anew each time: split votes are rare", () => {
+  it("each election timeout is chosen randomly from a fixed interval, so split votes are rare", () => {
     const timeouts = new Set<number>();
     let collisions = 0;
     for (let seed = 1; seed <= 300; seed += 1) {

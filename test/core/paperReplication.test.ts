@@ -1,6 +1,6 @@
 /**
- * The Raft paper (Ongaro and Ousterhout, ATC 2014, extended version), sentence by sentence: a title says what
- * the paper says, the test shows that a core does it. Here: §5.3 and §5.4, with Figures 7 and 8.
+ * Each test checks one statement of §5.3 or §5.4 of the Raft paper (Ongaro and Ousterhout, ATC 2014, extended
+ * version).
  */
 import { asIndex, asTerm, type Message } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
@@ -54,7 +54,7 @@ describe("§5.3 Log replication", () => {
     expect(sent).toHaveLength(2);
   });
 
-  it("the leader commits once the entry is on a majority, whichever followers that are", () => {
+  it("the leader commits once the entry is on any majority", () => {
     for (const acks of [[], ["b"], ["c"], ["b", "c"], ["b", "c", "d"], ["b", "c", "d", "e"]]) {
       const cluster = createCluster({ nodes: names });
       campaign(cluster, "a");
@@ -114,7 +114,7 @@ describe("§5.3 Log replication", () => {
       const node = nodeOf(cluster, "a");
       expect(
         node.disk.entries.map(({ term }) => term as number),
-        "the disk follows",
+        "the disk matches",
       ).toEqual(termsOf(node));
       return termsOf(node);
     };
@@ -144,7 +144,7 @@ describe("§5.3 Log replication", () => {
   //   (d)      1 1 1 4 4 5 5 6 6 6  7  7
   //   (e)      1 1 1 4 4 4 4
   //   (f)      1 1 1 2 2 2 3 3 3 3  3
-  it("Figure 7: the leader brings its followers' logs into consistency with its own, a term a probe", () => {
+  it("Figure 7: the leader repairs its followers' logs with one probe per term", () => {
     const leader = [1, 1, 1, 4, 4, 5, 5, 6, 6, 6];
     const followers: Record<string, number[]> = {
       a: [1, 1, 1, 4, 4, 5, 5, 6, 6],
@@ -154,8 +154,7 @@ describe("§5.3 Log replication", () => {
       e: [1, 1, 1, 4, 4, 4, 4],
       f: [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3],
     };
-    // How often the leader may have to ask before the logs agree: once, and once more for each conflicting
-    // term.
+    // Expected number of probes: one, plus one for each conflicting term.
     const probes: Record<string, number> = { a: 2, b: 2, c: 1, d: 1, e: 2, f: 2 };
     for (const [name, terms] of Object.entries(followers)) {
       const cluster = createCluster({
@@ -227,9 +226,7 @@ describe("§5.4 Safety", () => {
   //   S5   1        1 3*     1 3       1 3*     1 3
   const servers = ["s1", "s2", "s3", "s4", "s5"];
 
-  /**
-   * Figure 8 (c): S1 leads term 4 and has brought entry 2 of term 2 to a majority, but no entry of its own.
-   */
+  /** Figure 8 (c): S1 leads term 4 and has replicated entry 2 of term 2 to a majority, but no entry of term 4. */
   function figure8c(): Cluster {
     const cluster = createCluster({
       nodes: servers,
@@ -246,7 +243,7 @@ describe("§5.4 Safety", () => {
     timeOut(cluster, "s1");
     settle(cluster);
     finishWrite(cluster, "s1");
-    // The old entry is replicated; the no-op of term 4 is kept back.
+    // Replicate the old entry, but withhold the no-op of term 4.
     const withoutNoop = (message: Message): Message =>
       message.kind === "appendRequest"
         ? { ...message, entries: message.entries.filter((entry) => entry.term < 4) }
@@ -275,7 +272,7 @@ describe("§5.4 Safety", () => {
     for (const name of servers.slice(1)) expect(termsOf(nodeOf(cluster, name)).slice(0, 2)).toEqual([1, 3]);
   });
 
-  it("Figure 8 (e): once an entry of its own term is on a majority, what came before is committed with it", () => {
+  it("Figure 8 (e): committing an entry of the current term commits all earlier entries", () => {
     const cluster = figure8c();
     finishWrite(cluster, "s1");
     cluster.slowDisks.clear();

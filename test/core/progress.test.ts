@@ -1,4 +1,4 @@
-/** Replication to one follower: probing, the window, and losses that are found out. */
+/** Replication to one follower: probing, flow control and loss detection. */
 import { describe, expect, it } from "vitest";
 import {
   advance,
@@ -19,9 +19,9 @@ import { matched } from "./messages.ts";
 import { commitOf, hold, textOf } from "./views.ts";
 
 describe("probing", () => {
-  it("has one append in flight, and the next leaves at once on its answer", () => {
+  it("keeps one append in flight and sends the next as soon as the response arrives", () => {
     const cluster = leading({ disks: { a: { entries: entriesOf([1, 1, 1, 1]) } } });
-    expect(appends(nodeOf(cluster, "a").effects), "sent on election, answered by nobody").toEqual([]);
+    expect(appends(nodeOf(cluster, "a").effects), "the first probe is still in flight").toEqual([]);
     expect(peer(cluster)).toMatchObject({ mode: "probe", next: 5 });
     expect(appends(propose(cluster, "a", "x"))).toEqual([]);
     expect(appends(reject(cluster, 4, [2, 1], 2))).toEqual([[2, 0]]);
@@ -32,12 +32,12 @@ describe("probing", () => {
     const cluster = leading();
     expect(
       appends(reject(cluster, 0, [0, 0])),
-      "index 0 is equal everywhere: nonsense changes nothing",
+      "a rejection of index 0 is ignored",
     ).toEqual([]);
     expect(peer(cluster).inflight).toMatchObject([{ lastIndex: 1 }]);
   });
 
-  it("is repeated on a heartbeat's answer only when it was unanswered for a heartbeat interval", () => {
+  it("is retried on a heartbeat response only after a full heartbeat interval", () => {
     const cluster = leading();
     cluster.nowMs += 49;
     expect(appends(beat(cluster))).toEqual([]);
@@ -46,24 +46,24 @@ describe("probing", () => {
     expect(appends(beat(cluster))).toEqual([]);
   });
 
-  it("ends with a match, and counts what the probe carried as sent", () => {
+  it("ends with a match, and counts the probe's entries as sent", () => {
     const cluster = leading();
     propose(cluster, "a", "x");
     expect(appends(receive(cluster, "a", "b", matched(1, 0, peer(cluster).session)))).toEqual([[1, 1]]);
     expect(peer(cluster)).toMatchObject({ mode: "replicate", match: 0, next: 3 });
   });
 
-  it("a caught-up follower leaves it without new entries", () => {
+  it("ends without new entries if the follower is up to date", () => {
     const cluster = leading();
     receive(cluster, "a", "b", matched(1, 1, peer(cluster).session));
     expect(peer(cluster)).toMatchObject({ mode: "replicate", match: 1 });
   });
 
-  it("goes back by terms: a rejection costs one probe for each term that conflicts", () => {
-    // Leader  1 1 1 5 5 5 5      follower of the rows: what it answers, and where the leader asks next.
+  it("needs one probe per conflicting term", () => {
+    // The leader's log is 1 1 1 5 5 5 5. Each row has the follower's hint and the next probe's prevIndex.
     const table: [hint: [number, number], next: number][] = [
-      [[7, 4], 3], // terms above 4 cannot agree: back to the end of term 1
-      [[7, 5], 6], // the same term: one step, the probe was refused
+      [[7, 4], 3], // Terms above 4 cannot match, so go back to the end of term 1.
+      [[7, 5], 6], // Same term, so go back one entry.
       [[4, 5], 4],
       [[2, 1], 2],
       [[6, 3], 3],
@@ -83,7 +83,7 @@ describe("probing", () => {
     expect(peer(cluster).next).toBe(4);
   });
 
-  it("ends even with a follower whose hints are nonsense", () => {
+  it("terminates even if the follower's hints are invalid", () => {
     const cluster = leading({ disks: { a: { entries: entriesOf([1, 1, 1, 1, 1]) } } });
     let probes = 0;
     while (peer(cluster).next > 1 && probes < 20) {
@@ -103,7 +103,7 @@ describe("replicating", () => {
     expect(peer(cluster)).toMatchObject({ match: 1, next: 6 });
   });
 
-  it("keeps a window by count", () => {
+  it("limits the number of appends in flight", () => {
     const cluster = replicating({ core: { maxInflightAppends: 2 } });
     expect(appends(propose(cluster, "a", "1"))).toEqual([[1, 1]]);
     expect(appends(propose(cluster, "a", "2"))).toEqual([[2, 1]]);
@@ -114,7 +114,7 @@ describe("replicating", () => {
     expect(peer(cluster)).toMatchObject({ inflight: [], inflightBytes: 0 });
   });
 
-  it("keeps a window by bytes, of which one append may always go", () => {
+  it("limits the bytes in flight, but lets one append exceed the limit", () => {
     const cluster = replicating({ core: { maxInflightBytes: 10 } });
     expect(appends(propose(cluster, "a", "123456"))).toEqual([[1, 1]]);
     expect(appends(propose(cluster, "a", "a large one, larger than the window"))).toEqual([[2, 1]]);
@@ -123,7 +123,7 @@ describe("replicating", () => {
     expect(peer(cluster).inflightBytes).toBe(1);
   });
 
-  it("cuts appends by bytes, but a single larger entry goes alone", () => {
+  it("splits appends by size and sends an oversized entry on its own", () => {
     const cluster = replicating({ core: { maxAppendBytes: 10 } });
     const proposal = (text: string) =>
       ({ kind: "proposed", id: 1, entry: "command", data: bytes(text) }) as const;
@@ -136,19 +136,19 @@ describe("replicating", () => {
     ]);
   });
 
-  it("finds out a lost append by the answers to heartbeats", () => {
+  it("detects a lost append through heartbeat responses", () => {
     const cluster = replicating();
     propose(cluster, "a", "lost");
     propose(cluster, "a", "y");
     cluster.nowMs += 49;
     expect(appends(beat(cluster))).toEqual([]);
     cluster.nowMs += 1;
-    expect(appends(beat(cluster)), "an empty append that only a complete follower accepts").toEqual([[3, 0]]);
+    expect(appends(beat(cluster)), "an empty append that only an up-to-date follower accepts").toEqual([[3, 0]]);
     expect(appends(reject(cluster, 3, [1, 1]))).toEqual([[1, 2]]);
     expect(peer(cluster).mode).toBe("probe");
   });
 
-  it("a full window does not wedge when everything in it is lost (etcd#14633)", () => {
+  it("recovers if a full window is lost (etcd#14633)", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"], core: { maxInflightAppends: 2 } });
     campaign(cluster, "a");
     advance(cluster, 100);
@@ -160,7 +160,7 @@ describe("replicating", () => {
       expect(node.applied.map(textOf).slice(1)).toEqual(["1", "2", "3", "4"]);
   });
 
-  it("lost acks are found out too", () => {
+  it("recovers from lost acks", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     campaign(cluster, "a");
     advance(cluster, 100);
@@ -173,7 +173,7 @@ describe("replicating", () => {
     expect(commitOf(cluster, "a")).toBe(2);
   });
 
-  it("appends that overtake one another only cost a probe", () => {
+  it("recovers from reordered appends", () => {
     const cluster = createCluster({ nodes: ["a", "b"] });
     campaign(cluster, "a");
     advance(cluster, 100);
@@ -184,7 +184,7 @@ describe("replicating", () => {
     expect(nodeOf(cluster, "b").applied.map(textOf)).toEqual(["noop", "1", "2", "3"]);
   });
 
-  it("a follower learns of a commit at once, not with the next heartbeat", () => {
+  it("announces a commit without waiting for the next heartbeat", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     campaign(cluster, "a");
     propose(cluster, "a", "x");
@@ -192,7 +192,7 @@ describe("replicating", () => {
     for (const name of ["a", "b", "c"]) expect(commitOf(cluster, name)).toBe(2);
   });
 
-  it("a heartbeat tells each follower of no more than it is known to hold (S13)", () => {
+  it("limits a heartbeat's commit index to the follower's match index", () => {
     const cluster = replicating();
     cluster.nowMs += 50;
     const beats = turn(cluster, "a", { kind: "tick" }).send.filter(
@@ -209,7 +209,7 @@ describe("replicating", () => {
     ]);
   });
 
-  it("a match never falls within a session, and an answer from beyond our log is nobody's", () => {
+  it("ignores an ack below the match index or beyond the log", () => {
     const cluster = replicating();
     propose(cluster, "a", "x");
     const { session } = peer(cluster);

@@ -1,4 +1,3 @@
-/** The arithmetic of quorums against brute force. */
 import { asIndex, hasQuorum, isVoter, majorityOf, reachedByQuorum, votersOnly } from "@quorate/raft";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -6,7 +5,7 @@ import { configurationFor, idOf } from "./cluster.ts";
 
 const names = ["a", "b", "c", "d", "e", "f", "g"];
 
-/** The highest value for which at least a majority has that much, by trying every value. */
+/** Returns the highest value that a majority has reached, by trying every value. */
 function bruteForce(values: readonly number[]): number {
   const majority = Math.floor(values.length / 2) + 1;
   let best = 0;
@@ -17,19 +16,19 @@ function bruteForce(values: readonly number[]): number {
 }
 
 describe("a quorum", () => {
-  it("is more than half of the voters: of four it takes three (wenweihu86/raft-java#21)", () => {
+  it("is more than half of the voters, such as three of four (wenweihu86/raft-java#21)", () => {
     const sizes = [1, 2, 3, 4, 5, 6, 7].map((count) =>
       majorityOf(configurationFor(names.slice(0, count)).voters),
     );
     expect(sizes).toEqual([1, 2, 2, 3, 3, 4, 4]);
   });
 
-  it("is never reached where nobody votes", () => {
+  it("is never reached without voters", () => {
     expect(hasQuorum(votersOnly([]), () => true)).toBe(false);
     expect(reachedByQuorum(votersOnly([]), () => 7)).toBe(0);
   });
 
-  it("has reached what brute force says it has, over every order of updates (openraft#1802)", () => {
+  it("agrees with brute force for any order of updates (openraft#1802)", () => {
     const updates = fc.array(fc.record({ who: fc.nat(6), to: fc.nat(9) }), { minLength: 0, maxLength: 30 });
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 7 }), updates, (count, list) => {
@@ -45,7 +44,7 @@ describe("a quorum", () => {
     );
   });
 
-  it("counts the voters of the configuration and nobody else", () => {
+  it("counts only the voters of the configuration", () => {
     fc.assert(
       fc.property(fc.subarray(names), fc.subarray(names, { minLength: 1 }), (heard, voters) => {
         const configuration = configurationFor(voters);

@@ -43,7 +43,7 @@ function readsOf(cluster: Cluster, name: string): ReadOutcome[] {
   return nodeOf(cluster, name).reads;
 }
 
-/** A leader whose followers are played by the test. */
+/** Returns a cluster with leader `a`. The test acts as the followers. */
 function played(nodes: readonly string[] = ["a", "b", "c"]): Cluster {
   const cluster = createCluster({ nodes });
   const needed = nodes.slice(1, 1 + Math.floor(nodes.length / 2));
@@ -58,13 +58,13 @@ function played(nodes: readonly string[] = ["a", "b", "c"]): Cluster {
   return cluster;
 }
 
-/** The session in which `a` replicates to `name`. */
+/** Returns the replication epoch of a follower. */
 function sessionOf(cluster: Cluster, name: string): number {
   return nodeOf(cluster, "a").state.leading!.peers.get(idOf(name))!.session;
 }
 
 describe("a leader's read", () => {
-  it("is confirmed by a quorum that answers a token made after it arrived", () => {
+  it("is confirmed when a quorum echoes a token created after the read", () => {
     const cluster = led();
     read(cluster, "a", 1);
     expect(readsOf(cluster, "a")).toEqual([]);
@@ -101,7 +101,7 @@ describe("a leader's read", () => {
     expect(readsOf(cluster, "a")).toEqual([confirmed(1, 1)]);
   });
 
-  it("is not confirmed by an older token, an older term, a stranger, or one follower of five answering twice", () => {
+  it("is not confirmed by an old token, an old term, a non-member or a duplicate response", () => {
     const cluster = played(["a", "b", "c", "d", "e"]);
     for (const name of ["b", "c"]) receive(cluster, "a", name, matched(1, 1, sessionOf(cluster, name)));
     const answer = (name: string, token: number, term = 1): void => {
@@ -116,13 +116,13 @@ describe("a leader's read", () => {
     for (const name of ["x", "y", "z"]) answer(name, 2);
     answer("b", 2);
     answer("b", 2);
-    answer("c", 3); // a token that was never made
+    answer("c", 3); // This token was never issued.
     expect(readsOf(cluster, "a")).toHaveLength(1);
     answer("c", 2);
     expect(readsOf(cluster, "a")).toEqual([confirmed(1, 1), confirmed(2, 1)]);
   });
 
-  it("needs no entries to be replicated, nor the session to be current", () => {
+  it("can be confirmed by a lagging follower in any epoch", () => {
     const cluster = played();
     receive(cluster, "a", "b", matched(1, 1, sessionOf(cluster, "b")));
     read(cluster, "a", 1);
@@ -130,7 +130,7 @@ describe("a leader's read", () => {
     expect(readsOf(cluster, "a")).toEqual([confirmed(1, 1)]);
   });
 
-  it("of a sole voter is confirmed in the turn that asks for it, but not before its no-op is committed", () => {
+  it("is confirmed immediately by a sole voter, once its no-op is committed", () => {
     const cluster = createCluster({ nodes: ["a"] });
     cluster.slowDisks.add("a");
     turn(cluster, "a", { kind: "tick" });
@@ -179,7 +179,7 @@ describe("a leader's read", () => {
     expect(readsOf(cluster, "a").at(-1)).toEqual(confirmed(5, 1));
   });
 
-  it("is refused the moment leadership goes, by a higher term or by silence", () => {
+  it("is rejected as soon as the leader sees a higher term or loses its quorum", () => {
     const byTerm = led();
     read(byTerm, "a", 1);
     read(byTerm, "a", 2);
@@ -192,7 +192,7 @@ describe("a leader's read", () => {
     expect(readsOf(bySilence, "a")).toEqual([refused(1)]);
   });
 
-  it("a deposed leader answers nothing, whatever late answers come: D7, D52", () => {
+  it("is not confirmed by late responses after the leader stepped down", () => {
     const cluster = led();
     partition(cluster, ["a"], ["b", "c"]);
     read(cluster, "a", 1);
@@ -205,9 +205,9 @@ describe("a leader's read", () => {
     expect(readsOf(cluster, "a")).toHaveLength(1);
   });
 
-  it("late and doubled answers to one round never confirm a read that came after it (etcd#20418)", () => {
+  it("is not confirmed by late or duplicate responses to an earlier round (etcd#20418)", () => {
     const cluster = led(["a", "b", "c", "d", "e"]);
-    // Round 1: four answers to its token are under way, two of them doubled, and two arrive.
+    // Round 1: four responses are in flight, and two of them arrive.
     read(cluster, "a", 1);
     for (const flight of hold(cluster, ({ message }) => message.kind === "heartbeat"))
       deliver(cluster, flight);
@@ -215,7 +215,7 @@ describe("a leader's read", () => {
     expect(answers).toHaveLength(4);
     for (const flight of answers.slice(0, 2)) deliver(cluster, flight);
     expect(readsOf(cluster, "a")).toEqual([confirmed(1, 2)]);
-    // The others elect b and commit a write that a does not hear of.
+    // The others elect b and commit a write without a.
     partition(cluster, ["b", "c", "d", "e"]);
     cluster.nowMs += 140;
     for (let guard = 0; guard < 5 && nodeOf(cluster, "b").state.role !== "leader"; guard += 1) {
@@ -224,18 +224,18 @@ describe("a leader's read", () => {
     propose(cluster, "b", "new");
     settle(cluster);
     expect(leaderOf(cluster)?.state.commitIndex).toBe(4);
-    // The same client asks the old leader again, and the held answers come, more than once.
+    // The client reads from the old leader again, and the delayed responses arrive twice.
     const old = nodeOf(cluster, "a");
     expect(old.state.role).toBe("leader");
     read(cluster, "a", 2);
     for (const flight of [...answers, ...answers]) deliver(cluster, flight);
-    expect(readsOf(cluster, "a"), "nobody answered the new token").toHaveLength(1);
+    expect(readsOf(cluster, "a"), "no peer echoed the new token").toHaveLength(1);
     heal(cluster);
     advance(cluster, 200);
     expect(readsOf(cluster, "a")[1]).toEqual(refused(2));
   });
 
-  it("after a pause, waits for a token that was made after it", () => {
+  it("waits for a new token after a pause", () => {
     const cluster = led();
     read(cluster, "a", 1);
     const answers: Message[] = [heartbeatResponse(1, { token: 1 }), heartbeatResponse(1, { token: 1 })];
@@ -251,7 +251,7 @@ describe("a leader's read", () => {
 });
 
 describe("a follower's read", () => {
-  it("asks the leader once for all reads of a turn, and is answered with its index", () => {
+  it("shares one request to the leader with all reads of the turn", () => {
     const cluster = led();
     read(cluster, "b", 1, 2, 3);
     expect(queued(cluster, "readIndexRequest")).toEqual([
@@ -274,13 +274,13 @@ describe("a follower's read", () => {
     expect(nodeOf(cluster, "b").applied).toHaveLength(3);
   });
 
-  it("is refused where no leader is known", () => {
+  it("is rejected if no leader is known", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     read(cluster, "a", 1);
     expect(readsOf(cluster, "a")).toEqual([refused(1)]);
   });
 
-  it("is refused when the leader cannot confirm, when the term changes, and by time", () => {
+  it("is rejected if the leader cannot confirm it, the term changes or it times out", () => {
     const cluster = led();
     cluster.drop = () => true;
     read(cluster, "b", 1);
@@ -300,7 +300,7 @@ describe("a follower's read", () => {
     expect(readsOf(cluster, "b").slice(2)).toEqual([refused(3)]);
   });
 
-  it("takes an answer only from the leader that it asked, in its term and boot, and only once", () => {
+  it("accepts only one response, with the right leader, term and request id", () => {
     const cluster = led();
     cluster.drop = () => true;
     read(cluster, "b", 1);
@@ -327,7 +327,7 @@ describe("a follower's read", () => {
     expect(readsOf(cluster, "b")).toEqual([refused(3, "overloaded")]);
   });
 
-  it("a node that is no leader, or of another term, answers a request with -1", () => {
+  it("gets index -1 from a non-leader or a leader of another term", () => {
     const cluster = led();
     const requestId = { boot: 3, counter: 9 };
     const ask = (to: string, term: number): Message | undefined =>
@@ -338,7 +338,7 @@ describe("a follower's read", () => {
     expect(nodeOf(cluster, "a").state.role).toBe("leader");
   });
 
-  it("a repeated request is answered, but confirms nothing for the one who asked (etcd#20418)", () => {
+  it("is not confirmed twice by a duplicate request (etcd#20418)", () => {
     const cluster = led();
     read(cluster, "b", 1);
     const [request] = queued(cluster, "readIndexRequest");
@@ -351,7 +351,7 @@ describe("a follower's read", () => {
     expect(readsOf(cluster, "b").length).toBeLessThanOrEqual(2);
   });
 
-  it("a leader that steps down tells those who asked", () => {
+  it("is rejected by a leader that steps down", () => {
     const cluster = led();
     read(cluster, "b", 1);
     deliver(cluster, hold(cluster, ({ message }) => message.kind === "readIndexRequest")[0]!);
@@ -365,7 +365,7 @@ describe("a follower's read", () => {
     expect(told).toMatchObject([{ readIndex: -1, requestId: { boot: 1, counter: 1 } }]);
   });
 
-  it("is served while the node is mute: it answers tokens truthfully, but is never elected", () => {
+  it("is served by a recovering node, which also echoes read tokens", () => {
     const cluster = createCluster({
       nodes: ["a", "b", "c"],
       disks: { b: { floor: { lastIndex: asIndex(50), lastTerm: asTerm(9) } } },

@@ -1,7 +1,6 @@
 /**
- * Schedules that chance draws: messages lost, doubled and overtaken, slow disks, crashes that lose what was
- * not written, partitions, pauses. Safety is checked at every turn; then everything heals and the cluster
- * must recover.
+ * Random schedules with lost, duplicated and reordered messages, slow disks, crashes, partitions and pauses.
+ * Safety is checked after every turn. Then all faults are healed, and the cluster must recover.
  */
 import { createRandom, entryOverheadBytes, nextBetween, type RandomState } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
@@ -30,7 +29,7 @@ interface Run {
   readonly history: History;
   readonly random: RandomState;
   readonly names: readonly string[];
-  /** Per mille of deliveries. */
+  /** Rates per 1,000 deliveries. */
   readonly loss: number;
   readonly duplication: number;
   readonly reordering: number;
@@ -124,7 +123,7 @@ function deliverSome(run: Run): void {
   if (nextBetween(random, 0, 1000) >= run.loss) deliver(cluster, flight);
 }
 
-/** Loads are answered, disks are quick, everybody is up and hears everybody. */
+/** Heals all faults and runs until the cluster converges. */
 function recover(run: Run): void {
   const { cluster, names } = run;
   heal(cluster);
@@ -157,7 +156,7 @@ function checkRecovered({ cluster, history }: Run): void {
   expect(leaderOf(cluster)?.state.leading?.uncommittedBytes).toBe(0);
   const unanswered = [...history.readFloors.keys()].filter((key) => {
     const node = nodeOf(cluster, key.slice(0, key.indexOf("/")));
-    return node.state.boot === 1; // a read of a process that died ends with it
+    return node.state.boot === 1; // A crash discards pending reads.
   });
   expect(unanswered, "every read ends").toEqual([]);
 }

@@ -1,4 +1,3 @@
-/** Replication sessions, entries that left the memory, and the bounds of what is proposed. */
 import { asIndex, asTerm, entryOverheadBytes } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
@@ -22,13 +21,13 @@ import { appends, beat, leading, peer, reject, replicating } from "./leading.ts"
 import { append, entriesAfter, heartbeat, heartbeatResponse, matched, rejected } from "./messages.ts";
 import { commitOf, sentOf, termsOf, textOf } from "./views.ts";
 
-describe("sessions", () => {
-  it("are unique over all peers of a term", () => {
+describe("replication epochs", () => {
+  it("are unique across all peers within a term", () => {
     const cluster = leading();
     expect(peer(cluster, "b").session).not.toBe(peer(cluster, "c").session);
   });
 
-  it("an answer of another session is dropped (raft-rs#571, etcd/raft#349)", () => {
+  it("a response from another epoch is dropped (raft-rs#571, etcd/raft#349)", () => {
     const cluster = replicating();
     propose(cluster, "a", "x");
     const { session } = peer(cluster);
@@ -39,7 +38,7 @@ describe("sessions", () => {
     expect(commitOf(cluster, "a")).toBe(1);
   });
 
-  it("a rejection of what was acknowledged starts a new one, in which nothing old is believed", () => {
+  it("a rejection of an acknowledged entry starts a new epoch and resets the progress", () => {
     const cluster = replicating();
     propose(cluster, "a", "x");
     const { session } = peer(cluster);
@@ -52,7 +51,7 @@ describe("sessions", () => {
     expect(appends(reject(cluster, 2, [0, 0]))).toEqual([[0, 2]]);
   });
 
-  it("a follower that lost its log, in the same term and incarnation, is filled again", () => {
+  it("a follower that loses its log catches up within the same term", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     campaign(cluster, "a");
     for (const text of ["1", "2", "3"]) propose(cluster, "a", text);
@@ -68,7 +67,7 @@ describe("sessions", () => {
     expect(nodeOf(cluster, "b").disk.floor).toBeUndefined();
   });
 
-  it("a follower that was only restarted learns what is committed, though nothing is written any more", () => {
+  it("a restarted follower learns the commit index without a new write", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     campaign(cluster, "a");
     propose(cluster, "a", "x");
@@ -79,10 +78,10 @@ describe("sessions", () => {
     expect(commitOf(cluster, "b")).toBe(2);
     const before = peer(cluster).session;
     advance(cluster, 1000);
-    expect(peer(cluster).session, "once is enough").toBe(before);
+    expect(peer(cluster).session, "the epoch changes only once").toBe(before);
   });
 
-  it("an append of a session that the leader has left is not taken", () => {
+  it("an append from an old epoch is ignored", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     receive(cluster, "b", "a", append(1, [0, 0], entriesAfter(0, [1]), { session: 5 }));
     receive(cluster, "b", "a", append(1, [1, 1], entriesAfter(1, [1]), { session: 4 }));
@@ -90,17 +89,17 @@ describe("sessions", () => {
   });
 });
 
-describe("entries that left the memory", () => {
+describe("evicted entries", () => {
   const old = { disks: { a: { entries: entriesOf([1, 1, 1, 1, 1, 1]) } } };
 
   function loading(more: Partial<ClusterOptions> = {}): Cluster {
     const cluster = leading({ ...old, ...more });
     cluster.slowLoads = true;
-    expect(reject(cluster, 6, [0, 0], 2).loads, "a probe needs none").toEqual([]);
+    expect(reject(cluster, 6, [0, 0], 2).loads, "a probe needs no load").toEqual([]);
     return cluster;
   }
 
-  it("are asked for, one load a follower at a time, and sent when they come", () => {
+  it("are loaded and sent, with one load per follower at a time", () => {
     const cluster = loading({ core: { maxAppendBytes: 1000 } });
     const { session } = peer(cluster);
     const effects = receive(cluster, "a", "b", matched(2, 0, session));
@@ -118,7 +117,7 @@ describe("entries that left the memory", () => {
     ]);
   });
 
-  it("are asked for again when no answer comes, or a useless one", () => {
+  it("are loaded again if the load times out or returns the wrong entries", () => {
     const cluster = loading();
     const { session } = peer(cluster);
     const [load] = receive(cluster, "a", "b", matched(2, 0, session)).loads;
@@ -134,12 +133,12 @@ describe("entries that left the memory", () => {
     expect(nodeOf(cluster, "a").loads).toHaveLength(2);
     const entries = nodeOf(cluster, "a").disk.entries.slice(0, 6);
     expect(appends(turn(cluster, "a", { kind: "loaded", load: load!, entries }))[0]).toEqual([0, 6]);
-    expect(appends(turn(cluster, "a", { kind: "loaded", load: load!, entries })), "twice is once").toEqual(
+    expect(appends(turn(cluster, "a", { kind: "loaded", load: load!, entries })), "a duplicate is ignored").toEqual(
       [],
     );
   });
 
-  it("are not sent into another session, another term or another state", () => {
+  it("are not sent if the epoch, term or role has changed", () => {
     const cluster = loading();
     const [load] = receive(cluster, "a", "b", matched(2, 0, peer(cluster).session)).loads;
     const entries = nodeOf(cluster, "a").disk.entries.slice(0, 6);
@@ -153,7 +152,7 @@ describe("entries that left the memory", () => {
     expect(turn(cluster, "a", { kind: "loaded", load: load!, entries }).send).toEqual([]);
   });
 
-  it("fill a follower that was away for long, with any cache", () => {
+  it("let a lagging follower catch up with any cache size", () => {
     for (const maxCachedBytes of [0, entryOverheadBytes + 3, 20 * entryOverheadBytes]) {
       const cluster = createCluster({
         nodes: ["a", "b", "c"],
@@ -176,19 +175,19 @@ describe("entries that left the memory", () => {
 });
 
 describe("proposals", () => {
-  it("are refused where nobody leads", () => {
+  it("are rejected if there is no leader", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     propose(cluster, "a", "x", 4);
     expect(nodeOf(cluster, "a").proposals).toEqual([{ kind: "refused", id: 4, reason: "notLeader" }]);
   });
 
-  it("are bounded by count and by bytes, and taken again once committed (cockroach#31618)", () => {
+  it("are limited by count and bytes until they commit (cockroach#31618)", () => {
     const cluster = leading({ core: { maxUncommittedEntries: 3, maxUncommittedBytes: 10 } });
     const outcome = (text: string): string => {
       propose(cluster, "a", text);
       return nodeOf(cluster, "a").proposals.at(-1)!.kind;
     };
-    expect(["12345678901234567890", "x"].map(outcome), "one large entry may go alone").toEqual([
+    expect(["12345678901234567890", "x"].map(outcome), "one oversized entry is accepted").toEqual([
       "appended",
       "refused",
     ]);
@@ -207,7 +206,7 @@ describe("proposals", () => {
     expect(outcome("x")).toBe("appended");
   });
 
-  it("never count the no-op, nor what an older leader left uncommitted", () => {
+  it("are not limited by the no-op or by uncommitted entries of older terms", () => {
     const cluster = leading({
       disks: { a: { entries: entriesOf([1, 1, 1, 1]) } },
       core: { maxUncommittedEntries: 1, maxUncommittedBytes: 1 },
@@ -219,7 +218,7 @@ describe("proposals", () => {
     expect(nodeOf(cluster, "a").state.leading?.uncommittedBytes).toBe(0);
   });
 
-  it("keep the caller's bytes: the same buffer reaches log, disk and network", () => {
+  it("reach the log, the disk and the network without a copy", () => {
     const cluster = replicating();
     const data = bytes("payload");
     const effects = turn(cluster, "a", { kind: "proposed", id: 1, entry: "command", data });

@@ -1,4 +1,4 @@
-/** A leader whose own disk hangs, rule 14 (hashicorp/raft#503, #612, #666): it goes if that helps, and only then. */
+/** A leader with a stalled disk gives up leadership only if that helps (hashicorp/raft#503, #612, #666). */
 import { describe, expect, it } from "vitest";
 import {
   advance,
@@ -27,8 +27,8 @@ function leaderOf(cluster: Cluster): string | undefined {
   return [...cluster.nodes].find(([, { state }]) => state.role === "leader")?.[0];
 }
 
-describe("a leader whose disk hangs", () => {
-  it("stays for as long as a stall may last, and then hands over to a voter that keeps more", () => {
+describe("a leader with a stalled disk", () => {
+  it("transfers leadership after diskStallMs to a voter with more durable entries", () => {
     const cluster = hangingLeader();
     advance(cluster, 1_900);
     expect(leaderOf(cluster)).toBe("a");
@@ -39,14 +39,14 @@ describe("a leader whose disk hangs", () => {
     expect(nodeOf(cluster, leaderOf(cluster) as string).applied.at(-1)?.kind).toBe("command");
   });
 
-  it("stays where no voter keeps more: all share the slow disk", () => {
+  it("stays if all disks are stalled", () => {
     const cluster = hangingLeader(["b", "c"]);
     advance(cluster, 10_000);
     expect(leaderOf(cluster)).toBe("a");
     expect(nodeOf(cluster, "a").state.currentTerm).toBe(1);
   });
 
-  it("hands over where a follower waits for what it cannot read, though it has nothing to write", () => {
+  it("transfers leadership if only a read for a follower is stalled", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"], core: { maxCachedBytes: 0 } });
     partition(cluster, ["a", "b"]);
     campaign(cluster, "a");
@@ -66,7 +66,7 @@ describe("a leader whose disk hangs", () => {
     expect(nodeOf(cluster, "c").applied).toHaveLength(nodeOf(cluster, "b").applied.length);
   });
 
-  it("goes where a follower needs what only that disk has, though nobody can take over with all of its log", () => {
+  it("steps down if the transfer depends on reads from the stalled disk", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c", "d", "e"], core: { maxCachedBytes: 0 } });
     partition(cluster, ["a", "b", "c"]);
     campaign(cluster, "a");
@@ -84,7 +84,7 @@ describe("a leader whose disk hangs", () => {
     expect(leaderOf(cluster)).toMatch(/^[bc]$/);
   });
 
-  it("that is idle hangs nobody: nothing is written", () => {
+  it("stays while it is idle", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     campaign(cluster, "a");
     cluster.slowDisks.add("a");
@@ -93,8 +93,8 @@ describe("a leader whose disk hangs", () => {
   });
 });
 
-describe("a leader that went for its disk", () => {
-  it("does not campaign for a while, twice as long after each further time, up to a bound", () => {
+describe("a node that gave up leadership after a disk stall", () => {
+  it("backs off from campaigning, exponentially and up to a limit", () => {
     const cluster = hangingLeader();
     const lengths: number[] = [];
     for (let round = 0; round < 4; round += 1) {

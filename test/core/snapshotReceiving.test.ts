@@ -1,4 +1,3 @@
-/** A follower that is sent a snapshot: what it takes, what it says meanwhile, and how it comes to stand on it. */
 import { asIndex, asTerm, configurationOf, isPending, type SnapshotHeader, termAt } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
@@ -28,7 +27,7 @@ import { commitOf, queued, sentOf, termsOf } from "./views.ts";
 
 const names = ["a", "b", "c"];
 
-/** `a` has these entries and knows `commit` of them to be committed. */
+/** Makes `a` a follower with these entries and this commit index. */
 function follower(terms: readonly number[], commit = 0, more: Partial<ClusterOptions> = {}): Cluster {
   const cluster = createCluster({ nodes: names, disks: { a: { entries: entriesOf(terms) } }, ...more });
   receive(cluster, "a", "b", append(9, [terms.length, terms.at(-1) ?? 0], [], { commit }));
@@ -53,7 +52,7 @@ function receiveAll(cluster: Cluster, header: SnapshotHeader, from = "b", term =
   turn(cluster, "a", { kind: "snapshotReceived", header });
 }
 
-/** Store and machine of `a` begin at the snapshot. */
+/** Installs the snapshot in the store and the state machine of `a`. */
 function install(cluster: Cluster, header: SnapshotHeader): void {
   const node = nodeOf(cluster, "a");
   const { index, term } = header.boundary;
@@ -67,8 +66,8 @@ function install(cluster: Cluster, header: SnapshotHeader): void {
 const stateOf = (cluster: Cluster) => nodeOf(cluster, "a").state;
 const answers = (cluster: Cluster) => queued(cluster, "appendResponse");
 
-describe("a snapshot of no more than what is committed here", () => {
-  it("camunda#6092, etcd#1763, #1837: is ignored, and what is committed is acknowledged", () => {
+describe("a snapshot at or below the commit index", () => {
+  it("is acknowledged but not stored (camunda#6092, etcd#1763, #1837)", () => {
     const cluster = follower([1, 1, 2, 2], 3);
     const effects = receive(cluster, "a", "b", chunk(9, headerAt(2, 1)));
     expect(effects.chunks).toEqual([]);
@@ -77,7 +76,7 @@ describe("a snapshot of no more than what is committed here", () => {
     expect(commitOf(cluster, "a")).toBe(3);
   });
 
-  it("is acknowledged at the commit index in a session that has verified nothing else", () => {
+  it("is acknowledged with the commit index in a new epoch", () => {
     const cluster = follower([1, 1, 2, 2], 3);
     receive(cluster, "a", "b", chunk(9, headerAt(2, 1), { session: 2 }));
     expect(answers(cluster)).toEqual([matched(9, 3, 2)]);
@@ -114,8 +113,8 @@ describe("a snapshot that contradicts a committed entry", () => {
   });
 });
 
-describe("a snapshot that the log already reaches to (Figure 13, 6)", () => {
-  it("raises the commit index, and the entries that follow stay", () => {
+describe("a snapshot within the log (Figure 13, 6)", () => {
+  it("advances the commit index and keeps the later entries", () => {
     const cluster = follower([1, 1, 2, 2, 2], 1);
     const effects = receive(cluster, "a", "b", chunk(9, headerAt(4, 2)));
     expect(effects.chunks).toEqual([]);
@@ -124,7 +123,7 @@ describe("a snapshot that the log already reaches to (Figure 13, 6)", () => {
     expect(answers(cluster).at(-1)).toMatchObject({ result: { kind: "matched" } });
   });
 
-  it("is not acknowledged beyond what is durable here", () => {
+  it("is not acknowledged beyond the durable index", () => {
     const cluster = follower([1, 1], 1);
     cluster.slowDisks.add("a");
     receive(cluster, "a", "b", append(9, [2, 1], entriesAfter(2, [2, 2])));
@@ -135,7 +134,7 @@ describe("a snapshot that the log already reaches to (Figure 13, 6)", () => {
     expect(answers(cluster).at(-1)).toEqual(matched(9, 4));
   });
 
-  it("is installed where the entry at the boundary is of another term, and nothing of the log stays (Figure 13, 7)", () => {
+  it("replaces the whole log if the terms conflict (Figure 13, 7)", () => {
     const cluster = follower([1, 1, 1, 1, 1, 1], 1);
     receiveAll(cluster, headerAt(4, 2));
     install(cluster, headerAt(4, 2));
@@ -148,7 +147,7 @@ describe("a snapshot that the log already reaches to (Figure 13, 6)", () => {
 });
 
 describe("while a snapshot is received", () => {
-  it("each chunk is answered with what is there, once it is there", () => {
+  it("the follower responds with its offset after storing each chunk", () => {
     const cluster = follower([1], 1);
     const question = chunk(9, headerAt(8, 3));
     const { chunks } = receive(cluster, "a", "b", question);
@@ -158,7 +157,7 @@ describe("while a snapshot is received", () => {
     expect(queued(cluster, "snapshotResponse")).toEqual([told]);
   });
 
-  it("an answer to a leader that is one no longer is not given", () => {
+  it("the follower does not respond to a deposed leader", () => {
     const cluster = follower([1], 1);
     const { chunks } = receive(cluster, "a", "b", chunk(9, headerAt(8, 3)));
     receive(cluster, "a", "c", heartbeat(10));
@@ -167,10 +166,10 @@ describe("while a snapshot is received", () => {
     expect(cluster.queue).toEqual([]);
     expect(stateOf(cluster).snapshots.incoming).toBeUndefined();
     turn(cluster, "a", { kind: "snapshotReceived", header: headerAt(8, 3) });
-    expect(stateOf(cluster).snapshots.incoming, "what came of it is left alone").toBeUndefined();
+    expect(stateOf(cluster).snapshots.incoming, "the received snapshot is ignored").toBeUndefined();
   });
 
-  it("nebula#1769: a candidate steps down for the snapshot of its term's leader", () => {
+  it("a candidate steps down for a chunk from the leader of its term (nebula#1769)", () => {
     const cluster = createCluster({ nodes: names });
     timeOut(cluster, "a");
     receive(cluster, "a", "b", preVote(1));
@@ -180,14 +179,14 @@ describe("while a snapshot is received", () => {
     expect(chunks).toHaveLength(1);
   });
 
-  it("a leader of an older term is answered with ours, and nothing is taken of it (Figure 13, 1)", () => {
+  it("a chunk from an older term is rejected with the current term (Figure 13, 1)", () => {
     const cluster = follower([1], 1);
     const effects = receive(cluster, "a", "c", chunk(8, headerAt(8, 3)));
     expect(effects.chunks).toEqual([]);
     expect(sentOf(effects, "heartbeatResponse")).toMatchObject([{ term: 9 }]);
   });
 
-  it("RATIS-2511: reads are told to go elsewhere, those that wait too", () => {
+  it("new and pending reads are rejected (RATIS-2511)", () => {
     const cluster = follower([1], 1);
     turn(cluster, "a", { kind: "readRequested", id: 1 });
     receive(cluster, "a", "b", chunk(9, headerAt(8, 3)));
@@ -198,7 +197,7 @@ describe("while a snapshot is received", () => {
     ]);
   });
 
-  it("reads are served again once the transfer has gone silent for long, or an append helps", () => {
+  it("reads resume if the transfer stalls or an append matches", () => {
     const cluster = follower([1], 1);
     receive(cluster, "a", "b", chunk(9, headerAt(8, 3)));
     for (let at = 0; at < 70; at += 1) {
@@ -212,7 +211,7 @@ describe("while a snapshot is received", () => {
     expect(stateOf(cluster).snapshots.incoming).toBeUndefined();
   });
 
-  it("a node may still campaign, for its log may be needed", () => {
+  it("the node may still campaign, because its log may be needed", () => {
     const cluster = follower([1], 1);
     receive(cluster, "a", "b", chunk(9, headerAt(8, 3)));
     timeOut(cluster, "a");
@@ -221,7 +220,7 @@ describe("while a snapshot is received", () => {
 });
 
 describe("while a snapshot is installed", () => {
-  it("openraft#561: nothing is acknowledged before log and machine begin at it", () => {
+  it("nothing is acknowledged (openraft#561)", () => {
     const cluster = follower([1], 1);
     receiveAll(cluster, headerAt(8, 3));
     expect(nodeOf(cluster, "a").effects.install?.boundary.index).toBe(8);
@@ -234,7 +233,7 @@ describe("while a snapshot is installed", () => {
     expect(answers(cluster)).toEqual([matched(9, 8)]);
   });
 
-  it("it waits for the write that is under way, and no other one begins before it is done", () => {
+  it("no log write runs at the same time", () => {
     const cluster = follower([1], 1);
     cluster.slowDisks.add("a");
     receive(cluster, "a", "b", append(9, [1, 1], entriesAfter(1, [2])));
@@ -249,7 +248,7 @@ describe("while a snapshot is installed", () => {
     expect(stateOf(cluster)).toMatchObject({ currentTerm: 12, log: { boundary: { index: 8 } } });
   });
 
-  it("the node does not campaign, neither by itself nor when it is told to (rule 12)", () => {
+  it("the node does not campaign, even on timeoutNow", () => {
     const cluster = follower([1], 1);
     receiveAll(cluster, headerAt(8, 3));
     expect(isPending(stateOf(cluster).snapshots.incoming)).toBe(true);
@@ -267,7 +266,7 @@ describe("while a snapshot is installed", () => {
     expect(stateOf(cluster).role).toBe("preCandidate");
   });
 
-  it("a snapshot that came to be needed no longer is not installed", () => {
+  it("a snapshot that is no longer needed is skipped", () => {
     const cluster = follower([1], 1);
     receive(cluster, "a", "b", chunk(9, headerAt(3, 2)));
     receive(cluster, "a", "b", append(9, [1, 1], entriesAfter(1, [2, 2, 2]), { commit: 4 }));
@@ -286,7 +285,7 @@ describe("a log that begins at a snapshot", () => {
     return cluster;
   }
 
-  it("NuRaft#668: has the boundary's term as its last, and refuses its vote to a shorter log", () => {
+  it("uses the last included entry to compare logs in elections (NuRaft#668)", () => {
     const cluster = onSnapshot();
     cluster.nowMs += 1_000;
     const table: [lastTerm: number, lastIndex: number, granted: boolean][] = [
@@ -303,14 +302,14 @@ describe("a log that begins at a snapshot", () => {
     expect(queued(cluster, "voteResponse").every(({ granted }) => !granted)).toBe(true);
   });
 
-  it("openraft#511, databend#7112: takes an append from before its boundary for an ack, not for a conflict", () => {
+  it("acknowledges an append of compacted entries (openraft#511, databend#7112)", () => {
     const cluster = onSnapshot();
     receive(cluster, "a", "b", append(9, [2, 7], entriesAfter(2, [7, 7])));
     expect(answers(cluster)).toEqual([matched(9, 5)]);
     expect(stateOf(cluster).log).toMatchObject({ boundary: { index: 5, term: 3 }, lastIndex: 5 });
   });
 
-  it("MicroRaft d300e13: knows the term at its boundary, so that an append there fits", () => {
+  it("accepts an append directly after the snapshot (MicroRaft d300e13)", () => {
     const cluster = onSnapshot();
     receive(cluster, "a", "b", append(9, [5, 3], entriesAfter(5, [9])));
     expect(answers(cluster).at(-1)).toEqual(matched(9, 6));
@@ -320,7 +319,7 @@ describe("a log that begins at a snapshot", () => {
     expect(result).toMatchObject({ kind: "rejected", hintIndex: 6 });
   });
 
-  it("canonical/raft#250: has the configuration that was in force at the boundary, and no other (Figure 13, 8)", () => {
+  it("uses the snapshot's configuration (canonical/raft#250, Figure 13, 8)", () => {
     const cluster = follower([1], 1);
     receiveAll(cluster, headerAt(5, 3, ["a", "b", "d"]));
     install(cluster, headerAt(5, 3, ["a", "b", "d"]));
@@ -328,7 +327,7 @@ describe("a log that begins at a snapshot", () => {
     expect(nodeOf(cluster, "a").effects.membership?.inForce.index).toBe(3);
   });
 
-  it("ends the muteness of a node that had lost what the snapshot has", () => {
+  it("ends recovery if the snapshot covers the lost entries", () => {
     const floor = { lastIndex: asIndex(4), lastTerm: asTerm(2) };
     const cluster = createCluster({ nodes: names, disks: { a: { entries: entriesOf([1]), floor } } });
     receiveAll(cluster, headerAt(5, 3));

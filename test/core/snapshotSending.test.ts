@@ -1,4 +1,3 @@
-/** A leader that sends a snapshot: to whom, in what steps, when it ends, and what of the log it keeps meanwhile. */
 import type { Effects, Message } from "@quorate/raft";
 import { asIndex, asTerm, entryOverheadBytes } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
@@ -24,7 +23,7 @@ import { commitOf, queued, sentOf } from "./views.ts";
 
 const three = ["a", "b", "c"];
 
-/** `a` leads and has compacted everything; c was away all the time, and is there again. */
+/** Leader `a` has compacted its whole log while `c` was partitioned. The partition is now healed. */
 function behind(more: Partial<ClusterOptions> = {}): { cluster: Cluster; runtime: Runtime } {
   const cluster = createCluster({ nodes: three, ...more });
   const runtime = withRuntime(cluster);
@@ -34,7 +33,7 @@ function behind(more: Partial<ClusterOptions> = {}): { cluster: Cluster; runtime
     propose(cluster, "a", text);
     settle(cluster);
   }
-  advance(cluster, 400); // nobody has heard of c for a while
+  advance(cluster, 400); // Long enough for c to count as unreachable.
   takeSnapshot(cluster, "a");
   heal(cluster);
   expect(nodeOf(cluster, "a").state.log.boundary.index).toBe(4);
@@ -47,7 +46,7 @@ function progress(cluster: Cluster, name = "c") {
   return peer;
 }
 
-/** c, whose answers the test gives, is heard. */
+/** Starts a transfer to `c`, whose responses the test supplies. */
 function asked(): Cluster {
   const { cluster } = behind();
   hear(cluster);
@@ -70,12 +69,12 @@ function answer(cluster: Cluster, answers: number, offset: number): Effects {
 
 function load(cluster: Cluster, effects: Effects): Effects {
   const [chunkLoad] = effects.chunkLoads;
-  if (chunkLoad === undefined) throw new Error("nothing is to be read");
+  if (chunkLoad === undefined) throw new Error("no chunk was requested");
   return turn(cluster, "a", { kind: "chunkLoaded", load: chunkLoad, data: new Uint8Array(chunkLoad.bytes) });
 }
 
-describe("a follower whose next entry is compacted away", () => {
-  it("is sent the snapshot with no new write, and goes on from its boundary (openraft#1828)", () => {
+describe("a follower whose next entry was compacted", () => {
+  it("receives the snapshot without a new write, and continues after it (openraft#1828)", () => {
     const { cluster, runtime } = behind();
     run(cluster, runtime, 400);
     expect(commitOf(cluster, "c")).toBe(4);
@@ -129,14 +128,14 @@ describe("a follower whose next entry is compacted away", () => {
     expect(progress(cluster).mode).toBe("snapshot");
   });
 
-  it("is left alone while it is not there", () => {
+  it("is sent no snapshot while it is unreachable", () => {
     const { cluster, runtime } = behind();
     partition(cluster, ["a", "b"]);
     run(cluster, runtime, 2_000);
     expect(progress(cluster)).toMatchObject({ transfer: undefined });
   });
 
-  it("hears heartbeats all the while, and does not campaign", () => {
+  it("keeps receiving heartbeats and does not campaign", () => {
     const { cluster, runtime } = behind({ core: { maxSnapshotBytesPerSecond: 1_000 } });
     run(cluster, runtime, 1_500);
     expect(progress(cluster).mode).toBe("snapshot");
@@ -144,14 +143,14 @@ describe("a follower whose next entry is compacted away", () => {
   });
 });
 
-describe("a transfer", () => {
-  it("begins with a question, and then has one chunk under way", () => {
+describe("a snapshot transfer", () => {
+  it("queries the offset and then keeps one chunk in flight", () => {
     const { cluster } = behind();
     expect(chunksIn(hear(cluster).send)).toEqual([[0, 0]]);
     const first = answer(cluster, 0, 0);
     expect(first.chunkLoads).toMatchObject([{ offset: 0, bytes: 1_024 }]);
     expect(chunksIn(load(cluster, first).send)).toEqual([[0, 1_024]]);
-    expect(chunksIn(propose(cluster, "a", "more").send), "nothing before the answer").toEqual([]);
+    expect(chunksIn(propose(cluster, "a", "more").send), "no chunk before the response").toEqual([]);
     cluster.nowMs += 1;
     const second = answer(cluster, 0, 1_024);
     expect(second.chunkLoads).toMatchObject([{ offset: 1_024, bytes: 1_024 }]);
@@ -161,16 +160,16 @@ describe("a transfer", () => {
     expect(last.chunkLoads).toMatchObject([{ offset: 2_048, bytes: contentBytes - 2_048 }]);
   });
 
-  it("goes on where the follower says that it is", () => {
+  it("resumes at the follower's offset", () => {
     const cluster = asked();
     expect(answer(cluster, 0, 2_048).chunkLoads).toMatchObject([{ offset: 2_048 }]);
   });
 
-  it("takes no answer to an earlier chunk, of another session or beyond the content", () => {
+  it("ignores a response for an earlier chunk, another epoch or an invalid offset", () => {
     const cluster = asked();
     load(cluster, answer(cluster, 0, 1_024));
     cluster.nowMs += 10;
-    expect(answer(cluster, 0, 0).chunkLoads, "an earlier one, repeated").toEqual([]);
+    expect(answer(cluster, 0, 0).chunkLoads, "a duplicate of an earlier response").toEqual([]);
     expect(answer(cluster, 1_024, contentBytes + 1).chunkLoads).toEqual([]);
     const late: Message = {
       kind: "snapshotResponse",
@@ -184,7 +183,7 @@ describe("a transfer", () => {
     expect(answer(cluster, 1_024, 2_048).chunkLoads).toHaveLength(1);
   });
 
-  it("takes no more of the link than it may", () => {
+  it("respects the rate limit", () => {
     const { cluster, runtime } = behind({
       core: { maxSnapshotBytesPerSecond: 5_000, snapshotChunkBytes: 100 },
     });
@@ -194,7 +193,7 @@ describe("a transfer", () => {
     expect(sent).toBeLessThanOrEqual(5_000 * 0.3 + 100);
   });
 
-  it("asks again where no answer comes, later each time, and ends in the end", () => {
+  it("retries with back-off and eventually gives up", () => {
     const cluster = asked();
     const askedMs: number[] = [];
     const beganMs = cluster.nowMs;
@@ -219,7 +218,7 @@ describe("a transfer", () => {
     expect(commitOf(cluster, "c")).toBe(4);
   });
 
-  it("that one answer did not reach is not stuck", () => {
+  it("recovers from a lost response", () => {
     const { cluster, runtime } = behind();
     let lost = 0;
     cluster.drop = ({ message }) => message.kind === "snapshotResponse" && lost++ === 2;
@@ -228,7 +227,7 @@ describe("a transfer", () => {
     expect(commitOf(cluster, "c")).toBe(4);
   });
 
-  it("scylla#29092: ends with the term, and what is under way of it changes nothing later", () => {
+  it("is aborted by a new term, and its late events are ignored (scylla#29092)", () => {
     const cluster = asked();
     const effects = answer(cluster, 0, 0);
     const { session } = progress(cluster);
@@ -247,7 +246,7 @@ describe("a transfer", () => {
     expect(nodeOf(cluster, "a").state).toMatchObject({ role: "follower", currentTerm: 5 });
   });
 
-  it("tikv#16435, #17213: blocks neither a transfer of leadership nor a change of membership, and ends with its peer", () => {
+  it("blocks neither leadership transfers nor the removal of its peer (tikv#16435, #17213)", () => {
     const { cluster, runtime } = behind();
     cluster.drop = ({ message }) => message.kind === "snapshotChunk";
     run(cluster, runtime, 100);
@@ -273,7 +272,7 @@ describe("a transfer", () => {
     expect(nodeOf(cluster, "b").state.role).toBe("leader");
   });
 
-  it("is over when the follower turns out to have what the log still holds", () => {
+  it("ends if the follower can continue from the log", () => {
     const cluster = asked();
     const effects = receive(cluster, "a", "c", matched(1, 4, progress(cluster).session));
     expect(effects.snapshots).toMatchObject([{ kind: "overtaken" }]);
@@ -281,7 +280,7 @@ describe("a transfer", () => {
     expect(sentOf(effects, "appendRequest")).toMatchObject([{ prevIndex: 4, prevTerm: 1 }]);
   });
 
-  it("that comes out damaged again and again makes the leader take another snapshot", () => {
+  it("makes the leader take a new snapshot after repeated corruption", () => {
     const { cluster, runtime } = behind();
     runtime.damaged = 99;
     let wanted = 0;
@@ -301,7 +300,7 @@ describe("a transfer", () => {
     expect(commitOf(cluster, "c")).toBe(5);
   });
 
-  it("brings a learner up to date, which is promoted with the progress that it has", () => {
+  it("catches up a learner, which keeps its progress when promoted", () => {
     const { cluster, runtime } = behind();
     run(cluster, runtime, 500);
     const change = (kind: "demote" | "promote") =>
@@ -328,7 +327,7 @@ describe("a transfer", () => {
 });
 
 describe("compaction", () => {
-  it("leaves a tail by count and by bytes, and nothing above what the store allows", () => {
+  it("keeps a tail by count and bytes, and respects the store's limit", () => {
     const table: [tail: number, tailBytes: number, compactableTo: number, expected: number][] = [
       [0, 0, 11, 11],
       [3, 1_000, 11, 8],
@@ -347,7 +346,7 @@ describe("compaction", () => {
     }
   });
 
-  it("waits for a follower that was sent a snapshot, but not for ever (hashicorp/raft#697)", () => {
+  it("waits a limited time for a follower that is receiving a snapshot (hashicorp/raft#697)", () => {
     const { cluster, runtime } = behind();
     cluster.drop = ({ message }) => message.kind === "snapshotChunk";
     run(cluster, runtime, 100);
@@ -362,7 +361,7 @@ describe("compaction", () => {
     expect(boundaries).toEqual([4, 4, 4, 4, 9, 10]);
   });
 
-  it("sends a follower that installs while others write one snapshot, and not one after the other", () => {
+  it("lets a follower catch up with one snapshot during continuous writes", () => {
     const { cluster, runtime } = behind({ core: { maxSnapshotBytesPerSecond: 20_000 } });
     let begun = 0;
     const { observe } = cluster;
@@ -380,7 +379,7 @@ describe("compaction", () => {
     expect(begun).toBe(1);
   });
 
-  it("keeps the configuration in force, and the terms of what is left", () => {
+  it("keeps the effective configuration and the terms of the remaining entries", () => {
     const { cluster } = behind();
     propose(cluster, "a", "p");
     settle(cluster);

@@ -1,8 +1,8 @@
 /**
- * Snapshots of cores in memory: a test says when one is taken, and plays the runtime that stores, reads and installs.
+ * A fake runtime that stores, reads and installs snapshots for in-memory cores.
  *
- * Content is nothing but its length. What is installed is copied from the sender's disk, which in these tests keeps the
- * entries that its core counts as compacted.
+ * A snapshot has a length but no content. Installation copies entries from the sender's disk, which keeps
+ * compacted entries in these tests.
  */
 import {
   asIndex,
@@ -18,7 +18,7 @@ import { isKind } from "./views.ts";
 
 export const contentBytes = 2_500;
 
-/** Of what `name` has applied up to `index`, all of it by default. */
+/** Returns the header of a snapshot at `index`, by default the applied index. */
 export function headerOf(
   cluster: Cluster,
   name: string,
@@ -36,7 +36,7 @@ export function headerOf(
   };
 }
 
-/** A snapshot is durable, and the log may be compacted up to it, or up to `compactableTo`. */
+/** Reports a durable snapshot. `compactableTo` defaults to the snapshot's index. */
 export function takeSnapshot(
   cluster: Cluster,
   name: string,
@@ -47,15 +47,15 @@ export function takeSnapshot(
   return turn(cluster, name, { kind: "snapshotTaken", header, compactableTo });
 }
 
-/** What the runtime does: the bytes of each snapshot that are there, and what is to be done next. */
+/** The bytes stored of each snapshot, and the pending work. */
 export interface Runtime {
   readonly stored: Map<string, number>;
   readonly work: (() => void)[];
-  /** Chunks that are read, for tests that count. */
+  /** Offsets of the chunks that were read. */
   readonly loads: number[];
-  /** False leaves installs to the test. */
+  /** If false, the test performs the installations. */
   installs: boolean;
-  /** True once content came that was not good, so many times. */
+  /** How many more complete snapshots to treat as corrupt. */
   damaged: number;
 }
 
@@ -92,21 +92,21 @@ function store(cluster: Cluster, runtime: Runtime, name: string, chunk: Effects[
   if (here === header.bytes) turn(cluster, name, { kind: "snapshotReceived", header });
 }
 
-/** Disk and machine of `name` begin at the snapshot, and its core is told. */
+/** Installs the snapshot on the node's disk and state machine, and notifies its core. */
 export function installed(cluster: Cluster, name: string, header: SnapshotHeader): Effects {
   const node = nodeOf(cluster, name);
   const { index, term } = header.boundary;
   const source = [...cluster.nodes.values()].find(
     ({ id, disk }) => id !== node.id && disk.entries[index - 1]?.term === term,
   );
-  if (source === undefined) throw new Error(`nobody has entry ${index} of term ${term}`);
+  if (source === undefined) throw new Error(`no node has entry ${index} of term ${term}`);
   const rest = node.disk.entries[index - 1]?.term === term ? node.disk.entries.slice(index) : [];
   node.disk.entries = [...source.disk.entries.slice(0, index), ...rest];
   node.applied = node.disk.entries.slice(0, index);
   return turn(cluster, name, { kind: "snapshotInstalled", header });
 }
 
-/** Lets time pass, messages arrive, and the runtime do its work. */
+/** Advances time while delivering messages and running the pending work. */
 export function run(cluster: Cluster, runtime: Runtime, ms: number): void {
   const end = cluster.nowMs + ms;
   do {
@@ -134,7 +134,7 @@ export function chunk(
   return { kind: "snapshotChunk", term: asTerm(term), session, header, offset, data };
 }
 
-/** Chunks among what was sent, with content or without. */
+/** Returns the offset and size of each snapshot chunk, including empty ones. */
 export function chunksIn(
   flights: readonly Pick<Flight, "message">[],
 ): (readonly [offset: number, bytes: number])[] {

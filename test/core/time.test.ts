@@ -1,4 +1,3 @@
-/** Failover, pauses of the process, ticks and deadlines: what a core makes of time passing. */
 import type { Role } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
@@ -33,7 +32,7 @@ function role(cluster: Cluster, name: string): Role {
 }
 
 describe("failover", () => {
-  it("a dead leader is replaced within two election timeouts, nearly always", () => {
+  it("a dead leader is almost always replaced within two election timeouts", () => {
     const gaps: number[] = [];
     for (let seed = 1; seed <= 60; seed += 1) {
       const cluster = createCluster({ nodes: five, core: { seed } });
@@ -49,7 +48,7 @@ describe("failover", () => {
     expect(gaps[59]).toBeLessThan(1500);
   });
 
-  it("a crash and a restart of all nodes ends with a leader of a higher term", () => {
+  it("restarting all nodes elects a leader in a higher term", () => {
     const cluster = led(five, "a");
     for (const name of five) crash(cluster, name);
     for (const name of five) restart(cluster, name);
@@ -66,18 +65,18 @@ describe("failover", () => {
   });
 });
 
-describe("a pause of the process", () => {
-  it("is no reason for a follower to campaign: it gives its leader a new timeout", () => {
+describe("a process pause", () => {
+  it("restarts a follower's election timer", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     receive(cluster, "a", "b", heartbeat(1));
     cluster.nowMs += 5000;
     expect(sentOf(turn(cluster, "a", { kind: "tick" }), "preVoteRequest")).toEqual([]);
     expect(nodeOf(cluster, "a").state.election.deadlineMs - cluster.nowMs).toBeGreaterThanOrEqual(150);
     timeOut(cluster, "a");
-    expect(role(cluster, "a"), "the next one is in earnest").toBe("preCandidate");
+    expect(role(cluster, "a"), "the next timeout starts an election").toBe("preCandidate");
   });
 
-  it("gives a leader one election timeout to hear its quorum, and no more", () => {
+  it("gives a leader one election timeout to reach its quorum", () => {
     const cluster = led(["a", "b", "c"], "a");
     cluster.drop = () => true;
     cluster.nowMs += 5000;
@@ -88,7 +87,7 @@ describe("a pause of the process", () => {
     expect(cluster.nowMs - start).toBeLessThanOrEqual(305);
   });
 
-  it("does not count as one when a follower only waits, be it for a whole timeout", () => {
+  it("is not assumed if the tick arrives on time", () => {
     for (let round = 0; round < 50; round += 1) {
       const cluster = createCluster({ nodes: ["a", "b", "c"] });
       receive(cluster, "a", "b", heartbeat(1));
@@ -98,7 +97,7 @@ describe("a pause of the process", () => {
     }
   });
 
-  it("is one only where it is longer than the shortest election timeout beyond the deadline", () => {
+  it("is assumed if the tick is late by more than the minimum election timeout", () => {
     const waitBeyondDeadline = (lateMs: number): string => {
       const cluster = createCluster({ nodes: ["a", "b", "c"] });
       receive(cluster, "a", "b", heartbeat(1));
@@ -110,7 +109,7 @@ describe("a pause of the process", () => {
     expect(waitBeyondDeadline(151)).toBe("follower");
   });
 
-  it("a clock that does not move, or goes back, does no harm", () => {
+  it("a clock that stops or goes backwards is harmless", () => {
     const cluster = led(["a", "b", "c"], "a");
     cluster.nowMs -= 500;
     turn(cluster, "a", { kind: "tick" });
@@ -121,7 +120,7 @@ describe("a pause of the process", () => {
 });
 
 describe("ticks", () => {
-  it("are harmless at any time, and the next deadline always lies ahead after one", () => {
+  it("are harmless at any time and always leave a future deadline", () => {
     const cluster = led(["a", "b", "c"], "a");
     for (const name of ["a", "b"]) {
       for (let round = 0; round < 50; round += 1) {
@@ -136,7 +135,7 @@ describe("ticks", () => {
     expect(role(cluster, "b")).toBe("follower");
   });
 
-  it("an idle cluster says 2 (n - 1) messages a heartbeat and writes nothing", () => {
+  it("an idle cluster sends 2(n - 1) messages per heartbeat and writes nothing", () => {
     const cluster = led(["a", "b", "c"], "a");
     let count = 0;
     cluster.drop = () => {

@@ -1,7 +1,6 @@
 /**
- * Leadership transfer, rule 33: to whom it may go, what waits meanwhile, and that nothing of it stays behind.
- *
- * The cases are those of etcd's raft_test (TransferLeadership*), in our own words, and what other projects learnt.
+ * Leadership transfer. The cases cover those of etcd's raft_test (TransferLeadership*) and bugs of other
+ * projects.
  */
 import { asTerm, memberId, type NodeId } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
@@ -28,7 +27,7 @@ import { queued } from "./views.ts";
 
 const names = ["a", "b", "c"];
 
-/** Led by a in term 1, everything committed and applied everywhere. */
+/** Returns a cluster with leader `a` in term 1 and all entries applied. */
 function ledByA(nodes: readonly string[] = names): Cluster {
   const cluster = createCluster({ nodes });
   campaign(cluster, "a");
@@ -46,7 +45,7 @@ function transfersOf(cluster: Cluster, name: string): readonly unknown[] {
 }
 
 describe("a transfer", () => {
-  it("to a voter that has everything takes no more than an election, and no time", () => {
+  it("to an up-to-date voter completes without waiting for a timer", () => {
     const cluster = ledByA();
     transfer(cluster, "a", "b");
     settle(cluster);
@@ -56,7 +55,7 @@ describe("a transfer", () => {
     expect(transfersOf(cluster, "a")).toEqual([{ kind: "handedOver", id: 1 }]);
   });
 
-  it("goes back in the same way", () => {
+  it("can be reversed", () => {
     const cluster = ledByA();
     transfer(cluster, "a", "b");
     settle(cluster);
@@ -66,7 +65,7 @@ describe("a transfer", () => {
     expect(nodeOf(cluster, "a").state.currentTerm).toBe(3);
   });
 
-  it("without a target goes to the voter with the highest match among those that were heard lately", () => {
+  it("without a target chooses the responsive voter with the highest match index", () => {
     const cluster = ledByA([..."abcde"]);
     cluster.drop = ({ from, to }) => [from, to].some((id) => id === idOf("b") || id === idOf("e"));
     propose(cluster, "a", "not at b and e");
@@ -76,7 +75,7 @@ describe("a transfer", () => {
     expect(leaders(cluster)).toEqual(["c"]);
   });
 
-  it("is not undone by heartbeats of the old leader, for it asks for no pre-vote (canonical/raft#203)", () => {
+  it("skips the pre-vote, so the old leader's heartbeats cannot cancel it (canonical/raft#203)", () => {
     const cluster = ledByA();
     transfer(cluster, "a", "b");
     const kinds: string[] = [];
@@ -86,7 +85,7 @@ describe("a transfer", () => {
     expect(kinds).not.toContain("preVoteRequest");
   });
 
-  it("brings a target up to date that lags, before it is told", () => {
+  it("lets a lagging target catch up before sending timeoutNow", () => {
     const cluster = ledByA();
     partition(cluster, ["a", "b"]);
     for (let at = 0; at < 5; at += 1) propose(cluster, "a", `entry ${at}`, at);
@@ -114,7 +113,7 @@ describe("a transfer", () => {
     expect(nodeOf(cluster, "a").applied.map(({ index }) => index)).toContain(2);
   });
 
-  it("tells the target again at the next heartbeat when that was lost", () => {
+  it("resends a lost timeoutNow with the next heartbeat", () => {
     const cluster = ledByA();
     cluster.drop = ({ message }) => message.kind === "timeoutNow";
     transfer(cluster, "a", "b");
@@ -125,7 +124,7 @@ describe("a transfer", () => {
     expect(leaders(cluster)).toEqual(["b"]);
   });
 
-  it("makes a target campaign that hears its leader, and voters vote that hear theirs", () => {
+  it("overrides leader stickiness on the target and the voters", () => {
     const cluster = ledByA();
     transfer(cluster, "a", "b");
     settle(cluster);
@@ -134,7 +133,7 @@ describe("a transfer", () => {
 });
 
 describe("proposals during a transfer", () => {
-  it("wait, and are refused with nothing done once the successor is asking for votes (hashicorp/raft#581)", () => {
+  it("wait, and are rejected without effect once the target campaigns (hashicorp/raft#581)", () => {
     const cluster = ledByA();
     cluster.slowDisks.add("b");
     transfer(cluster, "a", "b");
@@ -147,7 +146,7 @@ describe("proposals during a transfer", () => {
     expect(nodeOf(cluster, "a").disk.entries.map(({ kind }) => kind)).toEqual(["noop", "noop"]);
   });
 
-  it("go on in their order when it comes to nothing", () => {
+  it("are appended in order if the transfer fails", () => {
     const cluster = ledByA();
     partition(cluster, ["a", "c"]);
     transfer(cluster, "a", "b");
@@ -164,7 +163,7 @@ describe("proposals during a transfer", () => {
     expect(transfersOf(cluster, "a")).toEqual([{ kind: "aborted", id: 1, reason: "timedOut" }]);
   });
 
-  it("are as many as may be uncommitted, and more are refused", () => {
+  it("are subject to the limits on uncommitted entries", () => {
     const cluster = createCluster({
       nodes: names,
       core: { maxUncommittedEntries: 2, maxUncommittedBytes: 8 },
@@ -182,7 +181,7 @@ describe("proposals during a transfer", () => {
 });
 
 describe("a transfer ends", () => {
-  it("after one election timeout, and writes go on within two: the target is dead", () => {
+  it("after one election timeout if the target is dead, and writes resume", () => {
     const cluster = ledByA();
     crash(cluster, "b");
     transfer(cluster, "a", "b");
@@ -192,7 +191,7 @@ describe("a transfer ends", () => {
     expect(nodeOf(cluster, "a").state).toMatchObject({ role: "leader", currentTerm: 1, commitIndex: 2 });
   });
 
-  it("at once when the connection of the target is lost", () => {
+  it("immediately if the target disconnects", () => {
     const cluster = ledByA();
     crash(cluster, "b");
     transfer(cluster, "a", "b");
@@ -203,7 +202,7 @@ describe("a transfer ends", () => {
     expect(nodeOf(cluster, "a").state.commitIndex).toBe(2);
   });
 
-  it("with the office, when another node asks for votes in a higher term", () => {
+  it("if another node's vote request deposes the leader", () => {
     const cluster = ledByA();
     partition(cluster, ["a", "c"]);
     propose(cluster, "a", "b lacks it", 8);
@@ -216,7 +215,7 @@ describe("a transfer ends", () => {
     expect(nodeOf(cluster, "a").proposals.at(-1)).toEqual({ kind: "refused", id: 9, reason: "notLeader" });
   });
 
-  it("and nothing of it is left when the node leads again (hashicorp/raft#696)", () => {
+  it("and leaves no state behind for the node's next term as leader (hashicorp/raft#696)", () => {
     const cluster = ledByA();
     cluster.drop = ({ to, from }) => [to, from].includes(idOf("b"));
     transfer(cluster, "a", "b");
@@ -233,14 +232,14 @@ describe("a transfer ends", () => {
   });
 });
 
-describe("a request for a transfer", () => {
-  it("is refused by a node that does not lead", () => {
+describe("a transfer request", () => {
+  it("is rejected by a follower", () => {
     const cluster = ledByA();
     transfer(cluster, "b", "c");
     expect(transfersOf(cluster, "b")).toEqual([{ kind: "refused", id: 1, reason: "notLeader" }]);
   });
 
-  it("to the leader itself is fulfilled at once, and ends the one under way", () => {
+  it("to the leader itself succeeds immediately and aborts the current transfer", () => {
     const cluster = ledByA();
     partition(cluster, ["a", "c"]);
     transfer(cluster, "a", "b", 1);
@@ -254,7 +253,7 @@ describe("a request for a transfer", () => {
     expect(nodeOf(cluster, "a").state).toMatchObject({ role: "leader", commitIndex: 2 });
   });
 
-  it("to a node that is no voter is refused, another directory of a voter included, and the one under way goes on", () => {
+  it("to a non-voter or another incarnation is rejected without affecting the current transfer", () => {
     const cluster = ledByA();
     partition(cluster, ["a", "c"]);
     transfer(cluster, "a", "b", 1);
@@ -268,14 +267,14 @@ describe("a request for a transfer", () => {
     expect(nodeOf(cluster, "a").state.leading?.transfer?.target).toBe(idOf("b"));
   });
 
-  it("is refused where nobody else has a vote", () => {
+  it("is rejected if there is no other voter", () => {
     const cluster = createCluster({ nodes: ["a"] });
     advance(cluster, 10);
     transfer(cluster, "a");
     expect(transfersOf(cluster, "a")).toEqual([{ kind: "refused", id: 1, reason: "nobodyElse" }]);
   });
 
-  it("to the same target joins the one under way, without more time for it", () => {
+  it("to the same target joins the current transfer without extending its deadline", () => {
     const cluster = ledByA();
     partition(cluster, ["a", "c"]);
     transfer(cluster, "a", "b", 1);
@@ -287,14 +286,14 @@ describe("a request for a transfer", () => {
     expect(transfersOf(cluster, "a")).toEqual([aborted(1), aborted(2), aborted(3)]);
   });
 
-  it("is joined by 64 at most", () => {
+  it("is rejected if 64 requests are already waiting", () => {
     const cluster = ledByA();
     partition(cluster, ["a", "c"]);
     for (let id = 1; id <= 65; id += 1) transfer(cluster, "a", "b", id);
     expect(transfersOf(cluster, "a")).toEqual([{ kind: "refused", id: 65, reason: "overloaded" }]);
   });
 
-  it("to another target takes the place of the one under way", () => {
+  it("to another target replaces the current transfer", () => {
     const cluster = ledByA();
     partition(cluster, ["a", "c"]);
     transfer(cluster, "a", "b", 1);
@@ -310,7 +309,7 @@ describe("a request for a transfer", () => {
   });
 });
 
-describe("a read that is asked right after a transfer", () => {
+describe("a read right after a transfer", () => {
   it("waits for the no-op of the new leader, and sees what the old one acknowledged (tikv#9351, raft-rs#169)", () => {
     const cluster = ledByA();
     propose(cluster, "a", "x", 7);
@@ -325,7 +324,7 @@ describe("a read that is asked right after a transfer", () => {
     expect(b.reads).toMatchObject([{ kind: "confirmed", id: 5, index: acknowledged + 1 }]);
   });
 
-  it("of the old leader, which does not know yet that it was succeeded, is not confirmed (tikv#1593)", () => {
+  it("is not confirmed by an old leader that missed the new term (tikv#1593)", () => {
     const cluster = ledByA();
     transfer(cluster, "a", "b");
     const b = nodeOf(cluster, "b");
@@ -341,18 +340,18 @@ describe("a read that is asked right after a transfer", () => {
   });
 });
 
-describe("who is told to campaign", () => {
+describe("the receiver of timeoutNow", () => {
   const now = (lastIndex: number, lastTerm: number, term = 1): never =>
     ({ kind: "timeoutNow", term: asTerm(term), lastIndex, lastTerm }) as never;
 
-  it("does not while its log lacks the leader's last entry", () => {
+  it("does not campaign without the leader's last entry", () => {
     const cluster = ledByA();
     receive(cluster, "b", "a", now(2, 1));
     receive(cluster, "b", "a", now(1, 7));
     expect(nodeOf(cluster, "b").state).toMatchObject({ role: "follower", currentTerm: 1 });
   });
 
-  it("asks for no vote before its log is flushed (openraft#1805)", () => {
+  it("requests no votes before its log is durable (openraft#1805)", () => {
     const cluster = ledByA();
     cluster.slowDisks.add("b");
     propose(cluster, "a", "x", 7);
@@ -361,7 +360,7 @@ describe("who is told to campaign", () => {
     expect([b.state.log.lastIndex, b.disk.entries.length]).toEqual([2, 1]);
     transfer(cluster, "a", "b");
     settle(cluster);
-    expect(b.state.role, "the leader tells nobody who has not acknowledged all").toBe("follower");
+    expect(b.state.role, "the leader waits until the target has acknowledged all entries").toBe("follower");
     receive(cluster, "b", "a", now(2, 1));
     expect(b.state.role).toBe("candidate");
     expect(queued(cluster, "voteRequest")).toEqual([]);
@@ -371,14 +370,14 @@ describe("who is told to campaign", () => {
     expect(queued(cluster, "voteRequest")).toMatchObject([{ lastIndex: 2 }, { lastIndex: 2 }]);
   });
 
-  it("does not for an older term, nor for another node than its leader", () => {
+  it("ignores it if the term is old or the sender is not its leader", () => {
     const cluster = ledByA();
     receive(cluster, "b", "a", now(1, 1, 0));
     receive(cluster, "b", "c", now(1, 1));
     expect(nodeOf(cluster, "b").state).toMatchObject({ role: "follower", currentTerm: 1 });
   });
 
-  it("does not while it is mute, and does nothing twice", () => {
+  it("ignores it while recovering, and ignores a duplicate", () => {
     const cluster = createCluster({
       nodes: names,
       disks: { b: { floor: { lastIndex: 9, lastTerm: 9 } as never } },

@@ -1,4 +1,4 @@
-/** What tests look at: logs as rows of terms, messages under way by kind, who leads. Nothing here changes a cluster. */
+/** Helpers for inspecting the logs, messages and leader of a test cluster. */
 import type { Effects, Entry, Index, Message } from "@quorate/raft";
 import { type Cluster, type Flight, type Node, nameOf, nodeOf } from "./cluster.ts";
 
@@ -21,7 +21,7 @@ export function isKind<K extends Message["kind"]>(
   return (message): message is Extract<Message, { kind: K }> => message.kind === kind;
 }
 
-/** The messages of one kind among what a turn sent. */
+/** Returns the messages of one kind that a turn sent. */
 export function sentOf<K extends Message["kind"]>(
   effects: Effects,
   kind: K,
@@ -29,7 +29,7 @@ export function sentOf<K extends Message["kind"]>(
   return effects.send.map(({ message }) => message).filter(isKind(kind));
 }
 
-/** The messages of one kind that are under way, optionally to one node only. */
+/** Returns the queued messages of one kind, optionally for one receiver. */
 export function queued<K extends Message["kind"]>(
   cluster: Cluster,
   kind: K,
@@ -41,7 +41,7 @@ export function queued<K extends Message["kind"]>(
     .filter(isKind(kind));
 }
 
-/** Takes the messages that `which` names out of the queue, for later. */
+/** Removes the matching messages from the queue and returns them. */
 export function hold(cluster: Cluster, which: (flight: Flight) => boolean): Flight[] {
   const held = cluster.queue.filter(which);
   cluster.queue = cluster.queue.filter((flight) => !which(flight));

@@ -1,21 +1,20 @@
 /**
- * The code in the documentation. A block's first line says what a test does with it:
+ * Extracts code blocks from the documentation. The opening fence determines how a block is tested:
  *
- *   ```ts        is compiled        ```ts run    is compiled and run
- *   ```sh run    is run             ```sh        is read by people alone
+ *   ```ts        compiled        ```ts run    compiled and run
+ *   ```sh run    run             ```sh        not tested
  *
- * A program that goes on until it is asked to end is `ts run SIGTERM`: it is asked when it has printed something.
+ * A `ts run SIGTERM` block does not exit by itself. It receives SIGTERM after its first output.
  */
 import { readFileSync } from "node:fs";
 import { join, relative } from "node:path";
 import { filesBelow, root } from "../tidy/houseFiles.ts";
 
 export interface CodeBlock {
-  /** `README.md:12`: where the block begins. */
+  /** The start of the block, such as `README.md:12`. */
   readonly place: string;
   readonly language: string;
   readonly run: boolean;
-  /** By what it ends: by itself, or by this signal. */
   readonly endsBy: "itself" | "SIGTERM";
   readonly text: string;
 }
@@ -40,11 +39,11 @@ export function codeBlocksOf(path: string, markdown: string): CodeBlock[] {
       open = undefined;
     }
   }
-  if (open !== undefined) throw new Error(`${path}:${open.line}: a block of code that never ends`);
+  if (open !== undefined) throw new Error(`${path}:${open.line}: unterminated code block`);
   return blocks;
 }
 
-/** Of the README, the guides, the reference, and the pages of the packages. */
+/** Returns the blocks in the README, the guides, the reference and the package READMEs. */
 export function allCodeBlocks(): CodeBlock[] {
   const paths = ["docs", "packages"]
     .flatMap((folder) => filesBelow(join(root, folder)))
@@ -54,7 +53,7 @@ export function allCodeBlocks(): CodeBlock[] {
   );
 }
 
-/** Links to files of this repository, with the file that each stands in. */
+/** Returns each link to a repository file, with the file that contains the link. */
 export function localLinks(): { place: string; target: string }[] {
   const markdown = filesBelow(root).filter((file) => file.path.endsWith(".md"));
   return markdown.flatMap(({ path, text }) =>

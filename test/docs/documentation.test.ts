@@ -1,4 +1,3 @@
-/** What the documentation says can be checked: its links lead somewhere, its numbers are those of the code. */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { clientOptions, type OptionsByCall } from "@quorate/client/internal";
@@ -10,14 +9,14 @@ import { codeBlocksOf, localLinks } from "./codeBlocks.ts";
 
 interface OptionTold {
   readonly option: string;
-  /** Empty: of all but a few. */
+  /** The calls that accept the option. Empty if almost all calls do. */
   readonly of: readonly string[];
 }
 
 const quoted = (text: string): string[] =>
   [...text.matchAll(/`([\w.]+)`/g)].map(([, name]) => name as string);
 
-/** A table stands behind a line that says which calls take it, or names them in its second column. */
+/** Parses the option tables. The calls are named in the line before a table, or in its second column. */
 function optionsTold(page: string): OptionTold[] {
   const rows: OptionTold[] = [];
   let takers: readonly string[] = [];
@@ -37,13 +36,13 @@ function isOf({ of }: OptionTold, call: string): boolean {
 }
 
 describe("the documentation", () => {
-  it("links to what is there", () => {
+  it("has no broken links", () => {
     const links = localLinks();
     expect(links.length).toBeGreaterThan(20);
     expect(links.filter(({ target }) => !existsSync(join(root, target)))).toEqual([]);
   });
 
-  it("gives the limits of the protocol as they are", () => {
+  it("lists the actual protocol limits", () => {
     const text = readFileSync(join(root, "docs/reference/limits.md"), "utf8");
     const rows = [...text.matchAll(/^\|[^|]+\| (\d+) \| `(\w+)` \|$/gm)];
     expect(rows.length).toBeGreaterThan(5);
@@ -53,7 +52,7 @@ describe("the documentation", () => {
   });
 });
 
-describe("the page of options", () => {
+describe("the options reference", () => {
   const calls: OptionsByCall = { ...clientOptions, ...nodeOptions };
   const page = readFileSync(join(root, "docs/reference/options.md"), "utf8");
   const told = optionsTold(page);
@@ -67,7 +66,7 @@ describe("the page of options", () => {
     expect(missing).toEqual([]);
   });
 
-  it("has no option that its call does not take", () => {
+  it("lists only options that exist", () => {
     expect(told.length).toBeGreaterThan(60);
     const strange = told.flatMap(({ option, of }) =>
       of.filter((call) => calls[call]?.[option] === undefined).map((call) => `${call}: ${option}`),
@@ -77,7 +76,7 @@ describe("the page of options", () => {
 });
 
 describe("codeBlocksOf", () => {
-  it("finds blocks, their language, whether they run, and where they stand", () => {
+  it("returns the language, run mode and location of each block", () => {
     const blocks = codeBlocksOf(
       "a.md",
       "text\n```ts run\na();\n```\n```sh\nb\n```\n```ts run SIGTERM\nc();\n```\n",
@@ -89,7 +88,7 @@ describe("codeBlocksOf", () => {
     ]);
   });
 
-  it("refuses a block that never ends", () => {
+  it("rejects an unterminated block", () => {
     expect(() => codeBlocksOf("a.md", "```ts\na();\n")).toThrow(/a.md:1/);
   });
 });

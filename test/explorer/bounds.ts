@@ -1,8 +1,6 @@
 /**
- * How far the explorer goes: each bound is a question of its own.
- *
- * Those of every run take seconds and are explored to their end. `QUORATE_DEEP=1` adds those for a night, which may
- * end at their number of states instead.
+ * Bounds for the Raft explorer. The quick ones are explored exhaustively within seconds. `QUORATE_DEEP=1`
+ * adds the nightly ones, which may stop at `maxStates`.
  */
 import type { Bound } from "./explore.ts";
 
@@ -36,7 +34,7 @@ export const quickBounds: readonly Named[] = [
   { ...nothing, name: "one election, two proposals", timeouts: 1, proposals: 2, marks: oneLeader },
   {
     ...nothing,
-    name: "one election, a proposal, a message doubled and one overtaken",
+    name: "one election, a proposal, a message duplicated and one overtaken",
     timeouts: 1,
     proposals: 1,
     duplicates: 1,
@@ -51,7 +49,7 @@ export const deepBounds: readonly Named[] = [
   { ...nothing, name: "two elections and a proposal", timeouts: 2, proposals: 1, marks: twoLeaders },
   {
     ...nothing,
-    name: "two elections, two proposals, a crash, a doubled message, a slow write",
+    name: "two elections, two proposals, a crash, a duplicated message, a slow write",
     timeouts: 2,
     proposals: 2,
     crashes: 1,

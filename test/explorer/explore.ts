@@ -1,9 +1,9 @@
 /**
- * Visits every state that a small cluster of real cores can reach within a bound: any message delivered at any time
- * or never, timeouts, writes that are held up, crashes that lose what was not written, messages doubled and overtaken.
+ * A bounded model checker for a small cluster of real Raft cores. It covers timeouts, slow writes, crashes
+ * that lose unsynced data, and delayed, lost, duplicated and reordered messages.
  *
- * Nodes' states and messages are interned: a global state is a few numbers, and the core runs once for each pair of
- * node state and event. The first timeout is always the first node's: without it all nodes are alike.
+ * Node states and messages are interned, so a global state is a few numbers and the core runs once per node
+ * state and event. By symmetry, the first timeout always happens on the first node.
  */
 import type { Event } from "@quorate/raft";
 import { checkOutcome } from "./globalChecks.ts";
@@ -31,19 +31,19 @@ export interface Bound {
   readonly proposals: number;
   readonly crashes: number;
   readonly duplicates: number;
-  /** Messages delivered before an older one of their link, which is not lost. */
+  /** Messages that overtake an older message on the same link. */
   readonly overtakes: number;
-  /** Writes that take a while; all others are durable in the turn that starts them. */
+  /** Writes that complete in a later step. All others are durable immediately. */
   readonly slowWrites: number;
   readonly heartbeats: number;
-  /** The exploration stops, and says so, when it has seen that many. */
+  /** The exploration stops after this many states and is reported as incomplete. */
   readonly maxStates: number;
 }
 
 export interface Exploration {
   readonly states: number;
   readonly transitions: number;
-  /** Different states of a node, and of a message. */
+  /** The numbers of distinct node states and messages. */
   readonly localStates: number;
   readonly messages: number;
   readonly isComplete: boolean;
@@ -55,7 +55,7 @@ type Budget = Omit<Bound, "maxStates">;
 
 interface GlobalState {
   readonly nodes: readonly number[];
-  /** By link and, within one, oldest first; no message twice. */
+  /** Distinct messages in flight, sorted by link and then oldest first. */
   readonly flights: readonly number[];
   readonly budget: Budget;
 }
@@ -65,7 +65,7 @@ interface Choice {
   readonly at: number;
   readonly step: Step;
   readonly budget: Budget;
-  /** The message delivered, by its position: older ones of its link are lost, or only late. */
+  /** The position of the delivered message. Older messages on its link are lost unless `keepsOlder` is set. */
   readonly taken?: { readonly position: number; readonly keepsOlder: boolean } | undefined;
 }
 
@@ -103,7 +103,7 @@ export function explore(core: Core, bound: Bound): Exploration {
   return { ...counts, isComplete, marks, violation };
 }
 
-/** Numbers as characters: a set of short strings is the smallest that there is. */
+/** Encodes numbers as characters to keep the visited set small. */
 function keyOfGlobal({ nodes, flights, budget }: GlobalState): string {
   const { timeouts, proposals, crashes, duplicates, overtakes, slowWrites, heartbeats } = budget;
   return String.fromCharCode(
@@ -114,7 +114,7 @@ function keyOfGlobal({ nodes, flights, budget }: GlobalState): string {
   );
 }
 
-/** Everything that may happen next and that changes something. */
+/** Returns all enabled transitions that have an effect. */
 function choicesOf(explorer: Explorer, state: GlobalState): Choice[] {
   const choices: Choice[] = [];
   for (const at of state.nodes.keys()) addOwnChoices(explorer, state, at, choices);
@@ -134,7 +134,7 @@ function choicesOf(explorer: Explorer, state: GlobalState): Choice[] {
       position === 0 || linkOf(explorer, state.flights[position - 1]!) !== linkOf(explorer, id);
     if (budget.duplicates > 0) {
       const less = { ...budget, duplicates: budget.duplicates - 1 };
-      addEvent(explorer, state, { ...receive, label: `${label}, doubled`, budget: less }, choices);
+      addEvent(explorer, state, { ...receive, label: `${label}, duplicated`, budget: less }, choices);
     }
     if (budget.overtakes > 0 && !isOldest) {
       const less = { ...budget, overtakes: budget.overtakes - 1 };
@@ -148,12 +148,12 @@ function choicesOf(explorer: Explorer, state: GlobalState): Choice[] {
 interface Happening {
   readonly at: number;
   readonly key: number;
-  /** Undefined: the process dies and starts again. */
+  /** Undefined means a crash and restart. */
   readonly event: Event | undefined;
   readonly nowMs?: number;
 }
 
-/** Adds what `happening` leads to, and the same with a slow disk, unless nothing comes of it. */
+/** Adds the transition for an event, and its variant with a slow write, unless the event has no effect. */
 function addEvent(
   explorer: Explorer,
   { nodes }: GlobalState,
@@ -197,7 +197,7 @@ function addOwnChoices(explorer: Explorer, state: GlobalState, at: number, choic
   };
   const isLeader = core.role === "leader";
   const { timeouts, heartbeats, proposals, crashes } = budget;
-  // Before the first timeout all nodes are alike.
+  // Before the first timeout, the nodes are symmetric.
   const mayTimeOut = at === 0 || nodes.some((id) => explorer.locals[id]!.core.currentTerm > 0);
   if (!isLeader && timeouts > 0 && mayTimeOut) {
     add("times out", tickKey, { kind: "tick" }, { timeouts: timeouts - 1 }, startMs + electionMs);
@@ -215,7 +215,7 @@ function addOwnChoices(explorer: Explorer, state: GlobalState, at: number, choic
   if (crashes > 0) add("crashes and restarts", crashKey, undefined, { crashes: crashes - 1 });
 }
 
-/** The state after `choice`, or the sentence that it broke. */
+/** Returns the state after `choice`, or the message of a violated invariant. */
 function follow(explorer: Explorer, state: GlobalState, choice: Choice): GlobalState | string {
   const { at, step, taken } = choice;
   if (step.kind === "broken") return step.sentence;
@@ -236,7 +236,7 @@ function follow(explorer: Explorer, state: GlobalState, choice: Choice): GlobalS
   return { nodes, flights, budget: choice.budget };
 }
 
-/** What was delivered is gone, and so is what it overtook, unless that is only late. */
+/** Removes the delivered message and, unless `keepsOlder` is set, the messages that it overtook. */
 function remaining(explorer: Explorer, flights: readonly number[], taken: Choice["taken"]): number[] {
   if (taken === undefined) return flights.slice();
   const { position, keepsOlder } = taken;

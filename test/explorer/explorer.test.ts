@@ -1,6 +1,3 @@
-/**
- * Every state that three real cores can reach within each bound is safe, and the explorer finds bugs that are put in.
- */
 import * as core from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { mutants } from "../mutants/catalogue.ts";
@@ -11,7 +8,7 @@ import type { Core } from "./localState.ts";
 
 function say(name: string, { states, transitions, isComplete, localStates }: Exploration): void {
   const end = isComplete ? "all" : "the first";
-  const found = `${end} ${states} states of the cluster, by ${transitions} steps, of ${localStates} states of a node`;
+  const found = `${end} ${states} cluster states, ${transitions} transitions, ${localStates} node states`;
   process.stdout.write(`${name}: ${found}\n`);
 }
 
@@ -47,12 +44,12 @@ const planted: readonly { name: string; within: string; finds: RegExp }[] = [
   },
   {
     name: "append-always-truncates",
-    within: "one election, a proposal, a message doubled and one overtaken",
+    within: "one election, a proposal, a message duplicated and one overtaken",
     finds: /^S[689]/,
   },
 ];
 
-describe("the explorer finds a bug that was put in", () => {
+describe("the explorer finds an injected bug", () => {
   it.each(planted)("$name", { timeout: 120_000 }, async ({ name, within, finds }) => {
     const mutant = mutants.find((one) => one.id === name)!;
     const loaded = await loadMutated(mutant);

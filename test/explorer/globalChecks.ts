@@ -1,7 +1,6 @@
 /**
- * What only all nodes together show: one leader a term, matching logs, commits by quorum, agreement, completeness.
- *
- * Checked where it is established, against all that every node ever did.
+ * Cluster-wide invariants: election safety, log matching, the commit rule, agreement and leader completeness.
+ * Each is checked at the transition that could violate it, against the full history of every node.
  */
 import { entryText, type LocalState } from "./localState.ts";
 import { logTexts, must, type Outcome } from "./transition.ts";
@@ -23,7 +22,7 @@ export function checkOutcome(
     for (const other of others) {
       for (const [index, entry] of other.memory.committed.entries()) {
         const mine = memory.committed[index];
-        must(mine === undefined || mine.text === entry.text, `S9: all commit the same at ${index + 1}`);
+        must(mine === undefined || mine.text === entry.text, `S9: all nodes commit the same entry at index ${index + 1}`);
       }
     }
   }
@@ -39,7 +38,7 @@ function checkCompleteness(nodes: readonly LocalState[], log: readonly string[],
   }
 }
 
-/** S8: an entry of the leader's own term, durable on a quorum. */
+/** S8: a leader commits only an entry of its own term that is durable on a quorum. */
 function checkCommitRule(others: readonly LocalState[], leader: LocalState): void {
   const { commitIndex, currentTerm } = leader.core;
   const text = logTexts(leader)[commitIndex - 1]!;
@@ -51,7 +50,7 @@ function checkCommitRule(others: readonly LocalState[], leader: LocalState): voi
   must(durable.length * 2 > others.length + 1, `S8: ${commitIndex} is durable on a quorum`);
 }
 
-/** S7: where two logs hold the same term at an index, they are equal up to it. */
+/** S7: if two logs have the same term at an index, they are equal up to that index. */
 function checkMatching(others: readonly LocalState[], node: LocalState): void {
   const mine = logTexts(node);
   for (const other of others) {

@@ -1,6 +1,6 @@
 /**
- * States of a node and messages as numbers, and what an event does to them: each pair of node state and event is
- * given to the core once, however many states of the cluster share it.
+ * Interns node states and messages, and memoizes transitions. The core runs once per node state and event,
+ * however many cluster states share them.
  */
 import type { Envelope, MemberId, Message } from "@quorate/raft";
 import { type Core, keyOf, type LocalState, startMs } from "./localState.ts";
@@ -27,7 +27,7 @@ export interface Explorer {
   readonly marks: Set<string>;
 }
 
-/** The outcomes of an event and of the writes that followed, interned. A violation is told to whoever gets there. */
+/** The memoized outcome of an event and the writes that follow it, or the violation that it causes. */
 export type Step =
   | {
       readonly kind: "done";
@@ -39,7 +39,7 @@ export type Step =
 
 export const names = ["a", "b", "c"] as const;
 
-/** Events of one node state, as numbers. */
+/** Numeric keys for events. */
 export const tickKey = 0;
 export const writtenKey = 1;
 export const crashKey = 2;
@@ -135,7 +135,7 @@ export function linkOf({ flights }: Explorer, id: number): number {
   return flights[id]!.link;
 }
 
-/** True for an answer that its receiver can never again take in: its durable term has passed it. */
+/** Returns true for a stale response that its receiver will always ignore. */
 export function isUseless(explorer: Explorer, nodes: readonly number[], id: number): boolean {
   const { at, message } = explorer.flights[id]!;
   const local = nodes[at]!;

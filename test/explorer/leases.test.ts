@@ -1,6 +1,6 @@
 /**
- * Why two holders never both pass `check()`, by looking at everything that two clients, a leader and the one before it
- * can do within each bound; and that the exploration finds it where a rule is left out.
+ * Model-checks mutual exclusion with two clients, a leader and a deposed leader. Also checks that the
+ * explorer finds a violation if any safety rule is removed.
  */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,14 +18,14 @@ function holds(bound: LeaseBound): LeaseExploration {
   const { states, transitions, stores, isComplete } = result;
   const end = isComplete ? "all" : "the first";
   process.stdout.write(
-    `${bound.name}: ${end} ${states} worlds, by ${transitions} steps, of ${stores} stores\n`,
+    `${bound.name}: ${end} ${states} states, ${transitions} transitions, ${stores} store states\n`,
   );
   expect(result.violation).toBeUndefined();
   for (const mark of bound.marks) expect(result.marks, mark).toContain(mark);
   return result;
 }
 
-describe("no two clients believe at once, and nobody is ended before its deadline", () => {
+describe("two clients never hold a lease at once, and no session expires before its deadline", () => {
   it.each(quickLeaseBounds)("within $name", { timeout: 120_000 }, (bound) => {
     expect(holds(bound).isComplete).toBe(true);
   });
@@ -36,7 +36,7 @@ describe("no two clients believe at once, and nobody is ended before its deadlin
     });
   }
 
-  it("by rules of the leader's clock that are still those of its source", () => {
+  it("with model rules that still match the session expirer's source", () => {
     const sources = ["sessionClock.ts", "office.ts"].map((name) =>
       join(root, "packages/kv/src/server", name),
     );
@@ -52,16 +52,16 @@ const leftOut: readonly { rule: BrokenRule; within: number; finds: RegExp }[] = 
   { rule: "confirmed while it expires", within: 0, finds: early },
   { rule: "renewed outside the log", within: 0, finds: early },
   { rule: "answered when appended", within: 0, finds: early },
-  { rule: "awaited, ended and forgotten", within: 0, finds: early },
-  { rule: "no quorum asked", within: 0, finds: /^a session that has ended is not renewed/ },
+  { rule: "expired despite a pending keep-alive", within: 0, finds: early },
+  { rule: "no quorum check", within: 0, finds: /^a session that has ended is not renewed/ },
   { rule: "counted from the election", within: 0, finds: early },
-  { rule: "believed before it is claimed", within: 3, finds: both },
-  { rule: "believed after its release", within: 3, finds: both },
+  { rule: "used before it is claimed", within: 3, finds: both },
+  { rule: "used after its release", within: 3, finds: both },
 ];
 
 const planted: readonly (Patch & { name: string; within: number; finds: RegExp })[] = [
   {
-    name: "marks add up, and no renewal clears them",
+    name: "a renewal does not reset the recorded idle time",
     file: "packages/kv/src/machine/sessions.ts",
     find: "    session.silentMs = 0;\n",
     replace: "",
@@ -69,7 +69,7 @@ const planted: readonly (Patch & { name: string; within: number; finds: RegExp }
     finds: early,
   },
   {
-    name: "a new leader counts from before its office",
+    name: "a new leader counts idle time from before its term",
     file: "packages/kv/src/server/office.ts",
     find: "return Math.max(this.sinceMs ?? Number.POSITIVE_INFINITY, this.heardMs.get(session) ?? 0);",
     replace: "return Math.max(0, this.heardMs.get(session) ?? 0);",
@@ -77,7 +77,7 @@ const planted: readonly (Patch & { name: string; within: number; finds: RegExp }
     finds: early,
   },
   {
-    name: "a holder believes for a whole time to live, without drift and margin",
+    name: "a holder uses the full TTL, without drift and margin",
     file: "packages/client/src/leaseDeadline.ts",
     find: "ttlMs * (1 - clockDrift) - marginOfTtlMs",
     replace: "ttlMs",
@@ -85,7 +85,7 @@ const planted: readonly (Patch & { name: string; within: number; finds: RegExp }
     finds: early,
   },
   {
-    name: "a deadline counts from when the answer came",
+    name: "a deadline counts from the arrival of the response",
     file: "packages/client/src/heldLease.ts",
     find: "const deadlineMs = sentMs + this.facts.allowanceMs;",
     replace: "const deadlineMs = nowMs + this.facts.allowanceMs;",
@@ -93,7 +93,7 @@ const planted: readonly (Patch & { name: string; within: number; finds: RegExp }
     finds: both,
   },
   {
-    name: "an early mark records more idle time than the leader observed",
+    name: "an early checkpoint records more idle time than the leader observed",
     file: "packages/kv/src/server/office.ts",
     find: "Math.floor(nowMs - this.silentSinceMs(session))",
     replace: "Math.max(400, nowMs - this.silentSinceMs(session))",
@@ -109,7 +109,7 @@ const planted: readonly (Patch & { name: string; within: number; finds: RegExp }
     finds: both,
   },
   {
-    name: "an ending is finished at once",
+    name: "a revocation completes immediately",
     file: "packages/kv/src/server/leaseClock.ts",
     find: "dueMs: this.#ports.heardMs(grant.session) + ttlMs",
     replace: "dueMs: nowMs + 0 * ttlMs",
@@ -132,7 +132,7 @@ function findsIt(subject: Subject, within: number, finds: RegExp, rule?: BrokenR
   expect(violation?.trace.length).toBeGreaterThan(0);
 }
 
-describe("the exploration finds a rule that is left out", () => {
+describe("the explorer detects a missing rule", () => {
   it.each(leftOut)("$rule", { timeout: 120_000 }, ({ rule, within, finds }) => {
     findsIt(product, within, finds, rule);
   });

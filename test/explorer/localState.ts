@@ -1,10 +1,10 @@
 /**
- * One node of the explored cluster as a value: the core's state, its disk, its write under way, and what must never
- * be forgotten of it (votes, terms led, entries committed).
+ * One node as an immutable value: its core, its disk, its write in flight, and its history of votes, leader
+ * terms and commits.
  *
- * A value is never changed: a transition works on a copy. Equal values get equal keys, so time and chance are
- * brought to one form: every node stands at the same moment, a timer's length is fixed, a leader was always heard an
- * election timeout ago (the hardest case for safety).
+ * Time and randomness are normalized, so that equivalent states have equal keys. All nodes are at the same
+ * instant, timeouts are fixed, and the last leader contact was one election timeout ago, which is the worst
+ * case for safety.
  */
 import type * as raft from "@quorate/raft";
 import type { CoreOptions, Entry, Floor, MemberId, Persist, RaftState, Term } from "@quorate/raft";
@@ -21,11 +21,11 @@ export interface StoredState {
 export interface CommittedEntry {
   /** Term, kind and content. */
   readonly text: string;
-  /** The lowest term in which this node called it committed. */
+  /** The lowest term in which this node saw the entry as committed. */
   readonly commitTerm: number;
 }
 
-/** What a node did in all its lives. */
+/** A node's history across restarts. */
 export interface Memory {
   readonly votes: Readonly<Record<number, MemberId>>;
   readonly ledTerms: readonly number[];
@@ -62,9 +62,9 @@ export const coreOptions: Omit<CoreOptions, "self"> = {
   seed: 1,
 };
 
-/** Their objects are replaced, never written to: a copy may share them. */
+/** Fields with immutable values, which copies can share. */
 const sharedKeys = new Set(["options", "configurations", "durable", "hardState", "floor", "toldRole"]);
-/** Lists of objects that are never written to. */
+/** Arrays of immutable objects. */
 const listKeys = new Set(["tail", "runs", "inflight", "sendAfterPersist", "readsWaiting"]);
 
 export function copyCore(core: RaftState): RaftState {
@@ -86,7 +86,7 @@ function copyField(key: string, value: unknown): unknown {
   return value instanceof Uint8Array ? value : copyObject(value as Record<string, unknown>);
 }
 
-/** Brings time and chance to the form in which equal states are equal. */
+/** Normalizes time and randomness. */
 export function normalise(core: RaftState): void {
   const shiftMs = core.nowMs - startMs;
   core.nowMs = startMs;
@@ -121,7 +121,7 @@ function keyOfValue(name: string, value: unknown): unknown {
   return value;
 }
 
-/** A text that two states share exactly when nothing can tell them apart. */
+/** Returns a key that two states share exactly if they are equivalent. */
 export function keyOf({ core, stored, writing, memory }: LocalState): string {
   const { tail, head, ...log } = core.log;
   const cached = (tail.slice(head) as Entry[]).map(entryText);

@@ -1,9 +1,4 @@
-/**
- * What one event does to one node: the real core is stepped on a copy, its effects are carried out as far as they
- * are the node's own, and what a node alone can break is checked.
- *
- * What takes more than one node to see (one leader a term, agreement) is in `globalChecks.ts`.
- */
+/** Applies one event to a copy of one node, performs the local effects, and checks the single-node invariants. */
 import {
   type Effects,
   type Entry,
@@ -30,7 +25,7 @@ import {
 
 export class Violation extends Error {}
 
-/** Throws unless `holds`: asked at every transition, so the sentence is all that it costs. */
+/** A minimal assertion, because it runs on every transition. */
 export function must(holds: boolean, sentence: string): asserts holds {
   if (!holds) throw new Violation(sentence);
 }
@@ -38,7 +33,7 @@ export function must(holds: boolean, sentence: string): asserts holds {
 export interface Outcome {
   readonly next: LocalState;
   readonly sent: readonly Envelope[];
-  /** The commit index rose, as a leader's or as told by one. */
+  /** The node's role if its commit index advanced. */
   readonly committedAs: "leader" | "follower" | undefined;
   readonly becameLeader: boolean;
 }
@@ -80,7 +75,7 @@ export function restoreCore(
   );
 }
 
-/** Steps a copy of `before` and does what its effects ask of its own disk and state machine. */
+/** Steps a copy of `before` and performs its disk and state machine effects. */
 export function transition(core: Core, before: LocalState, event: Event, nowMs: number): Outcome {
   const turn: Turn = { core, node: { ...before, core: copyCore(before.core) }, sent: [] };
   if (event.kind === "persisted") finishWrite(turn.node);
@@ -88,7 +83,7 @@ export function transition(core: Core, before: LocalState, event: Event, nowMs: 
   return finish(turn, before, event);
 }
 
-/** The process died with all that was not written, and starts again. */
+/** Crashes and restarts the node, which loses everything that is not durable. */
 export function restarted(core: Core, before: LocalState, voters: readonly MemberId[]): Outcome {
   const { stored } = before;
   const state = restoreCore(core, before.core.options.self, voters, stored);
@@ -121,7 +116,7 @@ function carryOut(turn: Turn, effects: Effects, nowMs: number): void {
 
 function finishWrite(node: Mutable<LocalState>): void {
   const { writing } = node;
-  if (writing === undefined) throw new Error("no write is under way");
+  if (writing === undefined) throw new Error("no write is in flight");
   node.stored = written(node.stored, writing);
   node.writing = undefined;
   const { term, vote } = node.stored;
@@ -146,7 +141,7 @@ function withVote(memory: Memory, term: number, vote: MemberId): Memory {
   return known === undefined ? { ...memory, votes: { ...memory.votes, [term]: vote } } : memory;
 }
 
-/** S3: what a message promises is on the sender's disk before it leaves. */
+/** S3: a vote or acknowledgement is durable before it is sent. */
 function checkBacked(node: Mutable<LocalState>, message: Message, to: MemberId): void {
   const { stored } = node;
   if (message.kind === "preVoteRequest" || (message.kind === "preVoteResponse" && message.granted)) return;
@@ -176,7 +171,7 @@ function checkBacked(node: Mutable<LocalState>, message: Message, to: MemberId):
   }
 }
 
-/** Entries after a restart are not in memory, but on disk. */
+/** Falls back to the disk, because entries are not cached after a restart. */
 function textAt(state: RaftState, stored: StoredState, index: number): string | undefined {
   const { tail, head, lastIndex } = state.log;
   const at = index - (lastIndex + 1 - (tail.length - head)) + head;
@@ -211,18 +206,18 @@ function finish(turn: Turn, before: LocalState | undefined, event?: Event, dead?
   return { next: node, sent: turn.sent, committedAs, becameLeader };
 }
 
-/** S6, S9: a leader only appends, and nobody cuts what it knows to be committed. */
+/** S6, S9: a leader only appends, and no node truncates committed entries. */
 function checkLog(before: LocalState, after: LocalState): void {
   const old = logTexts(before);
   const now = logTexts(after);
   const led = before.core.role === "leader" && after.core.currentTerm === before.core.currentTerm;
   const stays = led ? old.length : before.core.commitIndex;
   for (let at = 0; at < stays; at += 1) {
-    must(now[at] === old[at], "S6, S9: a leader only appends, and what is committed stays");
+    must(now[at] === old[at], "S6, S9: a leader only appends, and committed entries are kept");
   }
 }
 
-/** S13: a follower commits no more than the message says and itself verifies. */
+/** S13: a follower commits only entries that the message reports as committed and proves to match. */
 function checkTold(was: RaftState, state: RaftState, message: Message): void {
   if (state.commitIndex === was.commitIndex) return;
   if (message.kind === "appendRequest") {
@@ -234,13 +229,13 @@ function checkTold(was: RaftState, state: RaftState, message: Message): void {
   }
 }
 
-/** S11: by index, the same entry in all lives of the node. */
+/** S11: a node commits the same entry at each index across restarts. */
 function withCommitted(node: LocalState): Memory {
   const { memory, core: state } = node;
   const committed: CommittedEntry[] = [...memory.committed];
   for (const [at, text] of logTexts(node).slice(0, state.commitIndex).entries()) {
     const known = committed[at];
-    must(known === undefined || known.text === text, `S11: entry ${at + 1} is applied once and for all`);
+    must(known === undefined || known.text === text, `S11: entry ${at + 1} never changes once applied`);
     const commitTerm = Math.min(state.currentTerm, known?.commitTerm ?? state.currentTerm);
     committed[at] = { text, commitTerm };
   }

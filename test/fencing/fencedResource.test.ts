@@ -1,4 +1,3 @@
-/** A resource of one process that lets only the newest term act, over a restart too. */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -35,7 +34,7 @@ function memoryStore(term = 0): MemoryStore {
   return store;
 }
 
-/** An act that ends when it is told to. */
+/** Returns an operation that runs until `end` is called. */
 function heldAct(): { act: () => Promise<void>; end: () => void; begun: Promise<void> } {
   let end = (): void => {};
   let begin = (): void => {};
@@ -53,7 +52,7 @@ function heldAct(): { act: () => Promise<void>; end: () => void; begun: Promise<
 }
 
 describe("a fenced resource", () => {
-  it("refuses an older term, and lets the newest act again and at the same time", async () => {
+  it("rejects an older term, and allows concurrent operations in the newest term", async () => {
     const resource = await FencedResource.open({ resource: "files", store: memoryStore() });
     const [first, second] = [heldAct(), heldAct()];
     const both = [resource.run(7, first.act), resource.run(7, second.act)];
@@ -65,7 +64,7 @@ describe("a fenced resource", () => {
     await expect(resource.run(8, () => {})).rejects.toEqual(new StaleTermError("files", 8, 9));
   });
 
-  it("waits with a newer term's first act until older acts have ended, and refuses older ones meanwhile", async () => {
+  it("delays a newer term until running operations finish, and rejects older terms meanwhile", async () => {
     const store = memoryStore();
     const resource = await FencedResource.open({ resource: "files", store });
     const old = heldAct();
@@ -84,7 +83,7 @@ describe("a fenced resource", () => {
     expect(store.written).toEqual([7, 9]);
   });
 
-  it("never acts under a term that could not be kept, and tries again with the next act", async () => {
+  it("runs nothing if the term cannot be persisted, and retries with the next operation", async () => {
     const store = memoryStore();
     const resource = await FencedResource.open({ resource: "files", store });
     await resource.run(7, () => {});
@@ -101,14 +100,14 @@ describe("a fenced resource", () => {
     expect(store.written).toEqual([7, 9]);
   });
 
-  it("remembers over a restart", async () => {
+  it("keeps the highest term across a restart", async () => {
     const store = memoryStore();
     await (await FencedResource.open({ resource: "files", store })).run(9, () => {});
     const again = await FencedResource.open({ resource: "files", store });
     await expect(again.run(8, () => {})).rejects.toBeInstanceOf(StaleTermError);
   });
 
-  it("gives up waiting at its signal, and bounds how many wait", async () => {
+  it("stops waiting on abort, and limits the number of waiters", async () => {
     const resource = await FencedResource.open({ resource: "files", store: memoryStore(), maxWaiting: 1 });
     const old = heldAct();
     const oldRun = resource.run(7, old.act);
@@ -123,14 +122,14 @@ describe("a fenced resource", () => {
     await resource.run(10, () => {});
   });
 
-  it("passes on what the act gives and throws", async () => {
+  it("propagates the result or error of the operation", async () => {
     const resource = await FencedResource.open({ resource: "files", store: memoryStore() });
     expect(await resource.run(1, () => "done")).toBe("done");
     await expect(resource.run(1, () => Promise.reject(new Error("mine")))).rejects.toThrow("mine");
     await resource.run(2, () => {});
   });
 
-  it("never lets an older act begin, or be under way, after a newer one began: any terms, any pauses", async () => {
+  it("never runs an older term after a newer one has started, for random terms and delays", async () => {
     const step = fc.record({ term: fc.integer({ min: 1, max: 6 }), turns: fc.nat(4), fails: fc.boolean() });
     await fc.assert(
       fc.asyncProperty(fc.array(step, { maxLength: 20 }), async (steps) => {
@@ -163,14 +162,14 @@ describe("a fenced resource", () => {
   });
 });
 
-describe("the file of the highest term", () => {
+describe("fileTermStore", () => {
   let folder: string;
   beforeEach(() => {
     folder = mkdtempSync(join(tmpdir(), "quorate-term-"));
   });
   afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-  it("keeps it, and leaves nothing else behind", async () => {
+  it("stores the term and leaves no temporary file", async () => {
     const store = fileTermStore(join(folder, "term"));
     expect(await store.read()).toBe(0);
     await store.write(7);
@@ -179,7 +178,7 @@ describe("the file of the highest term", () => {
     expect(readdirSync(folder)).toEqual(["term"]);
   });
 
-  it("is refused wherever it says nothing certain, and is never taken for 0", async () => {
+  it("rejects a truncated or corrupt file instead of reading 0", async () => {
     const path = join(folder, "term");
     await fileTermStore(path).write(42);
     const good = readFileSync(path, "utf8");
@@ -189,13 +188,13 @@ describe("the file of the highest term", () => {
     }
     writeFileSync(path, good.replace("42", "41"));
     await expect(FencedResource.open({ resource: "files", store: fileTermStore(path) })).rejects.toThrow(
-      /damaged/,
+      /corrupt/,
     );
   });
 });
 
 describe("a term over HTTP", () => {
-  it("goes along in a header, and is refused with 409 or 428", () => {
+  it("is sent in a header, and rejected with 409 or 428", () => {
     expect(termFrom(termHeaders(42))).toBe(42);
     expect(termRefusal(new StaleTermError("files", 7, 9))?.status).toBe(409);
     for (const wrong of [undefined, "", "0", "07", "-1", "1e3", "9007199254740992", ["1", "2"]]) {
@@ -208,7 +207,7 @@ describe("a term over HTTP", () => {
       expect(termRefusal(refusal)?.status, String(wrong)).toBe(428);
     }
     expect(termRefusal(new Error("something else"))).toBeUndefined();
-    // The act's own fault: the request was as it should be.
+    // This error comes from the operation, not from the term.
     expect(termRefusal(new QuorateError("INVALID_ARGUMENT", "The key is empty."))).toBeUndefined();
   });
 });

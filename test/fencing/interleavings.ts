@@ -1,7 +1,6 @@
 /**
- * Two transactions, one of an old term and one of a newer, in every order of their steps. A step that the database lets
- * wait is left waiting, seen in the database's own tables and not by a span of time, and the next step of the order is
- * taken.
+ * Runs two transactions with different terms in every interleaving. If a step blocks on a lock, the next step
+ * starts anyway. Blocking is detected through the database's system tables instead of a timeout.
  */
 import { type SqlFence, StaleTermError } from "@quorate/client/fencing/sql";
 import { pause } from "../process/rig/waiting.ts";
@@ -9,28 +8,28 @@ import { freshTables, ledgerTerms, type OpenConnection, type SqlWorld, writeLedg
 
 export interface Case {
   readonly terms: readonly [old: number, newer: number];
-  /** The term of the guard row before; undefined: there is no row. */
+  /** The initial term of the guard row, or undefined for no row. */
   readonly before: number | undefined;
-  /** How the newer one's transaction ends. */
+  /** How the transaction with the newer term ends. */
   readonly newerEnds: "COMMIT" | "ROLLBACK";
-  /** Isolation level; undefined: the database's own. */
+  /** The isolation level. Default: the database's default. */
   readonly level?: string;
 }
 
-/** `refused`: by a `StaleTermError`. `failed`: by an error of the database, such as a serialization failure. */
+/** `refused` means a `StaleTermError`. `failed` means a database error, such as a serialization failure. */
 export type Verdict = "committed" | "rolled back" | "refused" | "failed";
 
 export interface Played {
   readonly verdicts: readonly [Verdict, Verdict];
-  /** Terms in the order of their writes, of what is committed. */
+  /** The terms of the committed writes, in write order. */
   readonly ledger: readonly number[];
-  /** Which step of the order had to wait, by number. */
+  /** The indexes of the steps that blocked. */
   readonly waited: readonly number[];
 }
 
 const steps = 4;
 
-/** Every order of two transactions' four steps: 70, each as a list of who steps. */
+/** Returns all 70 interleavings of two four-step transactions, as lists of transaction indexes. */
 export function allOrders(): readonly (readonly (0 | 1)[])[] {
   const orders: (0 | 1)[][] = [];
   for (let mask = 0; mask < 1 << (2 * steps); mask += 1) {
@@ -60,7 +59,7 @@ class Transaction {
     ];
   }
 
-  /** Starts the next step, after those before it have settled. */
+  /** Starts the next step after the previous ones have settled. */
   step(): void {
     const step = this.#steps.shift();
     this.isSettled = false;
@@ -82,7 +81,7 @@ class Transaction {
       if (this.isSettled) return "settled";
       if (await this.connection.isWaiting()) return "waiting";
     }
-    throw new Error("Waited 20,000 ms in vain until a step has settled or waits for a lock");
+    throw new Error("Timed out after 20,000 ms waiting for a step to settle or block");
   }
 
   async ended(): Promise<Verdict> {
@@ -91,7 +90,7 @@ class Transaction {
   }
 }
 
-/** MySQL takes the level before the transaction, PostgreSQL as its first statement. */
+/** MySQL sets the isolation level before the transaction. PostgreSQL sets it in the first statement. */
 async function begin(
   connection: OpenConnection,
   dialect: SqlFence["dialect"],
@@ -129,7 +128,7 @@ export async function play(
   return { verdicts, ledger: await ledgerTerms(first), waited };
 }
 
-/** What has to come out where nobody fails: whoever guards first is first, and an old one after a newer is refused. */
+/** Without database errors, the old term is rejected only if the newer term guards first and commits. */
 export function expectedVerdicts(
   order: readonly (0 | 1)[],
   newerEnds: Case["newerEnds"],

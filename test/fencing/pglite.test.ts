@@ -1,4 +1,3 @@
-/** The guard row and the row fence on PGlite: PostgreSQL's own code, one connection. */
 import { type SqlFence, StaleTermError, sqlFence } from "@quorate/client/fencing/sql";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { type PGliteWorld, pgliteWorld } from "./pgliteWorld.ts";
@@ -28,7 +27,7 @@ async function act(term: number): Promise<void> {
 }
 
 describe("the guard row on PGlite", () => {
-  it("lets a term act, act again, and a newer one after it; then refuses the old one with its number", async () => {
+  it("accepts equal and newer terms, and rejects an older term with details", async () => {
     await act(7);
     await act(7);
     await act(9);
@@ -39,18 +38,18 @@ describe("the guard row on PGlite", () => {
     expect(await ledgerTerms(connection)).toEqual([7, 7, 9]);
   });
 
-  it("keeps resources apart", async () => {
+  it("tracks each resource separately", async () => {
     await fence.transaction(connection, { resource: "billing", term: 9 });
     await fence.transaction(connection, { resource: "Billing", term: 1 });
     await expect(fence.transaction(connection, { resource: "billing", term: 8 })).rejects.toThrow(/term 9/);
   });
 
-  it("takes the largest term there can be", async () => {
+  it("accepts the maximum term", async () => {
     await act(Number.MAX_SAFE_INTEGER);
     await expect(act(Number.MAX_SAFE_INTEGER - 1)).rejects.toBeInstanceOf(StaleTermError);
   });
 
-  it("gives the work's result, and rolls back with the work's own error", async () => {
+  it("returns the work's result, or rolls back and rethrows its error", async () => {
     const named = { resource: "billing", term: 3 };
     expect(await fence.transaction(connection, named, () => "done")).toBe("done");
     const failing = fence.transaction(connection, { ...named, term: 5 }, async () => {
@@ -59,11 +58,11 @@ describe("the guard row on PGlite", () => {
     });
     await expect(failing).rejects.toThrow("the work's own");
     expect(await ledgerTerms(connection)).toEqual([]);
-    // The newer term never acted, so the older one still may.
+    // The newer term was rolled back, so the older one is still accepted.
     await act(4);
   });
 
-  it("notices work that ended the guard's transaction, and says that the outcome is unknown", async () => {
+  it("reports outcome unknown if the work ends the transaction", async () => {
     const early = fence.transaction(connection, { resource: "billing", term: 3 }, async () => {
       await connection.query("COMMIT");
       await writeLedger(connection, 3);
@@ -71,7 +70,7 @@ describe("the guard row on PGlite", () => {
     await expect(early).rejects.toMatchObject({ code: "INVALID_ARGUMENT", outcome: "unknown" });
   });
 
-  it("notices work that kept an error of the database to itself, where COMMIT would roll back in silence", async () => {
+  it("detects an ignored database error, after which COMMIT would silently roll back", async () => {
     const silent = fence.transaction(connection, { resource: "billing", term: 3 }, async () => {
       await writeLedger(connection, 3);
       await connection.query("SELECT 1 / 0").catch(() => {});
@@ -80,7 +79,7 @@ describe("the guard row on PGlite", () => {
     expect(await ledgerTerms(connection)).toEqual([]);
   });
 
-  it("guards a transaction that was opened by others, and refuses to guard where there is none", async () => {
+  it("guards the caller's transaction, and fails outside a transaction", async () => {
     await connection.query("BEGIN");
     await fence.guard(connection, { resource: "billing", term: 3 });
     await writeLedger(connection, 3);
@@ -93,7 +92,7 @@ describe("the guard row on PGlite", () => {
   });
 
   it.each([1, 2, 3])(
-    "never lets an older term write after a newer one: random acts, seed %i",
+    "never lets an older term write after a newer one (random workload, seed %i)",
     async (seed) => {
       const report = await actAtRandom(world, fence, [connection], {
         seed,

@@ -1,4 +1,4 @@
-/** PostgreSQL itself, in this process: one connection, so that nobody ever waits. */
+/** In-process PostgreSQL. It has only one connection, so no statement ever waits for a lock. */
 import { PGlite } from "@electric-sql/pglite";
 import type { OpenConnection, Row, SqlWorld } from "./sqlWorld.ts";
 

@@ -1,4 +1,4 @@
-/** Many holders of rising terms act at once, each in transactions of its own, some of whose works fail. */
+/** A random workload of concurrent fenced transactions with increasing terms. Some fail on purpose. */
 import { type SqlFence, StaleTermError } from "@quorate/client/fencing/sql";
 import { freshTables, ledgerTerms, type OpenConnection, type SqlWorld, writeLedger } from "./sqlWorld.ts";
 
@@ -6,12 +6,12 @@ export interface ActsReport {
   readonly committed: readonly number[];
   readonly refused: number;
   readonly broken: number;
-  /** Errors of the database that say "again", by their words. */
+  /** The number of retryable database errors. */
   readonly retried: number;
   readonly ledger: readonly number[];
 }
 
-/** A small generator of its own: the same seed makes the same acts. */
+/** A small seeded generator, which makes the workload reproducible. */
 export function chance(seed: number): (below: number) => number {
   let state = seed >>> 0 || 1;
   return (below) => {
@@ -59,7 +59,7 @@ export async function actAtRandom(
     connections.map(async (connection) => {
       let term = 1;
       for (let number = 0; number < acts; number += 1) {
-        // A third are granted a new term, the others go on under the one that they have, old as it may be.
+        // One in three operations gets a new term. The others reuse their term, which may be stale.
         if (pick(3) === 0) term = ++granted;
         await act(connection, term, pick(5) === 0);
       }
@@ -68,7 +68,7 @@ export async function actAtRandom(
   return { committed, ...count, ledger: await ledgerTerms(first) };
 }
 
-/** Complaints about a report; none is right. */
+/** Returns the fencing violations in a report. */
 export function complaints({ committed, ledger }: ActsReport): string[] {
   const found: string[] = [];
   for (const [at, term] of ledger.entries()) {
@@ -76,7 +76,7 @@ export function complaints({ committed, ledger }: ActsReport): string[] {
   }
   const sorted = (terms: readonly number[]): string => [...terms].sort((a, b) => a - b).join();
   if (sorted(ledger) !== sorted(committed.flatMap((term) => [term, term]))) {
-    found.push("what is written is not what was told to be committed");
+    found.push("the ledger differs from the acknowledged commits");
   }
   return found;
 }

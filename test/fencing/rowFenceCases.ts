@@ -1,4 +1,4 @@
-/** What the row fence does, the same in every database. */
+/** Row fence tests shared by all databases. */
 import { type SqlFence, StaleTermError } from "@quorate/client/fencing/sql";
 import { beforeEach, expect, it } from "vitest";
 import type { OpenConnection } from "./sqlWorld.ts";
@@ -19,19 +19,19 @@ export function rowFenceCases(fence: SqlFence, connection: () => OpenConnection)
     await connection().query("INSERT INTO invoice (id, paid) VALUES (42, 0)");
   });
 
-  it("writes a row under its term, again, and under a newer one", async () => {
+  it("updates a row with an equal or newer term", async () => {
     expect(await update(42, 1, 7)).toBe(true);
     expect(await update(42, 2, 7)).toBe(true);
     expect(await update(42, 3, 8)).toBe(true);
     expect(await invoice()).toBe("3 by 8");
   });
 
-  it("takes a row that is as it should be already for written, which MySQL does not count", async () => {
+  it("reports success for an unchanged row, which MySQL does not count as affected", async () => {
     expect(await update(42, 1, 7)).toBe(true);
     expect(await update(42, 1, 7)).toBe(true);
   });
 
-  it("refuses an older term and leaves the row", async () => {
+  it("rejects an older term and leaves the row unchanged", async () => {
     await update(42, 1, 9);
     const refusal = await update(42, 2, 8).catch((error: unknown) => error);
     expect(refusal).toBeInstanceOf(StaleTermError);
@@ -39,7 +39,7 @@ export function rowFenceCases(fence: SqlFence, connection: () => OpenConnection)
     expect(await invoice()).toBe("1 by 9");
   });
 
-  it("tells a row that does not exist from one that is refused", async () => {
+  it("returns false for a missing row", async () => {
     expect(await update(43, 1, 7)).toBe(false);
   });
 }

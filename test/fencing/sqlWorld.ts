@@ -1,4 +1,4 @@
-/** A database as the histories of fenced transactions need it: connections, and a look at who waits for a lock. */
+/** A common interface to the databases under test. */
 import type { SqlConnection, SqlDialect } from "@quorate/client/fencing/sql";
 
 export interface Row {
@@ -7,9 +7,9 @@ export interface Row {
 
 export interface OpenConnection extends SqlConnection {
   query(text: string, params?: unknown[]): Promise<unknown>;
-  /** The rows of one statement, whatever shape the driver gives them. */
+  /** Runs a statement and returns its rows in a driver-independent form. */
   rows(text: string): Promise<readonly Row[]>;
-  /** Whether a statement of this connection waits for a lock that another has. */
+  /** True if this connection is blocked on a lock. */
   isWaiting(): Promise<boolean>;
   close(): Promise<void>;
 }
@@ -19,7 +19,7 @@ export interface SqlWorld {
   connect(): Promise<OpenConnection>;
 }
 
-/** What a work writes: the ids rise in the order of the writes, for these happen under the guard's lock. */
+/** The table that the work writes to. Writes hold the guard lock, so ids follow the write order. */
 export const ledger: Readonly<Record<SqlDialect, string>> = {
   postgresql: "CREATE TABLE IF NOT EXISTS ledger (id bigserial PRIMARY KEY, term bigint NOT NULL)",
   mysql:
@@ -35,7 +35,7 @@ export async function writeLedger(connection: SqlConnection, term: number): Prom
   await connection.query(`INSERT INTO ledger (term) VALUES (${term})`, []);
 }
 
-/** Both tables, empty. */
+/** Creates and empties the ledger and guard tables. */
 export async function freshTables(world: SqlWorld, connection: OpenConnection, guard: string): Promise<void> {
   await connection.query(ledger[world.dialect]);
   await connection.query(guard);

@@ -1,4 +1,3 @@
-/** The guard row and the row fence on SQLite: two connections to one file, in every order of their steps. */
 import { type SqlFence, StaleTermError, sqlFence } from "@quorate/client/fencing/sql";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { allOrders, play } from "./interleavings.ts";
@@ -19,7 +18,7 @@ beforeAll(async () => {
 afterAll(() => world[Symbol.dispose]());
 
 describe("the guard row on SQLite", () => {
-  it("refuses an older term after a newer one's first act, and nothing else", async () => {
+  it("rejects a term only after a newer term has been used", async () => {
     const [mine, other] = connections;
     await freshTables(world, mine, fence.createTable);
     const act = (connection: OpenConnection, term: number): Promise<void> =>
@@ -32,7 +31,7 @@ describe("the guard row on SQLite", () => {
     expect(await mine.rows("SELECT typeof(term) AS kind FROM quorate_fence")).toEqual([{ kind: "integer" }]);
   });
 
-  it("in every order of two transactions: one at a time, and never an old one after a newer", async () => {
+  it("serializes two transactions in term order, in every interleaving", async () => {
     const seen = new Set<string>();
     for (const order of allOrders()) {
       for (const before of [undefined, 5]) {
@@ -51,7 +50,7 @@ describe("the guard row on SQLite", () => {
         seen.add(result.verdicts.join());
       }
     }
-    // Busy counts as failed: SQLite lets nobody wait here.
+    // SQLite returns a busy error instead of blocking, which counts as failed.
     expect([...seen].sort()).toEqual([
       "committed,committed",
       "committed,failed",
@@ -61,7 +60,7 @@ describe("the guard row on SQLite", () => {
   });
 
   it.each([1, 2, 3])(
-    "never lets an older term write after a newer one: random acts, seed %i",
+    "never lets an older term write after a newer one (random workload, seed %i)",
     async (seed) => {
       const report = await actAtRandom(world, fence, connections, { seed, acts: 40, isRetryable: isBusy });
       expect(complaints(report)).toEqual([]);
@@ -69,7 +68,7 @@ describe("the guard row on SQLite", () => {
     },
   );
 
-  it("guards several resources in one transaction, and refuses it for any of them", async () => {
+  it("guards several resources in one transaction, and fails if any term is stale", async () => {
     const [connection] = connections;
     await freshTables(world, connection, fence.createTable);
     const both = (orders: number, invoices: number): Promise<void> =>
@@ -80,12 +79,12 @@ describe("the guard row on SQLite", () => {
     await both(3, 7);
     await both(4, 7);
     await expect(both(3, 8)).rejects.toMatchObject({ code: "STALE_TERM", resource: "orders", highest: 4 });
-    // Rolled back as a whole: term 8 of the invoices never acted.
+    // The whole transaction was rolled back, so term 8 was not recorded for invoices.
     await both(4, 7);
     expect(await ledgerTerms(connection)).toEqual([7, 7, 7]);
   });
 
-  it("notices work that ended the guard's transaction", async () => {
+  it("detects work that ends the guarded transaction", async () => {
     const [mine] = connections;
     const early = fence.transaction(mine, { resource: "early", term: 3 }, () => mine.query("COMMIT"));
     await expect(early).rejects.toMatchObject({ outcome: "unknown" });
@@ -94,7 +93,7 @@ describe("the guard row on SQLite", () => {
     );
   });
 
-  it("has one transaction at a time on a connection, and leaves the first one whole", async () => {
+  it("rejects a second transaction on a connection without affecting the first", async () => {
     const [mine] = connections;
     await freshTables(world, mine, fence.createTable);
     const first = fence.transaction(mine, { resource: "busy", term: 3 }, () => writeLedger(mine, 3));
@@ -104,11 +103,11 @@ describe("the guard row on SQLite", () => {
     const within = fence.transaction(mine, { resource: "busy", term: 5 }, () =>
       fence.transaction(mine, { resource: "other", term: 1 }),
     );
-    await expect(within).rejects.toThrow(/has a guarded transaction under way/);
+    await expect(within).rejects.toThrow(/has a guarded transaction in progress/);
     expect(await ledgerTerms(mine)).toEqual([3]);
   });
 
-  it("does not roll back a transaction that was open before", async () => {
+  it("does not roll back a transaction that the caller opened", async () => {
     const [mine] = connections;
     await freshTables(world, mine, fence.createTable);
     await mine.query("BEGIN IMMEDIATE", []);
@@ -120,7 +119,7 @@ describe("the guard row on SQLite", () => {
     expect(await ledgerTerms(mine)).toEqual([1]);
   });
 
-  it("guards inside a transaction alone, as the other databases do", async () => {
+  it("rejects guard() outside a transaction, like the other databases", async () => {
     const [mine] = connections;
     const guard = fence.guard(mine, { resource: "outside", term: 3 });
     await expect(guard).rejects.toThrow(/outside of a transaction/);

@@ -1,7 +1,4 @@
-/**
- * SQLite, as WebAssembly with files: several connections to one database. Nobody waits; who would is told that it is
- * busy.
- */
+/** File-backed SQLite in WebAssembly, with several connections. A lock conflict returns a busy error immediately. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -18,7 +15,7 @@ export function sqliteWorld(): SqliteWorld {
     async connect(): Promise<OpenConnection> {
       const database = new sqlite.Database(join(folder, "test.db"));
       opened.push(database);
-      // Nothing here is about power cuts.
+      // These tests do not need durability.
       database.exec("PRAGMA journal_mode = MEMORY; PRAGMA synchronous = OFF");
       const all = (text: string, params: unknown[] = []): Row[] =>
         database.all(text, params as sqlite.JSValue[]) as Row[];

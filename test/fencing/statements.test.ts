@@ -1,4 +1,3 @@
-/** What is refused before a database is asked, and how the answers of drivers are read. */
 import { type SqlConnection, type SqlDialect, StaleTermError, sqlFence } from "@quorate/client/fencing/sql";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -6,7 +5,7 @@ import { describe, expect, it } from "vitest";
 const dialects: readonly SqlDialect[] = ["postgresql", "mysql", "sqlite"];
 const act = { resource: "billing", term: 7 };
 
-/** A connection that answers from a list: by the first words of the statement. */
+/** A fake connection that selects its result by the prefix of the statement. */
 function scripted(answers: Readonly<Record<string, unknown>>): SqlConnection & { readonly asked: string[] } {
   const asked: string[] = [];
   return {
@@ -19,18 +18,18 @@ function scripted(answers: Readonly<Record<string, unknown>>): SqlConnection & {
   };
 }
 
-describe("what is refused before a database is asked", () => {
+describe("validation rejects", () => {
   it.each([
     ["a name with a quote", 'a"b'],
     ["a name that is longer than PostgreSQL keeps", "x".repeat(64)],
-    ["three parts", "a.b.c"],
-    ["nothing", ""],
-    ["a digit first", "1a"],
+    ["a name with three parts", "a.b.c"],
+    ["an empty name", ""],
+    ["a name that starts with a digit", "1a"],
   ])("%s", (_title, table) => {
     for (const dialect of dialects) expect(() => sqlFence(dialect, { table })).toThrow(/table/);
   });
 
-  it("a dialect that is not known, and timeouts that are none", () => {
+  it("an unknown dialect and invalid timeouts", () => {
     expect(() => sqlFence("oracle" as SqlDialect)).toThrow(/postgresql, mysql, sqlite/);
     expect(() => sqlFence("mysql", { lockTimeoutMs: 0 })).toThrow(/lockTimeoutMs is 0/);
     expect(() => sqlFence("mysql", { idleTimeoutMs: 3_600_001 })).toThrow(/3600001/);
@@ -53,7 +52,7 @@ describe("what is refused before a database is asked", () => {
       expect(() => sqlFence(dialect).guardStatements(named)).toThrow(/resource/);
   });
 
-  it("a key without a value, a key of nothing, and the fence as a column to write", () => {
+  it("a null key, an empty key, and a write to the fence column", () => {
     const fence = sqlFence("sqlite");
     const row = { table: "invoice", set: {}, term: 7 };
     expect(() => fence.rowStatements({ ...row, key: { id: null } })).toThrow(/"id"/);
@@ -62,12 +61,12 @@ describe("what is refused before a database is asked", () => {
     expect(() => fence.rowStatements({ ...row, key: { 'i"d': 1 } })).toThrow(/column/);
   });
 
-  it("in MySQL a value that its drivers would write into the statement", () => {
+  it("a value that MySQL drivers would expand into SQL", () => {
     const mysql = sqlFence("mysql");
     const row = { table: "invoice", key: { id: 42 }, set: { paid: true }, term: 7 };
     for (const value of [{ id: 1 }, [1, 2], new Map()]) {
       expect(() => mysql.rowStatements({ ...row, key: { id: value } })).toThrow(
-        /"id" is an object or a list/,
+        /"id" is an object or an array/,
       );
       expect(() => mysql.rowStatements({ ...row, set: { paid: value } })).toThrow(/"paid" is an object/);
     }
@@ -80,7 +79,7 @@ describe("what is refused before a database is asked", () => {
 });
 
 describe("statements", () => {
-  it("carry whatever a user names in their parameters and never in their text", () => {
+  it("pass user values only as parameters", () => {
     fc.assert(
       fc.property(fc.stringMatching(/^[\x20-\x7e]{1,255}$/), fc.integer({ min: 1 }), (resource, term) => {
         for (const dialect of dialects) {
@@ -93,7 +92,7 @@ describe("statements", () => {
     );
   });
 
-  it("of the row fence number their parameters in the order of the text", () => {
+  it("number the row fence parameters in text order", () => {
     const row = { table: "billing.invoice", key: { id: 42, year: 2026 }, set: { paid: true }, term: 7 };
     expect(sqlFence("postgresql").rowStatements(row)).toEqual({
       write: {
@@ -110,19 +109,19 @@ describe("statements", () => {
   });
 });
 
-describe("the answers of drivers", () => {
+describe("driver results", () => {
   const granted: readonly (readonly [string, unknown])[] = [
-    ["pg, which gives a bigint as text", { rows: [{ term: "7" }], rowCount: 1 }],
+    ["pg, which returns a bigint as text", { rows: [{ term: "7" }], rowCount: 1 }],
     ["PGlite", { rows: [{ term: 7 }], affectedRows: 1 }],
     ["a driver with bigints", { rows: [{ term: 7n }] }],
     ["SQLite's drivers", [{ term: 7 }]],
   ];
 
-  it.each(granted)("are read as consent: %s", async (_title, answer) => {
+  it.each(granted)("pass the guard: %s", async (_title, answer) => {
     await sqlFence("postgresql").guard(scripted({ INSERT: answer }), act);
   });
 
-  it("are read as consent: mysql2, whose upsert tells nothing", async () => {
+  it("pass the guard: mysql2, whose upsert returns no rows", async () => {
     const header = { affectedRows: 0, insertId: 0 };
     await sqlFence("mysql").guard(
       scripted({ INSERT: [header, undefined], SELECT: [[{ term: 7 }], []] }),
@@ -134,8 +133,8 @@ describe("the answers of drivers", () => {
     ["no rows at all", "postgresql", {}],
     ["undefined", "postgresql", { INSERT: undefined, SELECT: undefined }],
     ["rows as arrays", "postgresql", { INSERT: { rows: [[7]] } }],
-    ["another term than was claimed", "postgresql", { INSERT: { rows: [{ term: 6 }] } }],
-    ["a term that is no number", "postgresql", { INSERT: { rows: [{ term: "7.0" }] } }],
+    ["a different term", "postgresql", { INSERT: { rows: [{ term: 6 }] } }],
+    ["a non-integer term", "postgresql", { INSERT: { rows: [{ term: "7.0" }] } }],
     ["null", "postgresql", { INSERT: { rows: [{ term: null }] } }],
     [
       "the header alone",
@@ -144,12 +143,12 @@ describe("the answers of drivers", () => {
     ],
     ["an older term", "mysql", { SELECT: [[{ term: 6 }], []] }],
     ["two rows", "mysql", { SELECT: [[{ term: 7 }, { term: 7 }], []] }],
-  ])("are never read as consent: %s", async (_title, dialect, answers) => {
+  ])("never pass the guard: %s", async (_title, dialect, answers) => {
     const refused = sqlFence(dialect).guard(scripted(answers), act);
     await expect(refused).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
   });
 
-  it("are read as a refusal, with the newer term", async () => {
+  it("with a newer term cause StaleTermError and a rollback", async () => {
     const connection = scripted({ INSERT: { rows: [] }, SELECT: { rows: [{ term: "9" }] } });
     const refused = sqlFence("postgresql").transaction(connection, act, () =>
       connection.query("my work", []),
@@ -160,7 +159,7 @@ describe("the answers of drivers", () => {
     expect(connection.asked).not.toContain("COMMIT");
   });
 
-  it("are errors of the database as they are, with a rollback after them", async () => {
+  it("that are database errors are rethrown unchanged", async () => {
     const broken: SqlConnection = {
       query: (text) => (text.startsWith("INSERT") ? Promise.reject(new Error("lock timeout")) : { rows: [] }),
     };

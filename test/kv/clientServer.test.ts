@@ -1,4 +1,4 @@
-/** The server of the client protocol, frame by frame, on a node whose Raft does what the test says. */
+/** Tests the client server at the frame level, on a fake Raft node. */
 
 import { clientHello, requestFrames } from "@quorate/client/internal";
 import { type Command, encodeProposal, machineVersion, type RequestBody } from "@quorate/client/protocol";
@@ -31,7 +31,7 @@ afterEach(() => {
 });
 
 function serve(limits: Partial<ServerLimits> = {}): void {
-  server?.close("another begins");
+  server?.close("replaced");
   clock = manyTimers();
   host = createMachineHost();
   node = new FakeRaftNode(host.machine);
@@ -54,17 +54,17 @@ function put(key: string, bytes = 1): RequestBody {
 const get: RequestBody = { kind: "get", key: "key", consistency: "linearizable" };
 
 describe("a hello", () => {
-  it("of an unknown version is refused with both ranges", () => {
+  it("with an unsupported version is rejected with both version ranges", () => {
     const answer = server.accept(clientHello({ min: 7, max: 9 }));
     expect(answer).toMatchObject({ kind: "refuse", code: "VERSION" });
     expect(answer.kind === "refuse" && answer.reason).toMatch(/7-9.*1-1/);
   });
 
-  it("of somebody who is no client is refused", () => {
+  it("with an unknown role is rejected", () => {
     expect(server.accept({ role: "visitor" })).toMatchObject({ kind: "refuse", code: "ROLE" });
   });
 
-  it("is refused when there are as many connections as there may be", () => {
+  it("is rejected at the connection limit", () => {
     serve({ maxConnections: 2 });
     const first = connected();
     connected();
@@ -74,26 +74,26 @@ describe("a hello", () => {
   });
 });
 
-describe("a broken client", () => {
-  it("that sends random bytes loses its connection with a sentence, and others notice nothing", async () => {
+describe("a faulty client", () => {
+  it("is disconnected with a reason if it sends garbage, without affecting other clients", async () => {
     const [broken, other] = [connected(), connected()];
     broken.raw(Uint8Array.of(0xc1, 0xff, 0x00, 0x93));
-    expect(broken.closedBecause).toContain("no list of requests");
+    expect(broken.closedBecause).toContain("malformed request frame");
     other.ask(put("key"));
     await settle();
     expect(other.codes()).toEqual(["executed"]);
   });
 
-  it("that uses an id twice at once loses its connection", async () => {
+  it("is disconnected if it reuses the id of a request in flight", async () => {
     node.onPropose = () => new Gate().promise;
     const wire = connected();
     const [frame] = requestFrames([{ id: 5, timeoutMs: 100, body: put("key") }]);
     wire.raw(frame as Uint8Array);
     wire.raw(frame as Uint8Array);
-    expect(wire.closedBecause).toContain("request 5 is under way already");
+    expect(wire.closedBecause).toContain("request id 5 is already in use");
   });
 
-  it("that goes away takes its requests with it", async () => {
+  it("has its requests dropped when it disconnects", async () => {
     const gate = new Gate();
     node.onPropose = () => gate.promise;
     const wire = connected();
@@ -107,8 +107,8 @@ describe("a broken client", () => {
   });
 });
 
-describe("answers", () => {
-  it("of a turn leave in one frame", async () => {
+describe("the server", () => {
+  it("sends the responses of one turn in one frame", async () => {
     const wire = connected();
     wire.ask(...Array.from({ length: 50 }, (_, n) => put(`key/${n}`)));
     await settle();
@@ -116,7 +116,7 @@ describe("answers", () => {
     expect(wire.frames).toBe(1);
   });
 
-  it("to reads of a turn cost one read index for all connections", async () => {
+  it("shares one read index between the reads of all connections in a turn", async () => {
     const wires = [connected(), connected(), connected()];
     await settle();
     const before = node.reads;
@@ -126,7 +126,7 @@ describe("answers", () => {
     expect(node.reads).toBe(before + 1);
   });
 
-  it("to reads that come after the node's turn cost another read index, though none is confirmed yet", async () => {
+  it("requests a new read index for later reads, even if the first is still pending", async () => {
     const gate = new Gate();
     node.onRead = () => gate.promise;
     const before = node.reads;
@@ -140,13 +140,13 @@ describe("answers", () => {
     expect(wire.codes()).toEqual(["got", "got", "got"]);
   });
 
-  it("to a read that comes with a write are asked for in the turn of the write", () => {
+  it("requests a read index in the same turn as a concurrent write", () => {
     const [reads, proposed] = [node.reads, node.proposed.length];
     connected().ask(put("key"), get);
     expect([node.reads - reads, node.proposed.length - proposed]).toEqual([1, 1]);
   });
 
-  it("to local reads ask nobody", async () => {
+  it("serves local reads without a read index", async () => {
     node.commit((put("key") as Extract<RequestBody, { kind: "execute" }>).proposal);
     await settle();
     const before = node.reads;
@@ -158,7 +158,7 @@ describe("answers", () => {
     expect(node.reads).toBe(before + 1);
   });
 
-  it("show what was applied when the read index was confirmed, not what was when they were asked", async () => {
+  it("reads the state after the read index is confirmed, not when the request arrives", async () => {
     const gate = new Gate();
     node.onRead = () => gate.promise;
     const wire = connected();
@@ -170,7 +170,7 @@ describe("answers", () => {
     expect(wire.answers[0]?.body).toMatchObject({ kind: "got", revision: 1, pair: { key: "key" } });
   });
 
-  it("say that a request got none in its time, once it is over", async () => {
+  it("responds once with TIMED_OUT after the deadline", async () => {
     const gate = new Gate();
     node.onPropose = () => gate.promise;
     const wire = connected();
@@ -185,7 +185,7 @@ describe("answers", () => {
     expect(wire.answers).toHaveLength(1);
   });
 
-  it("of a node that knows no leader say where the candidate is that has its vote", async () => {
+  it("redirects to the candidate that it voted for if there is no leader", async () => {
     node.turnTo(2, false);
     node.leaderAddress = undefined;
     node.candidateAddress = "ws://10.0.0.3:7101";
@@ -198,7 +198,7 @@ describe("answers", () => {
     });
   });
 
-  it("of a node that does not lead say where the leader is", async () => {
+  it("redirects to the leader if it is a follower", async () => {
     node.turnTo(2, false);
     node.leaderAddress = "ws://10.0.0.2:7101";
     const wire = connected();
@@ -219,7 +219,7 @@ describe("answers", () => {
   });
 });
 
-describe("commands that a client may not give", () => {
+describe("commands that a client may not submit", () => {
   // Listed separately from the table, so that opening a command to clients needs a change here too.
   const allowed: readonly Command["kind"][] = [
     "put",
@@ -261,7 +261,7 @@ describe("commands that a client may not give", () => {
     expect(node.proposed).toEqual([]);
   });
 
-  it("are refused before they are proposed", async () => {
+  it("are rejected before they are proposed", async () => {
     const wire = connected();
     wire.ask(
       execute({ kind: "expireSession", session: 1, term: 1 }),
@@ -271,13 +271,13 @@ describe("commands that a client may not give", () => {
     await settle();
     expect(wire.codes()).toEqual(["INVALID_ARGUMENT", "INVALID_ARGUMENT", "executed"]);
     const [, tooShort] = wire.answers;
-    expect(tooShort?.body.kind === "failed" && tooShort.body.failure.message).toMatch(/1199 ms.*1200/);
+    expect(tooShort?.body.kind === "failed" && tooShort.body.failure.message).toMatch(/from 1200 .*is 1199 ms/);
     expect(node.proposed).toHaveLength(1);
   });
 });
 
 describe("limits", () => {
-  it("on requests under way refuse those beyond, and only those", async () => {
+  it("reject only the requests above the in-flight limit", async () => {
     serve({ maxRequestsPerConnection: 2, maxRequests: 3 });
     const gate = new Gate();
     node.onPropose = () => gate.promise;
@@ -293,7 +293,7 @@ describe("limits", () => {
     expect(two.codes()).toEqual(["OVERLOADED", "executed"]);
   });
 
-  it("that are large are given a few at a time to a client that reads, however many it asks for at once", async () => {
+  it("pace many large responses to a client that keeps reading", async () => {
     serve({ busyBytes: 1_000_000, maxUnsentBytes: 4_000_000 });
     const wire = connected();
     for (let n = 0; n < 10; n += 1) wire.ask(put(`k${n}`, 50_000));
@@ -312,7 +312,7 @@ describe("limits", () => {
     expect(new Set(codes)).toEqual(new Set(["listed"]));
   });
 
-  it("hold answers back while the client does not read, and send them when it does", async () => {
+  it("delay responses until the client reads again", async () => {
     serve({ busyBytes: 1_000, maxUnsentBytes: 100_000 });
     const wire = connected();
     wire.bufferedBytes = 2_000;
@@ -324,7 +324,7 @@ describe("limits", () => {
     expect(wire.codes().sort()).toEqual(["executed", "got"]);
   });
 
-  it("end the connection of a client that never reads", async () => {
+  it("disconnect a client that never reads", async () => {
     serve({ busyBytes: 1_000, maxUnsentBytes: 100_000, maxStalledMs: 500 });
     const wire = connected();
     wire.bufferedBytes = 2_000;
@@ -340,7 +340,7 @@ describe("limits", () => {
 });
 
 describe("a wait for a lease", () => {
-  it("ends at a node that has lost its leader, so that its client asks another", async () => {
+  it("fails with a retryable error if the node has no leader for several seconds", async () => {
     const wire = connected();
     const wait: RequestBody = { kind: "awaitLease", name: "x", changed: 0 };
     wire.askWithin(30_000, wait);
@@ -354,7 +354,7 @@ describe("a wait for a lease", () => {
     ]);
   });
 
-  it("goes on over an election, and counts anew after it", async () => {
+  it("survives repeated short elections", async () => {
     const wire = connected();
     wire.askWithin(30_000, { kind: "awaitLease", name: "x", changed: 0 });
     for (let term = 2; term < 10; term += 2) {
@@ -370,7 +370,7 @@ describe("a wait for a lease", () => {
 });
 
 describe("close", () => {
-  it("lets go of what a backup was being taken of, and of its timers", async () => {
+  it("releases backups in progress and their timers", async () => {
     const wire = connected();
     wire.ask({ kind: "takeSnapshot" });
     await settle();
@@ -380,7 +380,7 @@ describe("close", () => {
     expect(clock.timers).toBe(0);
   });
 
-  it("ends every connection and refuses new ones, and what is decided later is told to nobody", async () => {
+  it("ends all connections, rejects new ones and sends no late responses", async () => {
     const gate = new Gate();
     node.onPropose = () => gate.promise;
     const wire = connected();

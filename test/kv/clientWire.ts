@@ -1,4 +1,4 @@
-/** A client's end of a connection, in the test's hands, and a server on a node whose Raft does what the test says. */
+/** A fake client connection, and a server on a fake Raft node. */
 import { clientHello, readResponses, requestFrames } from "@quorate/client/internal";
 import type { RequestBody, Response } from "@quorate/client/protocol";
 import {
@@ -36,7 +36,7 @@ export class ClientWire implements Channel {
     this.#handlers?.frame(bytes);
   }
 
-  /** The id of the first of them. */
+  /** Sends the requests and returns the id of the first. */
   ask(...bodies: RequestBody[]): number {
     return this.askWithin(5_000, ...bodies);
   }
@@ -77,7 +77,6 @@ export function serverOf(
   );
 }
 
-/** Opens `wire` at the server. */
 export function connect<Wire extends ClientWire>(server: ClientServer, wire: Wire): Wire {
   const answer = server.accept(clientHello());
   if (answer.kind === "refuse") throw new Error(answer.reason);

@@ -1,4 +1,4 @@
-/** Whom a proposal would end for their silence. */
+/** Returns the sessions that a proposal would expire. */
 import { decodeProposal } from "@quorate/client/protocol";
 
 export function expiredBy(data: Uint8Array | undefined): number[] {

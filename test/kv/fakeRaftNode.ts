@@ -1,6 +1,4 @@
-/**
- * A leader without a quorum to ask: it commits what is proposed at once, or holds it, or loses it, as a test says.
- */
+/** A Raft node without peers. It commits proposals immediately, unless a test delays or fails them. */
 import type { CommandResult } from "@quorate/client/protocol";
 import {
   type Applied,
@@ -28,13 +26,13 @@ import { member } from "../transport/world.ts";
 export class FakeRaftNode implements RaftNode<CommandResult> {
   readonly member = member("a");
   readonly closed: Promise<void> = new Promise(() => {});
-  /** Its clock stands still, so a turn ends after a fixed number of steps. */
+  /** The scheduler's clock does not advance, so a turn ends after a fixed number of steps. */
   scheduler: Scheduler = new Scheduler({ nowMs: () => 0, defer: (fn) => void setImmediate(fn) }, (error) => {
     throw error;
   });
   readonly proposed: Uint8Array[] = [];
   reads = 0;
-  /** Decides what happens to a proposal; undefined: it is committed and applied at once. */
+  /** Return a promise to delay or fail the proposal. */
   onPropose: () => Promise<void> | undefined = () => undefined;
   onRead: () => Promise<void> | undefined = () => undefined;
   onChange: () => Promise<void> | undefined = () => undefined;
@@ -72,7 +70,7 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
     return { index, term, result: this.#machine.apply({ index, term, kind: "command", data }) };
   }
 
-  /** Its turn comes with the next microtask: whoever asks before shares the answer. */
+  /** Calls before the next microtask share one promise. */
   readIndex(): Promise<ReadPoint> {
     this.#nextRead ??= this.#read();
     return this.#nextRead;
@@ -98,7 +96,7 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
     return Promise.resolve();
   }
 
-  /** Another term begins, led by this node or not. */
+  /** Starts a new term as leader or follower. */
   turnTo(term: number, leads: boolean): void {
     this.#term = term;
     this.#leads = leads;

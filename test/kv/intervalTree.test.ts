@@ -1,10 +1,9 @@
-/** The ranges of watches, found by key: against a look at each of them. */
 import type { KeyRange } from "@quorate/client/protocol";
 import fc from "fast-check";
 import { expect, it } from "vitest";
 import { IntervalTree } from "../../packages/kv/src/server/watches/intervalTree.ts";
 
-it("the ranges of a key are found by an interval tree as by looking at each range", () => {
+it("an interval tree finds the same ranges as a linear scan", () => {
   const bound = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 3 });
   const ranges = fc.array(fc.tuple(bound, bound, fc.boolean()), { maxLength: 40 });
   fc.assert(

@@ -1,4 +1,4 @@
-/** Nodes joined in this process: the real runtime, storage and links, mostly over a network in memory. */
+/** Real nodes in this process, mostly on an in-memory network. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join as pathOf } from "node:path";
@@ -47,15 +47,15 @@ async function leaderAmong(clusters: readonly NodeCluster[]): Promise<NodeCluste
   return clusters.find(leads) as NodeCluster;
 }
 
-describe("one node alone", () => {
-  it("is a whole cluster in memory, made of nothing but an id", async () => {
+describe("a single node", () => {
+  it("forms an in-memory cluster from only an id", async () => {
     const cluster = kept(await join({ id: "a" }));
     const { revision } = await cluster.kv.put("jobs/1", { state: "new" });
     expect(await cluster.kv.get("jobs/1")).toMatchObject({ value: { state: "new" }, modRevision: revision });
     expect(await cluster.status()).toMatchObject({ leader: "a", nodes: [{ id: "a", role: "leader" }] });
   });
 
-  it("listens where the system lets it, and serves clients over WebSockets with the secret alone", async () => {
+  it("listens on an ephemeral port and serves only clients with the secret", async () => {
     const secret = "a secret of this test";
     const cluster = kept(await join({ id: "a", listen: "ws://127.0.0.1:0", secret }));
     expect(cluster.node.address).toMatch(/^ws:\/\/127\.0\.0\.1:[1-9]\d*$/);
@@ -67,7 +67,7 @@ describe("one node alone", () => {
     expect(await errorFrom(stranger.kv.get("key"))).toMatchObject({ code: "REFUSED", outcome: "none" });
   });
 
-  it("finds its data again", async () => {
+  it("keeps its data across a restart", async () => {
     const dataDir = await mkdtemp(pathOf(tmpdir(), "quorate-join-"));
     directories.push(dataDir);
     const first = await join({ id: "a", dataDir });
@@ -80,7 +80,7 @@ describe("one node alone", () => {
 });
 
 describe("three nodes", () => {
-  it("agree, and any of them reads what another has written", async () => {
+  it("read each other's writes", async () => {
     const clusters = await three(memoryNetwork());
     for (const [n, writer] of clusters.entries()) {
       const { revision } = await writer.kv.put("key", n);
@@ -93,7 +93,7 @@ describe("three nodes", () => {
     expect(status.nodes.filter((node) => node.role === "leader")).toHaveLength(1);
   });
 
-  it("go on when the leader closes: each write under way is executed exactly once", async () => {
+  it("execute each in-flight write exactly once when the leader closes", async () => {
     const network = memoryNetwork();
     const clusters = await three(network);
     const leader = await leaderAmong(clusters);
@@ -108,7 +108,7 @@ describe("three nodes", () => {
     expect(entries.every((entry) => entry.version === 1)).toBe(true);
   });
 
-  it("without a majority acknowledge nothing and answer no linearizable read, and say none or unknown", async () => {
+  it("time out writes and linearizable reads without a majority", async () => {
     const clusters = await three(memoryNetwork());
     await clusters[0]!.kv.put("key", 1);
     const left = clusters[0]!;
@@ -124,7 +124,7 @@ describe("three nodes", () => {
 });
 
 describe("close", () => {
-  it("ends the session, resolves closed, lets go of the network, and is idempotent", async () => {
+  it("ends the session, resolves closed, frees the address and is idempotent", async () => {
     const network = memoryNetwork();
     const clusters = await three(network);
     await Promise.all(clusters.map((cluster) => cluster.kv.put("key", 1)));
@@ -144,7 +144,7 @@ describe("close", () => {
 const bad = "ws://10.0.0.4:7101";
 const good = "ws://10.0.0.5:7101";
 
-/** Three members who cannot reach `bad`, and how a fourth is started. */
+/** Starts three members that cannot reach `bad`, and returns the options for a fourth. */
 async function threeAndJoiner() {
   const network = memoryNetwork();
   const dataDir = await mkdtemp(pathOf(tmpdir(), "quorate-join-"));
@@ -158,8 +158,8 @@ async function threeAndJoiner() {
   return { others, d: { id: "d", via: [peers.a], dataDir, network, insecure: true, ...timing } };
 }
 
-describe("a node that joins where the others cannot reach it", () => {
-  it("ends and says so, and comes in with the same directory at another address", async () => {
+describe("a node that joins with an unreachable address", () => {
+  it("stops with an error, and can join with the same directory at another address", async () => {
     const { others, d } = await threeAndJoiner();
     const unreachable = kept(await join({ ...d, listen: bad }));
     expect(await errorFrom(deadline(unreachable.node.closed))).toMatchObject({
@@ -176,23 +176,24 @@ describe("a node that joins where the others cannot reach it", () => {
     await until(() => voters().includes(`d ${good}`), "d is a voter");
   });
 
-  it("is not taken for removed on its way through a log that says so, when it was taken in again", async () => {
+  it("ignores an old removal in the log after it was added again", async () => {
     const { others, d } = await threeAndJoiner();
     const [first] = others as [NodeCluster];
     const unreachable = kept(await join({ ...d, listen: bad }));
     expect(await errorFrom(deadline(unreachable.node.closed))).toMatchObject({ code: "TIMED_OUT" });
     await first.members.remove("d");
-    // More than one message of the log brings: that which removes it is committed there before that which adds it.
+    // Spread the log over several messages, so that the node commits its removal before it sees that it was
+    // added again.
     for (let at = 0; at < 3; at += 1) await first.kv.put(`large/${at}`, "x".repeat(900_000));
     const again = kept(await join({ ...d, listen: good }));
     const isVoter = (): boolean =>
       first.node.status().configuration?.voters.some(({ address }) => address === good) === true;
     await Promise.race([until(isVoter, "d is a voter"), again.node.closed]);
-    // It goes by what is true now, and by nothing before that.
+    // A second removal is reported with its own index.
     const { index } = await first.members.remove("d");
     expect(await errorFrom(deadline(again.node.closed))).toMatchObject({
       code: "REMOVED",
-      message: expect.stringContaining(`entry ${index} of its log says so`),
+      message: expect.stringContaining(`entry ${index} of its log removes it`),
     });
   });
 });
@@ -214,7 +215,7 @@ describe("a node that joins from behind a proxy", () => {
 });
 
 describe("a node that is removed", () => {
-  it("answers whoever asked for it over itself, closes, says why, and ends what is under way", async () => {
+  it("responds to its own removal request, closes with REMOVED and fails pending calls", async () => {
     const clusters = await three(memoryNetwork());
     const leader = await leaderAmong(clusters);
     for (const leaves of [clusters.find((one) => one !== leader) as NodeCluster, leader]) {
@@ -229,7 +230,7 @@ describe("a node that is removed", () => {
       expect(await errorFrom(deadline(leaves.node.closed))).toMatchObject({
         code: "REMOVED",
         message: expect.stringMatching(
-          /^\w+\.\w+ was removed from cluster \w+: entry \d+ of its log says so/,
+          /^\w+\.\w+ was removed from cluster \w+: entry \d+ of its log removes it/,
         ),
       });
       expect(await watched).toMatchObject({ code: "CLOSED" });
@@ -238,7 +239,7 @@ describe("a node that is removed", () => {
       const { standing, removedAt, complaints } = leaves.node.status();
       expect([standing, complaints.at(-1)]).toEqual([
         "closed",
-        `Entry ${removedAt} of its log removes this node, and nothing that it knows of takes it in again.`,
+        `Log entry ${removedAt} removed this node from the cluster.`,
       ]);
     }
     const last = clusters.find((one) => one.node.status().standing !== "closed") as NodeCluster;
@@ -248,14 +249,14 @@ describe("a node that is removed", () => {
 });
 
 describe("a node whose storage fails", () => {
-  it("stops, says why, and ends what is under way as unknown", async () => {
+  it("stops with the cause and fails in-flight writes with an unknown outcome", async () => {
     const disk = await brokenDisk();
     const node = kept(await assembled({ log: disk.log }));
     await node.kv.put("key", 1);
     disk.fail();
     const put = await errorFrom(node.kv.put("key", 2));
     expect(put).toMatchObject({ code: "CLOSED", outcome: "unknown" });
-    expect(put.message).toContain("had to stop");
+    expect(put.message).toContain("The embedded node stopped");
     expect(await errorFrom(node.node.closed)).toMatchObject({ code: "STORAGE_FAILED" });
     expect(node.server.connections).toBe(0);
     expect(node.server.requestsUnderWay).toBe(0);
@@ -308,22 +309,22 @@ async function brokenDisk(): Promise<{ log: LogStore; fail(): void }> {
   };
 }
 
-describe("options that make no sense", () => {
-  it("are refused before anything is opened, with the numbers in the message", async () => {
+describe("invalid options", () => {
+  it("are rejected with their values before anything is opened", async () => {
     const one = { a: "ws://127.0.0.1:7101" };
     const cases: [Parameters<typeof join>[0], RegExp][] = [
-      [{ id: "a b" }, /"a b" is no node id/],
-      [{ id: "a", memory: true, dataDir: "./data" }, /memory and dataDir \(\.\/data\) contradict/],
-      [{ id: "d", peers, memory: true }, /peers lists a, b, c, but not this node, d/],
-      [{ id: "a", peers, insecure: true }, /one of 3 and has no dataDir/],
+      [{ id: "a b" }, /Invalid node id "a b"/],
+      [{ id: "a", memory: true, dataDir: "./data" }, /memory and dataDir \(\.\/data\) cannot be used together/],
+      [{ id: "d", peers, memory: true }, /include this node \(d\), but lists a, b, c/],
+      [{ id: "a", peers, insecure: true }, /requires dataDir because the cluster has 3 nodes/],
       [{ id: "a", peers: { ...peers, b: peers.a }, memory: true }, /a and b the same address/],
-      [{ id: "a", peers: { ...peers, b: "ws://10.0.0.2:0" }, memory: true }, /which port 0 becomes/],
-      [{ id: "a", peers: one, listen: "ws://127.0.0.1:0" }, /Port 0 is for a node alone/],
+      [{ id: "a", peers: { ...peers, b: "ws://10.0.0.2:0" }, memory: true }, /b in peers .* cannot use port 0/],
+      [{ id: "a", peers: one, listen: "ws://127.0.0.1:0" }, /cannot use port 0 with peers/],
       [{ id: "a", peers, memory: true }, /can be reached from other machines/],
       [{ id: "a", listen: "ws://0.0.0.0:7101" }, /can be reached from other machines/],
       [{ id: "a", heartbeatMs: 80 }, /heartbeatMs \(80\).*electionTimeoutMs\.min \(150\)/],
       [{ id: "a", electionTimeoutMs: { min: 300, max: 300 } }, /min \(300\).*max \(300\)/],
-      [{ id: "a", sessionTtlMs: 1_100 }, /sessionTtlMs \(1100\).*\(300\), so 1200/],
+      [{ id: "a", sessionTtlMs: 1_100 }, /sessionTtlMs \(1100\).*at least 1200.*\(300\)/],
       [{ id: "a", requestTimeoutMs: 0 }, /requestTimeoutMs is 0/],
     ];
     for (const [options, sentence] of cases) {

@@ -1,4 +1,4 @@
-/** Answers that are large, alone or together: no client loses its connection for having asked. */
+/** Large responses must not cause a disconnect. */
 import { join, type NodeCluster } from "@quorate/kv";
 import { afterEach, describe, expect, it } from "vitest";
 
@@ -15,7 +15,7 @@ async function alone(): Promise<NodeCluster> {
 }
 
 describe("a list of leases", () => {
-  it("has all of them, also where their data is more than a frame holds", async () => {
+  it("is complete even if the lease data exceeds one frame", async () => {
     const { lease } = await alone();
     const names = Array.from({ length: 300 }, (_, n) => `shard/${String(n).padStart(3, "0")}`);
     const data = new Uint8Array(65_000);

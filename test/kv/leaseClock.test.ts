@@ -1,4 +1,4 @@
-/** The leader's timers of leases, in virtual time, on a leader that does what the test says. */
+/** Runs the lease timers in virtual time on a fake Raft node. */
 import { type Command, encodeProposal, type LeaseReport, type Origin } from "@quorate/client/protocol";
 import { createMachineHost, LeaseClock, type MachineHost } from "@quorate/kv/internal";
 import { beginGrace, getLease, hashState } from "@quorate/kv/machine";
@@ -46,7 +46,7 @@ function commit(command: Command, session?: number): void {
   node.commit(encodeProposal({ origin, command }));
 }
 
-/** Sessions 1 to 3 of whom the first holds `x` under term 1 and the others wait. */
+/** Opens sessions 1 to 3. The first holds `x` with term 1, and the others wait. */
 function threeOnX(lockDelayMs: number = 0, names: readonly string[] = ["x"]): void {
   for (let n = 0; n < 3; n += 1) commit({ kind: "openSession", ttlMs });
   for (const session of [1, 2, 3]) {
@@ -59,7 +59,7 @@ function x(): LeaseReport {
 }
 
 describe("a grant to a waiter", () => {
-  it("is passed on after the window, unless it is claimed", async () => {
+  it("passes to the next waiter unless it is claimed in time", async () => {
     threeOnX();
     commit({ kind: "releaseLease", lease: { name: "x", term: 1 } }, 1);
     expect(x()).toMatchObject({ session: 2, state: "granted" });
@@ -73,7 +73,7 @@ describe("a grant to a waiter", () => {
     expect(leaseClock.timers).toBe(0);
   });
 
-  it("has the whole window again under a new leader", async () => {
+  it("gets a full claim window under a new leader", async () => {
     threeOnX();
     commit({ kind: "releaseLease", lease: { name: "x", term: 1 } }, 1);
     await clock.pass(claimWindowMs - 100);
@@ -85,7 +85,7 @@ describe("a grant to a waiter", () => {
     expect(x().session).toBe(3);
   });
 
-  it("of several names is passed on by one timer", async () => {
+  it("uses one timer for several names", async () => {
     threeOnX(0, ["x", "y"]);
     commit({ kind: "releaseLease", lease: { name: "y", term: 1 } }, 1);
     expect(leaseClock.timers).toBe(1);
@@ -95,13 +95,13 @@ describe("a grant to a waiter", () => {
   });
 });
 
-describe("an ending", () => {
-  it("is finished a time to live after the holder was last heard, not after the break", async () => {
+describe("a revocation", () => {
+  it("completes one TTL after the holder's last keep-alive before the break", async () => {
     threeOnX();
     await clock.pass(3_000);
     heardMs = clock.bootMs() - 1_000;
     commit({ kind: "breakLease", name: "x", afterMs: 0, force: false });
-    // What is heard from now on tells of the break, and extends nothing.
+    // Responses to later keep-alives report the break, so they do not extend the lease.
     heardMs = clock.bootMs() + 500;
     await clock.pass(2_990);
     expect(x()).toMatchObject({ session: 1, state: "ending" });
@@ -109,7 +109,7 @@ describe("an ending", () => {
     expect(x().session).toBe(2);
   });
 
-  it("waits from the office of a new leader on", async () => {
+  it("counts from the start of a new leader's term", async () => {
     threeOnX();
     commit({ kind: "breakLease", name: "x", afterMs: 0, force: false });
     await clock.pass(3_000);
@@ -122,7 +122,7 @@ describe("an ending", () => {
     expect(x().session).toBe(2);
   });
 
-  it("begins when the time that the break left is over", async () => {
+  it("starts when the break delay ends", async () => {
     threeOnX();
     commit({ kind: "breakLease", name: "x", afterMs: 2_000, force: false });
     await clock.pass(1_990);
@@ -134,8 +134,8 @@ describe("an ending", () => {
   });
 });
 
-describe("a break that leaves its holder time", () => {
-  it("leaves less where another break says so, and never more", async () => {
+describe("a delayed break", () => {
+  it("can be shortened by another break, but not extended", async () => {
     threeOnX();
     commit({ kind: "breakLease", name: "x", afterMs: 60_000, force: false });
     await clock.pass(1_000);
@@ -149,7 +149,7 @@ describe("a break that leaves its holder time", () => {
 });
 
 describe("a lock delay", () => {
-  it("is over after its time", async () => {
+  it("ends after its duration", async () => {
     threeOnX(500);
     commit({ kind: "expireSessions", office: 1, sessions: [{ session: 1, renewals: 0 }] });
     await clock.pass(490);
@@ -159,14 +159,14 @@ describe("a lock delay", () => {
   });
 });
 
-describe("the grace period of a store that was made of another one", () => {
+describe("the grace period after a restore", () => {
   beforeEach(() => {
     leaseClock.end();
     beginGrace(host.store, 20_000);
     leaseClock.begin(1);
   });
 
-  it("is over after its time, and whoever waits is granted then", async () => {
+  it("ends after its duration, and the first waiter gets the lease", async () => {
     threeOnX();
     await clock.pass(19_990);
     expect(x()).toMatchObject({ state: "delayed", session: 0, waiting: 3 });
@@ -178,7 +178,7 @@ describe("the grace period of a store that was made of another one", () => {
     expect(node.proposed).toHaveLength(entries);
   });
 
-  it("is ended again if the proposal failed", async () => {
+  it("still ends if the first proposal fails", async () => {
     threeOnX();
     node.onPropose = () => Promise.reject(new QuorateError("OVERLOADED", "Too much.", { retryable: true }));
     await clock.pass(20_010);
@@ -189,7 +189,7 @@ describe("the grace period of a store that was made of another one", () => {
   });
 });
 
-describe("a crowd that waits for the end of the grace period", () => {
+describe("many waiters at the end of the grace period", () => {
   const crowd = 10_000;
 
   function granted(): number {
@@ -215,7 +215,7 @@ describe("a crowd that waits for the end of the grace period", () => {
     }
   });
 
-  it("is granted in portions, each when the one before is applied", async () => {
+  it("get their leases one batch at a time", async () => {
     let [mostAtOnce, underWay] = [0, 0];
     let before = 0;
     node.onPropose = async () => {
@@ -233,7 +233,7 @@ describe("a crowd that waits for the end of the grace period", () => {
     leaseClock.end();
   });
 
-  it("is granted to its end by the next leader, where the first one went in the midst of it", async () => {
+  it("all get their leases if the leader changes between batches", async () => {
     node.onPropose = () => new Promise((resolve) => clock.after(5, resolve));
     while (granted() === 0) await clock.pass(20);
     leaseClock.end();
@@ -247,7 +247,7 @@ describe("a crowd that waits for the end of the grace period", () => {
 });
 
 describe("a proposal that failed", () => {
-  it("is made again, and nothing is proposed without the office", async () => {
+  it("is retried, but only while the node is the leader", async () => {
     threeOnX(500);
     commit({ kind: "expireSessions", office: 1, sessions: [{ session: 1, renewals: 0 }] });
     let failures = 2;

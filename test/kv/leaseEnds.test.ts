@@ -1,4 +1,3 @@
-/** What a node says of how leases end: counts, and names that are lost again and again. */
 import { type ByteString, byteStringOf, type GrantEnd } from "@quorate/client/protocol";
 import { silentLogger } from "@quorate/raft";
 import { beforeEach, describe, expect, it } from "vitest";
@@ -22,8 +21,8 @@ function end(name: ByteString, how: GrantEnd, times = 1): void {
   for (let n = 0; n < times; n += 1) ends.applied([{ name, end: how }]);
 }
 
-describe("a lease that is lost again and again", () => {
-  it("is said once in the log, and in the status for as long as it is so", () => {
+describe("flapping detection", () => {
+  it("logs once and shows a status warning while the lease is flapping", () => {
     end("x", "expired", flappingLosses - 2);
     end("x", "lost");
     expect([ends.flapping, ends.complaints, warnings]).toEqual([[], [], []]);
@@ -38,7 +37,7 @@ describe("a lease that is lost again and again", () => {
     expect([ends.flapping, ends.complaints]).toEqual([[], []]);
   });
 
-  it("is not one that is given back as often, nor many that are lost once", () => {
+  it("ignores releases, and single losses of many leases", () => {
     end("lock", "released", 1_000);
     end("lock", "closed", 1_000);
     for (let n = 0; n < 20_000; n += 1) end(`crowd ${n}`, "expired");
@@ -47,7 +46,7 @@ describe("a lease that is lost again and again", () => {
     expect(ends.counts.get("expired")).toBe(20_000);
   });
 
-  it("is remembered as long as it is lost among thousands of others, and forgotten after as many", () => {
+  it("tracks a lease among thousands of others and eventually evicts it", () => {
     const crowd = (from: number, count: number): void => {
       for (let n = from; n < from + count; n += 1) end(`crowd ${n}`, "expired");
     };
@@ -62,7 +61,7 @@ describe("a lease that is lost again and again", () => {
     expect(ends.flapping).toEqual([]);
   });
 
-  it("is judged by a leader, of what it has seen itself", () => {
+  it("counts only losses in the current leader term", () => {
     ends.officeLost();
     end("x", "expired", 10);
     ends.officeBegun();
@@ -74,7 +73,7 @@ describe("a lease that is lost again and again", () => {
     expect(ends.flapping).toEqual([]);
   });
 
-  it("is told of by its name as people write it", () => {
+  it("shows the lease name as Unicode text", () => {
     end(byteStringOf(Buffer.from("größe")), "expired", flappingLosses);
     expect(ends.complaints[0]).toContain('"größe"');
   });

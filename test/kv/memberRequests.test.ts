@@ -1,4 +1,3 @@
-/** What a leader answers to a node that asks to be taken in. */
 import { answerMemberRequest } from "@quorate/kv/internal";
 import {
   asIndex,
@@ -50,8 +49,8 @@ const withJoiner: Configuration = {
 
 const sameRelease = { shown: 2, required: () => 2 };
 
-describe("a node that asks to be taken in", () => {
-  it("is added, or takes the place of the member of its name", async () => {
+describe("a join request", () => {
+  it("adds the node, or replaces the member with the same node id", async () => {
     const node = leader(votersOnly([a]), { configurationIndex: 0, commitIndex: 9 });
     await answerMemberRequest(node, request, sameRelease);
     expect(node.asked).toEqual([[{ kind: "add", member: joiner, promotes: true }]]);
@@ -60,7 +59,7 @@ describe("a node that asks to be taken in", () => {
     expect(node.asked[1]).toEqual([{ kind: "replace", id: a.id, by: { ...joiner, id: wiped } }]);
   });
 
-  it("is told that it is a member once that is committed, and not before", async () => {
+  it("succeeds only after the change is committed", async () => {
     const committed = leader(withJoiner, { configurationIndex: 7, commitIndex: 7 });
     expect(
       (await answerMemberRequest(committed, request, sameRelease)).members.map((one) => one.member),
@@ -74,20 +73,20 @@ describe("a node that asks to be taken in", () => {
     expect([...committed.asked, ...open.asked]).toEqual([]);
   });
 
-  it("is looked for where it is now, when it could not be reached where it was", async () => {
+  it("updates the address of a learner that has moved", async () => {
     const node = leader(withJoiner, { configurationIndex: 7, commitIndex: 7 });
     const endpoint = "ws://10.0.0.9:7101";
     await answerMemberRequest(node, { ...request, endpoint }, sameRelease);
     expect(node.asked).toEqual([[{ kind: "move", id: joiner.id, address: endpoint }]]);
   });
 
-  it("is refused for good where its release would misread the cluster's entries", async () => {
+  it("is rejected permanently if the node's version is too old", async () => {
     const node = leader(votersOnly([a]), { configurationIndex: 0, commitIndex: 9 });
     const older = { shown: 1, required: () => 2 };
     await expect(answerMemberRequest(node, request, older)).rejects.toMatchObject({
       code: "CHANGE_REFUSED",
       retryable: false,
-      message: expect.stringContaining("knows version 1 of the state machine"),
+      message: expect.stringContaining("supports state machine version 1"),
     });
     expect(node.asked).toEqual([]);
   });

@@ -1,4 +1,3 @@
-/** What a new cluster has of an old store, and what it must not have. */
 import { type Command, type CommandResult, encodeProposal, type Origin } from "@quorate/client/protocol";
 import {
   applyEntry,
@@ -32,8 +31,8 @@ interface OldStore {
 }
 
 /**
- * A store with a session that holds the lease x and has a key of its own, another one that waits for it, and a pair
- * that is nobody's.
+ * Builds a store with a plain key, a session that holds lease x and has an attached key, and a session that
+ * waits for x.
  */
 function oldStore(ttlMs: number = 60_000): OldStore {
   const store = createStore();
@@ -85,8 +84,8 @@ async function madeOf(
   return { made, found: await readDirectoryStore(directory) };
 }
 
-describe("A new cluster", () => {
-  it("has the pairs of the old one, none of its sessions and what hung on them, and a revision far beyond", async () => {
+describe("a restored cluster", () => {
+  it("keeps plain keys, drops sessions and attached keys, and raises the revision", async () => {
     const old = oldStore();
     const { store, index } = old;
     expect([sessions(store).size, getPair(store, "alive")?.version]).toEqual([2, 1]);
@@ -102,22 +101,22 @@ describe("A new cluster", () => {
     expect(found.boundary.term).toBe(3);
   });
 
-  it("grants nothing for the longest time to live that is in use in the old one, and nothing while it is made", async () => {
+  it("grants no lease during the restore or for the longest old TTL", async () => {
     const { made, found } = await madeOf(oldStore());
     expect(made).toMatchObject({ graceMs: 60_000, endlessSessionsEnded: 0 });
     expect(found.store.graceMs).toBe(60_000);
     expect(getLease(found.store, "x")).toMatchObject({ state: "delayed", transitions: 1, waiting: 0 });
-    expect(newClusterSentences(made).join(" ")).toContain("It grants no lease until 60 s after");
+    expect(newClusterSentences(made).join(" ")).toContain("The cluster grants no lease until 60 s after");
   });
 
-  it("grants at once where somebody has said so, and tells of sessions that nothing ends", async () => {
+  it("can skip the grace period, and reports sessions with an infinite TTL", async () => {
     const { made, found } = await madeOf(oldStore(Number.POSITIVE_INFINITY), true);
     expect(made).toMatchObject({ graceMs: 0, endlessSessionsEnded: 1 });
     expect(found.store.graceMs).toBe(0);
     expect(getLease(found.store, "x")).toMatchObject({ state: "free", transitions: 1 });
     const told = newClusterSentences(made).join(" ");
     expect(told).toContain("1 of them had no time to live");
-    expect(told).toContain("It grants leases at once");
+    expect(told).toContain("The cluster grants leases immediately");
   });
 
   it("starts at the wall clock in microseconds, or at minRevision if that is higher", async () => {
@@ -135,7 +134,7 @@ describe("A new cluster", () => {
     });
   });
 
-  it("never grants a term again that the old one granted, before it was saved or after", async () => {
+  it("never reuses a term that the old cluster granted before or after the backup", async () => {
     const old = oldStore();
     const saved = restoredFrom(old.store);
     const { found } = await madeOf({ ...old, store: saved }, true);

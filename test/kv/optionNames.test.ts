@@ -1,4 +1,3 @@
-/** Options that are not taken: by join(), and by what only a running cluster gives. */
 import { clientOptions } from "@quorate/client/internal";
 import { join } from "@quorate/kv";
 import { describe, expect, it } from "vitest";
@@ -13,8 +12,8 @@ const strange = { strangeOption: 5 };
 
 describe("join", () => {
   it.each([
-    [{ endpoints: [] }, "endpoints is no option of join(): it is given to connect()."],
-    [{ ttlMs: 5 }, "ttlMs is no option of join(): here it is called sessionTtlMs."],
+    [{ endpoints: [] }, "endpoints is no option of join(): pass it to connect()."],
+    [{ ttlMs: 5 }, "ttlMs is no option of join(): use sessionTtlMs instead."],
     [{ datadir: "x" }, "datadir is no option of join(): it takes dataDir."],
     [{ snapshots: { every: 5 } }, "every is no option of snapshots of join(): it takes everyEntries, "],
     [
@@ -25,13 +24,13 @@ describe("join", () => {
       { tls: { certificate: "x" }, listen: "ws://127.0.0.1:0" },
       "certificate is no option of tls: it takes cert, key, ca, requireClientCertificate.",
     ],
-  ])("does not take %j", async (options, sentence) => {
+  ])("rejects the unknown option in %j", async (options, sentence) => {
     await expect(join({ id: "a", ...options } as never)).rejects.toMatchObject(refused(sentence));
   });
 });
 
-describe("what a running cluster gives", () => {
-  it("refuses options that its calls do not take, and goes on", async () => {
+describe("leases, watches, transactions and the node", () => {
+  it("reject unknown options and remain usable", async () => {
     await using cluster = await join({ id: "a" });
     await using lease = await cluster.lease.acquire("x");
     const watch = cluster.kv.watch("k");

@@ -88,7 +88,7 @@ describe("the time budget", () => {
     const frame = pack(requestsToWire([{ id: 1, timeoutMs: 1, body: execute(put("k", 50_000)) }]));
     wire.raw(Buffer.concat([frame], frame.length + extra));
     await settle();
-    expect(wire.closedBecause).toContain("no list of requests");
+    expect(wire.closedBecause).toContain("malformed request frame");
   });
 
   it("spreads reads that are confirmed together", async () => {

@@ -1,4 +1,3 @@
-/** How a node learns that it was removed: by its log, or by asking; when it asks, and what it takes for certain. */
 import { commitIndexIn, createMachineHost, OwnRemoval, type ToldMembership } from "@quorate/kv/internal";
 import { asIndex, QuorateError, silentLogger, votersOnly } from "@quorate/raft";
 import { beforeEach, describe, expect, it } from "vitest";
@@ -22,7 +21,7 @@ beforeEach(() => {
   node.configuration = votersOnly(named("a", "b", "c"));
   asked = [];
   told = [];
-  answer = () => Promise.reject(new QuorateError("UNAVAILABLE", "Nobody is there."));
+  answer = () => Promise.reject(new QuorateError("UNAVAILABLE", "No member is reachable."));
 });
 
 function start(): OwnRemoval {
@@ -51,7 +50,7 @@ function membership(
 }
 
 describe("a node that was removed", () => {
-  it("asks the others at once when its own log says so, and is told after a moment in which it answers", async () => {
+  it("confirms a logged removal with the other members and reports it after a delay", async () => {
     answer = membership(["b", "c"]);
     start();
     node.removeAt(9);
@@ -62,7 +61,7 @@ describe("a node that was removed", () => {
     expect([clock.timers, node.listeners, asked.length]).toEqual([0, 0, 1]);
   });
 
-  it("is told so where its log had it before anybody could listen", async () => {
+  it("detects a removal that was logged before the detector started", async () => {
     node.removedAt = asIndex(9);
     answer = membership(["b", "c"]);
     start();
@@ -70,7 +69,7 @@ describe("a node that was removed", () => {
     expect(told).toHaveLength(1);
   });
 
-  it("asks again where its log says so and nobody could answer at first", async () => {
+  it("retries if no member responds", async () => {
     start();
     node.removeAt(9);
     await clock.pass(lookEveryMs - 1);
@@ -80,7 +79,7 @@ describe("a node that was removed", () => {
     expect([asked.length, told.length]).toEqual([2, 1]);
   });
 
-  it("knows by its own log too what is committed", async () => {
+  it("also uses its own commit index as proof of commitment", async () => {
     const { commitIndex } = node.status();
     answer = membership(["b", "c"], { index: commitIndex, commitIndex: -1 });
     start();
@@ -89,7 +88,7 @@ describe("a node that was removed", () => {
     expect(told).toHaveLength(1);
   });
 
-  it("asks the others once it has had no leader at two looks, and again until they can say", async () => {
+  it("queries the members after two checks without a leader, until one responds", async () => {
     node.turnTo(2, false);
     start();
     await clock.pass(2 * lookEveryMs - 1);
@@ -100,11 +99,11 @@ describe("a node that was removed", () => {
     await clock.pass(lookEveryMs + graceMs);
     expect(asked).toHaveLength(2);
     expect(told).toMatchObject([{ code: "REMOVED", retryable: false, outcome: "none" }]);
-    expect(told[0]?.message).toMatch(/membership of entry 7 does not name it.*empty the directory.*--join/);
+    expect(told[0]?.message).toMatch(/membership at entry 7 excludes it.*empty the directory.*seeds option/);
     expect(clock.timers).toBe(0);
   });
 
-  it("asks at the first look where its log does not name it", async () => {
+  it("queries the members at the first check if its configuration excludes it", async () => {
     node.configuration = votersOnly(named("b", "c"));
     node.turnTo(2, false);
     answer = membership(["b", "c"]);
@@ -114,8 +113,8 @@ describe("a node that was removed", () => {
   });
 });
 
-describe("what is known to be committed", () => {
-  it("is what members of the same cluster say, and none of another cluster that has their name", () => {
+describe("commitIndexIn", () => {
+  it("ignores non-members and nodes of another cluster", () => {
     const list = { clusterId: "0", index: 7, members: [{ id: "b" }, { id: "c" }] } as never;
     const says = (id: string, clusterId: string | null, commitIndex: number | null) =>
       ({ id, clusterId, commitIndex }) as never;
@@ -127,9 +126,9 @@ describe("what is known to be committed", () => {
 describe("a node that is a member", () => {
   it.each([
     ["named", () => membership(["a", "b", "c"])],
-    ["told by another cluster", () => membership(["b", "c"], { clusterId: "another" })],
-    ["told of what may be overwritten", () => membership(["b", "c"], { commitIndex: 6 })],
-  ])("stays where it is %s", async (_, made) => {
+    ["missing from another cluster's membership", () => membership(["b", "c"], { clusterId: "another" })],
+    ["missing from an uncommitted membership", () => membership(["b", "c"], { commitIndex: 6 })],
+  ])("keeps running if it is %s", async (_, made) => {
     node.turnTo(2, false);
     answer = made();
     const removal = start();
@@ -140,7 +139,7 @@ describe("a node that is a member", () => {
     expect([clock.timers, node.listeners]).toEqual([0, 0]);
   });
 
-  it("stays where its log is still on its way from its removal to the entry that took it in again", async () => {
+  it("keeps running while it replays an old removal", async () => {
     answer = membership(["a", "b", "c"]);
     const removal = start();
     node.removeAt(9);
@@ -152,7 +151,7 @@ describe("a node that is a member", () => {
     removal.stop();
   });
 
-  it("asks nobody while it has a leader", async () => {
+  it("sends no query while it has a leader", async () => {
     answer = membership(["b", "c"]);
     const removal = start();
     await clock.pass(10 * lookEveryMs);
@@ -160,7 +159,7 @@ describe("a node that is a member", () => {
     removal.stop();
   });
 
-  it("says nothing once it is stopped, in the midst of a question too", async () => {
+  it("reports nothing after stop(), even with a query in flight", async () => {
     node.turnTo(2, false);
     let reply: (told: ToldMembership) => void = () => {};
     let ends: AbortSignal | undefined;

@@ -1,4 +1,3 @@
-/** The pages of a node, asked for over HTTP at its real port, and the text of metrics. */
 import { readFileSync } from "node:fs";
 import { request } from "node:http";
 import { join as pathOf } from "node:path";
@@ -45,8 +44,8 @@ async function alone(secret?: string): Promise<NodeCluster> {
   return cluster;
 }
 
-describe("a node's port", () => {
-  it("says that the node lives and serves", async () => {
+describe("a node's HTTP server", () => {
+  it("reports liveness and readiness", async () => {
     const cluster = await alone();
     expect(await get(cluster, "/healthz")).toMatchObject({ status: 200, body: "ok\n" });
     expect(await get(cluster, "/readyz?verbose")).toMatchObject({ status: 200, body: "ok\n" });
@@ -55,7 +54,7 @@ describe("a node's port", () => {
     expect(await get(cluster, "/healthz", {}, "HEAD")).toMatchObject({ status: 200, body: "" });
   });
 
-  it("says that a node without its peers lives and does not serve yet", async () => {
+  it("reports a node without its peers as live but not ready", async () => {
     const port = await freePortBlock(2);
     const peers = { a: `ws://127.0.0.1:${port}`, b: `ws://127.0.0.1:${port + 1}` };
     const cluster = await join({ id: "a", memory: true, peers });
@@ -67,7 +66,7 @@ describe("a node's port", () => {
     });
   });
 
-  it("counts a page as an unsent response until its request ends", async () => {
+  it("counts a response as unsent until its request ends", async () => {
     const node = (await alone()) as AssembledNode;
     const pages = new NodePages();
     pages.open({ ...node, clock: systemClock() });
@@ -86,14 +85,14 @@ describe("a node's port", () => {
     expect(before - node.server.unsent.bytes).toBeGreaterThan(500_000);
   });
 
-  it("gives metrics that Prometheus can read", async () => {
+  it("serves metrics in the Prometheus format", async () => {
     const cluster = await alone();
     const { status, type, body } = await get(cluster, "/metrics");
     expect([status, type]).toEqual([200, "text/plain; version=0.0.4; charset=utf-8"]);
     expect(body).toMatch(/^quorate_store_keys 1$/m);
     expect(body).toMatch(/^quorate_raft_role\{role="leader"\} 1$/m);
     expect(body).toMatch(/^quorate_raft_has_leader 1$/m);
-    expect(body).toMatch(/^quorate_client_requests_answered_total\{kind="write"\} [1-9]/m);
+    expect(body).toMatch(/^quorate_client_requests_completed_total\{kind="write"\} [1-9]/m);
     expect(body).toMatch(/^quorate_client_session_remaining_seconds\{session="\d+"\} 1[0-5]\./m);
     const names = new Set<string>();
     for (const line of body.trimEnd().split("\n")) {
@@ -105,14 +104,14 @@ describe("a node's port", () => {
     }
   });
 
-  it("gives the metrics that their page tells, and no others", async () => {
+  it("serves exactly the documented metrics", async () => {
     const page = readFileSync(pathOf(import.meta.dirname, "../../docs/reference/metrics.md"), "utf8");
     const told = [...page.matchAll(/^\| `(\w+)` \| (\w+) \| [^|]*\| (.+) \|$/gm)].map(
       ([, name, kind, help]) => `# HELP ${name} ${help}\n# TYPE ${name} ${kind}`,
     );
     const { body } = await get(await alone(), "/metrics");
     expect(told).toEqual(body.match(/^# HELP .*\n# TYPE .*$/gm));
-    // Those with a value for each of something say so, as far as there is something.
+    // Labels that appear in the output must be documented too.
     const labelled = [...body.matchAll(/^(\w+?)(?:_bucket|_sum|_count)?\{(\w+)=/gm)];
     expect(labelled.length).toBeGreaterThan(10);
     for (const [, name, label] of labelled) {
@@ -120,7 +119,7 @@ describe("a node's port", () => {
     }
   });
 
-  it("shows metrics only to who knows the secret, and health to everybody", async () => {
+  it("requires the secret for metrics but not for health checks", async () => {
     const secret = "correct horse battery staple";
     const cluster = await alone(secret);
     expect(await get(cluster, "/metrics")).toMatchObject({ status: 401 });
@@ -138,7 +137,7 @@ describe("the watch over HTTP", () => {
     return { status, ...JSON.parse(body) };
   }
 
-  it("says where a watch begins, and then gives each change once, in order", async () => {
+  it("returns a starting revision, and then each change once, in order", async () => {
     const cluster = await alone();
     const { next } = await ask(cluster, "prefix=jobs/");
     const waited = ask(cluster, `prefix=jobs/&from=${next}`);
@@ -163,7 +162,7 @@ describe("the watch over HTTP", () => {
     expect(kinds).toEqual(["put jobs/2", "delete jobs/1"]);
   });
 
-  it("ends a page where its values take much, however fast they come", async () => {
+  it("limits the size of a response", async () => {
     const bytes = new Uint8Array(500_000);
     let revision = 0;
     const next = async () => {
@@ -180,7 +179,7 @@ describe("the watch over HTTP", () => {
       asked,
       async (make) => make(),
     );
-    // Revisions are whole: of the second one both.
+    // The response includes both events of the second revision.
     expect(JSON.parse(String(page.body))).toMatchObject({ events: { length: 4 }, next: 5 });
   });
 
@@ -193,7 +192,7 @@ describe("the watch over HTTP", () => {
     expect(await resume("0".repeat(32))).toMatchObject({ status: 410, error: { code: "CLUSTER_CHANGED" } });
   });
 
-  it("answers with nothing when nothing has changed in time", async () => {
+  it("returns no events on timeout", async () => {
     const cluster = await alone();
     const { next } = await ask(cluster, "key=quiet");
     expect(await ask(cluster, `key=quiet&from=${next}&timeoutMs=50`)).toMatchObject({
@@ -202,7 +201,7 @@ describe("the watch over HTTP", () => {
     });
   });
 
-  it("refuses what makes no sense, and what was cut away", async () => {
+  it("rejects invalid queries and compacted revisions", async () => {
     const cluster = await alone();
     expect(await ask(cluster, "")).toMatchObject({ status: 400, error: { code: "INVALID_ARGUMENT" } });
     expect(await ask(cluster, "key=a&from=x")).toMatchObject({ status: 400 });
@@ -211,14 +210,14 @@ describe("the watch over HTTP", () => {
     expect(await ask(cluster, "key=key&from=1")).toMatchObject({ status: 410, error: { code: "COMPACTED" } });
   });
 
-  it("asks for the secret", async () => {
+  it("requires the secret", async () => {
     expect(await get(await alone("correct horse battery staple"), "/v1/watch?key=a")).toMatchObject({
       status: 401,
     });
   });
 });
 
-it("before the node runs, its pages say that it starts", () => {
+it("all endpoints return 503 while the node starts", () => {
   const asked = {
     query: new URLSearchParams(),
     isTrusted: true,
@@ -231,7 +230,7 @@ it("before the node runs, its pages say that it starts", () => {
   }
 });
 
-it("labels may hold anything", () => {
+it("label values are escaped", () => {
   const samples = [{ labels: { name: 'a "b"\\\nc' }, value: 1.5 }];
   expect(metricsText([{ name: "x", kind: "gauge", help: "An x", samples }])).toBe(
     '# HELP quorate_x An x\n# TYPE quorate_x gauge\nquorate_x{name="a \\"b\\"\\\\\\nc"} 1.5\n',

@@ -1,4 +1,3 @@
-/** Renewals of many sessions at once: which of them the leader's clock confirms, and which it leaves out. */
 import { encodeProposal } from "@quorate/client/protocol";
 import { createMachineHost, type MachineHost, SessionClock } from "@quorate/kv/internal";
 import { isAlive } from "@quorate/kv/machine";
@@ -21,7 +20,7 @@ beforeEach(() => {
   node = new FakeRaftNode(host.machine);
 });
 
-describe("of many sessions together", () => {
+describe("a batch renewal", () => {
   let sessions: SessionClock;
 
   beforeEach(async () => {
@@ -41,7 +40,7 @@ describe("of many sessions together", () => {
     expect(clock.timers).toBe(0);
   });
 
-  /** Those that are left out. */
+  /** Returns the sessions that were not renewed. */
   async function renewed(...all: number[]): Promise<readonly number[] | undefined> {
     const judge = sessions.keepAlives(
       all,
@@ -50,7 +49,7 @@ describe("of many sessions together", () => {
     return judge(await node.readIndex());
   }
 
-  it("those that live are heard, and each has its whole time to live again", async () => {
+  it("gives each live session a full TTL", async () => {
     const all = [open(), open(), open()];
     await clock.pass(1_000);
     expect(await renewed(...all)).toEqual([]);
@@ -60,7 +59,7 @@ describe("of many sessions together", () => {
     expect(all.filter(alive)).toEqual([]);
   });
 
-  it("those that have ended, or have other leases than was asked with, are left out", async () => {
+  it("excludes sessions that have ended or whose leases have changed", async () => {
     const [living, other] = [open(), open()];
     const state = host.store.sessions.get(other);
     if (state !== undefined) state.version = 7;
@@ -68,7 +67,7 @@ describe("of many sessions together", () => {
     expect(sessions.keepAlives([other], [7])(await node.readIndex())).toEqual([]);
   });
 
-  it("those whose silence is logged, or about to be, are left out: their renewals are logged", async () => {
+  it("excludes sessions with an applied or pending checkpoint", async () => {
     const silent = open();
     await clock.pass(1_000);
     const living = open();
@@ -83,7 +82,7 @@ describe("of many sessions together", () => {
     expect(await renewed(living, silent)).toEqual([silent]);
   });
 
-  it("those whose end is proposed are left out, and end", async () => {
+  it("excludes sessions with a pending expiry", async () => {
     const silent = open();
     node.onPropose = () => Promise.reject(new QuorateError("OVERLOADED", "Too much.", { retryable: true }));
     await clock.pass(ttlMs - 10);
@@ -96,7 +95,7 @@ describe("of many sessions together", () => {
     expect(alive(silent)).toBe(false);
   });
 
-  it("none is ended while they wait for their quorum, and none is saved where it does not answer", async () => {
+  it("delays expiry during its quorum check, but renews nothing if the check fails", async () => {
     const all = [open(), open()];
     await clock.pass(ttlMs - 10);
     const judge = sessions.keepAlives(all, [0, 0]);
@@ -107,7 +106,7 @@ describe("of many sessions together", () => {
     expect(all.filter(alive)).toEqual([]);
   });
 
-  it("none is confirmed by a leader of another term, or by none", async () => {
+  it("is not confirmed in another term or by a follower", async () => {
     const session = open();
     const judge = sessions.keepAlives([session], [0]);
     node.turnTo(2, true);
@@ -118,7 +117,7 @@ describe("of many sessions together", () => {
 });
 
 describe("a request that renews a thousand sessions", () => {
-  it("costs one frame, one confirmation of a quorum and one answer", async () => {
+  it("costs one frame, one quorum check and one response", async () => {
     const server = serverOf(node, host, clock, {});
     await settle();
     const wire = connect(server, new ClientWire());

@@ -1,8 +1,6 @@
 /**
- * One log of store commands, through nodes that differ in everything that they may differ in: how the log is cut into
- * appends, what is kept in memory, when the disk is done, what is read meanwhile, where snapshots are taken and how
- * much of the log stays behind them, and where they are restarted. Each ends with the same bytes and has given the same
- * results. A restart begins at the newest snapshot, or at the first entry where there is none.
+ * Replays one log on nodes that differ in append size, cache size, disk speed, concurrent reads, snapshots,
+ * compaction and restarts. All must produce the same results and the same final state.
  */
 import { type CommandResult, resultToWire } from "@quorate/client/protocol";
 import { createMachineHost } from "@quorate/kv/internal";
@@ -37,21 +35,19 @@ const leader = memberId("b" as NodeId, "0".repeat(16));
 
 interface Setting {
   readonly entriesPerAppend: number;
-  /** 0: whatever is applied leaves the memory, and is read back from the log store. */
+  /** With 0, applied entries are evicted and must be read back from the log store. */
   readonly maxCachedBytes: number;
   readonly heartbeatMs: number;
   /** How many turns a write takes. */
   readonly turnsPerWrite: number;
-  /** The commit index is told so many entries late. */
+  /** The number of entries by which the commit index lags. */
   readonly commitLag: number;
   readonly readsMeanwhile: boolean;
-  /** A snapshot is taken after so many entries. */
   readonly snapshotEntries: number;
-  /** So many before it stay in the log. */
   readonly compactionTailEntries: number;
-  /** The node is closed and opened again when this part of the entries was sent, in percent. */
+  /** The node restarts when these percentages of the entries have been sent. */
   readonly restartsAt: readonly number[];
-  /** So many turns later: a snapshot takes some. */
+  /** Varies how far a snapshot has progressed at the restart. */
   readonly turnsBeforeRestart: number;
 }
 
@@ -74,11 +70,11 @@ interface Given {
 
 interface Ended {
   readonly hash: string;
-  /** By index. What a replay gave again was checked to be the same. */
+  /** Results by log index. A replayed entry must give the same result. */
   readonly results: ReadonlyMap<number, string>;
 }
 
-/** A node that follows a leader of the log's last term, over stores that outlive it. */
+/** A follower whose storage survives restarts. */
 class Follower {
   private readonly setting: Setting;
   private readonly log: readonly Entry[];
@@ -132,7 +128,7 @@ class Follower {
     return { hash: hashState(this.host.store), results: this.results };
   }
 
-  /** As after a crash: nothing is left of the process before but what its stores hold now. */
+  /** Starts as after a crash, from only the current contents of the storage. */
   private async start(): Promise<CoreDriver<CommandResult>> {
     this.driver?.stop();
     this.deferred = [];
@@ -248,7 +244,7 @@ function slowed(store: LogStore, wait: () => Promise<void>): LogStore {
   return slow as LogStore;
 }
 
-/** As Raft has them: terms that rise, and what is no command in between. */
+/** Converts to Raft entries and replaces some with no-ops. */
 function asEntries({ entries }: Given): Entry[] {
   return entries.map(({ index, term, data }) => {
     const place = { index: asIndex(index), term: asTerm(term) };
@@ -270,7 +266,7 @@ describe("one log of commands", () => {
     ["that change keys", longHistories as fc.Arbitrary<Given>],
     ["that change leases", longLeaseHistories as fc.Arbitrary<Given>],
   ])(
-    "%s gives the same results and the same bytes, whatever a node's options, and wherever it is restarted",
+    "%s gives the same results and state for any node options and restarts",
     async (_, given) => {
       let restored = 0;
       await fc.assert(

@@ -1,4 +1,4 @@
-/** The clock that ends silent sessions, in virtual time, on a leader that does what the test says. */
+/** Runs the session expirer in virtual time on a fake Raft node. */
 import type { MachineHost, SessionClock, Verdict } from "@quorate/kv/internal";
 import { isAlive } from "@quorate/kv/machine";
 import { asTerm, QuorateError, type ReadPoint } from "@quorate/raft";
@@ -27,7 +27,7 @@ afterEach(() => {
   expect(node.listeners).toBe(0);
 });
 
-/** It has arrived; the result judges it, now or later. */
+/** Registers a keep-alive and returns a function that completes its quorum check. */
 function arrival(session: number): (point: ReadPoint | undefined) => Promise<Verdict> {
   let answer: (verdict: Verdict) => void = () => {};
   const judge = sessionClock.keepAlive(session, (verdict) => answer(verdict));
@@ -47,8 +47,8 @@ function silence(session: number): number {
   return host.store.sessions.get(session)?.silentMs ?? 0;
 }
 
-describe("a silent session", () => {
-  it("ends after its time to live, counted from its opening, and not before", async () => {
+describe("an idle session", () => {
+  it("expires one TTL after it was opened, and not before", async () => {
     const session = scene.open();
     await clock.pass(ttlMs - 1);
     expect(isAlive(host.store, session)).toBe(true);
@@ -57,7 +57,7 @@ describe("a silent session", () => {
     expect(scene.expiries()).toEqual([session]);
   });
 
-  it("is counted from the arrival of its last confirmed keep-alive", async () => {
+  it("expires one TTL after its last confirmed keep-alive arrived", async () => {
     const session = scene.open();
     await clock.pass(3_000);
     expect(await keepAlive(session)).toBe("alive");
@@ -68,7 +68,7 @@ describe("a silent session", () => {
     expect(await keepAlive(session)).toBe("ended");
   });
 
-  it("is let live while a keep-alive of it has arrived and waits for its quorum", async () => {
+  it("does not expire while a keep-alive waits for its quorum check", async () => {
     const session = scene.open();
     await clock.pass(ttlMs - 10);
     const judge = arrival(session);
@@ -81,7 +81,7 @@ describe("a silent session", () => {
     expect(isAlive(host.store, session)).toBe(false);
   });
 
-  it("is not saved by a keep-alive whose quorum did not answer", async () => {
+  it("is not renewed by a keep-alive whose quorum check fails", async () => {
     const session = scene.open();
     await clock.pass(ttlMs - 10);
     expect(await arrival(session)(undefined)).toBe("notNow");
@@ -90,8 +90,8 @@ describe("a silent session", () => {
   });
 });
 
-describe("from the turn in which an expiry is proposed", () => {
-  it("no keep-alive of that session is confirmed, others are", async () => {
+describe("once an expiry is proposed", () => {
+  it("keep-alives are confirmed only for other sessions", async () => {
     const [silent, other] = [scene.open(), scene.open()];
     await clock.pass(3_000);
     await keepAlive(other);
@@ -107,7 +107,7 @@ describe("from the turn in which an expiry is proposed", () => {
     expect(await keepAlive(silent)).toBe("ended");
   });
 
-  it("a keep-alive that arrived before and is confirmed after is not confirmed either", async () => {
+  it("a keep-alive with a successful quorum check is still not confirmed", async () => {
     const session = scene.open();
     const gate = new Gate();
     scene.onExpiry(() => gate.promise);
@@ -134,7 +134,7 @@ describe("a failed expiry", () => {
 });
 
 describe("an expiry that comes after a renewal in the log", () => {
-  it("ends nobody, and the session has a whole time to live again", async () => {
+  it("has no effect, and the session gets a full TTL", async () => {
     const session = scene.open();
     scene.onExpiry(() => {
       if (scene.expiries().length === 1) scene.commit({ kind: "renewSessions", sessions: [session] });
@@ -150,8 +150,8 @@ describe("an expiry that comes after a renewal in the log", () => {
   });
 });
 
-describe("a change of leader", () => {
-  it("gives every session a whole time to live from when the new leader took office", async () => {
+describe("a leader change", () => {
+  it("gives every session a full TTL from the start of the new term", async () => {
     const session = scene.open();
     await clock.pass(1_000);
     node.turnTo(2, false);
@@ -163,7 +163,7 @@ describe("a change of leader", () => {
     expect(isAlive(host.store, session)).toBe(false);
   });
 
-  it("leaves nothing behind on the old one, which ends and confirms nothing", async () => {
+  it("clears the old leader's state and stops its expiries and confirmations", async () => {
     const session = scene.open();
     node.turnTo(2, false);
     expect(sessionClock.isInOffice).toBe(false);
@@ -174,7 +174,7 @@ describe("a change of leader", () => {
     expect(scene.expiries()).toEqual([]);
   });
 
-  it("between a keep-alive's arrival and its quorum lets it be confirmed by neither", async () => {
+  it("invalidates a keep-alive that arrived in the previous term", async () => {
     const session = scene.open();
     const judge = arrival(session);
     const point = await node.readIndex();
@@ -184,7 +184,7 @@ describe("a change of leader", () => {
     expect(await judge(await node.readIndex())).toBe("notLeader");
   });
 
-  it("is noticed by the term of the quorum that answered, too", async () => {
+  it("is also detected from the read point", async () => {
     const judge = arrival(scene.open());
     const point = await node.readIndex();
     expect(await judge({ ...point, term: asTerm(point.term + 1) })).toBe("notLeader");
@@ -192,7 +192,7 @@ describe("a change of leader", () => {
     expect(await follower({ ...point, asLeader: false })).toBe("notLeader");
   });
 
-  it("while an expiry is under way lets it end nobody in the next term", async () => {
+  it("voids an expiry that is appended in the next term", async () => {
     const session = scene.open();
     const gate = new Gate();
     scene.onExpiry(() => gate.promise);
@@ -207,8 +207,8 @@ describe("a change of leader", () => {
   });
 });
 
-describe("a leader that stood still", () => {
-  it("confirms its office and hears what has arrived before it ends anybody", async () => {
+describe("a leader that was paused", () => {
+  it("confirms leadership and reads pending keep-alives before it expires sessions", async () => {
     const session = scene.open();
     await clock.pass(100);
     const readsBefore = node.reads;
@@ -221,7 +221,7 @@ describe("a leader that stood still", () => {
     expect(node.reads).toBeGreaterThan(readsBefore);
   });
 
-  it("ends nobody when another leads by now", async () => {
+  it("expires no session if it was deposed", async () => {
     const session = scene.open();
     await clock.pass(100);
     node.onRead = () => Promise.reject(new QuorateError("NOT_LEADER", "Deposed.", { retryable: true }));
@@ -233,7 +233,7 @@ describe("a leader that stood still", () => {
     expect(isAlive(host.store, session)).toBe(true);
   });
 
-  it("begins anew when it stands still between the confirmation and the sweep", async () => {
+  it("repeats the confirmation if it pauses again before the sweep", async () => {
     const session = scene.open();
     await clock.pass(ttlMs + 10);
     clock.stall(1_000);
@@ -244,8 +244,8 @@ describe("a leader that stood still", () => {
   });
 });
 
-describe("silence", () => {
-  it("is logged when the leader has seen 0.4 of the time to live, and again", async () => {
+describe("an idle time checkpoint", () => {
+  it("is written after each 0.4 TTL of idle time", async () => {
     const session = scene.open();
     await clock.pass(1_500);
     expect(silence(session)).toBe(0);
@@ -257,7 +257,7 @@ describe("silence", () => {
     expect(isAlive(host.store, session)).toBe(false);
   });
 
-  it("is never logged of a session that is renewed in time, whose renewals stay out of the log", async () => {
+  it("is not written for a session that renews on time", async () => {
     const session = scene.open();
     for (let n = 0; n < 20; n += 1) {
       await clock.pass(ttlMs / 4);
@@ -266,7 +266,7 @@ describe("silence", () => {
     expect(node.proposed).toEqual([]);
   });
 
-  it("that is logged makes the next renewal a logged one, which clears it and is answered when applied", async () => {
+  it("is cleared by a logged renewal, which is confirmed only when applied", async () => {
     const session = scene.open();
     await clock.pass(2_000);
     const gate = new Gate();
@@ -286,7 +286,7 @@ describe("silence", () => {
     expect(node.proposed).toHaveLength(proposed);
   });
 
-  it("makes a renewal a logged one from when it is proposed", async () => {
+  it("forces renewals through the log as soon as it is proposed", async () => {
     const session = scene.open();
     const gate = new Gate();
     node.onPropose = () => gate.promise;
@@ -301,7 +301,7 @@ describe("silence", () => {
     expect(answered).toEqual(["notNow"]);
   });
 
-  it("of one leader counts for the next, and of that one for the one after", async () => {
+  it("accumulates across leaders", async () => {
     const session = scene.open();
     await clock.pass(2_000);
     node.turnTo(2, true);
@@ -318,7 +318,7 @@ describe("silence", () => {
     expect(isAlive(host.store, session)).toBe(false);
   });
 
-  it("is over with a logged renewal, which a later leader sees: it waits a whole time to live again", async () => {
+  it("does not affect the next leader after a logged renewal", async () => {
     const session = scene.open();
     await clock.pass(2_000);
     expect(await keepAlive(session)).toBe("alive");
@@ -351,8 +351,8 @@ describe("idle time after a leader change", () => {
   });
 });
 
-describe("sessions that come and go", () => {
-  it("leave nothing in the clock", async () => {
+describe("closed sessions", () => {
+  it("are removed from the tracker", async () => {
     for (let n = 0; n < 5_000; n += 1) {
       const session = scene.open();
       scene.commit({ kind: "closeSession", session });

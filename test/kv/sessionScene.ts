@@ -1,4 +1,4 @@
-/** A leader that does what the test says, and the clock that ends its silent sessions, in virtual time. */
+/** A session expirer on a fake Raft node, in virtual time. */
 import { type Command, encodeProposal } from "@quorate/client/protocol";
 import { createMachineHost, type MachineHost, SessionClock } from "@quorate/kv/internal";
 import { silentLogger } from "@quorate/raft";
@@ -8,7 +8,7 @@ import { FakeRaftNode } from "./fakeRaftNode.ts";
 
 export const ttlMs = 4_000;
 export const heartbeatMs = 50;
-/** Sessions in one entry, and two of these at a time. */
+/** Sessions per entry. */
 export const portion = 8;
 
 export class SessionScene {
@@ -35,7 +35,7 @@ export class SessionScene {
     return this.commit({ kind: "openSession", ttlMs });
   }
 
-  /** With the sequence `n` of that session. */
+  /** Attaches a key, using sequence number `n`. */
   attach(session: number, n: number, key: string): void {
     const origin = { kind: "session", session, sequence: n, ackedBelow: n } as const;
     const value = new Uint8Array(1);
@@ -47,7 +47,7 @@ export class SessionScene {
     return this.node.proposed.flatMap(expiredBy);
   }
 
-  /** What else is proposed goes through. */
+  /** Intercepts expiry proposals. Other proposals commit immediately. */
   onExpiry(react: () => Promise<void> | undefined): void {
     const { node } = this;
     node.onPropose = () => (expiredBy(node.proposed.at(-1)).length > 0 ? react() : undefined);

@@ -1,4 +1,3 @@
-/** Sessions that fall silent together, at a leader that is well, overloaded, or stands still meanwhile. */
 import type { MachineHost, SessionClock } from "@quorate/kv/internal";
 import { isAlive } from "@quorate/kv/machine";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -36,8 +35,8 @@ async function keepAlive(session: number): Promise<string> {
   });
 }
 
-describe("a crowd that falls silent together", () => {
-  it("is ended in portions, all of it", async () => {
+describe("a mass expiry", () => {
+  it("expires all sessions in batches", async () => {
     for (let n = 0; n < 100; n += 1) scene.open();
     await clock.pass(ttlMs + 2 * heartbeatMs);
     expect(host.store.sessions.size).toBe(0);
@@ -47,7 +46,7 @@ describe("a crowd that falls silent together", () => {
     expect(sessionClock.tracked).toBe(0);
   });
 
-  it("is ended in smaller portions where much goes with its sessions", async () => {
+  it("uses smaller batches for sessions with many attached keys", async () => {
     const sessions = Array.from({ length: 6 }, () => scene.open());
     for (const session of sessions) {
       for (let n = 1; n <= 1_000; n += 1) scene.attach(session, n, `${session}/${n}`);
@@ -65,7 +64,7 @@ describe("a crowd that falls silent together", () => {
     expect(most.keys).toBe(2_000);
   });
 
-  it("is ended in one sweep under overload, where each portion takes longer than an election", async () => {
+  it("completes in one sweep even if each batch takes longer than an election timeout", async () => {
     for (let n = 0; n < 80; n += 1) scene.open();
     await clock.pass(ttlMs - 100);
     slowExpiries(200);
@@ -76,7 +75,7 @@ describe("a crowd that falls silent together", () => {
     expect(node.reads - reads).toBe(1);
   });
 
-  it("is heard first where this process stood still in the midst of it", async () => {
+  it("reads pending keep-alives after a process pause between batches", async () => {
     const sessions = Array.from({ length: 40 }, () => scene.open());
     await clock.pass(ttlMs - 100);
     slowExpiries(20);

@@ -1,4 +1,3 @@
-/** Backups that clients take from a node: whole, as of one moment, few at a time, and never for ever. */
 import type { Command, ResponseBody } from "@quorate/client/protocol";
 import { encodeProposal } from "@quorate/client/protocol";
 import { createMachineHost } from "@quorate/kv/internal";
@@ -59,8 +58,8 @@ class World {
   }
 }
 
-describe("A snapshot that a client takes", () => {
-  it("is the store as it was, whatever is written meanwhile, and each part may be asked for twice", () => {
+describe("a snapshot download", () => {
+  it("is unaffected by later writes, and each part can be retried", () => {
     const world = new World();
     for (let n = 0; n < 3_000; n += 1) world.write(`key/${n}`, "v".repeat(100));
     const digest = hashState(world.host.store);
@@ -77,7 +76,7 @@ describe("A snapshot that a client takes", () => {
     expect(hashState(world.host.store)).not.toBe(digest);
   });
 
-  it("is refused beyond a limit, and dropped when nobody asks for it any more", () => {
+  it("is rejected above the limit and dropped when idle", () => {
     const world = new World();
     world.write("key", "value");
     const names = Array.from({ length: maxExports }, () => world.take());
@@ -91,7 +90,7 @@ describe("A snapshot that a client takes", () => {
     world.take();
   });
 
-  it("makes room for another one once it was given whole", () => {
+  it("frees its slot once it is complete", () => {
     const world = new World();
     world.write("key", "value");
     for (let n = 0; n < maxExports + 2; n += 1) {
@@ -103,14 +102,14 @@ describe("A snapshot that a client takes", () => {
     expect(world.timers.size).toBe(2);
   });
 
-  it("gives no part but the next one and the last one", () => {
+  it("serves only the current and the next part", () => {
     const world = new World();
     world.write("key", "value");
     const snapshot = world.take();
-    for (const wrong of [1, 7]) expect(() => world.part(snapshot, wrong)).toThrow("no such part");
+    for (const wrong of [1, 7]) expect(() => world.part(snapshot, wrong)).toThrow("part is not available");
     world.part(snapshot, 0);
     world.part(snapshot, 1);
-    expect(() => world.part(snapshot, 0)).toThrow("no such part");
-    expect(() => world.part("another", 0)).toThrow("no such part");
+    expect(() => world.part(snapshot, 0)).toThrow("part is not available");
+    expect(() => world.part("another", 0)).toThrow("part is not available");
   });
 });

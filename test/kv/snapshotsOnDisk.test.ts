@@ -1,4 +1,3 @@
-/** A node on a real directory that snapshots often: what it leaves, what it starts from, what damage does to it. */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { type AssembledNode, assembleNode, NodePages } from "@quorate/kv/internal";
@@ -39,7 +38,7 @@ async function write(node: AssembledNode, from: number, count: number): Promise<
   }
 }
 
-/** Writes until the log was compacted, which takes two snapshots. Gives how many keys it wrote. */
+/** Writes until the log is compacted, which takes two snapshots. Returns the number of keys written. */
 async function live(directory: string): Promise<number> {
   const node = await start(directory);
   const endMs = performance.now() + 20_000;
@@ -56,7 +55,7 @@ async function live(directory: string): Promise<number> {
   }
 }
 
-/** Without one that was being written when the node was closed: the next start removes it. */
+/** Excludes unfinished files, which the next start removes. */
 function snapshotFiles(directory: string): string[] {
   const names = readdirSync(join(directory, "snapshots"));
   return names.filter((name) => name.endsWith(".snapshot")).sort();
@@ -68,8 +67,8 @@ function damage(path: string): void {
   writeFileSync(path, bytes);
 }
 
-describe("A node that snapshots", () => {
-  it("keeps two files, starts from the newest, and from the older one where that is damaged", async () => {
+describe("a node with frequent snapshots", () => {
+  it("keeps two files and falls back to the older one if the newest is corrupt", async () => {
     const directory = temporaryDirectory();
     const written = await live(directory);
     expect(snapshotFiles(directory)).toHaveLength(2);
@@ -84,7 +83,7 @@ describe("A node that snapshots", () => {
       const tooEarly = {
         code: "UNAVAILABLE",
         retryable: true,
-        message: expect.stringMatching(/restores its state/),
+        message: expect.stringMatching(/restoring its newest snapshot/),
       };
       const pages = new NodePages();
       pages.open({ ...node, clock: systemClock() });
@@ -97,7 +96,7 @@ describe("A node that snapshots", () => {
       };
       expect(await pages.answer(ready)).toMatchObject({
         status: 503,
-        body: expect.stringMatching(/restores its state/),
+        body: expect.stringMatching(/restoring its newest snapshot/),
       });
       await expect(node.raft.readIndex()).rejects.toMatchObject(tooEarly);
       const { entries } = await node.kv.list({ prefix: "key/" }, { limit: 10_000 });

@@ -1,4 +1,3 @@
-/** Members that hold their stores against each other by way of the log: what is said, and that nothing else is. */
 import { type Command, encodeProposal } from "@quorate/client/protocol";
 import { createMachineHost, type MachineHost } from "@quorate/kv/internal";
 import { asIndex, asTerm, type Entry, silentLogger } from "@quorate/raft";
@@ -45,8 +44,8 @@ function applyUpTo({ host }: Replica, first: number, last: number): void {
   for (let index = first; index <= last; index += 1) host.machine.apply(write(index));
 }
 
-describe("members that compare their states", () => {
-  it("say nothing where they are equal, also one that was restored from a snapshot", () => {
+describe("the corruption checker", () => {
+  it("reports nothing for equal stores, including one restored from a snapshot", () => {
     const [leader, follower] = [replica("a", "leader"), replica("b", "follower")];
     applyUpTo(leader, 1, 3_000);
     const restoration = follower.host.machine.restore();
@@ -62,7 +61,7 @@ describe("members that compare their states", () => {
     expect(follower.host.store.revision).toBe(comparedEvery);
   });
 
-  it("say at which entry they differ, and from whom, where one has applied another value", () => {
+  it("reports the index and the leader if a value differs", () => {
     const [leader, follower] = [replica("a", "leader"), replica("b", "follower")];
     applyUpTo(leader, 1, comparedEvery);
     applyUpTo(follower, 1, 3_999);
@@ -73,11 +72,11 @@ describe("members that compare their states", () => {
     }
     expect(leader.comparison.complaint).toBeUndefined();
     expect(follower.comparison.complaint).toContain(
-      "At entry 4096 the store of this node was another than that of a",
+      "At entry 4096 the store of this node differed from that of the leader, a",
     );
   });
 
-  it("say nothing of an entry that they have not seen themselves", () => {
+  it("skips an index for which it has no digest", () => {
     const [leader, late] = [replica("a", "leader"), replica("b", "follower")];
     applyUpTo(leader, 1, comparedEvery);
     late.host.machine.apply(entryOf(comparedEvery + 1, leader.proposed[0] as Uint8Array));

@@ -1,4 +1,4 @@
-/** The store as its users call it, on nodes joined in this process: transactions, the past, ranges, limits, watches. */
+/** Tests the public key-value API against nodes in this process. */
 import { type ChangeEvent, CompactedError, type Watch, type WatchEvent } from "@quorate/client";
 import { join, type NodeCluster } from "@quorate/kv";
 import { QuorateError } from "@quorate/raft";
@@ -29,7 +29,7 @@ async function three(): Promise<NodeCluster[]> {
   return clusters;
 }
 
-/** `put k=v@revision`, in short. */
+/** Formats an event as `put k=v@revision`. */
 function told(event: WatchEvent): string {
   if (event.kind === "progress") return `progress@${event.revision}`;
   const what = event.kind === "put" ? `${event.key}=${String(event.entry.value)}` : event.key;
@@ -48,7 +48,7 @@ async function take(watch: Watch<WatchEvent>, count: number): Promise<string[]> 
 }
 
 describe("a transaction", () => {
-  it("runs the branch that its compares decide, and types what each operation gives", async () => {
+  it("runs the branch that its comparisons select and returns typed results", async () => {
     const { kv } = await alone();
     await kv.put("a", "1");
     const absent = { key: "lock", version: 0 } as const;
@@ -73,7 +73,7 @@ describe("a transaction", () => {
     expect(refused.revision).toBe(2);
   });
 
-  it("is refused before it is sent where it makes no sense, and by `await` itself", async () => {
+  it("is rejected by the client if it is invalid, too large, or awaited without commit()", async () => {
     const { kv } = await alone();
     const twice = kv.txn().then({ put: "a", value: 1 }, { delete: { prefix: "a" } });
     expect(await errorFrom(twice.commit())).toMatchObject({ code: "INVALID_ARGUMENT" });
@@ -88,8 +88,8 @@ describe("a transaction", () => {
   });
 });
 
-describe("the past", () => {
-  it("is read at its revision, page by page, and refused where it is cut away or yet to come", async () => {
+describe("the store", () => {
+  it("reads past revisions page by page, and rejects compacted and future ones", async () => {
     const { kv } = await alone();
     for (let n = 1; n <= 5; n += 1) await kv.put(`k${n}`, n);
     const { revision } = await kv.deleteRange({ prefix: "k" });
@@ -118,7 +118,7 @@ describe("the past", () => {
     expect((await kv.get("k2", { revision: 5 }))?.value).toBe(2);
   });
 
-  it("has a quota, above which only deletes are taken", async () => {
+  it("rejects growth above its quota and still accepts deletes", async () => {
     const cluster = await alone();
     const { kv } = cluster;
     await kv.limit({ quotaBytes: 65_536 });
@@ -134,7 +134,7 @@ describe("the past", () => {
 });
 
 describe("a watch", () => {
-  it("tells each change once, in order, whole revisions, with what was before", async () => {
+  it("delivers each change once, in order, with revision boundaries and previous values", async () => {
     const { kv } = await alone();
     await kv.put("a/1", 1);
     const watch = kv.watch({ prefix: "a/" }, { prevKv: true });
@@ -147,7 +147,7 @@ describe("a watch", () => {
     expect(await watch.next()).toEqual({ done: true, value: undefined });
   });
 
-  it("begins at any kept revision, also one to come, and says where history was cut away", async () => {
+  it("starts at a retained or future revision, and fails for a compacted one", async () => {
     const { kv } = await alone();
     for (let n = 1; n <= 4; n += 1) await kv.put("k", n);
     const ahead = kv.watch("k", { from: 6 });
@@ -164,7 +164,7 @@ describe("a watch", () => {
     expect(await errorFrom(late.started())).toBe(error);
   });
 
-  it("filters, tells progress where it is asked to, and ends by its signal", async () => {
+  it("supports filters, progress events and abort signals", async () => {
     const { kv } = await alone();
     const abort = new AbortController();
     const deletes = kv.watch("k", { filter: "deletes", progress: true, signal: abort.signal });
@@ -178,10 +178,10 @@ describe("a watch", () => {
     expect(await errorFrom(kv.watch("k", { signal: abort.signal }).next())).toMatchObject({
       code: "ABORTED",
     });
-    expect(() => kv.watch("k", { from: 0 })).toThrow("from a revision");
+    expect(() => kv.watch("k", { from: 0 })).toThrow("from must be a positive integer");
   });
 
-  it("ends with its cluster object", async () => {
+  it("ends when the cluster object closes", async () => {
     const cluster = await alone();
     const next = cluster.kv.watch("k").next();
     await cluster.close();
@@ -189,7 +189,7 @@ describe("a watch", () => {
     expect(() => cluster.kv.watch("k")).toThrow(QuorateError);
   });
 
-  it("goes on at another node when its own is gone, with nothing twice and nothing left out", async () => {
+  it("has no duplicates or gaps when a node closes", async () => {
     const [a, b, c] = (await three()) as [NodeCluster, NodeCluster, NodeCluster];
     await a.kv.put("k/0", 0);
     const watches = [a, b, c].map((cluster) => cluster.kv.watch({ prefix: "k/" }, { from: 1 }));
@@ -212,7 +212,7 @@ describe("a watch", () => {
     await c.close();
     await write(b, 120);
     const expected = Array.from({ length: 121 }, (_, n) => n);
-    await until(() => values[0]?.length === 121 && values[1]?.length === 121, "both to be told everything");
+    await until(() => values[0]?.length === 121 && values[1]?.length === 121, "both watches to receive all events");
     expect(values[0]).toEqual(expected);
     expect(values[1]).toEqual(expected);
     expect(values[2]).toEqual(expected.slice(0, values[2]?.length));

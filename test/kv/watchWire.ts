@@ -1,4 +1,3 @@
-/** A client's end of a connection that it watches over. */
 import type { ResponseBody, WatchRequest } from "@quorate/client/protocol";
 import { ClientWire } from "./clientWire.ts";
 
@@ -18,7 +17,7 @@ export class WatchWire extends ClientWire {
     return this.answers.filter((answer) => answer.id === id).map(({ body }) => body);
   }
 
-  /** The revisions that the watch was told, and how it ended. */
+  /** Returns the revisions that the watch received, followed by the kind of its final response, if any. */
   told(id: number): (number | string)[] {
     return this.of(id).flatMap((body) =>
       body.kind === "watching" ? [] : [body.kind === "changed" ? body.revision : body.kind],

@@ -1,4 +1,4 @@
-/** Watches on a node whose Raft does what the test says: windows, slow readers, installed snapshots, many at once. */
+/** Tests the server side of watches on a fake Raft node. */
 import { changeBytes, encodeProposal, type KeyRange, watchWindowBytes } from "@quorate/client/protocol";
 import {
   type ClientServer,
@@ -29,7 +29,7 @@ afterEach(() => {
 });
 
 function serve(limits: Partial<ServerLimits> = {}): void {
-  server?.close("another begins");
+  server?.close("replaced");
   index = 0;
   clock = manyTimers();
   host = createMachineHost();
@@ -57,7 +57,7 @@ function puts(count: number, key = "k", bytes = 1): void {
   for (let n = 0; n < count; n += 1) applyTo(host.machine, put(key, bytes));
 }
 
-/** With the sequence `n` of that session. */
+/** Attaches a key, using sequence number `n`. */
 function attach(session: number, n: number, key: string, bytes: number): void {
   index += 1;
   const origin = { kind: "session", session, sequence: n, ackedBelow: n } as const;
@@ -66,7 +66,7 @@ function attach(session: number, n: number, key: string, bytes: number): void {
   host.machine.apply({ index: asIndex(index), term: asTerm(1), kind: "command", data });
 }
 
-/** Of the event loop. */
+/** Waits for `count` event loop turns. */
 async function turns(count: number): Promise<void> {
   for (let n = 0; n < count; n += 1) await new Promise((resolve) => setImmediate(resolve));
 }
@@ -76,7 +76,7 @@ function upTo(last: number, first = 1): number[] {
 }
 
 describe("a watch on a node", () => {
-  it("is told the past and the present without a seam, whatever happens between", async () => {
+  it("moves from the history to live changes without a gap", async () => {
     puts(3_000);
     const wire = connected();
     const id = wire.watch({ from: 5 });
@@ -88,7 +88,7 @@ describe("a watch on a node", () => {
     expect(wire.told(id)).toEqual(upTo(3_101, 5));
   });
 
-  it("that begins at no revision begins after what the quorum confirms, and one ahead waits", async () => {
+  it("starts after the read index by default, and waits for a future start revision", async () => {
     puts(3);
     const wire = connected();
     const [now, ahead] = [wire.watch({ from: 0 }), wire.watch({ from: 6 })];
@@ -100,7 +100,7 @@ describe("a watch on a node", () => {
     expect(wire.told(ahead)).toEqual([6, 7]);
   });
 
-  it("gets no more than its window, and goes on as its client consumes", async () => {
+  it("stops at its flow control window and resumes on credit", async () => {
     const wire = connected();
     const id = wire.watch();
     puts(10, "k", 100_000);
@@ -116,10 +116,10 @@ describe("a watch on a node", () => {
     expect(wire.told(id)).toEqual([1, 2, 3, 4, 5, 6, 7, 8]);
     wire.ask({ ...consumed, consumedBytes: 9 * 100_065 });
     await settle();
-    expect(wire.closedBecause).toContain("which were not sent so");
+    expect(wire.closedBecause).toContain("invalid credit of 900585 consumed bytes");
   });
 
-  it("whose client reads too slowly ends where it can still go on, or says what was cut away", async () => {
+  it("ends with a resumable revision if its client reads too slowly", async () => {
     applyTo(host.machine, { kind: "limitStore", limits: { historyRevisions: 100 } });
     const wire = connected();
     const [slow, stuck] = [wire.watch(), wire.watch()];
@@ -143,7 +143,7 @@ describe("a watch on a node", () => {
     expect(wire.of(late)).toEqual([{ kind: "compacted", floor: 1 }]);
   });
 
-  it("that waits for room when its history is cut says so, and never leaves anything out in silence", async () => {
+  it("reports compaction that happens while it is blocked", async () => {
     applyTo(host.machine, { kind: "limitStore", limits: { historyRevisions: 100 } });
     const wire = connected();
     const id = wire.watch();
@@ -157,9 +157,9 @@ describe("a watch on a node", () => {
   });
 
   it.each([
-    ["just after what is cut away is told of it", 103, [101, 103]],
-    ["that is the last to be cut away is told so", 102, [101, "compacted"]],
-  ])("that is slow when a delete comes %s (etcd #18089)", async (...row) => {
+    ["just after the compacted revision by delivering it", 103, [101, 103]],
+    ["at the compacted revision by reporting compaction", 102, [101, "compacted"]],
+  ])("that is slow handles a delete %s (etcd #18089)", async (...row) => {
     const [, deletedAt, expected] = row;
     puts(100, "other");
     const wire = connected();
@@ -177,7 +177,7 @@ describe("a watch on a node", () => {
     expect(wire.told(id)).toEqual(expected);
   });
 
-  it("goes on over a snapshot that is installed, or says that what it wanted is not in it", async () => {
+  it("continues after a snapshot is installed, or reports compaction", async () => {
     const ahead = createMachineHost();
     for (let n = 0; n < 40; n += 1) {
       applyTo(ahead.machine, put(`k${n % 3}`));
@@ -196,7 +196,7 @@ describe("a watch on a node", () => {
     expect(wire.of(id).at(-1)).toEqual({ kind: "compacted", floor: 55 });
   });
 
-  it("is told whole revisions, also one that is sent in parts", async () => {
+  it("receives a large revision completely, in several parts", async () => {
     const wire = connected();
     for (let n = 0; n < 30; n += 1) applyTo(host.machine, put(`k${n}`, 100_000));
     const id = wire.watch({ from: 31, previous: true });
@@ -217,7 +217,7 @@ describe("a watch on a node", () => {
     expect(changes.reduce((sum, change) => sum + changeBytes(change), 0)).toBeGreaterThan(watchWindowBytes);
   });
 
-  it("ends at a node that has lost its leader, so that its client asks another", async () => {
+  it("fails with a retryable error if the node has no leader for several seconds", async () => {
     const wire = connected();
     const id = wire.watch();
     await clock.pass(5_000);
@@ -232,7 +232,7 @@ describe("a watch on a node", () => {
     });
   });
 
-  it("hears of progress once a second where there was some, and not while it is behind", async () => {
+  it("receives new progress once per second, unless a watch is behind", async () => {
     const wire = connected();
     const id = wire.watch({ range: { from: "quiet", to: "quiet\0" } });
     puts(5);
@@ -250,7 +250,7 @@ describe("a watch on a node", () => {
     expect(wire.told(id)).toEqual([]);
   });
 
-  it("waits in the history while its connection does not take what was sent", async () => {
+  it("pauses while its connection is congested", async () => {
     const wire = connected();
     const id = wire.watch();
     wire.bufferedBytes = 5 * 1024 * 1024;
@@ -262,7 +262,7 @@ describe("a watch on a node", () => {
     expect(wire.told(id)).toEqual(upTo(10));
   });
 
-  it("that has room in its window again goes on when its connection has room, too", async () => {
+  it("resumes only when both its window and its connection have room", async () => {
     const wire = connected();
     const id = wire.watch();
     puts(5, "k", 100_000);
@@ -276,7 +276,7 @@ describe("a watch on a node", () => {
     expect(wire.told(id)).toEqual([1, 2, 3, 4, 5]);
   });
 
-  it("is told a revision in parts that its connection has room for, however large it is", async () => {
+  it("receives a revision that is larger than the connection's buffer limit", async () => {
     serve({ busyBytes: 500_000, maxUnsentBytes: 2_000_000 });
     const [session, others] = [1, 200];
     applyTo(host.machine, { kind: "openSession", ttlMs: 10_000 });
@@ -303,7 +303,7 @@ describe("a watch on a node", () => {
     expect(wire.told(id).slice(parts.length)).toEqual([202]);
   });
 
-  it("of much that is past costs what it is told: a walk whose watches have no room looks no further", async () => {
+  it("stops scanning the history while its window is full", async () => {
     puts(20_000, "k", 100);
     const wire = connected();
     const id = wire.watch();
@@ -315,7 +315,7 @@ describe("a watch on a node", () => {
     expect(windows).toBe(Math.ceil((20_000 * 165) / watchWindowBytes));
   });
 
-  it("that reads what is long past is not too slow as long as it reads", async () => {
+  it("is not ended as slow while it is catching up", async () => {
     applyTo(host.machine, { kind: "limitStore", limits: { historyRevisions: 100 } });
     puts(200, "k", 100_000);
     const wire = connected();
@@ -328,7 +328,7 @@ describe("a watch on a node", () => {
     expect(wire.told(id)).toEqual(upTo(200, 101));
   });
 
-  it("is refused above the limits of its connection, and makes room when it ends", async () => {
+  it("is rejected above the connection's limit until another watch ends", async () => {
     serve({ maxWatchesPerConnection: 2 });
     const wire = connected();
     const first = wire.watch();
@@ -344,7 +344,7 @@ describe("a watch on a node", () => {
 });
 
 describe("many watches", () => {
-  it("cost a write no more than those that it concerns, and coming back together one walk", async () => {
+  it("do not slow down unrelated writes, and catch up in one shared walk", async () => {
     const wires = Array.from({ length: 20 }, () => connected());
     const ids = wires.map((wire, at) =>
       Array.from({ length: 1_000 }, (_, n) => {
@@ -371,7 +371,7 @@ describe("many watches", () => {
     const { user, system } = process.cpuUsage(cpu);
     expect(wires[0]?.of(back[0]?.[0] as number)).toHaveLength(1);
     expect(wires[3]?.told(ids[3]?.[2] as number)).toHaveLength(Math.ceil(watchWindowBytes / (64 + 9 + 1)));
-    // Looking at each watch for each write, or a walk over 10,003 revisions for each watch, would take minutes.
+    // Checking every watch on every write, or walking 10,003 revisions per watch, would take minutes.
     expect((user + system) / 1_000).toBeLessThan(10_000);
   });
 });

@@ -1,4 +1,3 @@
-/** A state becomes a snapshot's content and a state again, and a view stays as it was. */
 import { answerBytes, type CommandResult, type StoredPair, sessionWindow } from "@quorate/client/protocol";
 import {
   applyEntry,
@@ -75,7 +74,7 @@ const answersOfEachKind: readonly CommandResult[] = [
 ];
 
 describe("a snapshot of the store", () => {
-  it("restores any state to one of the same digest that goes on the same way, however it is cut", () => {
+  it("restores an equivalent state for any frame and chunk size", () => {
     fc.assert(
       fc.property(
         fc.oneof(histories, leaseHistories),
@@ -107,7 +106,7 @@ describe("a snapshot of the store", () => {
     );
   });
 
-  it("keeps every kind of answer as it was", () => {
+  it("preserves every kind of stored response", () => {
     const state = createStore();
     const answers = new Map(answersOfEachKind.map((answer, at) => [at + 1, answer]));
     state.sessions.set(7, { ...createSession(5_000, 0), answers });
@@ -117,7 +116,7 @@ describe("a snapshot of the store", () => {
     expect(restored.sessions.get(7)?.answerBytes).toBe(bytes);
   });
 
-  it("restores many pairs in runs, with values up to the largest", () => {
+  it("restores many pairs, including a value of the maximum size", () => {
     const log = createLog();
     log.run(put("0", new Uint8Array(1_048_576).fill(7)));
     for (let n = 0; n < 9_000; n += 1) log.run(put(`key/${n * 7_919}`, `value ${n}`));
@@ -126,7 +125,7 @@ describe("a snapshot of the store", () => {
     restored.pairs.checkValid();
   });
 
-  it("is refused where it was cut off, anywhere, and where it goes on after its end", () => {
+  it("is rejected if it is truncated or has trailing data", () => {
     const log = createLog();
     const session = log.openSession();
     for (let n = 1; n < 6; n += 1)
@@ -135,10 +134,10 @@ describe("a snapshot of the store", () => {
     for (let length = 0; length < content.length; length += 1) {
       expect(() => restoredFrom(content.subarray(0, length), 13)).toThrow("malformed");
     }
-    expect(() => restoredFrom(Buffer.concat([content, Buffer.from([0])]))).toThrow("after its end");
+    expect(() => restoredFrom(Buffer.concat([content, Buffer.from([0])]))).toThrow("data follows the end marker");
   });
 
-  it("with a flipped byte anywhere throws, or ends as a state: it never hangs, and never does anything else", () => {
+  it("with any corrupted byte either restores or is rejected as malformed", () => {
     const log = createLog();
     const session = log.openSession();
     for (let n = 1; n < 9; n += 1)
@@ -160,7 +159,7 @@ describe("a snapshot of the store", () => {
     expect(refused).toBeGreaterThan(content.length);
   });
 
-  it("is made in small pieces, each of which asks for little work", () => {
+  it("is written in small chunks", () => {
     const log = createLog();
     for (let n = 0; n < 20_000; n += 1) log.run(put(`key/${n}`, "v".repeat(100)));
     const pieces = [...writeContent(viewOf(log.state))];
@@ -170,7 +169,7 @@ describe("a snapshot of the store", () => {
 });
 
 describe("a view", () => {
-  it("stays as it was while the machine goes on, with pairs, sessions and answers", () => {
+  it("is unaffected by later entries", () => {
     fc.assert(
       fc.property(fc.oneof(histories, leaseHistories), fc.nat(), fc.nat(), ({ entries }, first, second) => {
         const state = createStore();
@@ -191,7 +190,7 @@ describe("a view", () => {
     );
   });
 
-  it("is read piece by piece while what it shows is deleted", () => {
+  it("can be serialized while its keys are deleted from the store", () => {
     const log = createLog();
     const session = log.openSession();
     for (let n = 0; n < 2_000; n += 1) log.run(put(`k${n}`, "v"));
@@ -207,7 +206,7 @@ describe("a view", () => {
     expect(hashState(log.state)).not.toBe(digest);
   });
 
-  it("costs a session one copy of its answers, and only when it is next used", () => {
+  it("copies a session only once, at its next change", () => {
     const log = createLog();
     const session = log.openSession();
     for (let n = 1; n < sessionWindow; n += 1)

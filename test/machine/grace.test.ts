@@ -1,4 +1,3 @@
-/** A store that was made of another one: nothing is granted until its leader says that the grace period is over. */
 import {
   beginGrace,
   getLease,
@@ -38,7 +37,7 @@ function restoredFrom(state: StoreState): StoreState {
 }
 
 describe("in the grace period", () => {
-  it("nothing is granted: who waits takes its place, and has to claim what it is granted afterwards", () => {
+  it("acquires are queued, and the later grants must be claimed", () => {
     expect(a.acquire("x")).toEqual({ kind: "leaseQueued", ahead: 0 });
     expect(b.acquire("x")).toEqual({ kind: "leaseQueued", ahead: 1 });
     expect(b.acquire(["y", "z"])).toEqual({ kind: "leaseQueued", ahead: 0 });
@@ -51,7 +50,7 @@ describe("in the grace period", () => {
     expect(a.claim("x", before + 1)).toEqual({ kind: "leaseDone", term: before + 1 });
   });
 
-  it("who does not wait is told how long that may take, also of a name that nobody ever heard of", () => {
+  it("an acquire that does not wait returns the remaining time, even for a new name", () => {
     expect(a.acquire("x", { wait: false })).toEqual({ kind: "gracePeriod", forMs: graceMs });
     expect(getLease(log.state, "x")).toMatchObject({ state: "delayed", waiting: 0 });
     endGrace();
@@ -59,7 +58,7 @@ describe("in the grace period", () => {
     expect(a.acquire("x", { wait: false }).kind).toBe("leaseGranted");
   });
 
-  it("nothing else frees a lease: no release of a place, no end of a session or of a lock delay, no break", () => {
+  it("no cancel, expiry, lock delay timer or break causes a grant", () => {
     a.acquire("x");
     b.acquire("x");
     const c = new Party(log);
@@ -73,11 +72,11 @@ describe("in the grace period", () => {
     expect(getLease(log.state, "x")).toMatchObject({ state: "granted", session: b.id });
   });
 
-  it("keys are written as ever", () => {
+  it("keys can be written", () => {
     expect(log.run(put("k", "v")).kind).toBe("put");
   });
 
-  it("only the leader that counted it ends it, and once it is over that says nothing", () => {
+  it("endGrace applies only in its leader's term and is idempotent", () => {
     a.acquire("x");
     log.term = 2;
     endGrace(1);
@@ -89,7 +88,7 @@ describe("in the grace period", () => {
     expect(hashState(log.state)).toBe(digest);
   });
 
-  it("a lease whose last holder asked for a lock delay waits for that as well", () => {
+  it("a lock delay still applies after the period ends", () => {
     endGrace();
     a.acquire("x", { lockDelayMs: 500 });
     expire(log, a);
@@ -101,7 +100,7 @@ describe("in the grace period", () => {
     expect(getLease(log.state, "x")).toMatchObject({ state: "granted", session: b.id });
   });
 
-  it("a snapshot and the digest have it, and people are told", () => {
+  it("the remaining time appears in snapshots, the hash and the status", () => {
     a.acquire("x");
     const restored = restoredFrom(log.state);
     expect(restored.graceMs).toBe(graceMs);
@@ -112,7 +111,7 @@ describe("in the grace period", () => {
     expect(hashState(restored)).not.toBe(digest);
   });
 
-  it("a state in which it is over writes nothing of it, as a release that knows nothing of it expects", () => {
+  it("the snapshot section is omitted once the period ends", () => {
     endGrace();
     const tags = [...writeContent(viewOf(log.state))].slice(1).map((frame) => frame[0]);
     expect(tags).not.toContain(13);
@@ -122,7 +121,7 @@ describe("in the grace period", () => {
 });
 
 describe("after the grace period", () => {
-  it("its end grants nothing by itself: the leader grants in portions, in the order of each queue", () => {
+  it("the leader's timers grant the leases in queue order", () => {
     a.acquire("x");
     b.acquire(["x", "y"]);
     due(log, "grant", "x", 1);
@@ -137,14 +136,14 @@ describe("after the grace period", () => {
     expect(getLease(log.state, "y")).toMatchObject({ session: 0, waiting: 1 });
     due(log, "grant", "x", 1);
     expect(getLease(log.state, "x")).toMatchObject({ state: "granted", session: a.id, term: before + 1 });
-    // Whoever comes to a name meanwhile takes his place behind those who wait, and they are granted then.
+    // A new acquire queues behind the existing waiters and triggers the grant.
     expect(b.acquire("z")).toEqual({ kind: "leaseQueued", ahead: 1 });
     expect(getLease(log.state, "z")).toMatchObject({ state: "granted", session: a.id });
     const restored = restoredFrom(log.state);
     expect(hashState(restored)).toBe(hashState(log.state));
   });
 
-  it("so does an administrator who grants at once", () => {
+  it("the timers also grant leases if an administrator skipped the period", () => {
     a.acquire("x");
     expect(log.run({ kind: "grantAtOnce" })).toEqual({ kind: "gracePeriod", forMs: graceMs });
     due(log, "grant", "x", 1);
@@ -152,8 +151,8 @@ describe("after the grace period", () => {
   });
 });
 
-describe("how long it has to be", () => {
-  it("is the longest finite time to live of the sessions, and the default at least", () => {
+describe("the length of the grace period", () => {
+  it("is the longest finite session TTL, and at least the default TTL", () => {
     const old = createLog();
     expect(graceNeeded(old.state)).toBe(15_000);
     new Party(old, 2_000);
@@ -163,7 +162,7 @@ describe("how long it has to be", () => {
     expect(graceNeeded(old.state)).toBe(60_000);
   });
 
-  it("is no shorter than one that was not over when the store was saved", () => {
+  it("covers an unfinished grace period in the saved store", () => {
     const old = createLog();
     beginGrace(old.state, 60_000);
     expect(graceNeeded(old.state)).toBe(60_000);

@@ -1,4 +1,4 @@
-/** Logs of store commands that meet: few keys, sessions and sequences, over a few terms. */
+/** Generates command logs with few keys, sessions, sequence numbers and terms, so that commands often interact. */
 import {
   type Command,
   type Compare,
@@ -13,7 +13,7 @@ import fc from "fast-check";
 
 export interface History {
   readonly proposals: readonly Proposal[];
-  /** The same, encoded: entries 1, 2, … */
+  /** The proposals, encoded as entries from index 1. */
   readonly entries: readonly AppliedEntry[];
 }
 
@@ -106,10 +106,10 @@ const origin = fc.oneof(
 const step = fc.tuple(fc.record({ origin, command }), fc.integer({ min: 0, max: 1 }));
 
 export const histories: fc.Arbitrary<History> = historiesOf({});
-/** Most of them of dozens of commands. */
+/** Most of these have dozens of commands. */
 export const longHistories: fc.Arbitrary<History> = historiesOf({ size: "medium" });
 
-/** Begins with three sessions, so that most origins are of a living one. */
+/** Opens three sessions first, so that most commands have a live session. */
 function historiesOf(size: fc.ArrayConstraints): fc.Arbitrary<History> {
   return fc.array(step, { ...size, maxLength: 60 }).map((steps) => {
     const open: Proposal = { origin: { kind: "anonymous" }, command: { kind: "openSession", ttlMs: 5_000 } };

@@ -1,4 +1,3 @@
-/** Every kept revision can be read as it was, others are refused, and the changes lead from one to the next. */
 import { encodeProposal, type KeyRange, type Proposal, type StoredPair } from "@quorate/client/protocol";
 import {
   applyEntry,
@@ -63,7 +62,7 @@ function expectRevision(state: StoreState, model: StoreModel, revision: number):
 }
 
 describe("the history", () => {
-  it("reads every kept revision as it was, also after a restore, and knows which are not", () => {
+  it("reads every retained revision and classifies the others, before and after a restore", () => {
     let cut = 0;
     fc.assert(
       fc.property(
@@ -102,7 +101,7 @@ describe("the history", () => {
     expect(cut).toBeGreaterThan(30);
   });
 
-  it("leads from each kept revision to the present, change by change", () => {
+  it("replays from the oldest revision to the current state", () => {
     fc.assert(
       fc.property(longHistories, ({ proposals, entries }) => {
         const state = createStore();
@@ -130,7 +129,7 @@ describe("the history", () => {
     );
   });
 
-  it("is cut by its bytes, never below its newest revision, and gives the memory free", () => {
+  it("is compacted to its byte limit, keeps the newest revision and frees blocks", () => {
     const log = createLog();
     log.run({ kind: "limitStore", limits: { historyBytes: 10_000 } });
     for (let n = 0; n < 2_000; n += 1) log.run(put("k", new Uint8Array(900)));
@@ -145,7 +144,7 @@ describe("the history", () => {
     expect(finish(getPairAt(log.state, "k", 2_001))?.value.length).toBe(1_000_000);
   });
 
-  it("has little memory in its blocks that nothing is in, as it grows and after a restore", () => {
+  it("wastes little space in its blocks, before and after a restore", () => {
     const log = createLog();
     for (let n = 0; n < 6_000; n += 1) log.run(put(`key/${n % 50}`, "v".repeat(50 + ((n * 31) % 300))));
     const restoration = restoreContent();
@@ -159,7 +158,7 @@ describe("the history", () => {
     }
   });
 
-  it("stays as it was in a view, whatever is added and cut meanwhile", () => {
+  it("of a view is unaffected by later writes and compaction", () => {
     const log = createLog();
     for (let n = 1; n <= 700; n += 1) log.run(put(`k${n % 5}`, `v${n}`));
     const view = viewOf(log.state);
@@ -171,7 +170,7 @@ describe("the history", () => {
     expect(view.history.size).toBe(700);
   });
 
-  it("tells what each change put in both of two states that go on from one", () => {
+  it("returns the correct values in both forks of a state", () => {
     const log = createLog();
     for (let n = 1; n <= 20; n += 1) log.run(put(`k${n % 5}`, `v${n}`));
     const other = viewOf(log.state);
@@ -197,8 +196,8 @@ describe("the history", () => {
   });
 });
 
-describe("a key that is written more often than a block of the history has room for", () => {
-  it("is told by each revision with what that one put, at the edge of a block too", () => {
+describe("a key with more changes than fit in one history block", () => {
+  it("has the correct value at every revision, including block boundaries", () => {
     const { state, run } = createLog();
     for (let revision = 1; revision <= 600; revision += 1) run(put("a", `${revision}`));
     for (const { revision, changes } of recordsAfter(state.history, state.pairs, 0)) {

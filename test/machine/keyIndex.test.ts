@@ -1,14 +1,13 @@
-/** The index of keys, whose keys lie in the slabs: as in a plain map, and each clone for itself. */
 import type { StoredPair } from "@quorate/client/protocol";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-// Not exported: the map of pairs alone uses it.
+// The package does not export these internals.
 import type { KeyCursor } from "../../packages/kv/src/machine/keyCursor.ts";
 import { KeyIndex } from "../../packages/kv/src/machine/keyIndex.ts";
 import { modRevisionAt, packedKeyAt } from "../../packages/kv/src/machine/packedPair.ts";
 import { PairSlabs } from "../../packages/kv/src/machine/pairSlabs.ts";
 
-/** What is at a key is known by a mark, wherever it lies. */
+/** The mark identifies a value independently of its address. */
 type Entry = readonly [key: string, mark: number];
 
 const noBytes = new Uint8Array(0);
@@ -21,7 +20,7 @@ function inOrder(entries: Iterable<Entry>): Entry[] {
   return [...entries].sort(([a], [b]) => (a < b ? -1 : 1));
 }
 
-/** An index with its slabs, and what it is to have. */
+/** An index, its slabs, and a reference map. */
 class Tried {
   readonly slabs: PairSlabs;
   readonly index: KeyIndex;
@@ -51,7 +50,7 @@ class Tried {
     if (before !== undefined) this.slabs.release(before);
   }
 
-  /** As the emptying of a slab does. */
+  /** Moves a pair as slab compaction does. */
   move(key: string): void {
     const before = this.index.find(key);
     if (before === undefined) return;
@@ -97,7 +96,7 @@ type Step =
   | { readonly kind: "deleteAll"; readonly from: string; readonly to: string }
   | { readonly kind: "clone" };
 
-/** Of few bytes, so that some are there already, and begin as others do or as all of a leaf. */
+/** A small alphabet produces duplicates and common prefixes. */
 const ends = fc.string({ unit: fc.constantFrom("\u0000", "a", "b", "\u00ff"), minLength: 1, maxLength: 7 });
 const keys = fc.oneof(
   ends,
@@ -129,14 +128,14 @@ function take(tried: Tried, one: Exclude<Step, { kind: "clone" }>, mark: number)
   } else tried[one.kind](one.key);
 }
 
-/** Deep trees of few keys. */
+/** Small nodes produce deep trees from few keys. */
 function withSmallNodes(maxItems: number): Tried {
   const slabs = new PairSlabs();
   return new Tried(slabs, new KeyIndex(slabs, maxItems), new Map());
 }
 
-describe("the index of keys", () => {
-  it("has what a plain map has, in either order, in each clone and its original, whatever is done to either", () => {
+describe("the key index", () => {
+  it("matches a Map in both directions, with independent clones", () => {
     const steps = fc.array(fc.tuple(step, fc.nat()), { minLength: 50, maxLength: 300 });
     fc.assert(
       fc.property(steps, fc.constantFrom(2, 3, 4, 8), fc.array(keys), (taken, maxItems, bounds) => {
@@ -152,7 +151,7 @@ describe("the index of keys", () => {
     );
   });
 
-  it("has nodes of the size that ships: filled in any order, by runs, and emptied", () => {
+  it("handles random inserts, bulk loads and deletes at the production node size", () => {
     const tried = withSmallNodes(64);
     const keyOf = (n: number): string => `key/${String((n * 7_919) % 10_000).padStart(5, "0")}`;
     for (let n = 0; n < 10_000; n += 1) tried.put(keyOf(n), 1);
@@ -171,10 +170,10 @@ describe("the index of keys", () => {
     tried.expectValid(["", "a", "b"]);
   });
 
-  it("refuses a run that begins before its end", () => {
+  it("rejects appended keys that are not above its last key", () => {
     const tried = withSmallNodes(4);
     tried.put("b", 1);
     const place = tried.slabs.add(pairOf("b", 2));
-    expect(() => tried.index.append([place])).toThrow("A run of keys begins before the index ends.");
+    expect(() => tried.index.append([place])).toThrow("Appended keys must be greater than all keys in the index.");
   });
 });

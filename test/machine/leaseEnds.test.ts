@@ -1,4 +1,3 @@
-/** How leases end, case by case: with their session, by a break, after a delay; and what is refused then. */
 import { type Command, maxKeysOfSession } from "@quorate/client/protocol";
 import { getLease, getPair, hashState, isAlive, leaseSetOf } from "@quorate/kv/machine";
 import { beforeEach, describe, expect, it } from "vitest";
@@ -20,7 +19,7 @@ function holderOf(name: string): number {
 }
 
 describe("the end of a session", () => {
-  it("takes its keys, its leases and its places in one revision, and grants in the same entry", () => {
+  it("removes its keys and leases and grants to the next waiter in one revision", () => {
     a.run({ ...put("here/a", "1"), attached: true } as Command);
     a.run({ ...put("here/b", "1"), attached: true } as Command);
     log.run(put("other", "1"));
@@ -36,7 +35,7 @@ describe("the end of a session", () => {
     expect(getLease(log.state, "y").state).toBe("free");
   });
 
-  it("of several in one entry comes before any grant: none of them gets what another had", () => {
+  it("grants nothing to another session that ends in the same entry", () => {
     a.acquire("x");
     b.acquire("x");
     c.acquire("x");
@@ -44,7 +43,7 @@ describe("the end of a session", () => {
     expect(getLease(log.state, "x")).toMatchObject({ session: c.id, term: 2, transitions: 2 });
   });
 
-  it("is not brought by an expiry that does not know of its last logged renewal", () => {
+  it("is not caused by an expiry that predates its last logged renewal", () => {
     log.run({ kind: "renewSessions", sessions: [a.id] });
     expire(log, a);
     expect(isAlive(log.state, a.id)).toBe(true);
@@ -52,7 +51,7 @@ describe("the end of a session", () => {
     expect(isAlive(log.state, a.id)).toBe(false);
   });
 
-  it("by others is refused while it holds a lease: its process would go on believing", () => {
+  it("can be requested only by its owner while it holds a lease", () => {
     a.acquire("x");
     expect(log.run({ kind: "closeSession", session: a.id })).toMatchObject({ kind: "refused" });
     expect(b.run({ kind: "closeSession", session: a.id })).toMatchObject({ kind: "refused" });
@@ -63,7 +62,7 @@ describe("the end of a session", () => {
     });
   });
 
-  it("leaves a key alone that was written by somebody else since", () => {
+  it("keeps a key that another client has overwritten", () => {
     a.run({ ...put("k", "1"), attached: true } as Command);
     b.run(put("k", "2"));
     expire(log, a);
@@ -71,12 +70,12 @@ describe("the end of a session", () => {
   });
 });
 
-describe("keys that go with a session", () => {
+describe("attached keys", () => {
   function attach(key: string): Command {
     return { ...put(key, "1"), attached: true } as Command;
   }
 
-  /** As many as it may have, with a sequence that acknowledges all before it. */
+  /** Attaches the maximum number of keys. */
   function fill(): void {
     for (let n = 1; n <= maxKeysOfSession; n += 1) {
       a.sequence = n;
@@ -84,7 +83,7 @@ describe("keys that go with a session", () => {
     }
   }
 
-  it("have a limit, from the version on that bounds what one entry does", () => {
+  it("are limited per session", () => {
     fill();
     const transaction = { kind: "transaction", compares: [], onFailure: [] } as const;
     const op = { kind: "put", key: "one more", value: new Uint8Array(1), format: "bytes" } as const;
@@ -95,7 +94,7 @@ describe("keys that go with a session", () => {
       reason: `The session would have ${maxKeysOfSession + 1} keys attached to it, above its limit of ${maxKeysOfSession}. Delete some, or attach them to more sessions.`,
     });
     expect(log.state.pairs.has("one more")).toBe(false);
-    // Those that it has are written as ever, and so is what is of no session, or of another one.
+    // The limit does not affect existing keys, unattached keys or other sessions.
     expect(a.run(attach("here/1")).kind).toBe("put");
     expect(a.run({ ...transaction, onSuccess: [op] }).kind).toBe("transacted");
     expect(b.run(attach("here/2")).kind).toBe("put");
@@ -103,8 +102,8 @@ describe("keys that go with a session", () => {
   });
 });
 
-describe("silence", () => {
-  it("adds up as leaders mark it, and a logged renewal clears it", () => {
+describe("idle time", () => {
+  it("grows with checkpoints and is reset by a logged renewal", () => {
     const mark = (renewals: number, silentMs = 2_000, office = log.term) =>
       log.run({ kind: "markSilence", office, sessions: [{ session: a.id, renewals, silentMs }] });
     const silentMs = () => log.state.sessions.get(a.id)?.silentMs;
@@ -126,7 +125,7 @@ describe("silence", () => {
 });
 
 describe("a break", () => {
-  it("marks the lease as ending; it is granted anew only when the leader says that its time is over", () => {
+  it("marks the lease as ending until the leader's timer finishes it", () => {
     a.acquire("x");
     b.acquire("x");
     log.run({ kind: "breakLease", name: "x", afterMs: 0, force: false });
@@ -138,7 +137,7 @@ describe("a break", () => {
     expect(holderOf("x")).toBe(b.id);
   });
 
-  it("with a delay asks the holder first, and marks it when the leader says so", () => {
+  it("with a delay requests a handover and revokes when the leader's timer fires", () => {
     a.acquire("x");
     log.run({ kind: "breakLease", name: "x", afterMs: 500, force: false });
     expect(getLease(log.state, "x")).toMatchObject({ state: "held", handover: true });
@@ -160,7 +159,7 @@ describe("a break", () => {
     expect(log.run({ kind: "breakLease", name: "free", afterMs: 0, force: true }).kind).toBe("leaseNotHeld");
   });
 
-  it("is over for a lease that its holder does not know of yet", () => {
+  it("ends an unclaimed grant immediately", () => {
     a.acquire("x");
     b.acquire("x");
     c.acquire("x");
@@ -170,8 +169,8 @@ describe("a break", () => {
   });
 });
 
-describe("a session that no silence ends", () => {
-  it("is ended by no expiry and marked by no silence, but by its own close, or a break by force of its last lease", () => {
+describe("a session with an infinite TTL", () => {
+  it("ignores expiries and checkpoints, and ends when its last lease is broken by force", () => {
     const endless = new Party(log, Number.POSITIVE_INFINITY);
     endless.acquire("x");
     endless.acquire("y");
@@ -196,7 +195,7 @@ describe("a session that no silence ends", () => {
 });
 
 describe("a lock delay", () => {
-  it("keeps a lease from everybody after an unclean loss, until the leader says that it is over", () => {
+  it("blocks grants after an unclean end until the leader's timer fires", () => {
     a.acquire("x", { lockDelayMs: 1_000 });
     b.acquire("x");
     expire(log, a);
@@ -208,7 +207,7 @@ describe("a lock delay", () => {
     expect(holderOf("x")).toBe(b.id);
   });
 
-  it("is not for a release, a cancel or a close; a break ends it", () => {
+  it("does not follow a release or cancel, and is ended by a break", () => {
     for (const end of [
       () => a.release("x", log.state.revision),
       () => a.run({ kind: "cancelAcquire", sequence: a.sequence }),
@@ -228,7 +227,7 @@ describe("a lock delay", () => {
 describe("a fenced write", () => {
   const fenced = (term: number): Command => ({ ...put("k", "1"), fence: { name: "x", term } }) as Command;
 
-  it("is refused under an older term, under none, and before the lease is claimed", () => {
+  it("is rejected if the term is old, or the lease is free or unclaimed", () => {
     a.acquire("x");
     b.acquire("x");
     expect(log.run(fenced(1))).toEqual({ kind: "put", revision: 2 });
@@ -248,15 +247,15 @@ describe("a fenced write", () => {
     expect(log.run(fenced(3))).toEqual({ kind: "staleFence", term: 0 });
   });
 
-  it("is let through while the lease is ending: it is still nobody else's", () => {
+  it("is accepted while the lease is ending", () => {
     a.acquire("x");
     log.run({ kind: "breakLease", name: "x", afterMs: 0, force: false });
     expect(log.run(fenced(1)).kind).toBe("put");
   });
 });
 
-describe("names that nobody has an interest in", () => {
-  it("are forgotten above the limit, the longest idle first, and terms go on rising", () => {
+describe("idle leases", () => {
+  it("are evicted oldest first above the limit, and their terms keep rising", () => {
     const count = 10_050;
     for (let n = 0; n < count; n += 1) {
       a.acquire(`n${n}`);
@@ -270,7 +269,7 @@ describe("names that nobody has an interest in", () => {
     expect(a.acquire("n1")).toEqual({ kind: "leaseGranted", term: count + 1 });
   });
 
-  it("are remembered as such only until somebody wants them again: what is held or waited for is never forgotten", () => {
+  it("cannot be evicted once they have a holder, waiter or lock delay", () => {
     const resting = (): readonly string[] => log.state.idleLeases.valuesArray();
     const term = takenTerm(a.acquire("x"));
     expect(resting()).toEqual([]);
@@ -291,7 +290,7 @@ describe("names that nobody has an interest in", () => {
     expect(resting()).toEqual(["x", "y"]);
   });
 
-  it("leave nothing behind where they were never granted", () => {
+  it("are deleted immediately if they were never granted", () => {
     const before = hashState(log.state);
     a.acquire("x");
     expect(b.acquire("x", { wait: false }).kind).toBe("leaseUnavailable");
@@ -302,8 +301,8 @@ describe("names that nobody has an interest in", () => {
   });
 });
 
-describe("a crowd on one name", () => {
-  it("is served by one grant a release, and goes away together in time that does not grow with its square", () => {
+describe("thousands of waiters for one lease", () => {
+  it("expire in less than quadratic time", () => {
     const parties = Array.from({ length: 5_000 }, () => new Party(log));
     for (const party of parties) party.acquire("x");
     const startMs = performance.now();

@@ -1,11 +1,11 @@
-/** Logs of commands about leases that meet: few names, sessions and sequences, and terms near those that are given. */
+/** Generates lease command logs with few names, sessions and sequence numbers, so that commands often interact. */
 import { type Command, encodeProposal, machineVersion, type Proposal } from "@quorate/client/protocol";
 import type { AppliedEntry } from "@quorate/kv/machine";
 import fc from "fast-check";
 
 const name = fc.constantFrom("x", "x", "y");
 const session = fc.integer({ min: 1, max: 4 });
-/** The first grants are the likeliest to be met. */
+/** Low terms are the most likely to match a grant. */
 const term = fc.constantFrom(1, 1, 1, 2, 2, 3, 4, 5, 7);
 const lease = fc.record({ name, term });
 const office = fc.integer({ min: 1, max: 2 });
@@ -23,7 +23,7 @@ const acquire: fc.Arbitrary<Extract<Command, { kind: "acquireLease" }>> = fc.rec
   lockDelayMs: fc.constantFrom(0, 0, 500),
 });
 
-/** Some of them come before others by more than their priority, and take what those hold. */
+/** Acquires that may have a preference or preempt the holder. */
 const eagerAcquire: fc.Arbitrary<Command> = fc
   .tuple(acquire, fc.constantFrom(0, 1, 2), fc.boolean())
   .map(([command, preference, isEager]) => ({
@@ -32,7 +32,6 @@ const eagerAcquire: fc.Arbitrary<Command> = fc
     ...(isEager ? { preempts: true as const } : {}),
   }));
 
-/** By a session. */
 const bySession: fc.Arbitrary<Command> = fc.oneof(
   { weight: 4, arbitrary: acquire },
   { weight: 2, arbitrary: eagerAcquire },
@@ -57,7 +56,7 @@ const bySession: fc.Arbitrary<Command> = fc.oneof(
   }),
 );
 
-/** By anybody, or by the leader. */
+/** Commands from anonymous clients or the leader. */
 const byOthers: fc.Arbitrary<Command> = fc.oneof(
   {
     weight: 4,
@@ -142,10 +141,10 @@ export interface LeaseHistory {
 }
 
 export const leaseHistories: fc.Arbitrary<LeaseHistory> = leaseHistoriesOf({});
-/** Most of them of dozens of commands. */
+/** Most of these have dozens of commands. */
 export const longLeaseHistories: fc.Arbitrary<LeaseHistory> = leaseHistoriesOf({ size: "medium" });
 
-/** Begins with four sessions, the last of which no silence ends, and with the newest version of the machine. */
+/** Starts with four sessions, the last with an infinite TTL, at the newest state machine version. */
 function leaseHistoriesOf(size: fc.ArrayConstraints): fc.Arbitrary<LeaseHistory> {
   return fc.array(step, { ...size, maxLength: 60 }).map((steps) => {
     const open: Proposal = { origin: { kind: "anonymous" }, command: { kind: "openSession", ttlMs: 5_000 } };

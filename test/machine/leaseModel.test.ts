@@ -1,4 +1,3 @@
-/** Leases of the machine against a model of them, and what must hold of them whatever is asked. */
 import { maxPastGrantsOfName } from "@quorate/client/protocol";
 import {
   applyAndTell,
@@ -17,7 +16,7 @@ import { LeaseModel } from "./leaseModel.ts";
 const names = ["x", "y"];
 
 describe("leases", () => {
-  it("are granted, queued, claimed, passed on and ended as the model says, by any commands", () => {
+  it("match the reference model for any commands", () => {
     const kinds = new Map<string, number>();
     const ends = new Set<unknown>();
     fc.assert(
@@ -81,7 +80,7 @@ describe("leases", () => {
     expect(kinds.get("closeSession refused")).toBeGreaterThan(0);
   });
 
-  it("have terms that rise strictly, one grant a name and revision, and an index of each session that agrees", () => {
+  it("have strictly increasing terms and consistent per-session indexes", () => {
     fc.assert(
       fc.property(leaseHistories, ({ entries }) => {
         const state = createStore();
@@ -117,7 +116,7 @@ describe("leases", () => {
     );
   });
 
-  it("come to the same digest by the same entries", () => {
+  it("have the same hash after the same entries", () => {
     fc.assert(
       fc.property(leaseHistories, ({ entries }) => {
         const [first, second] = [createStore(), createStore()];

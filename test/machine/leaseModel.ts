@@ -1,6 +1,6 @@
 /**
- * Leases as simply as they can be said: a list of acquires in the order of their arrival, gone through from the start
- * whenever somebody could be granted. Slow, and with nothing in common with the machine but the commands.
+ * A simple, slow reference model of leases: one list of acquires that is rescanned after every command. It
+ * shares no logic with the state machine.
  */
 import { type Command, type CommandResult, type Proposal, sessionWindow } from "@quorate/client/protocol";
 import type { AppliedEntry } from "@quorate/kv/machine";
@@ -39,7 +39,7 @@ export class LeaseModel {
   bids: Bid[] = [];
   readonly delayed: Map<string, number> = new Map();
   readonly lastTerms: Map<string, number> = new Map();
-  /** By name: session, term, end and revision of grants that are over. */
+  /** The session, term, end reason and revision of each ended grant, by lease name. */
   readonly past: Map<string, readonly (readonly [number, number, string, number])[]> = new Map();
   readonly sessions: Map<number, ModelSession> = new Map();
   readonly attached: Map<string, number> = new Map();
@@ -216,7 +216,7 @@ export class LeaseModel {
         for (const { what, name, term } of command.due) this.#due(what, name, term);
         return { kind: "nothing" };
       default:
-        throw new Error(`not drawn: ${command.kind}`);
+        throw new Error(`The model does not support ${command.kind}`);
     }
   }
 
@@ -237,7 +237,7 @@ export class LeaseModel {
     });
   }
 
-  /** For the last bid. */
+  /** Preempts on behalf of the newest acquire. */
   #preempt(): void {
     const bid = this.bids.at(-1) as Bid;
     const holders = bid.names.map((name) => this.holder(name)).filter((holder) => holder !== undefined);

@@ -1,4 +1,3 @@
-/** Who holds what, case by case: grants, queues, claims, several names at once, and cancels. */
 import { getLease, holdsLease, leaseSetOf, listCandidates } from "@quorate/kv/machine";
 import { beforeEach, describe, expect, it } from "vitest";
 import { createLog, type Log, put } from "./log.ts";
@@ -19,7 +18,7 @@ function holderOf(name: string): number {
 }
 
 describe("a lease", () => {
-  it("is granted under the store's revision, which is its term, and rises with every grant", () => {
+  it("uses the store revision of its grant as its term", () => {
     log.run(put("k", "1"));
     expect(a.acquire("x")).toEqual({ kind: "leaseGranted", term: 2 });
     expect(log.state.revision).toBe(2);
@@ -33,7 +32,7 @@ describe("a lease", () => {
     });
   });
 
-  it("goes to the next waiter in the entry that releases it, which has to claim it", () => {
+  it("passes to the next waiter on release and must then be claimed", () => {
     a.acquire("x");
     expect(b.acquire("x")).toEqual({ kind: "leaseQueued", ahead: 1 });
     expect(c.acquire("x")).toEqual({ kind: "leaseQueued", ahead: 2 });
@@ -44,7 +43,7 @@ describe("a lease", () => {
     expect(holdsLease(log.state, { name: "x", term: 2 })).toBe(true);
   });
 
-  it("is passed on only as long as nobody has claimed it", () => {
+  it("is passed on by the claim timer only while it is unclaimed", () => {
     a.acquire("x");
     b.acquire("x");
     c.acquire("x");
@@ -59,7 +58,7 @@ describe("a lease", () => {
     expect(holderOf("x")).toBe(c.id);
   });
 
-  it("is let go by timers of another term's leader under no circumstances", () => {
+  it("ignores timers from another leader term", () => {
     a.acquire("x");
     b.acquire("x");
     a.release("x", 1);
@@ -68,7 +67,7 @@ describe("a lease", () => {
     expect(holderOf("x")).toBe(b.id);
   });
 
-  it("is released by nobody but its holder, by the term of its grant", () => {
+  it("can be released only by its holder with the current term", () => {
     a.acquire("x");
     expect(b.release("x", 1)).toEqual({ kind: "leaseNotHeld", term: 1 });
     expect(a.release("x", 7)).toEqual({ kind: "leaseNotHeld", term: 1 });
@@ -78,7 +77,7 @@ describe("a lease", () => {
     expect(holderOf("x")).toBe(a.id);
   });
 
-  it("keeps what its holder proclaims, and tells it to everybody", () => {
+  it("stores and reports the data that its holder proclaims", () => {
     a.acquire("x");
     const data = Uint8Array.of(1, 2);
     const lease = { name: "x", term: 1 };
@@ -96,8 +95,8 @@ describe("a lease", () => {
   });
 });
 
-describe("waiting", () => {
-  it("is by priority, and within one first come, first served", () => {
+describe("the queue", () => {
+  it("is ordered by priority, then by arrival", () => {
     a.acquire("x");
     b.acquire("x", { priority: 1 });
     c.acquire("x", { priority: 2 });
@@ -112,7 +111,7 @@ describe("waiting", () => {
     expect(order).toEqual([a.id, c.id, b.id, d.id]);
   });
 
-  it("is skipped by those whose session has ended (etcd#11456, #19597)", () => {
+  it("skips waiters whose session has ended (etcd#11456, #19597)", () => {
     a.acquire("x");
     b.acquire("x");
     c.acquire("x");
@@ -121,7 +120,7 @@ describe("waiting", () => {
     expect(holderOf("x")).toBe(c.id);
   });
 
-  it("for a higher priority asks the holder to hand over, if it says so", () => {
+  it("lets a waiter of higher priority request a handover", () => {
     a.acquire("x", { priority: 1 });
     b.acquire("x", { priority: 1, asksHandover: true });
     c.acquire("x", { priority: 2 });
@@ -131,7 +130,7 @@ describe("waiting", () => {
     expect(leaseSetOf(log.state, a.id)?.leases[0]).toMatchObject({ handover: true, ending: "none" });
   });
 
-  it("is not what `tryAcquire` does, not even for a name that is free but waited for", () => {
+  it("cannot be bypassed by tryAcquire, even if the lease has no holder", () => {
     a.acquire("x");
     b.acquire(["x", "y"]);
     expect(c.acquire("y", { wait: false })).toEqual({ kind: "leaseUnavailable", at: 0, term: 0, holder: "" });
@@ -145,10 +144,10 @@ describe("waiting", () => {
   });
 });
 
-describe("a candidate that comes before the holder", () => {
+describe("a candidate", () => {
   const candidate = { preference: 2, version: "1.2.3", zone: "eu-1" };
 
-  it("is who was preferred, whatever its priority, and then who has the higher one", () => {
+  it("is ranked by preference, then by priority", () => {
     a.acquire("x");
     b.acquire("x", { priority: 9 });
     c.acquire("x", { priority: -1, candidate });
@@ -173,7 +172,7 @@ describe("a candidate that comes before the holder", () => {
     expect(holderOf("x")).toBe(d.id);
   });
 
-  it("takes the lease from it where it says so; it is granted when the leader says that its time is over", () => {
+  it("can preempt a lower-ranked holder, and gets the lease when the leader's timer fires", () => {
     a.acquire("x", { priority: 1 });
     b.acquire("x", { priority: 1, preempts: true });
     expect(getLease(log.state, "x").state).toBe("held");
@@ -190,7 +189,7 @@ describe("a candidate that comes before the holder", () => {
     expect(getLease(log.state, "x")).toMatchObject({ state: "granted", session: c.id, term: 2 });
   });
 
-  it("has it at once from one that does not know that it was granted", () => {
+  it("preempts an unclaimed grant immediately", () => {
     a.acquire("x");
     b.acquire("x");
     a.release("x", 1);
@@ -199,7 +198,7 @@ describe("a candidate that comes before the holder", () => {
     expect(b.claim("x", 2)).toEqual({ kind: "leaseNotHeld", term: 3 });
   });
 
-  it("leaves several names alone of which one is held by somebody better", () => {
+  it("preempts none of its names if one has a higher-ranked holder", () => {
     a.acquire("x");
     b.acquire("y", { priority: 5 });
     c.acquire(["x", "y"], { priority: 1, preempts: true });
@@ -227,7 +226,7 @@ describe("several names", () => {
     expect([holderOf("x"), holderOf("y")]).toEqual([0, c.id]);
   });
 
-  it("never make waiters wait for each other in a circle", () => {
+  it("do not deadlock if they are requested in different orders", () => {
     a.acquire("x");
     b.acquire("y");
     c.acquire(["x", "y"]);
@@ -242,7 +241,7 @@ describe("several names", () => {
 });
 
 describe("a cancel", () => {
-  it("takes back the place, or the grant, whichever is there", () => {
+  it("removes a waiter or a grant", () => {
     a.acquire("x");
     b.acquire("x", {}, 5);
     b.run({ kind: "cancelAcquire", sequence: 5 }, 6);
@@ -254,13 +253,13 @@ describe("a cancel", () => {
     expect(getLease(log.state, "x").state).toBe("free");
   });
 
-  it("that arrives before its acquire is that one's answer", () => {
+  it("prevents an acquire that arrives later", () => {
     b.run({ kind: "cancelAcquire", sequence: 5 }, 6);
     expect(b.acquire("x", {}, 5)).toEqual({ kind: "acquireCancelled" });
     expect(getLease(log.state, "x").state).toBe("free");
   });
 
-  it("leaves the stored answer of an acquire that had one", () => {
+  it("does not change the stored response of a completed acquire", () => {
     const granted = b.acquire("x", {}, 5);
     b.run({ kind: "cancelAcquire", sequence: 5 }, 6);
     expect(b.acquire("x", {}, 5)).toEqual(granted);

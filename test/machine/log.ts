@@ -1,4 +1,4 @@
-/** A log of one store: proposals in, results out, with the index and term that Raft would give. */
+/** Applies commands to one store, assigning indexes and terms as Raft would. */
 import {
   type Command,
   type CommandResult,
@@ -42,7 +42,7 @@ export function createLog(supportedVersion?: number): Log {
   return log;
 }
 
-/** The state after applying the same entries from the start: what a restart does. */
+/** Rebuilds the state from the entries, as a restart does. */
 export function replay(entries: readonly AppliedEntry[]): StoreState {
   const state = createStore();
   for (const entry of entries) applyEntry(state, entry);

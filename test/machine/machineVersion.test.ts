@@ -1,4 +1,3 @@
-/** The version of the machine: what may be run, who raises it, and what becomes of one that is not known. */
 
 import { versionOfProposal } from "@quorate/client/protocol";
 import {
@@ -31,7 +30,7 @@ function tagsOf(state: StoreState): readonly (number | undefined)[] {
 useNextVersion();
 
 describe("a command of a later version than the state's", () => {
-  it("is malformed, as for a release that does not know it, and changes nothing until an entry raises the version", () => {
+  it("is malformed and has no effect until the version is raised", () => {
     const log = createLog(nextVersion);
     log.run(put("k", "v"));
     const digest = hashState(log.state);
@@ -44,7 +43,7 @@ describe("a command of a later version than the state's", () => {
     expect(log.run({ kind: "grantAtOnce" })).toEqual({ kind: "gracePeriod", forMs: 0 });
   });
 
-  it("uses up no sequence of its session", () => {
+  it("does not consume its sequence number", () => {
     const log = createLog(nextVersion);
     const session = log.openSession();
     const origin = { session, sequence: 1, ackedBelow: 1 };
@@ -55,7 +54,7 @@ describe("a command of a later version than the state's", () => {
 });
 
 describe("the version", () => {
-  it("is raised by the leader of the term alone, and never lowered", () => {
+  it("is raised only in the proposing leader's term, and never lowered", () => {
     const log = createLog(nextVersion);
     log.term = 2;
     raise(log, 2, 1);
@@ -66,7 +65,7 @@ describe("the version", () => {
     expect(log.state.version).toBe(2);
   });
 
-  it("is in the digest and, from the second on, in snapshots, before everything else", () => {
+  it("is part of the hash and, above 1, the first snapshot section", () => {
     const log = createLog(nextVersion);
     log.run(put("k", "v"));
     expect(tagsOf(log.state)).not.toContain(14);
@@ -79,13 +78,13 @@ describe("the version", () => {
     expect(hashState(restored)).toBe(hashState(log.state));
   });
 
-  it("that this release does not know is refused with a sentence, in the log and in a snapshot, and nothing changes", () => {
+  it("throws and changes nothing if it is unsupported, in the log or in a snapshot", () => {
     const log = createLog(nextVersion);
     log.run(put("k", "v"));
     const digest = hashState(log.state);
     expect(() => raise(log, nextVersion + 1)).toThrow(NewerVersionError);
     expect(() => raise(log, nextVersion + 1)).toThrow(
-      `is of version ${nextVersion + 1} of the state machine, and this release knows none above ${nextVersion}`,
+      `has state machine version ${nextVersion + 1}, but this release supports only up to ${nextVersion}`,
     );
     expect(hashState(log.state)).toBe(digest);
     log.term = 2;
@@ -96,14 +95,14 @@ describe("the version", () => {
 });
 
 describe("the version of an encoded command", () => {
-  it("is told by its number alone; one that is not known is of a later release", () => {
+  it("follows from its opcode, and is infinite for an unknown opcode", () => {
     expect(versionOfProposal(Uint8Array.of(1, 0, 0))).toBe(1);
     expect(versionOfProposal(Uint8Array.of(1, 21, 0, 2))).toBe(1);
     expect(versionOfProposal(Uint8Array.of(1, 22, 0, 2, 2))).toBe(1);
     expect(versionOfProposal(Uint8Array.of(1, 23, 0))).toBe(2);
     expect(versionOfProposal(Uint8Array.of(1, 24, 0))).toBe(1);
     expect(versionOfProposal(Uint8Array.of(1, 255, 0))).toBe(Number.POSITIVE_INFINITY);
-    // What is no proposal at all is malformed for everybody.
+    // An invalid header is malformed in every version.
     expect(versionOfProposal(Uint8Array.of(9, 24, 0))).toBe(1);
     expect(versionOfProposal(new Uint8Array(0))).toBe(1);
     const log = createLog(nextVersion);

@@ -1,4 +1,3 @@
-/** The machine against the simplest thing that could be right (storeModel.ts). */
 import type { Proposal } from "@quorate/client/protocol";
 import {
   applyEntry,
@@ -18,8 +17,8 @@ import { StoreModel } from "./storeModel.ts";
 const everything = { from: "", to: "" };
 const wholly = { limit: 100, reverse: false, keysOnly: false };
 
-describe("the machine", () => {
-  it("answers every command as the model does, and holds the same pairs and sessions", () => {
+describe("the state machine", () => {
+  it("matches the reference model in results, pairs and sessions", () => {
     const kinds = new Set<string>();
     fc.assert(
       fc.property(histories, ({ proposals, entries }) => {
@@ -42,7 +41,7 @@ describe("the machine", () => {
     );
   });
 
-  it("comes to the same digest by the same entries, and to another where one entry is missing", () => {
+  it("has a hash that is reproducible and detects missing entries", () => {
     let told = 0;
     fc.assert(
       fc.property(histories, fc.nat(), ({ entries }, missing) => {
@@ -58,7 +57,7 @@ describe("the machine", () => {
     expect(told).toBeGreaterThan(30);
   });
 
-  it("tells states apart by every field that they have", () => {
+  it("includes every pair and session field in its hash", () => {
     const build = (change: (state: ReturnType<typeof createStore>) => void) => {
       const state = createStore();
       state.revision = 5;

@@ -1,8 +1,7 @@
-/** The pairs in their slabs: as in a plain map, in bounded memory, and each clone for itself. */
 import type { StoredPair } from "@quorate/client/protocol";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-// Not exported: the machine alone writes to it.
+// The package does not export this class.
 import { PairMap } from "../../packages/kv/src/machine/pairMap.ts";
 
 function pairOf(key: string, length: number, mark: number, session?: number): StoredPair {
@@ -40,10 +39,10 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { arbitrary: fc.constant({ kind: "clone" as const }), weight: 1 },
 );
 
-/** `at` says which of the maps there are by then the step is for: clones go on as their originals do. */
+/** The number selects the original or one of its clones. */
 const steps = fc.array(fc.tuple(step, fc.nat()), { minLength: 20, maxLength: 200 });
 
-/** Its value as text: arrays of a megabyte take the test runner seconds to compare. */
+/** Converts the value to a string, because the test runner takes seconds to compare large arrays. */
 function shown(pair: StoredPair | undefined): unknown {
   return pair && { ...pair, value: Buffer.from(pair.value).toString("latin1") };
 }
@@ -67,8 +66,8 @@ function expectSame(map: PairMap, model: ReadonlyMap<string, StoredPair>): void 
   }
 }
 
-describe("the pairs in their slabs", () => {
-  it("are those of a plain map, in each clone and its original, whatever is done to either", () => {
+describe("the keyspace", () => {
+  it("matches a Map, with independent clones", () => {
     fc.assert(
       fc.property(steps, (taken) => {
         const maps = [{ map: new PairMap(), model: new Map<string, StoredPair>() }];
@@ -89,7 +88,7 @@ describe("the pairs in their slabs", () => {
     );
   });
 
-  it("hold a quarter of what is in use besides it, and some slabs, at most: as they grow, are written over and shrink", () => {
+  it("keeps garbage near a quarter of the live data during inserts, overwrites and deletes", () => {
     const map = new PairMap();
     const bound = (): number => map.memory.live * 1.25 + 300_000;
     let most = 0;
@@ -109,7 +108,7 @@ describe("the pairs in their slabs", () => {
     expect(map.memory.held).toBeLessThan(bound());
   });
 
-  it("let go of their slabs as they are drained, and of none that the map they were cloned from is in", () => {
+  it("frees a clone's slabs while draining it, without affecting the original", () => {
     const map = new PairMap();
     const all: StoredPair[] = [];
     for (let n = 0; n < 20_000; n += 1) all.push(pairOf(`key/${String(n).padStart(5, "0")}`, 300, n % 256));
@@ -132,7 +131,7 @@ describe("the pairs in their slabs", () => {
     map.checkValid();
   });
 
-  it("give out values that stay as they were", () => {
+  it("returns values that later writes do not change", () => {
     const map = new PairMap();
     for (let n = 0; n < 50; n += 1) map.set(`k${n}`, pairOf(`k${n}`, 100, n));
     const given = map.get("k7")!;

@@ -1,4 +1,3 @@
-/** Keys, conditions, revisions and lists of the machine; and that no entry makes it throw. */
 import { keyAfter, prefixRange, type StoredPair } from "@quorate/client/protocol";
 import { createStore, getPair, hashState, listPairs, pairCount, revision } from "@quorate/kv/machine";
 import fc from "fast-check";
@@ -14,7 +13,7 @@ function keysOf(pairs: readonly StoredPair[]): string[] {
 }
 
 describe("a key", () => {
-  it("tells when it was created, when it was written last, and how often since", () => {
+  it("tracks createRevision, modRevision and version", () => {
     const log = createLog();
     expect(getPair(log.state, "a")).toBeUndefined();
     expect(log.run(put("a", "1"))).toEqual({ kind: "put", revision: 1 });
@@ -30,7 +29,7 @@ describe("a key", () => {
     });
   });
 
-  it("starts anew after a delete, at the revisions of its new life", () => {
+  it("gets a new createRevision and version after a delete", () => {
     const log = createLog();
     log.run(put("a", "1"));
     log.run(put("a", "2"));
@@ -40,14 +39,14 @@ describe("a key", () => {
     expect(getPair(log.state, "a")).toMatchObject({ createRevision: 4, modRevision: 4, version: 1 });
   });
 
-  it("that is absent leaves the revision as it is when it is deleted", () => {
+  it("that does not exist can be deleted without raising the revision", () => {
     const log = createLog();
     log.run(put("a", "1"));
     expect(log.run(remove("b"))).toEqual({ kind: "deleted", revision: 1, existed: false });
     expect(revision(log.state)).toBe(1);
   });
 
-  it("is written only under its condition, and a conflict tells its revision", () => {
+  it("is written only if the condition holds, and a conflict reports its revision", () => {
     const log = createLog();
     expect(log.run(put("a", "1", ifAbsent))).toEqual({ kind: "put", revision: 1 });
     expect(log.run(put("a", "2", ifAbsent))).toEqual({ kind: "conflict", modRevision: 1 });
@@ -62,7 +61,7 @@ describe("a key", () => {
     expect(log.run(put("a", "3", ifRevision(0)))).toEqual({ kind: "put", revision: 4 });
   });
 
-  it("keeps its value when the entry's buffer is written over", () => {
+  it("keeps its value if the entry's buffer is overwritten", () => {
     const log = createLog();
     log.run(put("a", "before"));
     log.entries[0]?.data.fill(0);
@@ -70,8 +69,8 @@ describe("a key", () => {
   });
 });
 
-describe("entries that are no command, or none that makes sense", () => {
-  it("change nothing, and are answered all the same", () => {
+describe("non-command and malformed entries", () => {
+  it("return a result and change nothing", () => {
     const log = createLog();
     log.run(put("a", "1"));
     const before = hashState(log.state);
@@ -86,7 +85,7 @@ describe("entries that are no command, or none that makes sense", () => {
     expect(hashState(log.state)).toBe(before);
   });
 
-  it("never make it throw, whatever the bytes are", () => {
+  it("never cause an exception", () => {
     const log = createLog();
     const kinds = new Set<string>();
     const commandLike = fc
@@ -109,7 +108,7 @@ describe("entries that are no command, or none that makes sense", () => {
 });
 
 describe("a list", () => {
-  // Few bytes, so that bounds are often keys themselves.
+  // A small alphabet makes range bounds coincide with keys.
   const unit = fc.constantFrom("\0", "a", "b", "\u0080", "\u00ff");
   const stored = fc.uniqueArray(
     fc.oneof(fc.string({ unit, minLength: 1, maxLength: 3 }), byteStrings(1, 3)),
@@ -119,7 +118,7 @@ describe("a list", () => {
   );
   const bound = fc.oneof(fc.constant(""), fc.string({ unit, maxLength: 2 }));
 
-  it("holds the keys of the range in the order of their bytes, page after page, in either direction", () => {
+  it("pages through a range in byte order, in both directions", () => {
     fc.assert(
       fc.property(
         stored,
@@ -154,7 +153,7 @@ describe("a list", () => {
     );
   });
 
-  it("of a prefix holds the keys that begin with it", () => {
+  it("selects keys by prefix", () => {
     const log = createLog();
     for (const key of ["job", "jobs/", "jobs/1", "jobs/2", "jobs0", "k", "\u00ff", "\u00ff\u00ff"])
       log.run(put(key, ""));
@@ -170,7 +169,7 @@ describe("a list", () => {
     expect(listPairs(log.state, prefixRange(""), wholePage).pairs).toHaveLength(pairCount(log.state));
   });
 
-  it("is empty where the range is empty or upside down", () => {
+  it("is empty for an empty or inverted range", () => {
     const log = createLog();
     log.run(put("b", ""));
     for (const reverse of [false, true]) {
@@ -183,7 +182,7 @@ describe("a list", () => {
     }
   });
 
-  it("ends a page at the bound of bytes, but gives one pair at least", () => {
+  it("ends a page at the byte limit, but returns at least one pair", () => {
     const log = createLog();
     for (const key of ["a", "b", "c"]) log.run(put(key, new Uint8Array(1_000)));
     const page = (maxBytes: number, keysOnly: boolean) => {
@@ -196,7 +195,7 @@ describe("a list", () => {
     expect(page(2_500, true)).toEqual([["a", "b", "c"], false]);
   });
 
-  it("of keys only has no values, and leaves those of the store alone", () => {
+  it("with keysOnly omits values without changing the store", () => {
     const log = createLog();
     log.run(put("a", "value"));
     const { pairs } = listPairs(log.state, everything, { ...wholePage, keysOnly: true });

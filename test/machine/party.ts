@@ -1,4 +1,4 @@
-/** Sessions that hold leases and wait for them, and what the leader's timers say: for tests of the machine. */
+/** Helpers that send lease commands from sessions and from the leader. */
 import type { Candidacy, Command, CommandResult, DueKind } from "@quorate/client/protocol";
 import type { Log } from "./log.ts";
 
@@ -31,7 +31,7 @@ export function acquireCommand(
   };
 }
 
-/** One session, which counts its own sequences. */
+/** A session that assigns its own sequence numbers. */
 export class Party {
   readonly id: number;
   sequence = 0;
@@ -69,14 +69,14 @@ export function due(log: Log, what: DueKind, name: string, term: number, office:
   log.run({ kind: "leasesDue", office, due: [{ what, name, term }] });
 }
 
-/** All of them in one entry. */
+/** Expires the sessions in one entry. */
 export function expire(log: Log, ...parties: Party[]): void {
   const sessions = parties.map(({ id }) => ({ session: id, renewals: 0 }));
   log.run({ kind: "expireSessions", office: log.term, sessions });
 }
 
-/** Of a lease that was free. */
+/** Returns the term of an immediate grant. Throws for any other result. */
 export function takenTerm(result: ReturnType<Party["acquire"]>): number {
-  if (result.kind !== "leaseGranted") throw new Error(`It was not granted: ${result.kind}`);
+  if (result.kind !== "leaseGranted") throw new Error(`Expected a grant, but got ${result.kind}`);
   return result.term;
 }

@@ -1,4 +1,3 @@
-/** What is remembered of grants that are over: who held the lease, by which term, and how that ended. */
 import {
   type CommandResult,
   maxIdleLeases,
@@ -20,7 +19,7 @@ beforeEach(() => {
   [a, b, c] = [new Party(log), new Party(log), new Party(log)];
 });
 
-describe("the past of a lease", () => {
+describe("the grant history", () => {
   function lose(party: Party, name: string, term: number): CommandResult {
     return party.run({ kind: "loseLease", lease: { name, term } });
   }
@@ -34,7 +33,7 @@ describe("the past of a lease", () => {
     ]);
   }
 
-  it("tells who held it, by which term, until which revision, and how that ended", () => {
+  it("records the holder, term, final revision and end reason", () => {
     a.acquire("x");
     log.run(put("k", "1"));
     b.acquire("x");
@@ -57,7 +56,7 @@ describe("the past of a lease", () => {
     expect(past("never")).toEqual([]);
   });
 
-  it("tells of one that its holder has lost and gives back, and of one that it loses since it was to end", () => {
+  it("records a reported loss as lost, or as revoked after a break", () => {
     a.acquire("x", { lockDelayMs: 1_000 });
     expect(lose(b, "x", 1)).toEqual({ kind: "leaseNotHeld", term: 1 });
     expect(lose(a, "x", 1)).toEqual({ kind: "leaseDone", term: 1 });
@@ -73,14 +72,14 @@ describe("the past of a lease", () => {
     ]);
   });
 
-  it("is the last few grants of a name, and goes when the name is forgotten", () => {
+  it("keeps the most recent grants and is evicted with its lease", () => {
     for (let n = 0; n < maxPastGrantsOfName + 3; n += 1) a.release("x", takenTerm(a.acquire("x")));
     expect(past("x")).toHaveLength(maxPastGrantsOfName);
     expect(past("x")[0]).toEqual([a.id, 4, 4, "released"]);
     expect(log.state.pastGrants).toBe(maxPastGrantsOfName);
     let shortly = b;
     for (let n = 0; n < maxIdleLeases; n += 1) {
-      // A session keeps so many answers and no more.
+      // Switch sessions before the sequence window fills up.
       if (n % 500 === 0) shortly = new Party(log);
       shortly.release(`y${n}`, takenTerm(shortly.acquire(`y${n}`)));
     }
@@ -88,7 +87,7 @@ describe("the past of a lease", () => {
     expect(log.state.pastGrants).toBe(maxIdleLeases);
   });
 
-  it("is the last grant alone where all names together remember too many", () => {
+  it("keeps only the last grant once the store-wide limit is reached", () => {
     for (let n = 0; n < 3; n += 1) a.release("x", takenTerm(a.acquire("x")));
     log.state.pastGrants = maxPastGrants;
     a.release("x", takenTerm(a.acquire("x")));

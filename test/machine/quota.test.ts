@@ -37,7 +37,7 @@ function snapshotOf(state: StoreState): Uint8Array {
 describe("the quota", () => {
   it.each<[string, (n: number) => Command]>([
     ["data of held leases", (n) => acquire(`lease ${n}`, 65_536)],
-    ["data of queue places", () => acquire("lease", 65_536)],
+    ["data of waiters", () => acquire("lease", 65_536)],
     [
       "lease names",
       (n) =>

@@ -1,4 +1,3 @@
-/** Sessions begin and end, and each of their commands runs once, in whatever copies it arrives. */
 import {
   answerBytes,
   type Command,
@@ -22,7 +21,7 @@ import { describe, expect, it } from "vitest";
 import { createLog, ifAbsent, put, remove, replay } from "./log.ts";
 
 describe("a session", () => {
-  it("is named by its entry's index, and neither its opening nor its end raises the revision", () => {
+  it("uses its log index as its id, and opens and closes without raising the revision", () => {
     const log = createLog();
     log.run(put("a", "1"));
     const first = log.openSession(1_200);
@@ -46,7 +45,7 @@ describe("a session", () => {
     expect(revision(log.state)).toBe(1);
   });
 
-  it("expires only by a command of the term that it is applied in", () => {
+  it("ignores an expiry from another leader term", () => {
     const log = createLog();
     const session = log.openSession();
     log.term = 3;
@@ -62,7 +61,7 @@ describe("a session", () => {
     });
   });
 
-  it("that has ended refuses its commands, and never runs them", () => {
+  it("rejects commands after it has ended", () => {
     const log = createLog();
     const session = log.openSession();
     const origin = { session, sequence: 1, ackedBelow: 1 };
@@ -74,7 +73,7 @@ describe("a session", () => {
     expect(getPair(log.state, "a")?.modRevision).toBe(1);
   });
 
-  it("may end itself by a command of its own", () => {
+  it("can close itself", () => {
     const log = createLog();
     const session = log.openSession();
     const origin = { session, sequence: 1, ackedBelow: 1 };
@@ -86,7 +85,7 @@ describe("a session", () => {
     expect(sessions(log.state).size).toBe(0);
   });
 
-  it("is refused above the limit, and possible again once another has ended", () => {
+  it("cannot be opened at the limit until another one ends", () => {
     const log = createLog();
     const open = encodeProposal({
       origin: { kind: "anonymous" },
@@ -105,7 +104,7 @@ describe("a session", () => {
     expect(applyEntry(log.state, next)).toEqual({ kind: "sessionOpened", session: next.index });
   });
 
-  it("leaves nothing behind, after 100,000 of them", () => {
+  it("leaks no state in 100,000 cycles", () => {
     const log = createLog();
     const before = hashState(log.state);
     const anonymous = { kind: "anonymous" } as const;
@@ -134,7 +133,7 @@ describe("a session", () => {
 });
 
 describe("a command of a session", () => {
-  it("that arrives twice runs once, and gets the stored answer, though the state went on", () => {
+  it("runs once, and a duplicate gets the stored response", () => {
     const log = createLog();
     const session = log.openSession();
     const command = put("lock", "mine", ifAbsent);
@@ -145,7 +144,7 @@ describe("a command of a session", () => {
     expect(getPair(log.state, "lock")).toBeUndefined();
   });
 
-  it("that was refused by a condition stays refused when it arrives again", () => {
+  it("returns the same conflict for a duplicate", () => {
     const log = createLog();
     const session = log.openSession();
     log.run(put("lock", "theirs"));
@@ -178,7 +177,7 @@ describe("a command of a session", () => {
     });
   });
 
-  it("below the acknowledged ones is told so, also where a later copy names fewer of them", () => {
+  it("is rejected once acknowledged, even if a duplicate has a lower ackedBelow", () => {
     const log = createLog();
     const session = log.openSession();
     log.runIn({ session, sequence: 1, ackedBelow: 1 }, put("a", "1"));
@@ -194,7 +193,7 @@ describe("a command of a session", () => {
     expect(log.state.sessions.get(session)).toMatchObject({ ackedBelow: 9, answers: new Map() });
   });
 
-  it("beyond the window is refused, and runs once the window has moved", () => {
+  it("is rejected beyond the window, and runs once the window has moved", () => {
     const log = createLog();
     const session = log.openSession();
     const last = sessionWindow;
@@ -205,7 +204,7 @@ describe("a command of a session", () => {
     expect(log.runIn({ session, sequence: last + 1, ackedBelow: 2 }, put("a", "2")).kind).toBe("put");
   });
 
-  it("finds room for its answer, or is refused and may come again when the client has some", () => {
+  it("is deferred while there is no space for its response", () => {
     const log = createLog();
     const session = log.openSession();
     log.run(put("big", new Uint8Array(1_000_000)));
@@ -230,7 +229,7 @@ describe("a command of a session", () => {
     expect(log.state.sessions.get(session)?.answerBytes).toBe(answerBytes({ kind: "put", revision: 3 }));
   });
 
-  it("keeps at most a window of answers, and forgets exactly those that are acknowledged", () => {
+  it("has its response stored until it is acknowledged, within the window", () => {
     const log = createLog();
     const session = log.openSession();
     const answers = () => [...(log.state.sessions.get(session)?.answers.keys() ?? [])].sort((a, b) => a - b);
@@ -247,7 +246,7 @@ describe("a command of a session", () => {
     expect(answers()).toEqual([2 ** 53 - 1]);
   });
 
-  it("does not use up its sequence where its bytes are malformed", () => {
+  it("does not consume its sequence number if it is malformed", () => {
     const log = createLog();
     const session = log.openSession();
     const origin = { kind: "session", session, sequence: 1, ackedBelow: 1 } as const;
@@ -257,7 +256,7 @@ describe("a command of a session", () => {
   });
 });
 
-/** A client's commands 1 to `count` as they arrive: each at least once, some often, in any order. */
+/** Delivers each command at least once, in any order. */
 const deliveries = fc
   .integer({ min: 1, max: 12 })
   .chain((count) =>
@@ -269,7 +268,7 @@ const deliveries = fc
   );
 
 describe("duplicated and reordered deliveries", () => {
-  it("have the effect, and the answers, of each command delivered once in the order of first arrival", () => {
+  it("are equivalent to one delivery of each command in order of first arrival", () => {
     fc.assert(
       fc.property(deliveries, ([order, repeats, salt]) => {
         const commands = order.map((n) =>

@@ -1,7 +1,4 @@
-/**
- * The simplest thing that the store could be: the list of all states that it ever had, each a plain map, and what each
- * command answers. Slow, and without any of the machine's structures.
- */
+/** A simple, slow reference model of the store, with one plain Map per revision. */
 import {
   type Command,
   type CommandResult,
@@ -18,11 +15,10 @@ type Pairs = ReadonlyMap<string, StoredPair>;
 type Writes = Map<string, { value: Uint8Array; format: StoredPair["format"] } | undefined>;
 
 export class StoreModel {
-  /** By revision: every state since the beginning. */
+  /** The state at each revision. */
   readonly states: Pairs[] = [new Map()];
-  /** By session: the answers given by sequence, and what is acknowledged. */
   readonly sessions = new Map<number, { answers: Map<number, CommandResult>; ackedBelow: number }>();
-  /** The revisions that changed keys and may be kept: more than the newest so many are not. */
+  /** The number of revisions to retain. */
   #historyRevisions = 100_000;
   floor = 0;
 
@@ -68,7 +64,7 @@ export class StoreModel {
         return { kind: "storeLimited", limits: { historyRevisions: this.#historyRevisions, ...rest } };
       }
       default:
-        throw new Error(`not drawn: ${command.kind}`);
+        throw new Error(`The model does not support ${command.kind}`);
     }
   }
 
@@ -97,7 +93,7 @@ export class StoreModel {
   }
 
   #holds(compare: Compare): boolean {
-    if (compare.kind === "holds") throw new Error("not drawn: there are no leases");
+    if (compare.kind === "holds") throw new Error("The model does not support leases");
     const pair = this.now.get(compare.key);
     const order =
       compare.kind === "value"
@@ -133,7 +129,7 @@ export class StoreModel {
     }
   }
 
-  /** In byte order, of any revision. */
+  /** Lists a range at any revision, in byte order. */
   list(revision: number, { from, to }: { from: string; to: string }): StoredPair[] {
     return [...(this.states[revision] as Pairs).values()]
       .filter(({ key }) => key >= from && (to === "" || key < to))

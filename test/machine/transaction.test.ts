@@ -1,4 +1,3 @@
-/** Transactions: what they refuse, what they see, and that they happen whole or not at all. */
 import {
   answerBytes,
   type Command,
@@ -30,7 +29,7 @@ function expectNothingChanged(log: Log, command: Command, kind: string): void {
 }
 
 describe("a transaction", () => {
-  it("is one revision, whatever it writes, and none where it changes nothing", () => {
+  it("uses one revision for all writes, and none if it changes nothing", () => {
     const log = createLog();
     log.run(put("a", "1"));
     const written = log.run(transaction({ onSuccess: [puts("b"), { kind: "delete", key: "a" }, puts("c")] }));
@@ -55,7 +54,7 @@ describe("a transaction", () => {
     expect(log.state.pairs.get("a")?.version).toBe(2);
   });
 
-  it("runs its second branch where one compare fails; a value that is absent compares to nothing", () => {
+  it("runs onFailure if a comparison fails, as any value comparison with a missing key does", () => {
     const log = createLog();
     log.run(put("a", "1"));
     const absent = { kind: "value", key: "none", operator: "!=", value: text("x") } as const;
@@ -74,7 +73,7 @@ describe("a transaction", () => {
     ["a put and a delete of a key", [puts("a"), { kind: "delete", key: "a" }]],
     ["a put under a deleted range", [puts("b"), { kind: "deleteRange", range: { from: "a", to: "c" } }]],
     [
-      "two ranges that meet",
+      "two overlapping ranges",
       [
         { kind: "deleteRange", range: { from: "a", to: "" } },
         puts("0"),
@@ -91,7 +90,7 @@ describe("a transaction", () => {
     ).toThrow("A proposal cannot be encoded");
   });
 
-  it("takes 128 operations, and ranges that lie side by side", () => {
+  it("accepts 128 operations and adjacent ranges", () => {
     const log = createLog();
     const many = Array.from({ length: 128 }, (_, n) => puts(`k${n}`));
     expect(log.run(transaction({ onSuccess: many }))).toMatchObject({ kind: "transacted", revision: 1 });
@@ -104,7 +103,7 @@ describe("a transaction", () => {
     expect([...log.state.pairs.pairs()].map(({ key }) => key)).toEqual(["j"]);
   });
 
-  it("is refused whole where it would read or delete too much", () => {
+  it("has no effect if it would read or delete too much", () => {
     const log = createLog();
     for (let n = 0; n < 3; n += 1) log.run(put(`big/${n}`, new Uint8Array(600_000)));
     const reads: TransactionOp[] = [puts("a"), { kind: "get", key: "big/0" }, { kind: "get", key: "big/1" }];
@@ -138,13 +137,13 @@ describe("many reads in one transaction", () => {
     return { kind: result.kind, bytes: answerBytes(result) };
   }
 
-  it("are bounded by what they answer, keys included", () => {
+  it("are limited by the response size, including keys", () => {
     const log = createLog();
     for (let n = 0; n < 10_000; n += 1) log.run(put(`${n}`.padStart(100, "k"), "v"));
     const most = answerOf(log, 3);
     expect(most.kind).toBe("transacted");
     expect(most.bytes).toBeGreaterThan(2_000_000);
-    // The last page is as long as there is room, as for values.
+    // The last page is shortened to fit the remaining budget.
     expect(answerOf(log, 5).bytes).toBeLessThan(2_100_000);
     expect(answerOf(log, 16)).toMatchObject({ kind: "tooLarge" });
     log.run(put("large", new Uint8Array(maxValueBytes)));
@@ -154,7 +153,7 @@ describe("many reads in one transaction", () => {
 });
 
 describe("the quota", () => {
-  it("refuses what would grow the store above it, while what shrinks it works", () => {
+  it("rejects writes that exceed it and accepts writes that free space", () => {
     const log = createLog();
     log.run({ kind: "limitStore", limits: { quotaBytes: 65_536 } });
     expect(log.run(put("a", new Uint8Array(30_000))).kind).toBe("put");

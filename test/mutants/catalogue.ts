@@ -1,8 +1,8 @@
 /**
- * Bugs put in on purpose, each with what must find it: proof that the tests can fail.
+ * Deliberate bugs that prove that the tests can fail. A surviving mutant fails the build.
  *
- * `find` matches exactly once in `file`. The product has no switch: the text is replaced while a test loads it
- * (loadMutated.ts, namedCases.ts). A mutant that survives fails the build.
+ * `find` must match exactly once in `file`. The text is replaced while a test loads the file, so the product
+ * needs no test switches.
  */
 import { disk } from "./catalogue/disk.ts";
 

@@ -1,11 +1,13 @@
 /**
- * `pnpm mutants`: each mutant with what finds it now. Exit code 1 where one survives, 2 for words that make no sense.
+ * Prints the test and the seed that kill each mutant. Exits with 1 if a mutant survives, and 2 on invalid
+ * arguments.
  *
  *   npx --yes pnpm@12 mutants [NAME] [--minimize | --search | --refresh]
  *
- * NAME: only those whose name has these words. `--minimize` ends with the smallest schedule that shows the bug.
- * `--search` looks for it in the first 200 seeds anew, on all cores; `--refresh` does so and keeps what it found, in
- * kept.json and titles.json.
+ *   NAME         selects the mutants whose id or name contains this text
+ *   --minimize   prints the smallest schedule that reproduces the bug
+ *   --search     searches the first 200 seeds on all cores
+ *   --refresh    searches, and updates the seed and title caches
  */
 import { writeFileSync } from "node:fs";
 import { sizeOf, writeSchedule } from "@quorate/sim";
@@ -25,7 +27,7 @@ export async function runCommand(args: readonly string[]): Promise<number> {
   const strange = args.find((word) => word.startsWith("--") && !known.includes(word));
   const chosen = mutants.filter(({ id, name }) => `${id} ${name}`.includes(words));
   if (strange !== undefined || chosen.length === 0) {
-    const what = strange === undefined ? `No mutant has "${words}" in its name` : `There is no ${strange}`;
+    const what = strange === undefined ? `No mutant has "${words}" in its name` : `Unknown option ${strange}`;
     process.stderr.write(`${what}. The mutants are:\n${mutants.map(({ name }) => `  ${name}`).join("\n")}\n`);
     return 2;
   }
@@ -38,14 +40,14 @@ export async function runCommand(args: readonly string[]): Promise<number> {
 async function printTable(chosen: readonly Mutant[]): Promise<number> {
   const kept = readKept();
   let survivors = 0;
-  process.stdout.write("| mutant | named case | kept seeds |\n|---|---|---|\n");
+  process.stdout.write("| mutant | test | cached seeds |\n|---|---|---|\n");
   for (const outcome of await runNamedCases(chosen)) {
     const { mutant } = outcome;
     const survives = survivesCase(outcome);
     const { by } = await killBySeed(mutant, kept);
     const isSilent = by === undefined && kept[mutant.id] !== undefined;
     if (survives !== undefined || isSilent) survivors += 1;
-    const seeds = isSilent ? "**they say nothing any more: --refresh**" : (by ?? "none are kept");
+    const seeds = isSilent ? "**stale: run with --refresh**" : (by ?? "none cached");
     process.stdout.write(
       `| ${mutant.name} | ${survives === undefined ? outcome.title : `**${survives}**`} | ${seeds} |\n`,
     );
@@ -62,7 +64,7 @@ async function search(chosen: readonly Mutant[], keeps: boolean): Promise<number
     const { tried, strange } = searched;
     const seeds = searched.found.map(({ seed, invariant }) => `${seed} (${invariant})`).join(", ");
     if (seeds === "") survivors += 1;
-    const also = strange === undefined ? "" : `; not expected: ${strange}`;
+    const also = strange === undefined ? "" : `; unexpected: ${strange}`;
     process.stdout.write(`${mutant.name}: ${seeds === "" ? "SURVIVES" : seeds}; of ${tried} seeds${also}\n`);
     found.set(mutant.id, searched.found);
   });
@@ -74,7 +76,7 @@ async function search(chosen: readonly Mutant[], keeps: boolean): Promise<number
   return survivors === 0 ? 0 : 1;
 }
 
-/** What was searched anew replaces what was kept of it; of the others everything stays. */
+/** Updates the cached seeds of the searched mutants, and keeps those of the others. */
 function keep(found: ReadonlyMap<string, Kept[string]>): void {
   const before = readKept();
   const isSearched = (id: string): boolean =>
@@ -92,8 +94,8 @@ async function printSmallest(chosen: readonly Mutant[]): Promise<number> {
   for (const mutant of chosen) {
     const shrunk = await shrink(mutant, readKept());
     if (shrunk === undefined) {
-      const why = mutant.search.kind === "none" ? mutant.search.because : "no kept seed shows it: --refresh";
-      process.stdout.write(`${mutant.name}: there is no schedule of it: ${why}\n`);
+      const why = mutant.search.kind === "none" ? mutant.search.because : "no seed kills the mutant";
+      process.stdout.write(`${mutant.name}: no schedule: ${why}\n`);
       failures += 1;
       continue;
     }

@@ -1,7 +1,3 @@
-/**
- * Bugs put into the core are found by the bare cores too, and soon: each mutant here within its first seeds, by the
- * invariant that it breaks.
- */
 import { describe, expect, it } from "vitest";
 import { mutants } from "./catalogue.ts";
 import { searchSeeds } from "./search.ts";
@@ -14,12 +10,12 @@ const chosen = [
   "append-always-truncates",
 ];
 
-describe("a mutated core, run alone, is found out", () => {
+describe("the core layer detects a mutant within 60 seeds", () => {
   it.each(chosen)("%s", { timeout: 120_000 }, async (id) => {
     const mutant = mutants.find((one) => one.id === id);
     if (mutant?.search.kind !== "seeds") throw new Error(`there is no mutant "${id}" that is searched`);
     const search = { ...mutant.search, nodes: 5, layer: "core", durationMs: 2_000 } as const;
     const { found } = await searchSeeds({ ...mutant, search }, 60, 1);
-    expect(found, "no seed of 60 finds it").toHaveLength(1);
+    expect(found, "none of 60 seeds kills the mutant").toHaveLength(1);
   });
 });

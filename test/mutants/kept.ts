@@ -1,6 +1,6 @@
 /**
- * The seeds that a search found (kept.json), and what each of them shows. Any change of the core's or the simulator's
- * timing may make them say nothing: `pnpm mutants --refresh` searches anew.
+ * A cache of the seeds that kill each mutant. Any timing change in the core or the simulator can make it
+ * stale. `pnpm mutants --refresh` rebuilds it.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -14,10 +14,10 @@ export interface KeptSeed {
   readonly invariant: InvariantName;
 }
 
-/** By the mutant's name. The first seeds that find it, at most `keptSeeds`. */
+/** The first seeds that kill each mutant, by mutant id. */
 export type Kept = Readonly<Record<string, readonly KeptSeed[]>>;
 
-/** More than one, so that a change that shifts a run's timing seldom leaves a mutant without. */
+/** With several seeds, a timing change rarely invalidates all of them. */
 export const keptSeeds = 3;
 
 const file = join(root, "test", "mutants", "kept.json");
@@ -28,7 +28,7 @@ export function readKept(): Kept {
 
 const lineWidth = 110;
 
-/** As the formatter would: a single seed stays on the line of its mutant, where it fits. */
+/** Matches the formatter's output, which keeps a single seed on one line if it fits. */
 export function writeKept(kept: Kept): void {
   const lines = Object.entries(kept).map(([name, seeds]) => {
     const key = `  ${JSON.stringify(name)}:`;
@@ -42,7 +42,7 @@ export function writeKept(kept: Kept): void {
   writeFileSync(file, `{\n${lines.join(",\n")}\n}\n`);
 }
 
-/** What the run of a seed violates first, with the simulator that is given. */
+/** Runs a seed on the given simulator, and returns its first violation. */
 export async function violationOf(
   sim: Simulator,
   search: Search,

@@ -1,4 +1,4 @@
-/** Whether each mutant is found by what has to find it: its named case, and the seeds that are kept of it. */
+/** Checks whether a mutant is killed by its test and by its cached seeds. */
 import type { Kept } from "./kept.ts";
 import { violationOf } from "./kept.ts";
 import { loadMutated } from "./loadMutated.ts";
@@ -6,12 +6,12 @@ import type { Mutant } from "./mutant.ts";
 import type { CaseOutcome } from "./namedCases.ts";
 
 export interface Killing {
-  /** `seed 4: commit rule`; undefined where no kept seed finds it. */
+  /** For example `seed 4: commit rule`. Undefined if no cached seed kills the mutant. */
   readonly by: string | undefined;
   readonly wasApplied: boolean;
 }
 
-/** In the order in which they are kept, until one finds it. Of a mutant that is not searched: nothing. */
+/** Runs the cached seeds in order until one kills the mutant. */
 export async function killBySeed(mutant: Mutant, kept: Kept): Promise<Killing> {
   const { search } = mutant;
   if (search.kind === "none") return { by: undefined, wasApplied: true };
@@ -28,7 +28,7 @@ export async function killBySeed(mutant: Mutant, kept: Kept): Promise<Killing> {
   }
 }
 
-/** What is wrong with a mutant, as a clause; undefined where its named case finds it. */
+/** Explains why the mutant survived its test. Returns undefined if it was killed. */
 export function survivesCase({ mutant, state, said, wasApplied }: CaseOutcome): string | undefined {
   if (!wasApplied) return `${mutant.killedBy} does not load ${mutant.file}`;
   if (state === "missing") return `${mutant.killedBy} ran no test: ${said}`;

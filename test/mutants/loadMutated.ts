@@ -1,8 +1,6 @@
 /**
- * Loads the simulator, and with it all of the product, from sources in which one mutant was put.
- *
- * A module loader of its own (vite's, in this process) reads the sources and replaces the text on the way; nothing on
- * the disk changes, and other tests see nothing of it.
+ * Loads the simulator and the product with one mutant applied. A private Vite module loader patches the
+ * source as it loads, so files on disk and other tests are not affected.
  */
 import { join } from "node:path";
 import { createServer } from "vite";
@@ -10,9 +8,9 @@ import type { Simulator } from "../sim/scenarios.ts";
 import { fromSources, mutation, type Patch, root } from "./sources.ts";
 
 export interface LoadedSources {
-  /** Whether the mutated file was loaded at all: a mutant of dead code proves nothing. */
+  /** True if the mutated file was loaded. A mutant in unused code proves nothing. */
   readonly wasApplied: boolean;
-  /** Another module (from the root of the repository), in the same mutated world. */
+  /** Loads another module with the same mutation. `file` is relative to the repository root. */
   load(file: string): Promise<unknown>;
   close(): Promise<void>;
 }
@@ -34,7 +32,7 @@ export async function loadMutated(mutant: Patch | undefined): Promise<Loaded> {
   };
 }
 
-/** Nothing is loaded before it is asked for. */
+/** Creates the loader without loading any module. */
 export async function loadSources(mutant: Patch | undefined): Promise<LoadedSources> {
   let wasApplied = false;
   const applied = (): void => {

@@ -1,17 +1,16 @@
-/** What a mutant is: a bug as one replacement of text, and how it must be found. */
 import type { InvariantName, ProfileName } from "@quorate/sim";
 import type { Patch } from "./sources.ts";
 
 export interface Mutant extends Patch {
   /** A stable identifier, used by tests, caches and the command line. */
   readonly id: string;
-  /** What is broken, as a clause. */
+  /** A description of the bug. */
   readonly name: string;
-  /** Who shipped it, or the rule that it breaks. */
+  /** The project that had this bug, or the rule that it violates. */
   readonly source: string;
   /** The test file that passes without the patch and fails with it. */
   readonly killedBy: string;
-  /** How seeds are searched for one that shows it; or why none can. */
+  /** How to search for a seed that kills the mutant, or why no seed can. */
   readonly search: Search | Unsearched;
 }
 
@@ -23,7 +22,7 @@ export interface Search {
   readonly durationMs: number;
   /** Default `swarm`. */
   readonly profile?: ProfileName;
-  /** The violation that it must be found by; any of these. */
+  /** A seed kills the mutant only if it violates one of these invariants. */
   readonly as: readonly InvariantName[];
 }
 
@@ -36,7 +35,7 @@ export function unsearched(because: string): Unsearched {
   return { kind: "none", because };
 }
 
-/** Runs with clients that take leases. */
+/** Search options for runs with lease clients. */
 export const leaseRuns = {
   kind: "seeds",
   layer: "store",
@@ -46,5 +45,5 @@ export const leaseRuns = {
 } as const;
 
 export const narrowRace: Unsearched = unsearched(
-  "the race is too narrow for random runs; the exploration of leases goes through it",
+  "the race is too narrow for random runs; the lease explorer covers it",
 );

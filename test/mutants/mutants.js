@@ -1,4 +1,4 @@
-/** `pnpm mutants`: see command.ts. */
+/** The entry point of `pnpm mutants`. */
 import { openSources } from "./openSources.js";
 
 const { load, close } = await openSources();

@@ -1,4 +1,3 @@
-/** The catalogue itself: every mutant fits the code that it breaks, and the documentation has all of them. */
 import { describe, expect, it } from "vitest";
 import { mutants } from "./catalogue.ts";
 import { readKept } from "./kept.ts";
@@ -9,11 +8,11 @@ const kept = readKept();
 const searched = mutants.filter(({ search }) => search.kind === "seeds");
 
 describe("the catalogue", () => {
-  it.each(mutants)("has the text of: $name, once in its file", (mutant) => {
+  it.each(mutants)("has a patch that matches exactly once: $name", (mutant) => {
     expect(occurrences(mutant)).toBe(1);
   });
 
-  it("names each mutant once, and keeps seeds of none that is not searched", () => {
+  it("has unique names and ids, and caches seeds only for searchable mutants", () => {
     expect(new Set(mutants.map(({ name }) => name)).size).toBe(mutants.length);
     expect(new Set(mutants.map(({ id }) => id)).size).toBe(mutants.length);
     expect(searched.map(({ id }) => id)).toEqual(expect.arrayContaining(Object.keys(kept)));

@@ -1,6 +1,6 @@
 /**
- * Runs named cases of the test suite, each on sources in which its mutant was put: one Vitest with a project a mutant,
- * so that a case costs no process of its own.
+ * Runs each mutant's test on mutated sources. One Vitest instance has a project per mutant, which avoids
+ * starting a process for each.
  */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -8,18 +8,18 @@ import { createVitest, type Reporter, type TestCase, type TestModule } from "vit
 import type { Mutant } from "./mutant.ts";
 import { fromSources, mutation, root } from "./sources.ts";
 
-/** Of all cases together: ten times what they take on a machine that is not busy. */
+/** The limit for all tests together: ten times their duration on an idle machine. */
 const maxRunMs = 600_000;
 
 export interface CaseOutcome {
   readonly mutant: Mutant;
-  /** `missing`: no test of the file has the title, or its file could not be loaded. */
+  /** `missing` means that no test has the title, or that the file failed to load. */
   readonly state: "failed" | "passed" | "missing";
   /** The title of the first test that failed. */
   readonly title?: string;
-  /** The first line of what the failed case said. */
+  /** The first line of the failure message. */
   readonly said: string;
-  /** Whether the mutated file was loaded at all: a mutant of dead code proves nothing. */
+  /** True if the mutated file was loaded. A mutant in unused code proves nothing. */
   readonly wasApplied: boolean;
 }
 
@@ -101,13 +101,13 @@ function firstLine(message: string | undefined): string {
   return message?.split("\n")[0] ?? "";
 }
 
-/** A mutant may make a case run for ever, even without a turn of its event loop. */
+/** An external timeout, because a mutant can cause an infinite loop that blocks the test's own timer. */
 async function within<T>(result: Promise<T>, maxMs: number, running: () => readonly string[]): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
     timer = setTimeout(
       () =>
-        reject(new Error(`After ${maxMs} ms the cases of these mutants still run: ${running().join("; ")}.`)),
+        reject(new Error(`After ${maxMs} ms the tests of these mutants are still running: ${running().join("; ")}.`)),
       maxMs,
     );
   });

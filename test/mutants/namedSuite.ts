@@ -1,17 +1,14 @@
-/**
- * Every mutant fails its named case. The mutants are dealt out to several test files, so that the test runner's
- * processes share the work.
- */
+/** The mutants are sharded over several test files, so that they run in parallel. */
 import { beforeAll, describe, expect, it } from "vitest";
 import { mutants } from "./catalogue.ts";
 import { survivesCase } from "./killed.ts";
 import { type CaseOutcome, runNamedCases } from "./namedCases.ts";
 
-/** The `part`th of `parts`, from 1. */
+/** Tests shard `part` of `parts`, counting from 1. */
 export function failTheirNamedCases(part: number, parts: number): void {
   const dealt = mutants.filter((_, at) => at % parts === part - 1);
 
-  describe("a bug put in on purpose fails its named case", () => {
+  describe("a mutant is killed by its test", () => {
     let outcomes: readonly CaseOutcome[] = [];
     beforeAll(async () => {
       outcomes = await runNamedCases(dealt);

@@ -1,4 +1,4 @@
-/** What openSources.js gives. It is no TypeScript, since it is what loads TypeScript. */
+/** The implementation is JavaScript, because it is the loader for TypeScript. */
 export function openSources(): Promise<{
   load(file: string): Promise<unknown>;
   close(): Promise<void>;

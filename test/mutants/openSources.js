@@ -1,4 +1,4 @@
-/** Loads modules from their sources, which Node.js 20 cannot do by itself. */
+/** Loads TypeScript sources, which Node.js 20 cannot do natively. */
 import { join } from "node:path";
 import { createServer } from "vite";
 
@@ -15,7 +15,7 @@ export async function openSources() {
     resolve: { conditions: ["development"] },
     ssr: { resolve: { conditions: ["development", "node", "import", "module", "default"] } },
   });
-  /** `file`: from the root of the repository. */
+  /** `file` is relative to the repository root. */
   const load = (file) => server.ssrLoadModule(join(root, file));
   return { load, close: () => server.close() };
 }

@@ -1,4 +1,4 @@
-/** The table of mutants as the documentation has it: docs/reference/mutants.md. */
+/** Generates the reference page that lists the mutants. */
 import { join } from "node:path";
 import type { Mutant } from "./mutant.ts";
 import { root } from "./sources.ts";

@@ -1,16 +1,16 @@
-/** Searches the first seeds that find a mutant, from seed 1 on. */
+/** Searches for the first seeds that kill a mutant, starting at seed 1. */
 import { type KeptSeed, keptSeeds, violationOf } from "./kept.ts";
 import { loadMutated } from "./loadMutated.ts";
 import type { Mutant } from "./mutant.ts";
 
-/** Seeds that are tried for each mutant. */
+/** The maximum number of seeds to try for each mutant. */
 export const searchedSeeds = 200;
 
 export interface Searched {
   readonly found: readonly KeptSeed[];
-  /** Seeds that were run. */
+  /** The number of seeds that were run. */
   readonly tried: number;
-  /** A violation that the mutant is not expected to be found by: the first, with its seed. */
+  /** The first violation of an unexpected invariant, with its seed. */
   readonly strange: string | undefined;
 }
 

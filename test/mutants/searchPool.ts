@@ -1,10 +1,9 @@
-/** Searches many mutants on all cores: a worker thread a core, each with one mutant at a time. */
 import { availableParallelism } from "node:os";
 import { Worker } from "node:worker_threads";
 import type { Mutant } from "./mutant.ts";
 import type { Searched } from "./search.ts";
 
-/** `tell` is called for each mutant as its search ends. */
+/** Searches with one worker thread per core. Calls `onResult` when the search for a mutant ends. */
 export async function searchAll(
   mutants: readonly Mutant[],
   seeds: number,

@@ -1,4 +1,4 @@
-/** A worker thread of the search: takes the name of a mutant and a number of seeds, answers what was found. */
+/** Receives a mutant's name and a seed count, and replies with the search result. */
 import { parentPort } from "node:worker_threads";
 import { openSources } from "./openSources.js";
 
@@ -11,7 +11,7 @@ parentPort.on("message", ({ name, seeds }) => {
   searchSeeds(mutant, seeds).then(
     (searched) => parentPort.postMessage({ name, searched }),
     (error) => {
-      // Out of the promise, so that it reaches who started this thread.
+      // Throw outside the promise, so that the parent gets an `error` event.
       setImmediate(() => {
         throw error;
       });

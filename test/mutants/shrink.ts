@@ -1,4 +1,3 @@
-/** From a kept seed of a mutant to the smallest schedule that still shows the bug. */
 import type { Minimized, MinimizeOptions, Schedule } from "@quorate/sim";
 import { type Kept, type KeptSeed, optionsOf } from "./kept.ts";
 import { loadMutated } from "./loadMutated.ts";
@@ -15,7 +14,7 @@ async function* seedsOf(mutant: Mutant, kept: Kept): AsyncGenerator<KeptSeed> {
   yield* (await searchSeeds(mutant, searchedSeeds, 1)).found;
 }
 
-/** From the first kept seed that finds it; undefined where none does, or none is searched. */
+/** Minimizes the schedule of the first seed that kills the mutant. Returns undefined if there is no such seed. */
 export async function shrink(
   mutant: Mutant,
   kept: Kept,

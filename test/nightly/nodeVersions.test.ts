@@ -1,6 +1,6 @@
 /**
- * The same seed leaves the same trace on every Node.js that is supported. Their binaries come from the npm registry,
- * into a temporary directory; without it, or on a platform that it has none for, the test skips and says so.
+ * Installs each supported Node.js version from npm into a temporary directory. The test is skipped if the
+ * registry is unreachable or has no binary for this platform.
  */
 import { execFile } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -14,7 +14,7 @@ const versions = ["20", "22", "24"];
 const folder = mkdtempSync(join(tmpdir(), "quorate-node-"));
 afterAll(() => rmSync(folder, { recursive: true }));
 
-/** The binary, or a sentence that says why there is none. */
+/** Returns the path of the binary, or the reason why it is unavailable. */
 async function install(version: string): Promise<{ node: string } | { missing: string }> {
   const name = `node-${process.platform === "win32" ? "win" : process.platform}-${process.arch}`;
   const prefix = join(folder, version);
@@ -30,7 +30,7 @@ async function install(version: string): Promise<{ node: string } | { missing: s
 }
 
 describe("the same seed", () => {
-  it(`leaves the same trace on Node.js ${versions.join(", ")}`, { timeout: 3_600_000 }, async ({ skip }) => {
+  it(`produces the same trace on Node.js ${versions.join(", ")}`, { timeout: 3_600_000 }, async ({ skip }) => {
     const found = new Map<string, string>();
     for (const version of versions) {
       const installed = await install(version);

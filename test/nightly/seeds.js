@@ -1,10 +1,10 @@
 /**
- * Many seeds of the simulator, on all cores, in each layer and profile:
+ * Runs many simulator seeds on all cores, for each layer and profile:
  *
  *   npx --yes pnpm@12 nightly:seeds [--seeds A..B] [--out FOLDER]
  *
- * Without `--seeds` the range begins where the commit says, so that each change runs seeds that none ran before. After a
- * violation the range goes on with the next seed; its schedule, made small, is left in FOLDER, which is told at the end.
+ * The default range is derived from the commit hash, so each commit runs new seeds. After a violation, the
+ * minimized schedule is saved in FOLDER and the run continues with the next seed.
  */
 import { execFileSync, spawn } from "node:child_process";
 import { mkdirSync, mkdtempSync } from "node:fs";
@@ -16,7 +16,7 @@ import { parseArgs } from "node:util";
 const root = join(import.meta.dirname, "..", "..");
 const command = join(root, "packages", "cli", "bin", "quorate.js");
 
-/** Options of `quorate sim`, and which part of the seeds each run gets. */
+/** The `quorate sim` options of each run, and the fraction of the seed range that it covers. */
 const plans = [
   { options: ["--layer", "store", "--nodes", "5"], share: 1 },
   { options: ["--layer", "raft", "--nodes", "5"], share: 1 },
@@ -37,13 +37,13 @@ function rangeOf(given) {
   }
   const [, from, to] = /^(\d+)\.\.(\d+)$/.exec(given) ?? [];
   if (from === undefined || Number(from) > Number(to)) {
-    process.stderr.write(`--seeds has to be A..B with A at most B, but is "${given}".\n`);
+    process.stderr.write(`--seeds must be A..B with A at most B. Received "${given}".\n`);
     process.exit(2);
   }
   return { from: Number(from), to: Number(to) };
 }
 
-/** Runs until the first violation. The seed of it, or undefined. */
+/** Runs until the first violation. Returns that violation, if any, and the summary. */
 async function runOnce(options, from, to, folder) {
   const args = [command, "sim", ...options, "--seeds", `${from}..${to}`, "--minimize", "--json"];
   const child = spawn(process.execPath, args, { cwd: folder, stdio: ["ignore", "pipe", "inherit"] });

@@ -1,4 +1,3 @@
-/** A minute of full load, and a minute of nothing: no change of leader in either, and next to no work in the second. */
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { tally } from "../process/rig/history.ts";
@@ -9,7 +8,7 @@ import { pause } from "../process/rig/waiting.ts";
 
 const all = ["a", "b", "c"];
 
-/** User and system time of a process in ticks of 10 ms, as Linux counts them. */
+/** Returns the user and system time of a process in Linux ticks of 10 ms. */
 function processTicks(pid: number): number {
   const fields = readFileSync(`/proc/${pid}/stat`, "utf8").split(") ")[1]?.split(" ") ?? [];
   return Number(fields[11]) + Number(fields[12]);

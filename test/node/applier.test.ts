@@ -1,4 +1,3 @@
-/** Committed entries reach the state machine once each, in order, from memory or from disk. */
 import { asIndex, asTerm, type Entry, type Index, Scheduler } from "@quorate/raft";
 import { Applier } from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
@@ -65,13 +64,13 @@ describe("the applier", () => {
     expect(all.applier.appliedIndex).toBe(20);
   });
 
-  it("applies what is in memory in the same turn", () => {
+  it("applies cached entries in the same turn", () => {
     const all = rig({ cachedFrom: 0, perPortion: 100 });
     all.applier.advance(asIndex(4));
     expect(all.seen).toEqual([1, 2, 3, 4]);
   });
 
-  it("ends a portion when it took its time, and reads nothing of it twice", async () => {
+  it("yields when its time budget is spent, without reading entries twice", async () => {
     const all = rig({ cachedFrom: 1_000, perPortion: 100, msPerEntry: 1 });
     all.applier.advance(asIndex(150));
     const perTurn: number[] = [];
@@ -86,7 +85,7 @@ describe("the applier", () => {
     expect(all.reads).toEqual([1, 101]);
   });
 
-  it("forgets what it has read when a snapshot takes its place", async () => {
+  it("discards loaded entries that a snapshot replaces", async () => {
     const all = rig({ cachedFrom: 1_000, perPortion: 100, msPerEntry: 1 });
     all.applier.advance(asIndex(150));
     for (let hop = 0; hop < 3; hop += 1) await Promise.resolve();
@@ -99,7 +98,7 @@ describe("the applier", () => {
     expect(all.seen.slice(5)).toEqual(Array.from({ length: 30 }, (_, offset) => offset + 121));
   });
 
-  it("stops loudly at the entry that the machine cannot take", async () => {
+  it("stops and reports the error if the state machine throws", async () => {
     const all = rig({ cachedFrom: 0, perPortion: 100, throwAt: 3 });
     all.applier.advance(asIndex(4));
     all.applier.advance(asIndex(6));
@@ -108,7 +107,7 @@ describe("the applier", () => {
     expect(all.failures).toHaveLength(1);
   });
 
-  it("applies nothing more once it was stopped, even what is being read", async () => {
+  it("applies nothing after it is stopped, even if a read is in flight", async () => {
     const all = rig({ cachedFrom: 100, perPortion: 2 });
     all.applier.advance(asIndex(10));
     all.applier.stop();

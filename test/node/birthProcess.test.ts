@@ -1,13 +1,11 @@
-/**
- * How a cluster is founded, at the level of its messages: fake logs, a message queue that can lose, no network.
- */
+/** Tests the bootstrap protocol with fake logs and a lossy message queue. */
 import { asIndex, asTerm, type MemberId, memberId, type NodeId, nodeIdOf } from "@quorate/raft";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { clusterIdOf, type Node, Nursery } from "./nursery.ts";
 
-describe("the birth of a cluster", () => {
-  it("gives every node of one list the same cluster and configuration", async () => {
+describe("bootstrap", () => {
+  it("gives all listed nodes the same cluster id and configuration", async () => {
     const nursery = new Nursery();
     const nodes = ["a", "b", "c"].map((name) => nursery.add(name, ["a", "b", "c"]));
     nursery.linkAll();
@@ -22,7 +20,7 @@ describe("the birth of a cluster", () => {
     ]);
   });
 
-  it("promises nothing to a late question while it is being born", async () => {
+  it("ignores a late prepare while the bootstrap record is being written", async () => {
     const nursery = new Nursery();
     const [founder, node] = ["a", "b"].map((name) => nursery.add(name, ["a", "b"])) as [Node, Node];
     nursery.linkAll();
@@ -51,7 +49,7 @@ describe("the birth of a cluster", () => {
     expect(clusterIdOf(node)).toBe(clusterIdOf(founder));
   });
 
-  it("founds a cluster of one at once", async () => {
+  it("creates a single-node cluster immediately", async () => {
     const nursery = new Nursery();
     const node = nursery.add("a", ["a"]);
     await nursery.deliver();
@@ -59,7 +57,7 @@ describe("the birth of a cluster", () => {
     expect(clusterIdOf(node)).toBeDefined();
   });
 
-  it("waits until every listed node has promised itself", async () => {
+  it("waits for a promise from every listed node", async () => {
     const nursery = new Nursery();
     const a = nursery.add("a", ["a", "b", "c"]);
     const b = nursery.add("b", ["a", "b", "c"]);
@@ -73,7 +71,7 @@ describe("the birth of a cluster", () => {
     expect(clusterIdOf(a)).toBeDefined();
   });
 
-  it("says both lists when they differ, and founds nothing", async () => {
+  it("fails and reports both peer lists if they differ", async () => {
     const nursery = new Nursery();
     const a = nursery.add("a", ["a", "b", "c"]);
     nursery.add("b", ["a", "b"]);
@@ -81,10 +79,10 @@ describe("the birth of a cluster", () => {
     nursery.linkAll();
     await nursery.deliver();
     expect(clusterIdOf(a)).toBeUndefined();
-    expect(a.complaints.join()).toContain("its list of peers is a, b, the founder's is a, b, c");
+    expect(a.complaints.join()).toContain("its peers are a, b, but the coordinator's are a, b, c");
   });
 
-  it("refuses a second founder until the directory is wiped", async () => {
+  it("rejects a second coordinator until the directory is wiped", async () => {
     const nursery = new Nursery();
     const list = ["a", "b"];
     const b = nursery.add("b", list);
@@ -93,10 +91,10 @@ describe("the birth of a cluster", () => {
     nursery.linkAll();
     await nursery.deliver();
     expect(clusterIdOf(a)).toBeUndefined();
-    expect(a.complaints.join()).toContain("it is promised to a.00000000000000aa; wipe its data directory");
+    expect(a.complaints.join()).toContain("it already accepted coordinator a.00000000000000aa. Wipe its data directory");
   });
 
-  it("does not let a wiped founder found again beside its living members", async () => {
+  it("does not let a wiped coordinator create a second cluster", async () => {
     const nursery = new Nursery();
     const list = ["a", "b", "c"];
     const [a, b, c] = list.map((name) => nursery.add(name, list)) as [Node, Node, Node];
@@ -113,7 +111,7 @@ describe("the birth of a cluster", () => {
     expect(clusterIdOf(wiped)).toBeUndefined();
   });
 
-  it("lets any member tell a node of its birth, when the founder died before it could", async () => {
+  it("is completed by any member if the coordinator dies", async () => {
     const nursery = new Nursery();
     const list = ["a", "b", "c"];
     const [a, b, c] = list.map((name) => nursery.add(name, list)) as [Node, Node, Node];
@@ -127,7 +125,7 @@ describe("the birth of a cluster", () => {
     expect(clusterIdOf(c)).toBe(clusterIdOf(b));
   });
 
-  it("is told until it is acknowledged, and not a moment longer", async () => {
+  it("stops repeating the commit once it is acknowledged", async () => {
     const nursery = new Nursery();
     for (const name of ["a", "b", "c"]) nursery.add(name, ["a", "b", "c"]);
     nursery.linkAll();
@@ -139,7 +137,7 @@ describe("the birth of a cluster", () => {
     expect(nursery.clock.timers).toBe(0);
   });
 
-  it("refuses a question that comes while the birth, or another promise, is being written, and lives on", async () => {
+  it("rejects a prepare that races with another write, without stopping the node", async () => {
     const nursery = new Nursery();
     const list = ["a", "b"];
     const [a, b] = list.map((name) => nursery.add(name, list)) as [Node, Node];
@@ -147,7 +145,7 @@ describe("the birth of a cluster", () => {
       kind: "birthQuery",
       peers: list.map((nodeId) => ({ nodeId: nodeId as NodeId, address: `ws://${nodeId}` })),
     } as const;
-    // As a log does it: one write after the other, each judged when its turn comes.
+    // Like the real log store, validate each write when it reaches the front of the queue.
     const { promise } = b.log;
     let turn: () => void = () => {};
     b.log.promise = (founder) => new Promise<void>((done) => (turn = done)).then(() => promise(founder));
@@ -166,7 +164,7 @@ describe("the birth of a cluster", () => {
     expect(nursery.queue.map(({ message }) => message.kind)).toEqual(["birthRefusal"]);
   });
 
-  it("tells a member that lost the record of its birth, and never takes its promise", async () => {
+  it("gets no promise from a member that lost its metadata", async () => {
     const nursery = new Nursery();
     const list = ["a", "b"];
     const a = nursery.add("a", list);
@@ -175,10 +173,10 @@ describe("the birth of a cluster", () => {
     nursery.linkAll();
     await nursery.deliver();
     expect(clusterIdOf(a)).toBeUndefined();
-    expect(a.complaints.join()).toContain("lost the record");
+    expect(a.complaints.join()).toContain("lost its cluster metadata");
   });
 
-  it("tells its birth to a member that joined and lost the record of it, of this cluster alone", async () => {
+  it("restores the lost metadata of a joined member, but only from its own cluster", async () => {
     for (const isOwn of [true, false]) {
       const nursery = new Nursery();
       const d = memberId("d" as NodeId, "0000000000000001");
@@ -194,7 +192,7 @@ describe("the birth of a cluster", () => {
     }
   });
 
-  it("never founds two clusters of one list, whatever is lost and however often nodes link anew", async () => {
+  it("never creates two clusters from one list, despite message loss and reconnects", async () => {
     await fc.assert(
       fc.asyncProperty(fc.infiniteStream(fc.integer({ min: 0, max: 9 })), async (draws) => {
         const nursery = new Nursery();
@@ -217,7 +215,7 @@ describe("the birth of a cluster", () => {
     );
   });
 
-  it("is told, as it was, to a node that was added to the cluster later and waits for it", async () => {
+  it("sends the original record to a node that joins later", async () => {
     const joiner = memberId("d" as NodeId, "0000000000000001");
     const nursery = new Nursery();
     const founder = nursery.add("a", ["a"], "0000000000000001", { members: [joiner] });
@@ -230,7 +228,7 @@ describe("the birth of a cluster", () => {
     expect(clusterIdOf(joining)).toBe(clusterId);
   });
 
-  it("is not told to a stranger, nor taken from a cluster that the node was not added to", async () => {
+  it("neither sends the record to a non-member nor accepts it from the wrong cluster", async () => {
     const joiner = memberId("d" as NodeId, "0000000000000001");
     const nursery = new Nursery();
     const knows = nursery.add("a", ["a"], "0000000000000001", { members: [joiner] });
@@ -243,24 +241,24 @@ describe("the birth of a cluster", () => {
     expect(joining.births).toEqual([]);
   });
 
-  it("does not happen to a node that waits to join: it founds nothing, though its list names nobody else", async () => {
+  it("is not started by a joining node, even if it lists no other peer", async () => {
     const nursery = new Nursery();
     const joining = nursery.add("d", ["d"], "0000000000000001", { joins: "f".repeat(32) });
     await nursery.deliver();
     expect(joining.births).toEqual([]);
   });
 
-  it("is waited for by a node that was added for so long, and no longer: it may have been removed again", async () => {
+  it("times out on a joining node that no member contacts", async () => {
     const nursery = new Nursery();
     nursery.add("d", ["d"], "0000000000000001", { joins: "f".repeat(32) });
     await nursery.clock.pass(2_999);
     expect(nursery.failures).toEqual([]);
     await nursery.clock.pass(1);
     expect(nursery.failures).toMatchObject([{ code: "TIMED_OUT", retryable: true, outcome: "none" }]);
-    expect(String(nursery.failures[0])).toMatch(/can reach it at ws:.*--listen.*quorate member remove d\./);
+    expect(String(nursery.failures[0])).toMatch(/can reach it at ws:.*listen address.*remove member d /);
   });
 
-  it("ends the wait, and so does the end of the node", async () => {
+  it("cancels the join timeout when the record arrives or the node stops", async () => {
     const joiner = memberId("d" as NodeId, "0000000000000001");
     const nursery = new Nursery();
     const founder = nursery.add("a", ["a"], "0000000000000001", { members: [joiner] });
@@ -270,7 +268,7 @@ describe("the birth of a cluster", () => {
     nursery.link(founder, joining);
     await nursery.deliver();
     closing.process.stop();
-    // Acknowledged when it is said again.
+    // The commit is acknowledged when it is repeated.
     for (let round = 0; round < 2; round += 1) {
       await nursery.repeat();
       await nursery.deliver();

@@ -1,4 +1,4 @@
-/** Nodes of the shipped runtime over memory ports and the real clock: born, replicating, restarted, stopped. */
+/** Tests complete nodes with in-memory ports and the real clock. */
 import { type LogStore, type NodeId, type NodeStatus, QuorateError } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { memoryNetwork } from "@quorate/transport";
@@ -59,7 +59,7 @@ function leaderOf(nodes: readonly Running[]): Promise<Running> {
 }
 
 describe("a cluster of three nodes", () => {
-  it("is born by itself, elects one leader and replicates what it is given", async () => {
+  it("bootstraps, elects one leader and replicates commands", async () => {
     const world = new World();
     const names = ["a", "b", "c"];
     const nodes = await Promise.all(names.map((name) => world.start(name, names)));
@@ -78,7 +78,7 @@ describe("a cluster of three nodes", () => {
     }
   });
 
-  it("refuses a proposal to a follower, and says that it had no effect", async () => {
+  it("rejects a proposal to a follower with outcome none", async () => {
     const world = new World();
     const names = ["a", "b", "c"];
     const nodes = await Promise.all(names.map((name) => world.start(name, names)));
@@ -93,7 +93,7 @@ describe("a cluster of three nodes", () => {
     );
   });
 
-  it("goes on without its leader, and has everything when the old one returns", async () => {
+  it("survives the loss of its leader, which catches up when it returns", async () => {
     const world = new World();
     const names = ["a", "b", "c"];
     const nodes = await Promise.all(names.map((name) => world.start(name, names)));
@@ -111,7 +111,7 @@ describe("a cluster of three nodes", () => {
     expect(back.node.status().floor).toBeUndefined();
   });
 
-  it("keeps a leader that is asked to go until its successor has committed something of its own", async () => {
+  it("keeps a retiring leader until the new leader has committed an entry", async () => {
     const world = new World();
     const names = ["a", "b", "c"];
     const nodes = await Promise.all(names.map((name) => world.start(name, names)));
@@ -119,7 +119,7 @@ describe("a cluster of three nodes", () => {
     await leader.node.propose(encoder.encode("one"));
     const { lastIndex, term } = leader.node.status();
     await leader.node.retire();
-    const { status } = await until("another one that leads", () => {
+    const { status } = await until("a new leader", () => {
       return nodes
         .map(({ node }) => ({ status: node.status() }))
         .find(({ status: { role } }) => role === "leader");
@@ -128,18 +128,18 @@ describe("a cluster of three nodes", () => {
     expect(leader.node.status().commitIndex).toBeGreaterThan(lastIndex);
   });
 
-  it("is not founded while one of the listed nodes is missing", async () => {
+  it("does not bootstrap while a listed node is missing", async () => {
     const world = new World();
     const names = ["a", "b", "c"];
     const a = await world.start("a", names);
     await world.start("b", names);
-    await until("they met", () => (a.node.status().standing === "unborn" ? true : undefined));
+    await until("a is waiting for bootstrap", () => (a.node.status().standing === "unborn" ? true : undefined));
     await expect(a.node.propose(encoder.encode("x"))).rejects.toMatchObject({
       code: "UNAVAILABLE",
       outcome: "none",
     });
     const c = await world.start("c", names);
-    await until("all are born", () => (c.node.status().standing === "born" ? true : undefined));
+    await until("c is initialized", () => (c.node.status().standing === "born" ? true : undefined));
   });
 });
 
@@ -148,7 +148,7 @@ function addressOfLeader(leader: Running): string {
 }
 
 describe("a node", () => {
-  it("alone is a cluster of one, and keeps its data over a restart", async () => {
+  it("forms a single-node cluster and keeps its data across a restart", async () => {
     const world = new World();
     const one = await world.start("a", ["a"]);
     await leaderOf([one]);
@@ -158,7 +158,7 @@ describe("a node", () => {
     await until("it applied its log", () => (again.applied.length === 1 ? true : undefined));
   });
 
-  it("stops loudly when its state machine throws, and ends every waiter", async () => {
+  it("stops and rejects all pending requests if its state machine throws", async () => {
     const world = new World();
     const one = await world.start("a", ["a"]);
     await leaderOf([one]);
@@ -172,7 +172,7 @@ describe("a node", () => {
     expect(status.standing).toBe("closed");
   });
 
-  it("stops at the first failed write, and acknowledges nothing of it", async () => {
+  it("stops at the first failed write and does not acknowledge it", async () => {
     const world = new World();
     let broken = false;
     const one = await world.start("a", ["a"], (log) => {

@@ -1,4 +1,4 @@
-/** What the driver tells the core of its disk, and what it reads from it, with a disk that takes its time. */
+/** Tests the driver with a slow disk. */
 import {
   asIndex,
   asTerm,
@@ -29,7 +29,7 @@ class Rig {
   readonly driver: CoreDriver<undefined>;
   readonly reads: [Index, Index][] = [];
   readonly failures: unknown[] = [];
-  /** Ends the write under way. */
+  /** Completes the write in flight. */
   finish: () => void = () => {};
   private nowMs = 0;
   private readonly deferred: (() => void)[] = [];
@@ -76,7 +76,7 @@ class Rig {
     });
   }
 
-  /** Everything that can happen without the disk. */
+  /** Runs all work that does not wait for the disk. */
   async settle(...events: readonly Event[]): Promise<void> {
     for (const event of events) this.driver.push(event);
     for (let round = 0; round < 20; round += 1) {
@@ -93,7 +93,7 @@ function entry(index: number): Entry {
 }
 
 describe("the driver", () => {
-  it("tells the core of a write when the log store has done it, and not before", async () => {
+  it("reports a write to the core only after the log store completes it", async () => {
     const rig = new Rig([self], 0);
     await rig.settle({ kind: "tick" });
     expect(rig.driver.state.role, "its own vote is not durable").toBe("candidate");
@@ -106,7 +106,7 @@ describe("the driver", () => {
     expect(rig.driver.state.commitIndex).toBe(1);
   });
 
-  it("reads for the machine only what is durable, though more is committed", async () => {
+  it("reads only durable entries from disk, even if more are committed", async () => {
     const rig = new Rig([self, leader], 2);
     await rig.settle({
       kind: "received",
@@ -124,6 +124,6 @@ describe("the driver", () => {
     expect(rig.driver.state.commitIndex).toBe(3);
     expect(rig.driver.state.disk.durableIndex).toBe(2);
     expect(rig.reads[0]).toEqual([1, 2]);
-    expect(rig.driver.appliedIndex, "what is in memory needs no disk").toBe(3);
+    expect(rig.driver.appliedIndex, "cached entries need no disk read").toBe(3);
   });
 });

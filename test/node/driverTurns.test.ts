@@ -1,4 +1,4 @@
-/** When the driver steps its core: for what arrives, and for a deadline that has really come. What leaves together. */
+/** Tests when the driver runs a turn and how it batches messages. */
 import {
   type AppendRequest,
   asIndex,
@@ -36,19 +36,19 @@ interface Follower {
   /** When each turn ended. */
   readonly turnsMs: number[];
   readonly sent: { readonly atMs: number; readonly to: MemberId; readonly messages: readonly Message[] }[];
-  /** What was done in which order: a send, a write, an entry applied, a change of role told. */
+  /** The sends, writes, applied entries and role changes, in order. */
   readonly done: string[];
-  /** Why it stopped. */
+  /** Errors that stopped the driver. */
   readonly failures: unknown[];
   hear(): void;
   receive(from: MemberId, message: Message): void;
-  /** A vote is asked for, in the term after ours. */
+  /** Delivers a vote request for the next term. */
   askForVote(): void;
   propose(): void;
   read(signal?: AbortSignal): Promise<ReadPoint>;
 }
 
-/** `onSend` may throw, and is stopped for it then; else a failure is one of the test. */
+/** `onSend` may throw to stop the driver. Without `onSend`, any failure fails the test. */
 function follower(seed: number, onSend?: (messages: readonly Message[]) => void): Follower {
   const clock = virtualClock();
   const steps: Event[] = [];
@@ -116,7 +116,7 @@ function follower(seed: number, onSend?: (messages: readonly Message[]) => void)
   };
 }
 
-/** The last message of its kind that it sent. */
+/** Returns the last sent message of the given kind. */
 function newest<Kind extends Message["kind"]>(
   { sent }: Follower,
   kind: Kind,
@@ -126,7 +126,7 @@ function newest<Kind extends Message["kind"]>(
   return message as Extract<Message, { kind: Kind }>;
 }
 
-/** One of the others makes it the leader; gives the append that opens its term, as the last one gets it. */
+/** Makes the node the leader, and returns the first append of its term to the last peer. */
 async function lead(node: Follower): Promise<AppendRequest> {
   const { clock, receive } = node;
   await clock.pass(400);
@@ -137,14 +137,14 @@ async function lead(node: Follower): Promise<AppendRequest> {
   return newest(node, "appendRequest");
 }
 
-/** Takes all of it. */
+/** Returns a response that acknowledges the whole append. */
 function answerTo({ term, session, prevIndex, entries }: AppendRequest): Message {
   const result = { kind: "matched", matchIndex: asIndex(prevIndex + entries.length) } as const;
   return { kind: "appendResponse", term, session, result };
 }
 
 describe("a follower's driver", () => {
-  it("takes no turn for a timer that is due before the deadline, which every heartbeat moves on", async () => {
+  it("runs no turn for a timer whose deadline a heartbeat has postponed", async () => {
     const { clock, steps, turnsMs, hear } = follower(1);
     const beganMs = clock.nowMs();
     for (let beat = 0; beat < 40; beat += 1) {
@@ -156,7 +156,7 @@ describe("a follower's driver", () => {
     expect(clock.timers).toBe(1);
   });
 
-  it("gives the others and the disk their work before it tells anybody of a new role", async () => {
+  it("starts I/O before it reports a role change", async () => {
     const { clock, done, hear, askForVote } = follower(1);
     hear();
     await clock.pass(1);
@@ -166,7 +166,7 @@ describe("a follower's driver", () => {
     expect(done).toEqual(["write", "follower", "send"]);
   });
 
-  it("asks for votes within the election timeout of the last heartbeat, and not before", async () => {
+  it("starts a pre-vote one election timeout after the last heartbeat", async () => {
     for (let seed = 1; seed <= 10; seed += 1) {
       const { clock, sent, hear } = follower(seed);
       for (let beat = 0; beat < 10; beat += 1) {
@@ -181,7 +181,7 @@ describe("a follower's driver", () => {
     }
   });
 
-  it("puts all messages of a turn to one peer into one frame, in their order", async () => {
+  it("sends a turn's messages to one peer in one frame, in order", async () => {
     const { clock, sent, hear } = follower(1);
     hear();
     hear();
@@ -193,7 +193,7 @@ describe("a follower's driver", () => {
 });
 
 describe("a leader's driver", () => {
-  it("applies what was committed, for whoever waits for its answer, before it tells the others of it", async () => {
+  it("applies committed entries before it announces the commit to followers", async () => {
     const node = follower(1);
     const { clock, done, receive } = node;
     const append = await lead(node);
@@ -204,7 +204,7 @@ describe("a leader's driver", () => {
     expect(newest(node, "appendRequest")).toMatchObject({ entries: [], commitIndex: append.prevIndex + 1 });
   });
 
-  it("confirms a read in the frame that brings what was proposed with it", async () => {
+  it("sends a read token and a proposal of the same turn in one frame", async () => {
     const node = follower(1);
     const { clock, sent, receive, propose, read } = node;
     receive(other, answerTo(await lead(node)));
@@ -225,7 +225,7 @@ describe("a leader's driver", () => {
 });
 
 describe("a driver", () => {
-  it("shares one read index among those that ask before its turn, and with nobody who comes later", async () => {
+  it("shares a read index only between calls before the same turn", async () => {
     const { clock, steps, read } = follower(1);
     const reads = [read(), read(), read(new AbortController().signal)];
     const ended = Promise.allSettled(reads);
@@ -239,7 +239,7 @@ describe("a driver", () => {
     for (const { status } of [...(await ended), ...(await last)]) expect(status).toBe("rejected");
   });
 
-  it("stops, and says so, where what it sends afterwards cannot be sent", async () => {
+  it("stops and reports the error if a deferred send throws", async () => {
     const broken = new Error("It cannot be encoded.");
     const node = follower(1, ([message]) => {
       if (message?.kind === "appendRequest" && message.entries.length === 0) throw broken;

@@ -1,4 +1,4 @@
-/** Changes of membership on whole nodes in memory: joining, replacing, leaving, and what callers are told. */
+/** Tests membership changes on complete in-memory nodes. */
 import { asIndex, type LogStore, type MemberChange, memberId, nodeIdOf, QuorateError } from "@quorate/raft";
 import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, describe, expect, it } from "vitest";
@@ -45,7 +45,7 @@ function becomes(running: Running, voters: string): Promise<true> {
   );
 }
 
-/** Asked again while an earlier change, such as a promotion, is not committed yet. */
+/** Retries while an earlier change, such as a promotion, is uncommitted. */
 async function change(nodes: readonly Running[], changes: readonly MemberChange[]): Promise<Running> {
   for (;;) {
     const leader = await leaderOf(nodes);
@@ -59,7 +59,7 @@ async function change(nodes: readonly Running[], changes: readonly MemberChange[
   }
 }
 
-/** Opens a directory, has it added by the leader, and starts it. */
+/** Opens a directory, adds it as a member and starts its node. */
 async function joinTo(world: World, nodes: readonly Running[], name: string): Promise<Running> {
   const log = await openMemoryLog(name);
   const { nodeId, incarnation } = log.identity;
@@ -75,7 +75,7 @@ async function joinTo(world: World, nodes: readonly Running[], name: string): Pr
 }
 
 describe("a node that joins a running cluster", () => {
-  it("is told its cluster, gets the log, and votes when it has caught up", async () => {
+  it("receives the bootstrap record and the log, and then becomes a voter", async () => {
     const world = new World();
     const nodes = await world.found("a", "b", "c");
     const leader = await leaderOf(nodes);
@@ -87,7 +87,7 @@ describe("a node that joins a running cluster", () => {
     expect(d.node.status().clusterId).toBe(leader.node.status().clusterId);
   });
 
-  it("makes three of one, and the one may then leave", async () => {
+  it("can grow a single-node cluster, whose first node can then leave", async () => {
     const world = new World();
     const [a] = await world.found("a");
     await leaderOf([a!]);
@@ -101,14 +101,14 @@ describe("a node that joins a running cluster", () => {
     await next.node.propose(encoder.encode("second"));
     await until("both writes", () => (b.applied.length === 2 && c.applied.length === 2 ? true : undefined));
     await becomes(b, "bc");
-    await until("a complaint of the one that left", () =>
-      a!.node.status().complaints.some((words) => words.includes("of its log removes this node"))
+    await until("a warning on the removed node", () =>
+      a!.node.status().complaints.some((words) => words.includes("removed this node from the cluster"))
         ? true
         : undefined,
     );
   });
 
-  it("takes the place of what it was before its directory was wiped", async () => {
+  it("replaces its old incarnation after a wipe", async () => {
     const world = new World();
     const nodes = await world.found("a", "b", "c");
     await leaderOf(nodes);
@@ -126,8 +126,8 @@ describe("a node that joins a running cluster", () => {
   });
 });
 
-describe("a change of membership", () => {
-  it("is refused in words, and only what is out of date is worth another try", async () => {
+describe("a membership change", () => {
+  it("is rejected with the right code, message and retryable flag", async () => {
     const world = new World();
     const nodes = await world.found("a", "b", "c");
     const leader = await leaderOf(nodes);
@@ -150,7 +150,7 @@ describe("a change of membership", () => {
     });
   });
 
-  it("is told to observers when it is in force", async () => {
+  it("is reported to observers when it takes effect", async () => {
     const world = new World();
     const nodes = await world.found("a", "b", "c");
     const leader = await leaderOf(nodes);

@@ -1,10 +1,9 @@
-/** The promises of those who change the membership: kept only when their own entry is what was committed. */
 import { asIndex, asTerm, createState, type MembershipOutcome, type RaftState } from "@quorate/raft";
 import { MembershipWaiters } from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
 import { configurationFor, defaults, idOf } from "../core/cluster.ts";
 
-/** A log whose newest configuration is the entry 2, of this term. */
+/** Returns a log whose newest configuration is entry 2, with the given term. */
 function logWith(term: number): RaftState["log"] {
   const [first, second] = [configurationFor(["a", "b"]), configurationFor(["a", "b", "c"])];
   return createState(
@@ -37,8 +36,8 @@ function begun(waiters: MembershipWaiters): Promise<unknown> {
   return promise;
 }
 
-describe("a change of membership that was begun", () => {
-  it("is over when its entry is committed", async () => {
+describe("an appended membership change", () => {
+  it("resolves when its entry is committed", async () => {
     const waiters = new MembershipWaiters();
     const promise = begun(waiters);
     waiters.progressed(logWith(3), asIndex(1));
@@ -46,7 +45,7 @@ describe("a change of membership that was begun", () => {
     await expect(promise).resolves.toMatchObject({ index: 2 });
   });
 
-  it("is not over by another leader's entry in the same place", async () => {
+  it("does not resolve if another leader's entry commits at its index", async () => {
     const waiters = new MembershipWaiters();
     const promise = begun(waiters);
     waiters.progressed(logWith(4), asIndex(2));

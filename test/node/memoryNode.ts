@@ -1,4 +1,4 @@
-/** Nodes of the shipped runtime over memory ports and the real clock, for tests that look at whole nodes. */
+/** Runs complete nodes with in-memory ports and the real clock. */
 import {
   type Clock,
   type Entry,
@@ -22,7 +22,7 @@ export const random: Random = systemRandom();
 
 export interface Running {
   readonly node: RaftNode<number>;
-  /** The commands in the order in which they were applied; each gives how many there are. */
+  /** The applied commands, in order. The result of each command is the length of this list. */
   readonly applied: string[];
   stop(): Promise<void>;
 }
@@ -31,24 +31,23 @@ export function addressOf(name: string): string {
   return `ws://127.0.0.1:${7_000 + name.charCodeAt(0)}`;
 }
 
-/** A new directory, in memory. */
+/** Opens a new in-memory log store. */
 export function openMemoryLog(name: string): Promise<LogStore> {
   const place = { batches: new MemoryBatchStore(), slots: new MemorySlotFile() };
   return openLog({ ...place, snapshots: new MemorySnapshotFiles(), nodeId: name as NodeId, random });
 }
 
-/** How a node differs from the others. */
 interface NodeKind {
-  /** The id of the cluster that it was added to. */
+  /** Id of the cluster that the node was added to. */
   readonly joins?: string;
   readonly options?: RaftOptions;
-  /** Of the protocol between members. */
+  /** Supported peer protocol versions. */
   readonly versions?: { readonly min: number; readonly max: number };
-  /** Its log can be compacted. */
+  /** Whether the state machine supports snapshots. */
   readonly snapshotting?: boolean;
 }
 
-/** A snapshot of what was applied, as one piece of JSON. */
+/** Snapshots the applied commands as one JSON chunk. */
 function saved(applied: string[]): Snapshotting {
   return {
     view() {
@@ -70,7 +69,7 @@ function saved(applied: string[]): Snapshotting {
   };
 }
 
-/** Starts the node of `log`; the command "poison" is more than its machine can take. */
+/** Starts a node whose state machine throws on the command "poison". */
 export async function runNode(
   network: Network,
   log: LogStore,
@@ -85,7 +84,7 @@ export async function runNode(
     ...(snapshotting ? saved(applied) : {}),
     apply(entry: Entry): number {
       const text = new TextDecoder().decode(entry.data);
-      if (text === "poison") throw new Error("cannot digest this");
+      if (text === "poison") throw new Error("poison command");
       if (entry.kind === "command") applied.push(text);
       return applied.length;
     },
@@ -109,14 +108,14 @@ export async function runNode(
   return { node, applied, stop };
 }
 
-/** Waits for what `probe` finds, for so long at most. */
+/** Returns a function that polls `probe` until it returns a value or the deadline passes. */
 export function untilWithin(deadlineMs: number): <T>(what: string, probe: () => T | undefined) => Promise<T> {
   return async (what, probe) => {
     const end = clock.nowMs() + deadlineMs;
     for (;;) {
       const found = probe();
       if (found !== undefined) return found;
-      if (clock.nowMs() > end) throw new Error(`Not within ${deadlineMs} ms: ${what}`);
+      if (clock.nowMs() > end) throw new Error(`Timed out after ${deadlineMs} ms waiting for: ${what}`);
       await new Promise((resolve) => clock.after(5, () => resolve(undefined)));
     }
   };

@@ -7,7 +7,7 @@ import { type Running, random, runNode, untilWithin } from "./memoryNode.ts";
 
 const until = untilWithin(20_000);
 const names = ["a", "b", "c"];
-/** A snapshot every 20 entries, and no log behind it. */
+/** Takes a snapshot every 20 entries and keeps no log tail. */
 const eager = {
   snapshotEntries: 20,
   snapshotGrowthPercent: 0,
@@ -15,7 +15,7 @@ const eager = {
   compactionTailBytes: 0,
 };
 
-/** Directories that outlive their nodes. */
+/** Keeps the data directories across restarts. */
 class Upgrades {
   readonly #network = memoryNetwork();
   readonly #places = new Map(names.map((name) => [name, newPlace()]));
@@ -47,7 +47,7 @@ class Upgrades {
     );
   }
 
-  /** As a client does: to whoever leads by now. */
+  /** Retries on the current leader, like a client. */
   async write(text: string): Promise<void> {
     for (;;) {
       try {
@@ -87,7 +87,7 @@ afterEach(async () => {
   upgrades = new Upgrades();
 });
 
-it("writes go on while each node in turn is stopped and comes back as a newer version", async () => {
+it("writes continue while each node restarts with a newer version", async () => {
   const written: string[] = [];
   for (const name of names) await upgrades.start(name, 1);
   for (const max of [peerVersions.max + 1, peerVersions.max + 2]) {

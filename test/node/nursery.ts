@@ -1,4 +1,4 @@
-/** Nodes that are about to be born, or are told of their birth, without network and disk. */
+/** Runs the bootstrap protocol without a network or disk. */
 import {
   type Birth,
   type BirthMessage,
@@ -27,9 +27,8 @@ export interface Parcel {
   readonly message: BirthMessage;
 }
 
-/** Nothing here may come near a snapshot. */
 function unexpected(): never {
-  throw new Error("a birth is without snapshots");
+  throw new Error("bootstrap must not use snapshots");
 }
 
 export function fakeLog(nodeId: string, incarnation: string): LogStore & { standing: Standing } {
@@ -40,7 +39,7 @@ export function fakeLog(nodeId: string, incarnation: string): LogStore & { stand
     standing: { kind: "unborn", promisedTo: undefined } as Standing,
     seen: new Map(),
     promise(founder: MemberId): Promise<void> {
-      if (log.standing.kind !== "unborn") return Promise.reject(new QuorateError("REFUSED", "Not unborn."));
+      if (log.standing.kind !== "unborn") return Promise.reject(new QuorateError("REFUSED", "Already initialized."));
       log.standing = { kind: "unborn", promisedTo: founder };
       return Promise.resolve();
     },
@@ -65,13 +64,13 @@ export function fakeLog(nodeId: string, incarnation: string): LogStore & { stand
 
 export class Nursery {
   readonly clock = manyTimers();
-  /** What stopped a node. */
+  /** Errors that stopped a node. */
   readonly failures: unknown[] = [];
   readonly nodes = new Map<MemberId, Node>();
   readonly queue: Parcel[] = [];
   #draws = 0;
 
-  /** `joins`: the cluster that it was added to; `members`: who belongs to that cluster now, beside the founders. */
+  /** `joins` is the cluster that the node was added to. `members` lists the members added after bootstrap. */
   add(
     name: string,
     list: readonly string[],
@@ -116,7 +115,7 @@ export class Nursery {
     for (const a of this.nodes.values()) for (const b of this.nodes.values()) if (a !== b) this.link(a, b);
   }
 
-  /** Until everybody says again what was not answered. */
+  /** Advances the clock to the next retry. */
   async repeat(): Promise<void> {
     await this.clock.pass(200);
   }

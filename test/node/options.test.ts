@@ -1,4 +1,3 @@
-/** Unsafe or contradictory options are refused at start, the numbers in the message. */
 import { QuorateError } from "@quorate/raft";
 import { resolveRaftOptions } from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
@@ -24,18 +23,18 @@ describe("raft options", () => {
       "compactionTailBytes (200) must be at most maxCachedBytes (100)",
     ],
     [{ snapshotChunkBytes: 2 ** 21 }, "snapshotChunkBytes (2097152) must be at most 1048576"],
-    [{ heartbeat: 50 } as object, "heartbeat is no option of a Raft node: it takes heartbeatMs"],
-  ])("refuse %j", (options, sentence) => {
+    [{ heartbeat: 50 } as object, "Unknown option heartbeat for a Raft node: the closest match is heartbeatMs"],
+  ])("reject %j", (options, sentence) => {
     expect(() => resolveRaftOptions(options)).toThrowError(QuorateError);
     expect(() => resolveRaftOptions(options)).toThrowError(sentence);
   });
 
-  it("leave no tail where none is asked for, and none longer than what is in memory", () => {
+  it("allow an empty compaction tail, and limit the default tail to the cache size", () => {
     expect(resolveRaftOptions({ compactionTailEntries: 0 }).compactionTailEntries).toBe(0);
     expect(resolveRaftOptions({ maxCachedBytes: 100 }).compactionTailBytes).toBe(100);
   });
 
-  it("take an undefined option as left out", () => {
+  it("use the default for an undefined option", () => {
     expect(resolveRaftOptions(JSON.parse("{}")).heartbeatMs).toBe(50);
   });
 });

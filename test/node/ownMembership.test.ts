@@ -1,4 +1,3 @@
-/** What a node may take for its own removal, by its log alone. */
 import { asIndex, type Configuration, type Index, votersOnly } from "@quorate/raft";
 import { OwnMembership } from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
@@ -33,8 +32,8 @@ function followed(birth: Configuration): {
   };
 }
 
-describe("a node that follows its own membership", () => {
-  it("knows of its removal when that is committed, not before, and tells it once", () => {
+describe("LocalMembership", () => {
+  it("reports a removal once, after it is committed", () => {
     const { follow, own, told } = followed(withC);
     follow(4, [0, withC]);
     follow(4, [0, withC], [5, jointly]);
@@ -46,16 +45,16 @@ describe("a node that follows its own membership", () => {
     expect(own.removedAt).toBe(6);
   });
 
-  it("knows of it by a snapshot, when it was a founder", () => {
+  it("detects the removal of an initial member from a snapshot", () => {
     const { follow, told } = followed(withC);
     follow(20, [20, withoutC]);
     expect(told).toEqual([20]);
   });
 
-  it("takes a log that does not name it yet for one that is on its way", () => {
+  it("reports no removal before the node's addition is committed", () => {
     const { follow, own, told } = followed(withoutC);
     follow(3, [0, withoutC]);
-    // A leader of an older term had added it, and was overwritten.
+    // An older leader added the node, and that entry was overwritten.
     follow(3, [0, withoutC], [4, withC]);
     follow(4, [0, withoutC]);
     follow(8, [0, withoutC], [8, withC]);
@@ -64,7 +63,7 @@ describe("a node that follows its own membership", () => {
     expect(told).toEqual([9]);
   });
 
-  it("is a member again when it was taken in anew, and can be removed anew", () => {
+  it("reports a second removal after the node was added again", () => {
     const { follow, own, told } = followed(withC);
     follow(6, [6, withoutC]);
     follow(7, [6, withoutC], [7, withC]);

@@ -1,4 +1,3 @@
-/** Who may speak to a node, judged on what a peer shows before anything of it is decoded. */
 import {
   asIndex,
   type LogStore,
@@ -58,12 +57,12 @@ function hello(facts: Partial<PeerHello>): PeerHello {
 }
 
 describe("a peer", () => {
-  it("of the same cluster is heard, also when it is not in our configuration yet", () => {
+  it("of the same cluster is admitted, even if it is not in the local configuration", () => {
     expect(registry(born).judge(hello({}))).toBeUndefined();
     expect(registry(born).judge(hello({ member: stranger }))).toBeUndefined();
   });
 
-  it("of an older release is refused once entries are of a version that it does not know", () => {
+  it("is refused once the cluster requires a version that it does not support", () => {
     let required = 1;
     const told: string[] = [];
     const peers = registry(born, [], {
@@ -81,7 +80,7 @@ describe("a peer", () => {
     ]);
     expect(peers.isOutdated(b)).toBe(false);
     required = 2;
-    const sentence = "b runs a release that knows version 1 of the state machine";
+    const sentence = "b supports only version 1 of the state machine";
     expect(peers.judge(older)).toMatchObject({
       code: "oldMachine",
       reason: expect.stringContaining(sentence),
@@ -89,58 +88,58 @@ describe("a peer", () => {
     expect(peers.judge(hello({ member: wipedB, clusterId: undefined, machine: 1 }))?.code).toBe(
       "otherIncarnation",
     );
-    // A link that stood before is not used any more.
+    // Existing connections are no longer used.
     expect([peers.isOutdated(b), peers.isOutdated(stranger), peers.isOutdated(wipedB)]).toEqual([
       true,
       false,
       true,
     ]);
-    // Of one that has not greeted it yet, a node says nothing: it may be away, and of any release.
+    // A peer without a hello causes no warning, because its version is unknown.
     expect(told).toEqual([expect.stringContaining(sentence)]);
     expect(peers.judge(hello({ machine: 2 }))).toBeUndefined();
     peers.greeted(hello({ machine: 2 }));
     expect(peers.isOutdated(b)).toBe(false);
   });
 
-  it("that is unborn is heard when the configuration names it, so that it can be told", () => {
+  it("that is uninitialized is admitted if it is a member", () => {
     expect(registry(born).judge(hello({ clusterId: undefined }))).toBeUndefined();
   });
 
   it.each([
-    ["of another cluster", { clusterId: "d".repeat(32) }, "otherCluster", "check the addresses in --peers"],
+    ["of another cluster", { clusterId: "d".repeat(32) }, "otherCluster", "Check the peer addresses"],
     ["that was wiped", { member: wipedB, clusterId: undefined }, "otherIncarnation", "is new or was wiped"],
-    ["that nobody named", { member: stranger, clusterId: undefined }, "notMember", "z is not a member"],
-    ["that is ourselves", { member: a }, "self", "its own address is listed"],
-    ["with an older boot", { boot: 2, sequence: 20 }, "rolledBack", "older copy"],
+    ["that is not a member", { member: stranger, clusterId: undefined }, "notMember", "z is not a member"],
+    ["that is this node", { member: a }, "self", "its own address is listed"],
+    ["with a lower boot count", { boot: 2, sequence: 20 }, "rolledBack", "older copy"],
     [
       "with an older write",
       { boot: 4, sequence: 8 },
       "rolledBack",
-      "boot 3 and write 9 were seen of an earlier one",
+      "an earlier run reached boot count 3 and write 9",
     ],
-    ["with the boot of another start", { boot: 3, sequence: 20 }, "rolledBack", "older copy"],
-  ] as const)("%s is refused with a sentence", (_, facts, code, words) => {
+    ["with the boot count of another run", { boot: 3, sequence: 20 }, "rolledBack", "older copy"],
+  ] as const)("%s is refused with a reason", (_, facts, code, words) => {
     const refusal = registry(born, [[b, { start: "old", boot: 3, sequence: 9 }]]).judge(hello(facts));
     expect(refusal?.code).toBe(code);
     expect(refusal?.reason).toContain(words);
   });
 
-  it("whose hello was overtaken by a newer one of the same start is heard", () => {
+  it("is admitted if its hellos from one run are reordered", () => {
     const seen = { start: "same", boot: 3, sequence: 9 };
     expect(registry(born, [[b, seen]]).judge(hello({ start: "same", boot: 3, sequence: 8 }))).toBeUndefined();
   });
 
-  it("started anew, with more than was seen of it, is heard", () => {
+  it("is admitted after a restart with higher counters", () => {
     const seen = { start: "old", boot: 3, sequence: 9 };
     expect(registry(born, [[b, seen]]).judge(hello({ boot: 4, sequence: 10 }))).toBeUndefined();
   });
 
-  it("called like this node is refused", () => {
+  it("with this node's id is refused", () => {
     const twin = memberId("a" as NodeId, "00000000000000a2");
     expect(registry(born).judge(hello({ member: twin }))?.code).toBe("sameName");
   });
 
-  it("is looked for where this node was told, under the name that the log knows", () => {
+  it("is dialled at its configured address, with the member id from the log", () => {
     const known = registry(born);
     expect(known.targets()).toEqual([{ nodeId: "b", addresses: ["ws://proxy"], members: [b] }]);
     known.greeted(hello({ address: "ws://moved" }));

@@ -1,4 +1,3 @@
-/** Preferred nodes: to whom a leader hands over, when, how often; and that it happens on whole nodes. */
 import { type MemberId, QuorateError } from "@quorate/raft";
 import { Preference } from "@quorate/raft/internal";
 import { memoryNetwork } from "@quorate/transport/links";
@@ -19,7 +18,7 @@ import { openMemoryLog, runNode, untilWithin } from "./memoryNode.ts";
 
 const second = 1_000;
 
-/** The preference of a, of priority 2, that leads b and c. */
+/** Sets up leader `a` with priority 2 and followers `b` and `c`. */
 function preferenceOfA(theirs: Record<string, number | undefined>, transfer?: () => Promise<void>) {
   const cluster = createCluster({ nodes: ["a", "b", "c"] });
   campaign(cluster, "a");
@@ -45,7 +44,7 @@ const refused = async (): Promise<void> => {
 };
 
 describe("a leader", () => {
-  it("hands over to the voter of the highest priority after two seconds", async () => {
+  it("transfers leadership to the voter with the highest priority after two seconds", async () => {
     const { clock, offers, preference } = preferenceOfA({ b: 3, c: 9 });
     preference.look();
     await clock.pass(1_999);
@@ -55,13 +54,13 @@ describe("a leader", () => {
     preference.stop();
   });
 
-  it("waits for nobody of its own priority or less, and arms no timer", () => {
+  it("starts no timer if no voter has a higher priority", () => {
     const { clock, preference } = preferenceOfA({ b: 2, c: 1 });
     preference.look();
     expect(clock.timers).toBe(0);
   });
 
-  it("passes over one to whom no link stands", async () => {
+  it("skips a disconnected voter", async () => {
     const { clock, offers, preference } = preferenceOfA({ b: 3, c: undefined });
     preference.look();
     await clock.pass(2 * second);
@@ -69,7 +68,7 @@ describe("a leader", () => {
     preference.stop();
   });
 
-  it("passes over one that it has not heard for an election timeout, or that is far behind", async () => {
+  it("skips a voter that is unresponsive or far behind", async () => {
     const { cluster, clock, offers, preference } = preferenceOfA({ c: 9 });
     partition(cluster, ["a", "b"], ["c"]);
     for (let n = 0; n < 1_100; n += 1) propose(cluster, "a", "x");
@@ -81,7 +80,7 @@ describe("a leader", () => {
     preference.stop();
   });
 
-  it("offers it ever more seldom to one that does not take it", async () => {
+  it("backs off after failed transfers", async () => {
     const { clock, offers, preference } = preferenceOfA({ b: 3 }, refused);
     preference.look();
     await clock.pass(40 * second);
@@ -102,7 +101,7 @@ describe("a leader", () => {
     preference.stop();
   });
 
-  it("offers nothing once it leads no more", async () => {
+  it("starts no transfer after losing leadership", async () => {
     const { cluster, clock, offers, preference } = preferenceOfA({ b: 3 });
     preference.look();
     campaign(cluster, "b");
@@ -115,7 +114,7 @@ describe("a leader", () => {
   });
 });
 
-it("of three nodes the preferred one leads in the end, whoever is elected", async () => {
+it("the node with the highest priority eventually becomes the leader", async () => {
   const until = untilWithin(20_000);
   const network = memoryNetwork();
   const names = ["a", "b", "c"];

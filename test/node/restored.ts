@@ -1,4 +1,4 @@
-/** What a store gives of a log that holds no entries yet. */
+/** Returns the restored state of an empty log. */
 import { asIndex, asTerm, type Configuration, type RestoredState } from "@quorate/raft";
 
 export function emptyRestored(

@@ -1,12 +1,11 @@
-/** What a node's log says of its roles, and how often. */
 import { asTerm, memberId, type NodeId, type Role } from "@quorate/raft";
 import { RoleNotes } from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
 
 const leader = memberId("a" as NodeId, "00000000000000aa");
 
-describe("the roles of a node", () => {
-  it("are told once of all the rounds in which it finds no leader, and again after it had one", () => {
+describe("RoleLogger", () => {
+  it("logs repeated leaderless rounds once, until the leader or term changes", () => {
     const told: string[] = [];
     const none = (): void => {};
     const info = (facts: unknown): unknown => told.push(JSON.stringify(facts));

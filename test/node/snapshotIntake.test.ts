@@ -1,4 +1,3 @@
-/** What a node does with the chunks of a snapshot that a peer sends: stored in order, verified, answered. */
 import {
   asIndex,
   asTerm,
@@ -46,7 +45,7 @@ function receiver(header: SnapshotHeader): SnapshotReceiver {
     async finish() {
       if (!isDamaged) return;
       stored.delete(key);
-      throw new QuorateError("SNAPSHOT_DAMAGED", "the checksum is another one");
+      throw new QuorateError("SNAPSHOT_DAMAGED", "checksum mismatch");
     },
     async abort() {},
   };
@@ -68,7 +67,7 @@ beforeEach(() => {
   });
 });
 
-/** Gives a chunk and tells what is pushed then: the offset of each answer, and what was received whole. */
+/** Delivers a chunk and returns the resulting events: stored offsets and completed snapshots. */
 async function take(index: number, offset: number, bytes: number): Promise<(number | string)[]> {
   events = [];
   const message = {
@@ -87,33 +86,33 @@ async function take(index: number, offset: number, bytes: number): Promise<(numb
   });
 }
 
-describe("chunks that arrive", () => {
-  it("are stored where they continue what is there, and answered with where to go on", async () => {
-    expect(await take(5, 0, 0), "only asks").toEqual([0]);
+describe("SnapshotDownload", () => {
+  it("stores only contiguous chunks and reports the next offset", async () => {
+    expect(await take(5, 0, 0), "offset query").toEqual([0]);
     expect(await take(5, 0, 4)).toEqual([4]);
-    expect(await take(5, 0, 4), "comes again").toEqual([4]);
+    expect(await take(5, 0, 4), "duplicate").toEqual([4]);
     expect(await take(5, 8, 2), "too early").toEqual([4]);
     expect(await take(5, 4, 6)).toEqual([10, "whole 5"]);
   });
 
-  it("of a snapshot that is whole already are answered, and it is told again", async () => {
+  it("reports a complete snapshot again on a repeated chunk", async () => {
     await take(5, 0, 10);
     expect(await take(5, 0, 0)).toEqual([10, "whole 5"]);
   });
 
-  it("go on after a restart with what was left behind", async () => {
+  it("resumes a partial download after a restart", async () => {
     stored.set(5, 7);
     expect(await take(5, 0, 0)).toEqual([7]);
     expect(await take(5, 7, 3)).toEqual([10, "whole 5"]);
   });
 
-  it("of another snapshot begin anew", async () => {
+  it("starts again for a different snapshot", async () => {
     await take(5, 0, 4);
     expect(await take(6, 0, 4)).toEqual([4]);
     expect(stored.get(6)).toBe(4);
   });
 
-  it("that make no good snapshot are forgotten, and the sender is told to begin anew", async () => {
+  it("discards a corrupt snapshot and reports offset 0", async () => {
     isDamaged = true;
     expect(await take(5, 0, 10)).toEqual([0]);
     expect(failures).toMatchObject([{ code: "SNAPSHOT_DAMAGED" }]);
@@ -121,7 +120,7 @@ describe("chunks that arrive", () => {
     expect(await take(5, 0, 10)).toEqual([10, "whole 5"]);
   });
 
-  it("that do not fit on the disk are not answered, and stop nobody: the sender asks again", async () => {
+  it("does not respond while the disk is full, and accepts a retry", async () => {
     hasRoom = false;
     expect(await take(5, 0, 4)).toEqual([]);
     expect(failures).toMatchObject([{ code: "STORAGE_FAILED" }]);
@@ -129,7 +128,7 @@ describe("chunks that arrive", () => {
     expect(await take(5, 0, 4)).toEqual([4]);
   });
 
-  it("are not piled up", async () => {
+  it("bounds its queue of chunks", async () => {
     const message = {
       kind: "snapshotChunk",
       term: asTerm(1),

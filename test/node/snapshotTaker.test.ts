@@ -1,4 +1,3 @@
-/** When a node saves its state, and that it does so in the background. */
 import {
   asIndex,
   asTerm,
@@ -15,7 +14,7 @@ import { createCluster, entriesOf, nodeOf } from "../core/cluster.ts";
 
 const pieces = [new Uint8Array(3), new Uint8Array(4), new Uint8Array(5)];
 
-/** A taker of a node whose core, clock and store the test holds in its hands. */
+/** A snapshot builder whose core, clock and store the test controls. */
 class Scene {
   readonly state: RaftState;
   readonly written: number[] = [];
@@ -93,7 +92,7 @@ class Scene {
     this.taker.progressed(asIndex(index));
   }
 
-  /** One turn of the node, and what follows of it at once. */
+  /** Runs one turn and its microtasks. */
   async turn(): Promise<void> {
     const due = this.deferred;
     this.deferred = [];
@@ -111,8 +110,8 @@ async function untilQuiet(): Promise<void> {
   for (let count = 0; count < 20; count += 1) await scene.turn();
 }
 
-describe("a snapshot is taken", () => {
-  it("after so many entries, or so many bytes of them", async () => {
+describe("SnapshotBuilder", () => {
+  it("takes a snapshot after snapshotEntries or snapshotBytes", async () => {
     scene.apply(1, 10);
     scene.apply(2, 10);
     await untilQuiet();
@@ -133,7 +132,7 @@ describe("a snapshot is taken", () => {
     checksum: 1,
   };
 
-  it("not before the log has grown by a part of what was saved last", async () => {
+  it("waits until the log has grown by snapshotGrowthPercent", async () => {
     scene = new Scene({ snapshotGrowthPercent: 50 });
     scene.state.snapshots.newest = lastSnapshot;
     scene.apply(3, 499);
@@ -144,7 +143,7 @@ describe("a snapshot is taken", () => {
     expect(scene.begun).toMatchObject([{ index: 4 }]);
   });
 
-  it("by one member after the other, where that part is what counts", async () => {
+  it("staggers the growth threshold across members", async () => {
     const members = ["a", "b", "c"];
     const grownBytes: number[] = [];
     for (const self of members) {
@@ -160,7 +159,7 @@ describe("a snapshot is taken", () => {
     expect(grownBytes).toEqual([600, 800, 1_000]);
   });
 
-  it("piece by piece, with a turn of the node between any two", async () => {
+  it("yields between chunks", async () => {
     scene.apply(3, 10);
     const perTurn: number[] = [];
     while (scene.taken.length === 0) {
@@ -172,7 +171,7 @@ describe("a snapshot is taken", () => {
     expect(Math.max(...perTurn)).toBe(1);
   });
 
-  it("in half of the node's time, however long its pieces take", async () => {
+  it("uses at most half of the node's time", async () => {
     scene.msPerPiece = 3;
     scene.apply(3, 10);
     for (let piece = 1; piece <= pieces.length; piece += 1) {
@@ -188,14 +187,14 @@ describe("a snapshot is taken", () => {
     expect(scene.taken).toMatchObject([{ boundary: { index: 3 } }]);
   });
 
-  it("going on soon where the node stood still in a piece of it", async () => {
+  it("limits its pause after the process was suspended", async () => {
     scene.msPerPiece = 10_000;
     scene.apply(3, 10);
     await untilQuiet();
     expect(scene.timers.map(({ delayMs }) => delayMs)).toEqual([10]);
   });
 
-  it("one at a time", async () => {
+  it("takes one snapshot at a time", async () => {
     scene.apply(3, 10);
     await scene.turn();
     scene.apply(4, 500);
@@ -207,7 +206,7 @@ describe("a snapshot is taken", () => {
     expect(scene.begun.map(({ index }) => index)).toEqual([3, 4]);
   });
 
-  it("never ahead of the log on the disk, though a follower applies what it has not written", async () => {
+  it("waits until the applied entries are durable", async () => {
     scene.state.disk.durableIndex = asIndex(2);
     scene.apply(3, 10);
     await untilQuiet();
@@ -218,7 +217,7 @@ describe("a snapshot is taken", () => {
     expect(scene.taken).toMatchObject([{ boundary: { index: 3 } }]);
   });
 
-  it("anew after a failure, which leaves nothing behind, some time later", async () => {
+  it("cleans up after a failure and retries later", async () => {
     scene.failsNext = true;
     scene.apply(3, 10);
     await untilQuiet();
@@ -235,7 +234,7 @@ describe("a snapshot is taken", () => {
     expect(scene.taken).toMatchObject([{ boundary: { index: 4 } }]);
   });
 
-  it("no more once a peer's snapshot is to take the state's place", async () => {
+  it("can be cancelled to install the leader's snapshot", async () => {
     scene.apply(3, 10);
     await scene.turn();
     let isOver = false;
@@ -247,7 +246,7 @@ describe("a snapshot is taken", () => {
     expect(scene).toMatchObject({ aborted: 1, taken: [], failures: [] });
   });
 
-  it("at once where others found the newest one damaged", async () => {
+  it("takes a snapshot immediately if followers found the newest one corrupt", async () => {
     scene.taker.want();
     scene.apply(1, 1);
     await untilQuiet();

@@ -1,4 +1,3 @@
-/** Every promise that a node gives ends, and ends with the truth about the write. */
 import { asIndex, asTerm, QuorateError } from "@quorate/raft";
 import { Waiters } from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
@@ -30,7 +29,7 @@ describe("a waiter", () => {
     expect(waiters.size).toBe(0);
   });
 
-  it("learns that it certainly had no effect when another entry took its place", async () => {
+  it("rejects with outcome none if its entry is overwritten", async () => {
     const waiters = new Waiters<string>();
     const { id, promise } = proposed(waiters);
     waiters.proposalAnswered({ kind: "appended", id, index: asIndex(3), term: asTerm(2) });
@@ -39,7 +38,7 @@ describe("a waiter", () => {
     expect(error).toMatchObject({ code: "PROPOSAL_LOST", outcome: "none", retryable: true });
   });
 
-  it("is told unknown, never failed, when leadership goes after the append", async () => {
+  it("rejects with outcome unknown if leadership is lost after the append", async () => {
     const waiters = new Waiters<string>();
     const { id, promise } = proposed(waiters);
     waiters.proposalAnswered({ kind: "appended", id, index: asIndex(3), term: asTerm(2) });
@@ -47,7 +46,7 @@ describe("a waiter", () => {
     expect(await failureOf(promise)).toMatchObject({ code: "PROPOSAL_LOST", outcome: "unknown" });
   });
 
-  it("keeps waiting for its result when leadership goes after the commit", async () => {
+  it("keeps waiting for its result if leadership is lost after the commit", async () => {
     const waiters = new Waiters<string>();
     const { id, promise } = proposed(waiters);
     waiters.proposalAnswered({ kind: "appended", id, index: asIndex(3), term: asTerm(2) });
@@ -56,7 +55,7 @@ describe("a waiter", () => {
     expect(await promise).toMatchObject({ index: 3, result: "done" });
   });
 
-  it("is told unknown when a snapshot takes the place of its entry before it was applied here", async () => {
+  it("rejects with outcome unknown if a snapshot covers its unapplied entry", async () => {
     const waiters = new Waiters<string>();
     const [early, late] = [proposed(waiters), proposed(waiters)];
     waiters.proposalAnswered({ kind: "appended", id: early.id, index: asIndex(3), term: asTerm(2) });
@@ -67,7 +66,7 @@ describe("a waiter", () => {
     expect(await late.promise).toMatchObject({ index: 4, result: "done" });
   });
 
-  it("that waits to read what a snapshot will bring is sent elsewhere", async () => {
+  it("rejects a read that would have to wait for a snapshot", async () => {
     const waiters = new Waiters<string>();
     let id = 0;
     const promise = waiters.read(undefined, (given) => {
@@ -80,7 +79,7 @@ describe("a waiter", () => {
     expect(waiters.size).toBe(0);
   });
 
-  it("that waited for a transfer is refused when a successor is known, so that it can be told who", async () => {
+  it("rejects a proposal made during a transfer only once the new leader is known", async () => {
     const waiters = new Waiters<string>();
     const { id, promise } = proposed(waiters);
     let isOver = false;
@@ -97,7 +96,7 @@ describe("a waiter", () => {
     expect(waiters.size).toBe(0);
   });
 
-  it("that comes after the office was handed over waits for the successor's name too", async () => {
+  it("also waits for the new leader if the proposal arrives just after a transfer", async () => {
     const waiters = new Waiters<string>();
     const refuse = (): Promise<unknown> => {
       const { id, promise } = proposed(waiters);
@@ -120,17 +119,17 @@ describe("a waiter", () => {
     waiters.successorKnown();
     expect(await failureOf(late)).toMatchObject({ code: "NOT_LEADER", outcome: "none" });
     void refuse().catch(() => {});
-    expect(waiters.size, "once the successor is known nobody waits").toBe(0);
+    expect(waiters.size, "proposals do not wait once the new leader is known").toBe(0);
   });
 
-  it("is refused with outcome none when nothing was appended", async () => {
+  it("rejects with outcome none if nothing was appended", async () => {
     const waiters = new Waiters<string>();
     const { id, promise } = proposed(waiters);
     waiters.proposalAnswered({ kind: "refused", id, reason: "overloaded" });
     expect(await failureOf(promise)).toMatchObject({ code: "OVERLOADED", outcome: "none", retryable: true });
   });
 
-  it("ends when its signal does, with the outcome unknown, and leaves no listener behind", async () => {
+  it("rejects with outcome unknown when aborted, and is cleaned up", async () => {
     const waiters = new Waiters<string>();
     const controller = new AbortController();
     const { id, promise } = proposed(waiters, controller.signal);
@@ -140,7 +139,7 @@ describe("a waiter", () => {
     expect(waiters.size).toBe(0);
   });
 
-  it("of a read resolves only when its index was applied", async () => {
+  it("resolves a read only after its index is applied", async () => {
     const waiters = new Waiters<string>();
     let id = 0;
     let settled = false;
@@ -163,7 +162,7 @@ describe("a waiter", () => {
     await expect(promise).resolves.toMatchObject({ index: 9, asLeader: true });
   });
 
-  it("ends with the node: reads had no effect, writes may have", async () => {
+  it("rejects on shutdown, with outcome none for reads and unknown for writes", async () => {
     const waiters = new Waiters<string>();
     const write = proposed(waiters);
     const read = waiters.read(undefined, () => {});

@@ -1,4 +1,4 @@
-/** The one-shot commands as real processes, against one real node: what they print, and the code they end with. */
+/** Tests the output and exit codes of one-shot commands against a real node. */
 import { execFile, spawn } from "node:child_process";
 import { mkdtemp, open, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -40,7 +40,7 @@ interface RunOptions {
   readonly environment?: Readonly<Record<string, string>>;
 }
 
-/** Runs the command to its end; a test that waits for ever fails by its time. */
+/** Runs the command until it exits. The test timeout catches a hang. */
 function run(words: readonly string[], { input, environment }: RunOptions = {}): Promise<Result> {
   return new Promise((resolve) => {
     const env = { ...process.env, ...environment };
@@ -53,13 +53,13 @@ function run(words: readonly string[], { input, environment }: RunOptions = {}):
   });
 }
 
-/** With the node's endpoint from the environment. */
+/** Runs the command with the node's endpoint in the environment. */
 function quorate(...words: readonly string[]): Promise<Result> {
   return run(words, { environment: { QUORATE_ENDPOINTS: endpoint } });
 }
 
-describe("the plain commands", () => {
-  it("write, read, list and delete, and say with their code what came of it", async () => {
+describe("the basic commands", () => {
+  it("put, get, list and delete keys, with the right exit codes", async () => {
     const put = await quorate("put", "greeting", "hello", "--timeout", "20s");
     expect(put).toEqual({ code: 0, stdout: "1\n", stderr: "" });
     expect(await quorate("get", "greeting")).toEqual({ code: 0, stdout: "hello", stderr: "" });
@@ -85,7 +85,7 @@ describe("the plain commands", () => {
     expect((await quorate("delete", "greeting")).code).toBe(5);
   });
 
-  it("carry any bytes from standard input to standard output unchanged", async () => {
+  it("round-trip binary data from stdin to stdout", async () => {
     const bytes = Buffer.from(Array.from({ length: 256 }, (_, value) => value));
     const words = ["put", "raw", "-", "--endpoints", endpoint];
     expect((await run(words, { input: bytes })).code).toBe(0);
@@ -95,7 +95,7 @@ describe("the plain commands", () => {
     expect(tooLong).toMatchObject({ code: 2, stderr: expect.stringContaining("1 MiB") });
   });
 
-  it("page through what they list", async () => {
+  it("paginate lists", async () => {
     for (const key of ["p/1", "p/2", "p/3"]) await quorate("put", key, "v");
     const first = await quorate("list", "p/", "--limit", "2", "--keys-only");
     expect(first.stdout).toBe("p/1\np/2\n");
@@ -123,7 +123,7 @@ describe("the plain commands", () => {
     ]);
   });
 
-  it("say in a sentence that their output cannot be written", async () => {
+  it("report an error if their output cannot be written", async () => {
     const readOnly = await open(process.execPath, "r");
     try {
       const child = spawn(process.execPath, [quorateCommand, "--version"], {
@@ -143,18 +143,18 @@ describe("the plain commands", () => {
     }
   });
 
-  it("examine a directory that is in use, and leave it as it is", async () => {
+  it("inspect a directory that is in use without modifying it", async () => {
     const before = await readFile(join(directory, "a", "identity.json"));
     const { code, stdout } = await quorate("doctor", directory);
-    expect(stdout).toContain("It starts as a voter with everything that it acknowledged.");
+    expect(stdout).toContain("The node starts as a voter with all acknowledged data.");
     expect(code).toBe(0);
     expect(await readFile(join(directory, "a", "identity.json"))).toEqual(before);
     expect((await quorate("doctor", join(directory, "none"))).code).toBe(2);
   });
 });
 
-describe("a node that does not answer", () => {
-  it("makes writes, reads and status end as unavailable within their time", async () => {
+describe("an unreachable node", () => {
+  it("makes put, get and status time out with exit code 3", async () => {
     node.signal("SIGSTOP");
     try {
       for (const words of [["put", "k", "v"], ["get", "k"], ["status"]]) {
@@ -167,7 +167,7 @@ describe("a node that does not answer", () => {
     }
   });
 
-  it("that is not there is named, with what to do", async () => {
+  it("is named in the error, with a remedy", async () => {
     const nowhere = `ws://127.0.0.1:${await freePortBlock(1)}`;
     const result = await run(["status", "--endpoints", nowhere, "--timeout", "300ms"]);
     expect(result.code).toBe(3);
@@ -176,7 +176,7 @@ describe("a node that does not answer", () => {
     expect(put.code).toBe(3);
     expect(JSON.parse(put.stderr)).toMatchObject({ error: { code: "TIMED_OUT", outcome: "none" } });
     const { message } = (JSON.parse(put.stderr) as { error: { message: string } }).error;
-    expect(message).toContain(`Asked were ${nowhere}: could not be reached: connect ECONNREFUSED`);
+    expect(message).toContain(`Endpoints: ${nowhere}: could not be reached: connect ECONNREFUSED`);
     const secured = endpoint.replace("ws:", "wss:");
     const mistaken = await run(["get", "k", "--endpoints", secured, "--timeout", "300ms"]);
     expect(mistaken.stderr.trimEnd().split("\n")).toEqual([
@@ -190,8 +190,8 @@ describe("a node that does not answer", () => {
   });
 });
 
-describe("a node that would be open to everyone", () => {
-  it("is refused off the loopback without TLS or a secret, and a secret must be long", async () => {
+describe("node security", () => {
+  it("requires TLS or a long secret on a non-loopback address", async () => {
     const port = await freePortBlock(1);
     const words = [
       "node",
@@ -208,7 +208,7 @@ describe("a node that would be open to everyone", () => {
     expect((await run([...words, "--data-dir", join(directory, "z")], options)).code).toBe(2);
   });
 
-  it("lets in with TLS and a secret those alone who know both", async () => {
+  it("admits only clients that have both the CA and the secret", async () => {
     const file = async (name: string, content: string): Promise<string> => {
       await writeFile(join(directory, name), content);
       return join(directory, name);

@@ -1,6 +1,6 @@
 /**
- * One node's files are damaged while it is down. Either it starts with everything that it acknowledged, or it stays
- * out and says what is missing and what to do; the others go on in any case. Silence is the one thing forbidden.
+ * Corrupts one node's files while it is down. The node must either regain everything that it acknowledged, or
+ * refuse to participate and explain why. The other nodes must keep working.
  */
 import { cp, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -13,15 +13,15 @@ import { expectKept } from "./rig/verification.ts";
 import { pause, until } from "./rig/waiting.ts";
 
 type Verdict =
-  /** It votes again, with everything. */
+  /** The node has recovered and votes again. */
   | { readonly kind: "voter" }
-  /** It stays out, or does not run; `words` is what it says about it. */
+  /** The node does not participate or has exited, and `message` is its explanation. */
   | { readonly kind: "out"; readonly words: string };
 
-/** What becomes of a node that was started; neither of the two in time is the silence that must not be. */
+/** Waits for either verdict. A timeout means that the node failed silently. */
 async function verdictOn(cluster: RealCluster, node: NodeProcess): Promise<Verdict> {
   return until(
-    `node ${node.id} votes, or says why it does not`,
+    `node ${node.id} votes or reports a problem`,
     async () => {
       if (!node.isRunning) {
         const { code } = await node.exited;
@@ -32,7 +32,7 @@ async function verdictOn(cluster: RealCluster, node: NodeProcess): Promise<Verdi
       const newest = Math.max(...(await cluster.views()).map((view) => view.term));
       const follows = own.standing === "born" && !own.mute && own.leader !== "" && own.term === newest;
       if (follows) return { kind: "voter" } as const;
-      // A node that lost its tail takes part again once it has it back: give it the time.
+      // Give a recovering node time to catch up.
       await pause(500);
       const later = await cluster.view(node.id);
       const isOut = later !== undefined && (later.mute || later.standing !== "born" || later.leader === "");
@@ -43,7 +43,7 @@ async function verdictOn(cluster: RealCluster, node: NodeProcess): Promise<Verdi
   );
 }
 
-describe("a node that comes back after", () => {
+describe("a node that restarts with", () => {
   it.each(damages)("%s", async (title, damage) => {
     await using cluster = await RealCluster.start({ size: 3 });
     const load = new Load({ clients: [await cluster.client()], prefix: "kept/", perSecond: 150 });
@@ -58,7 +58,7 @@ describe("a node that comes back after", () => {
     const others = join(cluster.directory, "others");
     await node.kill();
     await cp(own, older, { recursive: true });
-    // Opening makes LevelDB write what it holds into an .ldb file; what comes after goes to the next .log file.
+    // Reopening makes LevelDB flush to an .ldb file. Later writes go to a new .log file.
     node.start();
     await cluster.healthy();
     await load.progress(60);

@@ -1,4 +1,3 @@
-/** The billing demo, played as a user plays it: it ends with the right totals, and leaves nothing behind. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -38,7 +37,7 @@ function directories(): string[] {
   return readdirSync(tmpdir()).filter((name) => name.startsWith("quorate-demo-"));
 }
 
-/** Of the processes that it has started: nodes and schedulers. */
+/** Returns the process ids of the demo's nodes and schedulers. */
 function childrenOf(pid: number): number[] {
   const text = readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8");
   return text.split(" ").flatMap((word) => (word === "" ? [] : [Number(word)]));
@@ -50,7 +49,7 @@ afterEach(async () => {
 });
 
 describe("quorate demo billing", () => {
-  it("freezes a leader past its lease, has its late write refused, and charges everybody once", async () => {
+  it("pauses a leader past its lease, rejects its late write, and charges each customer once", async () => {
     const before = directories();
     const { ended, out, errors } = play();
     expect(await within("the end of the demo", ended, 150_000), errors()).toBe(0);
@@ -68,7 +67,7 @@ describe("quorate demo billing", () => {
     expect(directories()).toEqual(before);
   });
 
-  it("leaves no process and no directory behind when it is interrupted, a frozen scheduler neither", async ({
+  it("removes all processes and directories when interrupted, including a paused scheduler", async ({
     skip,
   }) => {
     if (process.platform !== "linux") skip(`reads /proc, which ${process.platform} does not have`);

@@ -1,4 +1,4 @@
-/** The code in the documentation compiles, and what is marked so runs, against a cluster of real processes. */
+/** Compiles the code in the documentation, and runs the blocks marked `run` against a real cluster. */
 import { execFile } from "node:child_process";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -13,14 +13,14 @@ const run = promisify(execFile);
 const blocks = allCodeBlocks();
 const programs = blocks.filter((block) => block.language === "ts");
 
-/** Programs that run as they are. */
+/** Standalone example programs. */
 const examples = filesBelow(join(root, "examples")).filter(({ path }) => path.endsWith(".js"));
 
 let folder: string;
 let basePort: number;
 let supervisor: SupervisorProcess;
 
-/** The documentation names the default ports; a test has ports of its own. */
+/** Replaces the default ports with this test's ports. */
 function onOwnPorts(text: string): string {
   return text.replace(/127\.0\.0\.1:710([1-5])/g, (_, last) => `127.0.0.1:${basePort + Number(last) - 1}`);
 }
@@ -32,7 +32,7 @@ function fileOf(block: CodeBlock): string {
 beforeAll(async () => {
   basePort = await freePortBlock(5);
   supervisor = new SupervisorProcess(["--base-port", String(basePort), "--ephemeral"]);
-  // Below test/, so that the packages are found as a program that depends on them finds them.
+  // Inside test/, so that the packages resolve as ordinary dependencies.
   folder = await mkdtemp(join(root, "test", "dist", "documentation-"));
   await writeFile(join(folder, "package.json"), JSON.stringify({ type: "module" }));
   await writeFile(
@@ -59,20 +59,20 @@ afterAll(async () => {
 });
 
 describe("the code in the documentation", () => {
-  it("is there", () => {
+  it("includes runnable blocks and examples", () => {
     expect(programs.filter((block) => block.run).length).toBeGreaterThan(1);
     expect(examples.length).toBeGreaterThan(1);
     expect(blocks.filter((block) => block.language === "sh" && block.run).length).toBeGreaterThan(1);
   });
 
-  it("compiles under this project's own strict options", async () => {
+  it("compiles with the project's strict options", async () => {
     const tsc = join(root, "node_modules", ".bin", "tsc");
     const { stdout } = await run(tsc, ["-p", folder]).catch((error: { stdout: string }) => error);
     expect(stdout).toBe("");
   });
 
   it.each(programs.filter((block) => block.run).map((block) => [block.place, block] as const))(
-    "runs, and ends, by itself or as it is asked to, as a program: %s",
+    "runs and exits: %s",
     async (_place, block) => {
       const program = join(folder, "out", `${fileOf(block)}.js`);
       const running = run(process.execPath, [program], { timeout: 30_000, killSignal: "SIGKILL" });
@@ -83,7 +83,7 @@ describe("the code in the documentation", () => {
   );
 
   it.each(examples.map(({ path, text }) => [path, text] as const))(
-    "runs, and ends, as an example: %s",
+    "runs the example %s",
     async (path, text) => {
       const program = join(folder, basename(path));
       await writeFile(program, onOwnPorts(text));

@@ -1,11 +1,9 @@
 /**
- * The leader goes again and again under a steady load of puts, in each of the ways in which one can go: nothing
- * acknowledged is lost, no write fails, and writes go on within the time that the project promises.
+ * Repeatedly kills, pauses or stops the leader under a steady write load. No write may fail or be lost.
  *
- * A gap is measured at the clients, between two acknowledged writes, so that it includes their search for the new
- * leader, and the pace of the load. The figures are printed: with a disk that syncs in 0.1 ms, and two cores for three
- * nodes and the clients, about 20 ms for a killed leader and 15 ms for one that is asked to stop. The bounds leave room
- * for slower disks and processors; where a machine has more to do than it can, they are stretched.
+ * A gap is the time between two acknowledged writes at the clients, so it includes leader discovery and the
+ * write interval. With 0.1 ms syncs and two cores, it is about 20 ms after a kill and 15 ms after a graceful
+ * stop. The bounds allow for slower hardware and scale with the system load.
  */
 import { describe, expect, it } from "vitest";
 import { busyness } from "./rig/busyness.ts";
@@ -18,7 +16,7 @@ import { pause } from "./rig/waiting.ts";
 
 interface WayToGo {
   go(leader: NodeProcess): Promise<void>;
-  /** It serves again when this and `healthy` are over. */
+  /** Brings the node back. Wait for `healthy` afterwards. */
   comeBack(leader: NodeProcess): Promise<void>;
 }
 
@@ -48,10 +46,10 @@ const asked: WayToGo = {
   },
 };
 
-/** A write each 4 ms: the pace of the load is a part of every gap. */
+/** One write every 4 ms. Every gap includes this interval. */
 const perSecond = 250;
 
-/** Longest gaps, one for each time that a leader went; no write failed. */
+/** Returns the longest gap of each failover, and checks that no write failed. */
 async function gapsUnder(way: WayToGo, size: 3 | 5, times: number): Promise<readonly number[]> {
   await using cluster = await RealCluster.start({ size });
   const clients = await Promise.all([cluster.client(), cluster.client()]);
@@ -89,30 +87,30 @@ function expectWithin(
 }
 
 describe("a leader that is killed", () => {
-  it("20 times, of 3 nodes, is replaced in tens of milliseconds", async () => {
+  it("is replaced within tens of milliseconds (3 nodes, 20 kills)", async () => {
     expectWithin("3 nodes, killed", await gapsUnder(killed, 3, 20), { medianMs: 80, maxMs: 300 });
   });
 
-  it("of 5 nodes costs no acknowledged write, and a short gap", async () => {
+  it("is replaced without losing an acknowledged write (5 nodes)", async () => {
     expectWithin("5 nodes, killed", await gapsUnder(killed, 5, 6), { medianMs: 200, maxMs: 600 });
   });
 });
 
-describe("a leader that stands still", () => {
-  it("is replaced within the election timeout, and left by its clients as soon as that has happened", async () => {
+describe("a leader that is paused", () => {
+  it("is replaced after an election timeout, and its clients move to the new leader", async () => {
     expectWithin("3 nodes, stopped", await gapsUnder(stopped, 3, 10), { medianMs: 350, maxMs: 1_000 });
   });
 });
 
-describe("a leader that is asked to stop", () => {
-  it("hands over first: no write fails, and a gap is hardly to be seen", async () => {
-    // Two syncs, of the votes and of the new leader's first entries, lie between its last write and the next one.
+describe("a leader that receives SIGTERM", () => {
+  it("transfers leadership first, so no write fails", async () => {
+    // The gap includes two syncs: the votes and the new leader's first entries.
     expectWithin("3 nodes, asked to stop", await gapsUnder(asked, 3, 10), { medianMs: 60, maxMs: 200 });
   });
 });
 
 describe("a full load without a fault", () => {
-  it("changes no leader", async () => {
+  it("causes no leader change", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const clients = await Promise.all([cluster.client(), cluster.client()]);
     const before = await cluster.agree(["a", "b", "c"]);

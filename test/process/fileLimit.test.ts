@@ -1,4 +1,4 @@
-/** A disk that takes no more, by a limit on the size of files: needs neither root nor a file system of its own. */
+/** Simulates a full disk with a file size limit, which needs neither root nor a separate file system. */
 import { describe, expect, it } from "vitest";
 import { tally } from "./rig/history.ts";
 import { Load } from "./rig/load.ts";
@@ -10,9 +10,9 @@ function belowFileLimit(units: number): (commandLine: readonly string[]) => read
   return (commandLine) => ["bash", "-c", `ulimit -f ${units}; exec "$@"`, "bash", ...commandLine];
 }
 
-describe("a write that the disk refuses", () => {
+describe("a failed disk write", () => {
   it.each(["follower", "leader"] as const)(
-    "stops a %s with code 70, loses nothing, and is over when the cause is gone",
+    "stops a %s with exit code 70, and the node restarts without data loss",
     async (role) => {
       await using cluster = await RealCluster.prepare({ size: 3 });
       const limited = role === "leader" ? cluster.nodes : cluster.nodes.slice(0, 1);
@@ -34,7 +34,7 @@ describe("a write that the disk refuses", () => {
       await cluster.healthy();
       await load.progress(50);
       const records = await load.stop();
-      console.log(`a ${role} whose disk refuses: ${JSON.stringify(tally(records))}`);
+      console.log(`a ${role} with a full disk: ${JSON.stringify(tally(records))}`);
       await expectKept(cluster, records, "full/");
     },
   );

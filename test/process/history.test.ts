@@ -1,4 +1,4 @@
-/** The judge of the process tests, shown histories that it must refuse. */
+/** Tests the history checker that the process tests use. */
 import { describe, expect, it } from "vitest";
 import {
   durabilityComplaints,
@@ -28,34 +28,34 @@ function found(...pairs: [key: string, facts?: Partial<FoundPair>][]): Map<strin
   );
 }
 
-describe("durabilityComplaints", () => {
-  it("accepts what was promised, and an unknown write both there and absent", () => {
+describe("durabilityViolations", () => {
+  it("accepts acknowledged writes, and unknown writes whether present or absent", () => {
     const records = [ack("a", 1), failed("b", "unknown"), failed("c", "unknown"), failed("d", "none")];
     expect(durabilityComplaints(records, found(["a"], ["b", { modRevision: 2 }]))).toEqual([]);
   });
 
   it.each([
-    ["an acknowledged write that is gone", [ack("a", 1)], found(), /gone/],
-    ["another revision than was told", [ack("a", 1)], found(["a", { modRevision: 2 }]), /read back at 2/],
-    ["another value", [ack("a", 1)], found(["a", { value: "x" }]), /x, not value of a/],
+    ["a lost write", [ack("a", 1)], found(), /missing/],
+    ["a wrong revision", [ack("a", 1)], found(["a", { modRevision: 2 }]), /read back at 2/],
+    ["a wrong value", [ack("a", 1)], found(["a", { value: "x" }]), /x, not value of a/],
     ["a write that was executed twice", [ack("a", 1)], found(["a", { version: 2 }]), /executed 2 times/],
-    ["a certain failure that was written", [failed("a", "none")], found(["a"]), /failed for certain/],
-    ["a key out of nowhere", [], found(["a"]), /nobody wrote it/],
-  ])("refuses %s", (_title, records, pairs, complaint) => {
+    ["a definitely failed write that took effect", [failed("a", "none")], found(["a"]), /definitely failed/],
+    ["a key that was never written", [], found(["a"]), /never written/],
+  ])("rejects %s", (_title, records, pairs, complaint) => {
     expect(durabilityComplaints(records, pairs)).toEqual([expect.stringMatching(complaint)]);
   });
 });
 
-describe("orderComplaints", () => {
-  it("accepts revisions that rise with real time, in any order where writes overlap", () => {
+describe("orderViolations", () => {
+  it("accepts revisions in real-time order, and concurrent writes in any order", () => {
     expect(orderComplaints([ack("a", 1, 0, 10), ack("b", 3, 11, 30), ack("c", 2, 12, 20)])).toEqual([]);
   });
 
-  it("refuses a revision that was given twice", () => {
+  it("rejects a duplicate revision", () => {
     expect(orderComplaints([ack("a", 1, 0, 9), ack("b", 1, 0, 9)])).toEqual([expect.stringMatching(/both/)]);
   });
 
-  it("refuses a later write with a lower revision", () => {
+  it("rejects a later write with a lower revision", () => {
     expect(orderComplaints([ack("a", 2, 0, 9), ack("b", 1, 10, 12)])).toEqual([
       expect.stringMatching(/before/),
     ]);
@@ -65,18 +65,18 @@ describe("orderComplaints", () => {
 describe("longestGapMs", () => {
   const records = [ack("a", 1, 0, 100), ack("b", 2, 0, 150), ack("c", 3, 0, 550), ack("d", 4, 0, 600)];
 
-  it("is the longest silence that touches the span", () => {
+  it("returns the longest gap that overlaps the interval", () => {
     expect(longestGapMs(records, 160, 560)).toBe(400);
     expect(longestGapMs(records, 560, 590)).toBe(50);
   });
 
-  it("goes on to the end of the span when nothing was acknowledged any more", () => {
+  it("extends the last gap to the end of the interval", () => {
     expect(longestGapMs(records, 580, 1_600)).toBe(1_000);
   });
 });
 
 describe("median", () => {
-  it("is the middle, or between the two in the middle", () => {
+  it("returns the middle value, or the mean of the two middle values", () => {
     expect(median([3, 1, 2])).toBe(2);
     expect(median([4, 1, 2, 3])).toBe(2.5);
   });

@@ -1,6 +1,6 @@
 /**
- * Leases of real processes: frozen, blocked, killed. The clock is the one that all processes of a machine share, so
- * that it can be told whether the old holder passed a check after the new one had.
+ * Pauses, blocks and kills real lease holders. All processes use the host's monotonic clock, so the test can
+ * detect whether the old holder passed a check after the new one did.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ import { RealCluster } from "./rig/realCluster.ts";
 import { pause, until } from "./rig/waiting.ts";
 
 const ttlMs = 1_500;
-/** Acceptance asks for five; the nightly run has them, this one a sample. */
+/** The nightly run uses five rounds. */
 const rounds = Number(process.env.QUORATE_LEASE_ROUNDS ?? 3);
 const program = join(root, "test", "process", "rig", "leaseHolder.js");
 
@@ -42,7 +42,7 @@ class Holder {
   }
 
   said(kind: Line["kind"]): Promise<Line> {
-    return until(`the holder says "${kind}"`, () => {
+    return until(`the holder reports "${kind}"`, () => {
       if (this.#log !== "") throw new Error(this.#log);
       return this.#lines.find((line) => line.kind === kind);
     });
@@ -75,12 +75,12 @@ afterAll(async () => {
   await cluster[Symbol.asyncDispose]();
 });
 
-/** One that holds it, and one that waits. */
+/** Starts a holder and a waiter. */
 async function pair(name: string): Promise<readonly [Holder, Holder]> {
   const first = start(name);
   await first.said("held");
   const second = start(name);
-  await until("its place is taken", async () => (await client.lease.get(name)).waiting === 1);
+  await until("the second process is queued", async () => (await client.lease.get(name)).waiting === 1);
   return [first, second];
 }
 
@@ -99,8 +99,8 @@ async function expectNoOverlap(first: Holder, second: Holder): Promise<void> {
   second.end();
 }
 
-describe("a holder whose process is", () => {
-  it("stopped for longer than its lease passes no check when another has passed one", async () => {
+describe("a lease holder", () => {
+  it("never overlaps with its successor if it is paused past its deadline", async () => {
     for (let round = 0; round < rounds; round += 1) {
       const [first, second] = await pair(`stopped/${round}`);
       first.signal("SIGSTOP");
@@ -110,7 +110,7 @@ describe("a holder whose process is", () => {
     }
   }, 120_000);
 
-  it("blocked for three times its time to live finds out at its first check", async () => {
+  it("fails its first check after its event loop was blocked for three TTLs", async () => {
     for (let round = 0; round < rounds; round += 1) {
       const [first, second] = await pair(`blocked/${round}`);
       first.command(`block ${3 * ttlMs}`);
@@ -119,7 +119,7 @@ describe("a holder whose process is", () => {
     }
   }, 120_000);
 
-  it("killed leaves its lease to the next within its time to live and a little", async () => {
+  it("loses its lease about one TTL after it is killed", async () => {
     const tookMs: number[] = [];
     for (let round = 0; round < rounds; round += 1) {
       const [first, second] = await pair(`killed/${round}`);
@@ -128,12 +128,12 @@ describe("a holder whose process is", () => {
       tookMs.push((await second.said("held")).atMs - atMs);
       second.end();
     }
-    // Of the rounds the one that a busy machine disturbed least.
+    // Use the fastest round, which system load affected least.
     expect(Math.min(...tookMs)).toBeLessThan(ttlMs + 150);
     expect(Math.min(...tookMs)).toBeGreaterThan(ttlMs / 2);
   }, 120_000);
 
-  it("stopped while the store's leader is killed passes no check when another has passed one", async () => {
+  it("never overlaps with its successor if it is paused while the leader is killed", async () => {
     for (let round = 0; round < rounds; round += 1) {
       const [first, second] = await pair(`leaderless/${round}`);
       first.signal("SIGSTOP");
@@ -150,7 +150,7 @@ describe("a holder whose process is", () => {
 });
 
 describe("a lease that is released", () => {
-  it("is in the next one's hands at once", async () => {
+  it("goes to the next waiter immediately", async () => {
     const tookMs: number[] = [];
     for (let round = 0; round < 5; round += 1) {
       const [first, second] = await pair(`released/${round}`);
@@ -159,7 +159,7 @@ describe("a lease that is released", () => {
       tookMs.push((await second.said("held")).atMs - atMs);
       second.end();
     }
-    // Two entries and one round, on however busy a machine: not the time to live that it would take otherwise.
+    // This takes two entries and one read round, far less than a TTL even on a busy machine.
     expect(Math.min(...tookMs)).toBeLessThan(ttlMs / 3);
   }, 120_000);
 });

@@ -1,6 +1,6 @@
 /**
- * `quorate lock`, `elect` and `lease` as a user runs them: exit codes, what the command is told, and the path to the
- * cluster black-holed under a running command, which has to be dead before anybody else gets its lock.
+ * Tests `quorate lock`, `elect` and `lease` as real processes. If the cluster becomes unreachable, the
+ * wrapped command must be dead before another client gets the lock.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -24,9 +24,9 @@ interface Running {
 
 let cluster: RealCluster;
 let folder: string;
-/** Reaches the nodes at their own addresses, past the proxies that the commands go through. */
+/** A client that bypasses the proxies that the commands use. */
 let contender: Cluster;
-/** What a case that fails may leave behind. */
+/** Processes to kill after a failed test. */
 const wrappers: ChildProcess[] = [];
 const commands: number[] = [];
 
@@ -50,7 +50,7 @@ function quorateAt(endpoints: string, ...words: readonly string[]): Running {
   return { child, ended, out: () => out };
 }
 
-/** An address at which nobody is: whoever listens there closes each connection. */
+/** An endpoint that immediately closes every connection. */
 class DeadEndpoint implements AsyncDisposable {
   readonly #server: Server;
 
@@ -73,7 +73,7 @@ class DeadEndpoint implements AsyncDisposable {
   }
 }
 
-/** Dials a node where it listens itself, whatever address it is known by. */
+/** Returns a network that dials each node's listen address instead of its proxy. */
 function pastTheProxies(): Network {
   const network = websocketNetwork({ logger: silentLogger });
   const own = new Map(cluster.nodes.map(({ id, spec }) => [spec.peers[id] as string, spec.listen]));
@@ -83,7 +83,7 @@ function pastTheProxies(): Network {
 async function pidIn(file: string): Promise<number> {
   const path = join(folder, file);
   const pid = await until(
-    `${file} is there`,
+    `${file} exists`,
     () => existsSync(path) && Number(readFileSync(path, "utf8").trim()),
   );
   commands.push(pid);
@@ -109,7 +109,7 @@ afterAll(async () => {
 });
 
 describe("quorate lock", () => {
-  it("runs the command with its term and deadline, ends with its code, and gives the lease back", async () => {
+  it("passes the term and deadline to the command, returns its exit code and releases the lease", async () => {
     const script = 'echo "$QUORATE_TERM $QUORATE_DEADLINE"; exit 7';
     const { ended, out } = quorate("lock", "codes", "--", "sh", "-c", script);
     expect(await within("the end", ended), out()).toBe(7);
@@ -119,7 +119,7 @@ describe("quorate lock", () => {
     expect(deadline).toBeGreaterThan(performance.timeOrigin + performance.now());
   });
 
-  it("ends with 120 where somebody else has it, 127 where there is no command, 125 where it fails itself", async () => {
+  it("exits with 120 if the lock is held, 127 if the command is missing and 125 on its own errors", async () => {
     const lease = await contender.lease.acquire("taken");
     const tried = quorate("lock", "taken", "--try", "--", "true");
     const waited = quorate("lock", "taken", "--wait", "300ms", "--", "true");
@@ -134,7 +134,7 @@ describe("quorate lock", () => {
     expect((await contender.lease.get("taken")).state).toBe("free");
   });
 
-  it("ends with 125 and says so where the cluster does not answer: nobody knows who has it", async () => {
+  it("exits with 125 if the cluster is unreachable", async () => {
     await using dead = await DeadEndpoint.open();
     for (const words of [
       ["--wait", "100ms"],
@@ -142,10 +142,10 @@ describe("quorate lock", () => {
     ]) {
       const { ended, out } = quorateAt(dead.address, ...words, "lock", "x", "--", "true");
       expect(await within("the end", ended), out()).toBe(125);
-      expect(out()).toMatch(/No answer within/);
+      expect(out()).toMatch(/Timed out after \d+ ms\./);
     }
     const waiting = quorateAt(dead.address, "lock", "x", "--timeout", "100ms", "--", "true");
-    await until("it tells that it waits for nobody", () => waiting.out().includes("cluster does not answer"));
+    await until("the command reports that the cluster is unreachable", () => waiting.out().includes("cluster does not answer"));
     waiting.child.kill("SIGTERM");
     expect(await within("the end", waiting.ended), waiting.out()).toBe(125);
     const inJson = quorateAt(dead.address, "lock", "x", "--try", "--timeout", "100ms", "--", "cmd", "--json");
@@ -154,22 +154,22 @@ describe("quorate lock", () => {
   });
 
   it.each(["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"] as const)(
-    "takes its place in the queue back when %s comes, and ends with 120",
+    "leaves the queue and exits with 120 on %s",
     async (signal) => {
       await using lease = await contender.lease.acquire("queue");
       const { child, ended, out } = quorate("lock", "queue", "--", "true");
-      await until("it waits", async () => (await waiters(lease.name)) === 1);
+      await until("the command is queued", async () => (await waiters(lease.name)) === 1);
       child.kill(signal);
       expect(await within("the end", ended), out()).toBe(120);
       expect(await waiters(lease.name)).toBe(0);
     },
   );
 
-  it("gives the lease back though a signal comes after the command's end", async () => {
+  it("releases the lease even if a signal arrives after the command has exited", async () => {
     const script = `trap 'exit 9' TERM; echo $$ > ${folder}/twice; while :; do sleep 0.05; done`;
     const { child, ended, out } = quorate("lock", "twice", "--", "sh", "-c", script);
     const pid = await pidIn("twice");
-    // The way back to the cluster is held up, so that the second signal comes while the lease is given back.
+    // Block the connection, so that the second signal arrives during the release.
     for (const { id } of cluster.nodes) cluster.proxy(id).set("client", { mode: "frozen" });
     try {
       child.kill("SIGTERM");
@@ -182,7 +182,7 @@ describe("quorate lock", () => {
     expect((await contender.lease.get("twice")).state).toBe("free");
   });
 
-  it("asks the command to end when the lease is asked for, and ends with 121", async () => {
+  it("terminates the command and exits with 121 on a handover request", async () => {
     const script = `trap 'exit 0' TERM; echo $$ > ${folder}/asked; while :; do sleep 0.05; done`;
     const { ended, out } = quorate("lock", "asked", "--", "sh", "-c", script);
     await pidIn("asked");
@@ -192,7 +192,7 @@ describe("quorate lock", () => {
     expect((await contender.lease.get("asked")).state).toBe("free");
   });
 
-  it("passes signals on, and ends with the code of the signal that ended the command", async () => {
+  it("forwards signals, and reports a fatal signal in its exit code", async () => {
     const script = `trap 'exit 9' TERM; echo $$ > ${folder}/signalled; while :; do sleep 0.05; done`;
     const { child, ended, out } = quorate("lock", "signals", "--", "sh", "-c", script);
     await pidIn("signalled");
@@ -202,7 +202,7 @@ describe("quorate lock", () => {
     expect(await within("the end", killed.ended), killed.out()).toBe(137);
   });
 
-  it("with its path black-holed, the command is dead before another client gets the lock", async () => {
+  it("kills the command before the next grant if its connection is black-holed", async () => {
     const script = `trap '' TERM; sleep 60 & echo $! > ${folder}/inner; echo $$ > ${folder}/outer; wait; sleep 60`;
     const { ended, out } = quorate("lock", "x", "--ttl", "2s", "--", "sh", "-c", script);
     const pids = [await pidIn("outer"), await pidIn("inner")];
@@ -251,7 +251,7 @@ describe("quorate lock", () => {
     expect(await within("the exit", ended)).toBe(6);
   });
 
-  it("ends the command when an administrator breaks the lease", async () => {
+  it("terminates the command if an administrator breaks the lease", async () => {
     const { ended, out } = quorate(
       "lock",
       "broken",
@@ -271,18 +271,18 @@ describe("quorate lock", () => {
 });
 
 describe("quorate elect", () => {
-  it("stands again after a loss, under a newer term, and ends with the command's own code", async () => {
+  it("campaigns again after losing the lease, and returns the command's exit code", async () => {
     const script = `echo "$QUORATE_TERM" >> ${folder}/terms; test $(wc -l < ${folder}/terms) = 2 && exit 5; sleep 60`;
     const { ended, out } = quorate("elect", "again", "--ttl", "2s", "--", "sh", "-c", script);
     const terms = (): number[] => readFileSync(join(folder, "terms"), "utf8").trim().split("\n").map(Number);
-    await until("it leads", () => existsSync(join(folder, "terms")) && terms().length === 1);
+    await until("the command is elected", () => existsSync(join(folder, "terms")) && terms().length === 1);
     await contender.lease.break("again");
     expect(await within("the end", ended), out()).toBe(5);
     const [first = 0, second = 0] = terms();
     expect(second).toBeGreaterThan(first);
   });
 
-  it("does not stand again once it was asked to end, though the lease was lost at the same time", async () => {
+  it("does not campaign again after SIGTERM, even if it lost the lease at the same time", async () => {
     const script = `trap 'echo asked >> ${folder}/ending; sleep 0.5; exit 0' TERM; echo $$ > ${folder}/stopping; while :; do sleep 0.05; done`;
     const { child, ended, out } = quorate("elect", "stopping", "--", "sh", "-c", script);
     await pidIn("stopping");
@@ -294,9 +294,9 @@ describe("quorate elect", () => {
 });
 
 describe("quorate lease", () => {
-  it("holds a lease until its standard input ends, and shows it meanwhile", async () => {
+  it("holds a lease until stdin closes, and shows its state", async () => {
     const holding = quorate("lease", "acquire", "shown", "--json");
-    await until("it holds", () => holding.out().includes("\n"));
+    await until("the lease is held", () => holding.out().includes("\n"));
     const { name, term } = JSON.parse(holding.out()) as { name: string; term: number };
     expect(name).toBe("shown");
     const shown = quorate("lease", "show", "shown", "--json");
@@ -330,15 +330,15 @@ describe("quorate lease", () => {
     expect(after.out()).toMatch(new RegExp(`^${term} +\\d+ .* (released|closed)$`, "m"));
   });
 
-  it("gives a lease back when somebody asks for it", async () => {
+  it("releases a lease on a handover request", async () => {
     const holding = quorate("lease", "acquire", "wanted");
-    await until("it holds", () => holding.out().includes("\n"));
+    await until("the lease is held", () => holding.out().includes("\n"));
     await contender.lease.requestHandover("wanted");
     expect(await within("the end", holding.ended), holding.out()).toBe(0);
     expect((await contender.lease.get("wanted")).state).toBe("free");
   });
 
-  it("says with code 5 that there is nobody to break or to ask", async () => {
+  it("exits with 5 if the lease or session does not exist", async () => {
     for (const words of [
       ["lease", "break", "nobody"],
       ["lease", "release", "nobody"],

@@ -1,4 +1,4 @@
-/** Real nodes that join, leave and come back wiped, while a client writes. */
+/** Adds, removes and wipes real nodes while a client writes. */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Cluster, MemberList } from "@quorate/client";
@@ -27,7 +27,7 @@ function untilVoters(client: Cluster, wanted: string): Promise<MemberList> {
 }
 
 describe("a cluster of real nodes", () => {
-  it("takes a fourth node in and lets another one go, with no failed write", async () => {
+  it("adds a fourth node and removes another without a failed write", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const client = await cluster.client();
     const load = new Load({ clients: [client], prefix: "member/", perSecond: 100 });
@@ -48,7 +48,7 @@ describe("a cluster of real nodes", () => {
       await client.members.remove(leaver.id);
       await untilVoters(client, ["a", "b", "c", "d"].filter((id) => id !== leaver.id).join(""));
       expect(await leaver.exited).toEqual({ code: 6, signal: null });
-      expect(leaver.log).toContain("With this data directory it cannot come back");
+      expect(leaver.log).toContain("It cannot rejoin with this data directory");
       await load.progress(50);
       const records = await load.stop();
       expect(tally(records)).toMatchObject({ failed: 0, unknown: 0 });
@@ -59,7 +59,7 @@ describe("a cluster of real nodes", () => {
     }
   });
 
-  it("ends a removed node that is started again with its old directory, with --join too, and takes it in with an empty one", async () => {
+  it("stops a removed node that restarts with its old directory, and admits it with an empty one", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const client = await cluster.client();
     const leader = await cluster.leader();
@@ -68,22 +68,22 @@ describe("a cluster of real nodes", () => {
     const { members } = await client.members.remove(c.id);
     expect(members).toHaveLength(2);
     const join = cluster.endpoints.filter((endpoint) => endpoint !== c.spec.listen);
-    // The leader may still be about to tell it; the second time nobody speaks to it, and it asks.
+    // The leader may still notify the first run. The second run must ask the members itself.
     for (const [changes, by] of [
       [{}, ""],
-      [{ join }, "the membership of entry \\d+ does not name it"],
+      [{ join }, "the other members report that the membership at entry \\d+ excludes it"],
     ] as const) {
       c.start(changes);
       expect(await c.exited).toEqual({ code: 6, signal: null });
-      expect(c.log.split("it cannot come back")).toHaveLength(2);
-      expect(c.log).toMatch(new RegExp(`was removed from cluster [0-9a-f]{32}: ${by}.*--join`));
+      expect(c.log.split("It cannot rejoin")).toHaveLength(2);
+      expect(c.log).toMatch(new RegExp(`was removed from cluster [0-9a-f]{32}: ${by}.*seeds option`));
     }
     await rm(c.spec.dataDir, { recursive: true });
     c.start({ join });
     await untilVoters(client, "abc");
   });
 
-  it("keeps a wiped node out, tells the way, and has three voters again after it was taken", async () => {
+  it("refuses a wiped node with a remedy, and replaces it when it joins again", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const client = await cluster.client();
     const load = new Load({ clients: [client], prefix: "wiped/", perSecond: 100 });
@@ -93,14 +93,14 @@ describe("a cluster of real nodes", () => {
     await c.kill();
     await rm(c.spec.dataDir, { recursive: true });
     c.start();
-    await until("it is told why it stays out, and what to do", async () =>
-      c.log.includes("--join") ? true : undefined,
+    await until("the node logs the refusal and the remedy", async () =>
+      c.log.includes("seeds option") ? true : undefined,
     );
     expect((await cluster.view("c"))?.standing).toBe("unborn");
     await c.kill();
     await rm(c.spec.dataDir, { recursive: true });
     c.start({ join: cluster.endpoints.filter((endpoint) => endpoint !== c.spec.listen) });
-    await until("its new directory is a voter, and the old one is none", async () => {
+    await until("the new incarnation has replaced the old one", async () => {
       const now = await client.members.list();
       const isNew = !before.members.some((old) =>
         now.members.some((one) => one.id === "c" && one.member === old.member),

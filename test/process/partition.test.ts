@@ -1,11 +1,10 @@
-/** Cut off from the majority, a leader acknowledges nothing and answers no linearizable read. */
 import type { ResponseBody } from "@quorate/client/protocol";
 import { describe, expect, it } from "vitest";
 import { outcomeOf } from "./rig/load.ts";
 import { RealCluster } from "./rig/realCluster.ts";
 import { until } from "./rig/waiting.ts";
 
-/** Holds everything that one side says to the other, in both directions, or lets it pass again. */
+/** Blocks or unblocks all traffic between the two sides. */
 function partition(
   cluster: RealCluster,
   sides: readonly [readonly string[], readonly string[]],
@@ -16,7 +15,7 @@ function partition(
   }
 }
 
-/** What a single node answers, or that it answers nothing in time. */
+/** Returns the kind of the response, or "no answer" after a timeout. */
 async function answerOf(asking: Promise<ResponseBody>): Promise<string> {
   try {
     return (await asking).kind;
@@ -33,7 +32,7 @@ async function newLeaderAmong(cluster: RealCluster, ids: readonly string[]): Pro
 }
 
 describe("a leader in the minority", () => {
-  it("acknowledges no write and answers no read; what it appended is gone after the partition", async () => {
+  it("serves no write or read, and its uncommitted entries are overwritten after the partition", async () => {
     await using cluster = await RealCluster.start({ size: 5, proxies: true });
     const leader = (await cluster.leader()).id;
     const follower = cluster.nodes.map((node) => node.id).find((id) => id !== leader) as string;
@@ -67,7 +66,7 @@ describe("a leader in the minority", () => {
     expect((await client.kv.get("during"))?.value).toBe("2");
   });
 
-  it("is replaced also where its connections are reset, and follows afterwards", async () => {
+  it("is also replaced if its connections are reset, and rejoins as a follower", async () => {
     await using cluster = await RealCluster.start({ size: 3, proxies: true });
     const leader = (await cluster.leader()).id;
     const others = cluster.nodes.map((node) => node.id).filter((id) => id !== leader);
@@ -84,8 +83,8 @@ describe("a leader in the minority", () => {
   });
 });
 
-describe("a damaged byte on a link", () => {
-  it("costs that connection at most, and never reaches a log", async () => {
+describe("a corrupted byte on a connection", () => {
+  it("at most closes the connection, and never reaches a log", async () => {
     await using cluster = await RealCluster.start({ size: 3, proxies: true });
     const client = await cluster.client();
     for (let i = 0; i < 30; i += 1) {

@@ -1,4 +1,3 @@
-/** A leader is frozen for longer than an election takes, and thawed: it must not speak as if no time had passed. */
 import { describe, expect, it } from "vitest";
 import { Load } from "./rig/load.ts";
 import { RealCluster } from "./rig/realCluster.ts";
@@ -6,7 +5,7 @@ import { expectKept } from "./rig/verification.ts";
 import { until } from "./rig/waiting.ts";
 
 describe("a paused leader", () => {
-  it("answers no stale read when it goes on, and acknowledges nothing that is lost", async () => {
+  it("serves no stale read and loses no acknowledged write after it resumes", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const load = new Load({ clients: [await cluster.client()], prefix: "load/", perSecond: 100 });
     for (let round = 0; round < 5; round += 1) {
@@ -16,7 +15,7 @@ describe("a paused leader", () => {
       await old.put("watched", `old ${round}`);
       const { term } = (await cluster.view(paused.id)) ?? { term: 0 };
       paused.signal("SIGSTOP");
-      // These wait in the kernel, and are the first that it reads when it goes on.
+      // The kernel buffers these requests, so the node reads them first when it resumes.
       const reads = [1, 2, 3].map(() => old.get("watched", 20_000));
       const write = old.put(`late/${round}`, "late", 20_000);
       const successor = await until("another node leads", async () => {
@@ -41,7 +40,7 @@ describe("a paused leader", () => {
     await expectKept(cluster, await load.stop(), "load/");
   });
 
-  it("among followers that are frozen costs nobody anything", async () => {
+  it("is not confused with a paused follower, which causes no election", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const leader = await cluster.leader();
     const { term } = (await cluster.view(leader.id)) ?? { term: -1 };

@@ -1,4 +1,4 @@
-/** Backups, new clusters made of them, and the way back from a lost majority: the command and real nodes. */
+/** Tests backup, restore and recovery from a lost majority with the CLI and real nodes. */
 import { execFile } from "node:child_process";
 import { mkdtemp, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -76,7 +76,7 @@ async function keysOf(endpoint: string, timeoutMs = 15_000): Promise<Readonly<Re
 const filled = Object.fromEntries(Array.from({ length: 20 }, (_, n) => [`key/${n}`, `value ${n}`]));
 
 describe("quorate snapshot", () => {
-  it("saves the store of a stopped node, tells what is in it, and makes a new cluster of it that others join", async () => {
+  it("saves and inspects a backup, and restores it as a new cluster that other nodes can join", async () => {
     const peers = await endpointsOf("a", "z", "y");
     const old = startNode("a", { a: peers.a as string });
     await fill(peers.a as string, 20);
@@ -94,7 +94,7 @@ describe("quorate snapshot", () => {
     const summary = JSON.parse(saved.stdout) as { pairs: number; revision: number; sessions: number };
     expect(summary).toMatchObject({ pairs: 20, revision: 20, members: ["a"] });
     const again = await quorate("snapshot", "save", file, "--data-dir", join(directory, "a"));
-    expect([again.code, again.stderr]).toEqual([2, expect.stringContaining("is there already")]);
+    expect([again.code, again.stderr]).toEqual([2, expect.stringContaining("already exists")]);
     const inspected = await quorate("snapshot", "inspect", file);
     expect(inspected.stdout).toContain("20 pairs");
 
@@ -143,7 +143,7 @@ describe("quorate snapshot", () => {
     expect(await keysOf(peers.y as string)).toEqual(filled);
   });
 
-  it("makes a cluster that grants no lease until the old one's holders cannot believe in theirs any more", async () => {
+  it("restores a cluster that grants no lease until the old cluster's leases have expired", async () => {
     const peers = await endpointsOf("a", "z");
     const old = startNode("a", { a: peers.a as string });
     const holding = connect({ endpoints: [peers.a as string], sessionTtlMs: 18_000 });
@@ -156,17 +156,17 @@ describe("quorate snapshot", () => {
 
     const words = ["--data-dir", join(directory, "z"), "--id", "z", "--listen", peers.z as string];
     const restored = await quorate("snapshot", "restore", file, ...words);
-    expect(restored.stdout).toContain("It grants no lease until 18 s after its leader took office");
+    expect(restored.stdout).toContain("The cluster grants no lease until 18 s after it elects a leader");
     const startedMs = performance.now();
     startNode("z", { z: peers.z as string });
     const reach = ["--endpoints", peers.z as string];
-    const status = await until("z says that it waits", async () => {
+    const status = await until("z reports its grace period", async () => {
       const { stdout } = await quorate("status", ...reach);
       return stdout.includes("No lease is granted for up to") ? stdout : undefined;
     });
     expect(status).toContain("leader");
     const tried = await quorate("lock", "job", "--try", ...reach, "--", "true");
-    expect([tried.code, tried.stderr]).toEqual([120, expect.stringMatching(/for up to \d+ ms more/)]);
+    expect([tried.code, tried.stderr]).toEqual([120, expect.stringMatching(/Cannot grant .* for up to \d+ ms/)]);
     const believedMs = held.remainingMs();
     const waited = await quorate(
       "lock",
@@ -188,7 +188,7 @@ describe("quorate snapshot", () => {
     await holding.close();
   });
 
-  it("refuses a file of which a byte has changed, and makes nothing of it", async () => {
+  it("rejects a corrupt backup without creating a directory", async () => {
     const peers = await endpointsOf("a");
     const node = startNode("a", peers);
     await fill(peers.a as string, 5);
@@ -209,7 +209,7 @@ describe("quorate snapshot", () => {
 });
 
 describe("quorate recover", () => {
-  it("makes what one node has a cluster of its own, when told its name, and records what it did", async () => {
+  it("turns one node into a new cluster after confirmation, and records the recovery", async () => {
     const peers = await endpointsOf("a", "b", "c");
     const [a] = ["a", "b", "c"].map((id) => startNode(id, peers));
     await fill(peers.a as string, 20);
@@ -224,15 +224,15 @@ describe("quorate recover", () => {
     const asked = await quorate("recover", data);
     expect(asked.code).toBe(2);
     expect(asked.stderr).toContain(`quorate recover ${data} --confirm a`);
-    expect(asked.stderr).toContain("is gone for good");
-    expect(asked.stderr).toContain("no lease is granted until 15 s after");
+    expect(asked.stderr).toContain("are permanently lost");
+    expect(asked.stderr).toContain("No lease is granted until 15 s after");
     expect((await quorate("recover", data, "--confirm", "b")).code).toBe(2);
     a?.start();
     await until("a has its directory open", async () => {
       const holder = await readFile(join(data, "lock"), "utf8");
       return Number(holder) === a?.pid;
     });
-    expect((await quorate("recover", data, "--confirm", "a")).stderr).toContain("stop it");
+    expect((await quorate("recover", data, "--confirm", "a")).stderr).toContain("Stop it");
     await a?.kill();
 
     const done = await quorate(

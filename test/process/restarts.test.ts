@@ -1,4 +1,3 @@
-/** Kills under load, of one node and of all at once: every node comes back by itself, as a voter, with everything. */
 import { describe, expect, it } from "vitest";
 import { tally } from "./rig/history.ts";
 import { killUnderLoad } from "./rig/killing.ts";
@@ -7,7 +6,7 @@ import { RealCluster } from "./rig/realCluster.ts";
 import { expectKept } from "./rig/verification.ts";
 
 describe("kills under load", () => {
-  it("leave every node a voter with everything acknowledged: 20 kills, 5 of them of all nodes", async () => {
+  it("lose no acknowledged write and no voter (20 kills, 5 of them of all nodes)", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const clients = [await cluster.client()];
     const load = new Load({ clients, prefix: "kill/", perSecond: 60 });
@@ -19,8 +18,8 @@ describe("kills under load", () => {
   });
 });
 
-describe("a cluster that was stopped in order", () => {
-  it("starts with the same data, and its nodes end with code 0", async () => {
+describe("a graceful shutdown", () => {
+  it("exits with code 0 and keeps all data", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const load = new Load({ clients: [await cluster.client()], prefix: "stop/", perSecond: 200 });
     await load.progress(100);

@@ -1,9 +1,9 @@
-/** The built simulator goes the same way wherever it runs; test/nightly/nodeVersions.test.ts tries other Node.js. */
+/** Checks that the built simulator is deterministic. A nightly test covers other Node.js versions. */
 import { describe, expect, it } from "vitest";
 import { traceHashes } from "./rig/traceHash.ts";
 
 describe("a seed of the simulator", () => {
-  it("leaves the same trace in another process, in a worker thread, and with another young generation", async () => {
+  it("gives the same trace in another process, in a worker thread and with other heap settings", async () => {
     const hashes = await traceHashes({ seed: 7 });
     expect(hashes).toMatch(/^[0-9a-f]{8,} [0-9a-f]{8,}$/);
     expect(await traceHashes({ seed: 7 }), "again").toBe(hashes);

@@ -1,4 +1,3 @@
-/** The built command simulates: threads, files and exit codes as a person sees them. */
 import { execFile } from "node:child_process";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -23,7 +22,7 @@ async function linesOf(args: readonly string[]): Promise<readonly string[]> {
 }
 
 describe("quorate sim", () => {
-  it("runs seeds in threads, in order, to the trace that they have in this process", async () => {
+  it("runs seeds in threads, reports them in order and matches the in-process trace", async () => {
     const lines = await linesOf(["--seeds", "1..3", "--nodes", "3", "--time", "500ms", "--json"]);
     const objects = lines.map((line) => JSON.parse(line) as Record<string, unknown>);
     expect(objects.slice(0, 3).map(({ seed }) => seed)).toEqual([1, 2, 3]);
@@ -40,7 +39,7 @@ describe("quorate sim", () => {
     expect(objects[1]?.traceHash).toBe(traceHash);
   });
 
-  it("replays a file, a line an event, to the same trace hash", async () => {
+  it("replays a schedule with one line per event and the same trace hash", async () => {
     const { schedule, traceHash } = await simulate({ seed: 5, nodes: 3, durationMs: 500 });
     const file = join(folder, "run.json");
     await writeFile(file, writeSchedule(schedule));
@@ -49,14 +48,14 @@ describe("quorate sim", () => {
     expect(lines.at(-1)).toBe(`trace hash ${traceHash}`);
   });
 
-  it("writes a page of one run, whose trace hash it leaves as it is", async () => {
+  it("writes an HTML timeline without changing the trace hash", async () => {
     const lines = await linesOf(["--seed", "5", "--nodes", "3", "--time", "500ms", "--html", "run.html"]);
     const { traceHash } = await simulate({ seed: 5, nodes: 3, durationMs: 500 });
     expect(lines.at(-1)).toBe(`trace hash ${traceHash}`);
     expect(await readFile(join(folder, "run.html"), "utf8")).toContain("<title>Run of seed 5</title>");
   });
 
-  it("refuses a file that is no schedule, with exit code 2", async () => {
+  it("rejects an invalid schedule with exit code 2", async () => {
     const file = join(folder, "wrong.json");
     await writeFile(
       file,

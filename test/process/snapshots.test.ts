@@ -1,4 +1,3 @@
-/** Real nodes that take snapshots every few entries: one joins by one, all start from their own, logs stay short. */
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
@@ -14,7 +13,7 @@ import { until } from "./rig/waiting.ts";
 const everyEntries = 300;
 const keptEntries = 50;
 
-/** A cluster whose nodes take snapshots often. `moreArguments`: for a node that comes later. */
+/** Starts a cluster that takes frequent snapshots. Pass `moreArguments` to nodes that start later. */
 async function frugal(): Promise<{ cluster: RealCluster; moreArguments: readonly string[] }> {
   const prepared = await RealCluster.prepare({ size: 3 });
   const config = join(prepared.directory, "quorate.json");
@@ -25,13 +24,13 @@ async function frugal(): Promise<{ cluster: RealCluster; moreArguments: readonly
   return { cluster: prepared, moreArguments };
 }
 
-/** What is in the directory of a node that does not run. */
+/** Inspects the directory of a stopped node. */
 async function lying(node: NodeProcess): Promise<Report> {
   return examine(node.spec.dataDir);
 }
 
 describe("nodes that take snapshots", () => {
-  it("keep short logs under load, and start again from what they saved", async () => {
+  it("keep their logs short under load and restart from their snapshots", async () => {
     const { cluster, moreArguments } = await frugal();
     await using _ = cluster;
     const load = new Load({ clients: [await cluster.client()], prefix: "short/", perSecond: 400 });
@@ -43,7 +42,7 @@ describe("nodes that take snapshots", () => {
       const [newest, older] = snapshots;
       expect(log?.firstIndex).toBeGreaterThan(everyEntries);
       expect(log?.firstIndex).toBeLessThanOrEqual((older?.index ?? 0) + 1);
-      // The more there is to save, the longer the log may grow before it is saved again.
+      // A larger state allows a longer log between snapshots.
       expect(4 * (newest?.index ?? 0)).toBeGreaterThan(log?.lastIndex ?? 0);
       node.start({ moreArguments });
       await cluster.healthy();
@@ -52,7 +51,7 @@ describe("nodes that take snapshots", () => {
     await expectKept(cluster, records, "short/");
   });
 
-  it("bring a new node up to date by a snapshot while writes go on, and it can stand in for another", async () => {
+  it("catch up a new node with a snapshot under load, so that it can replace another", async () => {
     const { cluster, moreArguments } = await frugal();
     await using _ = cluster;
     const client = await cluster.client();

@@ -1,4 +1,4 @@
-/** `quorate watch`, `txn`, `limits` and reads of the past, against a real cluster whose nodes are killed meanwhile. */
+/** Tests `quorate watch`, `txn`, `limits` and historical reads against a real cluster. */
 import { execFile, spawn, spawnSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
 import { quorateCommand } from "./rig/nodeProcess.ts";
@@ -55,7 +55,7 @@ describe("the store's commands", () => {
     },
   );
 
-  it("watch over the death of each node in turn, with every change once and in order", async () => {
+  it("watch every change once and in order while each node is killed in turn", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const client = await cluster.client();
     await client.kv.put("jobs/0", 0);
@@ -63,7 +63,7 @@ describe("the store's commands", () => {
     const expected: unknown[] = [0];
     for (const node of cluster.nodes) {
       await until(
-        `the watch has told ${expected.length}`,
+        `the watch has printed ${expected.length} events`,
         async () => watching.lines().length >= expected.length,
       );
       await node.kill();
@@ -74,14 +74,14 @@ describe("the store's commands", () => {
       node.start();
       await cluster.healthy();
     }
-    await until("the watch has told everything", async () => watching.lines().length >= expected.length);
+    await until("the watch has printed all events", async () => watching.lines().length >= expected.length);
     const events = watching.lines().map((line) => JSON.parse(line) as { value: unknown; revision: number });
     expect(events.map(({ value }) => value)).toEqual(expected);
     const revisions = events.map(({ revision }) => revision);
     expect(revisions).toEqual([...revisions].sort((a, b) => a - b));
   });
 
-  it("run a transaction, read the past, and say what was cut away", async () => {
+  it("run a transaction, read an old revision and report compaction", async () => {
     await using cluster = await RealCluster.start({ size: 1 });
     await using watching = watch(cluster, "lock", "--from", "1");
     const description =
@@ -101,16 +101,16 @@ describe("the store's commands", () => {
       revision: 1,
       entries: [{ key: "config" }, { value: "me" }],
     });
-    await until("the watch has told both", async () => watching.lines().length >= 2);
+    await until("the watch has printed both events", async () => watching.lines().length >= 2);
     expect(watching.lines()).toEqual(["1\tput\tlock\tme", "2\tput\tlock\tyou"]);
     const limited = await quorate(cluster, ["limits", "--history-revisions", "1", "--json"]);
     expect(JSON.parse(limited.stdout)).toMatchObject({ historyRevisions: 1 });
     const late = await quorate(cluster, ["watch", "lock", "--from", "1"]);
     expect(late.code).toBe(1);
-    expect(late.stderr).toContain("before revision 1 has been cut away");
+    expect(late.stderr).toContain("before revision 1 has been compacted");
   });
 
-  it("say within their time that no node takes a watch", async () => {
+  it("time out if no node accepts a watch", async () => {
     await using cluster = await RealCluster.prepare({ size: 1 });
     const result = await quorate(cluster, ["watch", "k", "--timeout", "500ms", "--json"]);
     expect(result.code).toBe(3);

@@ -1,4 +1,4 @@
-/** Who does not belong is refused, with a sentence; nobody else notices. */
+/** Misconfigured nodes and invalid connections are refused without disturbing the cluster. */
 import { randomBytes } from "node:crypto";
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -24,7 +24,7 @@ afterAll(async () => {
   await cluster.dispose();
 });
 
-/** No election, no lost write, no node that went down. */
+/** Checks that there was no election, data loss or crash. */
 async function expectUndisturbed(): Promise<void> {
   expect(cluster.nodes.every((node) => node.isRunning)).toBe(true);
   const views = await cluster.agree(["a", "b", "c"]);
@@ -42,7 +42,7 @@ interface Refused {
   readonly words: string;
 }
 
-/** The answer to an upgrade that is refused. */
+/** Returns the HTTP response to a refused WebSocket upgrade. */
 function refusal(address: string, headers: Record<string, string>): Promise<Refused> {
   const socket = new WebSocket(address, { headers });
   return new Promise((resolve, reject) => {
@@ -53,12 +53,12 @@ function refusal(address: string, headers: Record<string, string>): Promise<Refu
         resolve({ status: response.statusCode ?? 0, words: Buffer.concat(chunks).toString() });
       });
     });
-    socket.on("open", () => reject(new Error("It was let in")));
+    socket.on("open", () => reject(new Error("The connection was accepted")));
     socket.on("error", reject);
   });
 }
 
-/** A client's connection, let in. */
+/** Opens a valid client connection. */
 function connection(address: string): Promise<WebSocket> {
   const headers = { "x-quorate-role": "client", "x-quorate-protocol": "1-1" };
   const socket = new WebSocket(address, { headers, perMessageDeflate: false });
@@ -69,13 +69,13 @@ function connection(address: string): Promise<WebSocket> {
 }
 
 function closed(socket: WebSocket): Promise<void> {
-  // The other side may reset the connection while a large frame is under way.
+  // The server may reset the connection in the middle of a large frame.
   socket.on("error", () => {});
-  return within("the end of the connection", new Promise((resolve) => socket.once("close", () => resolve())));
+  return within("the connection to close", new Promise((resolve) => socket.once("close", () => resolve())));
 }
 
-describe("a stranger", () => {
-  it("that opens a directory which a node has open is refused, and ends", async () => {
+describe("the cluster is unaffected by", () => {
+  it("a second node on a directory in use, which exits", async () => {
     const { spec } = cluster.node("b");
     const second = new NodeProcess({ ...spec, listen: await freeAddress() });
     second.start();
@@ -86,12 +86,12 @@ describe("a stranger", () => {
     await expectUndisturbed();
   });
 
-  it("with another node's directory is refused, and ends", async () => {
+  it("a node with another node's directory, which exits", async () => {
     const { spec } = cluster.node("b");
     const directory = join(cluster.directory, "of-c");
     const first = new NodeProcess({ ...spec, id: "c", listen: await freeAddress(), dataDir: directory });
     first.start();
-    await until("it has made its directory", async () => first.isRunning && (await isMade(directory)));
+    await until("the node has created its directory", async () => first.isRunning && (await isMade(directory)));
     await first.kill();
     const wrong = new NodeProcess({ ...spec, listen: await freeAddress(), dataDir: directory });
     wrong.start();
@@ -102,7 +102,7 @@ describe("a stranger", () => {
     await expectUndisturbed();
   });
 
-  it("of another cluster stays out and says so, in the place of a member that is down", async () => {
+  it("a node of another cluster at a member's address, which reports the mismatch", async () => {
     await using other = await RealCluster.start({ size: 3 });
     await other.node("c").kill();
     const own = cluster.node("c");
@@ -110,7 +110,7 @@ describe("a stranger", () => {
     const stranger = new NodeProcess({ ...own.spec, dataDir: other.node("c").spec.dataDir });
     stranger.start();
     try {
-      const words = await until("it says why it stays out", async () => {
+      const words = await until("the node reports the cluster mismatch", async () => {
         const complaints = (await cluster.view("c"))?.complaints.join(" ") ?? "";
         const said = stranger.isRunning ? complaints : stranger.log;
         return /cluster/.test(said) ? said : undefined;
@@ -128,7 +128,7 @@ describe("a stranger", () => {
   });
 
   it.each(["client", "peer"])(
-    "of an unknown protocol version is refused as a %s, with both ranges",
+    "a %s with an unsupported protocol version, which is refused with both version ranges",
     async (role) => {
       const member = {
         node: "b",
@@ -157,7 +157,7 @@ describe("a stranger", () => {
   it.each([
     ["random bytes", (size: number) => randomBytes(size)],
     ["random bytes with the right checksum", (size: number) => sealed(randomBytes(size))],
-  ])("that sends frames of %s loses its connection", async (_what, frameOf) => {
+  ])("a connection that sends %s, which is closed", async (_what, frameOf) => {
     for (const size of [1, 10, 1_000, 100_000]) {
       const socket = await connection(cluster.node("a").spec.listen);
       socket.send(frameOf(size));
@@ -166,7 +166,7 @@ describe("a stranger", () => {
     await expectUndisturbed();
   });
 
-  it("that sends a frame of 200 MB loses its connection before it is through", async () => {
+  it("a connection that sends a 200 MB frame, which is closed", async () => {
     for (const node of cluster.nodes) {
       const socket = await connection(node.spec.listen);
       socket.send(Buffer.alloc(200 * 1024 * 1024));
@@ -175,7 +175,7 @@ describe("a stranger", () => {
     await expectUndisturbed();
   });
 
-  it("that speaks plain HTTP, or nothing, is answered or left alone", async () => {
+  it("an HTTP request for an unknown path, which gets an error", async () => {
     const address = cluster.node("a").spec.listen.replace("ws:", "http:");
     const response = await fetch(`${address}/no/such/thing`);
     expect(response.status).toBeGreaterThanOrEqual(400);

@@ -1,4 +1,3 @@
-/** `quorate cluster`: what it starts, what it starts again, and that nothing is left of it. */
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
@@ -45,7 +44,7 @@ async function noneLeft(nodes: readonly SupervisedNode[], withinMs: number): Pro
   await until("no node is left", () => nodes.every((node) => !isAlive(node.pid)), { withinMs });
 }
 
-/** Started with ports that are free, and a directory of the test's own. */
+/** Starts a supervisor with free ports and its own directory. */
 async function start(
   name: string,
   ...more: readonly string[]
@@ -57,7 +56,7 @@ async function start(
 }
 
 describe("the supervisor", () => {
-  it("prints ready with endpoints that serve, and its nodes can be seen as what they are", async () => {
+  it("reports working endpoints, and starts nodes with recognizable command lines", async () => {
     const { supervisor } = await start("serves");
     await using _ = supervisor;
     const nodes = await supervisor.ready();
@@ -80,7 +79,7 @@ describe("the supervisor", () => {
   });
 
   it.each(["SIGINT to the group", "SIGTERM"] as const)(
-    "stops its nodes in turn on %s, and ends with 0",
+    "stops its nodes in turn on %s and exits with 0",
     async (how) => {
       const { supervisor } = await start(`stops-${how.slice(0, 6)}`);
       await using _ = supervisor;
@@ -96,7 +95,7 @@ describe("the supervisor", () => {
     },
   );
 
-  it("does not start a node again that was removed, and goes on with the others", async () => {
+  it("does not restart a removed node, and keeps the others running", async () => {
     const { supervisor } = await start("removed");
     await using _ = supervisor;
     const endpoints = endpointsOf(await supervisor.ready());
@@ -107,7 +106,7 @@ describe("the supervisor", () => {
     expect(await quorate("put", "key", "two are left", "--endpoints", endpoints)).toMatchObject({ code: 0 });
   });
 
-  it("stops at once on a second Ctrl-C, even where a node does not answer", async () => {
+  it("stops immediately on a second Ctrl-C, even if nodes are unresponsive", async () => {
     const { supervisor } = await start("impatient");
     await using _ = supervisor;
     const nodes = await supervisor.ready();
@@ -115,7 +114,7 @@ describe("the supervisor", () => {
     supervisor.ctrlC();
     await supervisor.event("stopping");
     const startedMs = performance.now();
-    await until("it has ended", async () => {
+    await until("the supervisor has exited", async () => {
       supervisor.ctrlC();
       return supervisor.ended(300).catch(() => undefined);
     });
@@ -137,39 +136,39 @@ describe("the supervisor", () => {
     expect(await quorate("get", "kept", "--endpoints", endpoints)).toMatchObject({ stdout: "yes" });
   });
 
-  it("is seen to have ended where nobody has reaped it yet", async () => {
-    // The shell becomes a program that never asks after the child it had; only then the child is let go.
+  it("is checked by a helper that treats a zombie as exited", async () => {
+    // The shell execs a program that never reaps its child. The child exits only after that.
     const heir = spawn("sh", ["-c", "exec 3<&0; cat <&3 & echo $!; exec sleep 60"], {
       stdio: ["pipe", "pipe", "inherit"],
     });
     try {
       const [line] = (await once(heir.stdout, "data")) as [Buffer];
       const orphan = Number(line.toString());
-      await until("the shell is another program", () => commandLineOf(heir.pid ?? 0).startsWith("sleep"));
+      await until("the shell has called exec", () => commandLineOf(heir.pid ?? 0).startsWith("sleep"));
       expect(isAlive(orphan)).toBe(true);
       heir.stdin.end();
-      await until("it has ended", () => !isAlive(orphan));
+      await until("the child has exited", () => !isAlive(orphan));
       expect(() => process.kill(orphan, 0)).not.toThrow();
     } finally {
       heir.kill("SIGKILL");
     }
   });
 
-  it("starts a node again that crashed, and it takes part again", async () => {
+  it("restarts a crashed node, which rejoins the cluster", async () => {
     const { supervisor } = await start("crash");
     await using _ = supervisor;
     const [first] = (await supervisor.ready()) as [SupervisedNode];
     process.kill(first.pid, "SIGKILL");
     const restart = await supervisor.event("restart");
     expect(restart).toMatchObject({ id: "a" });
-    await until("it follows or leads", () => {
+    await until("the node is a follower or leader", () => {
       const last = supervisor.events.filter((event) => event.event === "status").at(-1);
       const nodes = (last?.nodes ?? []) as readonly { id: string; pid: number; role: string }[];
       return nodes.some((node) => node.pid === restart.pid && /leader|follower/.test(node.role));
     });
   });
 
-  it("finds its data with other ports, and refuses another number of nodes with both numbers", async () => {
+  it("keeps its data if the ports change, and rejects a different number of nodes", async () => {
     const { supervisor: first } = await start("moved");
     await using _first = first;
     const endpoints = endpointsOf(await first.ready());
@@ -189,7 +188,7 @@ describe("the supervisor", () => {
     expect(await quorate("get", "kept", "--endpoints", now)).toMatchObject({ stdout: "yes" });
   });
 
-  it.each(["1", "5"])("runs %s nodes as well, in a temporary directory that is removed", async (count) => {
+  it.each(["1", "5"])("runs %s nodes in a temporary directory and removes it", async (count) => {
     const port = String(await freePortBlock(5));
     await using supervisor = new SupervisorProcess(["--base-port", port, "--ephemeral", "--nodes", count]);
     const nodes = await supervisor.ready();
@@ -201,7 +200,7 @@ describe("the supervisor", () => {
     await expect(rm(dataDir)).rejects.toThrow(/ENOENT/);
   });
 
-  it("refuses ports that are taken, and names one", async () => {
+  it("reports a port that is in use", async () => {
     const { supervisor, port } = await start("first-there");
     await using _ = supervisor;
     await supervisor.ready();

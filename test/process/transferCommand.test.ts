@@ -1,4 +1,3 @@
-/** `quorate transfer` against a real cluster under load: it says who leads then, and no write fails. */
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { describe, expect, it } from "vitest";
@@ -17,7 +16,7 @@ async function transfer(cluster: RealCluster, ...words: readonly string[]): Prom
 }
 
 describe("quorate transfer", () => {
-  it("hands the office to the node that is named, or to another one, under a load that does not fail", async () => {
+  it("transfers leadership with or without a target, and no write fails", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const load = new Load({ clients: [await cluster.client()], prefix: "load/", perSecond: 100 });
     await load.progress(20);
@@ -37,12 +36,12 @@ describe("quorate transfer", () => {
     await expectKept(cluster, records, "load/");
   });
 
-  it("to a node that has no vote is refused, and the leader stays", async () => {
+  it("rejects a target that is not a voter, and keeps the leader", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const { id } = await cluster.leader();
     await expect(transfer(cluster, "nobody")).rejects.toMatchObject({
       code: 2,
-      stderr: expect.stringContaining("nobody is no voter of this cluster; voters are a, b, c."),
+      stderr: expect.stringContaining("nobody is not a voter of this cluster. The voters are a, b, c."),
     });
     expect((await cluster.leader()).id).toBe(id);
   });

@@ -1,4 +1,3 @@
-/** `checkSafety` finds what is wrong with a user's machine, tells it in a few events, and lets sound machines pass. */
 import { readSchedule, simulate, sizeOf, writeSchedule } from "@quorate/sim";
 import { CounterexampleError, checkSafety, type SafetyOptions } from "@quorate/sim/property";
 import fc from "fast-check";
@@ -47,10 +46,10 @@ describe("checkSafety", () => {
       expect.objectContaining({ kind: "command", command: { by: 1 } }),
     ]);
     expect(error.schedule.faults.map(({ fault }) => fault.kind)).toEqual([expect.stringMatching(/^crash/)]);
-    // The shrinking draws times in steps of ten: less is the minimiser's.
+    // fast-check generates multiples of 10, so a smaller duration comes from `minimize`.
     expect(error.schedule.faults[0]?.fault.forMs).toBeLessThan(10);
     expect(error.message).toMatch(
-      /^"replica equality" is violated: \w starts with the state 1, and \w started with 0: /,
+      /^"replica equality" is violated: \w starts with the state 1, but \w started with 0\. /,
     );
     expect(error.message).toMatch(/^ +\d+ ms {2}client \d sends \{ by: 1 \}$/m);
     expect(error.message).toContain(`checkSafety({ ...options, seed: 1, path: "${path}" })`);
@@ -64,7 +63,7 @@ describe("checkSafety", () => {
     expect(violations[0]).toEqual(error.violation);
   });
 
-  it("lets a machine start from what it saved, if it says up to where that is", async () => {
+  it("accepts a machine that restores saved state and reports its applied index", async () => {
     const saving = {
       machine: ({ disk }: { readonly disk: Map<string, unknown> }) => new SavingCounter(disk),
       state: ({ value }: SavingCounter) => value,
@@ -74,33 +73,33 @@ describe("checkSafety", () => {
       runs: 15,
     };
     expect((await checkSafety(saving)).acknowledged).toBeGreaterThan(30);
-    // One that says so and counts again what it had saved, and one that has saved more than it says.
+    // One machine reapplies saved entries, and another reports too low an index.
     const again = { ...saving, maxAttempts: 0, runs: 100 };
     const twice = await failureOf(
       checkSafety({ ...again, machine: ({ disk }) => new SavingCounter(disk, false) }),
     );
     expect(twice.violation.sentence).toMatch(
-      /^entry \d+ \(.*\) makes the state \d+ on \w, which started with/,
+      /^entry \d+ \(.*\) changes the state to \d+ on \w, which started with/,
     );
     const more = await failureOf(
       checkSafety({ ...again, appliedIndex: (counter) => Math.max(0, counter.appliedIndex - 1) }),
     );
     expect(more.violation.sentence).toMatch(
-      /^\w starts with the state \d+, saved up to entry \d+, after which/,
+      /^\w starts with the state \d+, saved up to entry \d+, but the state at that entry/,
     );
     const future = await failureOf(checkSafety({ ...again, appliedIndex: () => 7 }));
     expect(future.violation.sentence).toMatch(
-      /starts with the appliedIndex 7, and 0 entries have been applied/,
+      /starts with appliedIndex 7, but only 0 entries have been applied/,
     );
   });
 
-  it("comes to the same case again from the same seed", async () => {
+  it("finds the same counterexample for the same seed", async () => {
     const search = { ...restored, seed: 1, maxAttempts: 10 };
     const [one, again] = [await failureOf(checkSafety(search)), await failureOf(checkSafety(search))];
     expect(again.message).toBe(one.message);
   });
 
-  it("lets a sound counter pass, with commands that came through", async () => {
+  it("passes a correct counter and reports acknowledged commands", async () => {
     const report = await checkSafety({ ...sound, model: counterModel, nodes: [1, 3], runs: 15 });
     expect(report.runs).toBe(15);
     expect(report.acknowledged).toBeGreaterThan(30);
@@ -112,22 +111,22 @@ describe("checkSafety", () => {
     ["Math.random", () => Math.random()],
     ["performance.now", () => performance.now()],
     ["crypto.randomUUID", () => crypto.randomUUID().length],
-  ])("notices a machine that asks for %s", async (name, ask) => {
+  ])("detects a machine that calls %s", async (name, ask) => {
     const error = await failureOf(checkSafety(counting((by) => (by > 0 ? by + 0 * ask() : 0))));
     expect(error.violation).toMatchObject({
       invariant: "determinism",
-      sentence: expect.stringContaining(`asks for ${name} while it applies entry`),
+      sentence: expect.stringContaining(`calls ${name} while it applies entry`),
     });
     expect(sizeOf(error.schedule)).toBe(1);
     expect(ask()).toBeGreaterThan(0);
   });
 
-  it("minds no date that comes from the entry", async () => {
+  it("allows a date constructed from the entry", async () => {
     const dated = counting((by) => (by > 0 ? new Date(by).getTime() : 0));
     expect(await checkSafety({ ...dated, runs: 3 })).toMatchObject({ runs: 3 });
   });
 
-  it("notices an answer to a repetition that the machine does not recognise any more", async () => {
+  it("detects a retry that the machine fails to deduplicate", async () => {
     const forgetful = {
       machine: () => new SessionCounter(1),
       state: (counter: SessionCounter) => counter.value,
@@ -142,7 +141,7 @@ describe("checkSafety", () => {
     expect(sizeOf(error.schedule)).toBeLessThanOrEqual(6);
     expect(error.message).toMatch(/ms {2}\{ id: \d+, by: \d \} goes to \w$/m);
     expect(error.message).toMatch(
-      /ms {2}client \d sends \{ id: \d+, by: \d \} again, to \w: it does not know/,
+      /ms {2}client \d resends \{ id: \d+, by: \d \} to \w after an unknown outcome/,
     );
     expect(error.message.match(/ms {2}(.*) is applied as entry \d+, on \w first$/gm)?.length).toBeGreaterThan(
       1,
@@ -152,7 +151,7 @@ describe("checkSafety", () => {
     expect(report.runs).toBe(5);
   });
 
-  it("takes an invariant that returns false, or throws, at its word", async () => {
+  it("reports an invariant that returns false or throws", async () => {
     const even = { ...sound, invariant: ({ value }: Counter) => value % 2 === 0 };
     const odd = await failureOf(checkSafety(even));
     expect(odd.violation.invariant).toBe("machine invariant");
@@ -171,7 +170,7 @@ describe("checkSafety", () => {
     expect(sizeOf(thrown.schedule)).toBe(3);
   });
 
-  it("says so when the same case goes well the next time", async () => {
+  it("reports a failure that does not reproduce", async () => {
     let applied = 0;
     const outside = counting((by) => {
       applied += 1;
@@ -179,10 +178,10 @@ describe("checkSafety", () => {
     });
     const error = await failureOf(checkSafety({ ...outside, maxAttempts: 5 }));
     expect(error.counterexample.isRepeatable).toBe(false);
-    expect(error.message).toContain("the machine keeps something outside of itself from run to run");
+    expect(error.message).toContain("the machine shares state between runs");
   });
 
-  it("tells of a machine that throws", async () => {
+  it("reports a machine that throws", async () => {
     const broken = counting((by) => {
       if (by === 5) throw new Error("no fives");
       return by;
@@ -197,7 +196,7 @@ describe("checkSafety", () => {
     expect(error.schedule.operations).toMatchObject([{ operation: { command: { by: 5 } } }]);
   });
 
-  it("refuses to pass where no command came through", async () => {
+  it("fails if no command succeeded", async () => {
     const search = checkSafety({ ...sound, runs: 3, maxCommands: 0 });
     await expect(search).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
   });
@@ -207,14 +206,14 @@ describe("checkSafety", () => {
     [{ nodes: [] }, /^nodes must be/],
     [{ runs: 0 }, /^runs must be/],
     [{ seed: -1 }, /^seed must be/],
-    [{ faults: ["wipe" as "crash"] }, /^faults must be some of crash, .*, but is wipe\.$/],
-    [{ commands: [1, 2] as never }, /^commands must be an arbitrary/],
+    [{ faults: ["wipe" as "crash"] }, /^faults must be a subset of crash, .*, but is wipe\.$/],
+    [{ commands: [1, 2] as never }, /^commands must be a fast-check arbitrary/],
     [{ state: 5 as never }, /^state must be a function/],
     [{ retrys: 5 } as object, /^retrys is no option of this call: it takes retries\.$/],
-    [{ path: "3:99999" }, /^The path 3:99999 leads to no run: it is good for the seed and the options/],
-    [{ path: "0:0:0:0:0" }, /^The path 0:0:0:0:0 leads to no run/],
-    [{ path: "8:1/2" }, /^path must be numbers with colons between/],
-  ])("refuses options that cannot be: %o", async (wrong, message) => {
+    [{ path: "3:99999" }, /^The path 3:99999 matches no run\. Use it with the seed and options/],
+    [{ path: "0:0:0:0:0" }, /^The path 0:0:0:0:0 matches no run/],
+    [{ path: "8:1/2" }, /^path must be colon-separated numbers/],
+  ])("rejects invalid options: %o", async (wrong, message) => {
     const search = checkSafety({ ...sound, ...wrong });
     await expect(search).rejects.toMatchObject({
       code: "INVALID_OPTIONS",
@@ -222,7 +221,7 @@ describe("checkSafety", () => {
     });
   });
 
-  it("passes on what the user's own code throws outside of the machine", async () => {
+  it("rethrows errors from encode and model", async () => {
     const encode = (): never => {
       throw new Error("no encoding");
     };
@@ -236,7 +235,7 @@ describe("checkSafety", () => {
     await expect(checkSafety({ ...sound, model })).rejects.toThrow("no model");
   });
 
-  it("ends by its signal, with the smallest case so far if there is one", async () => {
+  it("stops on abort, with the smallest counterexample so far", async () => {
     const search = checkSafety({ ...sound, signal: AbortSignal.abort() });
     await expect(search).rejects.toMatchObject({ code: "ABORTED" });
     const controller = new AbortController();
@@ -246,15 +245,15 @@ describe("checkSafety", () => {
     });
     const error = await failureOf(checkSafety({ ...stopped, signal: controller.signal }));
     expect(error.counterexample).toMatchObject({ attempts: 0, isSmallest: false });
-    expect(error.message).toContain("perhaps not the smallest");
+    expect(error.message).toContain("possibly not the smallest");
   });
 
-  it("makes no more attempts than it is allowed", async () => {
+  it("respects maxAttempts", async () => {
     const { counterexample } = await failureOf(checkSafety({ ...restored, maxAttempts: 2 }));
     expect(counterexample).toMatchObject({ attempts: 2, isSmallest: false });
   });
 
-  it("takes commands in any encoding", async () => {
+  it("supports a custom command encoding", async () => {
     const bytes = {
       machine: () => new Counter(),
       state: (counter: Counter) => counter.value,

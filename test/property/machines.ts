@@ -1,4 +1,4 @@
-/** State machines with bugs put in, as users write them, and sound ones to compare them with. */
+/** State machines with typical bugs, and correct ones for comparison. */
 import type { Entry, StateMachine } from "@quorate/raft";
 import { type Model, unanswered } from "@quorate/sim";
 import fc, { type Arbitrary } from "fast-check";
@@ -13,7 +13,7 @@ export function decoded<Command>({ data, kind }: Entry): Command | undefined {
   return kind === "command" ? (JSON.parse(new TextDecoder().decode(data)) as Command) : undefined;
 }
 
-/** Sound, unless `amount` is not. */
+/** Correct if `amount` is deterministic. */
 export class Counter implements StateMachine<number> {
   value = 0;
   private readonly amount: (by: number) => number;
@@ -28,7 +28,7 @@ export class Counter implements StateMachine<number> {
   }
 }
 
-/** Keeps its value on its own disk, and is then given the whole log once more. */
+/** Buggy: restores its value from disk and then applies the whole log again. */
 export class RestoredCounter implements StateMachine<number> {
   value: number;
   private readonly disk: Map<string, unknown>;
@@ -45,7 +45,7 @@ export class RestoredCounter implements StateMachine<number> {
   }
 }
 
-/** Keeps what it has applied on its own disk, with the index up to which that is, and skips what is in there. */
+/** Saves its value with the applied index, and skips saved entries during replay. */
 export class SavingCounter implements StateMachine<number> {
   value: number;
   appliedIndex: number;
@@ -71,12 +71,12 @@ export interface Request extends Increment {
   readonly id: number;
 }
 
-/** Every request has an id of its own, as a client's session gives it. */
+/** Generates requests with unique ids, as a client session would. */
 export function requests(): Arbitrary<Request> {
   return fc.record({ id: fc.noBias(fc.noShrink(fc.nat(0x7fff_ffff))), by: fc.integer({ min: 1, max: 9 }) });
 }
 
-/** Answers a repetition with what it answered first; `remembered` ids at most. */
+/** Deduplicates retries, but remembers only the last `remembered` ids. */
 export class SessionCounter implements StateMachine<number> {
   value = 0;
   private readonly answers = new Map<number, number>();

@@ -1,4 +1,3 @@
-/** A machine of the user's own in a simulation that is driven by hand. */
 import {
   type AppliedCommand,
   assertNoViolation,
@@ -39,8 +38,8 @@ const schedule: Schedule = {
   operations: [{ atMs: 300, operation: { kind: "command", client: 0, command: { by: 2 }, timeoutMs: 100 } }],
 };
 
-describe("a machine of the user's own", () => {
-  it("finds its disk again after a restart, and an empty one after its directory was wiped", async () => {
+describe("a custom state machine", () => {
+  it("keeps its disk across a restart and loses it in a wipe", async () => {
     starts.splice(0);
     const simulation = openSimulation({ seed: 1, nodes: 3, profile: calmProfile, machine });
     const { cluster, nemesis } = simulation;
@@ -53,30 +52,30 @@ describe("a machine of the user's own", () => {
     expect(simulation.history.violations).toEqual([]);
   });
 
-  it("has the whole of Raft under it, and nothing of the store", async () => {
+  it("cannot run on the store layer", async () => {
     await expect(simulate({ seed: 1, nodes: 3, layer: "store", machine })).rejects.toMatchObject({
       code: "INVALID_OPTIONS",
     });
   });
 
-  it("is not run without commands, which only its user knows", async () => {
+  it("cannot run without commands", async () => {
     await expect(simulate({ seed: 1, nodes: 3, machine })).rejects.toMatchObject({
       code: "INVALID_OPTIONS",
-      message: expect.stringMatching(/^simulate draws no commands for a machine of yours: give a schedule/),
+      message: expect.stringMatching(/^simulate cannot generate commands for a custom state machine\. Pass a schedule/),
     });
     const { operations: _, ...drawn } = schedule;
-    await expect(simulate({ schedule: drawn, machine })).rejects.toThrow(/draws no commands/);
+    await expect(simulate({ schedule: drawn, machine })).rejects.toThrow(/cannot generate commands/);
     const { workload, cluster } = openSimulation({ seed: 1, nodes: 1, machine });
     const [host] = cluster.hosts;
     if (host === undefined) throw new Error("there is no node");
-    await expect(workload.write(host, 100)).rejects.toThrow(/send it a command, send\(simulation, command\)/);
+    await expect(workload.write(host, 100)).rejects.toThrow(/Use send\(simulation, command\)/);
     const stateless = { machine: () => new Counter() } as unknown as typeof machine;
     expect(() => openSimulation({ seed: 1, nodes: 1, machine: stateless })).toThrow(
       /^machine\.state must be a function, but is undefined/,
     );
   });
 
-  it("is sent commands by hand, which resolve with its results, and shows its state", async () => {
+  it("returns results from send and exposes its state", async () => {
     const simulation = openSimulation({ seed: 1, nodes: 3, profile: calmProfile, machine });
     simulation.cluster.startAll();
     const leader = await runUntilLeader(simulation);
@@ -95,11 +94,11 @@ describe("a machine of the user's own", () => {
     assertNoViolation(simulation);
     const bare = openSimulation({ seed: 1, nodes: 1 });
     expect(() => stateOf(bare as unknown as typeof simulation, "a")).toThrow(
-      /stateOf is for a machine of your own/,
+      /stateOf requires a custom state machine/,
     );
   });
 
-  it("may name the type of its commands wherever it is handed on", async () => {
+  it("keeps its command type throughout the API", async () => {
     const typed = {
       ...machine,
       invariant: (counter: Counter, { commands }: { readonly commands: readonly Increment[] }) =>
@@ -115,7 +114,7 @@ describe("a machine of the user's own", () => {
     expectTypeOf(send<Increment, Counter>).returns.resolves.toEqualTypeOf<number>();
   });
 
-  it("is minimised with", async () => {
+  it("can be used to minimize a schedule", async () => {
     const [operation] = schedule.operations ?? [];
     if (operation === undefined) throw new Error("there is no operation");
     const twice = { ...schedule, operations: [operation, { ...operation, atMs: 350 }] };
@@ -125,7 +124,7 @@ describe("a machine of the user's own", () => {
     expect(small?.violation.invariant).toBe("machine invariant");
   });
 
-  it("has to be there for a schedule with commands", async () => {
+  it("is required for a schedule with commands", async () => {
     await expect(simulate({ schedule })).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
     const { stats, violations } = await simulate({ schedule, machine });
     expect(stats.acknowledged).toBe(1);

@@ -1,4 +1,4 @@
-/** Everything that the client protocol can say, for property tests. */
+/** Generators of protocol values for property tests. */
 import type {
   ByteString,
   Command,
@@ -132,7 +132,7 @@ const leaseCommands: fc.Arbitrary<Command> = fc.oneof(
   fc.record({ kind: fc.constant("requestHandover" as const), name: names }),
 );
 
-/** Left out where there is none, as the decoder does. */
+/** Omits absent optional fields, as the decoder does. */
 const fences = fc.option(leasesAt, { nil: undefined });
 function fenced<Write extends object>(write: fc.Arbitrary<Write>): fc.Arbitrary<Write & { fence?: LeaseAt }> {
   return fc

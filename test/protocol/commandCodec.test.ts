@@ -1,4 +1,3 @@
-/** Proposals as bytes: there and back, one encoding each, and a reason for all that is refused. */
 
 import {
   type Command,
@@ -26,7 +25,7 @@ function put(key: string, value: Uint8Array): Proposal {
   };
 }
 
-/** One of each layout. */
+/** One example of each encoding. */
 const numbers: readonly (readonly [Command, readonly number[]])[] = [
   [{ kind: "delete", key: "k", condition: { kind: "absent" } }, [1, 1, 0, 1, 1, 107]],
   [{ kind: "openSession", ttlMs: 1_200 }, [1, 2, 0, 0xb0, 0x09]],
@@ -127,7 +126,7 @@ describe("an encoded proposal", () => {
     );
   });
 
-  it("is refused when a byte is missing or added", () => {
+  it("is rejected if a byte is missing or added", () => {
     fc.assert(
       fc.property(proposals, fc.nat(), fc.integer({ min: 0, max: 255 }), (proposal, cut, added) => {
         const bytes = encodeProposal(proposal);
@@ -138,7 +137,7 @@ describe("an encoded proposal", () => {
     );
   });
 
-  it("is the only encoding of its proposal: whatever decodes encodes to the same bytes", () => {
+  it("is canonical: any bytes that decode are encoded identically", () => {
     const mutated = fc
       .tuple(proposals, fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 })), { maxLength: 3 }))
       .map(([proposal, changes]) => {
@@ -160,7 +159,7 @@ describe("an encoded proposal", () => {
     expect(decodable).toBeGreaterThan(100);
   });
 
-  it("gives an answer to any bytes", () => {
+  it("is decoded without throwing, even if it is garbage", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         expect(["proposal", "malformed"]).toContain(decodeProposal(bytes).kind);
@@ -170,7 +169,7 @@ describe("an encoded proposal", () => {
     );
   });
 
-  it("keeps its layout: old entries stay in logs", () => {
+  it("keeps a stable layout, because old entries stay in logs", () => {
     const proposal: Proposal = {
       origin: { kind: "session", session: 7, sequence: 300, ackedBelow: 299 },
       command: {
@@ -211,24 +210,24 @@ describe("an encoded proposal", () => {
     ["another version", [2, 3, 0, 5], "its version is 2, not 1"],
     ["an unknown command", [1, 99, 0, 5], "its command is unknown"],
     ["an unknown origin", [1, 3, 2, 5], "its origin is unknown"],
-    ["a longer varint than needed", [1, 3, 0, 0x85, 0], "its session is not of the fewest bytes"],
+    ["a longer varint than needed", [1, 3, 0, 0x85, 0], "its session is not minimally encoded"],
     [
       "a varint of 2^53",
       [1, 3, 0, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x10],
       "its session is above 2^53 - 1",
     ],
-    ["a varint without an end", [1, 3, 0, ...Array<number>(20).fill(0xff)], "its session is above 2^53 - 1"],
+    ["an unterminated varint", [1, 3, 0, ...Array<number>(20).fill(0xff)], "its session is above 2^53 - 1"],
     ["session 0", [1, 3, 0, 0], "session must be an integer from 1"],
     ["an empty key", [1, 1, 0, 0, 0], "key must have 1 to 4096 bytes"],
-    ["a key that is not all there", [1, 1, 0, 0, 3, 97], "it ends before its key"],
+    ["a truncated key", [1, 1, 0, 0, 3, 97], "it ends before its key"],
     [
       "a key of 4,097 bytes",
       [1, 1, 0, 0, 0x81, 0x20, ...Array<number>(4_097).fill(97)],
       "longer than 4096 bytes",
     ],
-    ["trailing bytes", [1, 3, 0, 5, 0], "it has bytes after its end"],
-    ["flags that nobody knows", [1, 5, 0, 4, 0, 0, 1, 97, 0], "its flags are unknown"],
-    ["no flags where there are some", [1, 5, 0, 0, 0, 0, 1, 97, 0], "its flags are unknown"],
+    ["trailing bytes", [1, 3, 0, 5, 0], "it has trailing bytes"],
+    ["unknown flags", [1, 5, 0, 4, 0, 0, 1, 97, 0], "its flags are unknown"],
+    ["missing flags", [1, 5, 0, 0, 0, 0, 1, 97, 0], "its flags are unknown"],
     ["a term of 0", [1, 13, 0, 1, 120, 0], "term must be an integer from 1"],
     ["a lease without a name", [1, 17, 0, 0], "name must have 1 to 512 bytes"],
     ["a lease named twice", [1, 11, 0, 0, 2, 1, 120, 1, 120, 0, 0, 0, 0, 0], "it names a lease twice"],
@@ -239,18 +238,18 @@ describe("an encoded proposal", () => {
       [1, 2, 0, 129, 184, 153, 41],
       "its time to live is not from 1 to 86400000 milliseconds",
     ],
-  ])("of %s is refused with the reason", (_what, bytes, reason) => {
+  ])("with %s is rejected with a reason", (_what, bytes, reason) => {
     expect(reasonFor(bytes)).toContain(reason);
   });
 
-  it("holds of the buffer that it came in the value that is to be stored, and nothing else", () => {
+  it("shares only the stored value with its input buffer", () => {
     const frame = encodeProposal(put("k", Uint8Array.of(1, 2, 3)));
     const decoded = decodeProposal(frame);
     frame.fill(0xee);
     expect(decoded).toEqual({ kind: "proposal", proposal: put("k", Uint8Array.of(0xee, 0xee, 0xee)) });
   });
 
-  it("takes the longest key and value, within the largest request, and refuses one byte more", () => {
+  it("fits the largest key and value in one request, and rejects one more byte", () => {
     const largest = put("\u00ff".repeat(maxKeyBytes), new Uint8Array(maxValueBytes).fill(7));
     const bytes = encodeProposal(largest);
     expect(bytes.length).toBeLessThan(maxRequestBytes);

@@ -1,4 +1,3 @@
-/** Requests and responses on the wire: whole through the packer, and nothing misshapen comes in. */
 import {
   FrameCopies,
   failure,
@@ -37,7 +36,7 @@ const anything = fc.anything({
   withSparseArray: true,
 });
 
-/** A wire value with one field, somewhere inside, replaced. */
+/** Replaces one nested field of a wire value. */
 function withOneFieldReplaced(wire: unknown[], path: readonly number[], by: unknown): unknown[] {
   const copy = [...wire];
   const at = (path[0] ?? 0) % Math.max(1, copy.length);
@@ -50,8 +49,8 @@ const paths = fc.array(fc.nat(20), { minLength: 1, maxLength: 4 });
 
 const copies = new FrameCopies(1_000);
 
-describe("frames of requests", () => {
-  it("come through the packer as they were", () => {
+describe("request frames", () => {
+  it("round-trip through msgpack", () => {
     fc.assert(
       fc.property(fc.array(requests, { maxLength: 5 }), (batch) => {
         expect(requestsFromWire(overTheWire(requestsToWire(batch)))).toEqual(batch);
@@ -60,7 +59,7 @@ describe("frames of requests", () => {
     );
   });
 
-  it("are undefined, or a request of the right shape, whatever arrives", () => {
+  it("decode to a valid request or undefined for any input", () => {
     fc.assert(
       fc.property(anything, (value) => {
         const decoded = requestFromWire(value, copies);
@@ -77,7 +76,7 @@ describe("frames of requests", () => {
     );
   });
 
-  it("are refused whole where one request is wrong, or has a field too many or too few", () => {
+  it("are rejected entirely if one request is invalid or has the wrong number of fields", () => {
     const good = requestToWire({ id: 1, timeoutMs: 100, body: { kind: "status" } });
     expect(requestsFromWire([good, good])).toHaveLength(2);
     expect(requestsFromWire([good, [...good, 0]])).toBeUndefined();
@@ -87,10 +86,10 @@ describe("frames of requests", () => {
 
   it.each<[string, unknown[]]>([
     ["a negative id", [-1, 1, 4]],
-    ["an id that is no integer", [1.5, 1, 4]],
+    ["a non-integer id", [1.5, 1, 4]],
     ["an id above 2^53 - 1", [2 ** 53, 1, 4]],
     ["a timeout of 0", [1, 0, 4]],
-    ["a timeout longer than a timer takes", [1, 2 ** 31, 4]],
+    ["a timeout above the timer limit", [1, 2 ** 31, 4]],
     ["an unknown kind", [1, 1, 9]],
     ["a fractional kind", [1, 1, 0.5]],
     ["a proposal that is text", [1, 1, 0, "bytes"]],
@@ -103,11 +102,11 @@ describe("frames of requests", () => {
     ["a limit above 10,000", [1, 1, 2, "", "", 10_001, false, false, 0]],
     ["a number for a boolean", [1, 1, 2, "", "", 1, 1, false, 0]],
     ["session 0", [1, 1, 3, 0]],
-  ])("with %s are refused", (_what, wire) => {
+  ])("with %s are rejected", (_what, wire) => {
     expect(requestFromWire(wire, copies)).toBeUndefined();
   });
 
-  it("keep nothing of the frame's buffer", () => {
+  it("are decoded without retaining the input buffer", () => {
     const request: Request = {
       id: 1,
       timeoutMs: 1,
@@ -137,7 +136,7 @@ describe("the proposals of a frame", () => {
   const buffersOf = (proposals: readonly Uint8Array[]): number[] =>
     [...new Set(proposals.map(({ buffer }) => buffer))].map(({ byteLength }) => byteLength);
 
-  it("share an array where they are small, with little room besides them", () => {
+  it("share a tightly sized buffer if they are small", () => {
     const buffers = buffersOf(proposalsOf(Array.from({ length: 1_000 }, () => 300)));
     expect(buffers.length).toBeLessThan(7);
     expect(Math.max(...buffers)).toBeLessThanOrEqual(65_536);
@@ -145,11 +144,11 @@ describe("the proposals of a frame", () => {
     expect(buffersOf(proposalsOf([300]))[0]).toBeLessThan(330);
   });
 
-  it("keep none of their neighbours in memory where they are large", () => {
+  it("get their own buffer if they are large", () => {
     expect(buffersOf(proposalsOf([100, 100_000, 100, 9_000, 0]))).toEqual([200, 100_000, 9_000]);
   });
 
-  it("keep no room for what else is in the frame", () => {
+  it("reserve no space for other requests", () => {
     const key = "k".repeat(1_000);
     const read = (id: number): Request => ({
       id,
@@ -165,8 +164,8 @@ describe("the proposals of a frame", () => {
   });
 });
 
-describe("frames of responses", () => {
-  it("come through the packer as they were", () => {
+describe("response frames", () => {
+  it("round-trip through msgpack", () => {
     fc.assert(
       fc.property(fc.array(responses, { maxLength: 5 }), (batch) => {
         expect(responsesFromWire(overTheWire(responsesToWire(batch)))).toEqual(batch);
@@ -175,7 +174,7 @@ describe("frames of responses", () => {
     );
   });
 
-  it("are undefined, or a response of the right shape, whatever arrives", () => {
+  it("decode to a valid response or undefined for any input", () => {
     fc.assert(
       fc.property(anything, (value) => {
         const decoded = responseFromWire(value);
@@ -192,7 +191,7 @@ describe("frames of responses", () => {
     );
   });
 
-  it("carry a page of the longest list", () => {
+  it("carry a list page of the maximum length", () => {
     const pair = {
       key: "k",
       value: new Uint8Array(0),
@@ -210,7 +209,7 @@ describe("frames of responses", () => {
     expect(responseFromWire(responseToWire({ id: 1, body: longer }))).toBeUndefined();
   });
 
-  it("cut texts that are too long instead of becoming unreadable", () => {
+  it("truncate long messages", () => {
     const facts = {
       code: "REFUSED",
       message: "m".repeat(maxMessageChars + 1),

@@ -1,4 +1,4 @@
-/** Leases as they are read, made of the simpler things that they tell. */
+/** Generators of lease reports. */
 import {
   type ByteString,
   grantEnds,

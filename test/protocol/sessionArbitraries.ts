@@ -1,4 +1,4 @@
-/** Lists of sessions and of candidates, as they are asked for and answered; and what a candidate says of itself. */
+/** Generators of session and candidate requests and responses. */
 import type { CommandOf, RequestBody, ResponseBody } from "@quorate/client/protocol";
 import fc from "fast-check";
 import type { Basics } from "./storeArbitraries.ts";
@@ -17,7 +17,7 @@ export const timesToLive = fc.oneof(
   fc.constant(Number.POSITIVE_INFINITY),
 );
 
-/** Acquires, some of which preempt, and some of which say something of themselves. */
+/** Generates acquires, with optional preemption and candidate attributes. */
 export function eager(acquires: fc.Arbitrary<Acquire>): fc.Arbitrary<Acquire> {
   return fc.tuple(acquires, fc.boolean(), fc.record(candidacy)).map(([acquire, preempts, candidate]) => ({
     ...acquire,

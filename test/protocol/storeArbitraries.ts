@@ -1,4 +1,4 @@
-/** What transactions, watches and reads of the past can say, made of the simpler things that it is about. */
+/** Generators of transactions, watches and historical reads. */
 import {
   type ByteString,
   type Command,
@@ -19,7 +19,7 @@ export interface Basics {
   readonly keys: fc.Arbitrary<ByteString>;
   readonly values: fc.Arbitrary<Uint8Array>;
   readonly formats: fc.Arbitrary<Format>;
-  /** From 0, and from 1. */
+  /** Non-negative and positive integers. */
   readonly naturals: fc.Arbitrary<number>;
   readonly counts: fc.Arbitrary<number>;
   readonly ranges: fc.Arbitrary<KeyRange>;

@@ -1,4 +1,3 @@
-/** The pure UTF-8 against the platform's, and byte strings against the bytes that they stand for. */
 import {
   byteStringOf,
   bytesOf,
@@ -19,7 +18,7 @@ const referenceEncoder = new TextEncoder();
 const referenceDecoder = new TextDecoder("utf-8", { ignoreBOM: true });
 const strictDecoder = new TextDecoder("utf-8", { ignoreBOM: true, fatal: true });
 
-/** Bytes that are nearly UTF-8: whole sequences, torn ones, overlong ones, surrogates, and beyond the end. */
+/** Generates a mix of valid, truncated, overlong, surrogate and out-of-range sequences. */
 const nearlyUtf8 = fc
   .array(
     fc.oneof(
@@ -47,7 +46,7 @@ function isDecodable(bytes: Uint8Array): boolean {
   }
 }
 
-describe("UTF-8 without the platform", () => {
+describe("the UTF-8 codec", () => {
   it("encodes every well-formed text as TextEncoder does, and decodes it again", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary" }), (text) => {
@@ -59,7 +58,7 @@ describe("UTF-8 without the platform", () => {
     );
   });
 
-  it("refuses lone surrogates, and nothing else", () => {
+  it("rejects only lone surrogates", () => {
     const units = fc.array(fc.oneof(fc.integer({ min: 0xd7f0, max: 0xe010 }), fc.nat(0xffff)), {
       maxLength: 8,
     });
@@ -75,7 +74,7 @@ describe("UTF-8 without the platform", () => {
     expect(encodeUtf8("\udc00\ud800")).toBeUndefined();
   });
 
-  it("decodes broken bytes as TextDecoder does, and tells that they are broken", () => {
+  it("detects invalid bytes and decodes them as TextDecoder does", () => {
     fc.assert(
       fc.property(nearlyUtf8, (bytes) => {
         expect(decodeUtf8(bytes)).toBe(referenceDecoder.decode(bytes));
@@ -95,7 +94,7 @@ describe("UTF-8 without the platform", () => {
 });
 
 describe("byte strings", () => {
-  it("hold the same bytes, and compare as the bytes do", () => {
+  it("preserve bytes and byte order", () => {
     fc.assert(
       fc.property(fc.uint8Array(), fc.uint8Array(), (left, right) => {
         const [a, b] = [byteStringOf(left), byteStringOf(right)];
@@ -107,7 +106,7 @@ describe("byte strings", () => {
     expect(isByteString("\u0100")).toBe(false);
   });
 
-  it("are the text itself where it is ASCII", () => {
+  it("equal the text if it is ASCII", () => {
     expect(utf8ByteString("jobs/1")).toBe("jobs/1");
     expect(utf8ByteString("é")).toBe("\u00c3\u00a9");
     expect(textOfByteString("\u00c3\u00a9")).toBe("é");
@@ -119,11 +118,11 @@ describe("byte strings", () => {
     ["a\u00ff\u00ff", "a\u00ff\u00ff", "b"],
     ["a\u00fe", "a\u00fe", "a\u00ff"],
     ["\u00ff\u00ff", "\u00ff\u00ff", ""],
-  ])("with the prefix %j are those from %j to before %j", (prefix, from, to) => {
+  ])("with the prefix %j span the range from %j to %j", (prefix, from, to) => {
     expect(prefixRange(prefix)).toEqual({ from, to });
   });
 
-  it("lie in a prefix's range exactly if they begin with it", () => {
+  it("are in a prefix range if and only if they have the prefix", () => {
     const extreme = fc.string({ unit: fc.constantFrom("a", "b", "\u00fe", "\u00ff", "\0"), maxLength: 4 });
     fc.assert(
       fc.property(extreme, extreme, (prefix, key) => {
@@ -134,7 +133,7 @@ describe("byte strings", () => {
     );
   });
 
-  it("have nothing between a key and the one after it", () => {
+  it("have no key between a key and its successor", () => {
     fc.assert(
       fc.property(byteStrings(1, 4), byteStrings(1, 5), (key, other) => {
         expect(key < keyAfter(key)).toBe(true);

@@ -1,7 +1,4 @@
-/**
- * Bugs that other coordination services and their clients had, each played as it was seen there. Which test plays which
- * of the others is in coordinationCoverage.ts.
- */
+/** Reproduces known bugs of other coordination services and their clients. */
 import { HeldLease, type HeldLeaseFacts, type LeaseActs } from "@quorate/client/internal";
 import { encodeProposal, type RequestBody, type SessionLease } from "@quorate/client/protocol";
 import { createMachineHost, SessionClock, type Verdict } from "@quorate/kv/internal";
@@ -16,7 +13,7 @@ import { due, expire, Party } from "../machine/party.ts";
 import { settle } from "../transport/world.ts";
 
 const sessionTtlMs = 4_000;
-/** Less drift and margin. */
+/** The session TTL minus the drift allowance and the safety margin. */
 const allowanceMs = 3_720;
 
 function isRenewal({ kind }: RequestBody): boolean {
@@ -24,7 +21,7 @@ function isRenewal({ kind }: RequestBody): boolean {
 }
 
 describe("a holder", () => {
-  it("kubernetes#23731: whose renewals fail is lost by its own deadline, whatever it is answered", async () => {
+  it("kubernetes#23731: loses its lease at its own deadline if renewals keep failing", async () => {
     const nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect({ sessionTtlMs });
     const lease = await passing(nodes.clock, 5_000, cluster.lease.acquire("x"));
@@ -35,10 +32,10 @@ describe("a holder", () => {
     await nodes.clock.pass(allowanceMs);
     expect(lease.signal.aborted).toBe(true);
     expect(lease.status).toBe("lost");
-    expect(() => lease.check()).toThrow(/not held any more/);
+    expect(() => lease.check()).toThrow(/no longer held/);
   });
 
-  it("consul PR 912, etcd#15922: keeps its lease over renewals that failed, and says that it is in jeopardy", async () => {
+  it("consul PR 912, etcd#15922: reports jeopardy but keeps its lease after a few failed renewals", async () => {
     const nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect({ sessionTtlMs });
     const lease = await passing(nodes.clock, 5_000, cluster.lease.acquire("x"));
@@ -57,7 +54,7 @@ describe("a holder", () => {
     lease.check();
   });
 
-  it("CURATOR-678: whose release fails goes on until it is released, and the next one has it", async () => {
+  it("CURATOR-678: retries a failed release until the next waiter gets the lease", async () => {
     const nodes = await FakeCluster.start(3);
     await using a = nodes.connect({ sessionTtlMs });
     await using b = nodes.connect({ sessionTtlMs });
@@ -74,7 +71,7 @@ describe("a holder", () => {
       };
     }
     const refused = errorFrom(lease.release({ timeoutMs: 1_000 }));
-    expect(() => lease.check()).toThrow(/not held any more/);
+    expect(() => lease.check()).toThrow(/no longer held/);
     await nodes.clock.pass(20_000);
     expect(await refused).toMatchObject({ code: "TIMED_OUT" });
     expect([failures > 10, getLease(nodes.store, "x").term]).toEqual([true, lease.term]);
@@ -84,8 +81,8 @@ describe("a holder", () => {
   });
 });
 
-describe("one that waits", () => {
-  it("etcd#11456, #19597: and whose session ends meanwhile is told so, and another is granted", async () => {
+describe("a waiter", () => {
+  it("etcd#11456, #19597: is rejected and skipped if its session ends", async () => {
     const nodes = await FakeCluster.start(3);
     await using a = nodes.connect({ sessionTtlMs });
     await using b = nodes.connect({ sessionTtlMs });
@@ -108,7 +105,7 @@ describe("one that waits", () => {
     expect(getLease(nodes.store, "x")).toMatchObject({ term: taken.term, transitions: 2, waiting: 0 });
   });
 
-  it("client-go#1187: and gives up never runs its work, nor its end", async () => {
+  it("client-go#1187: never runs its work after it aborts", async () => {
     const nodes = await FakeCluster.start(3);
     await using a = nodes.connect({ sessionTtlMs });
     await using b = nodes.connect({ sessionTtlMs });
@@ -146,7 +143,7 @@ const acts: LeaseActs = {
 };
 const named: SessionLease = { sequence: 1, term: 1, claimed: true, ending: "none", handover: false };
 
-/** Of a process that is kept busy: it looks at the time when it is asked to, and no timer of it runs. */
+/** Returns the clock of a blocked process: time advances, but timers never fire. */
 function busy(clock: Clock): Clock {
   return { ...clock, after: () => () => {} };
 }
@@ -166,7 +163,7 @@ function heldOn(clock: Clock): HeldLease {
 }
 
 describe("the deadline of a holder", () => {
-  it("redlock#296: counts from the sending, so an answer that comes too late gives none", () => {
+  it("redlock#296: counts from the send time, so a late response does not confirm the lease", () => {
     const clock = manyTimers();
     const lease = heldOn(clock);
     const sentMs = clock.bootMs();
@@ -180,7 +177,7 @@ describe("the deadline of a holder", () => {
     expect(lease.check().remainingMs).toBe(allowanceMs - 500);
   });
 
-  it("awslabs PR 116, kubernetes#131867: is not moved by an answer that comes after it, or after the release", () => {
+  it("awslabs PR 116, kubernetes#131867: is not extended by a response after expiry or release", () => {
     const clock = manyTimers();
     const [late, released] = [heldOn(busy(clock)), heldOn(busy(clock))];
     const sentMs = clock.bootMs();
@@ -191,11 +188,11 @@ describe("the deadline of a holder", () => {
     expect(() => released.check()).toThrow(/released/);
     clock.stall(allowanceMs);
     late.renewed(sentMs + 2_000, named);
-    expect(() => late.check()).toThrow(/not held any more/);
+    expect(() => late.check()).toThrow(/no longer held/);
     expect(late.status).toBe("lost");
   });
 
-  it("redlock#253: is announced by the signal before it, not after", async () => {
+  it("redlock#253: aborts the signal before it passes", async () => {
     const clock = manyTimers();
     const lease = heldOn(clock);
     const deadlineMs = clock.bootMs() + allowanceMs;
@@ -209,7 +206,7 @@ describe("the deadline of a holder", () => {
     expect(abortedMs).toBeGreaterThan(deadlineMs - 100);
   });
 
-  it("nodejs/node#47724: passes while the machine sleeps, and the loss says so", () => {
+  it("nodejs/node#47724: passes during a suspend, with the reason suspended", () => {
     const clock = manyTimers();
     const monotonicMs = clock.nowMs();
     const lease = heldOn(busy({ ...clock, nowMs: () => monotonicMs }));
@@ -219,8 +216,8 @@ describe("the deadline of a holder", () => {
   });
 });
 
-describe("the machine", () => {
-  it("CURATOR-604, #620, #696: gives a process that came back nothing of its old session's", () => {
+describe("the state machine", () => {
+  it("CURATOR-604, #620, #696: keeps a restarted client's new session separate from its old one", () => {
     const log = createLog();
     const [old, other] = [new Party(log), new Party(log)];
     old.acquire("x");
@@ -237,7 +234,7 @@ describe("the machine", () => {
 });
 
 describe("a keep-alive", () => {
-  it("etcd PR 13932: that arrives before the entry that opens its session is judged after it", async () => {
+  it("etcd PR 13932: succeeds if it arrives before its session's opening entry is applied", async () => {
     const clock = manyTimers();
     const host = createMachineHost();
     const node = new FakeRaftNode(host.machine);

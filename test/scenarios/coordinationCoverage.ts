@@ -1,154 +1,154 @@
-/** The known bugs of coordination services, locks and elections, and which test plays each. */
+/** Known bugs of coordination services, locks and elections, and the tests that cover them. */
 import { type Absent, type Covered, inFile } from "./covered.ts";
 
 export const coveredOfCoordination: readonly Covered[] = [
   ...inFile("test/sim/health.test.ts", [
     [
-      "kubernetes#82960: health stayed green while a process led past its time",
-      "kubernetes#82960: fails as long as work goes on after its lease was lost",
+      "kubernetes#82960: the health check passed while a process led after its lease expired",
+      "kubernetes#82960: fails while work continues after its lease was lost",
     ],
   ]),
   ...inFile("test/scenarios/coordination.test.ts", [
     [
-      "kubernetes#23731: renewals failed for ever, and the leader went on",
-      "kubernetes#23731: whose renewals fail is lost by its own deadline, whatever it is answered",
+      "kubernetes#23731: the leader continued although all renewals failed",
+      "kubernetes#23731: loses its lease at its own deadline if renewals keep failing",
     ],
     [
       "consul PR 912, #1290, etcd#15922: one failed renewal, or a change of leaders, lost all locks",
-      "consul PR 912, etcd#15922: keeps its lease over renewals that failed, and says that it is in jeopardy",
+      "consul PR 912, etcd#15922: reports jeopardy but keeps its lease after a few failed renewals",
     ],
     [
       "CURATOR-678: a failed release was forgotten",
-      "CURATOR-678: whose release fails goes on until it is released, and the next one has it",
+      "CURATOR-678: retries a failed release until the next waiter gets the lease",
     ],
     [
-      "etcd#19597, PR 22387: a candidate led by a session that had ended",
-      "etcd#11456, #19597: and whose session ends meanwhile is told so, and another is granted",
+      "etcd#19597, PR 22387: a candidate became leader with an expired session",
+      "etcd#11456, #19597: is rejected and skipped if its session ends",
     ],
     [
-      "client-go#1187: stopped leading without a start",
-      "client-go#1187: and gives up never runs its work, nor its end",
+      "client-go#1187: the stop callback ran without a start",
+      "client-go#1187: never runs its work after it aborts",
     ],
     [
-      "redlock#296: a lock that was over when it arrived",
-      "redlock#296: counts from the sending, so an answer that comes too late gives none",
+      "redlock#296: a lock had already expired when it was returned",
+      "redlock#296: counts from the send time, so a late response does not confirm the lease",
     ],
     [
-      "kubernetes#131867, awslabs PR 116, tristanls#1, #21, #22: a renewal under way revived what was released",
-      "awslabs PR 116, kubernetes#131867: is not moved by an answer that comes after it, or after the release",
+      "kubernetes#131867, awslabs PR 116, tristanls#1, #21, #22: a renewal in flight revived a released lock",
+      "awslabs PR 116, kubernetes#131867: is not extended by a response after expiry or release",
     ],
     [
-      "redlock#253: the signal came after the end",
-      "redlock#253: is announced by the signal before it, not after",
+      "redlock#253: the signal fired after expiry",
+      "redlock#253: aborts the signal before it passes",
     ],
     [
-      "nodejs/node#47724: monotonic time stood still in suspend",
-      "nodejs/node#47724: passes while the machine sleeps, and the loss says so",
+      "nodejs/node#47724: monotonic time stopped during a suspend",
+      "nodejs/node#47724: passes during a suspend, with the reason suspended",
     ],
     [
-      "CURATOR-604, #620, #696: led by a node of the session before",
-      "CURATOR-604, #620, #696: gives a process that came back nothing of its old session's",
+      "CURATOR-604, #620, #696: a client became leader with a node from its previous session",
+      "CURATOR-604, #620, #696: keeps a restarted client's new session separate from its old one",
     ],
     [
-      "etcd PR 13932: a keep-alive before the grant was applied was not found",
-      "etcd PR 13932: that arrives before the entry that opens its session is judged after it",
+      "etcd PR 13932: a keep-alive failed if the grant was not applied yet",
+      "etcd PR 13932: succeeds if it arrives before its session's opening entry is applied",
     ],
   ]),
   ...inFile("test/sim/believers.test.ts", [
-    ["kubernetes#82960, #70819, consul#18271: a path that swallows everything", "its path black-holed"],
+    ["kubernetes#82960, #70819, consul#18271: a connection silently dropped all traffic", "its path black-holed"],
     ["microsoft/etcd3#158: two leaders when the store came back", "cut off, and the store's leader killed"],
     [
       "etcd#12528, #15247: a stalled leader confirmed renewals",
       "cut off, and the store's leader stopped for a while",
     ],
     [
-      "bull#308, bullmq#489, #1497, #3183: a blocked event loop, and the job ran twice",
+      "bull#308, bullmq#489, #1497, #3183: a job ran twice after the event loop was blocked",
       "its process stopped, or its loop blocked, for three times its time to live",
     ],
   ]),
   ...inFile("test/machine/leases.test.ts", [
     [
-      "etcd#11456, #16221: who waited by an ended session got the lock",
-      "is skipped by those whose session has ended (etcd#11456, #19597)",
+      "etcd#11456, #16221: a waiter with an expired session got the lock",
+      "skips waiters whose session has ended (etcd#11456, #19597)",
     ],
     [
-      "kubernetes PR 91966: a release that was no valid record",
-      "is released by nobody but its holder, by the term of its grant",
+      "kubernetes PR 91966: a release wrote an invalid record",
+      "can be released only by its holder with the current term",
     ],
     [
-      "fabric8#4616: transitions that were none",
-      "is granted under the store's revision, which is its term, and rises with every grant",
+      "fabric8#4616: spurious transitions were counted",
+      "uses the store revision of its grant as its term",
     ],
     [
-      "CURATOR-504, #644, #645: latches that passed the office to one another for ever",
-      "goes to the next waiter in the entry that releases it, which has to claim it",
+      "CURATOR-504, #644, #645: latches passed leadership back and forth indefinitely",
+      "passes to the next waiter on release and must then be claimed",
     ],
   ]),
   ...inFile("test/machine/leaseModel.test.ts", [
     [
       "etcd#14019, #6093: leases that are listed and cannot be revoked",
-      "have terms that rise strictly, one grant a name and revision, and an index of each session that agrees",
+      "have strictly increasing terms and consistent per-session indexes",
     ],
   ]),
   ...inFile("test/kv/sessionClock.test.ts", [
     [
-      "etcd#14758, PR 20590, 20615: a renewal that raced the end succeeded",
-      "a keep-alive that arrived before and is confirmed after is not confirmed either",
+      "etcd#14758, PR 20590, 20615: a renewal succeeded while the lease expired",
+      "a keep-alive with a successful quorum check is still not confirmed",
     ],
-    ["etcd#9935, #10686: an end that failed was dropped, and the key lived for hours", "is proposed again"],
+    ["etcd#9935, #10686: a failed expiry was not retried, so the key lived for hours", "is proposed again"],
   ]),
   ...inFile("test/kv/leaseClock.test.ts", [
     [
-      "kubernetes PR 138066, amazon-kinesis-client#1765, #1718, #1729, PR 1743: a successor that is gone",
-      "is passed on after the window, unless it is claimed",
+      "kubernetes PR 138066, amazon-kinesis-client#1765, #1718, #1729, PR 1743: the lease passed to a dead successor",
+      "passes to the next waiter unless it is claimed in time",
     ],
   ]),
   ...inFile("test/kv/watches.test.ts", [
     [
       "etcd#18089, #19179: a delete was lost at the edge of compaction",
-      "that is slow when a delete comes %s (etcd #18089)",
+      "that is slow handles a delete %s (etcd #18089)",
     ],
   ]),
   ...inFile("test/sim/leaseSessions.test.ts", [
     [
-      "etcd#2660: keys were lost by an election",
-      "and for twenty of them no living session is lost, and a dead one is gone within two",
+      "etcd#2660: keys expired because of an election",
+      "live sessions survive for 20 TTLs, and a dead session expires within two",
     ],
   ]),
   ...inFile("test/sim/leases.test.ts", [
     [
       "mongo-leader 1.6.7: a healthy leader was expired each time",
-      "is held under a term, renewed for as long as its holder lives, and goes on to the next when released",
+      "is renewed automatically, and passes to the next waiter with a higher term when released",
     ],
     [
-      "consul#1172, #3569, awslabs#44, #34, #42: a dead holder's lock took twice its time",
-      "of a crashed holder passes within its time to live and a little",
+      "consul#1172, #3569, awslabs#44, #34, #42: a dead holder's lock lasted two TTLs",
+      "passes on about one TTL after its holder crashes",
     ],
     [
       "kubernetes PR 120824, client-go#448: every restart waited for the whole lease",
-      "goes with the session of a client that closes, and so do its attached keys",
+      "ends when its client closes, together with the attached keys",
     ],
     [
       "amazon-kinesis-client#1673, #427, #1700: acquired after it was stopped",
-      "is not waited for by who asks with `tryAcquire`, or takes its place back",
+      "has no waiter left after `tryAcquire` or an aborted acquire",
     ],
     [
-      "amazon-kinesis-client#1669: the work was dead, and its leadership lived on",
-      "is renewed only while its work reports progress, where it was asked to be",
+      "amazon-kinesis-client#1669: leadership continued after the work had died",
+      "with progressMs is renewed only while the work reports progress",
     ],
   ]),
   ...inFile("test/sim/recipes.test.ts", [
     [
       "fabric8#6020, consul#4902: never led again after a loss",
-      "runs the work again after a loss, and gives what the work gives when it has settled",
+      "runs the work again after a loss, and returns its result",
     ],
     [
-      "kubernetes-client/python#2075: led on after the work had thrown",
-      "rejects with the loss where it is not to rejoin, and with the work's own error, which no release masks",
+      "kubernetes-client/python#2075: leadership continued after the work had thrown",
+      "rejects with the loss if rejoin is false, and with the work's error if the work fails",
     ],
     [
       "kthena#1793: the old leader's work went on after the loss",
-      "ends the process of work that goes on after the loss, where that was asked for",
+      "exits the process if the work continues for exitOnLossMs after a loss",
     ],
   ]),
   ...inFile("test/cli/guardedChild.test.ts", [
@@ -163,25 +163,25 @@ export const coveredOfCoordination: readonly Covered[] = [
   ...inFile("test/client/session.test.ts", [
     [
       "node-consul#54: the session was never renewed",
-      "is renewed four times in its time to live, through the leader",
+      "is renewed through the leader four times per TTL",
     ],
   ]),
   ...inFile("test/client/routing.test.ts", [
     [
-      "controller-runtime#3298, #1774: asked in a hot loop, or not at all",
-      "never asks in a hot loop, not even a node that claims to lead and denies it",
+      "controller-runtime#3298, #1774: retries ran in a hot loop or not at all",
+      "backs off if a node reports that it is leader but returns NOT_LEADER",
     ],
   ]),
   ...inFile("test/client/outcomes.test.ts", [
     [
       "redlock#169: a promise that never settled",
-      "ends a write that was sent with an unknown outcome, a read with none",
+      "aborts a sent write with outcome unknown, and a read with outcome none",
     ],
   ]),
   ...inFile("test/client/store.test.ts", [
     [
-      "consul#432: options that contradict one another were dropped in silence",
-      "refuse conditions that contradict each other",
+      "consul#432: contradictory options were silently ignored",
+      "reject contradictory conditions",
     ],
   ]),
   ...inFile("test/client/lostAnswers.test.ts", [
@@ -198,34 +198,34 @@ export const coveredOfCoordination: readonly Covered[] = [
 export const laterOfCoordination: readonly Absent[] = [
   {
     bug: "etcd#16221: a read-write lock let an expired waiter and the next writer in",
-    because: "waits for read-write locks; their queue is the one in which etcd#11456 is played",
+    because: "read-write locks are not implemented; they would use the queue that is tested for etcd#11456",
   },
   {
     bug: "Curator GH-1290, CURATOR-621, #595, #358, #724: barriers, downgrades, permits that were not freed",
-    because: "waits for barriers, read-write locks and semaphores",
+    because: "barriers, read-write locks and semaphores are not implemented",
   },
 ];
 
 export const notApplicableOfCoordination: readonly Absent[] = [
   {
-    bug: "etcd#17623: a token ran out during a long campaign",
-    because: "there are no tokens that run out: a connection shows the cluster's secret in its hello, once",
+    bug: "etcd#17623: an auth token expired during a long campaign",
+    because: "there are no expiring tokens: a connection authenticates once, in its handshake",
   },
   {
     bug: "etcd#17642: a time to live of 9223372036 during a change of leaders",
-    because: "no answer tells a remaining time: a holder counts its own, from what it sent",
+    because: "responses contain no remaining TTL: the holder computes it from its send time",
   },
   {
-    bug: "etcd#6922, #5571, #8618: the end of a lease was told by a stream that had stopped",
+    bug: "etcd#6922, #5571, #8618: lease expiry was reported through a stalled stream",
     because:
-      "a deadline is a timer and a comparison in the holder's process, and no message is needed to end it",
+      "the holder enforces its deadline locally, without any message",
   },
   {
-    bug: "GHSA-xg4h-6gfc-h4m8, etcd PR 21681, PR 15815: watches and transactions went past permissions",
-    because: "there are no permissions by key: whoever knows the secret may do everything",
+    bug: "GHSA-xg4h-6gfc-h4m8, etcd PR 21681, PR 15815: watches and transactions bypassed permissions",
+    because: "there are no per-key permissions: the secret grants full access",
   },
   {
-    bug: "awslabs/dynamodb-lock-client#29: heartbeats of thousands of locks, one after the other",
-    because: "a session is renewed, not a lease: one keep-alive is for all that it holds",
+    bug: "awslabs/dynamodb-lock-client#29: thousands of locks were renewed sequentially",
+    because: "one keep-alive renews all leases of a session",
   },
 ];

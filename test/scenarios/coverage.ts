@@ -1,7 +1,6 @@
 /**
- * Which test plays which known bug, and which bugs wait for a feature, or cannot happen here.
- *
- * `title` stands in `file` word for word (coverage.test.ts looks). When a feature comes, its rows move from `later` up.
+ * Maps known bugs in other systems to the tests that cover them. Each `title` must appear verbatim in its
+ * `file`. When a feature is added, move its rows from `later` to `covered`.
  */
 import {
   coveredOfCoordination,
@@ -17,32 +16,32 @@ export const covered: readonly Covered[] = [
   ...coveredOfMembership,
   ...inFile("test/core/sickLeader.test.ts", [
     [
-      "hashicorp/raft#503, #612, #666: a leader with a hung disk keeps its office",
-      "stays for as long as a stall may last, and then hands over to a voter that keeps more",
+      "hashicorp/raft#503, #612, #666: a leader with a stalled disk did not step down",
+      "transfers leadership after diskStallMs to a voter with more durable entries",
     ],
   ]),
   ...inFile("test/core/transfer.test.ts", [
     [
       "hashicorp/raft#696: a transfer that never ended",
-      "and nothing of it is left when the node leads again (hashicorp/raft#696)",
+      "and leaves no state behind for the node's next term as leader (hashicorp/raft#696)",
     ],
     [
       "hashicorp/raft#581, redpanda#2606: writes during a transfer",
-      "wait, and are refused with nothing done once the successor is asking for votes (hashicorp/raft#581)",
+      "wait, and are rejected without effect once the target campaigns (hashicorp/raft#581)",
     ],
     [
       "canonical/raft#203, #205, dragonboat 1c7ebd3: a transfer undone by pre-vote",
-      "is not undone by heartbeats of the old leader, for it asks for no pre-vote (canonical/raft#203)",
+      "skips the pre-vote, so the old leader's heartbeats cannot cancel it (canonical/raft#203)",
     ],
     [
-      "tikv#1593, openraft#1747, #1748: a read during a transfer, there by lease",
-      "of the old leader, which does not know yet that it was succeeded, is not confirmed (tikv#1593)",
+      "tikv#1593, openraft#1747, #1748: a lease-based read during a transfer",
+      "is not confirmed by an old leader that missed the new term (tikv#1593)",
     ],
     [
       "tikv#9351, raft-rs#169: a read right after a transfer",
       "waits for the no-op of the new leader, and sees what the old one acknowledged (tikv#9351, raft-rs#169)",
     ],
-    ["openraft#1805: a log not flushed", "asks for no vote before its log is flushed (openraft#1805)"],
+    ["openraft#1805: a log not flushed", "requests no votes before its log is durable (openraft#1805)"],
   ]),
   ...coveredOfSnapshots,
   ...coveredOutside,
@@ -50,15 +49,15 @@ export const covered: readonly Covered[] = [
   ...inFile("test/scenarios/scenarios.test.ts", [
     [
       "CCF#5891: a former candidate voted twice",
-      "CCF#5891: a former candidate that follows the leader of its term gives no second vote in it",
+      "CCF#5891: a candidate that steps down does not vote again in the same term",
     ],
     [
       "CCF pre_vote_double_leader: a pre-candidate's step down cleared its vote",
-      "CCF pre_vote_double_leader: a voter that was a pre-candidate in between keeps its vote",
+      "CCF pre_vote_double_leader: a node keeps its vote after it was a pre-candidate",
     ],
     [
       "nebula#2419: a repeated request for votes was refused",
-      "nebula#2419: a request for votes that is sent again is granted again, and counts once",
+      "nebula#2419: a repeated vote request is granted again, and counts once",
     ],
     [
       "raft-rs#83, #84: votes of an older round were kept",
@@ -66,11 +65,11 @@ export const covered: readonly Covered[] = [
     ],
     [
       "NuRaft#668: a compacted voter compared with term 0",
-      "NuRaft#668: with an empty log, the last term is that of the boundary before it",
+      "NuRaft#668: the last term of an empty log is that of the last compacted entry",
     ],
     [
       "canonical/raft#279: an outdated node came back as the leader died",
-      "canonical/raft#279: a revived node of an older term and log does not keep the others from electing",
+      "canonical/raft#279: a returning node with an old term and log does not block an election",
     ],
     [
       "rabbitmq/ra#439: pre-candidate against candidate",
@@ -78,19 +77,19 @@ export const covered: readonly Covered[] = [
     ],
     [
       "decentralizedthoughts: partial partition of five",
-      "decentralizedthoughts: three in a mesh, two of them with a leaf, keep one leader",
+      "decentralizedthoughts: a mesh of three with two leaf nodes keeps one leader",
     ],
     [
       "etcd-io/raft#54: bytes in flight leaked",
-      "etcd-io/raft#54: the window's bytes come back to nothing, whatever is acknowledged, rejected or lost",
+      "etcd-io/raft#54: in-flight bytes return to zero after acknowledgements, rejections and losses",
     ],
     [
       "NATS#7567, Jepsen NATS 2.12.1: acknowledged before the sync",
-      "NATS 2.12.1 (Jepsen): unsynced copies are no majority, so no power cut takes back what was committed",
+      "NATS 2.12.1 (Jepsen): unsynced copies do not count, so a commit survives a power failure",
     ],
     [
-      "d-engine#381: served before the quorum's answer",
-      "d-engine#381: an index that is applied already is not served before a quorum has answered",
+      "d-engine#381: a read was served before quorum confirmation",
+      "d-engine#381: a read waits for a quorum even if its index is already applied",
     ],
     [
       "redisraft#18, #19, #22, sofa-jraft#1092: stale read after a full restart",
@@ -100,7 +99,7 @@ export const covered: readonly Covered[] = [
   ...inFile("test/core/paper.test.ts", [
     [
       "coyote's Raft sample: one voter counted twice",
-      "a voter is counted once, and its first answer stands (coyote's Raft sample counted doubles)",
+      "only the first response of each voter counts (Coyote's Raft sample counted duplicates)",
     ],
   ]),
   ...inFile("test/core/paperReplication.test.ts", [
@@ -115,32 +114,32 @@ export const covered: readonly Covered[] = [
   ]),
   ...inFile("test/core/durability.test.ts", [
     [
-      "sofa-jraft#1241, hashicorp/raft#661: vote answered before, or written in two parts",
-      "a vote leaves once term and vote are durable in one write (sofa-jraft#1241, hashicorp/raft#661)",
+      "sofa-jraft#1241, hashicorp/raft#661: a vote was sent before it was durable, or written in two parts",
+      "a vote is sent after one write persists term and vote (sofa-jraft#1241, hashicorp/raft#661)",
     ],
     [
-      "sofa-jraft#1245: asked for votes before the own one was durable",
-      "RequestVote leaves at once, and nobody leads before the own vote is durable (sofa-jraft#1245)",
+      "sofa-jraft#1245: a candidate requested votes before its own vote was durable",
+      "a candidate requests votes immediately, but leads only once its own vote is durable (sofa-jraft#1245)",
     ],
     [
       "PySyncObj#202, nodedb#161: votes were not persisted",
-      "a vote stands over a crash: the other candidate of the term is refused",
+      "a vote survives a crash",
     ],
     [
       "CCF#8094: a step down in the same term cleared the vote",
-      "a step down in the same term keeps the vote (CCF#5891, #8094)",
+      "stepping down in the same term keeps the vote (CCF#5891, #8094)",
     ],
     [
       "RATIS-980: the timer ran while the vote was being written",
-      "the election timer starts when the vote is durable, so a slow disk brings no second election (RATIS-980)",
+      "the election timer starts when the vote is durable (RATIS-980)",
     ],
     [
       "yugabyte#32875: an empty append acknowledged what was in memory only",
-      "an empty or repeated append and a heartbeat acknowledge nothing that is only in memory (yugabyte#32875)",
+      "empty appends, duplicates and heartbeats do not acknowledge unwritten entries (yugabyte#32875)",
     ],
     [
-      "CCF#6016: the last index was acknowledged, of another branch",
-      "an ack claims no more than this session's appends have verified (CCF#6016)",
+      "CCF#6016: the last index of a divergent log was acknowledged",
+      "an ack covers only entries that were verified in this epoch (CCF#6016)",
     ],
     [
       "etcd#14370: a single node acknowledged before its sync",
@@ -148,174 +147,174 @@ export const covered: readonly Covered[] = [
     ],
     [
       "etcd-io/raft, asynchronous storage writes: the ABA race",
-      "a completion whose entries were overwritten since marks nothing durable (etcd/raft, the ABA race)",
+      "a completed write does not mark overwritten entries as durable (etcd/raft, the ABA race)",
     ],
     [
       "openraft#1960: completions out of order lost the newer one",
-      "a write reported twice, or a late report of an older one, changes nothing",
+      "a duplicate or stale write completion is ignored",
     ],
     [
       "etcd#10063: a sync for each rise of the commit index",
-      "a mere rise of the commit index writes nothing (etcd#10063)",
+      "advancing the commit index causes no write (etcd#10063)",
     ],
   ]),
   ...inFile("test/core/liveness.test.ts", [
     [
       "etcd#8243, canonical/raft#142, openraft#1796: pre-votes of a lower term were ignored",
-      "a refusal is said and its higher term is adopted, so that a lower term stops nobody (etcd#8243)",
+      "a pre-candidate adopts the higher term of a rejection (etcd#8243)",
     ],
     [
       "etcd#8501: a higher term with a shorter log",
-      "a node of a higher term and a shorter log does not block the others (etcd#8501)",
+      "a node with a higher term and a shorter log does not block the others (etcd#8501)",
     ],
     [
-      "etcd#9586: a pre-candidate believed in its leader",
-      "a pre-candidate forgets its leader, so that two of them can elect one another (etcd#9586)",
+      "etcd#9586: a pre-candidate did not forget its leader",
+      "a pre-candidate forgets its leader, so it can vote for another node (etcd#9586)",
     ],
     [
-      "NuRaft#134: a hopeless node deposed leaders",
-      "one whose log lags cannot depose a leader, nor win in a gap between leaders (NuRaft#134)",
+      "NuRaft#134: a node that could not win deposed leaders",
+      "a node with a stale log cannot depose a leader or win an election (NuRaft#134)",
     ],
-    ["NuRaft#609: a busy flag was never cleared", "one swallowed answer stops nobody for long (NuRaft#609)"],
+    ["NuRaft#609: a busy flag was never cleared", "lost responses only delay the election (NuRaft#609)"],
     [
       "hashicorp/raft#605, #606: a leader's own pre-vote was refused",
-      "a leader that asks for votes itself is no reason to refuse it (hashicorp/raft#606)",
+      "a vote request from the old leader itself is granted (hashicorp/raft#606)",
     ],
     [
-      "openraft#2080: a leader without a quorum kept its followers loyal",
-      "a bridge: a leader that only the bridge hears gives way to the connected majority (openraft#2080)",
+      "openraft#2080: a leader without a quorum prevented elections",
+      "a leader that reaches only a bridge node gives way to the connected majority (openraft#2080)",
     ],
     [
       "openraft#2111: a leaf disturbed a healthy leader",
-      "two leaves: whoever lost the leader alone does not disturb those who hear it (openraft#2111)",
+      "two leaf nodes that cannot reach the leader do not disrupt the others (openraft#2111)",
     ],
     ["Cloudflare 2020: a chain of three", "a chain of three keeps one leader (Cloudflare 2020)"],
     [
       "cockroach#1131, logcabin#56: a node with an inflated term returns",
-      "a node whose term ran ahead comes back: the leader learns its term and a new one follows",
+      "a node with a higher term rejoins by causing a new election",
     ],
   ]),
   ...inFile("test/core/quorum.test.ts", [
     [
-      "openraft#1802: a quorum of a list out of order",
-      "has reached what brute force says it has, over every order of updates (openraft#1802)",
+      "openraft#1802: the quorum was computed from an unsorted list",
+      "agrees with brute force for any order of updates (openraft#1802)",
     ],
     [
       "wenweihu86/raft-java#21: two of four were a majority",
-      "is more than half of the voters: of four it takes three (wenweihu86/raft-java#21)",
+      "is more than half of the voters, such as three of four (wenweihu86/raft-java#21)",
     ],
   ]),
   ...inFile("test/core/sessions.test.ts", [
     [
-      "raft-rs#571, etcd-io/raft#349, openraft#492: an answer of an older session",
-      "an answer of another session is dropped (raft-rs#571, etcd/raft#349)",
+      "raft-rs#571, etcd-io/raft#349, openraft#492: a response from an older replication epoch",
+      "a response from another epoch is dropped (raft-rs#571, etcd/raft#349)",
     ],
     [
-      "cockroach#31618: the counter of uncommitted bytes did not come back",
-      "are bounded by count and by bytes, and taken again once committed (cockroach#31618)",
+      "cockroach#31618: the count of uncommitted bytes leaked",
+      "are limited by count and bytes until they commit (cockroach#31618)",
     ],
   ]),
   ...inFile("test/core/follower.test.ts", [
     [
       "openraft#511: an append below the commit index was a conflict",
-      "an append is an ack, not a conflict, whatever it says of its previous entry (openraft#511 lost data)",
+      "an append is acknowledged regardless of its previous term (openraft#511)",
     ],
     [
       "CCF#8172: committed more than the message verified",
-      "is at most what the append itself has verified (CCF#8172)",
+      "does not exceed the entries that the append verified (CCF#8172)",
     ],
     [
       "etcd#13509: a leader's commit index beyond a log that lost entries",
-      "never goes beyond the log, though the leader says so to one that lost its entries (etcd#13509)",
+      "never exceeds the log after entries were lost (etcd#13509)",
     ],
   ]),
   ...inFile("test/core/progress.test.ts", [
     [
-      "etcd#14633, etcd-io/raft#52: a lost window wedged",
-      "a full window does not wedge when everything in it is lost (etcd#14633)",
+      "etcd#14633, etcd-io/raft#52: replication stalled after a full window was lost",
+      "recovers if a full window is lost (etcd#14633)",
     ],
     [
       "etcd-io/raft#149: next ≤ match",
-      "a match never falls within a session, and an answer from beyond our log is nobody's",
+      "ignores an ack below the match index or beyond the log",
     ],
     [
-      "openraft#1500: the heartbeat spoke of the leader's commit index",
-      "a heartbeat tells each follower of no more than it is known to hold (S13)",
+      "openraft#1500: a heartbeat carried the leader's commit index",
+      "limits a heartbeat's commit index to the follower's match index",
     ],
     [
       "hashicorp/raft#541: pipelining without a bound",
-      "keeps a window by bytes, of which one append may always go",
+      "limits the bytes in flight, but lets one append exceed the limit",
     ],
   ]),
   ...inFile("test/core/reads.test.ts", [
     [
-      "etcd#7331, tikv#9239, sofa-jraft#1049: a read index before a commit of the own term",
+      "etcd#7331, tikv#9239, sofa-jraft#1049: a read index was issued before a commit in the leader's term",
       "waits until an entry of the leader's own term is committed (etcd#7331, sofa-jraft#1049)",
     ],
     [
-      "etcd#20418, etcd-io/raft#397, antfly#599: a repeated read and late answers",
-      "late and doubled answers to one round never confirm a read that came after it (etcd#20418)",
+      "etcd#20418, etcd-io/raft#397, antfly#599: late responses confirmed a retried read",
+      "is not confirmed by late or duplicate responses to an earlier round (etcd#20418)",
     ],
   ]),
   ...inFile("test/core/time.test.ts", [
-    ["etcd#12291, nebula#2723: steps of the clock", "a clock that does not move, or goes back, does no harm"],
+    ["etcd#12291, nebula#2723: steps of the clock", "a clock that stops or goes backwards is harmless"],
     [
       "redisraft#28, #43, #52: all nodes killed at once",
-      "a crash and a restart of all nodes ends with a leader of a higher term",
+      "restarting all nodes elects a leader in a higher term",
     ],
   ]),
   ...inFile("test/sim/partitions.test.ts", [
     [
       "etcd#741, Consul 2014: a cut-off leader served its own reads",
-      "acknowledges no write and answers no linearizable read, of %i nodes",
+      "acknowledges no write and serves no linearizable read, with %i nodes",
     ],
     [
       "tikv#964, sofa-jraft#15, #25: a leader that was paused served one more read",
-      "answers no stale read and acknowledges nothing that is lost",
+      "serves no stale read and acknowledges no write after it was replaced",
     ],
   ]),
   ...inFile("test/sim/directories.test.ts", [
     [
       "openraft's FAQ, redisraft#2, nexus#3939: a wiped voter came back under its name",
-      "is another member that nobody knows: it stays out, is told why, and the others go on",
+      "is refused as an unknown incarnation, while the cluster continues",
     ],
     [
-      "etcd#13509 and its kin: an older copy of a directory",
-      "is refused by those who have seen more of it, and the node stops with the reason",
+      "etcd#13509 and related bugs: an older copy of a directory",
+      "is refused by peers with a higher watermark, and the node stops",
     ],
   ]),
   ...inFile("test/core/floor.test.ts", [
     [
       "NATS#7587, PAR: a node that lost acknowledged entries voted",
-      "a member grants no vote and no pre-vote, and says so",
+      "rejects votes and pre-votes",
     ],
   ]),
   ...inFile("test/storage/powerCut.test.ts", [
     [
-      "curvine#1368, qdrant#1172, canonical/raft#199: hard state and entries apart; robustmq#2039: no sync",
-      "anywhere in a write leaves a voter that has all earlier writes, and this one whole or not at all",
+      "curvine#1368, qdrant#1172, canonical/raft#199: hard state and entries were written separately; robustmq#2039: no sync",
+      "during a write preserves all earlier writes, and applies the last one completely or not at all",
     ],
     [
-      "etcd#5230, #6515: a torn tail, zeros behind it",
-      "leaves zeros or noise in the place of what was not synced, and a voter all the same",
+      "etcd#5230, #6515: a torn tail followed by zeros",
+      "is harmless if it fills the unsynced region with zeros or garbage",
     ],
   ]),
   ...inFile("test/storage/logStore.test.ts", [
     [
       "cockroach#37102: a sync failed once and succeeded later, without the pages",
-      "acknowledges nothing, rejects everything with the first cause, and opens again as a voter",
+      "rejects every call with the first error, and reopens as a voter",
     ],
   ]),
   ...inFile("test/storage/crash.test.ts", [
     [
       "dqlite#190, #309, etcd#3591: a full disk left a store that would not open",
-      "stops the store, which acknowledges nothing of the failed write and opens whole once there is room",
+      "stops the store without acknowledging the failed write, and loses no data",
     ],
   ]),
   ...inFile("test/node/cluster.test.ts", [
     [
-      "hashicorp/raft#614, canonical/raft#314, #320, #321, #450, sofa-jraft#1243: a failed write was survived",
-      "stops at the first failed write, and acknowledges nothing of it",
+      "hashicorp/raft#614, canonical/raft#314, #320, #321, #450, sofa-jraft#1243: a node continued after a failed write",
+      "stops at the first failed write and does not acknowledge it",
     ],
   ]),
   ...inFile("test/node/applier.test.ts", [
@@ -324,54 +323,54 @@ export const covered: readonly Covered[] = [
       "applies each entry once and in order, first from disk, then from memory",
     ],
     [
-      "sofa-jraft#1246: an exception stalled the state machine in silence",
-      "stops loudly at the entry that the machine cannot take",
+      "sofa-jraft#1246: an exception silently stalled the state machine",
+      "stops and reports the error if the state machine throws",
     ],
   ]),
   ...inFile("test/node/waiters.test.ts", [
     [
       "NuRaft#295: a promise that was never settled",
-      "ends when its signal does, with the outcome unknown, and leaves no listener behind",
+      "rejects with outcome unknown when aborted, and is cleaned up",
     ],
   ]),
   ...inFile("test/transport/linkPace.test.ts", [
     [
       "openraft#1810: a follower that hangs blocked the core",
-      "loses messages, and its link after five seconds.",
+      "drops messages, and closes after five seconds",
     ],
   ]),
   ...inFile("test/machine/sessions.test.ts", [
     [
       "rqlite#2759, atomix#341, iggy#3753: a command ran twice",
-      "that arrives twice runs once, and gets the stored answer, though the state went on",
+      "runs once, and a duplicate gets the stored response",
     ],
     [
-      "etcd#12528, #15247: a stalled leader ended what was alive",
-      "expires only by a command of the term that it is applied in",
+      "etcd#12528, #15247: a stalled leader expired live sessions",
+      "ignores an expiry from another leader term",
     ],
   ]),
   ...inFile("test/kv/sessionClock.test.ts", [
     [
-      "etcd#13491, #17132: what remains of a time to live after changes of leaders",
-      "gives every session a whole time to live from when the new leader took office",
+      "etcd#13491, #17132: the remaining TTL was wrong after leader changes",
+      "gives every session a full TTL from the start of the new term",
     ],
   ]),
 ];
 
-/** What cannot be played before the feature is there. */
+/** Bugs in features that do not exist yet. */
 export const later: readonly Absent[] = laterOfCoordination;
 
-/** What the design leaves no room for. */
+/** Bugs that the design rules out. */
 export const notApplicable: readonly Absent[] = [
   ...notApplicableOfCoordination,
   ...notApplicableOfMembership,
   {
     bug: "etcd-io/raft#166, #99, etcd#12704, d-engine#391, scylla#30777: reads by lease",
-    because: "there are none: every linearizable read asks a quorum",
+    because: "there are no lease-based reads: a quorum confirms every linearizable read",
   },
   {
-    bug: "etcd#13766, #13967, convex#145: applied index and data were saved apart",
+    bug: "etcd#13766, #13967, convex#145: the applied index and the data were saved separately",
     because:
-      "the machine is in memory; what is saved of it is a snapshot, which names the index that it is of",
+      "the state is in memory, and a snapshot records its own index",
   },
 ];

@@ -1,7 +1,6 @@
-/** How a known bug and the test that plays it are written down. */
 
 export interface Covered {
-  /** Where the bug was seen, and in a few words what it was. */
+  /** A reference to the bug report, and a short description. */
   readonly bug: string;
   readonly file: string;
   readonly title: string;

@@ -1,8 +1,4 @@
-/**
- * Bugs that good libraries shipped, as scenarios with the right ending. Each title begins with where the bug was seen.
- *
- * What other tests of this repository already play is listed, with the rest, in coverage.ts.
- */
+/** Reproduces known bugs of other Raft implementations. Each title starts with a reference to the bug. */
 import { asIndex, asTerm, createState, type Effects, step, takeEffects } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
@@ -51,7 +47,7 @@ function votesFor(effects: Effects): (readonly [string, boolean])[] {
   );
 }
 
-/** `a` stands for election in term 3 and has its own vote on disk. */
+/** Returns a cluster in which `a` is a candidate in term 3, with its own vote on disk. */
 function candidateOfTermThree(): Cluster {
   const cluster = createCluster({ nodes: three, disks: { a: { entries: entriesOf([1, 2]) } } });
   timeOut(cluster, "a");
@@ -61,9 +57,9 @@ function candidateOfTermThree(): Cluster {
 }
 
 describe("votes", () => {
-  it("CCF#5891: a former candidate that follows the leader of its term gives no second vote in it", () => {
+  it("CCF#5891: a candidate that steps down does not vote again in the same term", () => {
     const cluster = candidateOfTermThree();
-    // The log does not match, so nothing of the append is taken; the step down is.
+    // The log does not match, so the node rejects the append but still steps down.
     receive(cluster, "a", "b", append(3, [9, 2], []));
     expect(stateOf(cluster, "a")).toMatchObject({ role: "follower", vote: idOf("a") });
     receive(cluster, "a", "c", voteRequest(3));
@@ -75,7 +71,7 @@ describe("votes", () => {
     expect(nodeOf(cluster, "a").disk.vote).toBe(idOf("a"));
   });
 
-  it("CCF pre_vote_double_leader: a voter that was a pre-candidate in between keeps its vote", () => {
+  it("CCF pre_vote_double_leader: a node keeps its vote after it was a pre-candidate", () => {
     const cluster = createCluster({ nodes: three });
     receive(cluster, "a", "b", voteRequest(3));
     expect(stateOf(cluster, "a").vote).toBe(idOf("b"));
@@ -86,7 +82,7 @@ describe("votes", () => {
     expect(stateOf(cluster, "a").vote).toBe(idOf("b"));
   });
 
-  it("nebula#2419: a request for votes that is sent again is granted again, and counts once", () => {
+  it("nebula#2419: a repeated vote request is granted again, and counts once", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c", "d", "e"] });
     expect(votesFor(receive(cluster, "b", "a", voteRequest(1))).length).toBe(0); // waits for its write
     expect(queued(cluster, "voteResponse")).toEqual([vote(1)]);
@@ -116,7 +112,7 @@ describe("votes", () => {
     expect(stateOf(cluster, "a")).toMatchObject({ role: "candidate", currentTerm: 2 });
   });
 
-  it("NuRaft#668: with an empty log, the last term is that of the boundary before it", () => {
+  it("NuRaft#668: the last term of an empty log is that of the last compacted entry", () => {
     const options = { ...defaults, self: idOf("a") };
     const boundary = { index: asIndex(5), term: asTerm(1) };
     const state = createState(
@@ -138,8 +134,8 @@ describe("votes", () => {
   });
 });
 
-describe("elections come to an end", () => {
-  it("canonical/raft#279: a revived node of an older term and log does not keep the others from electing", () => {
+describe("election liveness", () => {
+  it("canonical/raft#279: a returning node with an old term and log does not block an election", () => {
     const cluster = createCluster({ nodes: three });
     campaign(cluster, "a");
     partition(cluster, ["a", "b"]);
@@ -164,7 +160,7 @@ describe("elections come to an end", () => {
     const cluster = candidateOfTermThree();
     crash(cluster, "b");
     cluster.queue.length = 0;
-    timeOut(cluster, "c"); // a pre-candidate of term 0 beside a candidate of term 3
+    timeOut(cluster, "c"); // a pre-candidate in term 0, and a candidate in term 3
     expect(stateOf(cluster, "c").role).toBe("preCandidate");
     settle(cluster);
     advance(cluster, 2000);
@@ -172,7 +168,7 @@ describe("elections come to an end", () => {
     expect(stateOf(cluster, "c").leader).toBe(idOf("a"));
   });
 
-  it("decentralizedthoughts: three in a mesh, two of them with a leaf, keep one leader", () => {
+  it("decentralizedthoughts: a mesh of three with two leaf nodes keeps one leader", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c", "d", "e"] });
     const links = ["ab", "ac", "bc", "bd", "ce"];
     cluster.drop = ({ from, to }) => {
@@ -192,7 +188,7 @@ describe("elections come to an end", () => {
 });
 
 describe("replication", () => {
-  it("etcd-io/raft#54: the window's bytes come back to nothing, whatever is acknowledged, rejected or lost", () => {
+  it("etcd-io/raft#54: in-flight bytes return to zero after acknowledgements, rejections and losses", () => {
     const cluster = createCluster({ nodes: three, core: { maxInflightBytes: 40, maxAppendBytes: 10 } });
     campaign(cluster, "a");
     let lost = 0;
@@ -212,7 +208,7 @@ describe("replication", () => {
     expect(commitOf(cluster, "a")).toBe(stateOf(cluster, "a").log.lastIndex);
   });
 
-  it("NATS 2.12.1 (Jepsen): unsynced copies are no majority, so no power cut takes back what was committed", () => {
+  it("NATS 2.12.1 (Jepsen): unsynced copies do not count, so a commit survives a power failure", () => {
     const cluster = createCluster({ nodes: three });
     campaign(cluster, "a");
     cluster.slowDisks.add("b");
@@ -233,7 +229,7 @@ describe("replication", () => {
 });
 
 describe("reads", () => {
-  it("d-engine#381: an index that is applied already is not served before a quorum has answered", () => {
+  it("d-engine#381: a read waits for a quorum even if its index is already applied", () => {
     const cluster = createCluster({ nodes: three });
     campaign(cluster, "a");
     expect(stateOf(cluster, "a").appliedIndex).toBe(1);
@@ -241,7 +237,7 @@ describe("reads", () => {
     expect(effects.reads).toEqual([]);
     const { token, peers } = stateOf(cluster, "a").leading!;
     const { session } = peers.get(idOf("b"))!;
-    receive(cluster, "a", "b", matched(1, 1, session)); // an ack is no answer to the token
+    receive(cluster, "a", "b", matched(1, 1, session)); // An append response does not confirm the read token.
     expect(nodeOf(cluster, "a").reads).toEqual([]);
     receive(cluster, "a", "b", heartbeatResponse(1, { session, token }));
     expect(nodeOf(cluster, "a").reads).toMatchObject([{ kind: "confirmed", id: 7, index: 1 }]);

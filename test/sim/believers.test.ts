@@ -1,7 +1,6 @@
 /**
- * Two believers: never. A holder is taken out of the world in every way that we know, while others wait for its lease;
- * at every instant of true time it is looked who passes `check()`, on clocks whose rates differ by as much as is
- * allowed. Afterwards the store refuses what the old holder writes under its term.
+ * Injects faults into a lease holder while other clients wait, with the maximum allowed clock drift. At no
+ * instant may two clients pass `check()`. Afterwards the store must reject writes with the old holder's term.
  */
 import { QuorateError } from "@quorate/raft";
 import * as sim from "@quorate/sim";
@@ -9,7 +8,7 @@ import { describe, expect, it } from "vitest";
 import { type LeaseClient, LeaseWorld, ttlMs } from "./leaseWorld.ts";
 import { verdict } from "./scenarios.ts";
 
-/** Acceptance asks for a hundred; the nightly run has them, this one a sample. */
+/** The nightly run uses 100 trials. */
 const trials = Number(process.env.QUORATE_LEASE_TRIALS ?? 6);
 
 interface Trial {
@@ -17,11 +16,10 @@ interface Trial {
   readonly holder: LeaseClient;
   readonly waiter: LeaseClient;
   readonly third: LeaseClient;
-  /** Drawn anew for each trial. */
   readonly chance: ReturnType<LeaseWorld["simulation"]["world"]["chance"]>;
 }
 
-/** What happens to the holder, or around it. Resolves when it is over; the waiter goes on waiting. */
+/** Injects a fault, and resolves when the fault has ended. */
 type Misfortune = (trial: Trial) => Promise<void>;
 
 async function openTrial(seed: number): Promise<Trial> {
@@ -34,7 +32,7 @@ async function openTrial(seed: number): Promise<Trial> {
   return { world, holder, waiter, third, chance };
 }
 
-/** The holder has it and others wait; then the misfortune; then somebody else has it, and all is as it should be. */
+/** Grants the lease, queues two waiters, injects the fault, and checks that the lease passes on safely. */
 async function play(seed: number, misfortune: Misfortune, mayOverlap: boolean = false): Promise<void> {
   const trial = await openTrial(seed);
   const { world, holder, waiter, third, chance } = trial;
@@ -51,7 +49,7 @@ async function play(seed: number, misfortune: Misfortune, mayOverlap: boolean = 
   await world.run(2 * ttlMs);
   if (!mayOverlap) expect(world.overlaps).toEqual([]);
   expect(held.remainingMs()).toBe(0);
-  expect(() => held.check()).toThrow(/not held any more/);
+  expect(() => held.check()).toThrow(/no longer held/);
   await expectFenced(trial, held.term);
   const terms = world.grants.map(({ lease }) => lease.term);
   expect(terms).toEqual([...terms].sort((a, b) => a - b));
@@ -66,7 +64,7 @@ async function expectFenced({ world, waiter }: Trial, term: number): Promise<voi
 
 const misfortunes: readonly (readonly [string, Misfortune])[] = [
   [
-    "its path black-holed",
+    "the holder is partitioned",
     async ({ world, holder }) => {
       world.blackHole(holder);
       await world.run(3 * ttlMs);
@@ -74,7 +72,7 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
     },
   ],
   [
-    "its process stopped, or its loop blocked, for three times its time to live",
+    "the holder is paused for three TTLs",
     async ({ world, holder, chance }) => {
       holder.process.pause();
       await world.run(3 * ttlMs);
@@ -82,7 +80,7 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
     },
   ],
   [
-    "its machine asleep",
+    "the holder's machine is suspended",
     async ({ world, holder }) => {
       holder.process.suspend();
       await world.run(3 * ttlMs);
@@ -90,7 +88,7 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
     },
   ],
   [
-    "a frozen holder whose renewal is delayed",
+    "a renewal is delayed while the holder is paused",
     async ({ world, holder }) => {
       const { network } = world.simulation.world;
       const hosts = world.simulation.cluster.hosts.map(({ name }) => name);
@@ -104,7 +102,7 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
     },
   ],
   [
-    "cut off, and the store's leader killed",
+    "the holder is partitioned and the leader is killed",
     async ({ world, holder, chance }) => {
       world.blackHole(holder);
       await world.run(0.9 * ttlMs * chance.fraction());
@@ -114,7 +112,7 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
     },
   ],
   [
-    "cut off, and the store's leader stopped for a while",
+    "the holder is partitioned and the leader is paused",
     async ({ world, holder, chance }) => {
       world.blackHole(holder);
       await world.run(0.9 * ttlMs * chance.fraction());
@@ -128,7 +126,7 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
     },
   ],
   [
-    "its renewal logged between a silence mark and the leader's death",
+    "a renewal is logged between a session checkpoint and a leader crash",
     async ({ world, holder, chance }) => {
       world.blackHole(holder);
       await world.run(0.5 * ttlMs);
@@ -142,7 +140,7 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
     },
   ],
   [
-    "only its answers lost, one way",
+    "only the responses to the holder are lost",
     async ({ world, holder }) => {
       const { network } = world.simulation.world;
       for (const { name } of world.simulation.cluster.hosts) network.cut(name, holder.name);
@@ -151,7 +149,7 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
     },
   ],
   [
-    "a release in flight while it is cut off",
+    "the holder is partitioned during a release",
     async ({ world, holder, chance }) => {
       await world.run(100 * chance.fraction());
       void world.grants[0]?.lease.release().catch(() => {});
@@ -162,7 +160,7 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
     },
   ],
   [
-    "broken without force while it is cut off, and the leader killed",
+    "the lease is broken without force during a partition and a leader crash",
     async ({ world, holder, waiter, chance }) => {
       await world.outcome(waiter.cluster.lease.break("x"));
       if (chance.happens(0.7)) world.blackHole(holder);
@@ -172,7 +170,7 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
     },
   ],
   [
-    "answers that come late, and then none",
+    "responses are first delayed and then lost",
     async ({ world, holder, chance }) => {
       const { network } = world.simulation.world;
       const hosts = world.simulation.cluster.hosts.map(({ name }) => name);
@@ -186,7 +184,7 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
     },
   ],
   [
-    "preempted, at times while it is cut off, or with the leader killed",
+    "the holder is preempted during a partition or a leader crash",
     async ({ world, holder, waiter, chance }) => {
       if (chance.happens(0.7)) world.blackHole(holder);
       void world
@@ -200,7 +198,7 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
     },
   ],
   [
-    "a lease that was broken, and cut off just before that is finished",
+    "the holder is partitioned just before a break completes",
     async ({ world, holder, waiter, chance }) => {
       await world.outcome(waiter.cluster.lease.break("x"));
       await world.run((0.5 + 0.2 * chance.fraction()) * ttlMs);
@@ -210,12 +208,12 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
     },
   ],
   [
-    "a claim racing a pass-on",
+    "a claim races with its deadline",
     async ({ world, waiter, chance }) => {
       await world.run(10);
       waiter.process.pause();
       void world.grants[0]?.lease.release().catch(() => {});
-      // The window of a claim: a little before it ends, or after.
+      // Resume shortly before or after the claim deadline.
       await world.run(1_150 + 100 * chance.fraction());
       waiter.process.resume(chance.happens(0.5));
       if (chance.happens(0.3)) world.killLeader();
@@ -223,16 +221,16 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
   ],
 ];
 
-describe("two clients never believe in one lease at once: a holder with", () => {
+describe("lease mutual exclusion", () => {
   it.each(misfortunes)(
-    "%s",
+    "holds if %s",
     async (title, misfortune) => {
       for (let trial = 1; trial <= trials; trial += 1) await play(trial * 31 + title.length, misfortune);
     },
     600_000,
   );
 
-  it("a forced break may overlap, for which its documentation says that only fencing protects then", async () => {
+  it("does not hold after a forced break, but fencing does", async () => {
     for (let trial = 1; trial <= 3; trial += 1) {
       await play(
         trial,
@@ -250,8 +248,8 @@ describe("two clients never believe in one lease at once: a holder with", () => 
   });
 });
 
-describe("an acquire that is retried after a lost answer", () => {
-  it("gives one grant, or none that anybody believes in", async () => {
+describe("an acquire that is retried after a lost response", () => {
+  it("never results in two holders", async () => {
     for (let seed = 1; seed <= trials; seed += 1) {
       const { world, holder, waiter, chance } = await openTrial(seed);
       await world.outcome(holder.cluster.kv.put("warm", 1));

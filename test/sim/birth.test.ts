@@ -1,10 +1,9 @@
-/** The founding of a cluster on a network that loses connections at the worst moments. */
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { verdict } from "./scenarios.ts";
 
-describe("the founding of a cluster", () => {
-  it("is not held up by a connection that breaks, whichever it is and whenever", async () => {
+describe("cluster bootstrap", () => {
+  it("completes if any connection breaks at any time", async () => {
     let broken = 0;
     for (let atMs = 2; atMs < 34; atMs += 0.5) {
       const simulation = sim.openSimulation({
@@ -12,7 +11,7 @@ describe("the founding of a cluster", () => {
         nodes: 3,
         layer: "raft",
         profile: { ...sim.calmProfile, wire: { ...sim.calmWire, meanDelayMs: 3 } },
-        // One frame is damaged: it is dropped, with the connection that it came by.
+        // Corrupt exactly one frame, which closes its connection.
         onLine: (line) => {
           if (!line.includes("is damaged")) return;
           broken += 1;

@@ -1,6 +1,4 @@
-/**
- * Each liveness check can fail: the scenarios of liveness.test.ts on sources that were broken on purpose.
- */
+/** Proves that each liveness check can fail, by running the liveness scenarios on mutated sources. */
 import type { LivenessName } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { loadMutated } from "../mutants/loadMutated.ts";
@@ -32,7 +30,7 @@ const noQuorumCheck: Patch = {
 
 const broken: readonly Broken[] = [
   {
-    name: "a leader without a quorum keeps its followers loyal",
+    name: "a leader without a quorum keeps sending heartbeats",
     ...noQuorumCheck,
     scene: (sim) => star(sim, "raft"),
     as: "L1 stable leader",
@@ -70,13 +68,13 @@ const broken: readonly Broken[] = [
     as: "L4 no election storm",
   },
   {
-    name: "a leader never asks whether a quorum answers",
+    name: "a leader never checks its quorum",
     ...noQuorumCheck,
     scene: (sim) => halfLeader(sim, "raft", "send"),
     as: "L7 deaf leader steps down",
   },
   {
-    name: "a follower does not say that it lacks entries",
+    name: "a follower does not report missing entries",
     file: `${core}/follower.ts`,
     find: "  if (leader === undefined) return;\n  const hintIndex",
     replace: "  if (log.lastIndex >= 0) return;\n  const hintIndex",
@@ -108,7 +106,7 @@ const broken: readonly Broken[] = [
     as: "L15 nothing left pending",
   },
   {
-    name: "who was restarted never campaigns",
+    name: "a restarted node never campaigns",
     file: `${core}/roles.ts`,
     find: "commitIndex, options }: RaftState): boolean {\n  if (floor !== undefined ||",
     replace: "commitIndex, options, boot }) {\n  if (boot > 1 || floor !== undefined ||",
@@ -116,7 +114,7 @@ const broken: readonly Broken[] = [
     as: "L16 restart of all",
   },
   {
-    name: "a session that fell silent is never ended",
+    name: "an idle session never expires",
     file: "packages/kv/src/server/office.ts",
     find: 'if (this.expiryMs(session, ttlMs) <= nowMs) return "expired";',
     replace: 'if (this.expiryMs(session, ttlMs) < 0) return "expired";',
@@ -124,7 +122,7 @@ const broken: readonly Broken[] = [
     as: "L17 leases pass on",
   },
   {
-    name: "a keep-alive is answered and not counted",
+    name: "a keep-alive is acknowledged but not recorded",
     file: "packages/kv/src/server/office.ts",
     find: "this.heardMs.set(session, Math.max(arrivedMs, this.heardMs.get(session) ?? 0));",
     replace: "this.heardMs.set(session, this.heardMs.get(session) ?? arrivedMs);",
@@ -133,7 +131,7 @@ const broken: readonly Broken[] = [
   },
 ];
 
-describe("a broken core fails the liveness check that is about it", () => {
+describe("each liveness check detects its bug", () => {
   it.each(broken)("$as: $name", { timeout: 60_000 }, async (patch) => {
     expect(occurrences(patch), `the text to replace is in ${patch.file} once`).toBe(1);
     const { sim, close } = await loadMutated(patch);

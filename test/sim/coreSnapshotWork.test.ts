@@ -1,4 +1,3 @@
-/** What a bare core of the simulator does about snapshots, where the disk decides when. */
 import { asIndex, asTerm, type Event, type ReceivedChunk, type SnapshotHeader } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { CoreSnapshots } from "../../packages/sim/src/core/coreSnapshots.ts";
@@ -20,7 +19,7 @@ function firstChunkOf(header: SnapshotHeader): ReceivedChunk {
 }
 
 describe("the chunks of two snapshots", () => {
-  it("go to the disk one after the other, so that the older never comes over the newer", () => {
+  it("are written in order, so the older snapshot never overwrites the newer", () => {
     const onDisk: (() => void)[] = [];
     const taken: Event[] = [];
     const snapshots = new CoreSnapshots();

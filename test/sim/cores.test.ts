@@ -1,21 +1,17 @@
-/**
- * The bare cores under every fault: a swarm of short seeds, of which some run twice, and the ways back to a run.
- *
- * Far more seeds than the whole node's, since an event costs a fraction; see seedRuns.ts for those.
- */
+/** Runs the Raft core alone under every fault. Its events are cheap, so it runs far more seeds than a full node. */
 import { minimize, readSchedule, type SimulationOptions, simulate, writeSchedule } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { report } from "./seedRuns.ts";
 
 const durationMs = 1_000;
 
-/** Nine of ten without the liveness phase, which takes longer than the misbehaviour. */
+/** Only every tenth seed runs the liveness phase, which takes longer than the fault phase. */
 function options(seed: number): SimulationOptions {
   const nodes = [3, 5, 5, 5, 7][seed % 5] as number;
   return { seed, nodes, layer: "core", durationMs, recovers: seed % 10 === 0 };
 }
 
-/** Of a hundred seeds one twice. */
+/** Runs 100 seeds, and repeats the first to check determinism. */
 async function runHundred(from: number): Promise<ReadonlySet<string>> {
   const marks = new Set<string>();
   for (let seed = from; seed < from + 100; seed += 1) {
@@ -28,17 +24,17 @@ async function runHundred(from: number): Promise<ReadonlySet<string>> {
   return marks;
 }
 
-describe("bare cores under every fault", () => {
+describe("the core layer under every fault", () => {
   const marks = new Set<string>();
 
   it.each(Array.from({ length: 15 }, (_, at) => at * 100 + 1))(
-    "the hundred seeds from %i on break nothing",
+    "has no violation in 100 seeds starting at %i",
     async (from) => {
       for (const mark of await runHundred(from)) marks.add(mark);
     },
   );
 
-  it("come through every interesting state", () => {
+  it("reaches every required probe", () => {
     const wanted = [
       "conflict truncated",
       "crash with a write in flight",
@@ -55,8 +51,8 @@ describe("bare cores under every fault", () => {
   });
 });
 
-describe("a run of bare cores", () => {
-  it.each([3, 14, 27])("goes the same way again from the file of its schedule, seed %i", async (seed) => {
+describe("a run of the core layer", () => {
+  it.each([3, 14, 27])("replays identically from its schedule file, seed %i", async (seed) => {
     const drawn = await simulate({ ...options(seed), durationMs: 3_000 });
     expect(drawn.schedule.faults.length).toBeGreaterThan(0);
     expect(drawn.stats.acknowledged).toBeGreaterThan(0);
@@ -66,7 +62,7 @@ describe("a run of bare cores", () => {
     expect(replayed.schedule).toEqual(drawn.schedule);
   });
 
-  it("does not depend on who looks at it", async () => {
+  it("is not affected by a trace listener", async () => {
     const lines: string[] = [];
     const quiet = await simulate(options(3));
     const watched = await simulate({ ...options(3), onLine: (line) => lines.push(line), keptLines: 1 });
@@ -74,12 +70,12 @@ describe("a run of bare cores", () => {
     expect(lines.length).toBeGreaterThan(200);
   });
 
-  it("never draws the wiping of a directory, which a core does not have", async () => {
+  it("never generates a wipe, because a core has no directory", async () => {
     const { schedule } = await simulate({ ...options(1), profile: { faults: { wipe: 1, crash: 1 } } });
     expect(schedule.profile.faults).toEqual({ crash: 1 });
   });
 
-  it("is made small like any other", async () => {
+  it("can be minimized", async () => {
     const { schedule } = await simulate({ ...options(9), durationMs: 2_000 });
     const small = await minimize(
       schedule,

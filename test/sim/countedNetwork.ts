@@ -1,4 +1,4 @@
-/** A network that counts what goes over it. */
+/** A network wrapper that counts frames and bytes. */
 import type { Channel, Network } from "@quorate/raft";
 
 export interface FrameCount {

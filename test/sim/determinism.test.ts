@@ -1,4 +1,3 @@
-/** One seed decides everything: no real time, no real chance, and the same trace again and again. */
 import { readSchedule, simulate, writeSchedule } from "@quorate/sim";
 import { afterEach, describe, expect, it } from "vitest";
 import { seedOptions } from "./seedRuns.ts";
@@ -10,7 +9,7 @@ afterEach(() => {
   for (const restore of restores.splice(0)) restore();
 });
 
-/** Notes each call that comes from product code; others (the test runner's) pass. */
+/** Records calls from product code, and ignores calls from the test runner. */
 function trap(owner: object, name: string, calls: string[]): void {
   const real = Reflect.get(owner, name) as (...given: unknown[]) => unknown;
   const spy = function (this: unknown, ...given: unknown[]): unknown {
@@ -24,7 +23,7 @@ function trap(owner: object, name: string, calls: string[]): void {
 }
 
 describe("a simulation", () => {
-  it("never asks for real time or real chance", async () => {
+  it("never uses real time or real randomness", async () => {
     const calls: string[] = [];
     for (const name of ["setTimeout", "setInterval", "setImmediate"]) trap(globalThis, name, calls);
     trap(process, "nextTick", calls);
@@ -39,7 +38,7 @@ describe("a simulation", () => {
     expect(calls).toEqual([]);
   });
 
-  it("can tell when real chance is asked for", () => {
+  it("would be caught if it used real randomness", () => {
     const calls: string[] = [];
     trap(Math, "random", calls);
     const drawn = new Function("Math", "return Math.random();\n//# sourceURL=/packages/kv/src/careless.js");
@@ -47,7 +46,7 @@ describe("a simulation", () => {
     expect(calls).toHaveLength(1);
   });
 
-  it("goes the same way for the same seed, and another way for another", async () => {
+  it("has the same trace for the same seed, and a different trace for another", async () => {
     const [one, again, other] = [
       await simulate({ ...seedOptions(3), durationMs: 1_000 }),
       await simulate({ ...seedOptions(3), durationMs: 1_000 }),
@@ -58,7 +57,7 @@ describe("a simulation", () => {
   });
 
   it.each([6, 8, 9, 12, 17])(
-    "goes the same way again from the file of its schedule, seed %i",
+    "replays identically from its schedule file, seed %i",
     async (seed) => {
       const drawn = await simulate({ ...seedOptions(seed), durationMs: 2_000 });
       expect(drawn.schedule.faults.length).toBeGreaterThan(0);

@@ -1,4 +1,3 @@
-/** Directories that are not what they were: wiped, an older copy, with batches gone. Never silence, never lost data. */
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { calmCluster, leaderOf, operateFor, outcomeOf, verdict } from "./scenarios.ts";
@@ -12,7 +11,7 @@ async function loadedCluster(seed: number) {
 }
 
 describe("a directory that was wiped", () => {
-  it("is another member that nobody knows: it stays out, is told why, and the others go on", async () => {
+  it("is refused as an unknown incarnation, while the cluster continues", async () => {
     const { simulation, victim } = await loadedCluster(21);
     const { cluster } = simulation;
     const lines: string[] = [];
@@ -32,7 +31,7 @@ describe("a directory that was wiped", () => {
 });
 
 describe("an older copy of a directory", () => {
-  it("is refused by those who have seen more of it, and the node stops with the reason", async () => {
+  it("is refused by peers with a higher watermark, and the node stops", async () => {
     const { simulation, victim } = await loadedCluster(22);
     const { cluster } = simulation;
     const copy = cluster.copy(victim);
@@ -51,9 +50,9 @@ describe("an older copy of a directory", () => {
   });
 });
 
-describe("a log that lost batches in silence", () => {
+describe("a log that silently lost batches", () => {
   it.each([0, 0.3, 0.6, 0.9])(
-    "makes its node mute until it has regained them, cut at %d of the log",
+    "keeps its node from voting until it has recovered them, cut at %d of the log",
     async (share) => {
       const { simulation, victim } = await loadedCluster(23);
       const { cluster, history } = simulation;

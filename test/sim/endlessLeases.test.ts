@@ -1,4 +1,3 @@
-/** Leases that no silence ends: only their holder does, or an administrator. */
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { LeaseWorld, ttlMs } from "./leaseWorld.ts";
@@ -6,8 +5,8 @@ import { verdict } from "./scenarios.ts";
 
 const endless = { ttlMs: Number.POSITIVE_INFINITY };
 
-describe("a lease without an end", () => {
-  it("outlives its holder's silence and a change of the store's leader, and ends when it is released", async () => {
+describe("a lease with an infinite TTL", () => {
+  it("survives an unreachable holder and a leader change, until it is released", async () => {
     const world = await LeaseWorld.open(sim, 71);
     const [a, b] = [world.connect(), world.connect()];
     const held = await world.outcome(world.acquire(a, "x", endless));
@@ -26,7 +25,7 @@ describe("a lease without an end", () => {
     expect([world.overlaps, verdict(world.simulation)]).toEqual([[], "nothing violated"]);
   });
 
-  it("is given back at last where its release could not be sent for long", async () => {
+  it("is eventually released after a long partition", async () => {
     const world = await LeaseWorld.open(sim, 72);
     const [a, b] = [world.connect(), world.connect()];
     const held = await world.outcome(world.acquire(a, "x", endless));
@@ -39,7 +38,7 @@ describe("a lease without an end", () => {
     await world.outcome(next);
   });
 
-  it("tells its holder of a break, and waits for its release; after a break by force its session is gone too", async () => {
+  it("waits for its holder after a break, and loses its session after a forced break", async () => {
     const world = await LeaseWorld.open(sim, 73);
     const [a, b, c] = [world.connect(), world.connect(), world.connect()];
     const held = await world.outcome(world.acquire(a, "x", endless));
@@ -64,7 +63,7 @@ describe("a lease without an end", () => {
     expect(world.overlaps).toEqual([]);
   });
 
-  it("is lost by a holder whose lease was broken by force, with the reason", async () => {
+  it("is reported as revoked after a forced break", async () => {
     const world = await LeaseWorld.open(sim, 74);
     const [a, c] = [world.connect(), world.connect()];
     const held = await world.outcome(world.acquire(a, "x", endless));
@@ -74,7 +73,7 @@ describe("a lease without an end", () => {
     expect(held.signal.reason).toMatchObject({ reason: "revoked" });
   });
 
-  it("leaves no session behind where whoever asked for it gives up, or an answer is lost", async () => {
+  it("leaks no session if the acquire times out or its response is lost", async () => {
     const world = await LeaseWorld.open(sim, 76);
     const [a, b] = [world.connect(), world.connect()];
     await world.outcome(a.cluster.kv.put("n", 1));
@@ -87,7 +86,7 @@ describe("a lease without an end", () => {
         ),
       );
     }
-    // Its answer does not arrive, and the next leader is asked again.
+    // The response is lost, so the client retries on the next leader.
     const late = a.cluster.lease.acquire("x", endless);
     await world.run(3);
     world.killLeader();
@@ -97,7 +96,7 @@ describe("a lease without an end", () => {
     expect(sessions.map((session) => session.ttlMs)).toEqual([ttlMs]);
   });
 
-  it("has a session of which everything remains, by its metrics", async () => {
+  it("reports infinite remaining time in the metrics", async () => {
     const world = await LeaseWorld.open(sim, 77);
     const a = world.connect();
     await world.outcome(world.acquire(a, "x", endless));
@@ -107,7 +106,7 @@ describe("a lease without an end", () => {
   });
 
   it.each([{ progressMs: 100 }, { renewDeadlineMs: 100 }, { renewEveryMs: Number.POSITIVE_INFINITY }])(
-    "contradicts %j",
+    "rejects the options %j",
     async (options) => {
       const world = await LeaseWorld.open(sim, 75);
       const acquiring = world.connect().cluster.lease.acquire("x", { ...endless, ...options });

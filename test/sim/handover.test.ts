@@ -1,13 +1,13 @@
-/** What it takes until the next one has a lease that is given back, counted: round trips, frames, entries. */
+/** Counts the round trips, frames and log entries of a lease handover. */
 import type { LeaseInfo } from "@quorate/client";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import type { FrameCount } from "./countedNetwork.ts";
 import { type LeaseClient, LeaseWorld } from "./leaseWorld.ts";
 
-/** One way, between any two hosts; the rest takes next to no time. */
+/** The one-way delay between any two hosts. All other delays are negligible. */
 const delayMs = 10;
-/** No session is renewed while it is counted. */
+/** Long enough that no session is renewed during a measurement. */
 const longTtlMs = 3_600_000;
 
 async function worldOfDelays(seed: number): Promise<LeaseWorld> {
@@ -18,8 +18,8 @@ async function worldOfDelays(seed: number): Promise<LeaseWorld> {
   return world;
 }
 
-describe("a lease that is given back", () => {
-  it("is in the next one's hands four round trips later: to the leader and to its followers, for the release and the claim", async () => {
+describe("a lease handover", () => {
+  it("takes four round trips: two for the release and two for the claim", async () => {
     const world = await worldOfDelays(1);
     const [a, b] = [world.connect(longTtlMs), world.connect(longTtlMs)];
     const held = await world.outcome(world.acquire(a, "x"));
@@ -32,7 +32,7 @@ describe("a lease that is given back", () => {
     expect((world.nowMs - atMs) / (2 * delayMs)).toBeLessThan(4.2);
   });
 
-  it("is so when a leader resigns, too", async () => {
+  it("takes four round trips after a resignation", async () => {
     const world = await worldOfDelays(2);
     const [a, b] = [world.connect(longTtlMs), world.connect(longTtlMs)];
     const options = {
@@ -51,13 +51,13 @@ describe("a lease that is given back", () => {
   });
 });
 
-describe("a thousand waiters on one name", () => {
-  it("cost a handover one grant, two entries, and the frames of those two alone who hand it over", async () => {
+describe("a handover with 1,000 waiters", () => {
+  it("costs one grant and two entries, and involves only the old and the new holder", async () => {
     const world = await worldOfDelays(3);
     const holder = world.connect(longTtlMs);
     const held = await world.outcome(world.acquire(holder, "x"));
     const waiters = Array.from({ length: 10 }, () => world.connect(longTtlMs));
-    // In sessions of their own, since these leases have another time to live than the cluster objects.
+    // This TTL differs from the clients' session TTL, so each waiter gets its own session.
     const options = { ttlMs: longTtlMs - 1 };
     const next = Array.from({ length: 1_000 }, (_, n) =>
       world.acquire(waiters[n % waiters.length] as LeaseClient, "x", options),
@@ -83,13 +83,14 @@ describe("a thousand waiters on one name", () => {
     expect(taken.term).toBeGreaterThan(held.term);
     expect(world.grants).toHaveLength(2);
     expect(lastIndex() - indexBefore).toBe(2);
-    // The release, answered; the question that waited, answered and asked again; the claim with a renewal, answered.
+    // The holder sends a release. The new holder's wait returns and is repeated, and it sends a claim and a
+    // renewal.
     const [ofHolder = 0, ...ofWaiters] = spent.map(({ count }) => count);
     expect(ofHolder).toBeLessThanOrEqual(2);
     expect(ofWaiters.filter((count) => count > 0)).toHaveLength(1);
     expect(Math.max(...ofWaiters)).toBeLessThanOrEqual(6);
     expect(Math.max(...spent.map(({ bytes }) => bytes))).toBeLessThan(1_000);
-    // Two entries to two followers, one confirmation of a read; and heartbeats.
+    // Two entries to each of two followers and one read confirmation, plus heartbeats.
     const heartbeats = 4 * Math.ceil(durationMs / 50);
     expect(nodeFrames - heartbeats).toBeLessThanOrEqual(20);
     expect(await info()).toMatchObject({ waiting: 999, transitions: 2, state: "held" });
@@ -101,7 +102,7 @@ function framesSince(before: FrameCount | undefined, now: FrameCount): { count: 
   return { count: now.sent - sent + now.received - received, bytes: now.bytes - bytes };
 }
 
-/** Counts what nodes send each other from now on; the result ends that. */
+/** Starts counting frames between nodes. The returned function stops counting and returns the count. */
 function countFramesBetweenNodes({ simulation }: LeaseWorld): () => number {
   const { paths } = simulation.world;
   let count = 0;

@@ -1,4 +1,3 @@
-/** What a cluster object counts, and what it says of the cluster's health and its own, in virtual time. */
 import { prometheusText } from "@quorate/client";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
@@ -6,8 +5,8 @@ import { LeaseWorld, ttlMs } from "./leaseWorld.ts";
 
 const fast = { leaseDurationMs: ttlMs, renewDeadlineMs: 1_500, retryPeriodMs: 400 };
 
-describe("the health of a cluster", () => {
-  it("tells who leads, that a quorum answers, and how much is left of sessions and leases", async () => {
+describe("cluster.health()", () => {
+  it("reports the leader, the quorum, and the remaining time of sessions and leases", async () => {
     const world = await LeaseWorld.open(sim, 61);
     const client = world.connect();
     await world.outcome(world.acquire(client, "x"));
@@ -21,7 +20,7 @@ describe("the health of a cluster", () => {
     expect(health.leases[0]?.heldMs).toBeGreaterThan(4 * ttlMs);
   });
 
-  it("warns when one more loss would stop writes, and fails when a quorum is gone", async () => {
+  it("warns if one more failure would stop writes, and fails without a quorum", async () => {
     const world = await LeaseWorld.open(sim, 62);
     const client = world.connect();
     const { cluster } = world.simulation;
@@ -31,16 +30,16 @@ describe("the health of a cluster", () => {
     await world.run(1_000);
     const thin = await world.outcome(client.cluster.health());
     expect(thin).toMatchObject({ isHealthy: true, hasQuorum: true });
-    expect(thin.warnings.join()).toMatch(/1 of 3 voters are away/);
+    expect(thin.warnings.join()).toMatch(/1 of 3 voters are unreachable/);
     if (second !== undefined) cluster.crash(second, false);
     await world.run(2 * ttlMs);
     const gone = await world.outcome(client.cluster.health());
     expect(gone).toMatchObject({ isHealthy: false, hasQuorum: false });
-    expect(gone.problems.join("|")).toMatch(/No quorum answers: .*\|Session \d+ may be over/);
+    expect(gone.problems.join("|")).toMatch(/Cannot reach a quorum: .*\|Session \d+ may have expired/);
     expect(client.cluster.metrics().sessions.open[0]?.remainingMs).toBe(0);
   });
 
-  it("kubernetes#82960: fails as long as work goes on after its lease was lost", async () => {
+  it("kubernetes#82960: fails while work continues after its lease was lost", async () => {
     const world = await LeaseWorld.open(sim, 63);
     const client = world.connect();
     let settle = (): void => {};
@@ -56,7 +55,7 @@ describe("the health of a cluster", () => {
     const health = await world.outcome(client.cluster.health());
     expect(health).toMatchObject({ isHealthy: false, hasQuorum: true });
     expect(health.problems[0]).toMatch(
-      /^The work under the lease "billing" of term \d+ goes on, \d+ ms after that/,
+      /^Work under lease "billing" \(term \d+\) is still running \d+ ms after the lease/,
     );
     settle();
     await world.run(1_000);
@@ -68,7 +67,7 @@ describe("the health of a cluster", () => {
     });
   });
 
-  it("warns of a lease that is lost again and again", async () => {
+  it("warns about a lease that is lost repeatedly", async () => {
     const world = await LeaseWorld.open(sim, 64);
     const watcher = world.connect();
     for (let n = 0; n < 5; n += 1) {
@@ -95,8 +94,8 @@ describe("the health of a cluster", () => {
   });
 });
 
-describe("the metrics of a cluster object", () => {
-  it("count requests by what they are, with their retries and redirects, and leases by how they ended", async () => {
+describe("cluster.metrics()", () => {
+  it("counts requests and retries by kind, and ended leases by reason", async () => {
     const world = await LeaseWorld.open(sim, 65);
     const client = world.connect();
     for (let n = 0; n < 10; n += 1) await world.outcome(client.cluster.kv.put("k", n));
@@ -104,7 +103,7 @@ describe("the metrics of a cluster object", () => {
     await world.outcome((await world.outcome(world.acquire(client, "x"))).release());
     const calm = client.cluster.metrics();
     expect(calm.requests.read).toMatchObject({ answered: 7, failed: 0, underWay: 0, retries: 0 });
-    // The session's opening and the lease's two are commands, too.
+    // Opening the session, acquiring and releasing are writes too.
     expect(calm.requests.write).toMatchObject({ answered: 13, failed: 0, underWay: 0 });
     expect(calm.requests.renewal.answered).toBeGreaterThan(0);
     expect(calm.requests.write.latency.buckets.at(-1)).toEqual([10_000, 13]);
@@ -120,11 +119,11 @@ describe("the metrics of a cluster object", () => {
     expect(requests.write.retries).toBeGreaterThan(0);
     expect(requests.write.latency.maxMs).toBeGreaterThan(calm.requests.write.latency.maxMs);
     const text = prometheusText(client.cluster.metrics());
-    expect(text).toMatch(/^quorate_client_request_seconds_count\{kind="write"\} 14$/m);
+    expect(text).toMatch(/^quorate_client_request_duration_seconds_count\{kind="write"\} 14$/m);
     expect(text).toMatch(/^quorate_client_leases_ended_total\{reason="released"\} 1$/m);
   });
 
-  it("tell failures by their codes", async () => {
+  it("counts failures by error code", async () => {
     const world = await LeaseWorld.open(sim, 66);
     const client = world.connect();
     await world.outcome(client.cluster.kv.put("k", 1));

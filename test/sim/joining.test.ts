@@ -50,11 +50,11 @@ describe("a wiped node", () => {
     cluster.start(follower);
     await sim.runFor(simulation, 200);
     const status = (): string => JSON.stringify(follower.running!.raft.status());
-    expect(status()).toContain("refuses this node");
+    expect(status()).toContain("refused this node");
     const by = { id: follower.member!.member, address: follower.address };
     cluster.changeMembers(leader, [{ kind: "replace", id, by }]);
     await sim.runFor(simulation, 1_000);
-    expect(status()).not.toContain("refuses this node");
+    expect(status()).not.toContain("refused this node");
   });
 });
 
@@ -93,7 +93,7 @@ describe("the simulator", () => {
   it.each([
     ["a", []],
     ["b", ["liveness"]],
-  ])("excuses a failed bootstrap only if its coordinator was wiped (wiped: %s)", async (wiped, expected) => {
+  ])("accepts a failed bootstrap only if its coordinator was wiped (wiped: %s)", async (wiped, expected) => {
     const simulation = sim.openSimulation({ seed: 1, nodes: 3, layer: "raft", profile: sim.calmProfile });
     const { cluster, history, world } = simulation;
     sim.partition(simulation, ["a", "b"], ["c"]);

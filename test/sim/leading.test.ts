@@ -1,4 +1,3 @@
-/** How `election.lead()` ends, and what it tells of others meanwhile, in virtual time. */
 import type { Lease, LeaseLostError } from "@quorate/client";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
@@ -18,8 +17,8 @@ function passed({ process }: LeaseClient, forMs: number): Promise<void> {
   });
 }
 
-describe("to lead", () => {
-  it("ends with the job's own error, and does not stand again", async () => {
+describe("election.lead()", () => {
+  it("rejects with the work's error, and does not campaign again", async () => {
     const world = await LeaseWorld.open(sim, 51);
     const a = world.connect();
     let runs = 0;
@@ -33,7 +32,7 @@ describe("to lead", () => {
     expect(await world.outcome(a.cluster.election("x").candidates())).toEqual([]);
   });
 
-  it("tells each loss with what the work threw after it, and goes on; without rejoining it rejects with that", async () => {
+  it("reports each loss with the work's error as its cause, and rejects with it if rejoin is false", async () => {
     const world = await LeaseWorld.open(sim, 57);
     const a = world.connect();
     const told: unknown[] = [];
@@ -67,7 +66,7 @@ describe("to lead", () => {
     await refused;
   });
 
-  it("tells of a loss with that of another lease as its cause, which the work threw", async () => {
+  it("reports the loss of an inner lease as the cause of its own loss", async () => {
     const world = await LeaseWorld.open(sim, 66);
     const a = world.connect();
     const locked = (): Promise<void> => a.cluster.lock("inner").run(untilOver);
@@ -83,7 +82,7 @@ describe("to lead", () => {
     await refused;
   });
 
-  it("waits for what it tells of a loss, and ends with what that throws or rejects with", async () => {
+  it("awaits onLost, and rejects if onLost fails", async () => {
     const world = await LeaseWorld.open(sim, 58);
     const a = world.connect();
     const enough = new Error("enough");
@@ -107,7 +106,7 @@ describe("to lead", () => {
     }
   });
 
-  it("ends with what its listener of new leaders throws or rejects with: at once while it waits", async () => {
+  it("rejects immediately if onNewLeader fails while it campaigns", async () => {
     const world = await LeaseWorld.open(sim, 59);
     const [a, b] = [world.connect(), world.connect()];
     const first = await world.outcome(b.cluster.election("x", fast).campaign());
@@ -126,7 +125,7 @@ describe("to lead", () => {
     expect(await world.outcome(b.cluster.election("x").candidates())).toHaveLength(1);
   });
 
-  it("ends with it when the work has settled while it leads, and with all errors where there are several", async () => {
+  it("waits for the work if onNewLeader fails while it leads, and aggregates multiple errors", async () => {
     const world = await LeaseWorld.open(sim, 60);
     const a = world.connect();
     const enough = new Error("enough");
@@ -162,7 +161,7 @@ describe("to lead", () => {
     expect(runs).toBe(2);
   });
 
-  it("ends with ABORTED by the signal while it waits, and with what the work gives while it leads", async () => {
+  it("rejects with ABORTED if aborted while it campaigns, but returns the work's result while it leads", async () => {
     const world = await LeaseWorld.open(sim, 52);
     const [a, b] = [world.connect(), world.connect()];
     const stop = new AbortController();
@@ -181,7 +180,7 @@ describe("to lead", () => {
     expect(await world.outcome(a.cluster.election("x").candidates())).toEqual([]);
   });
 
-  it("ends with CLOSED by a close: at once while it waits, after the work has settled while it leads", async () => {
+  it("rejects with CLOSED immediately while it campaigns, or after the work settles while it leads", async () => {
     const world = await LeaseWorld.open(sim, 53);
     const [a, b] = [world.connect(), world.connect()];
     let settle: (gives: string) => void = () => {};
@@ -208,11 +207,11 @@ describe("to lead", () => {
     await turnedAway;
     await world.run(500);
     expect(isOver).toBe(false);
-    settle("done beside nobody");
+    settle("finished after close");
     await refused;
   });
 
-  it("ends with the work's own error also where it was closed under it", async () => {
+  it("rejects with the work's error even if the client was closed", async () => {
     const world = await LeaseWorld.open(sim, 54);
     const a = world.connect();
     const leading = a.cluster.election("x", fast).lead(async (lease) => {
@@ -225,7 +224,7 @@ describe("to lead", () => {
     await failed;
   });
 
-  it("tells each new leader once, itself too, none that goes, and goes on when it was cut off", async () => {
+  it("reports each new leader once, including itself, and resumes after a partition", async () => {
     const world = await LeaseWorld.open(sim, 55);
     const [a, b] = [world.connect(), world.connect()];
     const told: string[] = [];
@@ -235,7 +234,7 @@ describe("to lead", () => {
     void a.cluster
       .election("x", { ...fast, candidate: "a" })
       .lead(untilOver, { onNewLeader: ({ candidate, term }) => told.push(`${candidate} ${term > 0}`) });
-    // Longer than a request is tried.
+    // Longer than the request timeout.
     await world.run(20_000);
     expect(told).toEqual([]);
     world.heal(a);

@@ -1,7 +1,4 @@
-/**
- * Clients that take leases in random runs: nothing is violated there, and each check of theirs can fail, on sources
- * that were broken on purpose.
- */
+/** Runs lease clients under random faults, and uses mutants to prove that each lease invariant can fail. */
 import type { InvariantName, SimulationResult } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { leases } from "../mutants/catalogue/leases.ts";
@@ -9,7 +6,7 @@ import { loadMutated } from "../mutants/loadMutated.ts";
 import type { Simulator } from "./scenarios.ts";
 import { report } from "./seedRuns.ts";
 
-/** Clocks within the bound, and no fault of nodes but those that may cost a lease. */
+/** Keeps clock drift within the bound, and injects only node faults that can cause a lease loss. */
 function leaseRun(sim: Simulator, seed: number): Promise<SimulationResult> {
   const faults = { crash: 4, pause: 3, partition: 3, transfer: 2 };
   const profile = {
@@ -22,7 +19,7 @@ function leaseRun(sim: Simulator, seed: number): Promise<SimulationResult> {
   return sim.simulate({ seed, nodes: 3, profile, durationMs: 12_000, recovers: false });
 }
 
-/** Of the catalogue, by name, and the check that finds it. */
+/** Pairs of an invariant and the id of a mutant that violates it. */
 const broken: readonly (readonly [InvariantName, string])[] = [
   ["lease deadline", "deadline-from-retry"],
   ["lease exclusion", "immediate-break"],
@@ -31,8 +28,8 @@ const broken: readonly (readonly [InvariantName, string])[] = [
   ["fencing", "fence-ignores-term"],
 ];
 
-describe("clients that take leases in random runs", () => {
-  it("see nothing violated, and the same seed is the same run", { timeout: 120_000 }, async () => {
+describe("lease clients in random runs", () => {
+  it("violate no invariant, and replay identically", { timeout: 120_000 }, async () => {
     const sim = await import("@quorate/sim");
     for (let seed = 1; seed <= 2; seed += 1) {
       const result = await leaseRun(sim, seed);
@@ -42,7 +39,7 @@ describe("clients that take leases in random runs", () => {
     }
   });
 
-  it.each(broken)("fail %s where %s", { timeout: 120_000 }, async (invariant, name) => {
+  it.each(broken)("violate %s with the mutant %s", { timeout: 120_000 }, async (invariant, name) => {
     const mutant = leases.find((one) => one.id === name);
     expect(mutant, "it is in the catalogue").toBeDefined();
     const { sim, close } = await loadMutated(mutant);

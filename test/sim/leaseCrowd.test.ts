@@ -1,7 +1,7 @@
 /**
- * Everything that can be done to leases at once, by clients that are cut off, killed and closed in between, while the
- * store's leader changes: every promise ends, with an error of its own where it rejects, no two believe, and nothing is
- * left at the cluster when all have gone.
+ * Runs random lease operations while clients are partitioned and closed, and the leader changes. Every
+ * promise must settle, every rejection must be a `QuorateError`, holders must not overlap, and no state may
+ * leak.
  */
 import type { Lease, LeaseOptions } from "@quorate/client";
 import { QuorateError } from "@quorate/raft";
@@ -19,9 +19,9 @@ class Crowd {
   readonly world: LeaseWorld;
   readonly clients: LeaseClient[];
   readonly stop = new AbortController();
-  /** What is not settled yet. */
+  /** The calls that have not settled. */
   readonly pending: Set<string> = new Set();
-  /** Rejections that are none of the cluster object's errors. */
+  /** Rejections that are not a `QuorateError`. */
   readonly odd: unknown[] = [];
   readonly #held: Lease[] = [];
   readonly #below: (bound: number) => number;
@@ -121,7 +121,7 @@ class Crowd {
     void this.#pause(client, this.#below(4_000)).then(() => this.world.heal(client));
   }
 
-  /** It goes, politely, and another one comes. */
+  /** Closes a client and connects a new one. */
   #replace(at: number, client: LeaseClient): void {
     this.#track("close", client.cluster.close());
     this.clients[at] = this.world.connect(sessionTtlMs);
@@ -146,14 +146,14 @@ class Crowd {
   }
 }
 
-describe("a crowd that does everything with leases at once", () => {
-  it.each([1, 2, 3, 4])("leaves nothing behind, seed %s", { timeout: 60_000 }, async (seed) => {
+describe("random concurrent lease operations", () => {
+  it.each([1, 2, 3, 4])("leak nothing, seed %s", { timeout: 60_000 }, async (seed) => {
     const world = await LeaseWorld.open(sim, seed);
     const crowd = new Crowd(world);
     for (let step = 0; step < steps; step += 1) await crowd.step();
     for (const client of crowd.clients) world.heal(client);
     await world.run(5_000);
-    // All of them wait for somebody else, and give up.
+    // All clients queue behind another holder, and then abort.
     const keeper = world.connect(60_000);
     for (const name of names) await world.outcome(world.acquire(keeper, name));
     crowd.waitForAll();
@@ -166,10 +166,10 @@ describe("a crowd that does everything with leases at once", () => {
       expect(await world.outcome(keeper.cluster.lease.get(name))).toMatchObject({ waiting: 0 });
     }
     const sessions = crowd.clients.map((client) => client.cluster.metrics().sessions.open.length);
-    expect(Math.max(...sessions), "the one for writes is left").toBeLessThanOrEqual(1);
+    expect(Math.max(...sessions), "only the write session remains").toBeLessThanOrEqual(1);
 
     await world.outcome(keeper.cluster.close());
-    // Sessions of those that went while they were cut off end by their time.
+    // Let the sessions expire whose clients closed during a partition.
     await world.run(2 * sessionTtlMs);
     const { cluster } = world.connect(60_000);
     for (const name of names) {

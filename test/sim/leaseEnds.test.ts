@@ -1,10 +1,9 @@
-/** What a holder is told of the end of its lease, and of what comes before it. */
 import * as sim from "@quorate/sim";
 import { describe, expect, it, vi } from "vitest";
 import { LeaseWorld } from "./leaseWorld.ts";
 
-describe("a listener to jeopardy that throws", () => {
-  it("causes a process warning, and keeps no other lease of the session from being told", async () => {
+describe("an onJeopardy listener that throws", () => {
+  it("causes a process warning, and does not block other listeners", async () => {
     const world = await LeaseWorld.open(sim, 131);
     const [a, b] = [world.connect(20_000), world.connect()];
     const x = await world.outcome(world.acquire(a, "x"));
@@ -32,8 +31,8 @@ describe("a listener to jeopardy that throws", () => {
   });
 });
 
-describe("a lease that is over", () => {
-  it("stays so for the first reason: a release after a close changes nothing, and rejects nothing", async () => {
+describe("a lease that has ended", () => {
+  it("keeps its first reason, so a release after close does nothing", async () => {
     const world = await LeaseWorld.open(sim, 132);
     const a = world.connect();
     const held = await world.outcome(world.acquire(a, "x"));

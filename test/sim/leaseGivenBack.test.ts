@@ -1,6 +1,6 @@
 /**
- * What is given back reaches the cluster, also where that is away at the moment, or the cluster object is closed right
- * after: whoever is next would wait for a time to live otherwise.
+ * A release must reach the cluster despite an outage or a closing client. Otherwise the next waiter waits a
+ * full TTL.
  */
 import type { ElectionOptions } from "@quorate/client";
 import * as sim from "@quorate/sim";
@@ -8,10 +8,10 @@ import { describe, expect, it } from "vitest";
 import { LeaseWorld } from "./leaseWorld.ts";
 import { verdict } from "./scenarios.ts";
 
-/** Of a session of its own, which would live on for long. */
+/** Gives the lease its own long-lived session. */
 const long: ElectionOptions = { leaseDurationMs: 60_000 };
 
-/** All nodes, as after a loss of power. */
+/** Crashes all nodes, and restarts them after `backMs`. */
 function restartAll(world: LeaseWorld, backMs: number): void {
   const { cluster, world: around } = world.simulation;
   for (const host of cluster.hosts) {
@@ -20,8 +20,8 @@ function restartAll(world: LeaseWorld, backMs: number): void {
   }
 }
 
-describe("a lease that is given back", () => {
-  it("while the cluster is away is released when that is back, and not before it says so", async () => {
+describe("a release", () => {
+  it("during an outage resolves only after the cluster confirms it", async () => {
     const world = await LeaseWorld.open(sim, 121);
     const [a, b] = [world.connect(), world.connect(60_000)];
     const held = await world.outcome(a.cluster.election("x", long).campaign());
@@ -35,7 +35,7 @@ describe("a lease that is given back", () => {
     expect(verdict(world.simulation)).toBe("nothing violated");
   });
 
-  it("is released in the background where nobody waits for it so long", async () => {
+  it("continues in the background after its timeout", async () => {
     const world = await LeaseWorld.open(sim, 122);
     const [a, b] = [world.connect(), world.connect(60_000)];
     const held = await world.outcome(a.cluster.election("x", long).campaign());
@@ -50,7 +50,7 @@ describe("a lease that is given back", () => {
     await world.outcome(next, 4_000);
   });
 
-  it("right before its cluster object is closed is released", async () => {
+  it("completes if the client is closed immediately afterwards", async () => {
     const world = await LeaseWorld.open(sim, 123);
     const [a, b] = [world.connect(), world.connect(60_000)];
     const held = await world.outcome(a.cluster.election("x", long).campaign());
@@ -62,8 +62,8 @@ describe("a lease that is given back", () => {
   });
 });
 
-describe("a place in a queue", () => {
-  it("that is taken back right before its cluster object is closed is gone", async () => {
+describe("an aborted waiter", () => {
+  it("leaves the queue if the client is closed immediately afterwards", async () => {
     const world = await LeaseWorld.open(sim, 124);
     const [a, b] = [world.connect(), world.connect()];
     const held = await world.outcome(a.cluster.election("x", long).campaign());
@@ -77,7 +77,7 @@ describe("a place in a queue", () => {
     expect(await world.outcome(a.cluster.sessions.list())).toHaveLength(1);
   });
 
-  it("that is taken back while the cluster is away is gone when that is back", async () => {
+  it("leaves the queue after an outage ends", async () => {
     const world = await LeaseWorld.open(sim, 125);
     const [a, b] = [world.connect(60_000), world.connect()];
     const held = await world.outcome(world.acquire(a, "x"));
@@ -94,8 +94,8 @@ describe("a place in a queue", () => {
   });
 });
 
-describe("a cluster object that is closed", () => {
-  it("ends its session also where all its sequences are under way", async () => {
+describe("cluster.close()", () => {
+  it("closes the session even if its window of in-flight writes is full", async () => {
     const world = await LeaseWorld.open(sim, 126);
     const [a, b] = [world.connect(60_000), world.connect()];
     await world.outcome(a.cluster.kv.put("here/a", 1, { attached: true }));
@@ -109,7 +109,7 @@ describe("a cluster object that is closed", () => {
     expect(await world.outcome(b.cluster.kv.get("here/a"))).toBeUndefined();
   });
 
-  it("is closed within its bound where the cluster is away", async () => {
+  it("completes within its time limit if the cluster is unreachable", async () => {
     const world = await LeaseWorld.open(sim, 127);
     const a = world.connect();
     const held = await world.outcome(a.cluster.election("x", long).campaign());

@@ -1,10 +1,9 @@
-/** Options that make no sense are refused before anything is asked of the cluster. */
 import type { LeaseOptions } from "@quorate/client";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { LeaseWorld } from "./leaseWorld.ts";
 
-/** As an environment variable that is not set gives it: a deadline of it would never come. */
+/** An unset environment variable parses to NaN, and a NaN deadline would never expire. */
 const noNumber = Number.NaN;
 
 const refused: readonly (readonly [LeaseOptions, RegExp])[] = [
@@ -22,7 +21,7 @@ const refused: readonly (readonly [LeaseOptions, RegExp])[] = [
 ];
 
 describe("an acquire", () => {
-  it.each(refused)("with %j is refused", async (options, sentence) => {
+  it.each(refused)("with %j is rejected", async (options, sentence) => {
     const world = await LeaseWorld.open(sim, 91);
     const { cluster } = world.connect();
     const acquiring = cluster.lease.acquire("x", options);
@@ -35,8 +34,8 @@ describe("an acquire", () => {
   });
 });
 
-describe("work that is to end its process where it ignores the loss of its lease", () => {
-  it.each([noNumber, -1])("is not begun with exitOnLossMs %s", async (exitOnLossMs) => {
+describe("work under a lease", () => {
+  it.each([noNumber, -1])("does not start with exitOnLossMs %s", async (exitOnLossMs) => {
     const world = await LeaseWorld.open(sim, 93);
     const { cluster } = world.connect();
     const works = [

@@ -1,11 +1,10 @@
-/** How long a holder may go on: renewals on request, renewals by hand, and what is told of a lease to a third party. */
 import { parseSequencer } from "@quorate/client";
 import * as sim from "@quorate/sim";
 import { describe, expect, it, vi } from "vitest";
 import { LeaseWorld, ttlMs } from "./leaseWorld.ts";
 
 describe("`ensure`", () => {
-  it("renews where too little remains, and else asks nobody", async () => {
+  it("renews only if too little time remains", async () => {
     const world = await LeaseWorld.open(sim, 61);
     const a = world.connect();
     const held = await world.outcome(world.acquire(a, "x", { renewEveryMs: 1_700 }));
@@ -20,7 +19,7 @@ describe("`ensure`", () => {
     expect(held.remainingMs()).toBe(remainingMs);
   });
 
-  it("refuses what no renewal can give, and what a lease that ends has not left", async () => {
+  it("rejects a duration that exceeds the TTL or the remaining time of a revoked lease", async () => {
     const world = await LeaseWorld.open(sim, 62);
     const [a, b] = [world.connect(), world.connect()];
     const held = await world.outcome(world.acquire(a, "x"));
@@ -38,7 +37,7 @@ describe("`ensure`", () => {
     await expect(held.ensure(1)).rejects.toMatchObject({ code: "LEASE_LOST", reason: "revoked" });
   });
 
-  it("ends with the lease where the cluster is out of reach, however long a request may be tried", async () => {
+  it("rejects when the lease is lost, even with a longer request timeout", async () => {
     const world = await LeaseWorld.open(sim, 63);
     const a = world.connect(ttlMs, 60_000);
     const held = await world.outcome(world.acquire(a, "x"));
@@ -51,8 +50,8 @@ describe("`ensure`", () => {
   });
 });
 
-describe("a lease that its holder renews by hand", () => {
-  it("waits for its turn like any other, lives as long as it is renewed, and no longer", async () => {
+describe("a manually renewed lease", () => {
+  it("can wait in the queue, and expires when renewals stop", async () => {
     const world = await LeaseWorld.open(sim, 64);
     const [a, b] = [world.connect(), world.connect()];
     const first = await world.outcome(world.acquire(b, "x"));
@@ -73,7 +72,7 @@ describe("a lease that its holder renews by hand", () => {
 });
 
 describe("a sequencer", () => {
-  it("is what the cluster confirms as long as that very grant is held, and a fence for writes", async () => {
+  it("verifies and fences writes only while its grant is held", async () => {
     const world = await LeaseWorld.open(sim, 65);
     const [a, b, service] = [world.connect(), world.connect(), world.connect()];
     const held = await world.outcome(world.acquire(a, "orders:7"));
@@ -97,7 +96,7 @@ describe("a sequencer", () => {
     ).rejects.toMatchObject({ code: "STALE_TERM" });
   });
 
-  it("of a waiter that was granted the lease and does not know is not confirmed", async () => {
+  it("does not verify for an unclaimed grant", async () => {
     const world = await LeaseWorld.open(sim, 66);
     const [a, b, service] = [world.connect(), world.connect(10_000), world.connect()];
     const held = await world.outcome(world.acquire(a, "x"));
@@ -112,7 +111,7 @@ describe("a sequencer", () => {
     });
   });
 
-  it("is refused where it is none", () => {
+  it("is rejected if it is malformed", () => {
     for (const text of ["", "x", "x:1", "x:exclusive:", "x:exclusive:0", ":exclusive:1", "x:shared:1"]) {
       expect(() => parseSequencer(text)).toThrow(expect.objectContaining({ code: "INVALID_ARGUMENT" }));
     }
@@ -120,7 +119,7 @@ describe("a sequencer", () => {
 });
 
 describe("a candidate", () => {
-  it("knows whether it leads", async () => {
+  it("reports whether it is the leader", async () => {
     const world = await LeaseWorld.open(sim, 67);
     const a = world.connect();
     const election = a.cluster.election("x", {
@@ -137,8 +136,8 @@ describe("a candidate", () => {
   });
 });
 
-describe("a listener that fails when its lease comes into jeopardy", () => {
-  it("causes a process warning, and keeps no lease of its session from being renewed", async () => {
+describe("an onJeopardy listener that fails", () => {
+  it("causes a process warning, and does not stop the session's renewals", async () => {
     using warnings = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
     const world = await LeaseWorld.open(sim, 65);
     const [a, b] = [world.connect(), world.connect()];

@@ -1,4 +1,3 @@
-/** Sessions over changes of the store's leader: the living are never lost, and the dead do not live for ever. */
 import type { Lease } from "@quorate/client";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
@@ -7,7 +6,7 @@ import { verdict } from "./scenarios.ts";
 
 const ttlMs = 5_000;
 
-/** Until the time is over, or it is done. */
+/** Kills the leader repeatedly, for `forMs` or until `isDone` returns true. */
 async function killEvery(
   world: LeaseWorld,
   everyMs: number,
@@ -20,8 +19,8 @@ async function killEvery(
   }
 }
 
-describe("the store's leader is killed every half of a time to live", () => {
-  it("and for twenty of them no living session is lost, and a dead one is gone within two", async () => {
+describe("with a leader crash every half TTL", () => {
+  it("live sessions survive for 20 TTLs, and a dead session expires within two", async () => {
     const world = await LeaseWorld.open(sim, 51);
     const living = Array.from({ length: 6 }, () => world.connect(ttlMs));
     const held: Lease[] = [];
@@ -42,7 +41,7 @@ describe("the store's leader is killed every half of a time to live", () => {
       const atMs = world.nowMs;
       await killEvery(world, ttlMs / 2, 4 * ttlMs, () => inherited !== undefined);
       passedMs.push(world.nowMs - atMs);
-      await world.outcome(inherited?.release() ?? Promise.reject(new Error("nobody inherited it")));
+      await world.outcome(inherited?.release() ?? Promise.reject(new Error("the waiter did not get the lease")));
       await killEvery(world, ttlMs / 2, 4 * ttlMs - (world.nowMs - atMs));
     }
     expect(held.map(({ status }) => status)).toEqual(held.map(() => "held"));
@@ -75,8 +74,8 @@ describe("with two leader changes per second", () => {
   });
 });
 
-describe("a crowd of sessions that fall silent together", () => {
-  it("is ended in few entries, soon after its time, while writes go on", async () => {
+describe("many sessions that stop renewing together", () => {
+  it("expire promptly in a few entries, without blocking writes", async () => {
     const world = await LeaseWorld.open(sim, 52);
     const crowd = Array.from({ length: 300 }, () => world.connect(2_000));
     await world.outcome(Promise.all(crowd.map(({ cluster }, at) => cluster.lease.acquire(`l/${at}`))));
@@ -99,7 +98,7 @@ describe("a crowd of sessions that fall silent together", () => {
     expect(world.nowMs - atMs).toBeLessThan(2_150);
     await world.outcome(writing);
     expect(slowestMs).toBeLessThan(100);
-    // What was written, the opening of the writer's session, and a few for the crowd of 300.
+    // Besides the writes, there is one entry for the writer's session and a few for the 300 expiries.
     expect(world.leader.running!.raft.status().lastIndex - before - writes).toBeLessThan(20);
   });
 });

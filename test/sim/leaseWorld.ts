@@ -1,6 +1,6 @@
 /**
- * Clients with leases on a simulated cluster, each with a process and a host of its own, and one who looks at every
- * instant of true time who of them believes what: two believers at once are what must never be.
+ * Lease clients on a simulated cluster, each with its own process and host. After every event, the fixture
+ * checks whether two clients hold a valid lease on the same name.
  */
 import type { Cluster, Lease, LeaseOptions } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
@@ -27,7 +27,7 @@ interface Grant {
 export class LeaseWorld {
   readonly simulation: Simulation;
   readonly grants: Grant[] = [];
-  /** Instants of true time at which two passed `check()` for one name; the first ones, as sentences. */
+  /** Descriptions of the first few times at which two clients passed `check()` for one name. */
   readonly overlaps: string[] = [];
   readonly #sim: Simulator;
   #made = 0;
@@ -39,7 +39,7 @@ export class LeaseWorld {
 
   static async open(sim: Simulator, seed: number, nodes: number = 3): Promise<LeaseWorld> {
     const simulation = await calmCluster(sim, { seed, nodes, layer: "store" });
-    // The oracle of the usual workload knows of no other writes than its own.
+    // Disable the default workload's oracle, which would reject these clients' writes.
     simulation.cluster.checks.application.onFirst = () => {};
     return new LeaseWorld(sim, simulation);
   }
@@ -75,7 +75,7 @@ export class LeaseWorld {
     return { name, process, cluster: made, frames };
   }
 
-  /** Waits, and is remembered when it is granted. */
+  /** Acquires a lease and records the grant. */
   async acquire(client: LeaseClient, name: string, options: LeaseOptions = {}): Promise<Lease> {
     const lease = await client.cluster.lease.acquire(name, options);
     this.grants.push({ client, lease });
@@ -89,12 +89,12 @@ export class LeaseWorld {
     });
   }
 
-  /** What `promise` gives, in virtual time. */
+  /** Advances virtual time until `promise` settles, and returns its result. */
   async outcome<T>(promise: Promise<T>, withinMs: number = 10 * ttlMs): Promise<T> {
     return outcomeIn((forMs, isDone) => this.run(forMs, isDone), promise, withinMs);
   }
 
-  /** Nothing reaches the client any more, and nothing comes from it; nobody is told. */
+  /** Silently drops all traffic to and from the client. */
   blackHole({ name }: LeaseClient): void {
     const { network } = this.simulation.world;
     for (const host of this.simulation.cluster.hosts) {
@@ -116,7 +116,7 @@ export class LeaseWorld {
     this.simulation.world.network.processEnded(client.process, false);
   }
 
-  /** Kills the store's leader, and starts it again a little later. */
+  /** Kills the Raft leader, and restarts it after `backMs`. */
   killLeader(backMs: number = 500): void {
     const { cluster, world } = this.simulation;
     const host = this.leader;
@@ -134,14 +134,14 @@ export class LeaseWorld {
     for (const { client } of this.grants) void client.cluster.close();
   }
 
-  /** Belief begins with an event, so it is enough to look after each. `remainingMs` changes nothing. */
+  /** A lease becomes valid only in an event, so checking after each is enough. `remainingMs` has no side effects. */
   #look(): void {
     const names = new Set(this.grants.flatMap(({ lease }) => lease.names));
     for (const name of names) {
       const believers = this.believers(name);
       if (believers.length < 2 || this.overlaps.length > 5) continue;
       const who = believers.map(({ client, lease }) => `${client.name} (term ${lease.term})`);
-      this.overlaps.push(`at ${this.nowMs}: ${name} is believed to be held by ${who.join(" and ")}`);
+      this.overlaps.push(`at ${this.nowMs}: ${name} is held by ${who.join(" and ")}`);
     }
   }
 }

@@ -1,4 +1,3 @@
-/** Leases over a simulated cluster: taken, waited for, handed on. And what a holder may count on. */
 import { LeaseLostError } from "@quorate/client";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
@@ -6,7 +5,7 @@ import { LeaseWorld, ttlMs } from "./leaseWorld.ts";
 import { verdict } from "./scenarios.ts";
 
 describe("a lease", () => {
-  it("is held under a term, renewed for as long as its holder lives, and goes on to the next when released", async () => {
+  it("is renewed automatically, and passes to the next waiter with a higher term when released", async () => {
     const world = await LeaseWorld.open(sim, 1);
     const [a, b] = [world.connect(), world.connect()];
     const held = await world.outcome(world.acquire(a, "x"));
@@ -25,7 +24,7 @@ describe("a lease", () => {
     expect([world.overlaps, verdict(world.simulation)]).toEqual([[], "nothing violated"]);
   });
 
-  it("of a crashed holder passes within its time to live and a little", async () => {
+  it("passes on about one TTL after its holder crashes", async () => {
     const world = await LeaseWorld.open(sim, 2);
     const [a, b] = [world.connect(), world.connect()];
     await world.outcome(world.acquire(a, "x"));
@@ -42,10 +41,10 @@ describe("a lease", () => {
     ]);
   });
 
-  it("that its holder lost by its own deadline, in a session that lives on, is passed on and remembered as lost", async () => {
+  it("passes on and is recorded as lost if its holder misses the renew deadline in a live session", async () => {
     const world = await LeaseWorld.open(sim, 4);
     const [a, b] = [world.connect(), world.connect()];
-    // Between two renewals of its session.
+    // The deadline falls between two session renewals.
     const held = await world.outcome(world.acquire(a, "x", { renewDeadlineMs: 300 }));
     const next = world.acquire(b, "x");
     await world.run(500);
@@ -58,7 +57,7 @@ describe("a lease", () => {
     expect(world.overlaps).toEqual([]);
   });
 
-  it("is not waited for by who asks with `tryAcquire`, or takes its place back", async () => {
+  it("has no waiter left after `tryAcquire` or an aborted acquire", async () => {
     const world = await LeaseWorld.open(sim, 3);
     const [a, b, c] = [world.connect(), world.connect(), world.connect()];
     const held = await world.outcome(world.acquire(a, "x"));
@@ -76,7 +75,7 @@ describe("a lease", () => {
     await world.outcome(next);
   });
 
-  it("of several names is granted whole, under one term", async () => {
+  it("on several names is granted atomically with one term", async () => {
     const world = await LeaseWorld.open(sim, 4);
     const [a, b] = [world.connect(), world.connect()];
     const held = await world.outcome(world.acquire(a, "x"));
@@ -93,7 +92,7 @@ describe("a lease", () => {
     ]);
   });
 
-  it("lets its holder write under its term, and nobody under an older one", async () => {
+  it("fences out writes with an older term", async () => {
     const world = await LeaseWorld.open(sim, 5);
     const [a, b] = [world.connect(), world.connect()];
     const old = await world.outcome(world.acquire(a, "x"));
@@ -109,7 +108,7 @@ describe("a lease", () => {
     expect((await world.outcome(a.cluster.kv.get("total")))?.value).toBe(3);
   });
 
-  it("goes with the session of a client that closes, and so do its attached keys", async () => {
+  it("ends when its client closes, together with the attached keys", async () => {
     const world = await LeaseWorld.open(sim, 6);
     const [a, b] = [world.connect(), world.connect()];
     const held = await world.outcome(world.acquire(a, "x"));
@@ -117,13 +116,13 @@ describe("a lease", () => {
     const next = world.acquire(b, "x");
     await world.run(200);
     void a.cluster.close();
-    expect(() => held.check()).toThrow(/its cluster object was closed/);
+    expect(() => held.check()).toThrow(/the client was closed/);
     await world.outcome(next);
     expect(await world.outcome(b.cluster.kv.get("here/a"))).toBeUndefined();
     expect(world.overlaps).toEqual([]);
   });
 
-  it("tells who watches it, and asks its holder to hand over", async () => {
+  it("notifies watchers of changes, and its holder of a handover request", async () => {
     const world = await LeaseWorld.open(sim, 7);
     const [a, b] = [world.connect(), world.connect()];
     const seen: (string | null)[] = [];
@@ -155,7 +154,7 @@ describe("a lease", () => {
     ]);
   });
 
-  it("that is granted to a waiter of whom somebody wants it already tells its new holder so", async () => {
+  it("signals a handover request that arrived before the grant was claimed", async () => {
     const world = await LeaseWorld.open(sim, 11);
     const [a, b, c] = [world.connect(), world.connect(), world.connect()];
     const held = await world.outcome(world.acquire(a, "x"));
@@ -172,7 +171,7 @@ describe("a lease", () => {
     await world.outcome(wanted);
   });
 
-  it("is renewed only while its work reports progress, where it was asked to be", async () => {
+  it("with progressMs is renewed only while the work reports progress", async () => {
     const world = await LeaseWorld.open(sim, 8);
     const [a, b] = [world.connect(), world.connect()];
     const held = await world.outcome(world.acquire(a, "x", { progressMs: 1_000 }));
@@ -189,7 +188,7 @@ describe("a lease", () => {
     expect(world.overlaps).toEqual([]);
   });
 
-  it("leaves notes for the next holder, which only its holder can write", async () => {
+  it("passes a checkpoint to the next holder, and rejects one from an old holder", async () => {
     const world = await LeaseWorld.open(sim, 9);
     const [a, b] = [world.connect(), world.connect()];
     const first = await world.outcome(world.acquire(a, "billing"));

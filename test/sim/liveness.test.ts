@@ -1,6 +1,6 @@
 /**
- * What a core must do while the rest stays broken for ever: the liveness checks of the simulator on partial partitions
- * that have brought down real clusters. That each check can fail: brokenLiveness.test.ts.
+ * Runs the liveness checks on partial partitions that have caused outages in real clusters. The healthy set
+ * must make progress while the other nodes stay faulty.
  */
 import type { Core, SimulatedHost } from "@quorate/sim";
 import * as sim from "@quorate/sim";
@@ -20,8 +20,8 @@ import {
 } from "./livenessScenarios.ts";
 import { calmCluster, leaderOf, operateFor, verdict } from "./scenarios.ts";
 
-describe("a core of whole nodes", () => {
-  it("passes the lease of a client that died to who waits, and takes none from the living (L17)", async () => {
+describe("a healthy set of store nodes", () => {
+  it("passes on the lease of a dead client, and keeps those of live clients (L17)", async () => {
     const { simulation, elections } = await leasesPassedOn(sim);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(simulation.history.marks.get("lease passed on in a healed core")).toBe(1);
@@ -29,8 +29,8 @@ describe("a core of whole nodes", () => {
   });
 });
 
-describe.each(["raft", "store"] as const)("a core while the rest stays broken (%s)", (layer) => {
-  it("keeps its leader, though one node hears nobody and all hear it (L4)", async () => {
+describe.each(["raft", "store"] as const)("a healthy set among faulty nodes (%s)", (layer) => {
+  it("keeps its leader if one node can send but not receive (L4)", async () => {
     const { simulation, elections } = await deafFollower(sim, layer);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(elections()).toBe(0);
@@ -42,7 +42,7 @@ describe.each(["raft", "store"] as const)("a core while the rest stays broken (%
     expect(elections()).toBeLessThanOrEqual(1);
   });
 
-  it("finds a leader in a mesh of three with two tails (L6)", async () => {
+  it("elects a leader in a mesh of three with two leaf nodes (L6)", async () => {
     const { simulation, elections } = await meshWithTails(sim, layer);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(elections()).toBeGreaterThan(0);
@@ -55,14 +55,14 @@ describe.each(["raft", "store"] as const)("a core while the rest stays broken (%
     expect(simulation.history.marks.get("leader without a quorum outside of the core")).toBe(1);
   });
 
-  it("is handed over once by a leader outside of it whose disk hangs (L1)", async () => {
+  it("takes over once from an outside leader whose disk stalls (L1)", async () => {
     const { simulation, elections, old } = await hungLeaderOutside(sim, layer);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(elections()).toBe(1);
     expect(leaderOf(simulation)).not.toBe(old);
   });
 
-  it("has no excuse for an election where the leader outside of it is well (L1)", async () => {
+  it("fails the check if a healthy outside leader causes an election (L1)", async () => {
     const { simulation, elections } = await fickleLeaderOutside(sim, layer);
     expect(verdict(simulation)).toMatch(/^L1 stable leader: 1 more elections/);
     expect(elections()).toBe(1);
@@ -80,20 +80,20 @@ describe.each(["raft", "store"] as const)("a core while the rest stays broken (%
     expect(simulation.history.marks.get("conflict truncated")).toBeGreaterThan(0);
   });
 
-  it.each(["all", "one"] as const)("comes back after a restart of %s of it (L11, L16)", async (who) => {
+  it.each(["all", "one"] as const)("recovers after a restart of %s of its nodes (L11, L16)", async (who) => {
     const { simulation } = await restarted(sim, layer, who);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
-  it("is quiet when nobody asks (L13, L14, L15)", async () => {
+  it("is quiescent without requests (L13, L14, L15)", async () => {
     const { simulation, elections } = await undisturbed(sim, layer);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(elections()).toBe(0);
   });
 });
 
-describe("a chain of five, in which leadership may wander (a documented limit of Raft)", () => {
-  it("breaks no safety", async () => {
+describe("a chain of five nodes, in which leadership may be unstable (a documented limit of Raft)", () => {
+  it("stays safe", async () => {
     const simulation = await calmCluster(sim, { seed: 4, nodes: 5, layer: "raft" });
     const names: readonly string[] = simulation.cluster.hosts.map(({ name }) => name);
     for (const [at, one] of names.entries()) {
@@ -109,8 +109,8 @@ describe("a chain of five, in which leadership may wander (a documented limit of
   });
 });
 
-describe("events without time (L14)", () => {
-  it("are noticed", async () => {
+describe("a busy loop that never advances time (L14)", () => {
+  it("is detected", async () => {
     const simulation = await calmCluster(sim, { seed: 4, nodes: 1, layer: "raft" });
     const again = (): void => {
       simulation.world.timeline.schedule(0, undefined, again);
@@ -121,8 +121,8 @@ describe("events without time (L14)", () => {
   });
 });
 
-describe("the core of a liveness phase", () => {
-  it("has a quorum of sound nodes, at times no more, and leaves the rest as it is", async () => {
+describe("the healthy set of a liveness phase", () => {
+  it("has at least a quorum of intact nodes, and is healed without the other nodes", async () => {
     const simulation = await calmCluster(sim, { seed: 1, nodes: 5, layer: "raft" });
     const [a, b, c] = simulation.cluster.hosts as [SimulatedHost, SimulatedHost, SimulatedHost];
     simulation.cluster.crash(a, false);
@@ -141,7 +141,7 @@ describe("the core of a liveness phase", () => {
     for (const host of smallest.outside) expect([host.isUp, host.isPaused]).toEqual([host !== b, host === c]);
   });
 
-  it("takes in a node that can lead and does not reach all of it", async () => {
+  it("includes a potential leader that cannot reach the whole set", async () => {
     const simulation = await calmCluster(sim, { seed: 1, nodes: 5, layer: "raft" });
     simulation.world.network.cut("d", "a");
     simulation.world.network.cut("e", "b");
@@ -153,13 +153,13 @@ describe("the core of a liveness phase", () => {
     }
   });
 
-  it("takes in a node that can lead once somebody has come in who is on the way", async () => {
+  it("includes a node that becomes a potential leader after a pending join", async () => {
     const profile = { ...sim.calmProfile, spares: 1 };
     const simulation = sim.openSimulation({ seed: 1, nodes: 5, layer: "raft", profile });
     const { cluster, history, world } = simulation;
     cluster.startAll();
     await sim.runFor(simulation, 10_000, () => history.commitIndex > 0);
-    // `a` reaches two of five, and `f` in the place of a third.
+    // `a` reaches two of five voters, and a third once `f` replaces `b`.
     for (const name of ["b", "c", "e"]) world.network.cut(name, "a");
     cluster.join(cluster.host("f"), { votes: true, replaces: "b" });
     for (let seed = 1; seed <= 40; seed += 1) {
@@ -170,17 +170,17 @@ describe("the core of a liveness phase", () => {
     }
   });
 
-  it("is excused where it lost its quorum to damage, and only then", async () => {
+  it("is exempt if data loss destroyed its quorum", async () => {
     const simulation = await calmCluster(sim, { seed: 2, nodes: 3, layer: "raft" });
     simulation.cluster.wipe(simulation.cluster.host("a"));
     simulation.cluster.wipe(simulation.cluster.host("b"));
     await sim.checkLiveness(simulation);
-    // In the core, and of all at the end.
+    // Once for the healthy set, and once in the final check of all nodes.
     expect(simulation.history.marks.get("core without a quorum")).toBe(2);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
-  it("is excused for ever where more came back as new members than may be lost", async () => {
+  it("stays exempt if a majority was wiped and tries to rejoin", async () => {
     const simulation = await calmCluster(sim, { seed: 2, nodes: 3, layer: "raft" });
     const { cluster, history } = simulation;
     for (const name of ["a", "b"]) {

@@ -1,6 +1,6 @@
 /**
- * Directed scenarios of liveness: partial partitions and restarts on which clusters have been seen to livelock. Each
- * takes the simulator as an argument, so that it runs on the sources as they are and on broken ones.
+ * Partial partitions and restarts that have livelocked real clusters. Each scenario takes the simulator as an
+ * argument, so that it also runs on mutated sources.
  */
 import type { SimulatedHost, Simulation } from "@quorate/sim";
 import { calmCluster, type Layer, leaderOf, outcomeOf, type Simulator } from "./scenarios.ts";
@@ -11,7 +11,10 @@ export interface Scene {
   readonly elections: () => number;
 }
 
-/** A leader without a quorum has given up by then, and its followers have noticed: three election timeouts. */
+/**
+ * Three election timeouts, after which a leader without a quorum has stepped down and its followers have
+ * noticed.
+ */
 const deposedMs = 900;
 
 type Path = readonly [from: SimulatedHost, to: SimulatedHost];
@@ -22,7 +25,7 @@ async function calm(sim: Simulator, nodes: number, layer: Layer, seed: number = 
   return simulation;
 }
 
-/** Cuts, counts elections from here on, waits for what the cuts bring about, and holds `core` to its duties. */
+/** Cuts the paths, waits `settleMs`, and checks the liveness of the healthy set. Counts elections from the cut. */
 async function judge(
   sim: Simulator,
   simulation: Simulation,
@@ -54,7 +57,7 @@ function split(simulation: Simulation): {
   return { leader, others: simulation.cluster.hosts.filter((host) => host !== leader) };
 }
 
-/** All but these pairs are cut. */
+/** Returns all paths except those between the given pairs. */
 function onlyBetween(simulation: Simulation, pairs: readonly Path[]): readonly Path[] {
   const { hosts } = simulation.cluster;
   const isKept = (one: SimulatedHost, other: SimulatedHost): boolean =>
@@ -64,7 +67,7 @@ function onlyBetween(simulation: Simulation, pairs: readonly Path[]): readonly P
   );
 }
 
-/** A follower hears nobody, and all hear it. */
+/** A follower can send but not receive. */
 export async function deafFollower(sim: Simulator, layer: Layer): Promise<Scene> {
   const simulation = await calm(sim, 5, layer);
   const { others } = split(simulation);
@@ -78,7 +81,7 @@ export async function deafFollower(sim: Simulator, layer: Layer): Promise<Scene>
   );
 }
 
-/** Cloudflare, November 2020: one link of three is cut, and the leader sees both of its ends, or is one of them. */
+/** One link of three is cut, either between the followers or at the leader (Cloudflare, November 2020). */
 export async function oneLinkCut(sim: Simulator, layer: Layer, where: "away" | "at leader"): Promise<Scene> {
   const simulation = await calm(sim, 3, layer);
   const { leader, others } = split(simulation);
@@ -88,12 +91,12 @@ export async function oneLinkCut(sim: Simulator, layer: Layer, where: "away" | "
     : judge(sim, simulation, bothWays(leader, one), [leader, other], deposedMs);
 }
 
-/** Three in a full mesh, of which two have a friend each whom nobody else sees (decentralizedthoughts, 2020). */
+/** Three nodes form a full mesh, and two of them each have a leaf node (decentralizedthoughts, 2020). */
 export async function meshWithTails(sim: Simulator, layer: Layer): Promise<Scene> {
   const simulation = await calm(sim, 5, layer);
   const { leader, others } = split(simulation);
   const [two, three, four, five] = others as [SimulatedHost, SimulatedHost, SimulatedHost, SimulatedHost];
-  // The leader of before is a tail, so that a new one has to be found.
+  // The old leader is a leaf, which forces an election.
   const pairs: Path[] = [
     [two, three],
     [two, four],
@@ -104,7 +107,7 @@ export async function meshWithTails(sim: Simulator, layer: Layer): Promise<Scene
   return judge(sim, simulation, onlyBetween(simulation, pairs), [two, three, four]);
 }
 
-/** The leader sends and hears nothing, or hears and sends nothing. */
+/** The leader can only send, or only receive. */
 export async function halfLeader(sim: Simulator, layer: Layer, can: "send" | "hear"): Promise<Scene> {
   const simulation = await calm(sim, 5, layer);
   const { leader, others } = split(simulation);
@@ -112,7 +115,7 @@ export async function halfLeader(sim: Simulator, layer: Layer, can: "send" | "he
   return judge(sim, simulation, cuts, others);
 }
 
-/** The leader is outside of the core, and none of its writes end any more. It has none under way when that begins. */
+/** The leader is outside the healthy set, and its disk stalls while no write is in flight. */
 export async function hungLeaderOutside(
   sim: Simulator,
   layer: Layer,
@@ -123,7 +126,7 @@ export async function hungLeaderOutside(
   return { ...(await judge(sim, simulation, [], others)), old: leader };
 }
 
-/** The leader is outside of the core, is well, and gives its office away while the core is watched. */
+/** A healthy leader outside the healthy set transfers leadership during the check. */
 export async function fickleLeaderOutside(sim: Simulator, layer: Layer): Promise<Scene> {
   const simulation = await calm(sim, 5, layer);
   const { leader, others } = split(simulation);
@@ -132,7 +135,7 @@ export async function fickleLeaderOutside(sim: Simulator, layer: Layer): Promise
   return judge(sim, simulation, [], others);
 }
 
-/** A star: only its centre, which did not lead, reaches a quorum (Omni-Paxos, "quorum loss"). */
+/** A star in which only the center, a follower, reaches a quorum (Omni-Paxos, "quorum loss"). */
 export async function star(
   sim: Simulator,
   layer: Layer,
@@ -150,7 +153,7 @@ export async function star(
   return { ...scene, centre };
 }
 
-/** A voter that missed three terms is needed again, with an old leader's tail in its log. */
+/** The quorum needs a former leader that missed three terms and has uncommitted entries. */
 export async function outdatedVoter(sim: Simulator, layer: Layer): Promise<Scene> {
   const simulation = await calm(sim, 3, layer);
   const { cluster, workload, world } = simulation;
@@ -174,7 +177,7 @@ export async function outdatedVoter(sim: Simulator, layer: Layer): Promise<Scene
   return judge(sim, simulation, [], left);
 }
 
-/** All are killed at once, or one follower alone while the others go on. */
+/** Restarts all nodes at once, or one follower. */
 export async function restarted(sim: Simulator, layer: Layer, who: "all" | "one"): Promise<Scene> {
   const simulation = await calm(sim, 3, layer);
   const core = sim.coreOf(
@@ -187,13 +190,13 @@ export async function restarted(sim: Simulator, layer: Layer, who: "all" | "one"
   return { simulation, elections: () => simulation.history.leaders.size - before };
 }
 
-/** Nothing is done to it. */
+/** No faults. */
 export async function undisturbed(sim: Simulator, layer: Layer): Promise<Scene> {
   const simulation = await calm(sim, 3, layer);
   return judge(sim, simulation, [], simulation.cluster.hosts);
 }
 
-/** Clients take leases, one dies, and nothing else is done to it. */
+/** One lease client dies. There are no other faults. */
 export async function leasesPassedOn(sim: Simulator): Promise<Scene> {
   const simulation = await calmCluster(sim, { seed: 3, nodes: 3, layer: "store", leaseClients: 2 });
   const core = sim.coreOf(

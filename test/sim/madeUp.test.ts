@@ -1,4 +1,4 @@
-/** Invariants over made-up messages and states, where no core could be brought to break them by itself. */
+/** Tests invariants with synthetic messages and states that the real core cannot be made to produce. */
 import type { Event, Heartbeat, LogStore, MemberId, PeerMessage, Persist, RaftState } from "@quorate/raft";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
@@ -22,13 +22,13 @@ function sending(prepare: (member: ReturnType<sim.History["of"]>) => void, messa
   return verdict(simulation);
 }
 
-/** A leader that knows of `match` entries of the other one. */
+/** Returns a leader state whose follower has the match index `match`. */
 function leading(match: number): RaftState {
   return { leading: { peers: new Map([[other, { session: 4, match }]]) } } as unknown as RaftState;
 }
 
-describe("what a member sends", () => {
-  it("is nothing of a member's before it was born", () => {
+describe("a member", () => {
+  it("must not send Raft messages before it is initialized", () => {
     const born = (member: ReturnType<sim.History["of"]>): void => {
       member.isBorn = true;
     };
@@ -36,18 +36,18 @@ describe("what a member sends", () => {
     expect(sending(() => {}, heartbeat(0))).toMatch(/^identity: a.1 sends a heartbeat/);
   });
 
-  it("tells in a heartbeat of no more than the receiver is known to hold", () => {
+  it("must not send a heartbeat whose commit index exceeds the receiver's match index", () => {
     const knows = (member: ReturnType<sim.History["of"]>): void => {
       member.isBorn = true;
       member.state = leading(3);
     };
     expect(sending(knows, heartbeat(3))).toBe("nothing violated");
-    expect(sending(knows, heartbeat(4))).toMatch(/^follower commit bound: .* commit 4, but knows 3 entries/);
+    expect(sending(knows, heartbeat(4))).toMatch(/^follower commit bound: .* commit index 4, above match index 3/);
   });
 });
 
 describe("a rejected append", () => {
-  it("counts where it is an answer to the leader of now in the session of now, and not where it answers an old copy", () => {
+  it("is counted only for the current leader and replication epoch", () => {
     const rejected = (session: number, leader: MemberId): number => {
       const simulation = sim.openSimulation({ seed: 1, nodes: 3, layer: "raft" });
       const { checks } = simulation.cluster;
@@ -68,8 +68,8 @@ describe("a rejected append", () => {
   });
 });
 
-describe("what a leader knows of a follower", () => {
-  it("never falls within a session", async () => {
+describe("a follower's match index", () => {
+  it("must not decrease within an epoch", async () => {
     const simulation = await calmCluster(sim, { seed: 2, nodes: 3, layer: "raft" });
     await operateFor(sim, simulation, 200);
     await sim.runFor(simulation, 500);
@@ -77,14 +77,14 @@ describe("what a leader knows of a follower", () => {
     const { member } = leader;
     const state = member?.state;
     const [peer] = state?.leading?.peers.values() ?? [];
-    if (member === undefined || state === undefined || peer === undefined) throw new Error("nobody leads");
+    if (member === undefined || state === undefined || peer === undefined) throw new Error("there is no leader");
     const observer = simulation.cluster.checks.observer(leader.name, member);
     const answer = { kind: "received", from: peer.id, message: { kind: "appendResponse", result: {} } };
     observer.stepped?.(state, answer as unknown as Event, 0);
     expect(verdict(simulation)).toBe("nothing violated");
     peer.match = (peer.match - 1) as typeof peer.match;
     observer.stepped?.(state, answer as unknown as Event, 0);
-    expect(verdict(simulation)).toMatch(/^index order: .* entries of .* to be equal, and now/);
+    expect(verdict(simulation)).toMatch(/^index order: .* lowered the match index of .* from/);
   });
 });
 

@@ -1,4 +1,4 @@
-/** Changes of membership in simulation: seeds of the profile `membership`, and what such seeds have found. */
+/** Seeds of the `membership` profile, and regression tests for bugs that such seeds found. */
 import { type MemberId, nodeIdOf } from "@quorate/raft";
 import {
   calmProfile,
@@ -17,10 +17,10 @@ import { report } from "./seedRuns.ts";
 const { profile } = namedProfiles.membership;
 const durationMs = 4_000;
 
-describe.each(["raft", "store"] as const)("members that come and go, layer %s", (layer) => {
+describe.each(["raft", "store"] as const)("membership changes, layer %s", (layer) => {
   for (let seed = 1; seed <= 20; seed += 1) {
     const nodes = 1 + (seed % 7);
-    it(`seed ${seed} with ${nodes} founding nodes breaks nothing`, { timeout: 120_000 }, async () => {
+    it(`seed ${seed} with ${nodes} initial nodes has no violation`, { timeout: 120_000 }, async () => {
       const result = await simulate({ seed, nodes, layer, profile, durationMs });
       if (result.violations.length > 0) expect.fail(report(result, "membership"));
       if (seed % 5 !== 0) return;
@@ -32,13 +32,13 @@ describe.each(["raft", "store"] as const)("members that come and go, layer %s", 
   }
 });
 
-describe("a member that was away while another came in", () => {
-  it("answers that one when it leads, though no log of its own names it", async () => {
+describe("a member that was partitioned while another node joined", () => {
+  it("follows the new node as leader, although its own log does not list that node", async () => {
     const simulation = openSimulation({
       seed: 5,
       nodes: 3,
       layer: "raft",
-      // What was sent to it meanwhile is lost with its connections.
+      // Resetting the connections discards the messages sent during the partition.
       profile: { ...calmProfile, wire: { ...calmWire, healMode: "reset" }, spares: 1 },
     });
     const { cluster, history } = simulation;
@@ -66,7 +66,7 @@ describe("a member that was away while another came in", () => {
 });
 
 describe("a node that is wiped again before it was promoted", () => {
-  it.each(["raft", "store"] as const)("takes its own place all the same, layer %s", async (layer) => {
+  it.each(["raft", "store"] as const)("still replaces its old incarnation, layer %s", async (layer) => {
     const simulation = openSimulation({ seed: 6, nodes: 3, layer, profile: calmProfile });
     const { cluster, history } = simulation;
     cluster.startAll();
@@ -91,8 +91,8 @@ describe("a node that is wiped again before it was promoted", () => {
   });
 });
 
-describe("a node that is removed again before it was told that it had come in", () => {
-  it.each(["raft", "store"] as const)("asks anew, and comes in, layer %s", async (layer) => {
+describe("a joining node that is removed before it learns that it was added", () => {
+  it.each(["raft", "store"] as const)("retries and joins, layer %s", async (layer) => {
     const profile = { ...calmProfile, spares: 1 };
     const simulation = openSimulation({ seed: 7, nodes: 3, layer, profile });
     const { cluster, history } = simulation;
@@ -104,7 +104,7 @@ describe("a node that is removed again before it was told that it had come in", 
       return [...voters, ...learners].find(({ id }) => nodeIdOf(id) === "d")?.id;
     };
     cluster.join(newcomer, { votes: true, replaces: undefined });
-    // As soon as it is a member nobody reaches it any more.
+    // Partition the node as soon as it becomes a member.
     const isAdded = await runFor(simulation, 10_000, () => {
       if (named() === undefined) return false;
       partition(simulation, ["d"], ["a", "b", "c"]);
@@ -119,8 +119,8 @@ describe("a node that is removed again before it was told that it had come in", 
   });
 });
 
-describe("a node that was wiped and started as it was, in a cluster that does not know it any more", () => {
-  it("comes in when it is told to", async () => {
+describe("a wiped and removed node that was restarted with its old options", () => {
+  it("can join again", async () => {
     const simulation = openSimulation({ seed: 8, nodes: 3, layer: "raft", profile: calmProfile });
     const { cluster, history } = simulation;
     cluster.startAll();

@@ -1,10 +1,9 @@
-/** Each fault of the network does what it says, and the cluster comes back from it. */
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { calmCluster, leaderOf, operateFor, verdict } from "./scenarios.ts";
 import { type Traffic, traffic } from "./traffic.ts";
 
-/** When each of the frames `1`, `2` … arrived; one is sent every `gapMs`. */
+/** Sends numbered frames every `gapMs`, and records their arrival. */
 async function sendEvery(
   gapMs: number,
   count: number,
@@ -24,7 +23,7 @@ async function sendEvery(
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
 
 describe.each(["peer", "client"] as const)("a clogged path (%s)", (role) => {
-  it("delivers nothing for its time, and then all of it in order", async () => {
+  it("holds all frames, and delivers them in order when it is unclogged", async () => {
     let releasedMs = 0;
     const { arrivals } = await sendEvery(
       5,
@@ -43,7 +42,7 @@ describe.each(["peer", "client"] as const)("a clogged path (%s)", (role) => {
     expect(arrivals.filter(({ atMs }) => atMs === releasedMs).length).toBeGreaterThan(50);
   });
 
-  it("lets nobody in either: who dials waits", async () => {
+  it("delays new connections", async () => {
     const wire = await traffic(role);
     wire.world.network.clog("x", "y");
     const dialled: string[] = [];
@@ -61,7 +60,7 @@ describe.each(["peer", "client"] as const)("a clogged path (%s)", (role) => {
 
 describe("a stream whose path is cut and heals", () => {
   it.each(["keep", "drop", "reset"] as const)(
-    "never lacks a frame in the middle, healing by %s",
+    "never skips a frame, with heal mode %s",
     async (healMode) => {
       const { arrivals, ended } = await sendEvery(
         3,
@@ -82,8 +81,8 @@ describe("a stream whose path is cut and heals", () => {
   );
 });
 
-describe("frames that are swapped", () => {
-  it("come right after the one that was sent next, and none is lost", async () => {
+describe("a swapped frame", () => {
+  it("arrives directly after the next frame", async () => {
     const { arrivals } = await sendEvery(5, 250, ({ world }) => {
       world.paths.temper = { ...world.paths.temper, swapping: 0.3 };
     });
@@ -94,7 +93,7 @@ describe("frames that are swapped", () => {
     expect(frames.every((frame, at) => Math.abs(frame - at - 1) <= 1)).toBe(true);
   });
 
-  it("arrive alone where no other is sent", async () => {
+  it("still arrives if no other frame follows", async () => {
     const wire = await sendEvery(0, 1, ({ world }) => {
       world.paths.temper = { ...world.paths.temper, swapping: 1 };
     });
@@ -102,21 +101,21 @@ describe("frames that are swapped", () => {
   });
 });
 
-describe.each(["peer", "client"] as const)("a damaged frame (%s)", (role) => {
-  it("never reaches its reader, and ends the connection of both sides", async () => {
+describe.each(["peer", "client"] as const)("a corrupt frame (%s)", (role) => {
+  it("is not delivered, and closes the connection on both sides", async () => {
     for (let seed = 1; seed <= 200; seed += 1) {
       const wire = await traffic(role, seed);
       wire.world.paths.temper = { ...wire.world.paths.temper, corruption: 1 };
       wire.send(7);
       await wire.world.run(wire.world.timeline.nowMs + 100);
       expect(wire.arrivals).toEqual([]);
-      expect(wire.ended).toMatch(/damaged on its way/);
-      expect(wire.nearEnded).toMatch(/damaged on its way/);
+      expect(wire.ended).toMatch(/received a corrupt frame/);
+      expect(wire.nearEnded).toMatch(/received a corrupt frame/);
     }
   });
 });
 
-/** When the path was cut and healed from now on, by looking at it every eighth of a millisecond. */
+/** Returns the times at which the path is cut or healed, sampled every 0.125 ms. */
 async function changesOf(simulation: sim.Simulation, from: string, to: string, forMs: number) {
   const { paths, timeline } = simulation.world;
   const startMs = timeline.nowMs;
@@ -131,7 +130,7 @@ async function changesOf(simulation: sim.Simulation, from: string, to: string, f
 }
 
 describe("a flapping link", () => {
-  it("is cut and whole in turn, at the given moments, and whole after its time", async () => {
+  it("is cut and healed at the given times, and ends healed", async () => {
     const simulation = await calmCluster(sim, { seed: 3, nodes: 3, layer: "raft" });
     const gapsMs = [30, 20, 15, 40, 500];
     simulation.nemesis.strike({ kind: "flapping", paths: [["a", "b"]], gapsMs, forMs: 200 });
@@ -141,7 +140,7 @@ describe("a flapping link", () => {
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
-  it("stops flapping when all is healed", async () => {
+  it("stops flapping when the nemesis ends", async () => {
     const simulation = await calmCluster(sim, { seed: 3, nodes: 3, layer: "raft" });
     const gapsMs = Array.from({ length: 60 }, () => 50);
     simulation.nemesis.strike({ kind: "flapping", paths: [["a", "b"]], gapsMs, forMs: 3_000 });
@@ -152,7 +151,7 @@ describe("a flapping link", () => {
 });
 
 describe("a swizzle clog", () => {
-  it("stops paths one after the other and releases them in another order", async () => {
+  it("clogs paths one by one, and unclogs them in a different order", async () => {
     const simulation = await calmCluster(sim, { seed: 4, nodes: 3, layer: "raft" });
     const { nemesis, world } = simulation;
     const [ab, bc, ca] = [
@@ -179,7 +178,7 @@ describe("a cut between clients and a node", () => {
     ["requests", true, false],
     ["replies", false, true],
     ["both", true, true],
-  ] as const)("of %s cuts nothing between nodes, and clients go elsewhere", async (lost, there, back) => {
+  ] as const)("that drops %s does not affect peer links, and clients fail over", async (lost, there, back) => {
     const simulation = await calmCluster(sim, { seed: 5, nodes: 3, layer: "store" });
     const { cluster, nemesis, workload, world } = simulation;
     await operateFor(sim, simulation, 300);
@@ -200,7 +199,7 @@ describe("a cut between clients and a node", () => {
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
-  it("leaves a leader in office that hears no client: writes wait for the healing, and then go on", async () => {
+  it("does not depose the leader, so writes wait until it heals", async () => {
     const simulation = await calmCluster(sim, { seed: 5, nodes: 3, layer: "store" });
     const { cluster, nemesis, workload } = simulation;
     await operateFor(sim, simulation, 300);

@@ -1,7 +1,4 @@
-/**
- * Each of the oracle's rules can be broken: it is told of made-up histories, one lie at a time, and must say which rule
- * that breaks. The checker of linearizability gets lies of its own.
- */
+/** Feeds the oracle and the linearizability checker one anomaly at a time, to prove that each rule can fail. */
 import { type CommandResult, type Condition, encodeProposal } from "@quorate/client/protocol";
 import type { Entry } from "@quorate/raft";
 import * as sim from "@quorate/sim";
@@ -15,7 +12,7 @@ type Oracle = sim.StoreWorkload["oracle"];
 interface Told {
   readonly oracle: Oracle;
   readonly violations: () => string[];
-  /** The entry that puts `serial` in `key` comes to be applied, with this result. */
+  /** Reports that a put of `serial` to `key` was applied with `result`. */
   readonly apply: (key: string, serial: number, result: CommandResult, condition?: Condition) => void;
 }
 
@@ -52,19 +49,19 @@ function twoWrites(): Told {
 }
 
 const lies: readonly [rule: string, invariant: string, lie: (told: Told) => void][] = [
-  ["a write nobody began", "exactly once", ({ apply }) => apply("k", 9, put(3))],
+  ["a write that was never invoked", "exactly once", ({ apply }) => apply("k", 9, put(3))],
   ["a write that takes effect twice", "exactly once", ({ apply }) => apply("k", 2, put(3))],
   [
-    "a revision left out",
+    "a skipped revision",
     "linearizable reads",
     ({ apply, oracle }) => {
       oracle.begins("k", 3);
       apply("k", 3, put(4));
     },
   ],
-  ["another answer to a repetition", "exactly once", ({ apply }) => apply("k", 2, put(1))],
+  ["a different result for a retry", "exactly once", ({ apply }) => apply("k", 2, put(1))],
   [
-    "an effect though the condition did not hold",
+    "a write whose condition was false",
     "linearizable reads",
     ({ apply, oracle }) => {
       oracle.begins("k", 3);
@@ -72,56 +69,56 @@ const lies: readonly [rule: string, invariant: string, lie: (told: Told) => void
     },
   ],
   [
-    "a conflict though the condition held",
+    "a conflict whose condition was true",
     "linearizable reads",
     ({ apply }) => apply("k", 3, { kind: "conflict", modRevision: 2 }, { kind: "revision", revision: 2 }),
   ],
   [
-    "a conflict that names another revision than the newest below",
+    "a conflict that reports the wrong revision",
     "linearizable reads",
     ({ apply }) => apply("k", 3, { kind: "conflict", modRevision: 7 }, { kind: "revision", revision: 5 }),
   ],
-  ["an acknowledgement of another's revision", "durability", ({ oracle }) => oracle.wrote("c", "k", 2, 1, 0)],
+  ["an acknowledgement with another write's revision", "durability", ({ oracle }) => oracle.wrote("c", "k", 2, 1, 0)],
   [
-    "a write below what was known when it began",
+    "a write whose revision precedes its invocation",
     "linearizable reads",
     ({ oracle }) => oracle.wrote("c", "k", 2, 2, 2),
   ],
   [
-    "a read below the floor",
+    "a stale read",
     "linearizable reads",
     ({ oracle }) => oracle.read("c", "k", { revision: 2 }, 1, 1),
   ],
   [
-    "absence after presence",
+    "a key that disappears",
     "linearizable reads",
     ({ oracle }) => oracle.read("c", "k", { revision: 1 }, 0, undefined),
   ],
   [
-    "a value nobody wrote",
+    "a value that was never written",
     "linearizable reads",
     ({ oracle }) => oracle.read("c", "k", { revision: 0 }, 2, 7),
   ],
   [
-    "a value out of the future",
+    "a read of a future revision",
     "linearizable reads",
     ({ oracle }) => oracle.read("c", "k", { revision: 0 }, 3, undefined),
   ],
   ["another key's value", "linearizable reads", ({ oracle }) => oracle.read("c", "j", { revision: 0 }, 2, 2)],
   [
-    "an effect of what had failed",
+    "a failed write that took effect",
     "exactly once",
     ({ oracle }) => {
       oracle.didNotWrite(2);
       oracle.checkFinally();
     },
   ],
-  ["an old value in the end", "durability", ({ oracle }) => oracle.checkFinally(new Map([["k", 1]]))],
-  ["no value in the end", "durability", ({ oracle }) => oracle.checkFinally(new Map())],
+  ["a stale final value", "durability", ({ oracle }) => oracle.checkFinally(new Map([["k", 1]]))],
+  ["a missing final value", "durability", ({ oracle }) => oracle.checkFinally(new Map())],
 ];
 
 describe("the client oracle", () => {
-  it("finds nothing wrong with a true story", () => {
+  it("accepts a valid history", () => {
     const { oracle, violations, apply } = twoWrites();
     apply("k", 2, put(2));
     apply("k", 3, { kind: "conflict", modRevision: 2 }, { kind: "revision", revision: 1 });
@@ -132,31 +129,31 @@ describe("the client oracle", () => {
     expect(violations()).toEqual([]);
   });
 
-  it("remembers for each reader what any of them saw", () => {
+  it("rejects a read that is older than another client's earlier read", () => {
     const { oracle, violations } = twoWrites();
     oracle.read("one", "k", oracle.floor("k"), 2, 2);
     oracle.read("another", "k", oracle.floor("k"), 1, 1);
     expect(violations()).toEqual(["linearizable reads"]);
   });
 
-  it.each(lies)("notices %s", (_rule, invariant, lie) => {
+  it.each(lies)("detects %s", (_rule, invariant, lie) => {
     const told = twoWrites();
     lie(told);
     expect(told.violations()[0]).toBe(invariant);
   });
 });
 
-describe("the checker of linearizability over a run", () => {
+describe("the linearizability check of a run", () => {
   const lied: readonly (Patch & { readonly name: string; readonly words: RegExp })[] = [
     {
-      name: "a reader that tells of the write before",
+      name: "a read that returns the previous value",
       file: "packages/sim/src/workload/storeClients.ts",
       find: 'call?.ok({ kind: "value", value: serial });',
       replace: 'call?.ok({ kind: "value", value: serial === undefined ? undefined : serial - 1 });',
       words: /^Not linearizable/,
     },
     {
-      name: "a bound that leaves it undecided",
+      name: "a search that exceeds its step limit",
       file: "packages/sim/src/workload/clientHistory.ts",
       find: "const maxSteps = 2_000_000;",
       replace: "const maxSteps = 3;",
@@ -172,11 +169,11 @@ describe("the checker of linearizability over a run", () => {
     return simulation.history;
   }
 
-  it("finds a legal order for what clients of a sound cluster were told", async () => {
+  it("accepts the history of a correct cluster", async () => {
     expect((await historyOf(sim)).violations).toEqual([]);
   });
 
-  it.each(lied)("notices $name", { timeout: 60_000 }, async (patch) => {
+  it.each(lied)("detects $name", { timeout: 60_000 }, async (patch) => {
     expect(occurrences(patch)).toBe(1);
     const { sim: mutated, close } = await loadMutated(patch);
     try {
@@ -188,7 +185,7 @@ describe("the checker of linearizability over a run", () => {
     }
   });
 
-  it("looks at the runs that the seed chooses, or at all, or at none", async () => {
+  it("runs always, never or for a sample of seeds", async () => {
     const checked = async (
       seed: number,
       linearizability: "sample" | "always" | "never",

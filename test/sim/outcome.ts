@@ -1,6 +1,5 @@
-/** Waits for promises where time goes on only when it is told to. */
 
-/** What `promise` gives; `run` lets virtual time pass until the question that it is given is answered with yes. */
+/** Returns the result of `promise`. `run` must advance virtual time until `isDone` returns true. */
 export async function outcomeIn<T>(
   run: (forMs: number, isDone: () => boolean) => Promise<unknown>,
   promise: Promise<T>,
@@ -18,6 +17,6 @@ export async function outcomeIn<T>(
     },
   );
   await run(withinMs, () => end !== undefined);
-  if (end === undefined) throw new Error(`nothing came of it within ${withinMs} ms`);
+  if (end === undefined) throw new Error(`The promise did not settle within ${withinMs} ms.`);
   return end();
 }

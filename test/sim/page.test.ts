@@ -1,4 +1,3 @@
-/** A recorded run and its page: that the recording is whole, changes nothing, is bounded, and cannot break the page. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import {
@@ -54,7 +53,7 @@ function rowsOf<Column extends string>(
 }
 
 describe("a recorded run", () => {
-  it("holds roles, messages, faults, indexes and operations, in the order of time", async () => {
+  it("contains roles, messages, faults, indexes and operations in time order", async () => {
     const { simulation, recording } = await partitionedRun();
     expect(recording.nodes).toEqual(["a", "b", "c"]);
     const states = rowsOf(recording.states);
@@ -79,7 +78,7 @@ describe("a recorded run", () => {
     expect(recording.faults.map(({ sentence }) => sentence.split(" ")[0])).toEqual(["partition", "b", "c"]);
   });
 
-  it("holds cuts, crashes and pauses with their beginning and their end", async () => {
+  it("contains the start and end of each cut, crash and pause", async () => {
     const { recording } = await partitionedRun();
     const spans = rowsOf(recording.intervals).map(({ kind, node, other, startMs, endMs }) => [
       kind,
@@ -94,7 +93,7 @@ describe("a recorded run", () => {
     ]);
   });
 
-  it("runs as it would have unrecorded, to the same trace hash", async () => {
+  it("has the same trace hash as an unrecorded run", async () => {
     const options = { seed: 21, nodes: 3, durationMs: 1_000 };
     const recorder = new RunRecorder();
     const recorded = await simulate({ ...options, recorder });
@@ -104,7 +103,7 @@ describe("a recorded run", () => {
     expect(eventCount(recorder.recording())).toBeGreaterThan(300);
   });
 
-  it("keeps the newest part when it is longer than its limit, says so, and knows the states it begins with", async () => {
+  it("is truncated to its newest events, with a notice and the initial state of each node", async () => {
     const { recording } = await partitionedRun(300);
     const { cutBeforeMs = 0 } = recording;
     expect(cutBeforeMs).toBeGreaterThan(0);
@@ -112,10 +111,10 @@ describe("a recorded run", () => {
     expect(states.atMs.length + messages.sentMs.length + operations.startMs.length).toBeLessThanOrEqual(303);
     expect(Math.min(...states.atMs, ...messages.sentMs)).toBeGreaterThanOrEqual(cutBeforeMs);
     expect(new Set(states.node).size).toBe(3);
-    expect(renderPage(recording)).toContain("is left out");
+    expect(renderPage(recording)).toContain("are omitted");
   });
 
-  it("refuses a limit that holds nothing, and a second run", async () => {
+  it("rejects a limit that is too small, and a second run", async () => {
     expect(() => new RunRecorder({ maxEvents: 5 })).toThrow(/at least 100/);
     const simulation = openSimulation({ seed: 1, nodes: 1 });
     const recorder = recordRun(simulation);
@@ -123,8 +122,8 @@ describe("a recorded run", () => {
   });
 });
 
-describe("the page of a run", () => {
-  it("is one file that loads nothing, and carries the recording unchanged", async () => {
+describe("the HTML viewer", () => {
+  it("is a self-contained file that embeds the recording unchanged", async () => {
     const { recording } = await partitionedRun();
     const page = renderPage(recording);
     expect(page).not.toMatch(/(?:src|href)="(?!data:)/);
@@ -135,7 +134,7 @@ describe("the page of a run", () => {
     expect(page.length).toBeLessThan(100_000 + 100 * eventCount(recording));
   });
 
-  it("holds every file of its script, each once", async () => {
+  it("includes each script file once", async () => {
     const folder = join(import.meta.dirname, "..", "..", "packages", "sim", "src", "page", "browser");
     const page = renderPage((await partitionedRun()).recording);
     for (const file of readdirSync(folder).filter((name) => name.endsWith(".ts"))) {
@@ -148,7 +147,7 @@ describe("the page of a run", () => {
     }
   });
 
-  it("shows what a run says as text, whatever it says", async () => {
+  it("escapes text from the run", async () => {
     const { recording } = await partitionedRun();
     const violation = { atMs: 1, invariant: "<b>bold</b>", sentence: "</script><script>alert(1)</script>" };
     const page = renderPage({ ...recording, violations: [violation] });

@@ -1,10 +1,9 @@
-/** A minority serves nobody: what it is asked ends as unknown or failed, and what it took is gone after the healing. */
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { calmCluster, isolateLeader, operateFor, outcomeOf, pausedLeader, verdict } from "./scenarios.ts";
 
 describe.each(["raft", "store"] as const)("a minority with the old leader in it (%s)", (layer) => {
-  it.each([3, 5])("acknowledges no write and answers no linearizable read, of %i nodes", async (nodes) => {
+  it.each([3, 5])("acknowledges no write and serves no linearizable read, with %i nodes", async (nodes) => {
     const simulation = await calmCluster(sim, { seed: 5, nodes, layer });
     const { history, workload, world } = simulation;
     await operateFor(sim, simulation, 300);
@@ -28,7 +27,7 @@ describe.each(["raft", "store"] as const)("a minority with the old leader in it 
 });
 
 describe.each(["raft", "store"] as const)("a leader that was paused (%s)", (layer) => {
-  it("answers no stale read and acknowledges nothing that is lost", async () => {
+  it("serves no stale read and acknowledges no write after it was replaced", async () => {
     const simulation = await pausedLeader(sim, layer);
     expect(simulation.answers).toEqual([false, false]);
     await sim.checkRecovery(simulation);

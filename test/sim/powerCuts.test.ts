@@ -1,16 +1,15 @@
-/** Power cuts and kills of all nodes at once: every node comes back as a voter by itself, with all it acknowledged. */
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { calmCluster, operateFor, verdict } from "./scenarios.ts";
 
-describe("power cuts of all nodes at once", () => {
+describe("40 power failures of the whole cluster", () => {
   it.each([
     [1, "raft"],
     [3, "raft"],
     [3, "store"],
     [5, "store"],
   ] as const)(
-    "leave every one of %i nodes (%s) a voter with all that it acknowledged, 40 times over",
+    "lose no voter and no acknowledged write, with %i nodes (%s)",
     async (nodes, layer) => {
       const simulation = await calmCluster(sim, { seed: 7 + nodes, nodes, layer, meanDiskLatencyMs: 3 });
       const { cluster, nemesis, history, workload, world } = simulation;

@@ -1,9 +1,8 @@
-/** Each fault of processes and clocks does what it says, and the cluster comes back from it. */
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { calmCluster, leaderOf, operateFor, outcomeOf, verdict } from "./scenarios.ts";
 
-/** A process in a world with nothing else in it, and when its timers fire in true time. */
+/** Creates a world with one process, and records the true time at which its timers fire. */
 function lonely() {
   const world = new sim.World(1, { keptLines: 10 });
   const process = world.process("p");
@@ -18,7 +17,7 @@ function lonely() {
 
 describe("the clock of a process", () => {
   it.each([0.5, 0.9995, 1.0005, 1.05, 1.5])(
-    "runs at the rate %d, and its timers with it, never early",
+    "runs at rate %d, and never fires a timer early",
     async (rate) => {
       const { world, process, fired } = lonely();
       process.clock.setRate(rate);
@@ -40,7 +39,7 @@ describe("the clock of a process", () => {
     },
   );
 
-  it("takes timers with it when its rate changes or it leaps", async () => {
+  it("reschedules timers after a rate change or a bump", async () => {
     const { world, process, fired, after } = lonely();
     after("short", 100);
     after("long", 1_000);
@@ -49,13 +48,13 @@ describe("the clock of a process", () => {
     await world.run(250);
     expect(fired).toEqual({ short: 150 });
     process.clock.leap(500);
-    // 50 at full speed, 100 at half of it, a leap of 500: 350 are left, and take 700.
+    // The clock advanced 50 + 100 + 500 ms. The remaining 350 ms take 700 ms at half speed.
     await world.run(2_000);
     expect(fired.long).toBe(950);
     expect(process.clock.bootMs()).toBe(process.clock.nowMs());
   });
 
-  it("fires at once what a leap has made due", async () => {
+  it("immediately fires timers that a bump makes due", async () => {
     const { world, process, fired, after } = lonely();
     after("timer", 300);
     await world.run(100);
@@ -64,7 +63,7 @@ describe("the clock of a process", () => {
     expect(fired).toEqual({ timer: 100 });
   });
 
-  it("stands still while the machine is suspended, but for the boot time", async () => {
+  it("stops during a suspend, while boot time continues", async () => {
     const { world, process, fired, after } = lonely();
     const startMs = process.clock.nowMs();
     after("soon", 150);
@@ -81,7 +80,7 @@ describe("the clock of a process", () => {
   });
 
   it.each([1, 0.5, 1.009])(
-    "never falls, whoever looks at it in its sleep, then at the rate %d",
+    "stays monotonic if it is read and set to rate %d during a suspend",
     async (rate) => {
       const { world, process, fired, after } = lonely();
       const { clock } = process;
@@ -106,7 +105,7 @@ describe("the clock of a process", () => {
 });
 
 describe("a starved process", () => {
-  it("takes its time for each event, in order, so that timers fire late, and catches up afterwards", async () => {
+  it("handles events slowly and in order, fires timers late, and catches up afterwards", async () => {
     const { world, process } = lonely();
     const seen: [number, number][] = [];
     process.starve(10);
@@ -126,7 +125,7 @@ describe("a starved process", () => {
     expect(timerMs).toBe(205);
   });
 
-  it("may be paused and killed meanwhile", async () => {
+  it("can be paused and killed", async () => {
     const { world, process } = lonely();
     let seen = 0;
     process.starve(10);
@@ -149,7 +148,7 @@ describe("a starved process", () => {
   });
 });
 
-describe("a node that is struck", () => {
+describe("a node", () => {
   it.each([
     { kind: "starvation", node: "a", eventMs: 8, forMs: 2_000 },
     { kind: "suspend", node: "a", forMs: 2_000 },
@@ -167,7 +166,7 @@ describe("a node that is struck", () => {
     { kind: "slowReads", node: "a", meanLatencyMs: 50, forMs: 2_000 },
     { kind: "fullDisk", node: "a", forMs: 1_000 },
     { kind: "rotSnapshot", node: "a", at: 77, forMs: 500 },
-  ] as const satisfies readonly sim.Fault[])("by $kind comes back, and nothing is lost", async (fault) => {
+  ] as const satisfies readonly sim.Fault[])("recovers from $kind without data loss", async (fault) => {
     const simulation = await calmCluster(sim, { seed: 8, nodes: 3, layer: "store" });
     await operateFor(sim, simulation, 200, 10);
     const before = simulation.workload.stats.acknowledged;
@@ -178,7 +177,7 @@ describe("a node that is struck", () => {
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
-  it("by a full disk stops, refuses to start as long as there is no space, and starts when there is", async () => {
+  it("stops on a full disk, and cannot start until space is available", async () => {
     const simulation = await calmCluster(sim, { seed: 9, nodes: 3, layer: "raft" });
     await operateFor(sim, simulation, 200);
     const leader = leaderOf(simulation);
@@ -197,7 +196,7 @@ describe("a node that is struck", () => {
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
-  it("by a full disk may stop late, when there is space again, and that is no unexpected stop", async () => {
+  it("may stop after a full disk has space again, which is not an unexpected stop", async () => {
     const simulation = await calmCluster(sim, { seed: 9, nodes: 3, layer: "raft" });
     const leader = leaderOf(simulation);
     simulation.nemesis.strike({ kind: "starvation", node: leader.name, eventMs: 20, forMs: 2_000 });
@@ -210,7 +209,7 @@ describe("a node that is struck", () => {
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
-  it("by the directory of another node refuses it, changes neither, and comes back with its own", async () => {
+  it("rejects another node's directory, and restarts with its own", async () => {
     const simulation = await calmCluster(sim, { seed: 10, nodes: 3, layer: "raft" });
     await operateFor(sim, simulation, 200);
     simulation.nemesis.strike({ kind: "foreignDisk", node: "b", from: "c", forMs: 500 });
@@ -224,7 +223,7 @@ describe("a node that is struck", () => {
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
-  it("by the directory of another node, and then by none, has lost its own", async () => {
+  it("loses its own directory if it is wiped while it has another node's", async () => {
     const simulation = await calmCluster(sim, { seed: 10, nodes: 3, layer: "raft" });
     await operateFor(sim, simulation, 200);
     simulation.nemesis.strike({ kind: "foreignDisk", node: "b", from: "c", forMs: 1_000 });
@@ -236,7 +235,7 @@ describe("a node that is struck", () => {
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
-  it("by an older copy of its directory is refused by those who have seen it start since", async () => {
+  it("with an older copy of its directory is refused by peers that saw a later start", async () => {
     const simulation = await calmCluster(sim, { seed: 11, nodes: 3, layer: "raft" });
     await operateFor(sim, simulation, 200);
     const host = simulation.cluster.hosts.find((one) => one !== leaderOf(simulation)) as sim.SimulatedHost;
@@ -248,7 +247,7 @@ describe("a node that is struck", () => {
   });
 });
 
-describe("a process that dies at an await", () => {
+describe("a crash at each of the first 48 port calls", () => {
   const calls = Array.from({ length: 48 }, (_, at) => at + 1);
 
   async function recovered(simulation: sim.Simulation): Promise<void> {
@@ -257,7 +256,7 @@ describe("a process that dies at an await", () => {
   }
 
   it.each(["a", "b"])(
-    "of the founding, at each of the first calls of %s, founds one cluster afterwards",
+    "of node %s during bootstrap still results in one cluster",
     async (node) => {
       for (const count of calls) {
         const simulation = sim.openSimulation({
@@ -275,7 +274,7 @@ describe("a process that dies at an await", () => {
     },
   );
 
-  it("of a start opens its directory at the next one, at each of the first calls", async () => {
+  it("during startup does not prevent the next start", async () => {
     const simulation = await calmCluster(sim, { seed: 31, nodes: 3, layer: "raft" });
     await operateFor(sim, simulation, 100);
     const host = simulation.cluster.host("b");
@@ -300,7 +299,7 @@ describe("a process that dies at an await", () => {
     await recovered(simulation);
   });
 
-  it("of a write keeps what was acknowledged, at each of the first calls of the leader", async () => {
+  it("during a leader's write loses no acknowledged data", async () => {
     const simulation = await calmCluster(sim, { seed: 32, nodes: 3, layer: "raft" });
     const { cluster, nemesis, workload } = simulation;
     for (const count of calls) {

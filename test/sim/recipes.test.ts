@@ -1,4 +1,3 @@
-/** Elections, locks and work that is done once, in virtual time. */
 import { type Lease, LeaseLostError } from "@quorate/client";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
@@ -8,7 +7,7 @@ import { verdict } from "./scenarios.ts";
 /** As fast as the cluster's election timeouts allow. */
 const fast = { leaseDurationMs: ttlMs, renewDeadlineMs: 1_500, retryPeriodMs: 400 };
 
-/** Work that goes on until its lease says that it is over. */
+/** Work that runs until its lease ends. */
 function untilOver(lease: Lease): Promise<string> {
   return new Promise((resolve) => {
     lease.signal.addEventListener("abort", () => resolve("stopped"), { once: true });
@@ -16,7 +15,7 @@ function untilOver(lease: Lease): Promise<string> {
 }
 
 describe("an election", () => {
-  it("has one leader, and a new one when that crashes; everybody is told", async () => {
+  it("has one leader, elects another after a crash, and reports both", async () => {
     const world = await LeaseWorld.open(sim, 21);
     const clients = [world.connect(), world.connect(), world.connect()];
     const led: string[] = [];
@@ -50,7 +49,7 @@ describe("an election", () => {
     if (first !== "c2") expect(told).toEqual(led);
   });
 
-  it("runs the work again after a loss, and gives what the work gives when it has settled", async () => {
+  it("runs the work again after a loss, and returns its result", async () => {
     const world = await LeaseWorld.open(sim, 22);
     const [a, b] = [world.connect(), world.connect()];
     const runs: string[] = [];
@@ -70,7 +69,7 @@ describe("an election", () => {
     expect(await world.outcome(b.cluster.lease.get("x"))).toMatchObject({ state: "free" });
   });
 
-  it("rejects with the loss where it is not to rejoin, and with the work's own error, which no release masks", async () => {
+  it("rejects with the loss if rejoin is false, and with the work's error if the work fails", async () => {
     const world = await LeaseWorld.open(sim, 23);
     const [a, b] = [world.connect(), world.connect()];
     const lost = a.cluster.election("x", fast).lead(untilOver, { rejoin: false });
@@ -125,7 +124,7 @@ describe("an election", () => {
     await world.outcome(newest);
   });
 
-  it("is led from the zone that was preferred, and tells who stands", async () => {
+  it("follows the preferred zones, and lists the candidates", async () => {
     const world = await LeaseWorld.open(sim, 29);
     const clients = [world.connect(), world.connect(), world.connect()];
     const standing = (at: number, zone: string, version: string) =>
@@ -151,7 +150,7 @@ describe("an election", () => {
     await world.outcome(second);
   });
 
-  it("is taken from a leader that goes on, by a better candidate that preempts", async () => {
+  it("lets a better candidate preempt the leader", async () => {
     const world = await LeaseWorld.open(sim, 30);
     const [a, b] = [world.connect(), world.connect()];
     const options = { ...fast, strategy: "priority", preempt: true } as const;
@@ -188,7 +187,7 @@ describe("an election", () => {
     expect(await world.outcome(election.leader())).toBeUndefined();
   });
 
-  it("ends the process of work that goes on after the loss, where that was asked for", async () => {
+  it("exits the process if the work continues for exitOnLossMs after a loss", async () => {
     const world = await LeaseWorld.open(sim, 27);
     const a = world.connect();
     const exits: LeaseLostError[] = [];
@@ -206,20 +205,20 @@ describe("an election", () => {
     [{ leaseDurationMs: 10_000 }, /leaseDurationMs \(10000\) must be greater than renewDeadlineMs \(10000\)/],
     [{ retryPeriodMs: 9_000 }, /renewDeadlineMs \(10000\) must be greater than 1.2 × retryPeriodMs \(9000\)/],
     [{ retryPeriodMs: 0 }, /retryPeriodMs is 0/],
-    [{ version: "1.2.3" }, /needs the strategy/],
+    [{ version: "1.2.3" }, /require the strategy/],
     [{ strategy: "oldest-version", version: "1.2" }, /version is 1.2/],
     [{ strategy: "youngest" }, /strategy is youngest/],
-    [{ preferredZones: ["eu-1"] }, /needs to know the zone/],
-    [{ preferredZones: ["eu-1", "eu-1"], zone: "eu-1" }, /each once/],
-    [{ preempt: true }, /To preempt needs a strategy/],
-  ])("refuses %j, as client-go would", async (options, sentence) => {
+    [{ preferredZones: ["eu-1"] }, /requires the zone/],
+    [{ preferredZones: ["eu-1", "eu-1"], zone: "eu-1" }, /without duplicates/],
+    [{ preempt: true }, /preempt requires .* a strategy/],
+  ])("rejects %j, as client-go would", async (options, sentence) => {
     const world = await LeaseWorld.open(sim, 28);
     expect(() => world.connect().cluster.election("x", options as never)).toThrow(sentence);
   });
 });
 
 describe("a lock", () => {
-  it("is held by one at a time, whose work is never beside another's", async () => {
+  it("runs only one holder's work at a time", async () => {
     const world = await LeaseWorld.open(sim, 31);
     const clients = Array.from({ length: 4 }, () => world.connect());
     let inside = 0;
@@ -245,7 +244,7 @@ describe("a lock", () => {
     expect([done, most]).toEqual([20, 1]);
   });
 
-  it("of several names is taken whole, renewed while the work runs, and tells it when it is lost", async () => {
+  it("on several names is acquired atomically, is renewed during the work, and signals its loss", async () => {
     const world = await LeaseWorld.open(sim, 32);
     const a = world.connect();
     const using = a.cluster.using(["x", "y"], 1_500, async (signal, lease) => {
@@ -264,7 +263,7 @@ describe("a lock", () => {
     await expect(world.outcome(lost)).rejects.toMatchObject({ code: "LEASE_LOST" });
   });
 
-  it("is not waited for by `tryAcquire`, and is released by `await using`", async () => {
+  it("supports `tryAcquire`, `await using` and a timeout", async () => {
     const world = await LeaseWorld.open(sim, 33);
     const [a, b] = [world.connect(), world.connect()];
     const holding = async (): Promise<void> => {
@@ -278,13 +277,13 @@ describe("a lock", () => {
     await expect(world.outcome(late)).rejects.toMatchObject({
       code: "TIMED_OUT",
       outcome: "none",
-      message: expect.stringMatching(/^m could not be had within 300 ms: others hold it/),
+      message: expect.stringMatching(/^Timed out after 300 ms waiting for lease "m"\. Another client/),
     });
   });
 });
 
-describe("work that is to be done once", () => {
-  it("is run by one, and its result given to everybody", async () => {
+describe("once()", () => {
+  it("runs the work on one client, and returns the result to all", async () => {
     const world = await LeaseWorld.open(sim, 41);
     const clients = Array.from({ length: 3 }, () => world.connect());
     let runs = 0;
@@ -303,7 +302,7 @@ describe("work that is to be done once", () => {
     expect(results.filter(({ ran }) => ran)).toHaveLength(1);
   });
 
-  it("is recorded also where whoever asked for it gives up meanwhile, or the cluster is away for a moment", async () => {
+  it("records the result despite an abort or a short outage", async () => {
     const world = await LeaseWorld.open(sim, 43);
     const a = world.connect(20_000);
     let runs = 0;
@@ -322,14 +321,14 @@ describe("work that is to be done once", () => {
     expect(runs).toBe(1);
   });
 
-  it("whose lease was lost before it was recorded is lost", async () => {
+  it("rejects if the lease is lost before the result is recorded", async () => {
     const world = await LeaseWorld.open(sim, 44);
     const a = world.connect();
     const asked = a.cluster.once("x", () => world.blackHole(a) ?? 1);
     await expect(world.outcome(asked)).rejects.toMatchObject({ code: "LEASE_LOST", reason: "unreachable" });
   });
 
-  it("that failed leaves no record, and is run again", async () => {
+  it("does not record failed work, so it can run again", async () => {
     const world = await LeaseWorld.open(sim, 42);
     const a = world.connect();
     const failing = a.cluster.once("x", () => Promise.reject(new Error("no")));

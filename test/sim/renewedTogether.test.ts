@@ -1,4 +1,4 @@
-/** Sessions of one client that are renewed by one request: as safe, and as long-lived, as each by itself. */
+/** Sessions that one request renews together must be as safe and as durable as separately renewed sessions. */
 import type { Lease } from "@quorate/client";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
@@ -8,7 +8,7 @@ import { verdict } from "./scenarios.ts";
 const ttlMs = 2_000;
 const names: readonly string[] = Array.from({ length: 20 }, (_, n) => `x${n}`);
 
-/** Each in a session of its own, since its time to live is another than that of the cluster object. */
+/** The lease TTL differs from the client's session TTL, so each lease gets its own session. */
 async function holdAll(world: LeaseWorld, client: LeaseClient): Promise<readonly Lease[]> {
   const held = await world.outcome(Promise.all(names.map((name) => world.acquire(client, name, { ttlMs }))));
   await world.run(ttlMs);
@@ -16,7 +16,7 @@ async function holdAll(world: LeaseWorld, client: LeaseClient): Promise<readonly
 }
 
 describe("twenty sessions of one client", () => {
-  it("are all kept while the store's leader is killed again and again", async () => {
+  it("survive repeated leader crashes", async () => {
     const world = await LeaseWorld.open(sim, 1);
     const client = world.connect(60_000);
     const held = await holdAll(world, client);
@@ -28,7 +28,7 @@ describe("twenty sessions of one client", () => {
     expect(verdict(world.simulation)).toBe("nothing violated");
   });
 
-  it("that are cut off lose all before anybody else has one, and others have all soon after", async () => {
+  it("pass on their leases promptly and without overlap after a partition", async () => {
     const world = await LeaseWorld.open(sim, 3);
     const [client, heir] = [world.connect(60_000), world.connect(60_000)];
     await holdAll(world, client);
@@ -42,7 +42,7 @@ describe("twenty sessions of one client", () => {
     expect(verdict(world.simulation)).toBe("nothing violated");
   });
 
-  it("whose client stands still for a part of their time are renewed by the log, and all go on", async () => {
+  it("are renewed through the log after a short partition", async () => {
     const world = await LeaseWorld.open(sim, 4);
     const client = world.connect(60_000);
     const held = await holdAll(world, client);

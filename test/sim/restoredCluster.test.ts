@@ -1,6 +1,6 @@
 /**
- * A cluster that is made of another one's store, in virtual time: the old one's nodes are gone, and a holder that hears
- * nothing any more believes in its lease until its own deadline. The new cluster grants it to nobody before that.
+ * A holder from the old cluster considers its lease valid until its own deadline. A cluster that is restored
+ * from a backup must not grant that lease any earlier.
  */
 import { type AssembledNode, assembleNode } from "@quorate/kv/internal";
 import { restoreContent, type StoreState, viewOf, writeContent } from "@quorate/kv/machine";
@@ -32,7 +32,7 @@ interface Restored {
   readonly node: NewNode;
 }
 
-/** A holder of `x` that nothing reaches any more, and the cluster that was made of what the old one had just then. */
+/** Partitions the holder of `x`, and replaces the cluster with one restored from its current state. */
 async function restored(seed: number, grantsAtOnce: boolean): Promise<Restored> {
   const world = await LeaseWorld.open(sim, seed);
   const [holder, waiter] = [world.connect(holderTtlMs), world.connect()];
@@ -49,7 +49,7 @@ async function restored(seed: number, grantsAtOnce: boolean): Promise<Restored> 
 
 function saved(world: LeaseWorld): { store: StoreState; boundary: Boundary } {
   const running = world.leader.running?.store;
-  if (running === undefined) throw new Error("the leader does not run");
+  if (running === undefined) throw new Error("the leader is not running");
   const restoration = restoreContent();
   for (const piece of writeContent(viewOf(running.host.store))) restoration.add(piece);
   const { appliedIndex, term } = running.raft.status();
@@ -74,13 +74,13 @@ async function firstMember(
   return { made, stores };
 }
 
-/** The only member of the new cluster, where the old one had its first. */
+/** The only member of the new cluster, at the address of the old cluster's first node. */
 class NewNode {
   readonly #world: LeaseWorld;
   #stores: Stores;
   #process: SimulatedProcess | undefined;
   #running: AssembledNode | undefined;
-  /** Of its last start, in true time. */
+  /** The true time of the last start. */
   startedMs = 0;
 
   constructor(world: LeaseWorld, stores: Stores) {
@@ -146,7 +146,7 @@ describe("a restored cluster", () => {
     },
   );
 
-  it("grants a lease only when the holder that the old one had cannot believe in it any more", async () => {
+  it("grants a lease only after the old holder's deadline", async () => {
     for (const seed of [1, 2, 3]) {
       const { world, holder, waiter, made, node } = await restored(seed, false);
       expect(made.graceMs).toBe(holderTtlMs);
@@ -156,7 +156,7 @@ describe("a restored cluster", () => {
         code: "GRACE_PERIOD",
         retryable: true,
         outcome: "none",
-        message: expect.stringMatching(/for up to \d+ ms more/),
+        message: expect.stringMatching(/Cannot grant .* for up to \d+ ms/),
       });
       const next = world.acquire(waiter, "x");
       await world.run(holderTtlMs / 2);
@@ -176,7 +176,7 @@ describe("a restored cluster", () => {
     }
   });
 
-  it("grants at once where that was asked for: then two believe in it, and only a fence tells them apart", async () => {
+  it("grants immediately with skipGracePeriod, so holders overlap and only fencing protects writes", async () => {
     const { world, waiter, made, node } = await restored(1, true);
     expect(made.graceMs).toBe(0);
     const lease = await world.outcome(world.acquire(waiter, "x"));

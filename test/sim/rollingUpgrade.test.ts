@@ -19,16 +19,16 @@ const pending = { code: "UPGRADE_PENDING", retryable: true, outcome: "none" };
 interface Running {
   readonly node: AssembledNode;
   readonly process: ReturnType<World["process"]>;
-  /** Of the commands that it has applied. */
+  /** The kinds of the commands that the node has applied. */
   readonly kinds: (Command["kind"] | undefined)[];
-  /** Why it stopped by itself. */
+  /** The error with which the node stopped, if any. */
   stopped: QuorateError | undefined;
 }
 
 interface StartOptions {
   /** Supports only version 1. */
   readonly isOld?: boolean;
-  /** Asks those to be taken in. */
+  /** The nodes through which to join. */
   readonly via?: readonly string[];
 }
 
@@ -67,7 +67,7 @@ class Fleet {
     return this.#simulation.cluster.host(name).address;
   }
 
-  /** What `promise` comes to, in virtual time. */
+  /** Advances virtual time until `promise` settles, and returns its result. */
   async outcome<T>(promise: Promise<T>, withinMs = 20_000): Promise<T> {
     return outcomeIn((forMs, isDone) => this.run(forMs, isDone), promise, withinMs);
   }
@@ -157,13 +157,13 @@ class Fleet {
 
   #named(name: string): Running {
     const running = this.running.get(name);
-    if (running === undefined) throw new Error(`${name} does not run`);
+    if (running === undefined) throw new Error(`${name} is not running`);
     return running;
   }
 
-  /** Once all have applied the same. */
+  /** Waits until there is one leader and all nodes have applied the whole log. */
   async settled(): Promise<void> {
-    await this.until("all have applied the same", () => {
+    await this.until("all nodes have applied the log", () => {
       const statuses = [...this.running.values()].map(({ node }) => node.raft.status());
       const newest = Math.max(...statuses.map(({ lastIndex }) => lastIndex));
       const leads = statuses.filter(({ role }) => role === "leader").length === 1;
@@ -213,7 +213,7 @@ const newKinds: readonly (Command["kind"] | undefined)[] = [
 useNextVersion();
 
 describe("a rolling upgrade", () => {
-  it("lets no command of a new version into the log while an old member is there, and all of them afterwards", async () => {
+  it("rejects new commands until every member is upgraded", async () => {
     for (const seed of [1, 2, 3]) {
       const fleet = new Fleet(seed);
       await Promise.all(founders.map((name) => fleet.start(name, { isOld: true })));
@@ -226,7 +226,7 @@ describe("a rolling upgrade", () => {
           expect(kinds.filter((kind) => newKinds.includes(kind))).toEqual([]);
         }
         await fleet.stop(name);
-        // Who is away has shown what it was: it is not counted as upgraded.
+        // A stopped member still counts with its last reported version.
         await expect(fleet.outcome(fleet.client.lease.grantAtOnce())).rejects.toMatchObject({
           code: pending.code,
         });
@@ -246,18 +246,18 @@ describe("a rolling upgrade", () => {
     }
   });
 
-  it("goes on when the last old member is removed, and takes an old release in neither by its name nor by its directory", async () => {
+  it("completes when the last old member is removed, and then refuses an old release", async () => {
     const fleet = new Fleet(4);
     const [, , c] = await Promise.all(founders.map((name) => fleet.start(name, { isOld: name === "c" })));
     await fleet.lead("a");
     await expect(fleet.outcome(fleet.client.lease.grantAtOnce())).rejects.toMatchObject({
       ...pending,
-      message: expect.stringContaining("c knows version 1"),
+      message: expect.stringContaining("c supports version 1"),
     });
     const { nodes } = await fleet.outcome(fleet.client.status());
     const told = nodes.flatMap(({ complaints }) => complaints);
     expect(told.join(" ")).toContain(
-      "Members of an older release, by the version of the state machine that they know: c (1)",
+      "Some members support only an older state machine version: c (1)",
     );
     await fleet.outcome(fleet.client.members.remove("c"));
     await fleet.until("the version is raised", () =>
@@ -268,7 +268,7 @@ describe("a rolling upgrade", () => {
     await fleet.stop("c");
 
     const asItWas = await fleet.start("c", { isOld: true });
-    await fleet.until("it is told why", () =>
+    await fleet.until("the node reports the refusal", () =>
       asItWas.node.raft
         .status()
         .complaints.some((each) => each.includes("knows version 1 of the state machine")),
@@ -283,7 +283,7 @@ describe("a rolling upgrade", () => {
     expect((await fleet.outcome(fleet.client.members.list())).members).toHaveLength(2);
   });
 
-  it("waits for a member that was not heard of yet", async () => {
+  it("waits for a member whose version is unknown", async () => {
     const fleet = new Fleet(5);
     await Promise.all(founders.map((name) => fleet.start(name, { isOld: true })));
     await fleet.settled();
@@ -292,7 +292,7 @@ describe("a rolling upgrade", () => {
     await fleet.start("b");
     await expect(fleet.outcome(fleet.client.lease.grantAtOnce())).rejects.toMatchObject({
       ...pending,
-      message: expect.stringContaining("c was not heard of yet"),
+      message: expect.stringContaining("c has not reported its version"),
     });
     await fleet.run(5_000);
     expect(fleet.versions).toEqual([1, 1]);
@@ -302,7 +302,7 @@ describe("a rolling upgrade", () => {
     );
   });
 
-  it("of a version that a node does not know stops that node, at each of its starts, and it reads nothing wrongly", async () => {
+  it("to an unsupported version stops the node at every start", async () => {
     const fleet = new Fleet(6);
     await Promise.all(founders.map((name) => fleet.start(name)));
     await fleet.settled();
@@ -315,9 +315,9 @@ describe("a rolling upgrade", () => {
     leader?.node.raft.propose(later).catch(() => {});
     const refusal = {
       code: "NEWER_VERSION",
-      message: expect.stringContaining(`is of version ${nextVersion + 1} of the state machine`),
+      message: expect.stringContaining(`has state machine version ${nextVersion + 1}`),
     };
-    // Whoever is left has no majority to tell it that the entry is committed.
+    // The last node may never learn that the entry is committed, because it has no quorum.
     const haveStopped = (): Running[] =>
       [...fleet.running.values()].filter((each) => each.stopped !== undefined);
     await fleet.until("a majority has stopped", () => haveStopped().length >= 2);

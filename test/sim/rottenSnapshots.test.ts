@@ -1,4 +1,3 @@
-/** Snapshots that rot on the disk of one node: it starts from the one before, or is given everything by the others. */
 import type { RaftOptions } from "@quorate/raft";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
@@ -11,8 +10,8 @@ const frugal: RaftOptions = {
   compactionTailBytes: 1_000,
 };
 
-describe("a node whose snapshots have rotted", () => {
-  it.each(["the newest", "all"])("comes back with all that it had where %s is damaged", async (which) => {
+describe("a node with corrupt snapshots", () => {
+  it.each(["the newest", "all"])("recovers all data (corrupt: %s)", async (which) => {
     const profile = { ...sim.calmProfile, options: frugal };
     const options = {
       seed: which === "all" ? 33 : 32,
@@ -36,7 +35,7 @@ describe("a node whose snapshots have rotted", () => {
       .filter((name) => name.endsWith(".snapshot"))
       .sort()
       .reverse();
-    expect(newestFirst.length, "a crash may bring one back that was being removed").toBeGreaterThan(1);
+    expect(newestFirst.length, "at least two, because a crash may undo a removal").toBeGreaterThan(1);
     const rotten = which === "all" ? newestFirst.length : 1;
     victim.damage = "rot";
     for (const name of newestFirst.slice(0, rotten)) snapshots.rot(names.indexOf(name), 25);

@@ -1,4 +1,3 @@
-/** The steps of a scenario by hand do what they say, and end with an error that shows where it stands. */
 import {
   assertNoViolation,
   calmProfile,
@@ -21,8 +20,8 @@ function opened(nodes: number): Simulation {
   return simulation;
 }
 
-describe("a scenario by hand", () => {
-  it("cuts five nodes in two, lets the majority go on, and heals", async () => {
+describe("a scripted scenario", () => {
+  it("partitions five nodes, writes on the majority side, and heals", async () => {
     const simulation = opened(5);
     const { cluster, workload } = simulation;
     const leader = await runUntilLeader(simulation);
@@ -38,7 +37,7 @@ describe("a scenario by hand", () => {
     assertNoViolation(simulation);
   });
 
-  it("says who did not become a leader, and what happened last", async () => {
+  it("reports the candidates and the last trace lines if no leader is elected", async () => {
     const simulation = opened(3);
     await runUntilLeader(simulation);
     partition(simulation, ["a"], ["b"], ["c"]);
@@ -50,19 +49,19 @@ describe("a scenario by hand", () => {
     });
   });
 
-  it("refuses to cut off who is not there", () => {
-    expect(() => partition(opened(3), ["a"], ["b", "e"])).toThrow(/there is no node e/);
+  it("rejects an unknown node in a partition", () => {
+    expect(() => partition(opened(3), ["a"], ["b", "e"])).toThrow(/Unknown node e/);
   });
 
-  it("refuses what cannot be, with a sentence", async () => {
+  it("rejects invalid steps with a clear message", async () => {
     expect(() => partition(opened(3), ["a", "b"], ["b", "c"])).toThrow(
-      /apart from each other, and b is listed twice/,
+      /must not overlap, but b is listed twice/,
     );
     const idle = openSimulation({ seed: 11, nodes: 3, layer: "raft", profile: calmProfile });
-    await expect(runUntilLeader(idle)).rejects.toThrow(/call simulation\.cluster\.startAll\(\) first/);
+    await expect(runUntilLeader(idle)).rejects.toThrow(/Call simulation\.cluster\.startAll\(\) first/);
     const nothing = undefined as unknown as Promise<void>;
     await expect(runUntil(idle, nothing)).rejects.toThrow(
-      /^runUntil waits for a promise, but was given undefined/,
+      /^runUntil expects a promise, but received undefined/,
     );
   });
 
@@ -73,14 +72,14 @@ describe("a scenario by hand", () => {
     [{ layer: "disk" }, /^layer must be one of store, raft, core, but is disk\.$/],
     [{ durationMs: Number.NaN }, /^durationMs must be/],
     [{ durationMS: 10 }, /^durationMS is no option of this call: it takes durationMs\.$/],
-  ])("is not begun with %o", async (wrong, sentence) => {
+  ])("rejects the options %o", async (wrong, sentence) => {
     await expect(simulate({ seed: 1, nodes: 1, durationMs: 10, ...wrong })).rejects.toMatchObject({
       code: "INVALID_OPTIONS",
       message: expect.stringMatching(sentence),
     });
   });
 
-  it("waits for a promise for so long, and passes on what it is rejected with", async () => {
+  it("waits for a promise up to a timeout, and propagates its rejection", async () => {
     const simulation = opened(1);
     await expect(runUntil(simulation, Promise.reject(new Error("no")))).rejects.toThrow("no");
     const never = runUntil(simulation, new Promise(() => {}), 100);
@@ -88,7 +87,7 @@ describe("a scenario by hand", () => {
     expect(simulation.world.timeline.nowMs).toBe(100);
   });
 
-  it("tells what was violated, of a simulation and of a result", async () => {
+  it("reports the violation in a simulation or a result", async () => {
     const simulation = opened(1);
     simulation.history.fail("durability", "write 7 is gone");
     expect(() => assertNoViolation(simulation)).toThrow(

@@ -1,6 +1,6 @@
 /**
- * Directed scenarios over a simulated cluster. Each takes the simulator as an argument, so that the same scenario runs
- * on the sources as they are and on sources with a bug put in (test/mutants), and gives back the simulation to look at.
+ * Scripted scenarios on a simulated cluster. Each takes the simulator as an argument, so that it also runs on
+ * mutated sources.
  */
 import type { SimulatedHost, Simulation } from "@quorate/sim";
 
@@ -15,7 +15,7 @@ export interface CalmOptions {
   readonly leaseClients?: number;
 }
 
-/** A cluster on which nothing goes wrong by itself, with a leader. */
+/** Starts a cluster without faults, and waits for a leader. */
 export async function calmCluster(
   sim: Simulator,
   options: CalmOptions,
@@ -29,7 +29,7 @@ export async function calmCluster(
   return simulation;
 }
 
-/** All follow one leader that has committed in its term. */
+/** Returns true if all nodes follow one leader that has committed an entry in its term. */
 export function isSettled({ cluster }: Simulation): boolean {
   const leader = cluster.leader()?.member?.state;
   if (leader?.leading === undefined || leader.commitIndex < leader.leading.noopIndex) return false;
@@ -42,7 +42,7 @@ export function leaderOf({ cluster }: Simulation): SimulatedHost {
   return leader;
 }
 
-/** Operations at a steady pace for a while. */
+/** Starts an operation every `gapMs` for `durationMs`. */
 export async function operateFor(
   sim: Simulator,
   simulation: Simulation,
@@ -55,7 +55,7 @@ export async function operateFor(
   }
 }
 
-/** Runs a promise of a node to its end, in virtual time. */
+/** Advances virtual time until `attempt` resolves. Returns undefined on timeout. */
 export async function outcomeOf(
   sim: Simulator,
   simulation: Simulation,
@@ -82,8 +82,8 @@ export function isolate(simulation: Simulation, minority: readonly string[]): vo
 }
 
 /**
- * A leader answers a read; then it is cut off and paused for longer than an election timeout while the others go on
- * without it; when it wakes, still cut off, it is asked for a read and a write before it hears anything.
+ * A leader serves a read, and is then isolated and paused while the others elect a new leader. When it
+ * resumes, still isolated, it immediately receives a read and a write.
  */
 export async function pausedLeader(
   sim: Simulator,
@@ -112,7 +112,7 @@ export async function pausedLeader(
   return { ...simulation, answers };
 }
 
-/** Cuts the leader and, of five, one follower off; gives back who is in the minority. */
+/** Isolates the largest minority that contains the leader, and returns its hosts. */
 export function isolateLeader(simulation: Simulation): readonly SimulatedHost[] {
   const leader = leaderOf(simulation);
   const others = simulation.cluster.hosts.filter((host) => host !== leader);
@@ -124,7 +124,7 @@ export function isolateLeader(simulation: Simulation): readonly SimulatedHost[] 
   return minority;
 }
 
-/** The whole run's first violation, in words that a failing test shows. */
+/** Describes the run's first violation, for assertion messages. */
 export function verdict(simulation: Simulation): string {
   const violation = simulation.history.violations[0];
   return violation === undefined ? "nothing violated" : `${violation.invariant}: ${violation.sentence}`;

@@ -1,19 +1,19 @@
 /**
- * What the seed files share: each seed runs twice under every fault, and both runs must find nothing and leave the same
- * trace. The seeds are spread over files, so that the test runner's processes share the work.
+ * Runs each seed twice under every fault. There must be no violation, and the traces must match. The seeds
+ * are spread over several files, so that they run in parallel.
  */
 import { type ProfileName, type SimulationOptions, type SimulationResult, simulate } from "@quorate/sim";
 import { expect, it } from "vitest";
 
-/** How long the safety phase of a seed is here, in virtual time. */
+/** The length of the safety phase in virtual time. */
 const durationMs = 4_000;
 
 export function seedOptions(seed: number, nodes: number = 5): SimulationOptions {
-  // Mostly the whole node; every fourth seed the bare runtime, whose smaller machine shows Raft's own order.
+  // Every fourth seed runs the Raft layer alone, whose simple state machine exposes the order of entries.
   return { seed, nodes, layer: seed % 4 === 0 ? "raft" : "store", durationMs };
 }
 
-/** What a failure prints: the violation, the last lines of the trace, and how to see all of it. */
+/** Formats a failure: the violations, the end of the trace, and the command that reproduces it. */
 export function report(result: SimulationResult, profile: ProfileName = "swarm"): string {
   const { seed, nodes, violations, lastLines, schedule } = result;
   const found = violations.map(({ invariant, sentence }) => `${invariant}: ${sentence}`);
@@ -21,12 +21,12 @@ export function report(result: SimulationResult, profile: ProfileName = "swarm")
   const again =
     `npx --yes pnpm@12 quorate sim --seed ${seed} --nodes ${nodes} ` +
     `--layer ${layer} --profile ${profile} --time ${timeMs}ms`;
-  return [...found, ...lastLines.slice(-40), "the same again, and its schedule in a file:", again].join("\n");
+  return [...found, ...lastLines.slice(-40), "To reproduce the run and save its schedule:", again].join("\n");
 }
 
 export function runSeeds(from: number, to: number, nodes: number = 5): void {
   for (let seed = from; seed <= to; seed += 1) {
-    it(`seed ${seed} breaks nothing, and runs the same way twice`, { timeout: 120_000 }, async () => {
+    it(`seed ${seed} has no violation and is deterministic`, { timeout: 120_000 }, async () => {
       const options = seedOptions(seed, nodes);
       const first = await simulate(options);
       if (first.violations.length > 0) expect.fail(report(first));

@@ -1,4 +1,3 @@
-/** Seeds 201 to 250 of the 300 that run under every fault; see seedRuns.ts. */
 import { describe } from "vitest";
 import { runSeeds } from "./seedRuns.ts";
 

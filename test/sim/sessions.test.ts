@@ -1,4 +1,3 @@
-/** A day of virtual time of clients that come and go, politely or not, leaves nothing behind in any node. */
 import { sessions } from "@quorate/kv/machine";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
@@ -8,8 +7,8 @@ const minuteMs = 60_000;
 const clientsOfADay = 720;
 
 describe("a day of clients that connect and leave", () => {
-  it("leaves no session, connection, request or timer", async () => {
-    // A calm day needs few heartbeats; sessions live for three minutes.
+  it("leaks no session, connection, request or timer", async () => {
+    // Infrequent heartbeats keep the simulated day cheap. Sessions have a TTL of three minutes.
     const options = { heartbeatMs: 10_000, electionTimeoutMinMs: 20_000, electionTimeoutMaxMs: 40_000 };
     const simulation = sim.openSimulation({ seed: 31, nodes: 3, profile: { ...sim.calmProfile, options } });
     const { cluster, world } = simulation;

@@ -1,4 +1,3 @@
-/** Seeds of seven nodes: majorities of four, and more nodes to be down, behind or cut off at once; see seedRuns.ts. */
 import { describe } from "vitest";
 import { runSeeds } from "./seedRuns.ts";
 

@@ -1,7 +1,4 @@
-/**
- * Followers that cannot keep up for long: they catch up by themselves or by one snapshot, and meanwhile the leader's
- * memory and log stay as short as they are said to.
- */
+/** A slow follower must catch up with at most one snapshot, while the leader's memory and log stay bounded. */
 import { entryOverheadBytes, type RaftOptions, type RaftState } from "@quorate/raft";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
@@ -22,7 +19,7 @@ function open(options: RaftOptions) {
   return sim.openSimulation({ seed: 7, nodes: 3, layer: "core", profile, linearizability: "never" });
 }
 
-/** What a leader holds for others, at its most. */
+/** The leader's peak resource use. */
 interface Held {
   entries: number;
   cachedBytes: number;
@@ -43,7 +40,7 @@ function leaderState(simulation: World): RaftState {
   return state;
 }
 
-/** One write each `gapMs`. */
+/** Sends one write every `gapMs`. */
 async function load(simulation: World, durationMs: number, gapMs: number, held: Held): Promise<void> {
   for (let passedMs = 0; passedMs < durationMs; passedMs += gapMs) {
     const leader = simulation.cluster.leader();
@@ -79,7 +76,7 @@ function count(simulation: World, mark: string): number {
 }
 
 describe("a follower that cannot keep up", () => {
-  it("paused for an hour, is sent one snapshot when it wakes", { timeout: 120_000 }, async () => {
+  it("receives one snapshot after a pause of an hour", { timeout: 120_000 }, async () => {
     const slow = { heartbeatMs: 500, electionTimeoutMinMs: 1_500, electionTimeoutMaxMs: 3_000 };
     const { simulation, follower } = await begin(slow);
     const { cluster, history } = simulation;
@@ -88,7 +85,7 @@ describe("a follower that cannot keep up", () => {
     await load(simulation, 3_600_000, 1_000, held);
     expect(history.commitIndex).toBeGreaterThan(3_000);
     expect(held.entries).toBeLessThan(3 * 50);
-    expect(held.cachedBytes).toBeLessThanOrEqual(4_096 + 2 * entryOverheadBytes); // one is not committed yet
+    expect(held.cachedBytes).toBeLessThanOrEqual(4_096 + 2 * entryOverheadBytes); // allow for an uncommitted entry
     expect(held.inflightBytes).toBeLessThanOrEqual(8 * 1_048_576);
     cluster.resume(cluster.host(follower), true);
     expect(await sim.runFor(simulation, 60_000, () => hasCaughtUp(simulation))).toBe(true);
@@ -96,7 +93,7 @@ describe("a follower that cannot keep up", () => {
     expect(history.violations).toEqual([]);
   });
 
-  it("whose link carries one frame of a hundred, is sent no snapshot in vain for ever, and one in the end", {
+  it("causes few transfers at 99 % frame loss, and needs at most one snapshot afterwards", {
     timeout: 120_000,
   }, async () => {
     const { simulation, follower } = await begin({});
@@ -106,7 +103,7 @@ describe("a follower that cannot keep up", () => {
     world.paths.setExtraLoss(leader, follower, 0.99);
     await load(simulation, 60_000, 20, held);
     expect(history.commitIndex).toBeGreaterThan(2_000);
-    // The log is kept for a transfer for as long as four newer snapshots.
+    // A transfer holds back compaction for up to four newer snapshots.
     expect(held.entries).toBeLessThan(7 * 50);
     expect(held.cachedBytes).toBeLessThanOrEqual(2 * 4_096);
     expect(count(simulation, "snapshot transfer begun")).toBeLessThan(8);

@@ -1,4 +1,3 @@
-/** The simulated disk's snapshot files: they conform, and a crash at any instant leaves what a real one might. */
 import type { LogStore, NodeId, QuorateError, SnapshotFiles } from "@quorate/raft";
 import { asIndex, asTerm } from "@quorate/raft";
 import { openLog, snapshotFilesSuite } from "@quorate/storage/internal";
@@ -28,7 +27,7 @@ class DiskUnderTest {
     return { ports, kill: () => process.kill() };
   }
 
-  /** Lets virtual time go on until `work` is done. */
+  /** Advances virtual time until `work` settles. */
   async until<T>(work: Promise<T>): Promise<T> {
     let isDone = false;
     const end = (): void => {
@@ -40,7 +39,7 @@ class DiskUnderTest {
   }
 }
 
-/** The same files, for whom time goes on while they are waited for. */
+/** Wraps the files so that each call advances virtual time until it completes. */
 function timed(disk: DiskUnderTest, files: SnapshotFiles): SnapshotFiles {
   return {
     list: () => disk.until(files.list()),
@@ -55,7 +54,7 @@ function timed(disk: DiskUnderTest, files: SnapshotFiles): SnapshotFiles {
   };
 }
 
-describe("A simulated disk conforms as snapshot files: it", () => {
+describe("Simulated snapshot files", () => {
   const suite = snapshotFilesSuite(async () => {
     const disk = new DiskUnderTest(1);
     const first = disk.start();
@@ -76,7 +75,7 @@ function open(disk: DiskUnderTest): { log: Promise<LogStore>; kill: () => void }
   return { log, kill };
 }
 
-/** A short life with snapshots and a compaction; `written`: how many entries were acknowledged. */
+/** Writes entries, takes snapshots and compacts until the process is killed. Reports each acknowledged index. */
 async function live(log: LogStore, told: (written: number) => void): Promise<void> {
   const configuration = { index: asIndex(0), configuration: birthOf(log.identity).configuration };
   if (log.standing.kind !== "born") await log.bear(birthOf(log.identity));
@@ -126,7 +125,7 @@ async function crashAgainAndAgain(seed: number): Promise<string> {
 }
 
 describe("A log with snapshots on a simulated disk", () => {
-  it("comes back from crashes at any instant as a voter, with everything, and the same way for the same seed", async () => {
+  it("recovers deterministically from random crashes with all acknowledged entries", async () => {
     const trails = new Set<string>();
     for (let seed = 1; seed <= 40; seed += 1) {
       const trail = await crashAgainAndAgain(seed);
@@ -137,7 +136,7 @@ describe("A log with snapshots on a simulated disk", () => {
     expect([...trails].join()).toMatch(/[1-9]\d\/[1-9]\d/);
   });
 
-  it("falls back to the older snapshot where the newest has rotted, and is mute where both have", async () => {
+  it("falls back to the older snapshot if the newest is corrupt, and sets a recovery target if both are", async () => {
     for (const [rotten, isMute] of [
       [1, false],
       [2, true],
@@ -164,7 +163,7 @@ describe("A log with snapshots on a simulated disk", () => {
     }
   });
 
-  it("keeps its log when there is no room for a snapshot", async () => {
+  it("stays writable after a snapshot fails on a full disk", async () => {
     const disk = new DiskUnderTest(6);
     const log = await disk.until(open(disk).log);
     await disk.until(log.bear(birthOf(log.identity)));

@@ -1,4 +1,4 @@
-/** One connection on a simulated network, with nothing but numbered frames on it. */
+/** One simulated connection that carries numbered frames. */
 import type { Channel } from "@quorate/raft";
 import { World } from "@quorate/sim";
 
@@ -6,14 +6,14 @@ export interface Traffic {
   readonly world: World;
   /** Frames that reached the far side, in order. */
   readonly arrivals: { readonly frame: number; readonly atMs: number }[];
-  /** Why the far and the near side ended. */
+  /** The close reasons on the accepting and the dialling side. */
   ended: string | undefined;
   nearEnded: string | undefined;
   send(frame: number): void;
   dial(): Promise<Channel>;
 }
 
-/** `x` has dialled `y`. Between members frames may be lost; a client has a stream. */
+/** Connects `x` to `y`. A peer connection may lose frames. A client connection is a reliable stream. */
 export async function traffic(role: "peer" | "client", seed: number = 1): Promise<Traffic> {
   const world = new World(seed, { keptLines: 50 });
   const { network, timeline } = world;

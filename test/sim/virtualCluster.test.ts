@@ -1,4 +1,3 @@
-/** A user's own code in virtual time: the same cluster object, through pauses, partitions and crashes. */
 import { setTimeout as sleepForReal } from "node:timers/promises";
 import type { Cluster, Lease } from "@quorate/client";
 import { QuorateError } from "@quorate/raft";
@@ -7,7 +6,7 @@ import { describe, expect, it } from "vitest";
 
 const ttlMs = 4_000;
 
-/** Code under test: it knows nothing but a cluster object. Holds a role, and writes under its term. */
+/** Example application code that depends only on a `Cluster`. It holds a lease and makes fenced writes. */
 async function keepBilling(cluster: Cluster, name: string, seen: { runs: string[]; lost: string[] }) {
   for (;;) {
     try {
@@ -25,7 +24,7 @@ async function keepBilling(cluster: Cluster, name: string, seen: { runs: string[
 }
 
 describe("a virtual cluster", () => {
-  it("gives the cluster object of `connect()`, and minutes pass in no time", async () => {
+  it("provides the same client as `connect()`, in virtual time", async () => {
     const { value, virtualMs } = await virtualCluster({ nodes: 3 }, async (world) => {
       const a = world.connect("a");
       const { revision } = await a.kv.put("k", { n: 1 });
@@ -40,7 +39,7 @@ describe("a virtual cluster", () => {
     expect(virtualMs).toBeGreaterThan(60_000);
   });
 
-  it("runs the same way from the same seed, and another from another", async () => {
+  it("has the same trace for the same seed, and a different trace for another", async () => {
     const hashOf = async (seed: number): Promise<string> => {
       const run = await virtualCluster({ seed }, async (world) => {
         const a = world.connect("a");
@@ -58,7 +57,7 @@ describe("a virtual cluster", () => {
     expect(hashes[0]).not.toBe(hashes[2]);
   });
 
-  it("hands a role on from a holder that stands still, which finds out when it wakes", async () => {
+  it("passes on the lease of a paused holder, which detects the loss when it resumes", async () => {
     const seen = { runs: [] as string[], lost: [] as string[] };
     await virtualCluster({ seed: 3 }, async (world) => {
       void keepBilling(world.connect("a"), "a", seen);
@@ -74,14 +73,14 @@ describe("a virtual cluster", () => {
     });
   });
 
-  it("lets no two believe in one lease, through partitions, crashes and clocks that drift", async () => {
+  it("keeps a lease exclusive through partitions, crashes and clock drift", async () => {
     await virtualCluster({ seed: 4 }, async (world) => {
       const leases: Lease[] = [];
       const believers = (): number => leases.filter((lease) => lease.remainingMs() > 0).length;
       const hold = async (name: string): Promise<void> => {
         const cluster = world.connect(name);
         for (;;) {
-          // Who is cut off while it waits loses its place, and asks again.
+          // A partitioned waiter loses its place in the queue, so it retries.
           const lease = await cluster.lease.acquire("role", { ttlMs }).catch(() => undefined);
           if (lease === undefined) continue;
           leases.push(lease);
@@ -90,7 +89,7 @@ describe("a virtual cluster", () => {
       };
       const names = ["a", "b", "c"];
       for (const name of names) void hold(name);
-      world.always("at most one believes in the role", () => believers() <= 1);
+      world.always("the role has at most one holder", () => believers() <= 1);
       world.setClockRate("a", 0.985);
       await world.until(() => leases.length === 1);
       for (let round = 0; round < 6; round += 1) {
@@ -108,7 +107,7 @@ describe("a virtual cluster", () => {
     });
   });
 
-  it("stops a node that is removed, also one that was down meanwhile, each time that it is started", async () => {
+  it("stops a removed node at every start, even if it was down during its removal", async () => {
     await virtualCluster({ seed: 9 }, async (world) => {
       const { members, kv } = world.connect("operator");
       const leader = world.leader as string;
@@ -129,7 +128,7 @@ describe("a virtual cluster", () => {
     });
   });
 
-  it("runs elections and locks as they ship, also one whose work ignores that it was lost", async () => {
+  it("runs the real elections and locks, including work that ignores a lost lease", async () => {
     const durations = { leaseDurationMs: ttlMs, renewDeadlineMs: 3_000, retryPeriodMs: 800 };
     await virtualCluster({ seed: 8 }, async (world) => {
       const led: string[] = [];
@@ -164,7 +163,7 @@ describe("a virtual cluster", () => {
     });
   });
 
-  it("goes on after a crash, of a client and of a node, and a client may come back under its name", async () => {
+  it("survives client and node crashes, and lets a client reconnect with the same name", async () => {
     await virtualCluster({ seed: 5 }, async (world) => {
       const first = world.connect("a");
       await first.kv.put("here", 1, { attached: true });
@@ -186,7 +185,7 @@ describe("a virtual cluster", () => {
     });
   });
 
-  it("cuts off whom it is told to, in one direction or both, until it heals", async () => {
+  it("cuts links in one or both directions until they are healed", async () => {
     await virtualCluster({ seed: 6 }, async (world) => {
       const a = world.connect("a", { requestTimeoutMs: 500 });
       await a.kv.put("k", 1);
@@ -207,7 +206,7 @@ describe("a virtual cluster", () => {
     });
   });
 
-  it("gives each process a clock of its own, which a suspension stops and a leap moves on", async () => {
+  it("gives each process its own clock, which can drift, be bumped and be suspended", async () => {
     await virtualCluster({ seed: 7 }, async (world) => {
       const { clock } = world.connect("a");
       const passed = async (ms: number): Promise<readonly [number, number]> => {
@@ -230,8 +229,8 @@ describe("a virtual cluster", () => {
   });
 });
 
-describe("the end of a virtual cluster", () => {
-  it("comes with the callback: what it gave, what it threw, and nothing runs on", async () => {
+describe("a virtual cluster run", () => {
+  it("ends with the callback's result or error, and stops all background work", async () => {
     let laps = 0;
     let kept: VirtualWorld | undefined;
     const { value } = await virtualCluster({}, async (world) => {
@@ -257,7 +256,7 @@ describe("the end of a virtual cluster", () => {
     await expect(failing).rejects.toThrow(new TypeError("mine"));
   });
 
-  it("comes at the latest after `withinMs`, with what is still waited for", async () => {
+  it("times out after `withinMs`, and lists the pending calls", async () => {
     const stuck = virtualCluster({ withinMs: 5_000 }, async (world) => {
       await world.connect("a").lease.acquire("jobs");
       const waiting = world.connect("b").lease.acquire(["jobs", "more"]);
@@ -276,8 +275,8 @@ describe("the end of a virtual cluster", () => {
   });
 });
 
-describe("what has to hold always", () => {
-  it("is asked for after every event, and ends the run where it does not hold", async () => {
+describe("world.always()", () => {
+  it("checks its condition after every event, and fails the run if it is false", async () => {
     const run = virtualCluster({}, async (world) => {
       const a = world.connect("a");
       let value = 0;
@@ -290,7 +289,7 @@ describe("what has to hold always", () => {
     await expect(run).rejects.toMatchObject({
       code: "INVARIANT_BROKEN",
       message: expect.stringMatching(
-        /^It does not hold at [\d.]+ ms of virtual time: the value stays small\.$/,
+        /^Invariant violated at [\d.]+ ms of virtual time: the value stays small\.$/,
       ),
     });
     const throwing = virtualCluster({}, async (world) => {
@@ -305,7 +304,7 @@ describe("what has to hold always", () => {
 });
 
 describe("real time in a virtual cluster", () => {
-  it("is refused where the callback asks for it, or what it has begun, and nowhere else", async () => {
+  it("is forbidden only in the callback and the work that it starts", async () => {
     const asks: readonly ((cluster: Cluster) => unknown)[] = [
       () => setTimeout(() => {}, 1),
       () => setInterval(() => {}, 1),
@@ -324,7 +323,7 @@ describe("real time in a virtual cluster", () => {
     await expect(sleepForReal(1, "real again")).resolves.toBe("real again");
   });
 
-  it("does not touch what others do meanwhile", async () => {
+  it("still passes for unrelated timers", async () => {
     let ticks = 0;
     const timer = setInterval(() => {
       ticks += 1;
@@ -337,7 +336,7 @@ describe("real time in a virtual cluster", () => {
     expect(ticks).toBeGreaterThan(2);
   });
 
-  it("passes within `outside`, and virtual time stands still for so long", async () => {
+  it("passes inside `outside`, while virtual time is stopped", async () => {
     await virtualCluster({}, async (world) => {
       const beforeMs = world.nowMs;
       const both = [world.outside(() => sleepForReal(5, 1)), world.outside(async () => sleepForReal(15, 2))];
@@ -351,7 +350,7 @@ describe("real time in a virtual cluster", () => {
 });
 
 describe("a world", () => {
-  it("refuses names that nobody has, and what cannot be, in a sentence", async () => {
+  it("rejects unknown names and invalid options", async () => {
     await expect(virtualCluster({ nodes: 9 }, async () => {})).rejects.toThrow(/nodes must be/);
     await expect(virtualCluster({ size: 3 } as never, async () => {})).rejects.toThrow(
       /^size is no option of this call: it takes nodes, /,

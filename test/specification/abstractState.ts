@@ -1,8 +1,8 @@
 /**
- * A node as the published specification of Raft sees it: term, role, vote, log, commit index, votes, matches.
+ * Maps a core to the variables of the published Raft specification.
  *
- * What the core adds (pre-vote, heartbeats, sessions, reads, flow control) is not in it: such steps change nothing.
- * A pre-candidate is a follower, for it has neither a new term nor a vote.
+ * Extensions (pre-vote, heartbeats, epochs, reads, flow control) do not change these variables. A
+ * pre-candidate maps to a follower, because it has neither a new term nor a vote.
  */
 import { cachedEntries, type Entry, type MemberId, type RaftState, type Term } from "@quorate/raft";
 import type { Node } from "../core/cluster.ts";
@@ -13,11 +13,11 @@ export interface AbstractNode {
   readonly votedFor: MemberId | undefined;
   readonly log: readonly string[];
   readonly commitIndex: number;
-  /** Of a candidate: who gave it a vote that counts. */
+  /** The votes that a candidate has counted. */
   readonly votes: readonly MemberId[];
-  /** Of a leader: by follower. */
+  /** A leader's match index for each follower. */
   readonly matches: Readonly<Record<MemberId, number>>;
-  /** What the own disk holds of the log: a node's own match. */
+  /** The durable index, which serves as the node's own match index. */
   readonly durable: number;
 }
 
@@ -58,7 +58,7 @@ function matchesOf({ leading }: RaftState): Record<MemberId, number> {
   return matches;
 }
 
-/** What the disk gives back after a crash. */
+/** Returns the state that the node would restore after a crash. */
 export function storedOf({ disk }: Node): AbstractNode {
   const log = disk.entries.map(entryText);
   return {
@@ -77,7 +77,7 @@ export function same(one: AbstractNode, other: AbstractNode): boolean {
   return keyOf(one) === keyOf(other);
 }
 
-/** `durable` follows the disk and is no variable of the specification. */
+/** Omits `durable`, which is not a variable of the specification. */
 function keyOf({ term, role, votedFor, log, commitIndex, votes, matches }: AbstractNode): string {
   const sorted = Object.entries(matches).sort();
   return JSON.stringify([term, role, votedFor, log, commitIndex, [...votes].sort(), sorted]);

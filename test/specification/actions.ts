@@ -1,8 +1,7 @@
 /**
- * The actions of the published specification, each as a question: what may a node be after it?
+ * The actions of the published specification. Each returns the next state, or undefined if it is not enabled.
  *
- * An action answers with the next state, or undefined when it is not enabled. Where the specification leaves a choice,
- * `goal` (the state that the core reached) picks it, within the bounds that the action states.
+ * If the specification allows a choice, the action follows `goal`, the state that the core reached.
  */
 import type { AppendRequest, MemberId, Message } from "@quorate/raft";
 import { type AbstractNode, entryText, termOfText } from "./abstractState.ts";
@@ -13,7 +12,7 @@ export interface Context {
   /** Undefined for a step that no message caused. */
   readonly from: MemberId | undefined;
   readonly message: Message | undefined;
-  /** The log that the leader of the message's term is known to have had. */
+  /** The last known log of the leader of the message's term. */
   readonly leaderLog: readonly string[];
 }
 
@@ -35,7 +34,7 @@ const timeout: Action = (node, _, { self }) =>
         matches: {},
       };
 
-/** The vote for oneself is an answer to oneself; it counts once the disk has it, so no message brings it. */
+/** A candidate's own vote counts once it is durable, without a message. */
 const countOwnVote: Action = (node, _, { self, message }) =>
   node.role === "candidate" && message === undefined && !node.votes.includes(self)
     ? { ...node, votes: [...node.votes, self] }
@@ -48,14 +47,14 @@ const becomeLeader: Action = (node, _, context) => {
   return { ...node, role: "leader", votes: [], matches };
 };
 
-/** The no-op that opens a term is a request like any other. */
+/** The no-op of a new term is treated as a client request. */
 const clientRequest: Action = (node, goal) => {
   const entry = goal.log[node.log.length];
   if (node.role !== "leader" || entry === undefined || termOfText(entry) !== node.term) return undefined;
   return { ...node, log: [...node.log, entry] };
 };
 
-/** The highest index of a quorum, if its entry is of the leader's own term. Its own copy counts when durable. */
+/** Commits the quorum's highest index if that entry has the current term. The leader's copy counts once durable. */
 const advanceCommitIndex: Action = (node, goal, context) => {
   if (node.role !== "leader") return undefined;
   const held = (index: number): number =>
@@ -66,7 +65,7 @@ const advanceCommitIndex: Action = (node, goal, context) => {
   return { ...node, commitIndex: index };
 };
 
-/** A term that is only proposed teaches nothing. */
+/** The proposed term of a pre-vote is not adopted. */
 const updateTerm: Action = (node, _, { message }) => {
   if (message === undefined || message.term <= node.term || message.kind === "preVoteRequest")
     return undefined;
@@ -89,7 +88,7 @@ const handleRequestVoteResponse: Action = (node, _, { message, from }) => {
   return { ...node, votes: [...node.votes, from] };
 };
 
-/** A candidate that hears the leader of its own term. A heartbeat is an append without entries. */
+/** A candidate steps down for the leader of its term. A heartbeat counts as an empty append. */
 const returnToFollower: Action = (node, _, { message }) => {
   const isAppend = message?.kind === "appendRequest" || message?.kind === "heartbeat";
   if (!isAppend || message.term !== node.term || node.role !== "candidate") return undefined;
@@ -101,7 +100,7 @@ function isLogOk(node: AbstractNode, { prevIndex, prevTerm }: AppendRequest): bo
   return prevIndex <= node.log.length && termOfText(node.log[prevIndex - 1]) === prevTerm;
 }
 
-/** Removes from the first entry that conflicts on, and appends what is missing. */
+/** Truncates at the first conflict and appends the missing entries. */
 const handleAppendEntriesRequest: Action = (node, _, { message }) => {
   if (message?.kind !== "appendRequest" || message.term !== node.term || node.role !== "follower")
     return undefined;
@@ -115,7 +114,7 @@ const handleAppendEntriesRequest: Action = (node, _, { message }) => {
   return { ...node, log: [...kept, ...entries.slice(conflict).map(entryText)] };
 };
 
-/** Up to what the message says and shows to be equal; of a heartbeat, to what equals the leader's log. */
+/** Commits up to the message's commit index, but only entries that match the leader's log. */
 const learnCommitIndex: Action = (node, goal, { message, leaderLog }) => {
   const { commitIndex } = goal;
   if (node.role !== "follower" || message?.term !== node.term || commitIndex <= node.commitIndex)
@@ -130,7 +129,7 @@ const learnCommitIndex: Action = (node, goal, { message, leaderLog }) => {
   return { ...node, commitIndex };
 };
 
-/** A rejection may begin a new session, in which nothing is known to match yet. */
+/** A rejection may start a new epoch, which resets the match index. */
 const handleAppendEntriesResponse: Action = (node, goal, { message, from }) => {
   if (message?.kind !== "appendResponse" || message.term !== node.term || node.role !== "leader")
     return undefined;
@@ -144,8 +143,8 @@ const handleAppendEntriesResponse: Action = (node, goal, { message, from }) => {
 };
 
 /**
- * Not in the published specification: a leader that a quorum does not answer, or a candidate that cannot win, gives
- * up. It then does less than the specification lets it, so nothing new becomes possible.
+ * Not in the published specification: a leader without a quorum or a losing candidate steps down. This only
+ * restricts its behaviour, so it is safe.
  */
 const giveUp: Action = (node) =>
   node.role === "follower" ? undefined : { ...node, role: "follower", votes: [], matches: {} };

@@ -1,6 +1,6 @@
 /**
- * A schedule that chance draws, with the shadow at its side: losses, doubled and late messages, slow disks, crashes,
- * partitions, for one to five nodes.
+ * Checks a random schedule of one to five nodes against the specification. Faults include lost, duplicated
+ * and delayed messages, slow disks, crashes and partitions.
  */
 import { createRandom, entryOverheadBytes, nextBetween, type RandomState } from "@quorate/raft";
 import {
@@ -25,7 +25,7 @@ interface Run {
   readonly names: readonly string[];
 }
 
-/** Throws at the first step that the specification does not have; else tells how often each action was taken. */
+/** Returns how often each action was taken. Throws at the first step that the specification does not allow. */
 export function runShadowed(seed: number, steps: number): ReadonlyMap<string, number> {
   const random = createRandom(seed, "shadow");
   const names = ["a", "b", "c", "d", "e"].slice(0, [1, 3, 3, 5][nextBetween(random, 0, 4)]);

@@ -1,9 +1,8 @@
 /**
- * Follows a cluster of cores step by step and holds each step against the specification: it must be no more than
- * three of its actions, and every message that leaves must be one that the specification sends.
+ * Checks that the cores refine the specification. Each step must equal at most three actions, and the
+ * specification must allow every sent message.
  *
- * The network needs no action: messages may be lost, doubled or late at will, since what was sent is remembered and
- * never forgotten.
+ * Network faults need no action, because the history of sent messages is never discarded.
  */
 import type { MemberId, Message } from "@quorate/raft";
 import { type Cluster, type Flight, type Node, nameOf } from "../core/cluster.ts";
@@ -15,14 +14,14 @@ const mostActions = 3;
 export interface Shadow {
   readonly voters: readonly MemberId[];
   readonly nodes: Map<MemberId, AbstractNode>;
-  /** By term: who led it and the log that it had, which only grew. */
+  /** The leader of each term and its append-only log. */
   readonly leaders: Map<number, { readonly id: MemberId; log: readonly string[]; commitIndex: number }>;
   /** By node and term. */
   readonly candidacies: Map<string, { readonly lastIndex: number; readonly lastTerm: number }>;
   readonly votes: Map<string, MemberId>;
-  /** The message that the next turn takes in. */
+  /** The message that the next turn receives. */
   receiving: Flight | undefined;
-  /** How often each action, or none, was a part of a step. */
+  /** How often each action occurred, including stuttering steps. */
   readonly counts: Map<string, number>;
 }
 
@@ -49,7 +48,7 @@ function observe(shadow: Shadow, node: Node): void {
   const message = receiving?.message;
   const leaderLog = shadow.leaders.get(message?.term ?? 0)?.log ?? [];
   const context = { self: node.id, voters: shadow.voters, from: receiving?.from, message, leaderLog };
-  // A new leader appends what was kept for it behind its no-op, each a request of its own.
+  // A new leader appends its buffered proposals after the no-op, and each counts as one action.
   const most = mostActions + Math.max(0, after.log.length - before.log.length - 1);
   const path = explain(before, after, context, after.role === "leader" ? most : mostActions);
   if (path === undefined) {
@@ -66,7 +65,7 @@ function count(shadow: Shadow, names: readonly string[]): void {
   for (const name of names) shadow.counts.set(name, (shadow.counts.get(name) ?? 0) + 1);
 }
 
-/** The fewest actions that lead from one state to the other; undefined when `most` do not suffice. */
+/** Returns the shortest sequence of actions between two states, or undefined if it exceeds `limit`. */
 export function explain(
   before: AbstractNode,
   after: AbstractNode,
@@ -99,7 +98,7 @@ function remember(shadow: Shadow, id: MemberId, before: AbstractNode, after: Abs
   shadow.leaders.set(term, { id, log, commitIndex });
 }
 
-/** The process died and started: term, vote and log are what the disk had, all else is forgotten. */
+/** Checks that a restart restores the term, vote and log from disk, and nothing else. */
 export function noteRestart(shadow: Shadow, node: Node): void {
   const after = abstractOf(node);
   if (!same(after, storedOf(node))) throw new Error(`${nameOf(node.id)} did not restart from its disk`);
@@ -111,7 +110,7 @@ function must(holds: boolean, sentence: string, data: unknown): void {
   if (!holds) throw new Error(`${sentence}: ${JSON.stringify(data)}`);
 }
 
-/** A message may have waited for the disk: it is held against what the sender was when it made it. */
+/** A message may have waited for the disk, so it is checked against the sender's state when it was created. */
 function checkSent(shadow: Shadow, from: MemberId, node: AbstractNode, to: MemberId, message: Message): void {
   const { term } = message;
   const leader = shadow.leaders.get(term);
@@ -149,6 +148,6 @@ function checkSent(shadow: Shadow, from: MemberId, node: AbstractNode, to: Membe
       return;
     }
     default:
-      return; // extensions: they carry neither votes nor entries
+      return; // Extensions carry neither votes nor entries.
   }
 }

@@ -1,4 +1,3 @@
-/** Every step of the core is one that the published specification allows, and the comparison can fail. */
 import { asTerm } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { idOf } from "../core/cluster.ts";
@@ -24,8 +23,8 @@ function countAll(run: typeof runShadowed): Map<string, number> {
   return counts;
 }
 
-describe("the core beside the specification", () => {
-  it("takes no step that is not at most three actions, and takes every action", () => {
+describe("the core refines the specification", () => {
+  it("each step is at most three actions, and every action occurs", () => {
     const counts = countAll(runShadowed);
     expect([...counts.keys()].sort()).toEqual([...Object.keys(actions), "Restart", "Stutter"].sort());
   });
@@ -49,24 +48,24 @@ const nobody: Context = {
   leaderLog: [],
 };
 
-describe("the specification refuses", () => {
+describe("the specification rejects", () => {
   const illegal: readonly [string, AbstractNode][] = [
-    ["a term that falls", { ...follower, term: asTerm(1) }],
+    ["a decreasing term", { ...follower, term: asTerm(1) }],
     ["a vote that changes in its term", { ...follower, votedFor: idOf("c") }],
     ["an entry that vanishes", { ...follower, log: ["1:noop:"] }],
-    ["a commit that nobody spoke of", { ...follower, commitIndex: 2 }],
+    ["a commit without a message", { ...follower, commitIndex: 2 }],
     ["a leader without an election", { ...follower, role: "leader" }],
   ];
   it.each(illegal)("%s", (_, after) => {
     expect(explain(follower, after, nobody, 3)).toBeUndefined();
   });
 
-  it("nothing that did not happen: no change is no action", () => {
+  it("no stuttering step", () => {
     expect(explain(follower, { ...follower, durable: 1 }, nobody, 3)).toEqual([]);
   });
 });
 
-describe("the comparison finds a bug that was put in", () => {
+describe("the refinement check detects a mutant", () => {
   const found = ["commit-old-term", "ack-before-sync", "append-always-truncates"];
   it.each(found)("%s", { timeout: 120_000 }, async (name) => {
     const loaded = await loadMutated(mutants.find((mutant) => mutant.id === name));

@@ -1,4 +1,3 @@
-/** The stores, the real ones and those in memory, against the same suites. */
 import { join } from "node:path";
 import type { BatchStore, SlotFile, SnapshotFiles } from "@quorate/raft";
 import {
@@ -15,7 +14,7 @@ import {
 import { describe, it } from "vitest";
 import { temporaryDirectory } from "./temporaryDirectory.ts";
 
-describe("LevelDB conforms as a batch store: it", () => {
+describe("LevelBatchStore", () => {
   const suite = batchStoreSuite(async () => {
     const path = join(temporaryDirectory(), "log");
     const store = await openLevelBatchStore(path);
@@ -28,7 +27,7 @@ describe("LevelDB conforms as a batch store: it", () => {
   for (const { name, run } of suite) it(name, run);
 });
 
-describe("Memory conforms as a batch store: it", () => {
+describe("MemoryBatchStore", () => {
   const suite = batchStoreSuite(async () => {
     const store = new MemoryBatchStore();
     return { store, reopen: async () => new MemoryBatchStore(store.contents()) };
@@ -36,7 +35,7 @@ describe("Memory conforms as a batch store: it", () => {
   for (const { name, run } of suite) it(name, run);
 });
 
-describe("A file on disk conforms as a slot file: it", () => {
+describe("DiskSlotFile", () => {
   const suite = slotFileSuite(async () => {
     const path = join(temporaryDirectory(), "witness");
     const file = new DiskSlotFile(path);
@@ -49,7 +48,7 @@ describe("A file on disk conforms as a slot file: it", () => {
   for (const { name, run } of suite) it(name, run);
 });
 
-describe("Memory conforms as a slot file: it", () => {
+describe("MemorySlotFile", () => {
   const suite = slotFileSuite(async () => {
     const file = new MemorySlotFile();
     return { file, reopen: async () => new MemorySlotFile(file.contents()) };
@@ -57,7 +56,7 @@ describe("Memory conforms as a slot file: it", () => {
   for (const { name, run } of suite) it(name, run);
 });
 
-describe("A folder on disk conforms as snapshot files: it", () => {
+describe("DiskSnapshotFiles", () => {
   const suite = snapshotFilesSuite(async () => {
     const path = join(temporaryDirectory(), "snapshots");
     const files = new DiskSnapshotFiles(path);
@@ -70,7 +69,7 @@ describe("A folder on disk conforms as snapshot files: it", () => {
   for (const { name, run } of suite) it(name, run);
 });
 
-describe("Memory conforms as snapshot files: it", () => {
+describe("MemorySnapshotFiles", () => {
   const suite = snapshotFilesSuite(async () => {
     const files = new MemorySnapshotFiles();
     return { files, reopen: async () => new MemorySnapshotFiles(files.contents()) };

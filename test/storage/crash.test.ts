@@ -1,7 +1,4 @@
-/**
- * Processes that die and disks that fill up: every one comes back as a voter with everything it acknowledged.
- * The processes run the built package, as an installed one does.
- */
+/** Killed processes and full disks. The child processes run the built package. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
@@ -40,14 +37,14 @@ function linesOf(child: ChildProcess): Lines {
   return lines;
 }
 
-/** The last index and k that were acknowledged. */
+/** Returns the last acknowledged index and sequence number. */
 function lastAck(lines: readonly string[]): readonly [number, number] {
   const [, index = "0", k = "0"] = lines.findLast((line) => line.startsWith("ack "))?.split(" ") ?? [];
   return [Number(index), Number(k)];
 }
 
 describe("A process killed with SIGKILL at any moment", () => {
-  it("comes back as a voter with every entry that it acknowledged, twenty times over", async () => {
+  it("restarts as a voter with every acknowledged entry, twenty times in a row", async () => {
     const directory = temporaryDirectory();
     let acknowledged = 0;
     for (let round = 0; round < 20; round += 1) {
@@ -75,8 +72,8 @@ describe("A process killed with SIGKILL at any moment", () => {
   }, 180_000);
 });
 
-describe("A disk that takes no more", () => {
-  it("stops the store, which acknowledges nothing of the failed write and opens whole once there is room", async () => {
+describe("A full disk", () => {
+  it("stops the store without acknowledging the failed write, and loses no data", async () => {
     const directory = temporaryDirectory();
     const limited = `ulimit -f 64; exec "${process.execPath}" "${writer}" "${directory}" 1 2000`;
     const child = spawn("bash", ["-c", limited], { stdio: ["ignore", "pipe", "inherit"] });
@@ -99,8 +96,8 @@ describe("A disk that takes no more", () => {
   });
 });
 
-describe("Two processes and one directory", () => {
-  it("the second is told who has it, and changes nothing; a lock file left by a killed one blocks nobody", async () => {
+describe("A directory that another process has open", () => {
+  it("is rejected with the owner's pid, and opens after the owner is killed", async () => {
     const directory = temporaryDirectory();
     const child = spawn(process.execPath, [writer, directory], { stdio: ["ignore", "pipe", "inherit"] });
     const lines = linesOf(child);
@@ -109,7 +106,7 @@ describe("Two processes and one directory", () => {
     const second = openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
     await expect(second).rejects.toMatchObject({
       code: "DIRECTORY_IN_USE",
-      message: `Another process (pid ${child.pid}) has ${directory} open; stop it or choose another --data-dir.`,
+      message: `Another process (pid ${child.pid}) has ${directory} open. Stop it, or choose another data directory.`,
     });
     const seen = lines.all.length;
     await lines.until(seen + 5);

@@ -1,7 +1,6 @@
 /**
- * Real directories, damaged in every way that files are damaged. Each time the node either starts with
- * everything that it acknowledged, or stays mute below a floor, or refuses in words; and `examine` says so
- * beforehand, without changing anything.
+ * Corrupts real data directories. The node must start with all acknowledged data, start in recovery, or
+ * refuse to start. `inspectDirectory` must predict the outcome without changing anything.
  */
 import { copyFileSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -13,9 +12,7 @@ import { countingRandom } from "./recordedDisk.ts";
 import { copyOf, filesEnding, fingerprint, flipByte, temporaryDirectory } from "./temporaryDirectory.ts";
 import { birthOf, entry, logOf, member, nodeA, nodeB, persist } from "./vocabulary.ts";
 
-/**
- * A node with entries 1 to 60, 30 of them in an `.ldb` file, the rest and its last vote in the `.log` file.
- */
+/** A node with 60 entries. The first 30 are in an `.ldb` file. The rest and the last vote are in the `.log` file. */
 interface Subject {
   readonly directory: string;
   readonly incarnation: string;
@@ -60,13 +57,13 @@ beforeAll(async () => {
   return () => rmSync(subject.directory, { recursive: true });
 });
 
-/** Damages a copy, examines it, opens it, checks that nothing passed in silence, and says how it ended. */
+/** Corrupts, inspects and opens a copy. Checks that no loss goes undetected, and returns the outcome. */
 async function endingAfter(damage: (directory: string) => void): Promise<Prognosis> {
   const directory = copyOf(subject.directory);
   damage(directory);
   const before = fingerprint(directory);
   const { prognosis, verdict } = await examine(directory);
-  expect(fingerprint(directory), "an examination changes nothing").toBe(before);
+  expect(fingerprint(directory), "inspection changes nothing").toBe(before);
   const ending = await endingOf(directory);
   expect(prognosis, verdict).toBe(ending);
   return ending;
@@ -79,7 +76,7 @@ async function endingOf(directory: string): Promise<Prognosis> {
   } catch (error) {
     expect(error).toBeInstanceOf(QuorateError);
     expect(error).toMatchObject({ code: "DATA_LOST" });
-    expect((error as Error).message).toContain("stays out");
+    expect((error as Error).message).toContain("The node cannot start");
     return "refused";
   }
   try {
@@ -127,12 +124,12 @@ async function tally(damages: readonly ((directory: string) => void)[]): Promise
   return endings;
 }
 
-describe("A data directory whose database is damaged", () => {
-  it("is a voter's when nothing was damaged", async () => {
+describe("Recovery from database corruption", () => {
+  it("starts a voter if nothing is corrupt", async () => {
     expect(await endingAfter(() => undefined)).toBe("voter");
   });
 
-  it("is noticed when one byte of the .log file is flipped, wherever", async () => {
+  it("detects a flipped byte anywhere in the .log file", async () => {
     const damages = places(theLog(subject.directory), 12).map(
       (at) => (directory: string) => flipByte(theLog(directory), at),
     );
@@ -140,18 +137,18 @@ describe("A data directory whose database is damaged", () => {
     expect(endings.get("mute")).toBeGreaterThan(5);
   });
 
-  it("is noticed when the .log file is cut short, wherever", async () => {
+  it("detects a .log file that is truncated at any point", async () => {
     const damages = places(theLog(subject.directory), 6).map(
       (at) => (directory: string) => truncateSync(theLog(directory), at),
     );
     expect(await tally(damages)).toEqual(new Map([["mute", 6]]));
   });
 
-  it("is noticed when the .log file is deleted", async () => {
+  it("detects a deleted .log file", async () => {
     expect(await endingAfter((directory) => rmSync(theLog(directory)))).toBe("mute");
   });
 
-  it("is noticed when one byte of an .ldb file is flipped, unless nothing is wrong with what it holds", async () => {
+  it("detects a flipped byte in an .ldb file if it affects the data", async () => {
     const damages = places(someTable(subject.directory), 12).map(
       (at) => (directory: string) => flipByte(someTable(directory), at),
     );
@@ -159,14 +156,14 @@ describe("A data directory whose database is damaged", () => {
     expect(endings.get("voter") ?? 0).toBeLessThan(12);
   });
 
-  it("is noticed when the .ldb files are deleted", async () => {
+  it("detects deleted .ldb files", async () => {
     const removeTables = (directory: string): void => {
       for (const path of filesEnding(join(directory, "log"), ".ldb")) rmSync(path);
     };
     expect(await endingAfter(removeTables)).toBe("refused");
   });
 
-  it("is noticed when CURRENT or the manifest is damaged or deleted", async () => {
+  it("detects a corrupt or deleted CURRENT file or manifest", async () => {
     const [manifest = ""] = filesEnding(join(subject.directory, "log"), "").filter((path) =>
       path.includes("MANIFEST"),
     );
@@ -180,7 +177,7 @@ describe("A data directory whose database is damaged", () => {
     expect(endings.get("voter") ?? 0).toBe(0);
   });
 
-  it("comes back without votes, its hard state from the witness, when the whole database is gone", async () => {
+  it("restores the term and vote from the superblock, and does not vote, if the database is lost", async () => {
     const ending = await endingAfter((directory) => rmSync(join(directory, "log"), { recursive: true }));
     expect(ending).toBe("lost");
     const current = await endingAfter((directory) => rmSync(join(directory, "log", "CURRENT")));
@@ -188,17 +185,17 @@ describe("A data directory whose database is damaged", () => {
   });
 });
 
-describe("A data directory whose witness is damaged", () => {
+describe("Recovery from superblock corruption", () => {
   const slotMiddle = (slot: number): number => slot * 4096 + 60;
 
-  it("loses nothing by one flipped byte, since each slot holds its record twice", async () => {
+  it("tolerates one flipped byte, because each slot has two copies of its record", async () => {
     const damages = [0, 1, 0.5, 1.5].map(
       (slot) => (directory: string) => flipByte(join(directory, "witness"), slotMiddle(slot)),
     );
     expect(await tally(damages)).toEqual(new Map([["voter", 4]]));
   });
 
-  it("is refused when the older slot is damaged: the database cannot show that it was not the newer one", async () => {
+  it("refuses to start if the older slot is corrupt, because it could have been the newer one", async () => {
     const { sequence } = await examine(subject.directory);
     const [zero = 0, one = 0] = sequence.slots ?? [];
     const [older, newer] = zero < one ? [0, 1] : [1, 0];
@@ -210,7 +207,7 @@ describe("A data directory whose witness is damaged", () => {
     );
   });
 
-  it("is refused when both slots are damaged, the file is cut, emptied or deleted", async () => {
+  it("refuses to start if both slots are corrupt, or the file is truncated, empty or deleted", async () => {
     const witness = (directory: string): string => join(directory, "witness");
     const endings = await tally([
       (directory) => {
@@ -228,11 +225,11 @@ describe("A data directory whose witness is damaged", () => {
     expect(endings).toEqual(new Map([["refused", 5]]));
   });
 
-  it("does not mind damage where a slot holds nothing", async () => {
+  it("ignores corruption in the padding of a slot", async () => {
     expect(await endingAfter((directory) => flipByte(join(directory, "witness"), 4000))).toBe("voter");
   });
 
-  it("is a voter's with an older witness beside a whole database, which alone has everything", async () => {
+  it("starts a voter if the superblock is stale but the database is complete", async () => {
     const older = copyOf(subject.directory);
     const store = await open(subject.directory);
     await writeEntries(store, lastIndex + 1, lastIndex + 1, lastTerm);
@@ -245,8 +242,8 @@ describe("A data directory whose witness is damaged", () => {
   });
 });
 
-describe("A data directory that is not the right one", () => {
-  it("writes its identity file again from the witness when that is damaged or gone", async () => {
+describe("Opening a data directory", () => {
+  it("rewrites a corrupt or missing identity file from the superblock", async () => {
     const damages = await tally([
       (directory) => rmSync(join(directory, "identity.json")),
       (directory) => flipByte(join(directory, "identity.json"), 0),
@@ -254,7 +251,7 @@ describe("A data directory that is not the right one", () => {
     expect(damages).toEqual(new Map([["voter", 2]]));
   });
 
-  it("opens when it was put back from an older copy: only its peers can tell, by what it shows", async () => {
+  it("accepts an older copy, which only peers can detect by its boot count", async () => {
     const older = copyOf(subject.directory);
     const newer = await open(subject.directory);
     const shown = newer.boot;
@@ -264,7 +261,7 @@ describe("A data directory that is not the right one", () => {
     await store.close();
   });
 
-  it("is made anew, as another incarnation, when it was wiped", async () => {
+  it("creates a new incarnation if the directory was wiped", async () => {
     const directory = copyOf(subject.directory);
     for (const path of filesEnding(directory, "")) rmSync(path, { recursive: true });
     const store = await open(directory);
@@ -273,7 +270,7 @@ describe("A data directory that is not the right one", () => {
     await store.close();
   });
 
-  it("is refused untouched when it is another node's", async () => {
+  it("rejects another node's directory without changing it", async () => {
     const before = fingerprint(subject.directory);
     const wrong = openDirectory(subject.directory, { nodeId: nodeB, random: countingRandom() });
     await expect(wrong).rejects.toMatchObject({ code: "WRONG_DIRECTORY" });
@@ -281,7 +278,7 @@ describe("A data directory that is not the right one", () => {
     expect(fingerprint(subject.directory)).toBe(before);
   });
 
-  it("is refused untouched when it is of a newer format", async () => {
+  it("rejects a newer format without changing the directory", async () => {
     const directory = copyOf(subject.directory);
     const path = join(directory, "identity.json");
     writeFileSync(path, readFileSync(path, "utf8").replace('"format": 1', '"format": 2'));
@@ -290,7 +287,7 @@ describe("A data directory that is not the right one", () => {
     expect(fingerprint(directory)).toBe(before);
   });
 
-  it("is refused untouched when its witness is of a newer format, before its database is opened", async () => {
+  it("rejects a superblock with a newer format before it opens the database", async () => {
     const directory = copyOf(subject.directory);
     const path = join(directory, "witness");
     const witness = readFileSync(path);
@@ -307,7 +304,7 @@ describe("A data directory that is not the right one", () => {
     expect(fingerprint(directory)).toBe(before);
   });
 
-  it("is refused when database and witness come from two directories", async () => {
+  it("rejects a database and a superblock from different directories", async () => {
     const other = await makeSubject(temporaryDirectory(), 99);
     const directory = copyOf(subject.directory);
     copyFileSync(join(other.directory, "witness"), join(directory, "witness"));
@@ -315,8 +312,8 @@ describe("A data directory that is not the right one", () => {
   });
 });
 
-describe("A creation that was cut short", () => {
-  it("is finished or made anew, whatever it left", async () => {
+describe("An interrupted directory creation", () => {
+  it("is completed or restarted after any step", async () => {
     const whole = temporaryDirectory();
     const store = await open(whole);
     await store.close();
@@ -338,7 +335,7 @@ function damageWholeSlot(path: string, slot: number): void {
   flipByte(path, slot * 4096 + 2048 + 60);
 }
 
-/** As before the first opening: slot 0 still is as it was made, and both were made equal. */
+/** Restores the initial superblock. Both slots started equal, and slot 0 is still unchanged. */
 function rewindWitness(path: string): void {
   const content = readFileSync(path);
   content.copyWithin(4096, 0, 4096);

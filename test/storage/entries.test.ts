@@ -1,4 +1,3 @@
-/** What is loaded with each entry of the package. */
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -6,7 +5,7 @@ import { describe, expect, it } from "vitest";
 
 const sources = fileURLToPath(new URL("../../packages/storage/src/", import.meta.url));
 
-/** What a file imports when it is loaded, directly or through others: types and `import()` are not loaded. */
+/** Returns the transitive imports of a file, except type imports and `import()`. */
 function loadedBy(path: string, seen = new Set<string>()): Set<string> {
   if (seen.has(path)) return seen;
   seen.add(path);
@@ -20,8 +19,8 @@ function loadedBy(path: string, seen = new Set<string>()): Set<string> {
   return seen;
 }
 
-describe("The entries of the storage package", () => {
-  it("load no LevelDB: the simulator has none, and a command that opens no database does not wait for it", () => {
+describe("The storage package", () => {
+  it("does not load LevelDB from its entry points", () => {
     for (const entry of ["index.ts", "internal.ts"]) {
       const loaded = loadedBy(join(sources, entry));
       expect([...loaded]).toContain("@quorate/raft");
@@ -29,7 +28,7 @@ describe("The entries of the storage package", () => {
     }
   });
 
-  it("keep files and LevelDB away from the log's own logic", () => {
+  it("keeps the log logic independent of the file system and LevelDB", () => {
     expect(existsSync(join(sources, "log/openLog.ts"))).toBe(true);
     const own = ["log/", "snapshots/"].map((folder) => join(sources, folder));
     const outside = [...loadedBy(join(sources, "log/openLog.ts"))].filter(

@@ -1,4 +1,3 @@
-/** What `quorate doctor` finds, and that it changes nothing. */
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { asIndex, asTerm } from "@quorate/raft";
@@ -8,15 +7,15 @@ import { countingRandom } from "./recordedDisk.ts";
 import { temporaryDirectory } from "./temporaryDirectory.ts";
 import { birthOf, entry, member, nodeA, persist } from "./vocabulary.ts";
 
-/** Flips a bit in the middle; flips it back the second time. */
+/** Flips a bit in the middle of the file. A second call restores it. */
 function damage(path: string): void {
   const bytes = readFileSync(path);
   bytes[50_000] = bytes[50_000]! ^ 4;
   writeFileSync(path, bytes);
 }
 
-describe("An examination", () => {
-  it("says who it is, what was promised last, how far the log verifies, and who has it open", async () => {
+describe("inspectDirectory", () => {
+  it("reports the identity, term, vote, verified log range and owning process", async () => {
     const directory = temporaryDirectory();
     const store = await openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
     await store.bear(birthOf(store.identity));
@@ -35,14 +34,14 @@ describe("An examination", () => {
       log: { firstIndex: 1, lastIndex: 2, verifiedTo: 2, verifiedTerm: 4, fault: undefined },
       snapshots: [],
       prognosis: "voter",
-      verdict: "It starts as a voter with everything that it acknowledged.",
+      verdict: "The node starts as a voter with all acknowledged data.",
       findings: [],
     });
     await store.close();
     expect(await examine(directory)).toEqual({ ...open, pid: undefined });
   });
 
-  it("tells the snapshots that are kept, reads all of each, and finds one that is damaged", async () => {
+  it("verifies every retained snapshot and reports a corrupt one", async () => {
     const directory = temporaryDirectory();
     const store = await openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
     const birth = birthOf(store.identity);
@@ -71,17 +70,17 @@ describe("An examination", () => {
     damage(join(directory, "snapshots", newer));
     const fallen = await examine(directory);
     expect(fallen).toMatchObject({ snapshots: [whole[1]], prognosis: "voter" });
-    expect(fallen.findings).toEqual(["The snapshot at entry 2 is damaged."]);
+    expect(fallen.findings).toEqual(["The snapshot at entry 2 is corrupt."]);
   });
 
-  it("of a directory that never joined a cluster says so", async () => {
+  it("reports an uninitialized directory", async () => {
     const directory = temporaryDirectory();
     const store = await openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
     await store.close();
     expect(await examine(directory)).toMatchObject({ prognosis: "unborn", clusterId: undefined });
   });
 
-  it("is refused where there is nothing to examine", async () => {
+  it("rejects a missing or empty directory", async () => {
     const empty = join(temporaryDirectory(), "empty");
     await expect(examine(empty)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
     mkdirSync(empty);

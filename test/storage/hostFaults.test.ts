@@ -206,7 +206,7 @@ describe("file system errors", () => {
     const directory = temporaryDirectory();
     symlinkSync("loop", join(directory, "loop"));
     writeFileSync(join(directory, "backup"), "");
-    await expect(inspectSnapshotFile(join(directory, "backup"))).rejects.toThrow(/is no snapshot/);
+    await expect(inspectSnapshotFile(join(directory, "backup"))).rejects.toThrow(/is not a snapshot/);
   });
 });
 

@@ -1,4 +1,3 @@
-/** Snapshots that a peer sends: received in pieces, and put in the place of the log in one step. */
 import type { Boundary, SnapshotHeader } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
@@ -16,7 +15,7 @@ import {
 } from "./snapshotDisk.ts";
 import { entry, persist } from "./vocabulary.ts";
 
-describe("A snapshot that a peer sends", () => {
+describe("A received snapshot", () => {
   const content = "the state of a leader";
 
   async function sent(boundary: Boundary, secondTerm = 99): Promise<SnapshotHeader> {
@@ -24,7 +23,7 @@ describe("A snapshot that a peer sends", () => {
     return snapshotOf(leader.store, boundary, content);
   }
 
-  it("begins the log anew, whole or not at all, where the log ends before it", async () => {
+  it("atomically replaces a log that ends before it", async () => {
     const header = await sent(at(12));
     const { store, disk } = await logOf(5);
     await receive(store, header, content);
@@ -40,7 +39,7 @@ describe("A snapshot that a peer sends", () => {
     expect(await stored(again.batches)).toEqual([13]);
   });
 
-  it("keeps what follows where the log has the snapshot's own entry, and only then", async () => {
+  it("keeps later entries only if the log contains its last entry", async () => {
     const header = await sent(at(3));
     const kept = await logOf(5);
     await receive(kept.store, header, content);
@@ -66,7 +65,7 @@ describe("A snapshot that a peer sends", () => {
       expect(restoredOf((await openOn(disk())).store).floor).toBeUndefined();
   });
 
-  it("takes the place of those before, and the configuration in it that of older ones", async () => {
+  it("replaces earlier snapshots and configurations", async () => {
     const header = await sent(at(12));
     const { store, files } = await logOf(5);
     await snapshotOf(store, at(3), "own");
@@ -78,7 +77,7 @@ describe("A snapshot that a peer sends", () => {
     expect([...files.contents().keys()]).toHaveLength(1);
   });
 
-  it("is resumed where it was left, and begun anew for another header", async () => {
+  it("resumes at its last offset, and restarts if the header differs", async () => {
     const header = await sent(at(12));
     const { store } = await logOf(5);
     const first = await store.snapshots.receive(header);
@@ -95,7 +94,7 @@ describe("A snapshot that a peer sends", () => {
     expect(await contentOf(store, header)).toBe(content);
   });
 
-  it("is refused, and gone, where a byte of it is not what was sent", async () => {
+  it("is rejected and deleted if its content is corrupt", async () => {
     const header = await sent(at(12));
     const { store } = await logOf(5);
     const wrong = content.replace("state", "stale");
@@ -108,7 +107,7 @@ describe("A snapshot that a peer sends", () => {
     await store.install(header);
   });
 
-  it("overtakes the one that is being written", async () => {
+  it("supersedes a snapshot that is being written", async () => {
     const header = await sent(at(12));
     const { store } = await logOf(5);
     const writer = await store.snapshots.write(at(4), configurationAt(store));

@@ -1,4 +1,3 @@
-/** Of a large batch a store takes some at once, and lets the process do other things between. */
 import { join } from "node:path";
 import type { BatchOperation, BatchStore, Entry } from "@quorate/raft";
 import {
@@ -15,7 +14,7 @@ import { birthOf, entry, logOf, nodeA, persist } from "./vocabulary.ts";
 
 const mostAtOnce = 512;
 
-/** Calls `body` with a function that tells in which turn of the process it is called. */
+/** Calls `body` with a function that returns the number of the current event-loop turn. */
 async function countingTurns(body: (turn: () => number) => Promise<void>): Promise<void> {
   let turns = 0;
   let isOver = false;
@@ -28,8 +27,8 @@ async function countingTurns(body: (turn: () => number) => Promise<void>): Promi
   isOver = true;
 }
 
-describe("LevelDB's store", () => {
-  it("takes a batch in portions, with a turn of the process between any two", async () => {
+describe("LevelBatchStore", () => {
+  it("yields to the event loop while it builds a large batch", async () => {
     const store = await openLevelBatchStore(join(temporaryDirectory(), "log"));
     const takenIn = new Map<number, number>();
     await countingTurns(async (turn) => {
@@ -47,14 +46,14 @@ describe("LevelDB's store", () => {
   });
 });
 
-/** What a batch or an iterator holds in native memory is freed with the garbage only, and V8 does not know how much. */
-describe("The native memory of LevelDB's store", () => {
+/** Only garbage collection frees the native memory of a batch or iterator, and V8 does not account for it. */
+describe("LevelBatchStore memory management", () => {
   interface Level {
     batch(): unknown;
     iterator(options: unknown): { nextv(size: number): Promise<unknown[]> };
   }
 
-  it("is one batch, which all writes use, but not after one of many megabytes", async () => {
+  it("reuses one batch, except after a write of many megabytes", async () => {
     const store = await openLevelBatchStore(join(temporaryDirectory(), "log"));
     const { database } = store as unknown as { readonly database: Level };
     const begin = database.batch.bind(database);
@@ -87,7 +86,7 @@ describe("The native memory of LevelDB's store", () => {
     await store.close();
   });
 
-  it("says of a write that it was done where the store is closed while it is, and takes none afterwards", async () => {
+  it("completes a write that is in flight during close, and rejects later writes", async () => {
     const path = join(temporaryDirectory(), "log");
     const store = await openLevelBatchStore(path);
     const put = (value: Buffer): readonly BatchOperation[] => [
@@ -101,7 +100,7 @@ describe("The native memory of LevelDB's store", () => {
     await again.close();
   });
 
-  it("keeps one pair of what was read", async () => {
+  it("retains at most one pair after a range read", async () => {
     const store = await openLevelBatchStore(join(temporaryDirectory(), "log"));
     const { database } = store as unknown as { readonly database: Level };
     const begin = database.iterator.bind(database);
@@ -128,7 +127,7 @@ describe("The native memory of LevelDB's store", () => {
 });
 
 describe("The log store", () => {
-  it("encodes an entry when the batch takes it, not all of them before", async () => {
+  it("encodes each entry only when the batch consumes it", async () => {
     const inner = new MemoryBatchStore();
     let encoded = 0;
     const aheads: number[] = [];

@@ -1,6 +1,6 @@
 /**
- * What LevelDB does with damaged files, pinned down: the log's own checks exist because of it. A later
- * version may behave better; then these tests say so.
+ * Documents how LevelDB handles corrupt files, which is the reason for the log's own checks. These tests fail
+ * if a later LevelDB version behaves differently.
  */
 import { createHash } from "node:crypto";
 import { readFileSync, rmSync, statSync, truncateSync } from "node:fs";
@@ -20,7 +20,7 @@ function put(at: number): BatchOperation {
   return { kind: "put", key: keyOf(at), value: Buffer.alloc(valueBytes, `value ${at} `) };
 }
 
-/** `count` synced batches of one value; the path is a database's that was stopped without closing. */
+/** Writes `count` synced batches of one value each. Returns the path of a copy made while the database was open. */
 async function written(count: number): Promise<string> {
   const path = join(temporaryDirectory(), "log");
   const store = await openLevelBatchStore(path);
@@ -46,7 +46,7 @@ function rangeOf(from: number, to: number): readonly number[] {
 }
 
 describe("LevelDB", () => {
-  it("opens in silence when a byte of a small .log file is flipped, with everything from there on gone", async () => {
+  it("silently drops everything after a flipped byte in a small .log file", async () => {
     const path = await written(20);
     flipByte(logFile(path), Math.floor(statSync(logFile(path)).size / 2));
     const left = await survivors(path);
@@ -54,7 +54,7 @@ describe("LevelDB", () => {
     expect(left).toEqual(rangeOf(0, left.length));
   });
 
-  it("leaves a hole when the .log file is large: what follows the damaged 32 KiB block survives", async () => {
+  it("leaves a hole in a large .log file, because records after the corrupt 32 KiB block survive", async () => {
     const path = await written(200);
     flipByte(logFile(path), 40_000);
     const left = await survivors(path);
@@ -63,7 +63,7 @@ describe("LevelDB", () => {
     expect(left).toContain(199);
   });
 
-  it("opens in silence when the .log file is cut, emptied or deleted", async () => {
+  it("opens without an error if the .log file is truncated, empty or deleted", async () => {
     for (const damage of ["cut", "emptied", "deleted"] as const) {
       const path = await written(10);
       const file = logFile(path);
@@ -75,7 +75,7 @@ describe("LevelDB", () => {
     }
   });
 
-  it("makes a new database in silence when CURRENT is gone, and forgets every .ldb file", async () => {
+  it("silently creates a new database and drops all .ldb files if CURRENT is missing", async () => {
     const path = await written(10);
     const store = await openLevelBatchStore(path); // opening moves the .log file's records to an .ldb file
     await store.write([put(10)]);
@@ -84,11 +84,11 @@ describe("LevelDB", () => {
     expect(await survivors(path)).toEqual([10]);
   });
 
-  it("can give back a wrong value without an error when a byte of an .ldb file is flipped", async () => {
+  it("can silently return a wrong value if a byte in an .ldb file is flipped", async () => {
     const path = join(temporaryDirectory(), "log");
     let store: BatchStore = await openLevelBatchStore(path);
     const digests = rangeOf(0, 100).map((at) => createHash("sha256").update(String(at)).digest());
-    const noise = Buffer.concat(digests); // nothing in it can be compressed
+    const noise = Buffer.concat(digests); // incompressible
     await store.write([{ kind: "put", key: keyOf(0), value: noise }]);
     await store.close();
     store = await openLevelBatchStore(path); // opening moves the .log file's records to an .ldb file
@@ -104,7 +104,7 @@ describe("LevelDB", () => {
     expect(Buffer.compare(found!, noise)).not.toBe(0);
   });
 
-  it("lets a second process, or a second opening, know that it is locked", async () => {
+  it("reports that an open database is locked", async () => {
     const path = await written(1);
     const store = await openLevelBatchStore(path);
     await expect(openLevelBatchStore(path)).rejects.toMatchObject({ failure: "locked" });

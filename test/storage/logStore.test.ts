@@ -1,4 +1,3 @@
-/** The log store over memory: what each call keeps, refuses and survives. */
 import {
   asIndex,
   type BatchStore,
@@ -30,7 +29,7 @@ interface Disk {
 interface OpenDisk {
   readonly store: LogStore;
   readonly batches: MemoryBatchStore;
-  /** What lies on the disk now. */
+  /** Returns the current disk contents. */
   disk(): Disk;
 }
 
@@ -51,7 +50,7 @@ async function bornOn(disk: Disk): Promise<OpenDisk> {
 }
 
 function restoredOf({ standing }: LogStore): RestoredState {
-  if (standing.kind !== "born") throw new Error(`${standing.kind}, not born`);
+  if (standing.kind !== "born") throw new Error(`${standing.kind}, not initialized`);
   return standing.restored;
 }
 
@@ -64,7 +63,7 @@ async function rejection(promise: Promise<unknown>): Promise<QuorateError> {
   return error as QuorateError;
 }
 
-/** Fails its `n`-th write from now, and every later one. */
+/** Allows `writes` writes, and fails all later ones. */
 function failingAfter(batches: BatchStore, writes: number): BatchStore {
   let left = writes;
   return {
@@ -80,7 +79,7 @@ function failingAfter(batches: BatchStore, writes: number): BatchStore {
 }
 
 describe("A log store", () => {
-  it("counts its openings, and numbers its writes across them", async () => {
+  it("increments the boot count and continues the write sequence after a restart", async () => {
     const first = await openOn(blank);
     expect([first.store.boot, first.store.sequence]).toEqual([1, 1]);
     await first.store.promise(member("b"));
@@ -90,7 +89,7 @@ describe("A log store", () => {
     expect(second.store.identity).toEqual(first.store.identity);
   });
 
-  it("keeps a promise to one founder, and takes no other", async () => {
+  it("persists its promise to one bootstrap coordinator and rejects others", async () => {
     const first = await openOn(blank);
     await first.store.promise(member("b"));
     await first.store.promise(member("b"));
@@ -100,7 +99,7 @@ describe("A log store", () => {
     expect((await rejection(store.promise(member("c")))).message).toContain(member("b"));
   });
 
-  it("is born once, and remembers of which cluster", async () => {
+  it("is initialized once and remembers its cluster", async () => {
     const { store, disk } = await bornOn(blank);
     const birth = birthOf(store.identity);
     expect(await store.bear(birth)).toBe(restoredOf(store));
@@ -110,7 +109,7 @@ describe("A log store", () => {
     expect(again.store.standing).toMatchObject({ kind: "born", birth });
   });
 
-  it("gives back hard state, terms and configurations as they were written", async () => {
+  it("restores the hard state, terms and configurations", async () => {
     const { store, disk } = await bornOn(blank);
     const { configuration } = birthOf(store.identity);
     const { encodeConfiguration } = await import("@quorate/raft");
@@ -136,7 +135,7 @@ describe("A log store", () => {
     });
   });
 
-  it("replaces a truncated suffix, the recent one and one that memory no longer holds", async () => {
+  it("replaces a truncated suffix, whether or not its start is cached", async () => {
     const { store, disk } = await bornOn(blank);
     const many = Array.from({ length: 20_000 }, (_, at) => entry(at + 1, 1, "x"));
     await store.write(persist({ term: 1, entries: many }));
@@ -154,7 +153,7 @@ describe("A log store", () => {
     expect(await logOf(again.store, 4)).toEqual(await logOf(store, 4));
   });
 
-  it("truncates without adding, down to the very first entry", async () => {
+  it("truncates the whole log without appending", async () => {
     const { store, disk } = await bornOn(blank);
     await store.write(persist({ term: 1, entries: [entry(1, 1), entry(2, 1)] }));
     await store.write(persist({ term: 2, truncateFrom: 1 }));
@@ -162,7 +161,7 @@ describe("A log store", () => {
     expect([again.term, again.lastIndex, again.termRuns]).toEqual([2, 0, []]);
   });
 
-  it("reads at most so many bytes, but at least one entry, and nothing beyond its end", async () => {
+  it("reads at least one entry, and stops at maxBytes or the end of the log", async () => {
     const { store } = await bornOn(blank);
     const entries = [1, 2, 3, 4].map((index) => entry(index, 1, "x".repeat(100)));
     await store.write(persist({ term: 1, entries }));
@@ -175,7 +174,7 @@ describe("A log store", () => {
     expect(await sizes(5, 9, 1000)).toBe(0);
   });
 
-  it("does not take a truncation that runs beside a read for a fault", async () => {
+  it("does not mistake a concurrent truncation for corruption", async () => {
     const { store } = await bornOn(blank);
     const entries = Array.from({ length: 500 }, (_, at) => entry(at + 1, 1));
     await store.write(persist({ term: 1, entries }));
@@ -186,7 +185,7 @@ describe("A log store", () => {
     await store.write(persist({ term: 2, entries: [entry(11, 2)] }));
   });
 
-  it("remembers the most that a peer has shown, durably once its boot rises", async () => {
+  it("tracks a peer's highest counters, and persists them when its boot count rises", async () => {
     const { store, disk } = await bornOn(blank);
     await store.remember(member("b"), { start: "s2", boot: 2, sequence: 40 });
     const before = store.sequence;
@@ -206,7 +205,7 @@ describe("A log store", () => {
     });
   });
 
-  it("bounds what it remembers of peers", async () => {
+  it("limits the number of peer watermarks", async () => {
     const { store } = await bornOn(blank);
     for (let at = 0; at < 300; at += 1)
       await store.remember(member(`n${at}`), { start: "s1", boot: 1, sequence: 1 });
@@ -214,16 +213,16 @@ describe("A log store", () => {
     expect(store.seen.has(member("n299"))).toBe(true);
   });
 
-  it("never opens again once it is quarantined, and says why", async () => {
+  it("refuses to open after a quarantine, and reports the reason", async () => {
     const { store, disk } = await bornOn(blank);
-    await store.quarantine("its peers had seen a later write of it than it has");
+    await store.quarantine("its peers had seen a later write");
     expect((await rejection(store.write(persist({ term: 1 })))).code).toBe("DATA_LOST");
     const error = await rejection(openOn(disk()));
     expect(error.code).toBe("DATA_LOST");
     expect(error.message).toContain("its peers had seen a later write");
   });
 
-  it("refuses another node's data and changes nothing of it", async () => {
+  it("rejects another node's data without changing it", async () => {
     const { disk } = await bornOn(blank);
     const before = disk();
     const error = await rejection(openOn(before, nodeB));
@@ -233,7 +232,7 @@ describe("A log store", () => {
     expect(disk()).toEqual(before);
   });
 
-  it("refuses a database and a witness that are not of one history", async () => {
+  it("rejects a database and a superblock from different logs", async () => {
     const one = await bornOn(blank);
     const batches = new MemoryBatchStore();
     const slots = new MemorySlotFile();
@@ -244,7 +243,7 @@ describe("A log store", () => {
     expect((await rejection(openOn(mixed))).code).toBe("DATA_LOST");
   });
 
-  it("ends every call when it is closed, and closes twice without harm", async () => {
+  it("completes pending writes on close, rejects later calls, and can be closed twice", async () => {
     const { store } = await bornOn(blank);
     const writing = store.write(persist({ term: 1, entries: [entry(1, 1)] }));
     await Promise.all([store.close(), store.close()]);
@@ -254,8 +253,8 @@ describe("A log store", () => {
   });
 });
 
-describe("What an opening finds", () => {
-  it("is said: a loss as a warning, what a crash left as a note, and nothing after a clean stop", async () => {
+describe("Crash recovery", () => {
+  it("logs data loss as a warning, a torn slot as info, and nothing after a clean shutdown", async () => {
     const { store, disk } = await bornOn(blank);
     await store.write(persist({ term: 1, entries: [entry(1, 1), entry(2, 1)] }));
     const { contents, slots } = disk();
@@ -278,15 +277,15 @@ describe("What an opening finds", () => {
     await openWith(contents, slots);
     expect(said).toEqual([]);
     await openWith(contents, damageSlot(slots, store.sequence % 2 === 0 ? 0 : 1));
-    expect(said.splice(0)).toEqual([expect.stringMatching(/^info DIR: slot \d of the witness was torn/)]);
+    expect(said.splice(0)).toEqual([expect.stringMatching(/^info DIR: slot \d of the superblock was torn/)]);
     const holed = contents.filter(([key]) => Buffer.compare(key, entryKey(asIndex(1))) !== 0);
     await openWith(holed, slots);
     expect(said).toEqual([
-      expect.stringMatching(/^warn DIR: entry 1 is missing; .* It stays mute .* up to entry 2/),
+      expect.stringMatching(/^warn DIR: entry 1 is missing; .* The node cannot vote .* up to entry 2/),
     ]);
   });
 
-  it("is cleaned up where replaced entries came back behind the end: nothing is mute for it", async () => {
+  it("deletes truncated entries that reappeared, without setting a recovery target", async () => {
     const { store, batches, disk } = await bornOn(blank);
     await store.write(persist({ term: 1, entries: [entry(1, 1), entry(2, 1)] }));
     const old = (await batches.get(entryKey(asIndex(2))))!;
@@ -297,23 +296,23 @@ describe("What an opening finds", () => {
     expect(await again.batches.get(entryKey(asIndex(2)))).toBeUndefined();
   });
 
-  it("is refused when one slot is damaged and the database is empty, since a vote may be gone", async () => {
+  it("refuses to start with one corrupt slot and an empty database, because a vote may be lost", async () => {
     const { store, disk } = await bornOn(blank);
     await store.write(persist({ term: 1, vote: member("b") }));
     const error = await rejection(openOn({ contents: [], slots: damageSlot(disk().slots, 0) }));
     expect(error.code).toBe("DATA_LOST");
-    expect(error.message).toContain("the database holds no record at all: the last vote may be gone");
+    expect(error.message).toContain("the database has no state record. The last vote may have been lost");
   });
 });
 
 describe("After a failed write a log store", () => {
-  it("acknowledges nothing, rejects everything with the first cause, and opens again as a voter", async () => {
+  it("rejects every call with the first error, and reopens as a voter", async () => {
     const before = await bornOn(blank);
     await before.store.write(persist({ term: 1, entries: [entry(1, 1)] }));
     const { contents, slots } = before.disk();
     const batches = new MemoryBatchStore(contents);
     const slotFile = new MemorySlotFile(slots);
-    const failing = failingAfter(batches, 1); // the opening itself is well
+    const failing = failingAfter(batches, 1); // Let the write during recovery succeed.
     const store = await openLog({
       batches: failing,
       slots: slotFile,
@@ -332,8 +331,8 @@ describe("After a failed write a log store", () => {
   });
 });
 
-describe("A checksum fault while running", () => {
-  it("stops the store when an entry comes back changed", async () => {
+describe("A checksum failure at run time", () => {
+  it("stops the store if an entry is corrupt", async () => {
     const { store, batches } = await bornOn(blank);
     await store.write(persist({ term: 1, entries: [entry(1, 1), entry(2, 1), entry(3, 1)] }));
     const value = Uint8Array.from((await batches.get(entryKey(asIndex(2))))!);
@@ -341,11 +340,11 @@ describe("A checksum fault while running", () => {
     await batches.write([{ kind: "put", key: entryKey(asIndex(2)), value }]);
     const error = await rejection(store.read(asIndex(1), asIndex(3), 1000));
     expect(error.code).toBe("STORAGE_FAILED");
-    expect(error.message).toContain("entry 2 is damaged");
+    expect(error.message).toContain("entry 2 is corrupt");
     expect(await rejection(store.write(persist({ term: 2 })))).toBe(error);
   });
 
-  it("stops the store when a whole, older entry comes back in the place of a newer one", async () => {
+  it("stops the store if a read returns a valid but stale entry", async () => {
     const { store, batches } = await bornOn(blank);
     await store.write(persist({ term: 1, entries: [entry(1, 1), entry(2, 1)] }));
     const old = (await batches.get(entryKey(asIndex(2))))!;
@@ -356,8 +355,8 @@ describe("A checksum fault while running", () => {
   });
 });
 
-describe("Whatever single value a database loses or garbles, an opening", () => {
-  it("either has everything, or is mute or lost below a floor, and hard state is always right", async () => {
+describe("If any one database value is lost or corrupt, recovery", () => {
+  it("keeps the term and vote, and either keeps the whole log or sets a recovery target", async () => {
     const { store, disk } = await bornOn(blank);
     for (let index = 1; index <= 5; index += 1) {
       await store.write(persist({ term: index, vote: member("b"), entries: [entry(index, index)] }));

@@ -1,9 +1,9 @@
 /**
- * The rule of opening, tried exhaustively: a short life of a node, cut at every instant, with every set of
- * its batches lost and every kind of damage to the witness, each opened by the real code.
+ * Tests crash recovery exhaustively. A short history is cut after every write, and combined with every set of
+ * lost batches and every kind of superblock corruption.
  *
- * Two things must never happen: that an opened node votes without something that it acknowledged, and that
- * a node which only crashed is refused or mute.
+ * A node must never vote while acknowledged data is missing. A node that only crashed must always restart as
+ * a voter.
  */
 import { type LogStore, type MemberId, QuorateError, type RestoredState, reachesFloor } from "@quorate/raft";
 import {
@@ -25,7 +25,7 @@ import {
 } from "./recordedDisk.ts";
 import { birthOf, entry, logOf, member, nodeA, type PersistFields, persist, textOf } from "./vocabulary.ts";
 
-/** What the node has acknowledged: the rule must never let it be forgotten. */
+/** The acknowledged state, which recovery must preserve. */
 interface Acknowledged {
   readonly incarnation: string;
   readonly boot: number;
@@ -37,7 +37,7 @@ interface Acknowledged {
   readonly log: readonly string[];
 }
 
-/** The life: all writes in order, and after how many of them what was acknowledged. */
+/** All writes in order, and the acknowledged state after a given number of writes. */
 interface Life {
   readonly writes: readonly DiskWrite[];
   readonly acknowledged: readonly { readonly after: number; readonly state: Acknowledged }[];
@@ -120,7 +120,7 @@ interface Case {
   readonly life: Life;
   /** How many writes reached the disk. */
   readonly cut: number;
-  /** The write after them left a torn slot. */
+  /** True if the next write left a torn slot. */
   readonly torn: boolean;
   readonly lostBatches: number;
   readonly witness: "whole" | "slot 0 damaged" | "slot 1 damaged" | "both damaged" | "deleted";
@@ -151,7 +151,7 @@ function* everyCase(life: Life): Generator<Case> {
     for (const torn of mayTear) {
       for (let lostBatches = 0; lostBatches < 1 << batches; lostBatches += 1) {
         for (const witness of witnessDamages) {
-          // Without a good slot the batches do not matter, as long as there are any, or none.
+          // Without a valid slot, it matters only whether the database is empty.
           const hopeless = witness === "both damaged" || witness === "deleted";
           if (hopeless && lostBatches !== 0 && lostBatches !== (1 << batches) - 1) continue;
           yield { life, cut, torn, lostBatches, witness };
@@ -163,7 +163,7 @@ function* everyCase(life: Life): Generator<Case> {
 
 type Ending = "voter" | "mute" | "lost" | "unborn" | "anew" | "refused";
 
-/** Opens what a case left, and checks that whatever came of it is allowed. */
+/** Opens the stores and checks that the outcome is allowed. */
 async function judged(one: Case, stores: Stores): Promise<Ending> {
   const { life, cut } = one;
   const acknowledged = life.acknowledged.findLast(({ after }) => after <= cut)?.state;
@@ -226,7 +226,7 @@ async function standingOf(
   must(log.length === lastIndex, "the log has no hole");
   if (floor !== undefined && !reachesFloor(floor, lastIndex, lastTerm)) {
     const named = allowed.some((state) => state !== undefined && floor.lastIndex >= state.log.length);
-    must(named, "the floor is not below what was written");
+    must(named, "the recovery target covers the acknowledged log");
     return "mute";
   }
   const whole = allowed.some((state) => state !== undefined && state.log.join() === log.join());
@@ -235,7 +235,7 @@ async function standingOf(
 }
 
 function must(condition: boolean, sentence: string): void {
-  if (!condition) throw new Error(`not so: ${sentence}`);
+  if (!condition) throw new Error(`Check failed: ${sentence}`);
 }
 
 function describeCase({ cut, torn, lostBatches, witness }: Case): string {
@@ -252,8 +252,8 @@ async function checked(one: Case, stores: Stores): Promise<Ending> {
   }
 }
 
-describe("The rule of opening", () => {
-  it("never lets a loss pass, and never refuses a node that only crashed, whatever was cut, torn or lost", async () => {
+describe("Crash recovery", () => {
+  it("detects every loss, and never refuses to start a node that only crashed", async () => {
     const life = await aLife();
     const endings = new Map<Ending, number>();
     for (const one of everyCase(life)) {
@@ -265,7 +265,7 @@ describe("The rule of opening", () => {
     }
   }, 180_000);
 
-  it("holds as well when the opening itself is cut at any instant, again and again", async () => {
+  it("tolerates repeated crashes during recovery", async () => {
     const life = await aLife();
     for (const one of everyCase(life)) {
       const isRange = /^0*1*0*$/.test(one.lostBatches.toString(2));
@@ -275,7 +275,7 @@ describe("The rule of opening", () => {
   });
 });
 
-/** Cuts the opening of a case after each of its writes, then opens what is left, `depth` crashes deep. */
+/** Interrupts recovery after each of its writes and recovers again, up to `depth` crashes in a row. */
 async function openingsCutShort(one: Case, depth: number): Promise<void> {
   const disk = await diskOf(one);
   const slots = await disk.slots.read();

@@ -1,7 +1,6 @@
 /**
- * Power cuts on real files. They only ever grow or are overwritten in place, so cutting the log file
- * anywhere behind its last synced byte, and leaving the witness old, torn or new, is what a power cut
- * leaves.
+ * Simulates power failures on real files. Files only grow or are overwritten in place. So a power failure
+ * truncates the log file somewhere after its last synced byte, and leaves the superblock old, torn or new.
  */
 import { cpSync, readFileSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -41,8 +40,8 @@ async function expectVoter(directory: string, allowed: readonly number[]): Promi
   await store.close();
 }
 
-describe("A power cut", () => {
-  it("anywhere in a write leaves a voter that has all earlier writes, and this one whole or not at all", async () => {
+describe("A power failure", () => {
+  it("during a write preserves all earlier writes, and applies the last one completely or not at all", async () => {
     const directory = temporaryDirectory();
     const store = await openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
     await store.bear(birthOf(store.identity));
@@ -52,7 +51,7 @@ describe("A power cut", () => {
     const before = momentOf(directory, 1);
     await write(2);
     const after = momentOf(directory, 2);
-    // The disk as it is while the process has it open: nothing of a clean stop is in it.
+    // Copy the directory while it is open, so that the copy has no trace of a clean shutdown.
     const frozen = temporaryDirectory();
     cpSync(directory, frozen, { recursive: true });
     await store.close();
@@ -73,7 +72,7 @@ describe("A power cut", () => {
     }
   });
 
-  it("leaves zeros or noise in the place of what was not synced, and a voter all the same", async () => {
+  it("is harmless if it fills the unsynced region with zeros or garbage", async () => {
     const directory = temporaryDirectory();
     const store = await openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
     await store.bear(birthOf(store.identity));
@@ -91,7 +90,7 @@ describe("A power cut", () => {
   });
 });
 
-/** The slot that changed, new up to `at` and old after it. */
+/** Returns a superblock whose changed slot has the new bytes before `at` and the old bytes after it. */
 function tornWitness(before: Buffer, after: Buffer, at: number): Buffer {
   const torn = Buffer.from(before);
   const slot = before.subarray(0, 4096).equals(after.subarray(0, 4096)) ? 4096 : 0;

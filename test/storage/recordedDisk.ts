@@ -1,6 +1,6 @@
 /**
- * A disk whose every write is remembered, so that a test can put together what a crash or a damage would
- * have left: any prefix of the writes, a torn slot, any batches lost in between.
+ * Records all writes, so that a test can reconstruct the disk after a crash or corruption: any prefix of the
+ * writes, a torn slot, lost batches or lost unsynced files.
  */
 import type { BatchOperation, BatchStore, Random, SlotFile } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, type SlotContents, slotBytes } from "@quorate/storage/internal";
@@ -9,7 +9,6 @@ export type DiskWrite =
   | { readonly kind: "batch"; readonly operations: readonly BatchOperation[] }
   | { readonly kind: "slot"; readonly slot: 0 | 1; readonly content: Uint8Array };
 
-/** Where a disk is told what was written to it. */
 export interface Stores {
   readonly batches: BatchStore;
   readonly slots: SlotFile;
@@ -38,7 +37,7 @@ export function recordWrites({ batches, slots }: Stores, record: (write: DiskWri
   };
 }
 
-/** What is on the disk after `writes`, where `isLost` tells of the n-th batch whether it vanished. */
+/** Returns the disk contents after `writes`. Skips the nth batch if `isLost(n)` is true. */
 export async function replay(
   writes: readonly DiskWrite[],
   isLost: (batch: number) => boolean = () => false,
@@ -53,7 +52,7 @@ export async function replay(
   return { batches, slots: slots.contents() };
 }
 
-/** The half of a slot that a power cut let through: it verifies as nothing. */
+/** Returns a partly written slot, which fails verification. */
 export function tear(content: Uint8Array): Uint8Array {
   const torn = new Uint8Array(slotBytes).fill(0xee);
   torn.set(content.subarray(0, 40));
@@ -66,7 +65,7 @@ export function damageSlot(contents: SlotContents, slot: 0 | 1): SlotContents {
   return slot === 0 ? [tear(zero), one] : [zero, tear(one)];
 }
 
-/** The same numbers in every run. */
+/** Returns the same sequence in every run. */
 export function countingRandom(start = 1): Random {
   let next = start;
   return { uint32: () => Math.imul(next++, 0x9e3779b1) >>> 0 };

@@ -1,4 +1,3 @@
-/** Snapshot files whose every change is remembered, so that a test can put together what a crash would have left. */
 import type { SnapshotFiles } from "@quorate/raft";
 import type { SnapshotContents } from "@quorate/storage/internal";
 
@@ -45,7 +44,7 @@ interface Content {
   synced: Uint8Array;
 }
 
-/** `keeps`: whether a crash left what was not synced, or lost it. */
+/** Returns the files after a crash. `keeps` determines whether unsynced changes survive. */
 export function filesAfter(
   before: SnapshotContents,
   changes: readonly FileChange[],

@@ -1,4 +1,4 @@
-/** A log with snapshots over memory, for tests: what is on its disk can be taken, changed, and opened again. */
+/** An in-memory log with snapshots, whose contents a test can copy, change and reopen. */
 import {
   asIndex,
   asTerm,
@@ -61,7 +61,7 @@ function same(files: SnapshotFiles): SnapshotFiles {
   return files;
 }
 
-/** A member with entries 1..`count`, all of term 1 but those from `secondTerm` on. */
+/** Returns a log with entries 1..`count`. Entries from index `secondTerm` have term 2, and earlier ones term 1. */
 export async function logOf(count: number, secondTerm = count + 1, wrap = same): Promise<OpenDisk> {
   const opened = await openOn(blank, wrap);
   await opened.store.bear(birthOf(opened.store.identity));
@@ -124,7 +124,7 @@ export async function entriesOf(store: LogStore, from: number, to: number): Prom
   return (await store.read(asIndex(from), asIndex(to), 1_000_000)).map(textOf);
 }
 
-/** Which of entries 1..20 lie in the batch store. */
+/** Returns the indexes from 1 to 20 that exist in the batch store. */
 export async function stored(batches: MemoryBatchStore): Promise<number[]> {
   const found: number[] = [];
   for (let index = 1; index <= 20; index += 1) {

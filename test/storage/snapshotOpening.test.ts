@@ -1,10 +1,10 @@
 /**
- * The rule of opening with snapshots: a life with two snapshots, a compaction, an installation and a third snapshot,
- * cut at every change of any of the three stores, with unsynced bytes and names lost or not, batches lost, snapshots
- * damaged, each opened by the real code.
+ * Tests crash recovery with snapshots. The history has two snapshots, a compaction, an installation and a
+ * third snapshot. It is cut after every change, and combined with lost unsynced data, lost batches and
+ * corrupt snapshots.
  *
- * An opened voter has everything that it acknowledged: what its snapshot holds, and the entries after that. A node that
- * only crashed is never refused and never mute.
+ * A voter's snapshot and log must contain everything that it acknowledged. A node that only crashed must
+ * always restart as a voter.
  */
 import {
   asIndex,
@@ -30,7 +30,7 @@ import { birthOf, entry, nodeA, type PersistFields, persist, textOf } from "./vo
 
 type Change = DiskWrite | { readonly kind: "file"; readonly change: FileChange };
 
-/** The whole log as it was acknowledged, whatever of it a snapshot stands for. */
+/** All acknowledged entries, including compacted ones. */
 type Log = readonly string[];
 
 interface Life {
@@ -81,7 +81,7 @@ class Biographer {
     this.note();
   }
 
-  /** As a leader with entries 1..`index` sends it, the last three of term 3. */
+  /** Installs a leader's snapshot of entries 1..`index`. The last three entries have term 3. */
   async install(store: LogStore, index: number): Promise<void> {
     const leader = await logOf(0);
     const entries = Array.from({ length: index }, (_, at) => entry(at + 1, at + 3 < index ? 1 : 3));
@@ -102,7 +102,10 @@ class Biographer {
   }
 }
 
-/** `end`: of the log before the installation at entry 6: before that, or after it in another term. */
+/**
+ * `end` is the last index before the snapshot at entry 6 is installed: 4 for a shorter log, 7 for a
+ * conflicting one.
+ */
 async function aLife(end: 4 | 7): Promise<Life> {
   const biographer = new Biographer();
   const store = await biographer.open();
@@ -131,7 +134,7 @@ const damages = ["none", "newest", "all"] as const;
 interface Case {
   readonly life: Life;
   readonly cut: number;
-  /** The change after the cut left a torn slot. */
+  /** True if the change after the cut left a torn slot. */
   readonly torn: boolean;
   readonly lost: { readonly from: number; readonly to: number };
   readonly keeps: "unsynced" | "synced";
@@ -178,7 +181,7 @@ function damaged(files: SnapshotContents, damage: Case["damage"]): SnapshotConte
 
 type Ending = "voter" | "mute" | "lost" | "unborn" | "refused";
 
-/** Opens what is left, and checks that whatever came of it is allowed. */
+/** Opens the stores and checks that the outcome is allowed. */
 async function judged(one: Case, left: Left, record: (change: Change) => void = () => {}): Promise<Ending> {
   const { life, cut, lost, damage } = one;
   const acknowledged = life.acknowledged.findLast(({ after }) => after <= cut)?.log;
@@ -221,18 +224,18 @@ async function endingOf(
 ): Promise<Ending> {
   const { boundary, snapshot, lastIndex, termRuns, floor } = restored;
   const start = snapshot?.boundary.index ?? 0;
-  must(start >= boundary.index && start <= lastIndex, "the snapshot lies within the log, or at its boundary");
+  must(start >= boundary.index && start <= lastIndex, "the snapshot is within the log or directly before it");
   const content =
     snapshot === undefined ? "" : Buffer.from(await store.snapshots.read(snapshot, 0, 1_000_000)).toString();
   const applied = content === "" ? [] : content.split(",");
-  must(applied.length === start, "the snapshot holds what it stands for");
+  must(applied.length === start, "the snapshot contains all entries up to its index");
   const entries = await store.read(asIndex(start + 1), lastIndex, 1_000_000);
   must(entries.length === lastIndex - start, "the log has no hole");
   const log = [...applied, ...entries.map(textOf)];
   const lastTerm = termRuns.at(-1)?.term ?? boundary.term;
   if (floor !== undefined && !reachesFloor(floor, lastIndex, lastTerm)) {
     const named = allowed.some((state) => state !== undefined && floor.lastIndex >= state.length);
-    must(named, "the floor is not below what was written");
+    must(named, "the recovery target covers the acknowledged log");
     return "mute";
   }
   const whole = allowed.some((state) => state?.join() === log.join());
@@ -241,7 +244,7 @@ async function endingOf(
 }
 
 function must(condition: boolean, sentence: string): void {
-  if (!condition) throw new Error(`not so: ${sentence}`);
+  if (!condition) throw new Error(`Check failed: ${sentence}`);
 }
 
 async function checked(one: Case, left: Left, record?: (change: Change) => void): Promise<Ending> {
@@ -281,9 +284,9 @@ function* everyLoss(life: Life): Generator<Case> {
   }
 }
 
-describe("The rule of opening with snapshots", () => {
+describe("Crash recovery with snapshots", () => {
   it.each([4, 7] as const)(
-    "holds at every crash, with unsynced bytes and names lost or not, and with snapshots damaged, for a log up to %d",
+    "handles every crash point, lost unsynced data and corrupt snapshots, for a log that ends at %d",
     async (end) => {
       const life = await aLife(end);
       const endings = new Map<string, number>();
@@ -298,7 +301,7 @@ describe("The rule of opening with snapshots", () => {
     60_000,
   );
 
-  it("holds when any run of batches vanished in silence", async () => {
+  it("handles the silent loss of any range of batches", async () => {
     const life = await aLife(7);
     const endings = new Map<Ending, number>();
     for (const one of everyLoss(life)) {
@@ -310,7 +313,7 @@ describe("The rule of opening with snapshots", () => {
     }
   }, 120_000);
 
-  it("holds as well when the opening itself is cut at every change", async () => {
+  it("handles a crash at every step of recovery", async () => {
     const life = await aLife(7);
     for (const one of everyCrash(life)) {
       if (one.damage === "newest") continue;

@@ -1,4 +1,3 @@
-/** Snapshots written, kept, read again and damaged, and the log compacted below them. */
 import { asIndex, type SnapshotFiles } from "@quorate/raft";
 import { entryKey, MemoryBatchStore } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
@@ -18,8 +17,8 @@ import {
 } from "./snapshotDisk.ts";
 import { birthOf, entry, persist } from "./vocabulary.ts";
 
-describe("A snapshot that was written", () => {
-  it("is kept with its header, and is read in parts, also after a restart", async () => {
+describe("A local snapshot", () => {
+  it("can be read in chunks, before and after a restart", async () => {
     const { store, disk } = await logOf(5);
     const header = await snapshotOf(store, at(3), "hello snapshot");
     expect(header).toMatchObject({ boundary: at(3), bytes: 14 });
@@ -32,7 +31,7 @@ describe("A snapshot that was written", () => {
     expect(await contentOf(again.store, header)).toBe("hello snapshot");
   });
 
-  it("has the log's own chain value, which is that of every member at this entry", async () => {
+  it("has the same chain value on every member", async () => {
     const one = await logOf(5);
     const other = await logOf(4);
     const header = await snapshotOf(one.store, at(3), "x");
@@ -40,7 +39,7 @@ describe("A snapshot that was written", () => {
     expect((await snapshotOf(one.store, at(4), "x")).chain).not.toBe(header.chain);
   });
 
-  it("is one of two: the oldest goes, but not under the hands of a reader", async () => {
+  it("is deleted when two newer ones exist and its last reader releases it", async () => {
     const { store, files } = await logOf(9);
     const first = await snapshotOf(store, at(2), "first");
     const second = await snapshotOf(store, at(4), "second");
@@ -56,7 +55,7 @@ describe("A snapshot that was written", () => {
     expect(files.contents().size).toBe(2);
   });
 
-  it("that is read when it is no longer kept is refused, and nothing else happens", async () => {
+  it("rejects reads after its deletion, without affecting the log", async () => {
     const { store } = await logOf(9);
     const first = await snapshotOf(store, at(2), "first");
     for (const index of [4, 6]) await snapshotOf(store, at(index), "later");
@@ -64,7 +63,7 @@ describe("A snapshot that was written", () => {
     await store.write(persist({ term: 1, entries: [entry(10, 1)] }));
   });
 
-  it("is nothing before it is finished, and what is left of it goes at the next start", async () => {
+  it("is ignored until it is finished, and deleted at the next start otherwise", async () => {
     const { store, disk } = await logOf(5);
     const writer = await store.snapshots.write(at(3), configurationAt(store));
     await writer.write(Buffer.from("half"));
@@ -78,7 +77,7 @@ describe("A snapshot that was written", () => {
     await snapshotOf(store, at(3), "whole");
   });
 
-  it("fails without harm to the log where the disk is full, and is written when there is room again", async () => {
+  it("fails on a full disk without affecting the log, and succeeds when space is available", async () => {
     let isFull = false;
     const full = (files: SnapshotFiles): SnapshotFiles =>
       Object.assign(Object.create(files) as SnapshotFiles, {
@@ -102,7 +101,7 @@ describe("A snapshot that was written", () => {
   });
 });
 
-describe("After a damage the log opens", () => {
+describe("Snapshot selection at startup", () => {
   async function twoSnapshots(): Promise<Disk> {
     const { store, disk } = await logOf(9);
     await snapshotOf(store, at(3), "older");
@@ -122,7 +121,7 @@ describe("After a damage the log opens", () => {
     return { ...disk, snapshots };
   }
 
-  it("with the newest snapshot, from which entries are applied on", async () => {
+  it("uses the newest snapshot", async () => {
     const { store } = await openOn(await twoSnapshots());
     const { boundary, snapshot, lastIndex } = restoredOf(store);
     expect([boundary, snapshot?.boundary, lastIndex]).toEqual([at(3), at(6), 9]);
@@ -130,7 +129,7 @@ describe("After a damage the log opens", () => {
     expect(await entriesOf(store, 4, 9)).toHaveLength(6);
   });
 
-  it("with the one before where the newest is damaged: the log reaches back to it", async () => {
+  it("falls back to the older snapshot if the newest is corrupt", async () => {
     const { store, disk } = await openOn(damaged(await twoSnapshots(), 1));
     const { snapshot, floor } = restoredOf(store);
     expect([snapshot?.boundary, floor]).toEqual([at(3), undefined]);
@@ -139,14 +138,14 @@ describe("After a damage the log opens", () => {
     expect(await entriesOf(store, 4, 9)).toHaveLength(6);
   });
 
-  it("mute, with nothing, where both are damaged: its peers give everything back", async () => {
+  it("discards the log and sets a recovery target if both snapshots are corrupt", async () => {
     const { store } = await openOn(damaged(await twoSnapshots(), 0, 1));
     const { boundary, snapshot, lastIndex, floor } = restoredOf(store);
     expect([boundary, snapshot, lastIndex]).toEqual([at(0, 0), undefined, 0]);
     expect(floor).toEqual({ lastIndex: 9, lastTerm: 1 });
   });
 
-  it("with all its entries where it was never compacted, whatever became of the snapshots", async () => {
+  it("keeps a log that was never compacted, even if its snapshot is corrupt", async () => {
     const { store, disk } = await logOf(9);
     await snapshotOf(store, at(3), "older");
     const again = await openOn(damaged(disk(), 0));
@@ -154,7 +153,7 @@ describe("After a damage the log opens", () => {
     expect([boundary, snapshot, lastIndex, floor]).toEqual([at(0, 0), undefined, 9, undefined]);
   });
 
-  it("anew at a good snapshot where the log before it has a hole", async () => {
+  it("restarts the log at an intact snapshot if an earlier entry is missing", async () => {
     const disk = await twoSnapshots();
     const batches = new MemoryBatchStore(disk.contents);
     await batches.write([{ kind: "delete", key: entryKey(asIndex(5)) }]);
@@ -165,7 +164,7 @@ describe("After a damage the log opens", () => {
     expect(await stored(left)).toEqual([]);
   });
 
-  it("without a snapshot of another cluster that was put among its own", async () => {
+  it("ignores a snapshot from another cluster", async () => {
     const other = await openOn(blank);
     await other.store.bear(birthOf(other.store.identity, "d"));
     await other.store.write(persist({ term: 1, entries: [entry(1, 1), entry(2, 1)] }));
@@ -178,17 +177,17 @@ describe("After a damage the log opens", () => {
 });
 
 describe("Compaction", () => {
-  it("moves the boundary, deletes what is behind it, and goes no further than the older snapshot", async () => {
+  it("deletes entries up to the older snapshot and no further", async () => {
     const { store, batches, disk } = await logOf(9, 6);
     await snapshotOf(store, at(3), "older");
-    await expect(store.compact(asIndex(3))).rejects.toThrow("the log reaches back to two snapshots");
+    await expect(store.compact(asIndex(3))).rejects.toThrow("compaction stops at the older of two snapshots");
     await snapshotOf(store, at(7, 2), "newer");
     await store.compact(asIndex(3));
     await store.compact(asIndex(2));
     expect(await stored(batches)).toEqual([4, 5, 6, 7, 8, 9]);
     expect(await entriesOf(store, 2, 9)).toEqual([]);
     expect(await entriesOf(store, 4, 5)).toEqual(["4@1 command 4@1", "5@1 command 5@1"]);
-    await expect(store.compact(asIndex(4))).rejects.toThrow("the log reaches back to two snapshots");
+    await expect(store.compact(asIndex(4))).rejects.toThrow("compaction stops at the older of two snapshots");
     await store.write(persist({ term: 2, truncateFrom: 9, entries: [entry(9, 2, "other"), entry(10, 2)] }));
     const again = await openOn(disk());
     expect(restoredOf(again.store)).toMatchObject({
@@ -202,7 +201,7 @@ describe("Compaction", () => {
     });
   });
 
-  it("lets writes go on between its batches", async () => {
+  it("lets other writes run between its batches", async () => {
     const { store, batches } = await logOf(3);
     const entries = Array.from({ length: 2_000 }, (_, n) => entry(n + 4, 1));
     await store.write(persist({ term: 1, entries }));

@@ -1,17 +1,16 @@
-/** A write of the witness is on the disk when it resolves. What Linux was asked for is read where Linux says it. */
 import { constants, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import { DiskSlotFile } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
 import { temporaryDirectory } from "./temporaryDirectory.ts";
 
-/** The flags of this process's descriptors of that file. */
+/** Returns the flags of each descriptor that this process has open for the file. */
 function openFlagsOf(path: string): number[] {
   const links = readdirSync("/proc/self/fd").map((fd) => {
     try {
       return { fd, target: readlinkSync(`/proc/self/fd/${fd}`) };
     } catch {
-      return { fd, target: "" }; // closed since, as the descriptor is that listed them
+      return { fd, target: "" }; // Already closed, like the descriptor that read the directory.
     }
   });
   return links
@@ -22,8 +21,8 @@ function openFlagsOf(path: string): number[] {
     });
 }
 
-describe.runIf(process.platform === "linux")("the witness file on Linux", () => {
-  it("is open so that each write syncs, the first one after its making and those of a later start", async () => {
+describe.runIf(process.platform === "linux")("the superblock file on Linux", () => {
+  it("is opened with O_DSYNC, both after creation and after a restart", async () => {
     const path = join(temporaryDirectory(), "witness");
     for (let start = 0; start < 2; start += 1) {
       const file = new DiskSlotFile(path);

@@ -1,4 +1,4 @@
-/** Directories for one test, and copies of them; gone when the test is over. */
+/** Temporary directories that are removed when the test ends. */
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,14 +10,13 @@ export function temporaryDirectory(): string {
   return path;
 }
 
-/** A copy of `directory` to damage. */
 export function copyOf(directory: string): string {
   const copy = temporaryDirectory();
   cpSync(directory, copy, { recursive: true });
   return copy;
 }
 
-/** The files of a directory whose name ends in `suffix`, with their paths. */
+/** Returns the sorted paths of the files whose names end in `suffix`. */
 export function filesEnding(directory: string, suffix: string): readonly string[] {
   return readdirSync(directory)
     .filter((name) => name.endsWith(suffix))
@@ -31,7 +30,7 @@ export function flipByte(path: string, offset: number): void {
   writeFileSync(path, content);
 }
 
-/** Every file's name and content, to see whether anything changed. */
+/** Returns the names and contents of all files, to detect changes. */
 export function fingerprint(directory: string): string {
   return readdirSync(directory, { recursive: true, withFileTypes: true })
     .filter((one) => one.isFile())

@@ -1,4 +1,3 @@
-/** Short words for tests of the log store. */
 import {
   asIndex,
   asTerm,
@@ -58,7 +57,7 @@ export function persist({ term, vote, truncateFrom, entries = [], floor }: Persi
   };
 }
 
-/** Everything from entry 1 on, as `index@term text`. */
+/** Returns entries 1..`lastIndex`, formatted as `index@term kind text`. */
 export async function logOf(store: LogStore, lastIndex: number): Promise<readonly string[]> {
   if (lastIndex === 0) return [];
   const entries = await store.read(asIndex(1), asIndex(lastIndex), Number.MAX_SAFE_INTEGER);

@@ -1,10 +1,9 @@
-/** A write of the log store: the batch, then its witness, and only then a promise may be made on it. */
 import { systemRandom } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
 import { birthOf, entry, nodeA, persist } from "./vocabulary.ts";
 
-/** Ends a write that is held. */
+/** Lets a blocked write continue. */
 type Release = () => void;
 
 class HeldBatches extends MemoryBatchStore {
@@ -32,7 +31,7 @@ async function settle(): Promise<void> {
 }
 
 describe("A write", () => {
-  it("begins its witness when its batch is durable, and is done when both are", async () => {
+  it("updates the superblock only after the batch is durable, and resolves after both", async () => {
     const batches = new HeldBatches();
     const slots = new HeldSlots();
     const snapshots = new MemorySnapshotFiles();
@@ -47,18 +46,18 @@ describe("A write", () => {
     });
     await settle();
     expect(batches.held).toHaveLength(1);
-    expect(slots.held, "a witness ahead of its batch would make a healthy node refuse").toHaveLength(0);
+    expect(slots.held, "the superblock must wait for the batch").toHaveLength(0);
     batches.held[0]?.();
     await settle();
     expect(slots.held).toHaveLength(1);
-    expect([isDone, log.sequence], "durable, and not witnessed").toEqual([false, before]);
+    expect([isDone, log.sequence], "the write must wait for the superblock").toEqual([false, before]);
     slots.held[0]?.();
     await write;
     expect(log.sequence).toBe(before + 1);
     await log.close();
   });
 
-  it("takes what it cuts off the disk, so that the next opening finds nothing to say", async () => {
+  it("deletes truncated entries, so the next recovery reports nothing", async () => {
     const batches = new MemoryBatchStore();
     const slots = new MemorySlotFile();
     const snapshots = new MemorySnapshotFiles();

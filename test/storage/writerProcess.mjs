@@ -1,9 +1,11 @@
 /**
- * A process that opens a data directory and writes entries as fast as it can, saying on standard output
- * what was acknowledged: `open <boot> <k> <standing> <lastIndex> <mute?>`, then `ack <index> <k>` for each
- * write, and `failed <code> <message>` when one fails.
+ * Opens a data directory and writes entries at full speed. Prints these lines:
  *
- * node writerProcess.mjs DIRECTORY [ENTRIES_A_WRITE] [BYTES_AN_ENTRY]
+ *   open <bootCount> <sequence> <lifecycle> <lastIndex> <log state>
+ *   ack <index> <sequence>
+ *   failed <code> <outcome> <message>
+ *
+ * Usage: node writerProcess.mjs DIRECTORY [ENTRIES_PER_WRITE] [BYTES_PER_ENTRY]
  */
 import { writeSync } from "node:fs";
 import { votersOnly } from "@quorate/raft";

@@ -1,6 +1,6 @@
 /**
- * Debian's PostgreSQL and MariaDB as processes of a test's own: a port that the system chose, a temporary directory,
- * ended and removed afterwards. They sync nothing: no test here is about their disks.
+ * Runs Debian's PostgreSQL or MariaDB on a free port in a temporary directory. Syncing is disabled, because
+ * no test depends on their durability.
  */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
 import { chownSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
@@ -14,7 +14,7 @@ import { until, within } from "../process/rig/waiting.ts";
 
 export interface DatabaseServer extends SqlWorld, AsyncDisposable {}
 
-/** Debian keeps them out of the PATH, one directory a version. */
+/** Debian installs these programs outside the PATH, in one directory per version. */
 function postgresqlPrograms(): string | undefined {
   const base = "/usr/lib/postgresql";
   const versions = existsSync(base) ? readdirSync(base).sort((a, b) => Number(b) - Number(a)) : [];
@@ -54,7 +54,7 @@ async function stop({ child, log }: Started, signal: NodeJS.Signals, folder: str
     else child.once("exit", () => resolve());
   });
   child.kill(signal);
-  await within("the end of the database", ended).catch((error: Error) => {
+  await within("the database to exit", ended).catch((error: Error) => {
     child.kill("SIGKILL");
     throw new Error(`${error.message}: ${log()}`);
   });
@@ -95,7 +95,7 @@ export async function startPostgresql(): Promise<DatabaseServer> {
   const open = async (): Promise<Client> => {
     const client = new Client({ host: "127.0.0.1", port, user: "postgres", database: "postgres" });
     await client.connect();
-    // A connection that the database ends says so to the next query as well.
+    // The next query also reports a closed connection.
     client.on("error", () => {});
     return client;
   };
@@ -136,7 +136,7 @@ export async function startMariadb(): Promise<DatabaseServer> {
       `--pid-file=${join(folder, "pid")}`,
       `--port=${port}`,
       "--bind-address=127.0.0.1",
-      // It knows no users, so that no tables of users need to be made first; on the loopback, for as long as a test.
+      // Avoids creating user tables. The server is temporary and listens only on loopback.
       "--skip-grant-tables",
       "--skip-networking=0",
       "--innodb-flush-log-at-trx-commit=0",
@@ -153,7 +153,7 @@ export async function startMariadb(): Promise<DatabaseServer> {
     dialect: "mysql",
     async connect() {
       const connection = await open("test");
-      // Tables are dropped between cases: one that is in use is to be an error, not the default's wait of a day.
+      // Dropping a table that is still in use should fail quickly. The default timeout is one day.
       await connection.query("SET SESSION lock_wait_timeout = 10");
       return mariadbConnection(connection, observer);
     },
@@ -164,17 +164,17 @@ export async function startMariadb(): Promise<DatabaseServer> {
   };
 }
 
-// The tables of information_schema on locks are renewed only when nobody has looked at them for a while.
+// The lock tables of information_schema are not refreshed while they are being polled.
 const lockWaits = "SHOW GLOBAL STATUS LIKE 'Innodb_row_lock_current_waits'";
 
 function mariadbConnection(connection: Connection, observer: Connection): OpenConnection {
-  // A connection that the database ends says so to the next query as well.
+  // The next query also reports a closed connection.
   connection.on("error", () => {});
   return {
     query: (text, params = []) => connection.query(text, params),
     rows: async (text) => (await connection.query(text))[0] as Row[],
     async isWaiting() {
-      // Of all connections: where it is asked, no other one can be waiting.
+      // The count is global, but no other connection can be waiting at this point.
       const [rows] = await observer.query(lockWaits);
       return Number((rows as Row[])[0]?.Value) > 0;
     },

@@ -1,4 +1,4 @@
-/** A file system that is really full: a small tmpfs, mounted for this test alone. */
+/** Fills a real file system: a small tmpfs that this test mounts. */
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { describe, expect, it } from "vitest";
@@ -9,12 +9,12 @@ import { expectKept } from "../process/rig/verification.ts";
 import { whatIsMissing } from "./requirements.ts";
 
 describe("a full disk", () => {
-  it("stops the node with code 70; with room again, it comes back with everything", async ({ skip }) => {
+  it("stops the node with exit code 70, and the node recovers once there is space", async ({ skip }) => {
     const missing = whatIsMissing(["mount", "umount"], true);
     if (missing !== undefined) skip(missing);
     await using cluster = await RealCluster.prepare({ size: 3 });
     const [victim, ...others] = cluster.nodes;
-    if (victim === undefined) throw new Error("There are three nodes");
+    if (victim === undefined) throw new Error("Expected three nodes");
     const directory = victim.spec.dataDir;
     mkdirSync(directory);
     execFileSync("mount", ["-t", "tmpfs", "-o", "size=400k", "tmpfs", directory]);

@@ -38,7 +38,7 @@ describe.runIf(missing === undefined)("on MariaDB", () => {
       await pool.end();
     });
 
-    it("keeps names apart that a collation takes for one", async () => {
+    it("distinguishes names that a collation treats as equal", async () => {
       const [connection] = connections as [OpenConnection];
       await connection.query(fence.createTable);
       await fence.transaction(connection, { resource: "case", term: 9 });
@@ -46,12 +46,12 @@ describe.runIf(missing === undefined)("on MariaDB", () => {
       await fence.transaction(connection, { resource: "case ", term: 1 });
     });
 
-    it("refuses to guard outside a transaction, where the lock would be gone at once", async () => {
+    it("rejects a guard outside a transaction, which would release the lock immediately", async () => {
       const [connection] = connections as [OpenConnection];
       await expect(fence.guard(connection, { resource: "outside", term: 1 })).rejects.toThrow(/SAVEPOINT/);
     });
 
-    it("notices a statement on a schema, which commits in passing", async () => {
+    it("detects the implicit commit of a DDL statement", async () => {
       const [connection] = connections as [OpenConnection];
       const early = fence.transaction(connection, { resource: "schema", term: 1 }, async () => {
         await connection.query("CREATE TABLE IF NOT EXISTS passing (id INT)");
@@ -59,7 +59,7 @@ describe.runIf(missing === undefined)("on MariaDB", () => {
       await expect(early).rejects.toMatchObject({ outcome: "unknown" });
     });
 
-    it("leaves no timeout behind on the connection, also after a refusal", async () => {
+    it("restores the connection's timeouts, also after a rejection", async () => {
       const [connection] = connections as [OpenConnection];
       const timeouts = "SELECT @@SESSION.innodb_lock_wait_timeout AS wait, @@SESSION.wait_timeout AS idle";
       const before = await connection.rows(timeouts);
@@ -79,7 +79,7 @@ describe.runIf(missing === undefined)("on MariaDB", () => {
 });
 
 describe("MariaDB", () => {
-  it("is there", ({ skip }) => {
+  it("is installed", ({ skip }) => {
     if (missing !== undefined) skip(missing);
   });
 });

@@ -1,7 +1,4 @@
-/**
- * Three hosts on a switch, as network namespaces of the kernel: each node has an address and a wire of its own. An
- * unplugged wire is a true black hole: packets go nowhere, and nobody is told.
- */
+/** Models hosts on a switch with network namespaces. Unplugging a host silently drops all its packets. */
 import { execFileSync } from "node:child_process";
 
 const subnet = "10.77.0";
@@ -24,7 +21,7 @@ export class OwnNetwork implements Disposable {
     return `${subnet}.${this.#hosts.indexOf(host) + 1}`;
   }
 
-  /** A command line that runs on that host; `switch` is a host of its own, which is never unplugged. */
+  /** Wraps a command line to run on a host. `switch` is also a host and is never unplugged. */
   on(host: string): (commandLine: readonly string[]) => readonly string[] {
     return (commandLine) => ["ip", "netns", "exec", this.#namespace(host), ...commandLine];
   }
@@ -42,7 +39,7 @@ export class OwnNetwork implements Disposable {
       try {
         this.#ip("netns", "del", this.#namespace(host));
       } catch {
-        // It was never made.
+        // The namespace was never created.
       }
     }
   }

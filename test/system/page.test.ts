@@ -1,7 +1,4 @@
-/**
- * The page of a long run in a real browser: it draws, steps, filters and zooms, and says nothing on its console. The
- * browser is Debian's own, without a head; a page is opened from its file, as a user opens it.
- */
+/** Opens the simulator's HTML viewer from a file in headless Chromium. The console must stay empty. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -49,7 +46,7 @@ class OpenPage implements AsyncDisposable {
     return (await this.page.textContent(selector)) ?? "";
   }
 
-  /** Arrows in the last frame, once a frame has been drawn since. */
+  /** Waits for a new frame and returns the number of arrows in it. */
   async arrows(): Promise<number> {
     await this.page.evaluate(
       "new Promise((drawn) => requestAnimationFrame(() => requestAnimationFrame(drawn)))",
@@ -57,7 +54,7 @@ class OpenPage implements AsyncDisposable {
     return Number(await this.page.getAttribute("#timeline", "data-messages"));
   }
 
-  /** How many different colours a canvas shows, and the share of its pixels that are not empty. */
+  /** Returns the number of colours on a canvas and the fraction of non-empty pixels. */
   async pixels(id: string): Promise<{ readonly colors: number; readonly drawn: number }> {
     return (await this.page.evaluate(`(() => {
       const canvas = document.getElementById(${JSON.stringify(id)});
@@ -80,7 +77,7 @@ async function longRun(): Promise<RunRecording> {
   return recording;
 }
 
-describe("the page of a run", () => {
+describe("the run viewer", () => {
   it("opens 20,000 events, draws, steps, filters and zooms in a real browser", async ({ skip }) => {
     const missing = whatIsMissing(["chromium"], false);
     if (missing !== undefined) skip(missing);
@@ -129,7 +126,7 @@ describe("the page of a run", () => {
     expect(open.requests.filter((url) => !url.startsWith("file:") && !url.startsWith("data:"))).toEqual([]);
   });
 
-  it("opens at the violation, in the dark, and shows what it says as text", async ({ skip }) => {
+  it("opens at the violation in dark mode and escapes its message", async ({ skip }) => {
     const missing = whatIsMissing(["chromium"], false);
     if (missing !== undefined) skip(missing);
     const recorder = new RunRecorder();

@@ -34,7 +34,7 @@ describe.runIf(postgresqlIsMissing === undefined)("on PostgreSQL", () => {
       await expect(fence.guard(new Pool(), { resource: "billing", term: 1 })).rejects.toThrow(/pool/);
     });
 
-    it("leaves no timeout behind on the connection", async () => {
+    it("restores the connection's timeouts", async () => {
       const [connection] = connections as [OpenConnection];
       await fence.transaction(connection, { resource: "other", term: 1 });
       expect(await connection.rows("SHOW lock_timeout")).toEqual([{ lock_timeout: "0" }]);
@@ -49,7 +49,7 @@ describe.runIf(postgresqlIsMissing === undefined)("on PostgreSQL", () => {
 });
 
 describe("PostgreSQL", () => {
-  it("is there", ({ skip }) => {
+  it("is installed", ({ skip }) => {
     if (postgresqlIsMissing !== undefined) skip(postgresqlIsMissing);
   });
 });

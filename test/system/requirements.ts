@@ -1,4 +1,3 @@
-/** What the tests here need besides Node.js, and the words with which they skip where it is missing. */
 import { accessSync, constants } from "node:fs";
 import { delimiter, join } from "node:path";
 
@@ -13,10 +12,10 @@ export function isInstalled(command: string): boolean {
   });
 }
 
-/** A sentence that says what is missing, or undefined. */
+/** Returns the reason to skip a test, or undefined if all requirements are met. */
 export function whatIsMissing(commands: readonly string[], needsRoot: boolean): string | undefined {
-  if (process.platform !== "linux") return `needs Linux, and this is ${process.platform}`;
-  if (needsRoot && process.getuid?.() !== 0) return "needs root: it mounts or makes network namespaces";
+  if (process.platform !== "linux") return `needs Linux, but the platform is ${process.platform}`;
+  if (needsRoot && process.getuid?.() !== 0) return "needs root to mount file systems or create network namespaces";
   const missing = commands.filter((command) => !isInstalled(command));
   return missing.length === 0 ? undefined : `needs ${missing.join(" and ")}, which is not installed`;
 }

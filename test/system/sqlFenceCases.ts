@@ -1,6 +1,6 @@
 /**
- * What the guard row has to do on a database server with many connections, the same for each: tried in every order of
- * two transactions, at every isolation level, with many holders at once, and with one that froze.
+ * Guard row tests for all SQL servers: every interleaving of two transactions, every isolation level,
+ * concurrent holders, and a paused holder.
  */
 import { type SqlFence, StaleTermError, sqlFence } from "@quorate/client/fencing/sql";
 import { expect, it } from "vitest";
@@ -22,9 +22,9 @@ export interface ServerUnderTest {
 
 export interface Server {
   readonly start: () => ServerUnderTest;
-  /** Whether an error of the database means: the whole transaction again. */
+  /** Returns true if the error means that the transaction must be retried. */
   readonly isRetryable: (error: unknown) => boolean;
-  /** What the database says when the guard has waited for too long. */
+  /** The database's error message for a lock timeout. */
   readonly lockTimedOut: RegExp;
 }
 
@@ -43,12 +43,12 @@ export function guardCases(fence: SqlFence, server: Server): void {
 function orderCases(fence: SqlFence, { start }: Server, pair: () => Pair): void {
   it.each<[string, Omit<Case, "terms">]>([
     ["there is no row yet", { before: undefined, newerEnds: "COMMIT" }],
-    ["an older term has acted before", { before: 5, newerEnds: "COMMIT" }],
-    ["the old term itself has acted before", { before: 7, newerEnds: "COMMIT" }],
+    ["an older term has written before", { before: 5, newerEnds: "COMMIT" }],
+    ["the old term itself has written before", { before: 7, newerEnds: "COMMIT" }],
     ["there is no row yet and the newer one rolls back", { before: undefined, newerEnds: "ROLLBACK" }],
-    ["the old term has acted before and the newer one rolls back", { before: 7, newerEnds: "ROLLBACK" }],
+    ["the old term has written before and the newer one rolls back", { before: 7, newerEnds: "ROLLBACK" }],
   ])(
-    "in every order of two transactions, where %s, whoever guards first is first",
+    "two transactions are ordered by their guards in every interleaving if %s",
     async (_title, setting) => {
       let waits = 0;
       for (const order of allOrders()) {
@@ -58,13 +58,13 @@ function orderCases(fence: SqlFence, { start }: Server, pair: () => Pair): void 
         expect(result.ledger, told).toEqual([...result.ledger].sort((a, b) => a - b));
         waits += result.waited.length;
       }
-      // Wherever the two overlap, one waits: the lock is held to the end.
+      // Overlapping transactions must wait, because the lock is held until the end.
       expect(waits).toBeGreaterThan(30);
     },
   );
 
   it.each(["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])(
-    "at %s, no order lets an old term write after a newer",
+    "at %s, an old term never writes after a newer one",
     async (level) => {
       const seen = new Set<string>();
       for (const before of [undefined, 7]) {
@@ -82,7 +82,7 @@ function orderCases(fence: SqlFence, { start }: Server, pair: () => Pair): void 
 }
 
 function manyHolders(fence: SqlFence, { start, isRetryable }: Server): void {
-  it.each([1, 2, 3, 4])("with eight holders at once, no term writes after a newer: seed %i", async (seed) => {
+  it.each([1, 2, 3, 4])("with eight concurrent holders, an old term never writes after a newer one (seed %i)", async (seed) => {
     const { world, connections } = start();
     const report = await actAtRandom(world, fence, connections, { seed, acts: 25, isRetryable });
     expect(complaints(report)).toEqual([]);
@@ -92,7 +92,7 @@ function manyHolders(fence: SqlFence, { start, isRetryable }: Server): void {
 }
 
 function frozenHolder(fence: SqlFence, { start }: Server): void {
-  it("a holder that froze in its transaction is ended by the database, and what it wrote with it", async () => {
+  it("the database rolls back the transaction of a paused holder", async () => {
     const { world, connections } = start();
     const [frozen, next] = connections as [OpenConnection, OpenConnection];
     const extra = await world.connect();
@@ -115,7 +115,7 @@ function frozenHolder(fence: SqlFence, { start }: Server): void {
     const oldEnded = old.catch((error: unknown) => error);
     await hasLock;
     const newer = fence.transaction(next, { resource: "billing", term: 9 }, () => writeLedger(next, 9));
-    await within("the newer term's act", newer, 6_000);
+    await within("the newer term's transaction", newer, 6_000);
     wakeUp();
     expect(await oldEnded).toBeInstanceOf(Error);
     expect(await ledgerTerms(next)).toEqual([9]);
@@ -126,7 +126,7 @@ function frozenHolder(fence: SqlFence, { start }: Server): void {
 }
 
 function staleSnapshot(fence: SqlFence, { start, isRetryable }: Server, pair: () => Pair): void {
-  it("is not deceived by a snapshot that the transaction has read from before", async () => {
+  it("rejects a stale term even if the transaction reads from an old snapshot", async () => {
     const [old, newer] = pair();
     await freshTables(start().world, old, fence.createTable);
     await fence.transaction(old, { resource: "billing", term: 7 });
@@ -137,13 +137,13 @@ function staleSnapshot(fence: SqlFence, { start, isRetryable }: Server, pair: ()
     const guarded = fence.guard(old, { resource: "billing", term: 7 }).catch((error: unknown) => error);
     const refusal = await guarded;
     await old.query("ROLLBACK");
-    // PostgreSQL ends such a transaction by an error of its own, MariaDB shows the row as it is now.
+    // PostgreSQL raises a serialization error, while MariaDB reads the current row.
     expect(refusal instanceof StaleTermError || isRetryable(refusal), String(refusal)).toBe(true);
   });
 }
 
 function severalResources(fence: SqlFence, { start }: Server, pair: () => Pair): void {
-  it("guards several resources in one transaction, and refuses it for any of them", async () => {
+  it("guards several resources in one transaction, and rejects it if any term is stale", async () => {
     const [connection] = pair();
     await freshTables(start().world, connection, fence.createTable);
     const both = (orders: number, invoices: number): Promise<void> =>
@@ -154,14 +154,14 @@ function severalResources(fence: SqlFence, { start }: Server, pair: () => Pair):
     await both(3, 7);
     await both(4, 7);
     await expect(both(3, 8)).rejects.toMatchObject({ code: "STALE_TERM", resource: "orders", highest: 4 });
-    // Rolled back as a whole: term 8 of the invoices never acted.
+    // The whole transaction was rolled back, so term 8 was not recorded for the invoices.
     await both(4, 7);
     expect(await ledgerTerms(connection)).toEqual([7, 7, 7]);
   });
 }
 
 function lockTimeout(fence: SqlFence, { start, lockTimedOut }: Server, pair: () => Pair): void {
-  it("waits for another holder no longer than lockTimeoutMs, and then has written nothing", async () => {
+  it("fails without writing after waiting lockTimeoutMs for another holder", async () => {
     const [holder, other] = pair();
     await freshTables(start().world, holder, fence.createTable);
     const impatient = sqlFence(fence.dialect, { lockTimeoutMs: 300 });

@@ -1,4 +1,4 @@
-/** The disk answers a sync with an error: strace makes the system call fail, so that nothing in the node is faked. */
+/** Uses strace to make the sync system calls of an unmodified node fail. */
 import { describe, expect, it } from "vitest";
 import { tally } from "../process/rig/history.ts";
 import { Load } from "../process/rig/load.ts";
@@ -6,7 +6,7 @@ import { RealCluster } from "../process/rig/realCluster.ts";
 import { expectKept } from "../process/rig/verification.ts";
 import { whatIsMissing } from "./requirements.ts";
 
-/** From its `nth` sync on, each fails. The tracer is no parent: the node keeps its process id and exit code. */
+/** Fails every sync starting with the `nth`. With -D, the node keeps its process id and exit code. */
 function syncsFailFrom(nth: number): (commandLine: readonly string[]) => readonly string[] {
   const inject = `inject=fsync,fdatasync:error=EIO:when=${nth}+`;
   const strace = [
@@ -25,16 +25,16 @@ function syncsFailFrom(nth: number): (commandLine: readonly string[]) => readonl
 }
 
 describe("a sync that fails", () => {
-  it("stops the node with code 70, acknowledges nothing of it, and is over after a start", async ({
+  it("stops the node with exit code 70, and the node restarts without data loss", async ({
     skip,
   }) => {
     const missing = whatIsMissing(["strace"], false);
     if (missing !== undefined) skip(missing);
     await using cluster = await RealCluster.prepare({ size: 3 });
     const [victim, ...others] = cluster.nodes;
-    if (victim === undefined) throw new Error("There are three nodes");
+    if (victim === undefined) throw new Error("Expected three nodes");
     for (const node of others) node.start();
-    // strace counts per thread: with one thread the nth sync is the nth sync.
+    // strace counts calls per thread, so use one thread.
     victim.start({ wrap: syncsFailFrom(150), environment: { UV_THREADPOOL_SIZE: "1" } });
     await cluster.healthy();
     const load = new Load({ clients: [await cluster.client()], prefix: "eio/", perSecond: 200 });

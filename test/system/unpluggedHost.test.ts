@@ -1,4 +1,4 @@
-/** Three hosts, and the leader's wire is pulled: no connection is reset, nobody is told, packets only stop. */
+/** Unplugs the leader's host, so that packets are dropped without any connection being reset. */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,7 +10,7 @@ import { OwnNetwork } from "./ownNetwork.ts";
 import { whatIsMissing } from "./requirements.ts";
 
 const port = 7101;
-/** Off the loopback, nodes and clients prove that they know it. */
+/** Required on non-loopback addresses. */
 const secret = { QUORATE_SECRET: "a secret for three hosts" };
 const ids = ["a", "b", "c"] as const;
 
@@ -24,7 +24,7 @@ interface Status {
   }[];
 }
 
-/** `quorate …` on one of the hosts, or on the switch. */
+/** Runs `quorate` on a host or on the switch. */
 function quorate(
   network: OwnNetwork,
   host: string,
@@ -55,8 +55,8 @@ async function leaderAmong(network: OwnNetwork, among: readonly string[]): Promi
   });
 }
 
-describe("a leader whose wire is pulled", () => {
-  it("is replaced, acknowledges nothing, and follows when it is plugged in again", async ({ skip }) => {
+describe("an unplugged leader", () => {
+  it("is replaced, acknowledges no write, and rejoins as a follower", async ({ skip }) => {
     const missing = whatIsMissing(["ip"], true);
     if (missing !== undefined) skip(missing);
     using network = new OwnNetwork(ids);

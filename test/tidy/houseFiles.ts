@@ -1,13 +1,12 @@
 /**
- * The files of this repository, read from the disk as they are. Installed and built things are not among them.
- *
- * Works without git, so that the rules also hold in an unpacked archive.
+ * Reads the repository's files, except dependencies and build output. Does not use git, so the checks also
+ * work in an unpacked archive.
  */
 import { readdirSync, readFileSync } from "node:fs";
 import { join, relative, sep } from "node:path";
 
 export interface HouseFile {
-  /** From the root, with `/`. */
+  /** Relative to the repository root, with `/` as the separator. */
   readonly path: string;
   readonly text: string;
 }

@@ -1,14 +1,14 @@
 /**
- * Who may import whom, and whether the sources keep to it.
+ * The allowed imports between packages and layers. Type imports count too.
  *
- *   cli ─▶ kv ─▶ client ─▶ transport ─▶ raft        storage ─▶ raft        sim ─▶ all but cli; never a socket or a disk
+ *   cli ─▶ kv ─▶ client ─▶ transport ─▶ raft        storage ─▶ raft
  *
- * Type imports count as well: a layer must not even know the words of a layer above it.
+ * The simulator may import every package except cli, but must not load ws or LevelDB.
  */
 import type { HouseFile } from "./houseFiles.ts";
 import { type Import, importsOf, mask } from "./sourceText.ts";
 
-/** Sister packages by folder, others by name. `node:` modules are free where no pure folder is concerned. */
+/** The allowed dependencies of each package folder. `node:` modules are allowed outside the pure layers. */
 const packages: Readonly<Record<string, readonly string[]>> = {
   raft: [],
   transport: ["@quorate/raft", "ws", "msgpackr"],
@@ -40,13 +40,13 @@ const packages: Readonly<Record<string, readonly string[]>> = {
 
 interface Layer {
   readonly folder: string;
-  /** Folders and files of the same package that it may import besides its own. */
+  /** Other folders and files in the same package that the layer may import. */
   readonly within: readonly string[];
-  /** Others that it may import; undefined: what its package may. */
+  /** The external modules that the layer may import. Default: those of its package. */
   readonly others?: readonly string[];
 }
 
-/** Layers inside packages, lowest first. A file that is in none of them may import all of its package. */
+/** Layers within packages, lowest first. A file outside these layers may import anything in its package. */
 const layers: readonly Layer[] = [
   { folder: "packages/raft/src/core/", within: [], others: [] },
   { folder: "packages/raft/src/errors.ts", within: [], others: [] },
@@ -67,7 +67,7 @@ const layers: readonly Layer[] = [
   },
   { folder: "packages/client/src/protocol/", within: [], others: [] },
   {
-    // The public API alone.
+    // Recipes use only the public API.
     folder: "packages/client/src/recipes/",
     within: [
       "packages/client/src/cluster.ts",
@@ -85,7 +85,7 @@ const layers: readonly Layer[] = [
   { folder: "packages/kv/src/server/", within: ["packages/kv/src/machine/"] },
 ];
 
-/** What a path from `from` (a file) with `specifier` (starts with a dot) leads to. */
+/** Resolves a relative import in the file `from`. */
 export function resolveRelative(from: string, specifier: string): string {
   const parts = from.split("/").slice(0, -1);
   for (const part of specifier.split("/")) {
@@ -95,7 +95,7 @@ export function resolveRelative(from: string, specifier: string): string {
   return parts.join("/");
 }
 
-/** `@quorate/raft` of `@quorate/raft/internal`, `ws` of `ws/lib/x.js`. */
+/** Returns the package name, such as `@quorate/raft` for `@quorate/raft/internal`. */
 export function packageOf(specifier: string): string {
   return specifier
     .split("/")
@@ -106,20 +106,20 @@ export function packageOf(specifier: string): string {
 function relativeComplaint(file: HouseFile, specifier: string): string | undefined {
   const target = resolveRelative(file.path, specifier);
   const home = /^packages\/[^/]+\/src\//.exec(file.path)?.[0] as string;
-  if (!target.startsWith(home)) return "a sister package is imported by its name";
+  if (!target.startsWith(home)) return "import other packages by name";
   const layer = layers.find((candidate) => file.path.startsWith(candidate.folder));
   if (layer === undefined) return;
   if ([layer.folder, ...layer.within].some((allowed) => target.startsWith(allowed))) return;
-  return `${layer.folder} must not know of it`;
+  return `${layer.folder} must not import it`;
 }
 
 function packageComplaint(file: HouseFile, specifier: string): string | undefined {
   const layer = layers.find((candidate) => file.path.startsWith(candidate.folder));
   if (specifier.startsWith("node:")) {
-    return layer?.others === undefined ? undefined : `${layer.folder} has no platform`;
+    return layer?.others === undefined ? undefined : `${layer.folder} must not import Node.js modules`;
   }
   if (layer?.others !== undefined) {
-    return layer.others.includes(specifier) ? undefined : `${layer.folder} must not know of it`;
+    return layer.others.includes(specifier) ? undefined : `${layer.folder} must not import it`;
   }
   const name = file.path.split("/")[1] as string;
   const allowed = packages[name] ?? [];
@@ -128,7 +128,7 @@ function packageComplaint(file: HouseFile, specifier: string): string | undefine
   const entry = specifier.split("/").slice(2).join("/");
   return entry === "" || /^[a-z]+(?:\/[a-z]+)?$/.test(entry)
     ? undefined
-    : "only the entries of a package are its surface";
+    : "import only a package's entry points";
 }
 
 /** jepsen-lite is a black-box test: it may import the public API and the simulator's checkers, but no internals. */
@@ -138,7 +138,7 @@ function blackBoxViolations(file: HouseFile): string[] {
     .map(({ specifier }) => `${file.path}: imports ${specifier}: jepsen-lite may use only the public API`);
 }
 
-/** Complaints about the imports of one file of `packages/<name>/src`. */
+/** Returns the forbidden imports of a source file. */
 export function layeringComplaints(file: HouseFile): string[] {
   if (file.path.startsWith("jepsen-lite/")) return blackBoxViolations(file);
   if (!/^packages\/[^/]+\/src\//.test(file.path)) return [];
@@ -150,7 +150,7 @@ export function layeringComplaints(file: HouseFile): string[] {
   });
 }
 
-/** The source file behind `@quorate/raft/internal` and the like, by the packages' manifests. */
+/** Resolves a specifier such as `@quorate/raft/internal` to its source file. */
 function entryFile(manifests: ReadonlyMap<string, HouseFile>, specifier: string): string | undefined {
   const manifest = manifests.get(packageOf(specifier));
   if (manifest === undefined) return;
@@ -160,10 +160,7 @@ function entryFile(manifests: ReadonlyMap<string, HouseFile>, specifier: string)
   return source === undefined ? undefined : resolveRelative(manifest.path, source);
 }
 
-/**
- * Every way from `entry` to a module of `forbidden` that is loaded together with it, as the chain of files that leads
- * there. What is imported lazily, or as a type, is not loaded.
- */
+/** Returns each import chain by which `entry` loads a `forbidden` package. Ignores lazy imports and type imports. */
 export function loadedWith(
   entry: string,
   forbidden: ReadonlySet<string>,

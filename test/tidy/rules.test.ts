@@ -1,4 +1,4 @@
-/** Each house rule is shown a file that breaks it, so that a rule which has gone blind is noticed. */
+/** Runs each rule on input that violates it, to prove that the rule can fail. */
 import { describe, expect, it } from "vitest";
 import { layeringComplaints, loadedWith } from "./layers.ts";
 import { complaintsAbout, documentedCodes, foreignWordsIn } from "./rules.ts";
@@ -9,8 +9,8 @@ function about(text: string, path = "packages/raft/src/node/a.ts"): string[] {
   return complaintsAbout({ path, text: opening + text });
 }
 
-describe("the rules of one file", () => {
-  it("accept a file that keeps them", () => {
+describe("the file rules", () => {
+  it("accept a valid file", () => {
     expect(about("export const a: Date = new Date();\n")).toEqual([]);
   });
 
@@ -27,11 +27,11 @@ describe("the rules of one file", () => {
     ["a default export", "export default 1;\n", /no default exports/],
     ["an enum", "enum A { B }\n", /no enums/],
     ["any", "const a = b as any;\n", /no any/],
-    ["a focused test", "it.only(1);\n", /every test runs/],
-    ["a skipped test", "describe.skip(1);\n", /every test runs/],
-    ["a silenced compiler", `// @${"ts-ignore"}\n`, /let the compiler/],
+    ["a focused test", "it.only(1);\n", /every test must run/],
+    ["a skipped test", "describe.skip(1);\n", /every test must run/],
+    ["a silenced compiler", `// @${"ts-ignore"}\n`, /fix the type error/],
     ["a task left for later", `// ${"TO"}${"DO"}: later\n`, /open an issue/],
-  ])("refuse %s", (_title, text, complaint) => {
+  ])("reject %s", (_title, text, complaint) => {
     expect(about(text)).toEqual([expect.stringMatching(complaint)]);
   });
 
@@ -39,12 +39,12 @@ describe("the rules of one file", () => {
     expect(complaintsAbout({ path: "a.ts", text: "a();\n" })).toEqual([expect.stringMatching(/open with/)]);
   });
 
-  it("refuse a file that is named after nothing", () => {
-    expect(about("", "packages/kv/src/utils.ts")).toEqual([expect.stringMatching(/what it holds/)]);
+  it("reject a generic file name", () => {
+    expect(about("", "packages/kv/src/utils.ts")).toEqual([expect.stringMatching(/its contents/)]);
   });
 
   it.each(["Date.now()", "Math.random()", "async () => 1", "new Promise(f)", "setTimeout(f)", "process.env"])(
-    "refuse %s in a pure folder, and only there",
+    "reject %s only in a pure folder",
     (code) => {
       expect(about(`a = ${code};\n`, "packages/kv/src/machine/a.ts")).toHaveLength(1);
       expect(about(`a = ${code};\n`, "packages/kv/src/server/a.ts")).toEqual([]);
@@ -52,11 +52,11 @@ describe("the rules of one file", () => {
     },
   );
 
-  it.each([`see /${"work"}/x`, `by ${"Cl"}${"aude"}`, `${"iss"}${"ue"} 7`])("refuse the words %s", (text) => {
+  it.each([`see /${"work"}/x`, `by ${"Cl"}${"aude"}`, `${"iss"}${"ue"} 7`])("reject the text %s", (text) => {
     expect(foreignWordsIn({ path: "README.md", text })).toHaveLength(1);
   });
 
-  it("leave other words alone", () => {
+  it("accept similar but harmless text", () => {
     const text = "a network/works.md, framework/x, nodejs/node#47724, the issue of 2015";
     expect(foreignWordsIn({ path: "README.md", text })).toEqual([]);
   });
@@ -83,7 +83,7 @@ describe("layering", () => {
     ["kv/src/server/a.ts", "../join.ts"],
     ["sim/src/a.ts", "ws"],
     ["sim/src/a.ts", "level"],
-  ])("refuses that packages/%s imports %s", (path, specifier) => {
+  ])("forbids packages/%s to import %s", (path, specifier) => {
     expect(imports(path, specifier)).toHaveLength(1);
   });
 
@@ -98,11 +98,11 @@ describe("layering", () => {
     ["kv/src/join.ts", "@quorate/storage/internal"],
     ["cli/src/a.ts", "commander"],
     ["cli/src/a.ts", "@quorate/client/fencing/sql"],
-  ])("allows that packages/%s imports %s", (path, specifier) => {
+  ])("allows packages/%s to import %s", (path, specifier) => {
     expect(imports(path, specifier)).toEqual([]);
   });
 
-  it("follows what a module loads through sister packages, and neither types nor lazy imports", () => {
+  it("follows imports across packages, except type imports and lazy imports", () => {
     const manifest = { name: "@quorate/kv", exports: { "./node": { development: "./src/node.ts" } } };
     const files = [
       { path: "packages/kv/package.json", text: JSON.stringify(manifest) },

@@ -1,8 +1,4 @@
-/**
- * The house rules that one file can break, each a function from a file to complaints.
- *
- * A rule says where and what to do. `rules.test.ts` shows to each rule a file that breaks it.
- */
+/** Style rules for a single file. Each rule returns violations with a location and a remedy. */
 import type { HouseFile } from "./houseFiles.ts";
 import { functionsOf, type Masked, mask } from "./sourceText.ts";
 
@@ -10,10 +6,10 @@ export type Rule = (file: HouseFile, masked: Masked) => string[];
 
 const maxFileLines = 700;
 const maxFunctionLines = 70;
-/** Of a comment; the formatter keeps code to 110. */
+/** The limit for comments. The formatter limits code to 110 columns. */
 const maxColumns = 120;
 
-/** Folders without clock, chance, I/O or waiting. */
+/** Folders without clocks, randomness, I/O or asynchronous code. */
 export const pureFolders: readonly string[] = [
   "packages/raft/src/core/",
   "packages/kv/src/machine/",
@@ -24,7 +20,7 @@ function lineAt(text: string, index: number): number {
   return text.slice(0, index).split("\n").length;
 }
 
-/** One complaint for each place where `pattern` (global) occurs in `text`. */
+/** Returns one violation for each match of the global `pattern`. */
 function places(file: HouseFile, text: string, pattern: RegExp, advice: string): string[] {
   return [...text.matchAll(pattern)].map(
     (match) => `${file.path}:${lineAt(text, match.index)}: ${match[0].trim()}: ${advice}`,
@@ -34,7 +30,7 @@ function places(file: HouseFile, text: string, pattern: RegExp, advice: string):
 export const fileLength: Rule = (file) => {
   const lines = file.text.replace(/\n$/, "").split("\n").length;
   if (lines <= maxFileLines) return [];
-  return [`${file.path}: ${lines} lines, at most ${maxFileLines}: give what it holds files of their own`];
+  return [`${file.path}: ${lines} lines, at most ${maxFileLines}: split the file`];
 };
 
 export const functionLength: Rule = (file, masked) =>
@@ -45,7 +41,7 @@ export const functionLength: Rule = (file, masked) =>
         `${file.path}:${span.firstLine}: ${span.name} has ${span.lines} lines, at most ${maxFunctionLines}`,
     );
 
-/** Of comments alone: the formatter sees to code, and leaves a long text whole. */
+/** Checks only comments. The formatter wraps code, and long strings are allowed. */
 export const lineWidth: Rule = (file, masked) => {
   const code = masked.withStrings.split("\n");
   return file.text
@@ -62,29 +58,29 @@ export const opensWithComment: Rule = (file) =>
 
 export const names: Rule = (file, masked) => [
   ...(/(?:utils?|helpers?|misc|common)\.ts$/i.test(file.path)
-    ? [`${file.path}: name the file after what it holds`]
+    ? [`${file.path}: name the file after its contents`]
     : []),
   ...places(
     file,
     masked.code,
     /\b(?:class|interface|type|function|const)\s+\w*(?:Manager|Impl|Helpers?|Utils?)\b/g,
-    "name it after what it is",
+    "use a specific name",
   ),
 ];
 
 export const language: Rule = (file, masked) => [
   ...places(file, masked.code, /\bexport\s+default\b/g, "no default exports"),
-  ...places(file, masked.code, /\b(?:const\s+)?enum\s+\w+\s*\{/g, "no enums: a union of literals"),
-  ...places(file, masked.code, /\bas\s+any\b|<any>/g, "no any: unknown, and check"),
-  ...places(file, masked.code, /\bdebugger\b/g, "leave it out"),
-  ...places(file, masked.code, /\b(?:describe|it|test)\.(?:only|skip|todo)\b/g, "every test runs"),
-  ...places(file, file.text, /@ts-(?:ignore|nocheck|expect-error)\b/g, "let the compiler see it"),
+  ...places(file, masked.code, /\b(?:const\s+)?enum\s+\w+\s*\{/g, "no enums: use a union of literals"),
+  ...places(file, masked.code, /\bas\s+any\b|<any>/g, "no any: use unknown and narrow it"),
+  ...places(file, masked.code, /\bdebugger\b/g, "remove it"),
+  ...places(file, masked.code, /\b(?:describe|it|test)\.(?:only|skip|todo)\b/g, "every test must run"),
+  ...places(file, file.text, /@ts-(?:ignore|nocheck|expect-error)\b/g, "fix the type error"),
   ...places(file, file.text, /\b(?:TO[D]O|FIX[M]E|XX[X]|HAC[K])\b/g, "do it now, or open an issue"),
 ];
 
 export const purity: Rule = (file, masked) => {
   if (!pureFolders.some((folder) => file.path.startsWith(folder))) return [];
-  const advice = "pure code has no clock, no chance and no waiting";
+  const advice = "pure code must be synchronous and deterministic";
   const impure = new RegExp(
     [
       /\basync\b|\bawait\b|\bPromise\b|\bDate\b|\bMath\s*\.\s*random\b|\bglobalThis\b/,
@@ -98,7 +94,7 @@ export const purity: Rule = (file, masked) => {
   return places(file, masked.code, impure, advice);
 };
 
-/** Written backwards, so that this file keeps its own rule. */
+/** The words are reversed, so that this file passes its own rule. */
 function backwards(words: string): string {
   return words
     .split(" ")
@@ -114,10 +110,10 @@ const foreignWords: readonly RegExp[] = [
   /\bco-authored-by\b/gi,
 ];
 
-/** The project speaks of itself alone: no machine, no registry, no tool that wrote it, no tracker. */
+/** Finds references to the development environment: machine paths, registries, authoring tools and trackers. */
 export function foreignWordsIn(file: HouseFile): string[] {
   return foreignWords.flatMap((pattern) =>
-    places(file, file.text, pattern, "the project speaks of itself alone"),
+    places(file, file.text, pattern, "do not refer to the development environment"),
   );
 }
 
@@ -131,7 +127,6 @@ const codeRules: readonly Rule[] = [
   purity,
 ];
 
-/** What a source file breaks of the rules of one file. */
 export function complaintsAbout(file: HouseFile): string[] {
   const masked = mask(file.text);
   return codeRules.flatMap((rule) => rule(file, masked));

@@ -1,4 +1,3 @@
-/** The scanner below the house rules, against the shapes that could fool it. */
 import { describe, expect, it } from "vitest";
 import { functionsOf, importsOf, mask } from "./sourceText.ts";
 
@@ -13,7 +12,7 @@ function importsIn(source: string): string[] {
 }
 
 describe("mask", () => {
-  it("blanks comments and the insides of strings, and keeps every offset", () => {
+  it("blanks comments and string contents, and preserves offsets", () => {
     const source = `a("{", '//', /["{]/g) // }\n/* { */ b`;
     const { code, withStrings } = mask(source);
     expect(code).toBe(`a(" ", '  ', /    /g)     \n        b`.replace("/    /g", "/    /g"));
@@ -21,24 +20,24 @@ describe("mask", () => {
     expect(code).toHaveLength(source.length);
   });
 
-  it("sees code again inside the holes of a template, and the template again after them", () => {
+  it("treats template substitutions as code", () => {
     const { code } = mask(["f(`{ $", "{g({ a: `$", "{b}` })} // {`) // {"].join(""));
     expect([...code].filter((char) => char === "{").length).toBe(3);
     expect(code.trimEnd().endsWith("`)")).toBe(true);
   });
 
-  it("tells a division from a regular expression", () => {
+  it("distinguishes a division from a regular expression", () => {
     expect(mask("x = a / b; y = '{'").code).toBe("x = a / b; y = ' '");
     expect(mask("return /}/.test(a)").code).toBe("return / /.test(a)");
   });
 
-  it("is not ended by an escaped quote", () => {
+  it("does not end a string at an escaped quote", () => {
     expect(mask(String.raw`a = "\"{"; {`).code.match(/{/g)).toHaveLength(1);
   });
 });
 
 describe("importsOf", () => {
-  it("finds every form of import and what the compiler erases of it", () => {
+  it("finds every form of import, and marks type imports and lazy imports", () => {
     const source = `import a from "a";
 import type { B } from "b";
 import { type C } from "c";
@@ -54,7 +53,7 @@ export { i } from 'i';
     expect(importsIn(source)).toEqual(["a", "type b", "c", "d", "e", "type f", "g", "i", "lazy h"]);
   });
 
-  it("is not fooled by comments, strings and exported declarations", () => {
+  it("ignores comments, strings and exported declarations", () => {
     const source = `// import "a";
 const text = 'import "b"';
 export const from = "c";
@@ -96,13 +95,13 @@ items.map((item) => {
     ]);
   });
 
-  it("counts from the first line of a header that spans several", () => {
+  it("counts from the first line of a multi-line signature", () => {
     const source =
       "export function wide(\n  a: string,\n  b: { c: number },\n): asserts a is string {\n  x();\n}\n";
     expect(functionsIn(source)).toEqual(["wide 1+6"]);
   });
 
-  it("leaves out blocks, classes, object literals and types", () => {
+  it("ignores blocks, classes, object literals and types", () => {
     const source = `if (a) {
 } else {
 }
@@ -129,7 +128,7 @@ label: {
     expect(functionsIn(source).filter((span) => !span.startsWith("b "))).toEqual([]);
   });
 
-  it("leaves out the chapters of a test file, not the tests in them", () => {
+  it("ignores describe callbacks, but not the tests in them", () => {
     const source = `describe("a (b) chapter", () => {
   it("is short", async () => {
   });

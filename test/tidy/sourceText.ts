@@ -1,22 +1,20 @@
 /**
- * As much of TypeScript's grammar as the house rules need: where comments and strings are, what is imported, and
- * where functions begin and end. The compiler has no interface for programs, hence this.
- *
- * It must never guess in favour of the code: `sourceText.test.ts` feeds it the shapes that could fool it.
+ * A minimal TypeScript scanner that finds comments, strings, imports and functions. It exists because the
+ * compiler has no programmatic API. Ambiguous syntax must never hide a violation.
  */
 
 export interface Masked {
-  /** Comments, and what is inside strings, templates and regular expressions, are blanks; lengths are kept. */
+  /** The source with spaces in place of comments and the contents of strings and regular expressions. */
   readonly code: string;
-  /** Only comments are blanks. */
+  /** The source with spaces in place of comments. */
   readonly withStrings: string;
 }
 
 export interface Import {
   readonly specifier: string;
-  /** Wholly erased by the compiler: `import type`, `export type … from`. */
+  /** True if the compiler removes the import: `import type` and `export type … from`. */
   readonly erased: boolean;
-  /** `import(…)`: loaded when it is called, not with the module. */
+  /** True for a dynamic `import(…)`. */
   readonly lazy: boolean;
 }
 
@@ -52,7 +50,7 @@ function endOfQuoted(source: string, start: number, quote: string): number {
   return source.length;
 }
 
-/** The text of a template from `start` on, up to its end or its next `${`. */
+/** Finds the end of the template, or its next `${`, from `start`. */
 function endOfTemplatePart(source: string, start: number): { end: number; hole: boolean } {
   for (let i = start; i < source.length; i += 1) {
     if (source[i] === "\\") i += 1;
@@ -65,7 +63,7 @@ function endOfTemplatePart(source: string, start: number): { end: number; hole: 
 export function mask(source: string): Masked {
   let code = "";
   let withStrings = "";
-  /** Depth of braces at which each open template goes on. */
+  /** The brace depth at which each open template resumes. */
   const templates: number[] = [];
   let depth = 0;
   let i = 0;
@@ -129,7 +127,7 @@ export function importsOf(masked: Masked): Import[] {
   }
   for (const match of masked.code.matchAll(calledImport)) {
     const quoteIndex = match.index + match[0].length - 1;
-    // A `require` stands at the top of its file here, and loads what it names with it.
+    // This repository calls `require` only at the top level, so it counts as a static import.
     const lazy = match[1] === "import";
     found.push({ specifier: stringAt(masked.withStrings, quoteIndex), erased: false, lazy });
   }
@@ -138,7 +136,7 @@ export function importsOf(masked: Masked): Import[] {
 
 const opening: Readonly<Record<string, string>> = { ")": "(", "}": "{", "]": "[", ">": "<" };
 
-/** The index of the bracket that opens the one which closes at `end`, or -1. */
+/** Returns the index of the opening bracket that matches the bracket at `end`, or -1. */
 function matchingOpen(code: string, end: number): number {
   const close = code[end] as string;
   const open = opening[close] as string;
@@ -170,8 +168,8 @@ const wordsBeforeBlock = new Set(
 );
 
 /**
- * The end (inclusive) of the parameter list to which the body that opens at `brace` belongs, or -1 where the brace
- * opens no body: it stands right after `)`, after `): type`, or after `=>`.
+ * Returns the end (inclusive) of the parameter list before the function body at `brace`, or -1 if the brace
+ * does not start a function body. A body follows `)`, `): type` or `=>`.
  */
 function parametersEnd(code: string, brace: number): number {
   let type = false;
@@ -201,13 +199,13 @@ function lineOf(code: string, index: number): number {
   return code.slice(0, index).split("\n").length;
 }
 
-/** The callback of `describe("…", () => {`. */
+/** Returns true for the callback of `describe("…", () => {`. */
 function isChapter(code: string, parenthesis: number): boolean {
   const head = code.slice(0, parenthesis).trimEnd();
   return /\bdescribe(?:\.\w+)*(?:\([^;]*\))?\(\s*(["'`])[^"'`]*\1\s*,(?:\s*async)?$/.test(head);
 }
 
-/** Every function with a block body. The callbacks of `describe` are chapters, not functions, and are left out. */
+/** Returns every function with a block body, except `describe` callbacks. */
 export function functionsOf(code: string): FunctionSpan[] {
   const spans: FunctionSpan[] = [];
   for (let brace = code.indexOf("{"); brace >= 0; brace = code.indexOf("{", brace + 1)) {

@@ -1,4 +1,3 @@
-/** This repository keeps its own house rules: layering, lengths, purity, words, and errors that are documented. */
 import { execFileSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -11,25 +10,25 @@ import { complaintsAbout, documentedCodes, foreignWordsIn } from "./rules.ts";
 const files = filesBelow(root);
 const code = files.filter(isCode);
 
-describe("the tree", () => {
-  it("is seen at all", () => {
+describe("the repository", () => {
+  it("has files to check", () => {
     expect(code.length).toBeGreaterThan(20);
     expect(files.some((file) => file.path === "package.json")).toBe(true);
   });
 
-  it("keeps the rules of one file in every source file", () => {
+  it("follows the file rules", () => {
     expect(code.filter((file) => !file.path.endsWith(".config.ts")).flatMap(complaintsAbout)).toEqual([]);
   });
 
-  it("keeps its layers", () => {
+  it("follows the layering rules", () => {
     expect(code.flatMap(layeringComplaints)).toEqual([]);
   });
 
-  it("loads no socket and no disk with the simulator", () => {
+  it("does not load ws or LevelDB with the simulator", () => {
     expect(loadedWith("packages/sim/src/index.ts", new Set(["ws", "level"]), files)).toEqual([]);
   });
 
-  it("loads fast-check with the simulator's property tests alone", () => {
+  it("loads fast-check only with the simulator's property tests", () => {
     expect(loadedWith("packages/sim/src/index.ts", new Set(["fast-check"]), files)).toEqual([]);
     expect(loadedWith("packages/sim/src/property/index.ts", new Set(["fast-check"]), files)).not.toEqual([]);
   });
@@ -38,22 +37,22 @@ describe("the tree", () => {
     expect(loadedWith("packages/client/src/index.ts", new Set(["level"]), files)).toEqual([]);
   });
 
-  it("documents every error code, and no other, in order", () => {
+  it("documents exactly the existing error codes, in order", () => {
     const markdown = readFileSync(join(root, "docs/reference/errors.md"), "utf8");
     expect(documentedCodes(markdown)).toEqual([...errorCodes].sort());
   });
 
-  it("speaks of itself alone, in its files", () => {
+  it("does not refer to the development environment in its files", () => {
     expect(files.flatMap(foreignWordsIn)).toEqual([]);
   });
 
-  it("speaks of itself alone, in its history", ({ skip }) => {
+  it("does not refer to the development environment in its commit messages", ({ skip }) => {
     if (!existsSync(join(root, ".git"))) skip("not a git checkout: there is no history to read");
     const log = execFileSync("git", ["log", "--format=%h %B"], { cwd: root, encoding: "utf8" });
     expect(foreignWordsIn({ path: "history", text: log })).toEqual([]);
   });
 
-  it("gives every package a page of its own and the licence, which npm packs with it", () => {
+  it("has a README and the license in every package", () => {
     const licence = readFileSync(join(root, "LICENSE"), "utf8");
     const manifests = files.filter(({ path }) => /^packages\/[^/]+\/package\.json$/.test(path));
     expect(manifests.length).toBeGreaterThan(5);
@@ -65,7 +64,7 @@ describe("the tree", () => {
     }
   });
 
-  it("names exact versions, each in the catalog", () => {
+  it("pins every dependency to an exact version in the catalog", () => {
     const workspace = readFileSync(join(root, "pnpm-workspace.yaml"), "utf8");
     const catalog = /^catalog:\n((?: {2}.*\n)+)/m.exec(workspace)?.[1] ?? "";
     const loose = catalog.split("\n").filter((line) => line !== "" && !/: \d+\.\d+\.\d+$/.test(line));

@@ -1,20 +1,22 @@
 /**
- * The command language of the transcripts: one line in, the lines that follow from it out.
+ * Interprets the commands of a transcript.
  *
- *   with-log a 1 1 4       entries of these terms are on a's disk (before add-nodes)
- *   with-floor c 5 2       c lost entries up to 5, of term 2 (before add-nodes)
- *   add-nodes 3 [inflight=2]     nodes a, b, c
- *   slow a b | quick a     whether writes wait for `persist a`
- *   set-timeout a 200      a's election timer ends in 200 ms
- *   campaign a             a's election timer ends now
- *   elect a | settle       the same, and only its votes / everything delivered, of which the end alone is shown
- *   forge c->b 9 5 8       b gets a request for votes of term 9 from c, whose log ends at 5 of term 8
- *   elapse 50 | tick a     time passes, timers that are due go off, nothing is delivered
+ *   with-log a 1 1 4             put entries with these terms on a's disk (before add-nodes)
+ *   with-recovery-target c 5 2   c lost its entries up to index 5, term 2 (before add-nodes)
+ *   add-nodes 3 [inflight=2]     start nodes a, b and c
+ *   slow a b | quick a           set whether writes wait for `persist a`
+ *   set-timeout a 200            make a's election timer fire in 200 ms
+ *   campaign a                   fire a's election timer now
+ *   elect a                      campaign, deliver only votes, and show the final state
+ *   settle                       deliver all messages and show the final state
+ *   stabilize                    deliver all messages and show every step
+ *   forge c->b 9 5 8             deliver a vote request for term 9, with last index 5 and last term 8
+ *   elapse 50 | tick a           fire timers without delivering messages
  *   propose a text | read a
- *   deliver|drop|hold [first] [a->b] [kind]   what is under way now; `release` brings what was held back
- *   repeat a->b kind       the last such message, delivered or not, is under way (again)
- *   snapshot a | work      a took one of all that it has applied / runtimes store, read and install what is to be
- *   stabilize              deliver until nothing is under way
+ *   deliver|drop|hold [first] [a->b] [kind]   act on queued messages; `release` requeues held ones
+ *   repeat a->b kind             queue the last such message again
+ *   snapshot a                   take a snapshot at a's applied index
+ *   work                         run pending snapshot reads, writes and installations
  *   isolate a | cut ab cde | heal
  *   crash a | restart a
  *   show state|log|disk|messages | show progress a
@@ -53,7 +55,7 @@ export interface Stage {
   cluster: Cluster | undefined;
   lines: string[];
   held: Flight[];
-  /** Everything that was ever sent, oldest first. */
+  /** All sent messages, oldest first. */
   readonly sent: Flight[];
   readonly commits: Map<MemberId, number>;
   nextId: number;
@@ -75,7 +77,7 @@ export function createStage(): Stage {
 
 type Command = (stage: Stage, cluster: Cluster, words: readonly string[]) => void;
 
-/** Carries one command out and says what followed. */
+/** Runs one command and returns its output lines. */
 export function perform(stage: Stage, line: string): readonly string[] {
   stage.lines = [];
   const [verb = "", ...words] = line.split(" ");
@@ -83,7 +85,7 @@ export function perform(stage: Stage, line: string): readonly string[] {
   else {
     const command = commands[verb];
     if (command === undefined) throw new Error(`unknown command: ${line}`);
-    if (stage.cluster === undefined) throw new Error(`add-nodes comes before: ${line}`);
+    if (stage.cluster === undefined) throw new Error(`add-nodes must precede: ${line}`);
     command(stage, stage.cluster, words);
   }
   return stage.lines.length === 0 ? ["ok"] : stage.lines;
@@ -163,7 +165,7 @@ function showState(stage: Stage, cluster: Cluster): void {
   for (const [name, { state, up }] of cluster.nodes) stage.lines.push(stateWords(name, state, up));
 }
 
-/** Terms of the entries, in the manner of the paper's figures. */
+/** Formats the terms of the entries as in the paper's figures. */
 function rowOf({ log }: RaftState): string {
   const cells: number[] = [];
   for (const [at, { firstIndex, term }] of log.runs.entries()) {
@@ -196,7 +198,7 @@ function tick(cluster: Cluster, name: string): void {
   turn(cluster, name, { kind: "tick" });
 }
 
-/** Small steps, so that no node takes it for a pause of its own. */
+/** Uses small steps, so that no node detects a pause. */
 function elapse(stage: Stage, cluster: Cluster, ms: number): void {
   const end = cluster.nowMs + ms;
   while (cluster.nowMs < end) {
@@ -209,7 +211,7 @@ function elapse(stage: Stage, cluster: Cluster, ms: number): void {
   if (stage.lines.length === 0) stage.lines.push("nothing happens");
 }
 
-/** Delivers what `matches`, and what follows of it, and shows only how it ended. */
+/** Delivers matching messages until none is left, and shows only the final state. */
 function quietly(stage: Stage, cluster: Cluster, matches: (flight: Flight) => boolean): void {
   for (let count = 0; count < 1000; count += 1) {
     const at = cluster.queue.findIndex(matches);
@@ -226,11 +228,11 @@ function startCampaign(cluster: Cluster, name: string): void {
   tick(cluster, name);
 }
 
-/** A request for votes by a node that does not ask for pre-votes, as the core never would. */
+/** Delivers a vote request that skipped the pre-vote, which the core itself never sends. */
 function forge(stage: Stage, cluster: Cluster, [link = "", ...numbers]: readonly string[]): void {
   const [from, to] = link.split("->").map((name) => nodeOf(cluster, name).id);
   const [term = 0, lastIndex = 0, lastTerm = 0] = numbers.map(Number);
-  if (from === undefined || to === undefined) throw new Error(`from and to whom? ${link}`);
+  if (from === undefined || to === undefined) throw new Error(`expected from->to, but got ${link}`);
   const message = {
     kind: "voteRequest",
     term: asTerm(term),
@@ -306,7 +308,7 @@ const commands: Readonly<Record<string, Command>> = {
   },
   stabilize: (stage, cluster) => {
     for (let count = 0; cluster.queue.length > 0; count += 1) {
-      if (count === 1000) throw new Error("messages never end");
+      if (count === 1000) throw new Error("the message queue never drains");
       deliverFlight(stage, cluster, cluster.queue.shift()!);
     }
     if (stage.lines.length === 0) stage.lines.push("nothing is under way");

@@ -1,6 +1,6 @@
 /**
- * Lectures that are true: each file is replayed against the core, and every line under a command must be what comes
- * of it now. `QUORATE_REWRITE=1` writes what comes of it into the files; read the difference before you keep it.
+ * Replays each annotated transcript against the core and compares the output. Set `QUORATE_REWRITE=1` to
+ * update the files, and review the diff before committing it.
  */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +9,7 @@ import { createStage, perform } from "./stage.ts";
 
 const folder = join(import.meta.dirname, "lectures");
 
-/** The text anew: comments, empty lines and commands stay, everything else is what the core does. */
+/** Regenerates the output lines, keeping comments, empty lines and commands. */
 function replay(text: string): string {
   const stage = createStage();
   const lines: string[] = [];
@@ -22,7 +22,7 @@ function replay(text: string): string {
 
 const files = readdirSync(folder).filter((file) => file.endsWith(".txt"));
 
-describe("a transcript is what the core does", () => {
+describe("transcripts", () => {
   it.each(files)("%s", (file) => {
     const path = join(folder, file);
     const text = readFileSync(path, "utf8");
@@ -31,14 +31,14 @@ describe("a transcript is what the core does", () => {
     else expect(now).toBe(text);
   });
 
-  it("a changed line is noticed", () => {
+  it("a changed line is detected", () => {
     const text = readFileSync(join(folder, "election.txt"), "utf8");
     const changed = text.replace("granted", "refused");
     expect(changed).not.toBe(text);
     expect(replay(changed)).not.toBe(changed);
   });
 
-  it("a command that nobody knows stops the replay", () => {
+  it("an unknown command stops the replay", () => {
     expect(() => replay("> add-nodes 1\n> dance")).toThrow("unknown command: dance");
   });
 });

@@ -1,4 +1,4 @@
-/** How a transcript says things: messages, entries, writes, states. Deterministic, and short enough to be read. */
+/** Formats messages, entries, writes and states for transcripts. */
 import type {
   Effects,
   Entry,
@@ -77,7 +77,7 @@ function readWords(read: ReadOutcome): string {
   return `read ${read.id} may be served at index ${read.index}${read.asLeader ? "" : ", as the leader says"}`;
 }
 
-/** What came out of one turn of `name`, a line each. */
+/** Formats the effects of one turn, one per line. */
 export function effectsWords(
   name: string,
   effects: Effects,

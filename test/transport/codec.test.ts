@@ -1,4 +1,3 @@
-/** Frames between members: what goes in comes out, and nothing else ever comes out. */
 import { asIndex, asTerm, type Entry, isMemberId, isNodeId, type PeerMessage } from "@quorate/raft";
 import { decodeFrame, encodeFrame, pack } from "@quorate/transport/internal";
 import fc from "fast-check";
@@ -9,7 +8,7 @@ import { heartbeat, member } from "./world.ts";
 
 const frame = fc.tuple(count, fc.array(fc.oneof(...Object.values(messages)), { maxLength: 6 }));
 
-/** What the type says, checked without any help of the code under test. */
+/** Validates a message against its type, independently of the code under test. */
 function isInShape(message: PeerMessage): boolean {
   const isInt = (value: unknown, min = 0): boolean => Number.isSafeInteger(value) && (value as number) >= min;
   const isPeers = (list: readonly { nodeId: string; address: string }[]): boolean =>
@@ -88,7 +87,7 @@ const seven = asTerm(7);
 
 describe("a frame", () => {
   for (const [kind, arbitrary] of Object.entries(messages)) {
-    it(`brings every ${kind} back as it was.`, () => {
+    it(`round-trips every ${kind}`, () => {
       fc.assert(
         fc.property(count, arbitrary, (sequence, message) => {
           expect(decodeFrame(encodeFrame(sequence, [message]))).toEqual({ sequence, messages: [message] });
@@ -98,7 +97,7 @@ describe("a frame", () => {
     });
   }
 
-  it("brings all the messages of a turn back in order.", () => {
+  it("round-trips several messages in order", () => {
     fc.assert(
       fc.property(frame, ([sequence, list]) => {
         expect(decodeFrame(encodeFrame(sequence, list))).toEqual({ sequence, messages: list });
@@ -106,7 +105,7 @@ describe("a frame", () => {
     );
   });
 
-  it("with a heartbeat has at most 21 bytes after a million writes.", () => {
+  it("with a heartbeat has at most 21 bytes after a million writes", () => {
     const message: PeerMessage = {
       ...(heartbeat(900_000) as object),
       commitIndex: 1_000_000,
@@ -115,7 +114,7 @@ describe("a frame", () => {
     expect(encodeFrame(1_000_000, [message]).length).toBeLessThanOrEqual(21);
   });
 
-  it("keeps nothing of the receive buffer.", () => {
+  it("does not alias the receive buffer", () => {
     const data = Uint8Array.of(1, 2, 3);
     const entry: Entry = { term: seven, index: asIndex(1), kind: "command", data };
     const message: PeerMessage = {
@@ -133,25 +132,25 @@ describe("a frame", () => {
     expect(decoded?.messages).toEqual([message]);
   });
 
-  it("is not written to again by the frames that follow.", () => {
+  it("is not overwritten by later frames", () => {
     const frames = Array.from({ length: 2_000 }, (_, i) => encodeFrame(i, [heartbeat(i)]));
     frames.forEach((bytes, i) => {
       expect(decodeFrame(bytes)).toEqual({ sequence: i, messages: [heartbeat(i)] });
     });
   });
 
-  it("carries a refusal's sentence in characters that anyone may print.", () => {
+  it("limits a rejection reason to 500 printable characters", () => {
     const decoded = decodeFrame(encodeFrame(0, [{ kind: "birthRefusal", reason: `é${"x".repeat(900)}` }]));
     expect(decoded?.messages).toEqual([{ kind: "birthRefusal", reason: `?${"x".repeat(499)}` }]);
   });
 });
 
 describe("decoding", () => {
-  it("never throws and never gives out another shape, whatever the bytes.", () => {
+  it("never throws or returns a malformed message for random bytes", () => {
     fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), expectBadOrInShape), { numRuns: 3_000 });
   });
 
-  it("never throws and never gives out another shape for valid frames with changed bytes.", () => {
+  it("never throws or returns a malformed message for mutated frames", () => {
     const changes = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 });
     fc.assert(
       fc.property(frame, changes, ([sequence, list], edits) => {
@@ -163,7 +162,7 @@ describe("decoding", () => {
     );
   });
 
-  it("takes no frame that was cut, and none with something behind it.", () => {
+  it("rejects truncated frames and trailing bytes", () => {
     fc.assert(
       fc.property(frame, fc.nat(), ([sequence, list], cut) => {
         const bytes = encodeFrame(sequence, list);
@@ -174,7 +173,7 @@ describe("decoding", () => {
     );
   });
 
-  it("never gives out another shape for any positional values, however they are put together.", () => {
+  it("never returns a malformed message for arbitrary positional values", () => {
     const { value } = fc.letrec((tie) => ({
       value: fc.oneof(
         { maxDepth: 4 },
@@ -213,24 +212,24 @@ describe("decoding", () => {
     "a negative term": [1, -1, 0, 0],
     "a fraction": [1, 1.5, 0, 0],
     "an index beyond the safe integers": [1, 1, 2 ** 53, 0],
-    "a vote that is neither given nor refused": [2, 1, 1],
-    "a field too few": [8, 1, 1, 1],
-    "a field too many": [8, 1, 1, 1, 1, 1],
+    "a vote that is not a boolean": [2, 1, 1],
+    "a missing field": [8, 1, 1, 1],
+    "an extra field": [8, 1, 1, 1, 1, 1],
     "an unknown tag": [99, 1, 1],
     "a tag that is a string": ["heartbeat", 1, 1, 1, 1],
-    "no array": 7,
+    "a message that is not an array": 7,
     "an empty message": [],
     "an entry of an unknown kind": append(3, 3, data),
     "an entry whose kind is a name": append(3, "length", data),
     "an entry without its data": append(3, 1),
     "an entry whose data is text": append(3, 1, "x"),
     "an entry of term 0": [5, 7, 1, 0, 0, 9, 0, 1, data],
-    "an entry of a term before the one it follows": append(2, 1, data),
-    "entries whose terms fall": append(5, 1, data, 4, 1, data),
+    "an entry with a term below prevTerm": append(2, 1, data),
+    "entries whose terms decrease": append(5, 1, data, 4, 1, data),
     "an entry of a later term than its leader's": append(8, 1, data),
     "entries beyond the last index": [5, 7, 1, Number.MAX_SAFE_INTEGER, 3, 9, 3, 1, data],
     "a read index below -1": [11, 1, 1, 1, -2],
-    "a founder that is no member": [33, "a", []],
+    "an invalid coordinator id": [33, "a", []],
     "a node that is listed twice": [
       32,
       [
@@ -250,17 +249,17 @@ describe("decoding", () => {
     "a cluster id of another length": [35, "0".repeat(31), [[member("a"), "ws://a:1"]]],
     "more nodes than a message may list": [32, Array.from({ length: 65 }, (_, i) => [`n${i}`, "ws://a:1"])],
     "an address of 256 characters": [32, [["a", "x".repeat(256)]]],
-    "a sentence with a line break": [34, "a\nb"],
+    "a reason with a line break": [34, "a\nb"],
   };
   for (const [name, message] of Object.entries(bad)) {
-    it(`refuses ${name}.`, () => {
+    it(`rejects ${name}`, () => {
       expect(decodeFrame(pack([1, message]))).toBeUndefined();
       // The whole frame is refused, not only the message.
       expect(decodeFrame(pack([1, [9, 1, 1, 1], message]))).toBeUndefined();
     });
   }
 
-  it("refuses a frame without a sequence.", () => {
+  it("rejects a frame without a sequence number", () => {
     for (const value of [[], [-1], ["1"], [[9, 1, 1, 1]], 1, null])
       expect(decodeFrame(pack(value))).toBeUndefined();
   });

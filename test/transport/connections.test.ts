@@ -1,4 +1,3 @@
-/** WebSocket connections: how they are made, and who is said to have ended them. */
 import { once } from "node:events";
 import { connect } from "node:net";
 import type { Channel } from "@quorate/raft";
@@ -24,8 +23,8 @@ import { deadline, until } from "./world.ts";
 
 afterEach(closeAll);
 
-describe("the end of a connection", () => {
-  it("is remote for the other side's FIN and for its RST.", async () => {
+describe("a connection", () => {
+  it("reports a remote close after a FIN or RST", async () => {
     const { port, accepted } = await listen();
     for (const end of ["end", "resetAndDestroy"] as const) {
       const { socket } = await rawConnection(port);
@@ -36,7 +35,7 @@ describe("the end of a connection", () => {
     }
   });
 
-  it("is remote for the dialler when the listening side's socket dies.", async () => {
+  it("reports a remote close to the dialler if the listener's socket is destroyed", async () => {
     const proxy = await tcpProxy((await listen()).port);
     const near = await dialled(websocketNetwork(), `ws://127.0.0.1:${proxy.port}`);
     proxy.cut();
@@ -44,7 +43,7 @@ describe("the end of a connection", () => {
     expect(near.ends[0]?.cause).toBe("remote");
   });
 
-  it("comes by itself when the other side goes silent; one that only listens is not silent.", async () => {
+  it("fails if the remote side stops responding, but not if it is only idle", async () => {
     const { port, accepted, listener } = await listen({ pingIntervalMs: 30 });
     const quiet = await dialled(websocketNetwork({ pingIntervalMs: 30 }), listener.address);
     const proxy = await tcpProxy(port);
@@ -54,13 +53,13 @@ describe("the end of a connection", () => {
       () => near.ends.length === 1 && accepted[1]?.ends.length === 1,
       "the end of a silent connection",
     );
-    expect(near.ends[0]).toEqual({ cause: "failed", reason: "the other side went silent" });
+    expect(near.ends[0]).toEqual({ cause: "failed", reason: "keep-alive timed out" });
     expect(accepted[1]?.ends[0]?.cause).toBe("failed");
     expect(quiet.ends).toEqual([]);
     expect(accepted[0]?.ends).toEqual([]);
   });
 
-  it("does not wait for a goodbye that never comes.", async () => {
+  it("closes even if the remote side never completes the closing handshake", async () => {
     const { port, accepted } = await listen({ closeTimeoutMs: 50 });
     const { closed } = await rawConnection(port);
     accepted[0]?.channel.close("enough");
@@ -69,7 +68,7 @@ describe("the end of a connection", () => {
     await deadline(closed);
   });
 
-  it("tells a reason of any length and alphabet, clipped to what a close may carry.", async () => {
+  it("truncates and sanitizes the close reason", async () => {
     const { network, listener, accepted } = await listen();
     const near = await dialled(network, listener.address);
     near.channel.close("ö".repeat(300));
@@ -79,16 +78,16 @@ describe("the end of a connection", () => {
 });
 
 describe("dialling", () => {
-  it("ends in time where a socket is taken and nothing is said.", async () => {
+  it("times out if the server accepts the socket but never responds", async () => {
     const mute = await server(() => {});
     const error = await failure(
       websocketNetwork().dial(`ws://127.0.0.1:${mute}`, {}, { ...forLong, timeoutMs: 50 }),
     );
     expect(error.code).toBe("CONNECTION_FAILED");
-    expect(error.message).toContain("no answer within 50 ms");
+    expect(error.message).toContain("no response within 50 ms");
   });
 
-  it("ends at once when it is given up, before and during the attempt.", async () => {
+  it("can be aborted before and during the attempt", async () => {
     const mute = await server(() => {});
     for (const options of [{}, { secret }]) {
       const abort = new AbortController();
@@ -106,7 +105,7 @@ describe("dialling", () => {
     }
   });
 
-  it("tells something that is no Quorate node from one that refuses.", async () => {
+  it("distinguishes another kind of server from a node that refuses", async () => {
     const web = await server((socket) => socket.end(`HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi`));
     const error = await failure(websocketNetwork().dial(`ws://127.0.0.1:${web}`, {}, forLong));
     expect(error.code).toBe("CONNECTION_FAILED");
@@ -117,7 +116,7 @@ describe("dialling", () => {
     );
   });
 
-  it("does not follow where it is sent to.", async () => {
+  it("does not follow redirects", async () => {
     const target = await listen();
     const elsewhere = await server((socket) =>
       socket.end(`HTTP/1.1 302 Found\r\nlocation: ${target.listener.address}\r\ncontent-length: 0\r\n\r\n`),
@@ -128,7 +127,7 @@ describe("dialling", () => {
     expect(target.judged()).toBe(0);
   });
 
-  it("refuses what is no address.", async () => {
+  it("rejects a malformed address", async () => {
     for (const address of [
       "",
       "a:1",
@@ -147,19 +146,19 @@ describe("dialling", () => {
 });
 
 describe("listening", () => {
-  it("at a port that is taken is refused with a sentence that names the address.", async () => {
+  it("on a port in use fails with an error that names the address", async () => {
     const port = await server(() => {});
     const error = await failure(websocketNetwork().listen(`ws://127.0.0.1:${port}`, () => never));
     expect(error.code).toBe("ADDRESS_IN_USE");
     expect(error.message).toContain(`ws://127.0.0.1:${port}`);
   });
 
-  it("at an address that this machine does not have fails with a retryable error.", async () => {
+  it("at an address that this machine does not have fails with a retryable error", async () => {
     const error = await failure(websocketNetwork().listen("ws://192.0.2.1:0", () => never));
     expect(error).toMatchObject({ code: "UNAVAILABLE", retryable: true });
   });
 
-  it("ends also while connections are half made.", async () => {
+  it("stops even while handshakes are incomplete", async () => {
     const { listener, port } = await listen();
     const socket = connect(port, "127.0.0.1");
     socket.on("error", () => {});
@@ -171,7 +170,7 @@ describe("listening", () => {
     await deadline(listener.close());
   });
 
-  it("off the loopback takes TLS, a secret, or the word that it is meant to be open.", () => {
+  it("on a non-loopback address requires TLS, a secret or the insecure option", () => {
     const tls = { cert: certificate, key };
     for (const address of ["ws://127.0.0.1:1", "ws://127.8.9.1:1", "ws://localhost:1", "ws://[::1]:1"]) {
       checkListenAddress(address, {});
@@ -192,23 +191,23 @@ describe("listening", () => {
     expect(() => checkListenAddress("wss://10.0.0.1:1", { secret })).toThrow(/certificate/);
   });
 
-  it("with options that contradict each other is refused.", () => {
-    expect(() => websocketNetwork({ secret: "short" })).toThrow(/5 characters, and needs at least 16/);
+  it("with invalid options fails", () => {
+    expect(() => websocketNetwork({ secret: "short" })).toThrow(/5 characters, but needs at least 16/);
     expect(() => websocketNetwork({ maxFrameBytes: 2 ** 30 })).toThrow(/maxFrameBytes is 1073741824/);
-    expect(() => websocketNetwork({ tls: { cert: certificate } })).toThrow(/go together/);
+    expect(() => websocketNetwork({ tls: { cert: certificate } })).toThrow(/must be set together/);
     expect(() => websocketNetwork({ tls: { requireClientCertificate: true } })).toThrow(/authority/);
   });
 });
 
 describe("frames that wait for a slow reader", () => {
-  it("are counted, and arrive as they were sent, although their makers went on.", async () => {
+  it("are counted in bufferedBytes, and are not overwritten by later frames", async () => {
     const network = websocketNetwork();
     let far: Channel | undefined;
     const listener = await network.listen("ws://127.0.0.1:0", () => ({
       kind: "accept",
       hello: {},
       opened: (channel) => {
-        far = channel; // and does not open it: nothing is read
+        far = channel; // Not opened, so nothing is read.
       },
     }));
     open.push(() => listener.close());
@@ -238,7 +237,7 @@ describe("frames that wait for a slow reader", () => {
   });
 });
 
-/** About 1 KiB, different for each number, in a slab that is shared with its neighbours. */
+/** Returns a distinct frame of about 1 KiB, in a slab that it shares with other frames. */
 function frameOf(number: number): Uint8Array {
   return pack([number, new Uint8Array(1_000 + (number % 50)).fill(number % 251)]);
 }

@@ -1,4 +1,3 @@
-/** A frame that was damaged on its way, which TCP's own sum may let through, never reaches anyone. */
 import { once } from "node:events";
 import { crc32 } from "node:zlib";
 import { afterEach, describe, expect, it } from "vitest";
@@ -15,8 +14,8 @@ function sealed(frame: Uint8Array): Buffer {
   return bytes;
 }
 
-describe("a damaged frame", () => {
-  it("ends its connection, and those before it arrive; wherever the bit flipped.", async () => {
+describe("a corrupt frame", () => {
+  it("closes its connection after earlier frames are delivered, for a flipped bit in any byte", async () => {
     const whole = sealed(Uint8Array.of(1, 2, 3, 4, 5));
     for (let position = 0; position < whole.length; position += 1) {
       const { port, accepted } = await listen();
@@ -33,7 +32,7 @@ describe("a damaged frame", () => {
     }
   });
 
-  it("that is too short to have a checksum ends its connection too.", async () => {
+  it("closes its connection if it is shorter than a checksum", async () => {
     const { port, accepted } = await listen();
     const webSocket = new WebSocket(`ws://127.0.0.1:${port}`);
     await once(webSocket, "open");

@@ -1,4 +1,3 @@
-/** When a link is tried again, and when it is given up. In virtual time. */
 import type { Channel, Hello, Network, NodeId } from "@quorate/raft";
 import { createTransport, peerVersions, writePeerHello } from "@quorate/transport/internal";
 import { describe, expect, it } from "vitest";
@@ -6,7 +5,7 @@ import { clusterId, connectAs, link, node, recorder, world } from "./linkWorld.t
 import { heartbeat, member, nodeSide, recordingLogger, seededRandom, settle, virtualClock } from "./world.ts";
 
 describe("reconnecting", () => {
-  it("begins after 10 to 20 ms and slows down to once in half a second to a second.", async () => {
+  it("backs off from 10-20 ms to 500-1,000 ms", async () => {
     const at = world();
     const a = await node(at, "a");
     link(a, "b", "ws://b:1");
@@ -18,23 +17,23 @@ describe("reconnecting", () => {
     expect(Math.min(...late)).toBeGreaterThanOrEqual(500);
     expect(Math.max(...late)).toBeLessThanOrEqual(1_000);
     expect(new Set(late).size).toBeGreaterThan(late.length / 2); // jittered
-    expect(a.lines.filter(({ level }) => level !== "debug")).toHaveLength(1); // said once
+    expect(a.lines.filter(({ level }) => level !== "debug")).toHaveLength(1); // logged once
     await a.stop();
   });
 
-  it("happens at once when the peer connects to us.", async () => {
+  it("is immediate if the peer connects first", async () => {
     const at = world();
     const a = await node(at, "a");
     link(a, "b", "ws://b:1");
     await at.clock.pass(20_000);
     const b = await node(at, "b");
     link(b, "a", a.hello.address);
-    await settle(); // and no time passes
+    await settle(); // No virtual time passes.
     expect(a.seen.linked).toEqual([b.hello.member]);
     await Promise.all([a.stop(), b.stop()]);
   });
 
-  it("starts soon again after a link that stood, and not after one that ended at once.", async () => {
+  it("resets the back-off only after a stable connection", async () => {
     const at = world();
     const a = await node(at, "a");
     const peer = {
@@ -74,7 +73,7 @@ describe("reconnecting", () => {
     await Promise.all([a.stop(), listener.close()]);
   });
 
-  it("leaves a connection to a peer's earlier life as soon as the peer appears again.", async () => {
+  it("replaces a stale connection as soon as the restarted peer connects", async () => {
     const at = world();
     const a = await node(at, "a");
     const peer = {
@@ -98,12 +97,12 @@ describe("reconnecting", () => {
     });
     link(a, "b", "ws://b:1");
     await settle();
-    peer.boot = 2; // a power cut: the old connection never said that it ended
+    peer.boot = 2; // After a power failure, the old connection still appears open.
     recorder(await connectAs(at, peer, a));
     await settle();
     expect(hellos).toHaveLength(2);
     expect(a.seen.linked).toEqual([peer.member, peer.member]);
-    // A second connection of the same life changes nothing.
+    // A second connection with the same boot count changes nothing.
     recorder(await connectAs(at, peer, a));
     await settle();
     expect(hellos).toHaveLength(2);
@@ -111,7 +110,7 @@ describe("reconnecting", () => {
   });
 });
 
-describe("a peer that takes less than it is sent", () => {
+describe("a link with a full send buffer", () => {
   const mark = 8 * 1024 * 1024;
 
   async function jammed() {
@@ -162,7 +161,7 @@ describe("a peer that takes less than it is sent", () => {
     return { clock, channel, send, side, transport, lines };
   }
 
-  it("loses messages, and its link after five seconds.", async () => {
+  it("drops messages, and closes after five seconds", async () => {
     const { clock, channel, send, side, transport, lines } = await jammed();
     send();
     channel.bufferedBytes = mark + 1;
@@ -172,13 +171,13 @@ describe("a peer that takes less than it is sent", () => {
     send();
     expect(channel.closedWith).toBe("");
     await clock.pass(1);
-    expect(channel.closedWith).toBe("you take less than you are sent");
+    expect(channel.closedWith).toBe("send buffer full");
     expect(side.seen.lost).toEqual([{ peer: member("b"), cause: "local" }]);
     expect(lines.filter(({ level }) => level === "warn")).toHaveLength(1);
     await transport.close();
   });
 
-  it("keeps its link when it catches up in time, and the time counts anew.", async () => {
+  it("stays open and resets its timer if the buffer drains in time", async () => {
     const { clock, channel, send, transport } = await jammed();
     channel.bufferedBytes = mark + 1;
     send();
@@ -190,7 +189,7 @@ describe("a peer that takes less than it is sent", () => {
     send();
     await clock.pass(4_000);
     expect(channel.closedWith).toBe("");
-    channel.bufferedBytes = 0; // and nothing is sent to notice it
+    channel.bufferedBytes = 0; // Drains without another send.
     await clock.pass(10_000);
     expect(channel.closedWith).toBe("");
     await transport.close();

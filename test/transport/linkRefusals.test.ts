@@ -1,4 +1,3 @@
-/** Who is turned away, with which words, and what a bad frame costs. */
 import { ConnectionRefusedError, type Hello, type NodeId, type PeerHello, type Refusal } from "@quorate/raft";
 import { createTransport, encodeFrame, peerVersions, writePeerHello } from "@quorate/transport/internal";
 import { describe, expect, it, vi } from "vitest";
@@ -23,10 +22,10 @@ describe("a refusal", () => {
   const refusal: Refusal = {
     kind: "refuse",
     code: "OTHER_CLUSTER",
-    reason: "This node is of another cluster.",
+    reason: "This node belongs to another cluster.",
   };
 
-  it("is told to the node that is refused, which does not try again in a hurry.", async () => {
+  it("is reported to the dialler, which retries slowly", async () => {
     const at = world();
     const [a, b] = [await node(at, "a"), await node(at, "b")];
     b.unwanted.set(a.hello.member, refusal);
@@ -43,7 +42,7 @@ describe("a refusal", () => {
     await Promise.all([a.stop(), b.stop()]);
   });
 
-  it("of our own keeps an accepted connection from being used.", async () => {
+  it("by the dialler closes a connection that the listener accepted", async () => {
     const at = world();
     const [a, b] = [await node(at, "a"), await node(at, "b")];
     a.unwanted.set(b.hello.member, refusal);
@@ -56,7 +55,7 @@ describe("a refusal", () => {
     await Promise.all([a.stop(), b.stop()]);
   });
 
-  it("of a node that is still starting passes soon.", async () => {
+  it("from a starting node is retried quickly", async () => {
     const at = world();
     const a = await node(at, "a");
     const starting = createTransport({ network: at.network, clock: at.clock, random: seededRandom(1) });
@@ -97,26 +96,26 @@ describe("a refusal", () => {
     "an unknown protocol version": [
       { protocol: "7-9" },
       "VERSION",
-      /versions 7-9 of the protocol, and this node speaks versions 1-1/,
+      /versions 7-9, but this node supports versions 1-1/,
     ],
-    "a version that cannot be read": [{ protocol: "one" }, "VERSION", /no version that can be read/],
-    "a range that is upside down": [{ protocol: "9-1" }, "VERSION", /no version that can be read/],
-    "another role": [{ role: "client" }, "HELLO", /field role of the hello is "client"/],
-    "a node id that is none": [{ node: "../a" }, "HELLO", /field node/],
+    "a malformed version": [{ protocol: "one" }, "VERSION", /an invalid version range/],
+    "a reversed version range": [{ protocol: "9-1" }, "VERSION", /an invalid version range/],
+    "another role": [{ role: "client" }, "HELLO", /field role is "client"/],
+    "an invalid node id": [{ node: "../a" }, "HELLO", /field node/],
     "an incarnation of 15 digits": [{ incarnation: "0".repeat(15) }, "HELLO", /field incarnation/],
-    "a cluster id that is none": [{ cluster: "mine" }, "HELLO", /field cluster/],
-    "a boot count that is none": [{ boot: "1e3" }, "HELLO", /field boot/],
+    "an invalid cluster id": [{ cluster: "mine" }, "HELLO", /field cluster/],
+    "an invalid boot count": [{ boot: "1e3" }, "HELLO", /field boot/],
     "a sequence beyond the safe integers": [{ sequence: "9999999999999999" }, "HELLO", /field sequence/],
-    "a version of the machine that is none": [{ machine: "0" }, "HELLO", /field machine/],
+    "an invalid state machine version": [{ machine: "0" }, "HELLO", /field machine/],
     "an address with a space": [{ address: "ws: //a" }, "HELLO", /field address/],
-    "someone who looks for another node": [
+    "a hello addressed to another node": [
       { to: "q" },
       "WRONG_NODE",
-      /You look for node q, and this is node a/,
+      /Expected node q, but this is node a/,
     ],
   };
   for (const [name, [fields, code, sentence]] of Object.entries(wrong)) {
-    it(`is what ${name} gets.`, async () => {
+    it(`is sent for ${name}`, async () => {
       const at = world();
       const a = await node(at, "a");
       const hello = { ...writePeerHello(peer, peerVersions, "a" as NodeId), ...fields };
@@ -132,8 +131,8 @@ describe("a refusal", () => {
   }
 });
 
-describe("a connection of a peer", () => {
-  it("is closed by a frame that cannot be read, with a line in the log and nothing more.", async () => {
+describe("a peer connection", () => {
+  it("is closed after a malformed frame, without affecting other peers", async () => {
     const at = world();
     const [a, b, c] = [await node(at, "a"), await node(at, "b"), await node(at, "c")];
     link(c, "a", a.hello.address);
@@ -144,11 +143,11 @@ describe("a connection of a peer", () => {
     bad.send(Uint8Array.of(0xc1, 2, 3));
     bad.send(encodeFrame(1, [heartbeat(2)]));
     await settle();
-    expect(ends).toEqual(["remote: a frame of yours could not be read"]);
+    expect(ends).toEqual(["remote: malformed frame"]);
     expect(a.seen.received.map(({ messages }) => messages)).toEqual([[heartbeat(1)]]);
     expect(a.seen.lost).toEqual([{ peer: b.hello.member, cause: "local" }]);
     expect(warnings(a)).toEqual([
-      `Closing the connection of ${b.hello.member}: it sent a frame that cannot be read.`,
+      `Closing the connection from ${b.hello.member}: it sent a malformed frame.`,
     ]);
     c.transport.send(a.hello.member, [heartbeat(3)]);
     await settle();
@@ -157,7 +156,7 @@ describe("a connection of a peer", () => {
     await Promise.all([a.stop(), b.stop(), c.stop()]);
   });
 
-  it("gives way to a newer one of the same member.", async () => {
+  it("is replaced by a newer connection from the same member", async () => {
     const at = world();
     const [a, b] = [await node(at, "a"), await node(at, "b")];
     const older = await connectAs(at, b.hello, a);
@@ -167,13 +166,13 @@ describe("a connection of a peer", () => {
     older.send(encodeFrame(1, [heartbeat(1)]));
     newer.send(encodeFrame(1, [heartbeat(2)]));
     await settle();
-    expect(ends).toEqual(["remote: there is a newer connection of yours"]);
+    expect(ends).toEqual(["remote: replaced by a newer connection"]);
     expect(a.seen.received.at(-1)?.messages).toEqual([heartbeat(2)]);
     expect(a.seen.lost).toEqual([{ peer: b.hello.member, cause: "local" }]);
     await Promise.all([a.stop(), b.stop()]);
   });
 
-  it("is not used to send to us over the connection that we dialled.", async () => {
+  it("is closed if the accepting side sends a frame", async () => {
     const at = world();
     const a = await node(at, "a");
     const peer = {

@@ -1,4 +1,4 @@
-/** Members with transports on a network in memory, in virtual time. */
+/** Members with transports on an in-memory network, in virtual time. */
 import type { Channel, DialOptions, Listener, Network, NodeId, PeerHello, Refusal } from "@quorate/raft";
 import {
   createTransport,
@@ -46,9 +46,9 @@ export interface Node {
   readonly seen: Seen;
   readonly lines: LogLine[];
   readonly listener: Listener;
-  /** Whom it does not let in. */
+  /** The members that this node refuses. */
   readonly unwanted: Map<string, Refusal>;
-  /** As a process that is killed: its connections close, and nothing listens. */
+  /** Closes all connections and the listener, as killing the process would. */
   stop(): Promise<void>;
 }
 
@@ -97,7 +97,7 @@ export function link(from: Node, to: string, ...addresses: string[]): void {
   from.transport.setPeers([{ nodeId: to as NodeId, addresses }]);
 }
 
-/** Connects as the node's peer would, without a transport of its own. */
+/** Connects to a node as `peer`, without a transport. */
 export async function connectAs(at: World, peer: PeerHello, to: Node): Promise<Channel> {
   const hello = writePeerHello(peer, peerVersions, to.name as NodeId);
   const { channel } = await at.network.dial(to.hello.address, hello, forLong);

@@ -1,4 +1,3 @@
-/** Links between members: who is linked, what arrives, and how it ends. */
 import { type Network, type NodeId, QuorateError } from "@quorate/raft";
 import { createTransport, peerVersions, writePeerHello } from "@quorate/transport/internal";
 import { describe, expect, it } from "vitest";
@@ -6,7 +5,7 @@ import { clusterId, link, type Node, node, recorder, world } from "./linkWorld.t
 import { heartbeat, member, nodeSide, seededRandom, settle, virtualClock } from "./world.ts";
 
 describe("two members", () => {
-  it("link both ways, and each receives with the other's sequence what the other sent.", async () => {
+  it("connect in both directions, and exchange messages with their sequence numbers", async () => {
     const at = world();
     const [a, b] = [await node(at, "a"), await node(at, "b")];
     link(a, "b", b.hello.address);
@@ -24,7 +23,7 @@ describe("two members", () => {
     await Promise.all([a.stop(), b.stop()]);
   });
 
-  it("learn of the other's death from both connections.", async () => {
+  it("see both connections close when the other stops", async () => {
     const at = world();
     const [a, b] = [await node(at, "a"), await node(at, "b")];
     link(a, "b", b.hello.address);
@@ -39,7 +38,7 @@ describe("two members", () => {
     await a.stop();
   });
 
-  it("send nothing without a link, and nothing to another incarnation than the linked one.", async () => {
+  it("drop messages while disconnected, and messages for another incarnation", async () => {
     const at = world();
     const [a, b] = [await node(at, "a"), await node(at, "b")];
     a.transport.send(b.hello.member, [heartbeat(1)]);
@@ -54,7 +53,7 @@ describe("two members", () => {
     await Promise.all([a.stop(), b.stop()]);
   });
 
-  it("split a turn with many entries into frames that stay far from the limit.", async () => {
+  it("split a large turn into frames well below the size limit", async () => {
     const at = world();
     const [a, b] = [await node(at, "a"), await node(at, "b")];
     link(a, "b", b.hello.address);
@@ -76,7 +75,7 @@ describe("two members", () => {
 });
 
 describe("the addresses of a peer", () => {
-  it("are tried in turn without a delay, and a wrong node at one of them is passed over.", async () => {
+  it("are tried in order without a delay, skipping an address with the wrong node", async () => {
     const at = world();
     const [a, b, c] = [await node(at, "a"), await node(at, "b"), await node(at, "c")];
     link(a, "b", "ws://nobody:1", c.hello.address, b.hello.address);
@@ -91,12 +90,12 @@ describe("the addresses of a peer", () => {
     expect(c.seen).toEqual({ linked: [], received: [], lost: [], refusedBy: [] });
     expect(a.seen.refusedBy).toEqual([]);
     expect(a.lines.map((line) => line.message).join("\n")).toContain(
-      "You look for node b, and this is node c.",
+      "Expected node b, but this is node c.",
     );
     await Promise.all([a.stop(), b.stop(), c.stop()]);
   });
 
-  it("are left as soon as a node that says nothing of whom it is shows itself as another.", async () => {
+  it("are rejected if another node accepts the connection", async () => {
     const at = world();
     const a = await node(at, "a");
     const impostor = {
@@ -120,11 +119,11 @@ describe("the addresses of a peer", () => {
     link(a, "b", "ws://x:1");
     await settle();
     expect(a.seen.linked).toEqual([]);
-    expect(ends).toEqual(["remote: There is c, where b should be."]);
+    expect(ends).toEqual(["remote: Expected node b, but found node c."]);
     await Promise.all([a.stop(), listener.close()]);
   });
 
-  it("include the one that the peer shows when it dials us.", async () => {
+  it("include the address that it advertises when it connects", async () => {
     const at = world();
     const [a, b] = [await node(at, "a"), await node(at, "b", 9)];
     link(a, "b", "ws://b:1");
@@ -134,7 +133,7 @@ describe("the addresses of a peer", () => {
     await Promise.all([a.stop(), b.stop()]);
   });
 
-  it("are tried at once when they are new.", async () => {
+  it("are dialled immediately if they are new", async () => {
     const at = world();
     const [a, b] = [await node(at, "a"), await node(at, "b")];
     link(a, "b", "ws://nobody:1");
@@ -148,8 +147,8 @@ describe("the addresses of a peer", () => {
   });
 });
 
-describe("the set of peers", () => {
-  it("loses its link to a node that is taken out, and keeps the others.", async () => {
+describe("setPeers", () => {
+  it("closes only the link to a removed node", async () => {
     const at = world();
     const [a, b, c] = [await node(at, "a"), await node(at, "b"), await node(at, "c")];
     const target = (of: Node) => ({ nodeId: of.name as NodeId, addresses: [of.hello.address] });
@@ -167,7 +166,7 @@ describe("the set of peers", () => {
 });
 
 describe("closing", () => {
-  it("ends every link, timer and attempt, and tells the node nothing more.", async () => {
+  it("stops all links, timers and dials, and emits no more events", async () => {
     const at = world();
     const [a, b, c] = [await node(at, "a"), await node(at, "b"), await node(at, "c")];
     const targets = [b, c, { name: "d", hello: { address: "ws://d:1" } }].map((each) => ({
@@ -198,7 +197,7 @@ describe("closing", () => {
     await a.listener.close();
   });
 
-  it("gives up a connection that is being made.", async () => {
+  it("aborts a dial in flight", async () => {
     const clock = virtualClock();
     let given: AbortSignal | undefined;
     const network: Network = {

@@ -1,11 +1,10 @@
-/** Both shipped networks keep the port's contract. */
 import { createServer } from "node:net";
 import { websocketNetwork } from "@quorate/transport";
 import { memoryNetwork, type NetworkUnderTest, networkConformance } from "@quorate/transport/internal";
 import { describe, it } from "vitest";
 import { deadline } from "./world.ts";
 
-/** An address at which nobody listens: its port was free a moment ago. */
+/** Returns an address whose port was free a moment ago. */
 async function deadAddress(): Promise<string> {
   const server = createServer();
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));

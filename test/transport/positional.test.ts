@@ -1,11 +1,10 @@
-/** Positional values: what goes in comes out, and nothing of another kind gets to the decoder. */
 import { isPositional, maxFrameDepth, pack, unpack } from "@quorate/transport/internal";
 import fc from "fast-check";
 import { pack as packAnything } from "msgpackr";
 import { describe, expect, it } from "vitest";
 
 describe("positional values", () => {
-  it("come back as they were.", () => {
+  it("round-trip", () => {
     const { value } = fc.letrec((tie) => ({
       value: fc.oneof(
         { maxDepth: 5 },
@@ -34,12 +33,12 @@ describe("positional values", () => {
     "an error": [new Error("no")],
   };
   for (const [name, value] of Object.entries(hostile)) {
-    it(`do not include ${name}.`, () => {
+    it(`do not include ${name}`, () => {
       expect(unpack(packAnything(value))).toBeUndefined();
     });
   }
 
-  it("do not include record definitions, extensions or unused tokens, whatever is behind them.", () => {
+  it("do not include record definitions, extensions or reserved tokens", () => {
     for (const bytes of [
       [0xd4, 0x72, 0x40, 0x91, 0xa1, 0x61, 0x01], // a record definition of msgpackr
       [0x91, 0xd4, 0x72, 0x40],
@@ -55,14 +54,14 @@ describe("positional values", () => {
     }
   });
 
-  it("are not deeper than they may be.", () => {
+  it("have a depth limit", () => {
     const nested = (depth: number): Uint8Array => Uint8Array.from([...Array(depth).fill(0x91), 0x01]);
     expect(unpack(nested(maxFrameDepth))).toBeDefined();
     expect(unpack(nested(maxFrameDepth + 1))).toBeUndefined();
     expect(unpack(nested(1_000_000))).toBeUndefined();
   });
 
-  it("do not make memory of a header that promises more than there is.", () => {
+  it("allocate no memory for a length that exceeds the input", () => {
     const before = process.memoryUsage().heapUsed;
     for (let i = 0; i < 1_000; i += 1) {
       expect(unpack(Uint8Array.of(0xdd, 0x01, 0xff, 0xff, 0xff, 0))).toBeUndefined();
@@ -75,7 +74,7 @@ describe("positional values", () => {
   });
 });
 
-/** Byte strings of any class, as arrays. */
+/** Converts byte strings to arrays, so that a Buffer equals a Uint8Array. */
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return { bytes: [...value] };
   return Array.isArray(value) ? value.map(plain) : value;

@@ -1,4 +1,3 @@
-/** The links over the real network and the real clock: three members that find, lose and find each other. */
 import { readFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -54,7 +53,7 @@ function meet(members: readonly Member[]): void {
 }
 
 describe("three members over WebSockets", () => {
-  it("link to each other, carry frames, and link again after one of them was restarted.", async () => {
+  it("connect, exchange frames, and reconnect after a restart", async () => {
     const [a, b, c] = [await start("a"), await start("b"), await start("c")];
     meet([a, b, c]);
     await until(() => [a, b, c].every(({ seen }) => seen.linked.length === 2), "all links");
@@ -71,7 +70,7 @@ describe("three members over WebSockets", () => {
     const beganMs = performance.now();
     meet([a, b, again]);
     await until(() => a.seen.linked.length === 3 && again.seen.linked.length === 2, "the links to c");
-    // c dials a and b at once, and they dial back without waiting for their own turn.
+    // When c connects, a and b dial back without waiting for their back-off.
     expect(performance.now() - beganMs).toBeLessThan(900);
     again.transport.send(a.hello.member, [heartbeat(7)]);
     await until(() => a.seen.received.at(-1)?.from === c.hello.member, "a frame of c");
@@ -79,8 +78,8 @@ describe("three members over WebSockets", () => {
   });
 });
 
-describe("the entry for simulators", () => {
-  it("does not load ws, directly or through anything else of the package.", () => {
+describe("the links entry point", () => {
+  it("does not load ws, directly or indirectly", () => {
     const seen = new Set<string>();
     const packages = new Set<string>();
     const visit = (file: string): void => {

@@ -1,4 +1,3 @@
-/** What is remembered of a link's last frame saves work and changes nothing: neither bytes nor messages. */
 import { asIndex, asTerm, type PeerMessage } from "@quorate/raft";
 import { decodeFrame, encodeFrame, FrameDecoder, FrameEncoder } from "@quorate/transport/internal";
 import { describe, expect, it } from "vitest";
@@ -6,7 +5,7 @@ import { describe, expect, it } from "vitest";
 const base = { kind: "heartbeat", term: asTerm(3), session: 1, commitIndex: asIndex(9), token: 4 } as const;
 const answer = { kind: "heartbeatResponse", term: asTerm(3), session: 1, token: 4 } as const;
 
-/** Each differs from the one before in one thing alone. */
+/** Each frame differs from the previous frame in one respect. */
 const talk: readonly (readonly [sequence: number, messages: readonly PeerMessage[]])[] = [
   [7, [base]],
   [8, [base]],
@@ -23,8 +22,8 @@ const talk: readonly (readonly [sequence: number, messages: readonly PeerMessage
   [8, [{ ...answer, term: asTerm(2 ** 52), session: 2 ** 52, token: 2 ** 52 }]],
 ];
 
-describe("a link that remembers its last frame", () => {
-  it("sends the bytes that it would send without, whatever changed since the last frame", () => {
+describe("the heartbeat frame cache", () => {
+  it("encodes the same bytes as encodeFrame after any change", () => {
     const encoder = new FrameEncoder();
     for (const [sequence, messages] of talk) {
       const expected = [...encodeFrame(sequence, messages)];
@@ -33,7 +32,7 @@ describe("a link that remembers its last frame", () => {
     }
   });
 
-  it("makes the frame of an idle link once", () => {
+  it("encodes and decodes a repeated heartbeat once", () => {
     const encoder = new FrameEncoder();
     expect(encoder.encode(7, [{ ...base }])).toBe(encoder.encode(7, [{ ...base }]));
     const bytes = encodeFrame(7, [base]);
@@ -41,7 +40,7 @@ describe("a link that remembers its last frame", () => {
     expect(decoder.decode(bytes)).toBe(decoder.decode(bytes.slice()));
   });
 
-  it("reads what it would read without, whatever changed since the last frame", () => {
+  it("decodes the same messages as decodeFrame after any change", () => {
     const decoder = new FrameDecoder();
     for (const [sequence, messages] of talk) {
       expect(decoder.decode(encodeFrame(sequence, messages))).toEqual({ sequence, messages });
@@ -49,7 +48,7 @@ describe("a link that remembers its last frame", () => {
     }
   });
 
-  it("reads every frame that differs in one byte as if it were the first", () => {
+  it("misses if a frame differs in one bit", () => {
     const bytes = encodeFrame(7, [base]);
     for (let at = 0; at < bytes.length; at += 1) {
       for (let bit = 0; bit < 8; bit += 1) {
@@ -63,7 +62,7 @@ describe("a link that remembers its last frame", () => {
     }
   });
 
-  it("keeps nothing of the buffer that a frame arrived in", () => {
+  it("does not alias the receive buffer", () => {
     const decoder = new FrameDecoder();
     const buffer = Buffer.from(encodeFrame(7, [base]));
     decoder.decode(buffer);

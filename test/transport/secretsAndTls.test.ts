@@ -1,4 +1,3 @@
-/** Shared secrets and certificates: who gets in, who does not, and that words cannot be used twice. */
 import { ConnectionRefusedError } from "@quorate/raft";
 import { websocketNetwork } from "@quorate/transport";
 import { afterEach, describe, expect, it } from "vitest";
@@ -20,7 +19,7 @@ import { until } from "./world.ts";
 afterEach(closeAll);
 
 describe("a shared secret", () => {
-  it("lets in those who know it, and no one else, before anything of them is judged.", async () => {
+  it("is verified before the hello reaches the node", async () => {
     const { network, listener, judged, accepted } = await listen({ secret });
     const near = await dialled(network, listener.address);
     near.channel.send(Uint8Array.of(5));
@@ -33,14 +32,14 @@ describe("a shared secret", () => {
     expect(judged()).toBe(1);
   });
 
-  it("is asked of the listener too.", async () => {
+  it("is required of the listener too", async () => {
     const { listener } = await listen();
     const error = await failure(websocketNetwork({ secret }).dial(listener.address, {}, forLong));
     expect(error.code).toBe("REFUSED");
-    expect(error.message).toContain("does not ask for a shared secret");
+    expect(error.message).toContain("does not use a shared secret");
   });
 
-  it("is not proven by a listener that repeats what it hears.", async () => {
+  it("cannot be proven by echoing the dialler's proof", async () => {
     const impostor = await server((socket) => {
       socket.on("data", (data) => {
         const text = data.toString();
@@ -60,10 +59,10 @@ describe("a shared secret", () => {
       });
     });
     const error = await failure(websocketNetwork({ secret }).dial(`ws://127.0.0.1:${impostor}`, {}, forLong));
-    expect(error.message).toContain("does not know our shared secret");
+    expect(error.message).toContain("failed to prove that it knows the shared secret");
   });
 
-  it("is not proven twice by the same words, nor with another hello.", async () => {
+  it("cannot be proven by replaying a proof, or by using it with another hello", async () => {
     const { network, listener, port, judged } = await listen({ secret });
     const said: string[] = [];
     const ear = await tcpProxy(port, (data) => said.push(data.toString("latin1")));
@@ -72,7 +71,7 @@ describe("a shared secret", () => {
     expect(judged()).toBe(1);
     expect(await overTcp(port, request)).toMatch(/^HTTP\/1.1 401 .*already used/s);
 
-    // Fresh words, but with a hello that they were not made for.
+    // A fresh proof with a modified hello.
     said.splice(0);
     const forger = await tcpProxy(port, (data) => {
       const text = data.toString("latin1");
@@ -89,7 +88,7 @@ describe("a shared secret", () => {
 describe("TLS", () => {
   const tls = { cert: certificate, key, ca: authority };
 
-  it("carries frames, and goes together with a secret.", async () => {
+  it("carries frames with and without a secret", async () => {
     for (const options of [{ tls }, { tls, secret }]) {
       const { listener, accepted } = await listen(options, "wss://127.0.0.1:0");
       expect(listener.address).toMatch(/^wss:/);
@@ -100,7 +99,7 @@ describe("TLS", () => {
     }
   });
 
-  it("refuses a listener whose certificate the dialler's authority did not sign.", async () => {
+  it("rejects a listener with an untrusted certificate", async () => {
     const { listener, judged } = await listen({ tls }, "wss://127.0.0.1:0");
     for (const options of [{}, { tls: { ca: otherAuthority } }]) {
       expect((await failure(websocketNetwork(options).dial(listener.address, {}, forLong))).code).toBe(
@@ -112,7 +111,7 @@ describe("TLS", () => {
     expect(judged()).toBe(0);
   });
 
-  it("refuses a dialler without a certificate, where one is required.", async () => {
+  it("rejects a dialler without a certificate if one is required", async () => {
     const mutual = { tls: { ...tls, requireClientCertificate: true } };
     const { listener, judged } = await listen(mutual, "wss://127.0.0.1:0");
     await failure(websocketNetwork({ tls: { ca: authority } }).dial(listener.address, {}, forLong));

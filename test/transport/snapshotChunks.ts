@@ -1,4 +1,4 @@
-/** Chunks of snapshots as they may come over a wire, and what their type says, checked without the code under test. */
+/** Generates snapshot chunks, and validates them independently of the code under test. */
 import { asIndex, type Configuration, type PeerMessage, type Term } from "@quorate/raft";
 import fc from "fast-check";
 

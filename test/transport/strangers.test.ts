@@ -1,4 +1,3 @@
-/** A port of a node against strangers, the careless and the hostile. Everything stays on the loopback. */
 import { once } from "node:events";
 import { get } from "node:http";
 import { ConnectionRefusedError } from "@quorate/raft";
@@ -20,12 +19,12 @@ import { deadline, recordingLogger, until } from "./world.ts";
 
 afterEach(closeAll);
 
-describe("a port, to strangers", () => {
-  it("answers a plain HTTP request with a sentence, and offers nothing else.", async () => {
+describe("a listener", () => {
+  it("responds to plain HTTP requests with an error if it has no routes", async () => {
     const { port } = await listen();
     for (const [path, status, sentence] of [
-      ["/", 426, /speaks WebSocket/],
-      ["/metrics", 404, /no such page/],
+      ["/", 426, /Connect with WebSocket/],
+      ["/metrics", 404, /Not found/],
     ] as const) {
       const [response] = await once(get({ host: "127.0.0.1", port, path, agent: false }), "response");
       let body = "";
@@ -34,38 +33,38 @@ describe("a port, to strangers", () => {
     }
   });
 
-  it.each(["//", "//[", "http://a:99999/"])("responds with 400 to the request target %s.", async (target) => {
+  it.each(["//", "//[", "http://a:99999/"])("responds with 400 to the request target %s", async (target) => {
     const { port } = await listen();
     expect(await overTcp(port, `GET ${target} HTTP/1.1\r\nHost: localhost\r\n\r\n`)).toMatch(
       /^HTTP\/1.1 400 /,
     );
   });
 
-  it("answers garbage with a sentence, and closes.", async () => {
+  it("responds to garbage with 400 and closes the connection", async () => {
     const { port, judged } = await listen();
-    expect(await overTcp(port, "hello?\r\n\r\n")).toMatch(/^HTTP\/1.1 400 .*This port of a Quorate node/s);
+    expect(await overTcp(port, "hello?\r\n\r\n")).toMatch(/^HTTP\/1.1 400 .*This is a Quorate node/s);
     expect(await overTcp(port, Uint8Array.of(0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3))).toMatch(
       /^HTTP\/1.1 400 /,
     );
     expect(judged()).toBe(0);
   });
 
-  it("answers headers beyond their bound with a sentence, and closes.", async () => {
+  it("rejects oversized headers and closes the connection", async () => {
     const { port, judged } = await listen();
     expect(await overTcp(port, `GET / HTTP/1.1\r\nx: ${"y".repeat(20_000)}\r\n\r\n`)).toMatch(/^HTTP\/1.1 4/);
     expect(judged()).toBe(0);
   });
 
-  it("does not wait long for those who do not say who they are, or say it slowly.", async () => {
+  it("times out silent and slow handshakes", async () => {
     const { port } = await listen({ handshakeTimeoutMs: 200 });
     const beganMs = performance.now();
     const [silent, slow] = await Promise.all([overTcp(port), overTcp(port, "GET / HTTP/1.1\r\nx-slow: ")]);
-    expect(silent).toMatch(/^HTTP\/1.1 408 .*took too long/s);
-    expect(slow).toMatch(/^HTTP\/1.1 408 .*took too long/s);
+    expect(silent).toMatch(/^HTTP\/1.1 408 .*handshake timed out/s);
+    expect(slow).toMatch(/^HTTP\/1.1 408 .*handshake timed out/s);
     expect(performance.now() - beganMs).toBeLessThan(5_000);
   });
 
-  it("refuses a hello that is none, before it asks the node.", async () => {
+  it("rejects an invalid hello before it reaches the node", async () => {
     const { port, judged } = await listen();
     const fields = Array.from({ length: 40 }, (_, i) => `x-quorate-f${i}: 1\r\n`).join("");
     const request = upgradeRequest.replace(/\r\n\r\n$/, `\r\n${fields}\r\n`);
@@ -75,7 +74,7 @@ describe("a port, to strangers", () => {
     expect(judged()).toBe(0);
   });
 
-  it("takes no more connections than it may, and says so.", async () => {
+  it("refuses connections above maxConnections with BUSY", async () => {
     const { network, listener, accepted } = await listen({ maxConnections: 2 });
     const first = await dialled(network, listener.address);
     await dialled(network, listener.address);
@@ -92,7 +91,7 @@ describe("a port, to strangers", () => {
 });
 
 describe("a frame", () => {
-  it("of 200 MB closes its connection at once; memory stays flat and nobody else notices.", async () => {
+  it("of 200 MB closes only its own connection, without being buffered", async () => {
     const { port, network, listener, accepted } = await listen();
     const good = await dialled(network, listener.address);
     const { socket, received, closed } = await rawConnection(port);
@@ -113,7 +112,7 @@ describe("a frame", () => {
     expect(good.ends).toEqual([]);
   });
 
-  it("of text closes its connection with code 1003.", async () => {
+  it("of text closes its connection with code 1003", async () => {
     const { port, accepted } = await listen();
     const webSocket = new WebSocket(`ws://127.0.0.1:${port}`);
     await once(webSocket, "open");
@@ -123,7 +122,7 @@ describe("a frame", () => {
     expect(accepted[0]?.frames).toEqual([]);
   });
 
-  it("that breaks the protocol closes its connection, and nobody else notices.", async () => {
+  it("that violates the WebSocket protocol closes only its own connection", async () => {
     const { port, network, listener, accepted } = await listen();
     const good = await dialled(network, listener.address);
     for (const bytes of [
@@ -142,7 +141,7 @@ describe("a frame", () => {
     expect(good.ends).toEqual([]);
   });
 
-  it("that is larger than the other side takes ends the connection, and those before it arrive.", async () => {
+  it("above the receiver's limit closes the connection after earlier frames are delivered", async () => {
     const { listener, accepted } = await listen({ maxFrameBytes: 2_000 });
     const near = await dialled(websocketNetwork(), listener.address);
     near.channel.send(new Uint8Array(2_000));
@@ -154,7 +153,7 @@ describe("a frame", () => {
 });
 
 describe("the log", () => {
-  it("says nothing above debug about strangers.", async () => {
+  it("reports invalid requests only at debug level", async () => {
     const { logger, lines } = recordingLogger();
     const { port } = await listen({ logger });
     await overTcp(port, "garbage\r\n\r\n");

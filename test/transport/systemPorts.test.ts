@@ -1,4 +1,3 @@
-/** The real clock and the real chance, as far as they can be told from wrong ones. */
 import { randomHex, systemClock, systemRandom } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 
@@ -13,7 +12,7 @@ function sources(): { monotonic: number; uptime: number | undefined; clock: Retu
 }
 
 describe("bootMs", () => {
-  it("passes as fast as monotonic time while the machine is awake, whatever the steps of its uptime.", () => {
+  it("follows monotonic time while the machine is awake, despite coarse uptime", () => {
     const time = sources();
     const startMs = time.clock.bootMs();
     for (let ms = 1; ms <= 100; ms += 1) {
@@ -23,7 +22,7 @@ describe("bootMs", () => {
     }
   });
 
-  it("counts a suspend, during which monotonic time stood still, short of the granularity.", () => {
+  it("includes a suspend, minus the uptime granularity", () => {
     const time = sources();
     const startMs = time.clock.bootMs();
     time.uptime = 90_000 + 3_600_000;
@@ -31,7 +30,7 @@ describe("bootMs", () => {
     expect(time.clock.bootMs() - startMs).toBe(3_600_000 - 10);
   });
 
-  it("never falls, also when uptime does.", () => {
+  it("never decreases, even if uptime does", () => {
     const time = sources();
     time.uptime = 95_000;
     let last = time.clock.bootMs();
@@ -44,7 +43,7 @@ describe("bootMs", () => {
     }
   });
 
-  it("is monotonic time where no uptime is known.", () => {
+  it("follows monotonic time if uptime is unavailable", () => {
     const time = sources();
     time.uptime = undefined;
     const startMs = time.clock.bootMs();
@@ -54,7 +53,7 @@ describe("bootMs", () => {
 });
 
 describe("after", () => {
-  it("is never early.", async () => {
+  it("is never early", async () => {
     const clock = systemClock();
     for (const delayMs of [0, 0.4, 1.6, 3, 7.9]) {
       const startMs = clock.nowMs();
@@ -69,7 +68,7 @@ describe("after", () => {
     }
   });
 
-  it("does nothing once it is cancelled, and cancelling is harmless at any time.", async () => {
+  it("does not fire after cancellation, and can be cancelled at any time", async () => {
     const clock = systemClock();
     let ran = 0;
     const cancel = clock.after(1, () => {
@@ -89,7 +88,7 @@ describe("after", () => {
 });
 
 describe("systemRandom", () => {
-  it("draws 32 unsigned bits, and others each time.", () => {
+  it("returns varying unsigned 32-bit integers", () => {
     const random = systemRandom();
     const drawn = Array.from({ length: 1_000 }, () => random.uint32());
     expect(drawn.every((value) => Number.isInteger(value) && value >= 0 && value < 2 ** 32)).toBe(true);

@@ -1,4 +1,4 @@
-/** Listeners, dialled channels, and bytes over plain TCP, each closed after its test. */
+/** Listeners, channels and raw TCP connections that are closed after each test. */
 import { createHash } from "node:crypto";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import {
@@ -16,7 +16,7 @@ import { deadline, until } from "./world.ts";
 export const forLong: DialOptions = { signal: new AbortController().signal, timeoutMs: 5_000 };
 export const secret = "correct horse battery staple";
 
-/** What a test leaves open; `closeAll` closes it after the test. */
+/** The cleanup functions that `closeAll` runs. */
 export const open: (() => unknown)[] = [];
 
 export async function closeAll(): Promise<void> {
@@ -74,7 +74,7 @@ export async function dialled(network: Network, address: string): Promise<Side> 
   return side(channel);
 }
 
-/** Sends bytes over plain TCP and gives back all that comes until the other side closes. */
+/** Sends bytes over plain TCP, and returns everything received until the remote side closes. */
 export async function overTcp(port: number, ...parts: (string | Uint8Array)[]): Promise<string> {
   const socket = connect(port, "127.0.0.1");
   socket.on("error", () => {});
@@ -87,7 +87,7 @@ export async function overTcp(port: number, ...parts: (string | Uint8Array)[]): 
   return text;
 }
 
-/** When the socket has closed, with an error or without. */
+/** Resolves when the socket closes, even after an error. */
 export function closeOf(socket: Socket): Promise<void> {
   return new Promise((resolve) => socket.once("close", () => resolve()));
 }
@@ -112,7 +112,7 @@ export const upgradeRequest = [
   "",
 ].join("\r\n");
 
-/** A connection that passed the upgrade and now speaks bytes as it likes. */
+/** Completes the upgrade and returns the raw socket. */
 export async function rawConnection(
   port: number,
 ): Promise<{ socket: Socket; received: () => Buffer; closed: Promise<unknown> }> {
@@ -161,7 +161,7 @@ export async function server(serve: (socket: Socket) => void): Promise<number> {
   return (listening.address() as { port: number }).port;
 }
 
-/** Passes on what it gets, until it is frozen or cut. `heard` may replace what the dialler says. */
+/** Forwards traffic until it is frozen or cut. `intercept` may replace the dialler's data. */
 export async function tcpProxy(
   to: number,
   heard: (data: Buffer) => unknown = () => undefined,

@@ -1,4 +1,3 @@
-/** What the tests of the transport share: a deadline, virtual time, and a node's side of a transport. */
 import type {
   Cancel,
   Clock,
@@ -16,7 +15,7 @@ import { asTerm } from "@quorate/raft";
 
 const deadlineMs = 10_000;
 
-/** The promise, or a rejection if it takes too long. */
+/** Rejects if the promise does not settle in time. */
 export async function deadline<T>(promise: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const tooLong = new Promise<never>((_, reject) => {
@@ -29,7 +28,7 @@ export async function deadline<T>(promise: Promise<T>): Promise<T> {
   }
 }
 
-/** Waits until the condition holds, looking again after each turn of the event loop. */
+/** Polls the condition after each event-loop turn until it is true. */
 export async function until(condition: () => boolean, what: string): Promise<void> {
   const endMs = performance.now() + deadlineMs;
   while (!condition()) {
@@ -42,13 +41,13 @@ export function turn(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Lets everything happen that needs no time to pass. */
+/** Runs pending work without advancing virtual time. */
 export async function settle(): Promise<void> {
   for (let i = 0; i < 20; i += 1) await turn();
 }
 
 export interface VirtualClock extends Clock {
-  /** Lets time pass, step by step from timer to timer, and everything happen in between. */
+  /** Advances time from timer to timer, and runs pending work after each. */
   pass(durationMs: number): Promise<void>;
   readonly timers: number;
 }
@@ -86,7 +85,6 @@ export function virtualClock(): VirtualClock {
   };
 }
 
-/** A generator with a seed, so that a test is the same every time. */
 export function seededRandom(seed: number): Random {
   let state = seed >>> 0;
   return {
@@ -118,7 +116,7 @@ export function member(node: string, incarnation = 1): MemberId {
   return `${node}.${incarnation.toString(16).padStart(16, "0")}` as MemberId;
 }
 
-/** What a node sees of its transport, in order. */
+/** The transport events that a node received, in order. */
 export interface Seen {
   linked: MemberId[];
   received: { from: MemberId; sequence: number; messages: readonly PeerMessage[] }[];

@@ -65,7 +65,7 @@ export const quorate: Database<Cluster> = {
     return {
       isLeader: metric('quorate_raft_role{role="leader"}') === 1,
       term: metric("quorate_raft_term"),
-      ready: readiness.ok && metric("quorate_raft_mute") === 0,
+      ready: readiness.ok && metric("quorate_raft_recovering") === 0,
     };
   },
 

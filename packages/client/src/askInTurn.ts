@@ -1,26 +1,27 @@
-/**
- * Asks endpoints one after the other and takes the first good answer. The next one is asked when those before have
- * failed, or are slow: one dead node must not keep a client waiting, and one client must not bother every node.
- */
 import type { Cancel, Clock } from "@quorate/raft";
 
 export interface TurnOptions<Answer> {
   readonly clock: Clock;
   readonly candidates: readonly string[];
-  /** So many of the first ones are asked at the same time. Default 1. */
+  /** Number of candidates to try in parallel at the start. Default: 1. */
   readonly together?: number;
-  /** How long an endpoint may take before the next one is asked too. */
+  /** How long to wait for an endpoint before also trying the next one. */
   readonly staggerMs: number;
-  /** How long the whole may take; answers under way are then left to whoever asks next. */
+  /** Overall time limit. Requests in flight are not cancelled, so a later round can reuse them. */
   readonly limitMs: number;
   /** Must not reject. */
   readonly ask: (endpoint: string) => Promise<Answer>;
   readonly isGood: (answer: Answer) => boolean;
-  /** An endpoint that an answer points to, to be asked at once. */
+  /** Returns the endpoint that a response redirects to. That endpoint is tried next. */
   readonly hintOf?: (answer: Answer) => string | undefined;
 }
 
-/** Undefined where all have answered and no answer was good, or the time is over. */
+/**
+ * Sends hedged requests and returns the first acceptable response, or undefined if none arrives in time.
+ *
+ * The next endpoint is tried only if an earlier one fails or is slow. This avoids both waiting for a dead
+ * node and contacting every node.
+ */
 export function askInTurn<Answer>(options: TurnOptions<Answer>): Promise<Answer | undefined> {
   const { clock, ask, isGood, staggerMs, limitMs, together = 1 } = options;
   const waiting = [...options.candidates];

@@ -1,4 +1,4 @@
-/** How long to wait before trying again: longer each time, up to a cap, and never all clients at the same moment. */
+/** Capped exponential backoff, with jitter so that clients do not all retry at once. */
 import type { Random } from "@quorate/raft";
 
 export interface BackoffOptions {
@@ -7,13 +7,13 @@ export interface BackoffOptions {
   readonly capMs: number;
 }
 
-/** A random part, from half to the whole, of the delay before try number `tries` (from 0). */
+/** Returns the delay before retry number `tries` (from 0), jittered to 50-100% of its full value. */
 export function backoffMs(random: Random, options: BackoffOptions, tries: number): number {
   const fullMs = Math.min(options.capMs, options.firstMs * options.factor ** Math.min(tries, 64));
   return fullMs * (0.5 + random.uint32() / 2 ** 33);
 }
 
-/** In place; the order decides only which node is asked first. */
+/** Shuffles in place. Not exactly uniform, which is enough for choosing a node. */
 export function shuffle<T>(random: Random, items: T[]): T[] {
   for (let at = items.length - 1; at > 0; at -= 1) {
     const other = random.uint32() % (at + 1);

@@ -1,8 +1,8 @@
 /**
- * Sends one request until it is answered, it may not be sent again, or its patience ends. This is the one place that
- * decides what is retried and what an error says about the outcome.
+ * The retry loop. It sends a request until the request succeeds, is unsafe to repeat, or is cancelled.
  *
- * An outcome is `none` only if **no** attempt of the request is without its answer.
+ * It also determines the `outcome` of errors. If any attempt of a write may have been executed, the outcome
+ * is `unknown`.
  */
 import { type ErrorCode, errorCodes, type Outcome, QuorateError } from "@quorate/raft";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
@@ -14,15 +14,15 @@ import type { Router, Target } from "./router.ts";
 import { type RequestCounter, RequestCounts } from "./seen/requestCounts.ts";
 
 /**
- * What may be sent again while an earlier attempt is unanswered: `always`, since it has no effect or is recognized
- * when it comes twice; or `ifNone`, only where no attempt can have had an effect.
+ * How to route and retry a request. Use `resend: "always"` for requests that are idempotent or deduplicated.
+ * With `"ifNone"`, the request is retried only if no earlier attempt can have taken effect.
  */
 export interface CallPolicy {
   readonly target: Target;
   readonly resend: "always" | "ifNone";
-  /** Reads have no effect: their outcome is always none. */
+  /** False for reads, whose outcome is always `none`. */
   readonly hasEffect: boolean;
-  /** How to find out whether it took effect. Default: "read the key to see". */
+  /** Tells the user how to resolve an unknown outcome. Default: "read the key to check". */
   readonly advice?: string;
   /** If set, the request fails with `CLUSTER_CHANGED` instead of being sent to another cluster. */
   readonly clusterId?: string | undefined;
@@ -32,16 +32,16 @@ export type Answer = Exclude<ResponseBody, { readonly kind: "failed" }>;
 
 export interface Answered {
   readonly body: Answer;
-  /** An earlier attempt may have arrived too, and its answer is not known. */
+  /** True if an earlier attempt got no response and may have been executed. */
   readonly earlierUnanswered: boolean;
-  /** When the attempt that was answered was sent, or a little before; in `bootMs`. */
+  /** A lower bound for the send time of the successful attempt, in `bootMs`. */
   readonly sentMs: number;
   /** The cluster that sent the response. */
   readonly clusterId: string;
 }
 
-const lookAtKey = "read the key to see";
-/** Refusals of a moment by a node that is the right one to ask. */
+const lookAtKey = "read the key to check";
+/** Transient errors that are retried on the same node. */
 const passing: ReadonlySet<string> = new Set(["OVERLOADED", "CHANGE_REFUSED", "UPGRADE_PENDING"]);
 const pauses: BackoffOptions = { firstMs: 10, factor: 2, capMs: 500 };
 
@@ -85,7 +85,7 @@ export class Caller {
     const { target } = policy;
     let { clusterId } = policy;
     let unanswered = false;
-    /** The last word of a node that is the right one to ask. */
+    /** The latest transient error. */
     let refusal: Failure | undefined;
     for (let tries = 0; ; tries += 1) {
       if (tries > 1) {
@@ -107,14 +107,14 @@ export class Caller {
       if (failure.code === "NOT_LEADER" && counter !== undefined) counter.redirects += 1;
       unanswered ||= failure.outcome === "unknown";
       if (passing.has(failure.code)) refusal = failure;
-      // What the end of the patience has cut off says nothing.
+      // A cancelled attempt must not hide the previous error.
       else if (patience.ended === undefined) refusal = undefined;
       const outcome = unanswered && policy.hasEffect ? "unknown" : "none";
       // Only the cluster that may have executed the request can recognize a duplicate.
       if (outcome === "unknown") clusterId = connection.clusterId;
-      // A patience that has ended speaks for itself, with the right code.
+      // The next iteration throws the error that matches the cancel reason.
       if (patience.ended !== undefined) continue;
-      // An upgrade takes its time: whoever asked decides whether to wait for it.
+      // An upgrade can take a long time, so the caller decides whether to wait for it.
       if (!failure.retryable || failure.code === "UPGRADE_PENDING")
         throw errorOf(failure, outcome, policy.advice);
       if (policy.resend === "ifNone" && mayRunTwice(failure)) throw errorOf(failure, outcome, policy.advice);
@@ -130,10 +130,10 @@ export class Caller {
     }
   }
 
-  /** What an attempt without an answer means, as a failure; and where to look next. */
+  /** Converts an unsuccessful attempt to a failure, and reports an unsuitable node to the router. */
   #learn(attempt: Attempt, target: Target, connection: Connection): Failure {
     if (attempt.kind === "answered") {
-      if (attempt.body.kind !== "failed") throw new Error("Only failures are learnt from.");
+      if (attempt.body.kind !== "failed") throw new Error("Expected a failure response.");
       const { failure } = attempt.body;
       if (!passing.has(failure.code) && failure.retryable) {
         this.#router.blame(target, connection, failure.message, failure.leaderEndpoint);
@@ -149,7 +149,7 @@ export class Caller {
     };
   }
 
-  /** In time it may have been refused for a reason that people have to know: that is the answer, then. */
+  /** Returns the error for a cancelled call. A timeout reports the latest transient error, which explains it. */
   #endedWith(
     refusal: Failure | undefined,
     patience: Patience,
@@ -159,31 +159,31 @@ export class Caller {
     const isUnknown = unanswered && hasEffect;
     const { ended } = patience;
     if (ended?.kind !== "timedOut" || refusal === undefined) return this.ended(patience, isUnknown, advice);
-    const asked = ` It was asked for again and again for ${ended.timeoutMs} ms.`;
+    const asked = ` The request was retried for ${ended.timeoutMs} ms.`;
     if (!isUnknown) return errorOf({ ...refusal, message: refusal.message + asked }, "none");
     const { code, message, outcome, retryable } = this.ended(patience, true, advice);
-    return new QuorateError(code, `${message} Refused at last: ${refusal.message}`, { outcome, retryable });
+    return new QuorateError(code, `${message} Last error: ${refusal.message}`, { outcome, retryable });
   }
 
-  /** Why a call ended without its answer. */
+  /** Returns the error that matches the cancel reason of the context. */
   ended(patience: Patience, isUnknown: boolean, look: string = lookAtKey): QuorateError {
     const outcome: Outcome = isUnknown ? "unknown" : "none";
-    const advice = isUnknown ? ` It may have taken effect: ${look}.` : "";
+    const advice = isUnknown ? ` The request may have taken effect: ${look}.` : "";
     const { ended } = patience;
     switch (ended?.kind) {
       case "aborted":
-        return new QuorateError("ABORTED", `The caller's signal ended the request.${advice}`, {
+        return new QuorateError("ABORTED", `The request was aborted.${advice}`, {
           outcome,
           cause: ended.reason,
         });
       case "timedOut":
         return new QuorateError(
           "TIMED_OUT",
-          `No answer within ${ended.timeoutMs} ms.${advice} Asked were ${this.#router.book.report()}.`,
+          `Timed out after ${ended.timeoutMs} ms.${advice} Endpoints: ${this.#router.book.report()}.`,
           { outcome, retryable: true },
         );
       default:
-        return new QuorateError("CLOSED", `${ended?.reason ?? "The request is over."}${advice}`, { outcome });
+        return new QuorateError("CLOSED", `${ended?.reason ?? "The request was cancelled."}${advice}`, { outcome });
     }
   }
 }
@@ -193,21 +193,21 @@ function requireCluster(expected: string | undefined, { clusterId }: Connection,
   throw clusterChanged(expected, clusterId, isUnknown ? "unknown" : "none");
 }
 
-/** A leader that aborted a transfer is asked again, although the first target may still take over. */
+/** An aborted leadership transfer is retried, although the first target may still take over. */
 function mayRunTwice({ code, outcome }: Failure): boolean {
   return outcome === "unknown" && code !== "TRANSFER_FAILED";
 }
 
-/** The node answered with what is no answer to `asked`: it is broken, or speaks another language. */
+/** Returns the error for a response of the wrong kind, which indicates a faulty or incompatible node. */
 export function senseless(asked: string, answer: Answer, outcome: Outcome): QuorateError {
-  const sentence = `The node answered ${asked} with "${answer.kind}", which makes no sense.`;
+  const sentence = `Unexpected response "${answer.kind}" to ${asked}.`;
   return new QuorateError("REFUSED", sentence, { outcome });
 }
 
-/** The error that a server sent as data. A code that this version does not know is a refusal. */
+/** Converts a failure response to an error. Unknown codes become `REFUSED`. */
 export function errorOf(failure: Failure, outcome: Outcome, look: string = lookAtKey): QuorateError {
   const isKnown = (errorCodes as readonly string[]).includes(failure.code);
   const code: ErrorCode = isKnown ? (failure.code as ErrorCode) : "REFUSED";
-  const advice = outcome === "unknown" ? ` It may have taken effect: ${look}.` : "";
+  const advice = outcome === "unknown" ? ` The request may have taken effect: ${look}.` : "";
   return new QuorateError(code, `${failure.message}${advice}`, { outcome, retryable: failure.retryable });
 }

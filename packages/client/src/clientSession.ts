@@ -1,8 +1,9 @@
 /**
- * One session at the cluster: its sequences, its renewals, and what is known of the leases that it holds or waits for.
+ * The client side of one session: its sequence numbers, its renewals, and the leases that it holds or waits
+ * for.
  *
- * Renewed in time, each attempt by itself: none is folded into another, since what an answer extends counts from when
- * that very attempt was sent. Once it has ended it is never used again.
+ * Renewals are never coalesced, because each extends the deadline from its own send time. A session that has
+ * ended is never reused.
  */
 import { type Logger, QuorateError } from "@quorate/raft";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
@@ -39,39 +40,38 @@ export interface ClientSessionOptions {
   readonly ttlMs: number;
   readonly renewEveryMs: number;
   readonly requestTimeoutMs: number;
-  /** Commands that wait for a place in the window. */
+  /** Maximum number of commands that may wait for a sequence number. */
   readonly maxWaiting: number;
-  /** How long `closeSoon` may take to end the session at the cluster. */
+  /** Time limit for `closeWithTimeout`. */
   readonly closeTimeoutMs: number;
-  /** Renewals are left out as long as this is false. */
+  /** Renewals are skipped while this returns false. */
   readonly mayRenew: () => boolean;
-  /** When its opening was sent; in `bootMs`. */
+  /** Send time of the request that opened the session, in `bootMs`. */
   readonly openedMs: number;
   readonly onEnd: (why: SessionEnd) => void;
-  /** It has ended, and nothing is left to be told to the cluster about it. */
+  /** Called when the session has ended and has nothing left to send. */
   readonly onSettled: () => void;
 }
 
-/** What holds or waits for a lease, by the sequence of its acquire. */
+/** Receives updates about one acquire, which is identified by its sequence number. */
 export interface SessionMember {
-  /** What is newly known of it; undefined: the session has nothing by that acquire. */
+  /** Reports the latest state. `lease` is undefined if the session has no entry for this acquire. */
   changed(lease: SessionLease | undefined): void;
-  /** A renewal that was sent at `sentMs` (`bootMs`) has been confirmed, and named it so. */
+  /** Reports that a renewal sent at `sentMs` (`bootMs`) was confirmed and included this lease. */
   renewed(sentMs: number, lease: SessionLease): void;
-  /** `released`: by this process itself. */
   ended(why: SessionEnd): void;
 }
 
-/** How to find out whether a command took effect, where that is not to read its key. */
+/** Advice for resolving an unknown outcome, for commands that do not write a key. */
 const looks: Readonly<Partial<Record<Command["kind"], string>>> = {
-  acquireLease: "it is taken back as soon as that can be done",
-  claimLease: "it is taken back as soon as that can be done",
-  describeLease: "look at the lease to see",
-  breakLease: "look at the lease to see",
-  requestHandover: "look at the lease to see",
+  acquireLease: "the acquire is being cancelled in the background",
+  claimLease: "the acquire is being cancelled in the background",
+  describeLease: "read the lease to check",
+  breakLease: "read the lease to check",
+  requestHandover: "read the lease to check",
 };
-const lookAtKey = "read the key to see";
-/** A wait for changes is asked again after so long. What it might miss, the next renewal tells. */
+const lookAtKey = "read the key to check";
+/** Timeout of one long poll for lease changes. The next renewal reports any change that a poll misses. */
 const waitMs = 120_000;
 /** An idle session leaves at most this many bytes of responses stored in the cluster. */
 const maxIdleAnswerBytes = 16_384;
@@ -85,15 +85,15 @@ export class ClientSession implements Renewable {
   readonly #ports: SessionPorts;
   readonly #renewing: CallPolicy;
   readonly #members: Map<number, SessionMember> = new Map();
-  /** What waits on the session's own behalf. */
+  /** The session's background calls. */
   readonly #own: Set<Patience> = new Set();
   #set: LeaseSet = { version: 0, leases: [] };
   #following: Patience | undefined;
   #isClosing = false;
   #closing: Promise<void> | undefined;
-  /** Its end is not told to the cluster any more. */
+  /** True once the client has stopped trying to send `closeSession`. */
   #isAbandoned = false;
-  /** The newest sending of what has shown it alive. */
+  /** Send time of the latest request that confirmed that the session is alive. */
   #confirmedMs: number;
   /** Bytes of the responses received since a command last acknowledged all earlier ones. */
   #unacknowledgedBytes = 0;
@@ -112,12 +112,11 @@ export class ClientSession implements Renewable {
     return this.#set;
   }
 
-  /** No silence ends it. */
   get isEndless(): boolean {
     return this.options.ttlMs === Number.POSITIVE_INFINITY;
   }
 
-  /** For how long it certainly lives on, as a holder counts it; 0: it may be over. */
+  /** How much longer the session is guaranteed to live. 0 means that it may have expired. */
   get remainingMs(): number {
     const { clock } = this.#ports.router;
     if (this.hasEnded) return 0;
@@ -125,16 +124,16 @@ export class ClientSession implements Renewable {
   }
 
   /**
-   * Sends a command under a sequence that was taken, until there is room for its answer at the server. Rejects where it
-   * got none.
+   * Sends a command with a sequence number from `window`. Retries while the server has no space to store the
+   * result. Rejects if no result arrives.
    */
   async send(sequence: number, command: Command, patience: Patience): Promise<Executed> {
     const { caller, router } = this.#ports;
     const advice = looks[command.kind] ?? lookAtKey;
-    // Recognized by the server when it comes twice.
+    // Safe to resend, because the server deduplicates by sequence number.
     const repeatable: CallPolicy = { ...this.#renewing, hasEffect: true, advice };
     for (let tries = 0, unanswered = false; ; tries += 1) {
-      // Answers that came since the last try make room.
+      // Acknowledging the responses received since the last attempt frees space on the server.
       const { ackedBelow } = this.window;
       const origin: Origin = { kind: "session", session: this.id, sequence, ackedBelow };
       const proposal = encodeProposal({ origin, command });
@@ -149,7 +148,7 @@ export class ClientSession implements Renewable {
         return { ...executed, earlierUnanswered: unanswered };
       await pause(router.clock, backoffMs(router.random, pauses, tries), patience);
       if (patience.ended !== undefined) {
-        const roomless = `its answer found no room beside the session's others; ${advice}`;
+        const roomless = `the session had no space to store the response; ${advice}`;
         throw caller.ended(patience, unanswered, roomless);
       }
     }
@@ -165,7 +164,7 @@ export class ClientSession implements Renewable {
     };
   }
 
-  /** Undefined where the session ended before it was sent, or so that it certainly did nothing. */
+  /** Executes a command. Returns undefined if the session ended and the command definitely had no effect. */
   async execute(command: Command, patience: Patience): Promise<Executed | undefined> {
     const sequence = await this.window.take(patience);
     if (sequence === undefined) throw this.#ports.caller.ended(patience, false);
@@ -177,8 +176,7 @@ export class ClientSession implements Renewable {
       if (!executed.earlierUnanswered) return undefined;
       throw new QuorateError(
         "SESSION_ENDED",
-        "The session ended while the command was under way, so whether it took effect is not known any more: " +
-          `${looks[command.kind] ?? lookAtKey}.`,
+        "The session ended while the command was in flight. The command may have taken effect: " + `${looks[command.kind] ?? lookAtKey}.`,
         { outcome: "unknown" },
       );
     } finally {
@@ -192,7 +190,7 @@ export class ClientSession implements Renewable {
     return this.#until(isOver, (patience) => this.execute(command, patience));
   }
 
-  /** Once it was done, or there is no need any more. */
+  /** Retries an operation until it succeeds or is no longer needed. */
   async #until(isOver: () => boolean, act: (patience: Patience) => Promise<unknown>): Promise<void> {
     const { clock, random } = this.#ports.router;
     for (let tries = 0; !isOver(); tries += 1) {
@@ -202,7 +200,7 @@ export class ClientSession implements Renewable {
       } catch (error) {
         this.#ports.logger.debug(
           { session: this.id, error: String(error) },
-          "A command of the session is tried again.",
+          "Retrying a session command.",
         );
       }
       if (isOver()) return;
@@ -211,7 +209,7 @@ export class ClientSession implements Renewable {
     }
   }
 
-  /** From now on it is told what becomes of the acquire of that sequence. */
+  /** Subscribes to updates about the acquire with this sequence number. */
   join(sequence: number, member: SessionMember): void {
     this.#members.set(sequence, member);
     if (this.hasEnded) member.ended("expired");
@@ -220,13 +218,13 @@ export class ClientSession implements Renewable {
 
   leave(sequence: number, member: SessionMember): void {
     if (this.#members.get(sequence) === member) this.#members.delete(sequence);
-    if (this.#members.size === 0) this.#following?.end({ kind: "closed", reason: "Nobody waits." });
+    if (this.#members.size === 0) this.#following?.end({ kind: "closed", reason: "The session has no subscribers." });
   }
 
-  /** Renews at once, and resolves when that is answered. */
+  /** Renews the session now and waits for the response. */
   async refresh(patience: Patience): Promise<void> {
     const known = this.#set;
-    // Also where it had leases once: it learns that they are gone, and can be renewed together with others.
+    // A session that had leases earlier must learn that they are gone before it can use batched renewals.
     const hasLeases = this.#members.size > 0 || known.version > 0;
     const body: RequestBody = hasLeases
       ? { kind: "renew", session: this.id, version: known.version }
@@ -242,7 +240,7 @@ export class ClientSession implements Renewable {
       this.end();
       return;
     }
-    // As of when it was answered; what is known by now may be newer.
+    // Use the set that this response confirms. The current set may already be newer.
     const set = answered.body.set ?? known;
     this.renewed(answered.sentMs, set);
     this.#learn(set);
@@ -268,15 +266,15 @@ export class ClientSession implements Renewable {
     try {
       await this.withOwn(timeoutMs, (patience) => this.refresh(patience));
     } catch (error) {
-      // Not a verdict: the session is over when the server says so, and until then the next renewal may succeed.
+      // Not fatal: only the server decides that a session has expired, and the next renewal may succeed.
       this.#ports.logger.debug(
         { session: this.id, error: String(error) },
-        "A renewal of the session failed.",
+        "Failed to renew the session.",
       );
     }
   }
 
-  /** It is left to its silence: the cluster ends it in its time, which is an unclean end. */
+  /** Stops renewing and lets the session expire, which the cluster treats as an unclean end. */
   giveUp(): void {
     this.#goStill();
     this.end("released");
@@ -286,7 +284,7 @@ export class ClientSession implements Renewable {
     this.#ports.renewals.remove(this);
     this.#isClosing = true;
     for (const patience of [...this.#own])
-      patience.end({ kind: "closed", reason: "The session is given up." });
+      patience.end({ kind: "closed", reason: "The session was abandoned." });
   }
 
   end(why: SessionEnd = "expired"): void {
@@ -307,8 +305,8 @@ export class ClientSession implements Renewable {
   }
 
   /**
-   * Ends it at the cluster, however long that is away: whoever waits for its leases would wait for its time to live.
-   * Its members are told before anything is sent. Never rejects.
+   * Closes the session, so that waiters need not wait for its TTL. Notifies subscribers before sending
+   * anything, and retries with no time limit. Never rejects.
    */
   async close(): Promise<void> {
     if (!this.hasEnded) {
@@ -322,19 +320,19 @@ export class ClientSession implements Renewable {
     await this.#closing;
   }
 
-  /** As `close`, within its bound, also where that is under way. */
+  /** Like `close`, but gives up after `closeTimeoutMs`. The limit also applies to a `close` in progress. */
   async closeSoon(): Promise<void> {
     const cancelTimer = this.#ports.router.clock.after(this.options.closeTimeoutMs, () => {
       this.#isAbandoned = true;
       for (const patience of [...this.#own])
-        patience.end({ kind: "closed", reason: "The session could not be ended in time, and will expire." });
+        patience.end({ kind: "closed", reason: "Timed out closing the session. It will expire after its TTL." });
     });
     await this.close();
     cancelTimer();
   }
 
   async #closeOnce(patience: Patience): Promise<void> {
-    // Those that were under way give their places back.
+    // Commands in flight free their slots in the window as they finish.
     const sequence = await this.window.take(patience);
     if (sequence === undefined) throw this.#ports.caller.ended(patience, false);
     try {
@@ -355,7 +353,7 @@ export class ClientSession implements Renewable {
     }
   }
 
-  /** An older set than the known one tells nothing. */
+  /** Applies a lease set, unless it is stale. */
   #learn(set: LeaseSet): void {
     if (set.version <= this.#set.version) return;
     this.#set = set;
@@ -363,7 +361,7 @@ export class ClientSession implements Renewable {
     for (const [sequence, member] of [...this.#members]) member.changed(bySequence.get(sequence));
   }
 
-  /** One question at a time, as long as anybody here has an interest in the answer. */
+  /** Keeps one long poll for lease changes open while there are subscribers. */
   async #follow(): Promise<void> {
     if (this.#following !== undefined) return;
     const { clock, random } = this.#ports.router;
@@ -391,7 +389,7 @@ export class ClientSession implements Renewable {
     if (this.hasEnded || answered.body.kind !== "sessionState") return;
     const { alive, set } = answered.body;
     if (set !== undefined) this.#learn(set);
-    // A node that has just come to lead may be behind: only a renewal says that a session has ended.
+    // A new leader may have stale state, so only a renewal can prove that the session has ended.
     if (!alive || (set !== undefined && set.version < version)) {
       await this.refresh(patience);
       await pause(this.#ports.router.clock, pauses.firstMs, patience);

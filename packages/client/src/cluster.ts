@@ -1,7 +1,3 @@
-/**
- * The cluster as its users see it. `connect()` gives it from outside, `join()` from within a node's own process, and
- * a simulation in virtual time: the same object.
- */
 import type { Clock } from "@quorate/raft";
 import type { Lease, LeaseStore } from "./leaseApi.ts";
 import type { Format, MembershipChange, StoreLimits } from "./protocol/index.ts";
@@ -15,10 +11,10 @@ import type { SessionLostEvent } from "./sessionLoss.ts";
 import type { Txn } from "./transaction.ts";
 import type { Watch, WatchEvent, WatchOptions } from "./watching.ts";
 
-/** UTF-8 text or raw bytes, 1 to 4,096 bytes. Text with a lone surrogate is refused. */
+/** UTF-8 text or raw bytes, 1 to 4,096 bytes long. Text with a lone surrogate is rejected. */
 export type Key = string | Uint8Array;
 
-/** A set of keys. `to` is exclusive. */
+/** A single key, a prefix, or a range. `to` is exclusive. */
 export type KeySet = string | { readonly prefix: Key } | { readonly from: Key; readonly to: Key };
 
 export type Json =
@@ -37,117 +33,124 @@ export type Json =
 export type Value = Uint8Array | Json;
 
 export interface RequestOptions {
-  /** Ends the waiting with `ABORTED`. A write that was sent then has an unknown outcome. */
+  /** Cancels the call with `ABORTED`. If a write was already sent, its outcome is unknown. */
   readonly signal?: AbortSignal;
   /**
-   * How long to try, retries included. Default: the cluster's `requestTimeoutMs`. A call that is fenced by a lease of
-   * this client waits as long as the lease is valid instead, and then rejects with `LeaseLostError`.
+   * Timeout for the call, including retries. Default: the client's `requestTimeoutMs`. By default, a call
+   * that is fenced by a lease of this client waits as long as the lease is valid, and then rejects with
+   * `LeaseLostError`.
    */
   readonly timeoutMs?: number;
 }
 
 export interface ReadOptions extends RequestOptions {
-  /** `linearizable` (default): sees every write acknowledged before the call. `local`: what the asked node has. */
+  /**
+   * A `linearizable` read (the default) sees every write that was acknowledged before the call. A `local`
+   * read returns the state of one node, which may be stale.
+   */
   readonly consistency?: "linearizable" | "local";
   /**
-   * The store as it was at this revision, which must be kept: `COMPACTED` (`CompactedError`) below, `FUTURE_REVISION`
-   * above. Every node gives the same answer.
+   * Reads the store as of this revision. Every node returns the same result. Rejects with `CompactedError`
+   * (`COMPACTED`) if the revision is too old, or with `FUTURE_REVISION` if it does not exist yet.
    */
   readonly revision?: number;
 }
 
 export interface WriteOptions extends RequestOptions {
-  /** Write only if the key's `modRevision` is this one; otherwise `ConflictError`. */
+  /** Writes only if the key has this `modRevision`. Otherwise rejects with `ConflictError`. */
   readonly ifRevision?: number;
-  /** Write only if the key does not exist; otherwise `ConflictError`. */
+  /** Writes only if the key does not exist. Otherwise rejects with `ConflictError`. */
   readonly ifAbsent?: boolean;
-  /** Write only as long as this lease is held in its term, which the cluster decides; otherwise `StaleTermError`. */
+  /**
+   * Writes only if the cluster finds this lease still held with this term. Otherwise rejects with
+   * `StaleTermError`.
+   */
   readonly fence?: { readonly name: string; readonly term: number; readonly clusterId?: string };
 }
 
 export interface PutOptions extends WriteOptions {
-  /** The key is deleted when the session of this cluster object ends (see `onSessionLost`). Default false. */
+  /** Deletes the key when this client's session ends (see `onSessionLost`). Default: false. */
   readonly attached?: boolean;
 }
 
 export interface ListOptions extends ReadOptions {
-  /** Pairs on a page, 1 to 10,000. Default 1,000. */
+  /** Maximum entries per page, from 1 to 10,000. Default: 1,000. */
   readonly limit?: number;
-  /** The `cursor` of the page before. */
+  /** The `cursor` of the previous page. */
   readonly cursor?: string;
   readonly order?: "ascending" | "descending";
   readonly keysOnly?: boolean;
-  /** With the first page: also how many pairs there are on all. */
+  /** Also returns the total number of matching keys. Allowed only for the first page. */
   readonly count?: boolean;
 }
 
 export interface KeyValue {
-  /** The key as text; keys that are not UTF-8 have U+FFFD in it, and are whole in `keyBytes`. */
+  /** The key as text. Invalid UTF-8 is replaced with U+FFFD; `keyBytes` has the exact bytes. */
   readonly key: string;
   readonly keyBytes: Uint8Array;
-  /** By `format`: a `Uint8Array`, a string, or the parsed JSON. Undefined where only keys were asked for. */
+  /** A `Uint8Array`, a string or parsed JSON, depending on `format`. Undefined with `keysOnly`. */
   readonly value: unknown;
   readonly bytes: Uint8Array;
   readonly format: Format;
-  /** The store's revision when the key was created, when it was last written, and how often it was since. */
+  /** The revision that created the key. `modRevision` is that of its last write, and `version` counts its writes. */
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
-  /** The session whose end deletes it; null where it stays. */
+  /** The session that the key is attached to, or null. */
   readonly session: number | null;
 }
 
 export interface Page {
   readonly entries: readonly KeyValue[];
-  /** Pass it on to get the next page; undefined on the last one. */
+  /** Pass this as the `cursor` option to get the next page. Undefined on the last page. */
   readonly cursor: string | undefined;
-  /** The store's revision at which this page was read; pass it on as well for pages that fit together. */
+  /** The revision at which this page was read. Pass it with `cursor` to get consistent pages. */
   readonly revision: number;
-  /** Where it was asked for: of all pages. */
+  /** The total number of matching keys, if the `count` option was set. */
   readonly count?: number;
 }
 
 export interface KeyValueStore {
-  /** Undefined where the key does not exist. */
+  /** Returns the entry, or undefined if the key does not exist. */
   get(key: Key, options?: ReadOptions): Promise<KeyValue | undefined>;
   put(key: Key, value: Value, options?: PutOptions): Promise<{ readonly revision: number }>;
   delete(key: Key, options?: WriteOptions): Promise<{ readonly revision: number; readonly deleted: boolean }>;
-  /** One page, in byte order of the keys. */
+  /** Returns one page of entries, sorted by key in byte order. */
   list(keys: KeySet, options?: ListOptions): Promise<Page>;
-  /** How many pairs there are. */
+  /** Returns the number of matching keys. */
   count(keys: KeySet, options?: ReadOptions): Promise<{ readonly count: number; readonly revision: number }>;
   /** In one revision, at most 2,048 keys and 4 MiB: otherwise `TOO_LARGE`, and nothing is deleted. */
   deleteRange(
     keys: KeySet,
     options?: RequestOptions,
   ): Promise<{ readonly revision: number; readonly deleted: number }>;
-  /** See `Txn`. */
+  /** Starts building a transaction. See `Txn`. */
   txn(): Txn;
-  /** Changes as they happen, see `Watch`. */
+  /** Streams changes to the keys. See `Watch`. */
   watch(keys: KeySet, options: WatchOptions & { readonly progress: true }): Watch<WatchEvent>;
   watch(keys: KeySet, options?: WatchOptions): Watch;
-  /** Changes the limits that are named, for the whole cluster, and tells those in force. */
+  /** Updates the given limits for the whole cluster, and returns all current limits. */
   limit(limits: Partial<StoreLimits>, options?: RequestOptions): Promise<StoreLimits>;
 }
 
 export interface NodeReport {
   readonly id: string;
-  /** Null where the node could not be reached. */
+  /** Null if the node is unreachable. */
   readonly pid: number | null;
-  /** Null where the node could not be reached, or belongs to none yet. */
+  /** Null if the node is unreachable or does not belong to a cluster yet. */
   readonly clusterId: string | null;
   readonly role: "leader" | "follower" | "candidate" | "mute" | "unborn" | "unreachable";
   readonly term: number | null;
   readonly commitIndex: number | null;
   readonly appliedIndex: number | null;
   readonly endpoint: string;
-  /** Sentences about what keeps the node from taking part. */
+  /** Problems that prevent the node from working normally. */
   readonly complaints: readonly string[];
 }
 
 export interface ClusterStatus {
   readonly clusterId: string | null;
-  /** Node id, as most of the newest term say. */
+  /** The leader's node id, according to most of the nodes in the highest term. */
   readonly leader: string | null;
   readonly term: number;
   readonly revision: number;
@@ -155,11 +158,11 @@ export interface ClusterStatus {
 }
 
 export interface TransferOptions extends RequestOptions {
-  /** The id of the node that is to lead. Default: the voter that is best caught up. */
+  /** The id of the node that should become leader. Default: the most up-to-date voter. */
   readonly target?: string;
 }
 
-/** Who leads now, in which term. */
+/** The leader and its Raft term after a leadership transfer. */
 export interface Succession {
   readonly leader: string;
   readonly term: number;
@@ -168,100 +171,102 @@ export interface Succession {
 export interface ClusterMember {
   /** The node's id. */
   readonly id: string;
-  /** The id and the incarnation of its directory: another one after the directory was wiped. */
+  /** The node's id plus the incarnation of its data directory. Changes if the directory is wiped. */
   readonly member: string;
   readonly endpoint: string;
-  /** A learner is sent everything and does not vote. */
+  /** A learner replicates the log but does not vote. */
   readonly role: "voter" | "learner";
-  /** It voted before the change under way, and leaves with it. */
+  /** True for a voter that the current membership change is removing. */
   readonly leaving: boolean;
-  /** A learner that becomes a voter as soon as it has caught up. */
+  /** True for a learner that will be promoted when it has caught up. */
   readonly promotes: boolean;
-  /** The `member` that leaves when this learner becomes a voter. */
+  /** The `member` that is removed when this learner is promoted. */
   readonly replaces: string | null;
 }
 
 export interface MemberList {
   readonly clusterId: string;
-  /** Of the log's entry that set this membership; 0: the cluster was founded with it. */
+  /** The log index of this configuration, or 0 for the bootstrap configuration. */
   readonly index: number;
   readonly members: readonly ClusterMember[];
 }
 
 export interface MemberChangeOptions extends RequestOptions {
-  /** Only if the membership is still the one of this `MemberList.index`; otherwise `CHANGE_REFUSED`. */
+  /** Rejects the change with `MEMBERSHIP_CHANGE_REJECTED` unless this is still the current `MemberList.index`. */
   readonly ifIndex?: number;
 }
 
-/** `member` is a node's id; where two members have one id, the id with its incarnation. */
+/** `member` is a node id. If two members share an id, include the incarnation. */
 export type MemberAction = MembershipChange;
 
 /**
- * Who belongs to the cluster. A node joins by itself, started with `via` (`--join`); here is what is done to members.
+ * Lists and changes the cluster's members. To add a node, start it with the `seeds` option.
  *
- * Each change resolves when it is committed, and rejects `CHANGE_REFUSED` with the reason where nothing was begun. One
- * whose answer is lost rejects with the outcome `unknown`: list the members to see.
+ * A change resolves when it is committed. `MEMBERSHIP_CHANGE_REJECTED` means that it was not started. If the
+ * response is lost, the call rejects with outcome `unknown`; list the members to check.
  */
 export interface ClusterMembers {
-  /** Linearizable. */
+  /** Returns the current members. The read is linearizable. */
   list(options?: RequestOptions): Promise<MemberList>;
-  /** A learner becomes a voter, as soon as it has caught up. */
+  /** Promotes a learner to a voter as soon as it has caught up. */
   promote(member: string, options?: MemberChangeOptions): Promise<MemberList>;
-  /** A voter becomes a learner. */
+  /** Demotes a voter to a learner. */
   demote(member: string, options?: MemberChangeOptions): Promise<MemberList>;
-  /** Of the last voter it is refused. A removed node stops; its data stays. */
+  /** Removes a member. The node stops and keeps its data. The last voter cannot be removed. */
   remove(member: string, options?: MemberChangeOptions): Promise<MemberList>;
-  /** The others look for it at another address. */
+  /** Changes the address that other nodes use to reach a member. */
   move(member: string, endpoint: string, options?: MemberChangeOptions): Promise<MemberList>;
-  /** All of them in one step. */
+  /** Applies several changes atomically. */
   change(actions: readonly MemberAction[], options?: MemberChangeOptions): Promise<MemberList>;
 }
 
 export interface SessionInfo {
-  /** Its id, which is never used again. */
+  /** The session id. Ids are never reused. */
   readonly session: number;
-  /** Infinity: no silence ends it. */
+  /** `Infinity` if the session does not expire. */
   readonly ttlMs: number;
-  /** For how long it was silent, as far as leaders have logged it; 0 where that is not long. */
+  /** Time without a renewal, as last recorded in the log. Short idle times are reported as 0. */
   readonly silentMs: number;
-  /** Acquires by which it holds leases, and by which it waits for some. */
+  /** The number of granted acquires. `waiting` is the number of queued ones. */
   readonly held: number;
   readonly waiting: number;
-  /** Keys that are attached to it. */
+  /** The number of attached keys. */
   readonly keys: number;
-  /** The `holder` of one of its acquires; empty where none has one. */
+  /** The `holder` of one of the session's acquires, or "" if none has one. */
   readonly holder: string;
 }
 
 export interface SessionListOptions extends RequestOptions {
-  /** Only those that were opened after this one: for the next page, the last of the page before. */
+  /** Lists only sessions opened after this one. To paginate, pass the last id of the previous page. */
   readonly after?: number;
-  /** At most 10,000; default 1,000. */
+  /** Maximum number of results, up to 10,000. Default: 1,000. */
   readonly limit?: number;
 }
 
-/** The sessions of all clients, for administrators. */
+/** Administrative access to the sessions of all clients. */
 export interface ClusterSessions {
-  /** Linearizable, in the order in which they were opened. */
+  /** Lists sessions, oldest first. The read is linearizable. */
   list(options?: SessionListOptions): Promise<readonly SessionInfo[]>;
   /**
-   * Ends one: its attached keys go. False where it had ended before. Rejects `REFUSED` where it holds leases or waits
-   * for some, since its process would go on believing in them: break those first.
+   * Closes a session and deletes its attached keys. Returns false if it had already ended.
+   *
+   * Rejects with `REFUSED` if the session holds or waits for leases, because its client could keep using
+   * them. Break those leases first.
    */
   close(session: number, options?: RequestOptions): Promise<boolean>;
 }
 
-/** The whole store as of one moment. */
+/** A point-in-time copy of the whole store. */
 export interface StoreSnapshot {
-  /** The last entry of the log that is in it. */
+  /** The index of the last log entry in the snapshot. */
   readonly index: number;
-  /** The term that the node was in. */
+  /** The node's Raft term when it took the snapshot. */
   readonly term: number;
   readonly revision: number;
   readonly members: MemberList;
   /**
-   * In order, in pieces of at most a megabyte; once. Rejects `INVALID_ARGUMENT` where the node was restarted meanwhile
-   * or was asked for nothing for a minute: then take another snapshot.
+   * Streams the snapshot in chunks of at most 1 MiB. Can be called only once. Rejects with `INVALID_ARGUMENT`
+   * if the node restarts or the stream is not read for a minute. In that case, take another snapshot.
    */
   content(): AsyncIterable<Uint8Array>;
 }
@@ -269,10 +274,13 @@ export interface StoreSnapshot {
 export interface Cluster extends AsyncDisposable {
   readonly kv: KeyValueStore;
   readonly lease: LeaseStore;
-  /** Candidates for a role, of which one leads at a time. Throws `INVALID_OPTIONS`. */
+  /** Returns a candidate in the named leader election. Throws `INVALID_OPTIONS`. */
   election(name: string, options?: ElectionOptions): Election;
   lock(name: string): Lock;
-  /** As redlock has it: all of the names or none; renewed as long as `work` runs, under a time to live of `ms`. */
+  /**
+   * Runs `work` while holding all the named locks, like redlock's `using`. The locks are acquired atomically,
+   * have a TTL of `ms`, and are renewed until `work` settles.
+   */
   using<Result>(
     names: string | readonly string[],
     ms: number,
@@ -280,11 +288,11 @@ export interface Cluster extends AsyncDisposable {
     options?: RequestOptions,
   ): Promise<Result>;
   /**
-   * Runs `work` unless there is a record that it was done, and keeps that: once per key, as far as that can be. A
-   * process that dies between the work and the record leaves none.
+   * Runs `work` and stores its result under `key`. Later calls with that key return the stored result. If the
+   * process dies after the work but before the result is stored, the next call runs the work again.
    *
-   * If the result cannot be stored, the call rejects with outcome `unknown`. Later calls reject with `REFUSED` and do
-   * not run the work again.
+   * If the result cannot be stored, the call rejects with outcome `unknown`. Later calls reject with
+   * `REFUSED` and do not run the work again.
    */
   once<Result extends Json>(
     key: string,
@@ -300,27 +308,29 @@ export interface Cluster extends AsyncDisposable {
    */
   onSessionLost(listener: (event: SessionLostEvent) => unknown): () => void;
   readonly clock: Clock;
-  /** Asks every node that it knows of. Resolves also when some, or all, do not answer. */
+  /** Returns the status of every known node. Resolves even if no node responds. */
   status(options?: RequestOptions): Promise<ClusterStatus>;
-  /** What this object has counted, and where it stands. Asks nobody. */
+  /** Returns this client's metrics. Sends no requests. */
   metrics(): ClusterMetrics;
   /**
-   * Whether this process can count on the cluster now: asks every node, and a quorum, within a second unless you say.
-   * Rejects `ABORTED` and `CLOSED` alone; what is wrong stands in what it gives.
+   * Checks every node and the quorum. The default timeout is one second. Problems are reported in the result;
+   * the call rejects only with `ABORTED` or `CLOSED`.
    */
   health(options?: RequestOptions): Promise<ClusterHealth>;
   /**
-   * Has the leader hand its office to another voter; writes wait for some milliseconds. Resolves when that one leads.
+   * Transfers Raft leadership to another voter, and resolves when that node is leader. Writes pause for a few
+   * milliseconds.
    *
-   * Rejects `INVALID_ARGUMENT` (the target is no voter), `TRANSFER_FAILED` (it did not take over within an election
-   * timeout, or nobody else has a vote) or as every request does.
+   * Besides the usual request errors, rejects with `INVALID_ARGUMENT` if the target is not a voter. Rejects
+   * with `TRANSFER_FAILED` if there is no other voter, or the target does not take over within an election
+   * timeout.
    */
   transferLeadership(options?: TransferOptions): Promise<Succession>;
   /**
-   * A backup of everything, as of a moment after the call, for `quorate snapshot restore`. The node that it is taken
-   * from goes on meanwhile. The options are for each request that it takes.
+   * Takes a backup for `quorate snapshot restore`. It includes every write acknowledged before the call, and
+   * the node keeps serving requests. The options apply to each underlying request.
    */
   snapshot(options?: RequestOptions): Promise<StoreSnapshot>;
-  /** Ends the session and every connection. Requests under way reject with `CLOSED`. Idempotent; never rejects. */
+  /** Closes the session and all connections. Pending calls reject with `CLOSED`. Idempotent; never rejects. */
   close(): Promise<void>;
 }

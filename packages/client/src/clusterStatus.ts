@@ -1,15 +1,14 @@
-/** What the nodes say of themselves, put together into one view of the cluster. Asks nobody. */
 import type { ClusterStatus, NodeReport } from "./cluster.ts";
 import type { ReportedMember, ReportedStatus } from "./protocol/index.ts";
 
 export interface StatusReply {
   readonly endpoint: string;
-  /** A status, or a sentence about why there is none. */
+  /** Undefined if the node did not respond. `problem` then gives the reason. */
   readonly status: ReportedStatus | undefined;
   readonly problem: string;
 }
 
-/** Shown as the id of a configured endpoint that never answered and that no node names as a member's. */
+/** Placeholder id for a configured endpoint that never responded and is in no member list. */
 const unknownId = "?";
 
 export function clusterStatus(
@@ -35,7 +34,7 @@ export function clusterStatus(
   };
 }
 
-/** Whom most of these name. */
+/** Returns the leader that most nodes report. */
 function leaderOf(statuses: readonly ReportedStatus[]): string | null {
   const votes = new Map<string, number>();
   for (const { leader } of statuses) {
@@ -45,7 +44,7 @@ function leaderOf(statuses: readonly ReportedStatus[]): string | null {
   return first?.[0] ?? null;
 }
 
-/** One report a node: the same node may be known by two endpoints. */
+/** Returns one report per node, even if a node is known by two endpoints. */
 function reports(replies: readonly StatusReply[], members: readonly ReportedMember[]): NodeReport[] {
   const byId = new Map<string, NodeReport>();
   for (const { endpoint, status } of replies) {

@@ -1,9 +1,8 @@
-/** The error of a conditional write whose condition did not hold: the one that callers branch on. */
 import { QuorateError } from "@quorate/raft";
 
-/** Code `CONFLICT`, outcome none: nothing was written. */
+/** Thrown if the condition of a write is not met. Code `CONFLICT`, outcome `none`. */
 export class ConflictError extends QuorateError {
-  /** The key's `modRevision` when the write was refused; 0 where the key did not exist. */
+  /** The key's `modRevision` when the write was rejected, or 0 if the key did not exist. */
   readonly currentRevision: number;
 
   constructor(message: string, currentRevision: number) {

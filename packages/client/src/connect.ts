@@ -1,4 +1,3 @@
-/** connect(): a cluster seen from outside, over WebSockets. */
 import {
   type Clock,
   guardLogger,
@@ -16,23 +15,23 @@ import { holdProcess } from "./holdProcess.ts";
 import { taken } from "./optionNames.ts";
 
 export interface ConnectOptions extends ClientOptions {
-  /** The secret that the nodes were started with, if they were. */
+  /** The cluster's shared secret, if it has one. */
   readonly secret?: string;
-  /** For `wss://` endpoints whose certificates are signed by an authority of your own. */
+  /** TLS settings for `wss://` endpoints, such as a private certificate authority. */
   readonly tls?: TlsOptions;
-  /** Silent by default; pino fits. */
+  /** A pino-compatible logger. By default, nothing is logged. */
   readonly logger?: Logger;
-  /** For tests, in place of WebSockets, the system's clock and its chance. */
+  /** For tests. `network`, `clock` and `random` replace the system implementations. */
   readonly network?: Network;
   readonly clock?: Clock;
   readonly random?: Random;
 }
 
 /**
- * Gives a cluster object at once; connections are made when they are needed, so an unreachable cluster shows itself
- * at the first request.
+ * Creates a client. Connections are opened lazily, so an unreachable cluster is reported by the first
+ * request.
  *
- * Throws `INVALID_OPTIONS`. Close the object, or hold it with `await using`: that ends its session at the cluster.
+ * Call `close()` or use `await using` to end the client's session. Throws `INVALID_OPTIONS`.
  */
 export function connect(options: ConnectOptions): Cluster {
   const { secret, tls } = taken("connect", options);

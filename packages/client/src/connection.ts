@@ -1,9 +1,8 @@
 /**
- * One connection to one node, with many requests under way on it.
+ * A multiplexed connection to one node. Requests from the same event loop turn share a frame.
  *
- * The requests of a turn leave in one frame. Every request ends: answered, certainly not sent, or sent and without an
- * answer. What that means for a write is not decided here. A connection that says nothing while answers are due is
- * asked once more and then given up: a half-open connection looks just like a slow one.
+ * Every request ends as answered, unsent or unanswered, and the caller decides whether to retry. A half-open
+ * connection looks like a slow one, so a silent connection is probed once and then closed.
  */
 import type { Cancel, Channel, Clock, Network } from "@quorate/raft";
 import { readResponses, requestBytes, requestFrames } from "./frames.ts";
@@ -13,20 +12,20 @@ import { maxRequestTimeoutMs, type Request, type RequestBody, type ResponseBody 
 
 export type Attempt =
   | { readonly kind: "answered"; readonly body: ResponseBody }
-  /** It never left this process. */
+  /** The request never left this process. */
   | { readonly kind: "unsent"; readonly reason: string }
-  /** It may have arrived: the connection was lost, or the patience ended first. */
+  /** The request may have arrived, but the connection was lost or the call was cancelled. */
   | { readonly kind: "unanswered"; readonly reason: string };
 
 export interface ConnectionLimits {
   readonly maxRequests: number;
   readonly maxBufferedBytes: number;
   readonly dialTimeoutMs: number;
-  /** A connection that owes answers and is silent for so long is late: those who care look elsewhere beside it. */
+  /** After this long without an expected response, the connection is late and the router also tries other nodes. */
   readonly lateMs: number;
-  /** A connection that owes answers and is silent for so long is closed; half-way it is asked for a sign of life. */
+  /** After this long without an expected response, the connection is closed. A probe is sent halfway. */
   readonly silenceMs: number;
-  /** A connection with nothing but quiet streams is asked for a sign of life after so long. */
+  /** Idle time before a probe, if the connection has only streams and long polls. */
   readonly streamQuietMs: number;
 }
 
@@ -35,7 +34,7 @@ export interface ConnectionPorts {
   readonly clock: Clock;
 }
 
-/** What is told of a stream of responses; after `lost`, nothing more is. */
+/** Callbacks for a response stream. `lost` is the final call. */
 export interface Stream {
   readonly received: (body: ResponseBody) => void;
   readonly lost: (reason: string) => void;
@@ -43,19 +42,19 @@ export interface Stream {
 
 export type OpenedStream =
   | { readonly kind: "open"; readonly credit: (consumedBytes: number) => void; readonly close: () => void }
-  /** It never left this process. */
+  /** The request never left this process. */
   | { readonly kind: "unsent"; readonly reason: string };
 
 interface Pending {
   readonly finish: (attempt: Attempt) => void;
 }
 
-/** They cost next to nothing, so there may be as many more of them. */
+/** Long polls are cheap, so their limit is this multiple of `maxRequests`. */
 const waitsForOneRequest = 8;
-/** Answered when something happens: that they are not is no sign of a node that stands still. */
+/** These requests wait for an event, so a delayed response does not indicate a stalled node. */
 const patient: ReadonlySet<RequestBody["kind"]> = new Set(["awaitSession", "awaitLease"]);
 
-/** Rejects like `Network.dial`, or with the error that `problem` makes of an answer that is none. */
+/** Rejects like `Network.dial`. If the server's hello is invalid, returns a closed connection. */
 export async function dialNode(
   ports: ConnectionPorts,
   endpoint: string,
@@ -69,7 +68,7 @@ export async function dialNode(
   const judged = judgeServer(hello);
   const connection = new Connection(ports.clock, endpoint, channel, limits);
   connection.clusterId = hello.cluster ?? "";
-  if (typeof judged === "string") connection.close(`${endpoint} cannot be talked to: ${judged}`);
+  if (typeof judged === "string") connection.close(`${endpoint} is incompatible: ${judged}`);
   return connection;
 }
 
@@ -86,7 +85,7 @@ export class Connection {
   readonly #pending: Map<number, Pending> = new Map();
   readonly #streams: Map<number, Stream> = new Map();
   readonly #closeListeners: Set<() => void> = new Set();
-  /** Of those pending, the ones whose answers are due. */
+  /** The number of pending requests that are not long polls. */
   #due = 0;
   #outgoing: Request[] = [];
   #outgoingBytes = 0;
@@ -114,7 +113,7 @@ export class Connection {
     return this.#closedBecause;
   }
 
-  /** Streams count: they are in use as long as they are open. */
+  /** Includes open streams. */
   get requestsUnderWay(): number {
     return this.#pending.size + this.#streams.size;
   }
@@ -125,12 +124,12 @@ export class Connection {
     else fn();
   }
 
-  /** Answers are due, and for `lateMs` none came. */
+  /** True if a response is expected and nothing has arrived for `lateMs`. */
   get isLate(): boolean {
     return this.#isLate && this.#due > 0 && this.#closedBecause === undefined;
   }
 
-  /** Calls `fn` each time that the connection becomes late. */
+  /** Calls `fn` each time the connection becomes late. */
   onLate(fn: () => void): void {
     this.#lateListeners.add(fn);
   }
@@ -147,13 +146,13 @@ export class Connection {
         : this.#due >= maxRequests) ||
       this.#channel.bufferedBytes + this.#outgoingBytes + bytes > maxBufferedBytes;
     if (isFull) {
-      const reason = `${this.endpoint} has as many requests under way as one connection takes`;
+      const reason = `${this.endpoint} has too many requests in flight on this connection`;
       return Promise.resolve({ kind: "unsent", reason });
     }
     return this.#enqueue(body, bytes, patience);
   }
 
-  /** A request that is answered by a stream of responses. */
+  /** Sends a request that returns a stream of responses. */
   openStream(body: RequestBody, stream: Stream): OpenedStream {
     if (this.#closedBecause !== undefined) return { kind: "unsent", reason: this.#closedBecause };
     const id = this.#nextId++;
@@ -170,7 +169,7 @@ export class Connection {
     };
   }
 
-  /** Of what is not answered. */
+  /** Sends a request that has no response. */
   #tell(body: RequestBody): void {
     if (this.#closedBecause === undefined) this.#post({ id: this.#nextId++, timeoutMs: 1, body });
   }
@@ -215,13 +214,13 @@ export class Connection {
     });
   }
 
-  /** The caller waits no longer: a request that has not left yet never will. */
+  /** Cancels a request, and removes it from the send queue if it is still there. */
   #withdraw(id: number): Attempt {
     const at = this.#outgoing.findIndex((request) => request.id === id);
-    if (at < 0) return { kind: "unanswered", reason: `${this.endpoint} did not answer in time` };
+    if (at < 0) return { kind: "unanswered", reason: `${this.endpoint} did not respond in time` };
     const [request] = this.#outgoing.splice(at, 1);
     if (request !== undefined) this.#outgoingBytes -= requestBytes(request.body);
-    return { kind: "unsent", reason: `the request to ${this.endpoint} was given up before it was sent` };
+    return { kind: "unsent", reason: `the request to ${this.endpoint} was cancelled before it was sent` };
   }
 
   #deferFlush(): void {
@@ -244,7 +243,7 @@ export class Connection {
     this.#noteSignOfLife();
     const responses = readResponses(bytes);
     if (responses === undefined) {
-      this.close(`${this.endpoint} sent a frame that is no answer of the client protocol`);
+      this.close(`${this.endpoint} sent a malformed frame`);
       return;
     }
     for (const { id, body } of responses) {
@@ -262,7 +261,7 @@ export class Connection {
     this.#probed = false;
   }
 
-  /** One timer, and only while answers are due or streams are open. */
+  /** Keeps one timer running while requests or streams are open. */
   #watch(): void {
     if (this.#cancelWatch !== undefined || this.requestsUnderWay === 0) return;
     const { lateMs, silenceMs } = this.#limits;
@@ -270,12 +269,12 @@ export class Connection {
     const patienceMs = this.#due > 0 ? dueMs : this.#quietLimitMs;
     const quietMs = this.#probed ? 0 : this.#clock.nowMs() - this.#heardMs;
     this.#cancelWatch = this.#clock.after(Math.max(1, patienceMs - quietMs), () => {
-      // What arrived during a stall of this process was not read yet: judge after the poll phase.
+      // Check after the poll phase, so that data received while this process was stalled is read first.
       this.#clock.defer(() => this.#judgeSilence());
     });
   }
 
-  /** How long nothing may come before the other side is asked for a sign of life. */
+  /** How long the node may be silent before it is probed. */
   get #quietLimitMs(): number {
     const { silenceMs, streamQuietMs } = this.#limits;
     return this.#due > 0 || this.#probed ? silenceMs / 2 : streamQuietMs;
@@ -295,7 +294,7 @@ export class Connection {
 
   #doubt(): void {
     if (this.#probed) {
-      this.close(`${this.endpoint} was silent for ${this.#limits.silenceMs} ms while answers were due`);
+      this.close(`${this.endpoint} did not respond for ${this.#limits.silenceMs} ms`);
       return;
     }
     this.#probed = true;

@@ -1,6 +1,6 @@
 /**
- * Puts a client together from its ports: with a real network it is what `connect()` gives, over a loopback what
- * `join()` gives, and in virtual time what a simulation gives. Knows no WebSocket.
+ * Assembles a client from its ports. `connect()` passes a WebSocket network, `join()` a loopback, and the
+ * simulator a virtual network.
  */
 import { type Cancel, type Clock, type Logger, type Network, QuorateError, type Random } from "@quorate/raft";
 import { Caller, errorOf } from "./caller.ts";
@@ -31,12 +31,12 @@ export interface ClusterPorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Keeps the process alive until its result is called; left out where nothing has to. */
+  /** Keeps the process alive until the returned function is called. */
   readonly hold?: () => Cancel;
 }
 
 export interface ClusterOptions extends ResolvedClientOptions {
-  /** The node that reads go to as long as it answers: in a node's own process, that node. */
+  /** The node that serves reads while it is available. An embedded client prefers its own node. */
   readonly preferredEndpoint?: string;
 }
 
@@ -51,14 +51,14 @@ const limits: ConnectionLimits = {
 
 const maxCalls = 16_384;
 const maxWaitingWrites = 8_192;
-/** How long `status` and `close` wait for nodes that do not answer. */
+/** How long `status` and `close` wait for unresponsive nodes. */
 const statusTimeoutMs = 1_000;
 const closeTimeoutMs = 1_000;
 
 export interface ClientCluster extends Cluster {
-  /** Like `close`, with the sentence that calls under way, and later ones, are told. */
+  /** Like `close`, but pending and later calls reject with `reason` as their message. */
   stop(reason: string): Promise<void>;
-  /** Asks the cluster to take a node in; asked again, it is done once. */
+  /** Asks the cluster to add a node. Idempotent. */
   requestJoin(request: JoinRequest, options: RequestOptions): Promise<MemberList>;
 }
 
@@ -121,7 +121,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
       closing ??= end(reason);
       return closing;
     },
-    close: () => cluster.stop("This cluster object was closed."),
+    close: () => cluster.stop("The client was closed."),
     [Symbol.asyncDispose]: () => cluster.close(),
   };
   return cluster;
@@ -145,7 +145,7 @@ function problemIn(error: unknown): { readonly problem: string } {
   return { problem: error.message };
 }
 
-/** First those that are known, then those that they name. */
+/** Queries the known endpoints, then any new members that they report. */
 async function askAll(router: Router, calls: Calls, options: RequestOptions): Promise<ClusterStatus> {
   const patient = patienceOptions({ timeoutMs: statusTimeoutMs, ...options }, statusTimeoutMs);
   return calls.run(patient, async (patience) => {
@@ -157,7 +157,7 @@ async function askAll(router: Router, calls: Calls, options: RequestOptions): Pr
     }
     router.trim();
     if (patience.ended?.kind === "aborted") {
-      throw new QuorateError("ABORTED", "The caller's signal ended the request.", {
+      throw new QuorateError("ABORTED", "The request was aborted.", {
         cause: patience.ended.reason,
       });
     }
@@ -168,6 +168,6 @@ async function askAll(router: Router, calls: Calls, options: RequestOptions): Pr
 async function askOne(router: Router, endpoint: string, patience: Patience): Promise<StatusReply> {
   const answer = await within(router.askStatus(endpoint), patience);
   if (answer?.kind === "answered") return { endpoint, status: answer.status, problem: "" };
-  const problem = answer?.reason ?? `${endpoint} did not answer within ${patience.timeoutMs} ms`;
+  const problem = answer?.reason ?? `${endpoint} did not respond within ${patience.timeoutMs} ms`;
   return { endpoint, status: undefined, problem };
 }

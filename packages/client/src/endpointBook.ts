@@ -1,14 +1,14 @@
 /**
- * The endpoints that a client knows, and what each of them said last, for error messages that tell where it hurts.
+ * The known endpoints, with the last result from each for use in error messages.
  *
- * Configured endpoints are never forgotten; learned ones are replaced by what the newest status says, so the book
- * does not grow.
+ * Configured endpoints are permanent. Discovered endpoints are replaced by the latest member list, so the set
+ * stays bounded.
  */
 import { maxReportedMembers, type ReportedMember } from "./protocol/index.ts";
 
 interface Note {
   readonly sentence: string;
-  /** It refused us for good: trying again soon is of no use. */
+  /** True if the node rejected this client permanently. */
   readonly isRefusal: boolean;
 }
 
@@ -23,7 +23,7 @@ export class EndpointBook {
     this.#all = configured;
   }
 
-  /** Configured ones first. */
+  /** Configured endpoints come first. */
   get all(): readonly string[] {
     return this.#all;
   }
@@ -49,22 +49,22 @@ export class EndpointBook {
     if (this.#all.includes(endpoint)) this.#notes.set(endpoint, { sentence, isRefusal });
   }
 
-  /** Every endpoint refused us. */
+  /** True if every endpoint rejected this client permanently. */
   get isHopeless(): boolean {
     return this.#all.every((endpoint) => this.#notes.get(endpoint)?.isRefusal === true);
   }
 
-  /** What each endpoint said last, in one line. */
+  /** Returns a one-line summary of the last result from each endpoint. */
   report(): string {
     const parts = this.#all.map((endpoint) => {
       const note = this.#notes.get(endpoint);
-      return `${endpoint}: ${note === undefined ? "not asked" : clauseOf(note.sentence, endpoint)}`;
+      return `${endpoint}: ${note === undefined ? "not tried" : clauseOf(note.sentence, endpoint)}`;
     });
     return parts.join("; ");
   }
 }
 
-/** On one line, though what it quotes of a library may have more, and without the endpoint that stands before it. */
+/** Collapses a message to one line, and strips a leading endpoint and the final period. */
 function clauseOf(sentence: string, endpoint: string): string {
   const line = sentence.replace(/\s+/g, " ").replace(/[ .]+$/, "");
   return line.startsWith(`${endpoint} `) ? line.slice(endpoint.length + 1) : line;

@@ -1,13 +1,15 @@
 /**
- * One search for a node, however many calls wait for it. Rounds follow each other with growing, jittered pauses, and
- * only as long as somebody waits: a cluster that is down costs its clients next to nothing.
+ * Finds a node to send requests to.
+ *
+ * All waiting calls share one search. It backs off between rounds and stops when no call is waiting, so an
+ * unavailable cluster costs its clients little.
  */
 import type { Cancel, Clock, QuorateError, Random } from "@quorate/raft";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { Connection } from "./connection.ts";
 import type { Patience } from "./patience.ts";
 
-/** What a round came to; an error ends all waiting, since more rounds are of no use. */
+/** The result of one round. An error is permanent and rejects all waiters. */
 export type Found = Connection | QuorateError | undefined;
 
 interface Waiter {
@@ -15,9 +17,9 @@ interface Waiter {
   readonly reject: (error: QuorateError) => void;
 }
 
-/** Grows slowly: a new leader should be found soon after it is elected. */
+/** The backoff grows slowly, so that a new leader is found soon after its election. */
 const pauses: BackoffOptions = { firstMs: 4, factor: 1.25, capMs: 500 };
-/** So long the first pause stays: a leader that died is replaced within some tens of milliseconds. */
+/** Rounds before the delay starts to grow. A crashed leader is usually replaced within tens of milliseconds. */
 const eagerRounds = 8;
 
 export class Finder {
@@ -35,7 +37,7 @@ export class Finder {
     this.#round = round;
   }
 
-  /** Undefined where the patience ended first. */
+  /** Returns undefined if the call is cancelled first. */
   find(patience: Patience): Promise<Connection | undefined> {
     return new Promise((resolve, reject) => {
       let cancelEnd: Cancel | undefined;

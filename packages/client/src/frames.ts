@@ -1,6 +1,6 @@
 /**
- * Requests and responses as frames. The field checks are in the protocol layer and the bytes are the transport's; here
- * only what belongs together in one frame is decided. Both ends use this file.
+ * The handshake and framing of the client protocol, shared by client and server. The protocol layer validates
+ * fields, and the transport serializes them.
  */
 import { frameTargetBytes, pack, unpack, unpackBatches } from "@quorate/transport/links";
 import {
@@ -20,12 +20,12 @@ import {
   unreachable,
 } from "./protocol/index.ts";
 
-/** Counted for each request or response besides its keys, values and sentences. */
+/** Estimated size of a request or response, excluding keys, values and messages. */
 const overheadBytes = 64;
-/** For each session, with its version, of a request that renews many. */
+/** Estimated size of one session id and version in a batched renewal. */
 const renewalBytes = 18;
 
-/** In order; a frame ends before it would exceed the target, but holds one request at least. */
+/** Packs requests, in order, into frames up to the target size. An oversized request gets its own frame. */
 export function requestFrames(requests: readonly Request[]): Uint8Array[] {
   return split(requests, (request) => requestBytes(request.body)).map((some) => pack(requestsToWire(some)));
 }
@@ -36,7 +36,7 @@ export function responseFrames(responses: readonly Response[]): Uint8Array[] {
   );
 }
 
-/** Undefined where anything in the frame is wrong: its sender is broken or hostile. */
+/** Returns undefined if any part of the frame is malformed. */
 export function readRequests(frame: Uint8Array): readonly Request[] | undefined {
   return requestsFromWire(unpack(frame));
 }
@@ -63,7 +63,7 @@ export function readResponses(frame: Uint8Array): readonly Response[] | undefine
   return responsesFromWire(unpack(frame));
 }
 
-/** About how many bytes it takes on the wire. */
+/** Returns the approximate size on the wire. */
 export function requestBytes(body: RequestBody): number {
   switch (body.kind) {
     case "execute":

@@ -1,8 +1,8 @@
 /**
- * A lease in the hands of its holder: its deadline, its signals, and the one way down, from held to lost or released.
+ * A lease that this client holds, with its deadline and signals.
  *
- * What is lost stays lost: the old deadline is looked at before any answer is taken, and a late answer revives nothing.
- * From the sending of a release on, `check()` throws.
+ * Loss is final. The old deadline is checked before a renewal is applied, so a late response cannot revive a
+ * lease. `check()` throws as soon as a release starts.
  */
 import { type Cancel, type Clock, callListener, QuorateError } from "@quorate/raft";
 import type { ClientSession, SessionEnd, SessionMember } from "./clientSession.ts";
@@ -13,12 +13,12 @@ import { taken } from "./optionNames.ts";
 import type { LeaseEnding, SessionLease } from "./protocol/index.ts";
 import { sequencerOf } from "./sequencer.ts";
 
-/** What the lease needs of the store it comes from. */
+/** The cluster operations that a held lease needs. */
 export interface LeaseActs {
-  /** Resolves when a renewal has been answered. */
+  /** Resolves when the renewal's response arrives. */
   renew(lease: HeldLease, options: RequestOptions): Promise<void>;
   release(lease: HeldLease, options: RequestOptions): Promise<void>;
-  /** It was lost while the cluster may still think that it is held. */
+  /** Cleans up a lease that was lost locally, but that the cluster may still consider held. */
   giveUp(lease: HeldLease): void;
   proclaim(lease: HeldLease, data: Value, options: RequestOptions): Promise<void>;
   checkpoint(lease: HeldLease, data: Value, options: RequestOptions): Promise<void>;
@@ -30,18 +30,18 @@ export interface HeldLeaseFacts {
   readonly term: number;
   readonly sequence: number;
   readonly session: ClientSession;
-  /** After its sending, a confirmed renewal is good for so long. */
+  /** How long a confirmed renewal is valid, counted from its send time. */
   readonly allowanceMs: number;
   readonly progressMs: number | undefined;
-  /** Its holder renews it; nobody else does. */
+  /** True if automatic renewal is disabled. */
   readonly isManual: boolean;
-  /** `bootMs` of a moment ago. Whether it is still held is asked of the clock itself. */
+  /** A cached `bootMs`. `check()` reads the real clock instead. */
   readonly recentBootMs: () => number;
 }
 
-/** The signal aborts so long before the deadline, if the event loop is free. */
+/** The signal aborts this long before the deadline, unless the event loop is blocked. */
 const leadMs = 20;
-/** A timer that is so late says that this process stood still, or was kept busy. */
+/** A timer that fires this late indicates that the process was paused or busy. */
 const lateMs = 100;
 
 export class HeldLease implements Lease, SessionMember {
@@ -58,17 +58,17 @@ export class HeldLease implements Lease, SessionMember {
   #status: LeaseStatus = "held";
   #loss: LeaseLostError | undefined;
   #deadlineMs: number | undefined;
-  /** `bootMs` less `nowMs` when it was last confirmed: it grows while the machine sleeps. */
+  /** `bootMs - nowMs` at the last confirmation. The difference grows while the machine is suspended. */
   #sleptMs: number;
   #ending: LeaseEnding = "none";
-  /** Renewals that its holder waits for. */
+  /** The number of explicit `renew()` calls in flight. */
   #asking = 0;
-  /** It was told of once: an older set, of before its grant, does not have it. */
+  /** True once a lease set has included this lease. Until then, a set without it may predate the grant. */
   #isKnown = false;
   #progressedMs: number;
   #cancelTimer: Cancel | undefined;
   #timerDueMs: number = Number.POSITIVE_INFINITY;
-  /** `bootMs` less `nowMs` when the timer was set, which counts no sleep of the machine. */
+  /** `bootMs - nowMs` when the timer was set. Timers do not advance while the machine is suspended. */
   #timerSleptMs = 0;
   #releasing: Promise<void> | undefined;
 
@@ -128,13 +128,13 @@ export class HeldLease implements Lease, SessionMember {
     this.#progressedMs = this.#clock.bootMs();
   }
 
-  /** Its work has reported within the time that it was given. */
+  /** False if the work has not reported progress within `progressMs`. */
   get hasProgressed(): boolean {
     const { progressMs } = this.facts;
     return progressMs === undefined || this.#clock.bootMs() - this.#progressedMs < progressMs;
   }
 
-  /** Undefined where its work need not report. */
+  /** Undefined if `progressMs` is not set. */
   get sinceProgressMs(): number | undefined {
     return this.facts.progressMs === undefined ? undefined : this.#clock.bootMs() - this.#progressedMs;
   }
@@ -183,7 +183,7 @@ export class HeldLease implements Lease, SessionMember {
     if (!(ms >= 0 && ms < allowanceMs)) {
       throw new QuorateError(
         "INVALID_ARGUMENT",
-        `${ms} ms cannot be made sure of: right after a renewal ${Math.floor(allowanceMs)} ms remain at most.`,
+        `Cannot ensure ${ms} ms: the lease has at most ${Math.floor(allowanceMs)} ms left after a renewal.`,
       );
     }
     const before = this.check();
@@ -193,8 +193,7 @@ export class HeldLease implements Lease, SessionMember {
     const why = this.#ending === "none" ? "a renewal took too long" : `it was ${this.#ending}`;
     throw new QuorateError(
       "REFUSED",
-      `The lease ${JSON.stringify(this.name)} has ${Math.floor(after.remainingMs)} ms left, not ${ms}: ${why}. ` +
-        "Do no more than fits into them.",
+      `The lease ${JSON.stringify(this.name)} has ${Math.floor(after.remainingMs)} ms left, not ${ms}: ${why}. ` + "Start only work that fits in the remaining time.",
     );
   }
 
@@ -211,27 +210,27 @@ export class HeldLease implements Lease, SessionMember {
     await this.#releasing;
   }
 
-  /** Never throws: a release that failed goes on by itself. */
+  /** Never rejects. A failed release is retried in the background. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.release().catch(() => {});
   }
 
-  /** It was never handed out. */
+  /** Drops a lease that was never returned to the caller. */
   discard(): void {
     if (this.#loss === undefined) this.#finish("lost", "revoked");
   }
 
-  /** A renewal has been confirmed. Before, it is nobody's to use. */
+  /** True once a renewal is confirmed. The lease must not be used before that. */
   get isConfirmed(): boolean {
     return this.#deadlineMs !== undefined;
   }
 
-  /** It comes into its holder's hands. The machine may have slept since it was confirmed. */
+  /** Rechecks the deadline before the caller gets the lease, in case the machine was suspended. */
   handOut(): void {
     if (this.#loss === undefined) this.#look();
   }
 
-  /** What the cluster has told is newer than its grant. */
+  /** Called after a renewal sent after the grant. If the lease is still unlisted, it was revoked. */
   refreshed(): void {
     if (!this.#isKnown && this.#loss === undefined) this.#lose("revoked");
   }
@@ -264,20 +263,20 @@ export class HeldLease implements Lease, SessionMember {
 
   ended(why: SessionEnd): void {
     if (this.#loss !== undefined) return;
-    // A session that no silence ends was ended by a break.
+    // A session with an infinite TTL cannot expire, so the lease must have been broken.
     const isBroken = why === "expired" && this.facts.allowanceMs === Number.POSITIVE_INFINITY;
     if (why === "released") this.#finish("released", "closed");
     else this.#finish("lost", isBroken ? "revoked" : why);
   }
 
-  /** An ending, and a wish for a handover, are never taken back. */
+  /** Revocations and handover requests are irreversible. */
   #learn(lease: SessionLease): void {
     this.#isKnown = true;
     if (lease.ending !== "none") this.#ending = lease.ending;
     if (lease.handover || lease.ending !== "none") this.#handover.abort();
   }
 
-  /** Where it stands now; and the timer for when that will be otherwise. */
+  /** Updates the status and schedules the next transition. */
   #look(): void {
     const nowMs = this.facts.recentBootMs();
     const { allowanceMs } = this.facts;
@@ -287,7 +286,7 @@ export class HeldLease implements Lease, SessionMember {
       this.#lose(this.#reasonAt(nowMs));
       return;
     }
-    // Without an end there is none to come near.
+    // An infinite deadline never approaches.
     const jeopardyMs =
       allowanceMs === Number.POSITIVE_INFINITY ? allowanceMs : this.#deadlineMs - allowanceMs / 2;
     const isInJeopardy = this.#ending !== "none" || nowMs >= jeopardyMs;
@@ -299,7 +298,7 @@ export class HeldLease implements Lease, SessionMember {
     }
   }
 
-  /** One that is due earlier stays, as it looks again then; but not where it is late by a sleep of the machine. */
+  /** Keeps an earlier timer, which reschedules itself, unless a suspend has delayed that timer. */
   #wakeAt(dueMs: number): void {
     const sleptMs = this.#clock.bootMs() - this.#clock.nowMs();
     const isLate = sleptMs - this.#timerSleptMs > leadMs / 2;

@@ -1,4 +1,3 @@
-/** The errors of reads of the past and of watches that callers branch on: each says where to go on. */
 import { type Outcome, QuorateError } from "@quorate/raft";
 
 /**
@@ -15,32 +14,30 @@ export function clusterChanged(expected: string, actual: string, outcome: Outcom
   );
 }
 
-/** Code `COMPACTED`, outcome none: the history that was asked for has been cut away. */
+/** Thrown if the requested revision has been compacted. Code `COMPACTED`, outcome `none`. */
 export class CompactedError extends QuorateError {
-  /** The oldest revision that can be read; a watch can begin after it. */
+  /** The oldest readable revision. A watch can start at the revision after it. */
   readonly floor: number;
 
   constructor(wanted: string, floor: number) {
     super(
       "COMPACTED",
-      `The store's history before revision ${floor} has been cut away, and ${wanted}. ` +
-        "Read what is there now, and go on from the revision of that.",
+      `History before revision ${floor} has been compacted, but ${wanted}. ` + "Read the current state and continue from its revision.",
     );
     this.name = "CompactedError";
     this.floor = floor;
   }
 }
 
-/** Code `OVERFLOW`, outcome none: a watch was read so slowly that it would soon have missed something. */
+/** Thrown if a watch is consumed too slowly and is about to miss events. Code `OVERFLOW`, outcome `none`. */
 export class OverflowError extends QuorateError {
-  /** The first revision that the watch did not give: another one can begin there, for a while. */
+  /** The first revision that was not delivered. A new watch can start there until it is compacted. */
   readonly resumeFrom: number;
 
   constructor(resumeFrom: number) {
     super(
       "OVERFLOW",
-      `The watch was read so slowly that the history after it is about to be cut away. It gave everything before ` +
-        `revision ${resumeFrom}: watch from there and read faster, or keep more history.`,
+      "The watch fell too far behind, and its next events are about to be compacted. " + `Resume from revision ${resumeFrom} and read faster, or keep more history.`,
       { retryable: true },
     );
     this.name = "OverflowError";

@@ -1,4 +1,4 @@
-/** @quorate/client: connect() to a Quorate cluster from outside; no native module. */
+/** @quorate/client connects to a Quorate cluster over the network. It needs no native module. */
 export type { ClientOptions } from "./clientOptions.ts";
 export type * from "./cluster.ts";
 export { ConflictError } from "./conflictError.ts";

@@ -1,4 +1,4 @@
-/** @quorate/client/internal: for sister packages, simulators and tests. No promise of stability, and no WebSocket. */
+/** Unstable API for other Quorate packages and tests. Does not load the WebSocket library. */
 export { type ClientOptions, type ResolvedClientOptions, resolveClientOptions } from "./clientOptions.ts";
 export { ConflictError } from "./conflictError.ts";
 export {

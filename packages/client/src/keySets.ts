@@ -1,9 +1,3 @@
-/**
- * Sets of keys as ranges, and cursors: where the next page of a range begins.
- *
- * A cursor is opaque to its user: the cluster id, the order and the last key of the previous page, in base64url. Any
- * node of that cluster can serve the next page.
- */
 import { QuorateError, refuseUnknownOptions } from "@quorate/raft";
 import type { Key, KeySet } from "./cluster.ts";
 import {
@@ -30,20 +24,20 @@ export function rangeOf(keys: KeySet): KeyRange {
   if (typeof keys !== "object" || keys === null) throw noSet();
   const isWhole = "prefix" in keys ? !("from" in keys || "to" in keys) : "from" in keys && "to" in keys;
   if (!isWhole) throw noSet();
-  refuseUnknownOptions(keys, { call: "a set of keys", names: keySetNames });
+  refuseUnknownOptions(keys, { call: "a key set", names: keySetNames });
   return "prefix" in keys ? prefixRange(keyBytes(keys.prefix, "prefix", 0)) : between(keys.from, keys.to);
 }
 
-/** Of lists, alone or in a transaction: a word that is none would be taken for the other one. */
+/** Validates list options, so that a typo does not silently select the opposite behaviour. */
 export function requireListOptions(order: unknown, keysOnly: unknown): void {
   if (order !== "ascending" && order !== "descending") {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `The order is "ascending" or "descending", not ${JSON.stringify(order)}.`,
+      `order must be "ascending" or "descending", not ${JSON.stringify(order)}.`,
     );
   }
   if (typeof keysOnly === "boolean") return;
-  throw new QuorateError("INVALID_ARGUMENT", `keysOnly is true or false, not ${JSON.stringify(keysOnly)}.`);
+  throw new QuorateError("INVALID_ARGUMENT", `keysOnly must be true or false, not ${JSON.stringify(keysOnly)}.`);
 }
 
 export function cursorAfter(lastKey: ByteString, order: Order, clusterId: string): string {
@@ -65,7 +59,7 @@ export function rangeFrom(
   if (!bytes.startsWith(clusterId + mark) || !isKey(lastKey) || !isInRange) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "The cursor is not one that a page of the same keys in the same order gave.",
+      "Invalid cursor. Use a cursor from a list call with the same keys and order.",
     );
   }
   const rest =
@@ -76,12 +70,12 @@ export function rangeFrom(
 function between(from: Key, to: Key): KeyRange {
   const range = { from: keyBytes(from, "from", 0), to: keyBytes(to, "to") };
   if (range.from <= range.to) return range;
-  throw new QuorateError("INVALID_ARGUMENT", "The range's `from` lies after its `to`: no key is in it.");
+  throw new QuorateError("INVALID_ARGUMENT", "Invalid range: `from` sorts after `to`.");
 }
 
 function noSet(): QuorateError {
   return new QuorateError(
     "INVALID_ARGUMENT",
-    "A set of keys is a key, { prefix }, or { from, to } with `to` exclusive; nothing else.",
+    "A key set must be a key, { prefix } or { from, to }.",
   );
 }

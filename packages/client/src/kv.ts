@@ -1,7 +1,4 @@
-/**
- * The store as its users call it. Arguments are checked before anything is sent; what is sent, resent and reported is
- * decided in caller.ts and session.ts.
- */
+/** Implements `cluster.kv`: validates arguments, builds requests, and converts responses to results or errors. */
 import { QuorateError, refuseUnknownOptions } from "@quorate/raft";
 import { type Answered, type Caller, type CallPolicy, senseless } from "./caller.ts";
 import type {
@@ -48,7 +45,7 @@ import type { Watches } from "./watches.ts";
 import type { WatchOptions } from "./watching.ts";
 import { type Executed, unexpected, type Writer } from "./writer.ts";
 
-/** What every request of a cluster object needs. */
+/** The dependencies that every request needs. */
 export interface AskPorts {
   readonly calls: Calls;
   readonly caller: Caller;
@@ -117,7 +114,7 @@ async function limitStore(
   refuseUnknownOptions(limits, { call: "the limits of kv.limit()", names: storeLimitBounds });
   const problem = storeLimitProblem(limits);
   if (problem !== undefined) {
-    throw new QuorateError("INVALID_ARGUMENT", `The store cannot be limited so: ${problem}.`);
+    throw new QuorateError("INVALID_ARGUMENT", `Invalid store limits: ${problem}.`);
   }
   const { result, earlierUnanswered } = await run(ports, options, (patience) =>
     ports.writer.execute({ kind: "limitStore", limits: { ...limits } }, patience),
@@ -165,7 +162,7 @@ async function remove(
   if (condition.kind === "absent") {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "A delete with ifAbsent could never delete anything; leave it out.",
+      "ifAbsent cannot be used with delete.",
     );
   }
   const command: Command = { kind: "delete", key: target, condition, ...fenceOf(options) };
@@ -182,7 +179,7 @@ async function list(ports: StorePorts, keys: KeySet, options: ListOptions): Prom
   if (!Number.isInteger(limit) || limit < 1 || limit > maxListLimit) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `The limit is ${limit}; a page has 1 to ${maxListLimit} pairs.`,
+      `limit is ${limit}; it must be an integer from 1 to ${maxListLimit}.`,
     );
   }
   const whole = rangeOf(keys);
@@ -195,7 +192,7 @@ async function list(ports: StorePorts, keys: KeySet, options: ListOptions): Prom
   if (count && cursor !== undefined) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "A count is of the whole set: ask for it with the first page.",
+      "count cannot be combined with cursor. Request the count with the first page.",
     );
   }
   const request = count ? { ...body, count } : body;
@@ -215,7 +212,7 @@ function pastOf({ revision }: ReadOptions): { readonly revision?: number } {
   if (Number.isSafeInteger(revision) && revision >= 1) return { revision };
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `The revision is ${revision}; one that the store had is an integer from 1.`,
+    `revision is ${revision}; it must be a positive integer.`,
   );
 }
 
@@ -230,7 +227,7 @@ async function read(
   const policy = clusterId === undefined ? reading : { ...reading, clusterId };
   const answered = await run(ports, options, (patience) => ports.caller.call(body, policy, patience));
   if (answered.body.kind !== "compacted") return answered;
-  throw new CompactedError(`the read was of revision ${revision}`, answered.body.floor);
+  throw new CompactedError(`the read needs revision ${revision}`, answered.body.floor);
 }
 
 /** Terms and revisions have a meaning in one cluster only, so a write that compares them is bound to that cluster. */
@@ -275,7 +272,7 @@ export function patienceOptions(options: BoundOptions, defaultTimeoutMs: number)
   if (!(timeoutMs >= 1 && timeoutMs <= maxRequestTimeoutMs)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `timeoutMs is ${timeoutMs}; it has to be from 1 to ${maxRequestTimeoutMs} ms.`,
+      `timeoutMs is ${timeoutMs}; it must be from 1 to ${maxRequestTimeoutMs} ms.`,
     );
   }
   return { timeoutMs, signal: options.signal, clusterId: options.clusterId };
@@ -285,7 +282,7 @@ function consistencyOf({ consistency = "linearizable" }: ReadOptions): Consisten
   if (consistency === "linearizable" || consistency === "local") return consistency;
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `The consistency of a read is "linearizable" or "local", not ${String(consistency)}.`,
+    `consistency must be "linearizable" or "local", not ${String(consistency)}.`,
   );
 }
 
@@ -294,13 +291,13 @@ function conditionOf({ ifRevision, ifAbsent = false }: WriteOptions): Condition 
   if (ifAbsent) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `ifRevision (${ifRevision}) and ifAbsent contradict each other: a key that is absent has no revision.`,
+      `ifRevision (${ifRevision}) cannot be combined with ifAbsent.`,
     );
   }
   if (Number.isSafeInteger(ifRevision) && ifRevision >= 1) return { kind: "revision", revision: ifRevision };
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `ifRevision is ${ifRevision}; the revision of a key is an integer from 1. For a key that is absent: ifAbsent.`,
+    `ifRevision is ${ifRevision}; it must be a positive integer. To require a missing key, use ifAbsent.`,
   );
 }
 
@@ -314,13 +311,13 @@ function fenceOf({ fence }: WriteOptions): { readonly fence?: LeaseAt } {
   if (Number.isSafeInteger(term) && term >= 1) return { fence: { name: leaseName(fence.name), term } };
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `The fence's term is ${term}; pass a lease, or its name and term.`,
+    `Invalid fence term ${term}. Pass a lease, or its name and term.`,
   );
 }
 
 function stale({ fence }: WriteOptions, termInForce: number): StaleTermError {
   const { name = "", term = 0 } = fence ?? {};
-  const why = termInForce === 0 ? "nobody holds the lease" : `the lease is held in term ${termInForce}`;
+  const why = termInForce === 0 ? "the lease is not held" : `the lease is held in term ${termInForce}`;
   return new StaleTermError(name, term, termInForce, why);
 }
 
@@ -328,7 +325,7 @@ function conflict(key: ByteString, condition: Condition, currentRevision: number
   const found = currentRevision === 0 ? "does not exist" : `is at revision ${currentRevision}`;
   const expected = condition.kind === "revision" ? `at revision ${condition.revision}` : "absent";
   return new ConflictError(
-    `The key ${shown(key)} ${found}, and the write expected it ${expected}. Read it again and decide anew.`,
+    `The key ${shown(key)} ${found}, but the write expected it to be ${expected}. Read it again before retrying.`,
     currentRevision,
   );
 }

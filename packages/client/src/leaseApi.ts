@@ -1,59 +1,61 @@
 /**
- * Leases as their users see them: who holds a role, by which term, and until when they may believe it.
+ * The lease API.
  *
- * A lease lives as long as its session, which the client keeps alive. Its holder's deadline is computed here, from when
- * renewals that were answered had been **sent**, so that it is over before the cluster can grant the lease to anybody
- * else. Whoever acts without `check()`, or on a resource that does not check the term, can act late.
+ * A lease lives as long as its session, which the client renews. The holder's deadline counts from the send
+ * time of the last confirmed renewal, so it passes before the cluster can grant the lease again. To prevent
+ * late side effects, call `check()` before each one and have the resource verify the term.
  */
 import type { RequestOptions, Value } from "./cluster.ts";
 import type { GrantEnd } from "./protocol/index.ts";
 import type { Sequencer } from "./sequencer.ts";
 
-/** `held`; `jeopardy`: renewals fail, or it was asked to end, and it may be lost soon; then one of the last two. */
+/** `jeopardy` means that renewals are failing or the lease is being revoked. `lost` and `released` are final. */
 export type LeaseStatus = "held" | "jeopardy" | "lost" | "released";
 
 export interface LeaseCheck {
-  /** The reading of `cluster.clock.bootMs()` that it was decided on. */
+  /** The value of `cluster.clock.bootMs()` at the check. */
   readonly nowMs: number;
-  /** From then on. */
+  /** Time from `nowMs` until the deadline. */
   readonly remainingMs: number;
 }
 
 export interface LeaseOptions extends RequestOptions {
   /**
-   * How long after its last sign of life it may go to somebody else. Default: the cluster object's `sessionTtlMs`, and
-   * its session with it; another one opens a session for this lease alone. `Infinity`: never; only its holder ends it,
-   * or a break by force, also when its process is gone for good.
+   * How long the lease survives without a renewal. Default: the client's `sessionTtlMs`. Any other value
+   * opens a dedicated session.
+   *
+   * With `Infinity`, the lease never expires, even if the process dies. Only the holder or a forced break can
+   * end it.
    */
   readonly ttlMs?: number;
-  /** Who holds it, for people, at most 256 bytes. Default: empty. */
+  /** A human-readable name for the holder, at most 256 bytes. Default: "". */
   readonly holder?: string;
-  /** What everybody can read of it. At most 64 KiB. */
+  /** Data that any client can read while the lease is held. At most 64 KiB. */
   readonly data?: Value;
-  /** Higher ones come first; within one, first come, first served. An integer. Default 0. */
+  /** An integer. Waiters with higher priority are served first, and ties in arrival order. Default: 0. */
   readonly priority?: number;
-  /** Compared before `priority`: an integer from 0 to 1,023, the higher ones first. Default 0. */
+  /** An integer from 0 to 1,023 that is compared before `priority`. Higher values are served first. Default: 0. */
   readonly preference?: number;
-  /** Asks a holder that comes after this one to hand over. Default false. */
+  /** Asks a lower-ranked holder to release the lease. Default: false. */
   readonly asksHandover?: boolean;
   /**
-   * Takes the lease from a holder that comes after this one: it has up to a time to live to finish, and loses it then
-   * with the reason `preempted`. Default false.
+   * Takes the lease from a lower-ranked holder. That holder has up to one TTL to finish, and then loses the
+   * lease with reason `preempted`. Default: false.
    */
   readonly preempts?: boolean;
-  /** For people, at most 64 bytes each: what runs here, and where. `candidates` shows them. Default: empty. */
+  /** `version` and `zone` are labels shown by `candidates()`, at most 64 bytes each. Default: "". */
   readonly version?: string;
   readonly zone?: string;
-  /** After an unclean loss, it is granted to nobody for so long. Default 0. */
+  /** How long the lease stays unavailable after it is lost without a release. Default: 0. */
   readonly lockDelayMs?: number;
-  /** It is renewed only as long as `progress()` was called within so long. Opens a session of its own. */
+  /** Stops renewing if `progress()` is not called for this long. Opens a dedicated session. */
   readonly progressMs?: number;
   /**
-   * Between renewals. Default: a quarter of the time to live. `Infinity`: once it is held, only `renew` and `ensure`
-   * renew it. A lease with an infinite TTL is renewed at least every 15 s.
+   * Time between renewals. Default: a quarter of the TTL. With `Infinity`, only `renew()` and `ensure()`
+   * renew the held lease. A lease with an infinite TTL is renewed at least every 15 s.
    */
   readonly renewEveryMs?: number;
-  /** Its deadline is no later than so long after the sending of a confirmed renewal. Default: no such bound. */
+  /** Limits how long the lease is valid after a confirmed renewal was sent. By default, only the TTL limits it. */
   readonly renewDeadlineMs?: number;
 }
 
@@ -61,64 +63,68 @@ export interface Lease extends AsyncDisposable {
   /** The first of `names`. */
   readonly name: string;
   readonly names: readonly string[];
-  /** The fencing token: rises with every grant of the name, whoever gets it. An integer below 2^53. */
+  /** The fencing token: an integer below 2^53 that increases with every grant of the name. Not the Raft term. */
   readonly term: number;
   /** The cluster that granted the lease. A write with this lease as its fence is never sent to another cluster. */
   readonly clusterId: string;
   readonly status: LeaseStatus;
   /**
-   * Aborts when it is lost or released, and before its deadline; its reason is a `LeaseLostError`. A thread that is
-   * blocked sees it late: that is why there is `check`.
+   * Aborts with a `LeaseLostError` when the lease is lost or released, at the latest just before the
+   * deadline. A blocked event loop delays the signal, so also call `check()`.
    */
   readonly signal: AbortSignal;
-  /** Aborts when somebody asked for it, or it was broken: finish, and release. */
+  /** Aborts when a handover is requested or the lease is being revoked. Finish the work and release the lease. */
   readonly handoverSignal: AbortSignal;
-  /** Throws `LeaseLostError` where it is not held any more. Call it before each effect. */
+  /** Throws `LeaseLostError` if the lease is no longer held. Call it before each side effect. */
   check(): LeaseCheck;
-  /** 0 where it is not held. */
+  /** Returns the time until the deadline, or 0 if the lease is no longer held. */
   remainingMs(): number;
-  /** Checks, runs `fn`, and checks again: rejects `LeaseLostError` where it was lost meanwhile. */
+  /** Calls `check()` before and after `fn`. Rejects with `LeaseLostError` if the lease was lost. */
   run<Result>(fn: (lease: Lease) => Result | Promise<Result>): Promise<Result>;
-  /** For a lease with `progressMs`. */
+  /** Reports that the work is making progress. See `progressMs`. */
   progress(): void;
   /**
-   * Calls `fn` each time that it comes into jeopardy. The result removes `fn`. If `fn` throws or rejects, the
-   * error becomes a process warning (`QUORATE_CALLBACK_FAILED`), and the lease is not affected.
+   * Calls `fn` each time the lease enters jeopardy, and returns a function that removes the listener. If `fn`
+   * throws or rejects, the error becomes a process warning (`QUORATE_CALLBACK_FAILED`) and the lease is not
+   * affected.
    */
   onJeopardy(fn: () => unknown): () => void;
-  /** What everybody reads of it from now on. */
+  /** Replaces the lease's `data`. */
   proclaim(data: Value, options?: RequestOptions): Promise<void>;
-  /** Leaves a note for whoever holds it next, under this term: refused where it is lost. */
+  /** Saves state for the next holder. The write is fenced, so it fails if the lease is lost. */
   checkpoint(data: Value, options?: RequestOptions): Promise<void>;
-  /** The last note that any holder left; undefined where there is none. */
+  /** Returns the last checkpoint saved by any holder, or undefined if there is none. */
   lastCheckpoint(options?: RequestOptions): Promise<unknown>;
   /**
-   * Renews it now, and resolves when that is confirmed. Rejects `LeaseLostError` where it is lost, and as every request
-   * does where the cluster cannot be asked: then it may still be held. Counts as progress.
+   * Renews the lease now, which also counts as progress. Rejects with `LeaseLostError` if the lease is lost.
+   * After any other error, the lease may still be held.
    */
   renew(options?: RequestOptions): Promise<LeaseCheck>;
   /**
-   * Resolves at once where at least `ms` remain, and otherwise when it was renewed so that they do. Rejects as `renew`,
-   * and `REFUSED` where fewer remain all the same: it is about to end, or the renewal was long on its way.
+   * Ensures that at least `ms` remain, renewing the lease if necessary. Rejects like `renew()`, or with
+   * `REFUSED` if too little time remains because the lease is being revoked or the renewal was slow.
    */
   ensure(ms: number, options?: RequestOptions): Promise<LeaseCheck>;
-  /** `name:exclusive:term`, for a service that asks the cluster whether it is still so (`cluster.lease.verify`). */
+  /** Returns the token `name:exclusive:term`, which another service can check with `cluster.lease.verify()`. */
   sequencer(): string;
-  /** `check()` throws from now on. Resolves when the cluster has it back. Idempotent. */
+  /**
+   * Releases the lease and waits for the cluster to confirm. `check()` throws from the moment of the call.
+   * Idempotent.
+   */
   release(options?: RequestOptions): Promise<void>;
 }
 
 export interface LeaseInfo {
   readonly name: string;
-  /** `granted`: to a waiter that does not know yet; `delayed`: kept back after an unclean loss or in a grace period. */
+  /** `granted`: the new holder has not claimed the lease yet. `delayed`: a lock delay or grace period is running. */
   readonly state: "free" | "granted" | "held" | "ending" | "delayed";
-  /** Of the last grant; null where there was none that is remembered. */
+  /** The term of the latest grant, or null if none is recorded. */
   readonly term: number | null;
-  /** Grants, as long as the store remembers the name. */
+  /** The number of grants. Resets if the store evicts the name. */
   readonly transitions: number;
   readonly holder: string | null;
   readonly session: number | null;
-  /** What its holder proclaimed. */
+  /** The data published by the holder. */
   readonly data: unknown;
   readonly handoverRequested: boolean;
   readonly waiting: number;
@@ -126,11 +132,11 @@ export interface LeaseInfo {
 
 /** One grant of a lease. */
 export interface LeaseTenure {
-  /** The store's revision at which it was granted, too. */
+  /** The fencing token, which is also the store revision of the grant. */
   readonly term: number;
   readonly holder: string;
   readonly session: number;
-  /** The store's revision when it ended; null where it is in force. */
+  /** The store revision at which the grant ended, or null if it is current. */
   readonly toRevision: number | null;
   /**
    * How it ended; null where it is in force. `released`, `closed` and `cancelled` by its own process; `lost`: by its
@@ -142,9 +148,9 @@ export interface LeaseTenure {
   readonly end: GrantEnd | null;
 }
 
-/** One who holds a lease, or waits for it. */
+/** A client that holds or waits for a lease. */
 export interface LeaseCandidate {
-  /** `granted`: and does not know it yet. */
+  /** `granted` means that the candidate has not claimed its grant yet. */
   readonly state: "waiting" | "granted" | "held" | "ending";
   readonly holder: string;
   readonly session: number;
@@ -156,63 +162,64 @@ export interface LeaseCandidate {
 
 export interface BreakOptions extends RequestOptions {
   /**
-   * How long its holder may go on, after it was asked; of several breaks the one counts that leaves it the least.
-   * Default 0: it is told at its next renewal that it is over.
+   * How long the holder may keep renewing after the break. If there are several breaks, the earliest deadline
+   * applies. Default: 0, so the next renewal does not extend the lease.
    */
   readonly afterMs?: number;
   /**
-   * Grants it to the next one at once, though its holder may not know for a TTL: only fencing protects then. Without it
-   * a lease with a TTL of Infinity goes on until its holder, which is told, releases it.
+   * Grants the lease to the next waiter immediately. The old holder may keep working for up to one TTL, so
+   * only fencing protects the resource. Without `force`, the holder of a lease with an infinite TTL is
+   * notified, but keeps the lease until it releases it.
    */
   readonly force?: boolean;
 }
 
 export interface LeaseListOptions extends RequestOptions {
-  /** Of names. Default: all. */
+  /** Lists only leases whose name has this prefix. Default: all leases. */
   readonly prefix?: string;
-  /** At most 10,000; default 1,000. */
+  /** Maximum number of results, up to 10,000. Default: 1,000. */
   readonly limit?: number;
 }
 
 export interface CandidateOptions extends RequestOptions {
-  /** At most 10,000; default 1,000. */
+  /** Maximum number of results, up to 10,000. Default: 1,000. */
   readonly limit?: number;
 }
 
 export interface LeaseStore {
-  /** Waits until it is granted; several names are granted together or not at all. `signal` takes the place back. */
+  /** Waits until the lease is granted. Several names are granted atomically. Aborting `signal` leaves the queue. */
   acquire(names: string | readonly string[], options?: LeaseOptions): Promise<Lease>;
   /**
-   * Undefined where somebody has it, or is before us. Rejects `GRACE_PERIOD`, retryable, where the cluster was made of
-   * another one's store and grants nothing yet; its message says how long that may take.
+   * Acquires the lease without waiting. Returns undefined if another client holds it or is ahead in the
+   * queue. During the grace period after a restore, rejects with the retryable `GRACE_PERIOD`, whose message
+   * gives the maximum wait.
    */
   tryAcquire(names: string | readonly string[], options?: LeaseOptions): Promise<Lease | undefined>;
-  /** Linearizable, as are all reads here. */
+  /** Returns the current state of a lease. All lease reads are linearizable. */
   get(name: string, options?: RequestOptions): Promise<LeaseInfo>;
-  /** By name. Where they are more than four megabytes with their data, in pages, each of which is of one moment. */
+  /** Lists leases sorted by name. Results over 4 MiB are read in pages, which may have different revisions. */
   list(options?: LeaseListOptions): Promise<readonly LeaseInfo[]>;
-  /** Who holds it, then who waits for it, in the order in which they would be granted it. */
+  /** Returns the holder, followed by the waiters in grant order. */
   candidates(name: string, options?: CandidateOptions): Promise<readonly LeaseCandidate[]>;
   /**
-   * For a service that was sent a `lease.sequencer()`: resolves where that lease is held under that term now, and
-   * rejects `StaleTermError` where it is not, `INVALID_ARGUMENT` where it is no sequencer. It may be lost right after:
-   * give what it gives to a write as its `fence`, or remember the highest term.
+   * Checks that a token from `lease.sequencer()` is current. Rejects with `StaleTermError` if it is stale, or
+   * with `INVALID_ARGUMENT` if it is malformed.
+   *
+   * The lease can be lost right after the check. Use the result as the `fence` of a write, or track the
+   * highest term.
    */
   verify(sequencer: string, options?: RequestOptions): Promise<Sequencer>;
-  /**
-   * Who held it, by which term, and how that ended: the oldest first, the grant in force as the last one. A name
-   * remembers its last 16 grants that are over.
-   */
+  /** Returns up to 16 past grants, oldest first, followed by the current grant. */
   history(name: string, options?: RequestOptions): Promise<readonly LeaseTenure[]>;
-  /** What there is of it now, and each change that is seen from then on; fast ones are skipped. Ends with `signal`. */
+  /** Yields the current state, then each change until `signal` aborts. Rapid changes may be coalesced. */
   watch(name: string, options?: { readonly signal?: AbortSignal }): AsyncIterable<LeaseInfo>;
-  /** For administrators. False where nobody held it. */
+  /** Revokes a lease as an administrator. Returns false if it was not held. */
   break(name: string, options?: BreakOptions): Promise<boolean>;
   /**
-   * For administrators of a cluster that was made of another one's store: nobody believes in a lease of the old one any
-   * more, and grants begin at once. False where they had begun.
+   * Ends the grace period after a restore, so that leases can be granted immediately. Call it only if no
+   * process still uses a lease from the old cluster. Returns false if no grace period was running.
    */
   grantAtOnce(options?: RequestOptions): Promise<boolean>;
-  /** Asks its holder to finish and release. False where nobody held it. */
+  /** Asks the holder to finish and release the lease. Returns false if it was not held. */
   requestHandover(name: string, options?: RequestOptions): Promise<boolean>;
 }

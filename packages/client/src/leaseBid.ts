@@ -1,4 +1,3 @@
-/** An acquire on its way: what the cluster says of its place until it is granted, gone, or its session has ended. */
 import type { Cancel } from "@quorate/raft";
 import type { SessionMember } from "./clientSession.ts";
 import type { Patience } from "./patience.ts";
@@ -7,13 +6,13 @@ import type { SessionLease } from "./protocol/index.ts";
 export type BidState =
   | { readonly kind: "waiting" }
   | { readonly kind: "granted"; readonly term: number }
-  /** It was passed over, or broken, before it was claimed. */
+  /** The grant timed out or was broken before it was claimed. */
   | { readonly kind: "gone" }
   | { readonly kind: "ended" };
 
 export class LeaseBid implements SessionMember {
   #state: BidState = { kind: "waiting" };
-  /** It was told of once: from then on it is gone where it is not told of any more. */
+  /** True once a lease set has included this acquire. After that, a set without it means that it is gone. */
   #isKnown = false;
   #wake: () => void = () => {};
 
@@ -26,7 +25,7 @@ export class LeaseBid implements SessionMember {
     if (lease.term > 0) this.#become({ kind: "granted", term: lease.term });
   }
 
-  /** What the cluster has told is newer than its answer to the acquire. */
+  /** Called after a renewal sent after the acquire was queued. If the acquire is still unlisted, it is gone. */
   refreshed(): void {
     if (!this.#isKnown) this.#become({ kind: "gone" });
   }
@@ -37,7 +36,7 @@ export class LeaseBid implements SessionMember {
     this.#become({ kind: "ended" });
   }
 
-  /** What has become of it; still waiting where the patience ended first. */
+  /** Waits for the final state. Returns `waiting` if the call is cancelled first. */
   outcome(patience: Patience): Promise<BidState> {
     return new Promise((resolve) => {
       let cancelEnd: Cancel = () => {};

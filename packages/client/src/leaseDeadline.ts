@@ -1,27 +1,27 @@
 /**
- * Until when a holder may believe in its lease.
+ * Computes how long a holder may use its lease.
  *
- * A renewal that was sent at `s` and confirmed lets it until s + ttl × (1 − drift) − margin: the cluster, which counts
- * a whole TTL from when that renewal arrived, or later, on a clock that runs at most `drift` faster, ends the session
- * only after that. All times are `bootMs`, which also passes while the machine sleeps.
+ * A confirmed renewal sent at time `s` is valid until s + ttl × (1 − drift) − margin. The cluster expires the
+ * session later than that: it counts a full TTL from the renewal's arrival or later, on a clock that is at
+ * most `drift` faster. All times are in `bootMs`, which keeps advancing while the machine is suspended.
  */
 import { type Clock, QuorateError } from "@quorate/raft";
 
-/** How far the rates of two clocks may be apart. */
+/** The maximum relative difference between the rates of two clocks. */
 export const clockDrift = 0.02;
 
-/** For the scheduling of this process; and what the clock itself may be behind. */
+/** The safety margin for scheduling delays and for the lag of the clock. */
 export function marginMs(ttlMs: number, { bootLagMs = 0 }: Pick<Clock, "bootLagMs">): number {
   return Math.max(50, 0.05 * ttlMs) + bootLagMs;
 }
 
-/** How long after its sending a confirmed renewal keeps the session, whatever the clocks do within their bound. */
+/** Returns how long a session is guaranteed to live after a confirmed renewal was sent. */
 export function certainMs(ttlMs: number, clock: Pick<Clock, "bootLagMs">): number {
   if (ttlMs === Number.POSITIVE_INFINITY) return ttlMs;
   return ttlMs * (1 - clockDrift) - marginMs(ttlMs, clock);
 }
 
-/** How long after its sending a confirmed renewal lets the holder believe. Throws where nothing would be left. */
+/** Returns how long a lease is valid after a confirmed renewal was sent. Throws if the TTL is too short. */
 export function allowanceMs(
   ttlMs: number,
   clock: Pick<Clock, "bootLagMs">,
@@ -33,7 +33,6 @@ export function allowanceMs(
   if (allowance >= ttlMs / 4) return Math.min(allowance, renewDeadlineMs);
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `A time to live of ${ttlMs} ms leaves its holder ${Math.floor(allowance)} ms after a renewal, less than a quarter: ` +
-      `${Math.ceil(marginOfTtlMs)} ms go to the margin for this machine's clock. Take a longer one.`,
+    `A TTL of ${ttlMs} ms is too short. After the clock safety margin of ${Math.ceil(marginOfTtlMs)} ms, only ` + `${Math.floor(allowance)} ms remain, which is less than a quarter. Use a longer TTL.`,
   );
 }

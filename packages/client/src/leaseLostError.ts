@@ -1,27 +1,26 @@
-/** The error that says that a lease is not held any more: the one that its holder branches on. */
 import { type ErrorFacts, QuorateError } from "@quorate/raft";
 
-/** Why a lease is not held any more. */
+/** Why a lease is no longer held. */
 export type LossReason =
-  /** Its session was ended by the cluster, which had not heard of it for its time to live. */
+  /** The session was not renewed within its TTL. */
   | "expired"
   /** The cluster that granted the lease was replaced, for example by a restore. */
   | "cluster-changed"
-  /** Its holder gave it back. */
+  /** The holder released the lease. */
   | "released"
-  /** Its cluster object was closed, which gives all leases back. */
+  /** The client was closed, which releases all its leases. */
   | "closed"
-  /** An administrator broke it. */
+  /** An administrator broke the lease. */
   | "revoked"
-  /** One that comes before its holder took it. */
+  /** A higher-ranked waiter took the lease. */
   | "preempted"
-  /** No renewal was confirmed in time: the cluster, or the way to it, was not there. */
+  /** No renewal was confirmed in time, because the cluster or the network was unavailable. */
   | "unreachable"
-  /** The machine slept. */
+  /** The machine was suspended. */
   | "suspended"
-  /** This process stood still, or was kept busy, for too long. */
+  /** This process was paused or busy for too long. */
   | "stalled"
-  /** Its work reported no progress, or was to renew it itself and did not. */
+  /** The work did not call `progress()`, or a manual `renew()`, in time. */
   | "no-progress";
 
 /**
@@ -43,8 +42,7 @@ export class LeaseLostError extends QuorateError {
   ) {
     super(
       "LEASE_LOST",
-      `The lease ${JSON.stringify(lease)} of term ${term} is not held any more: ${words[reason]}. ` +
-        "Stop what needs it; it may go on only under a lease that is acquired again.",
+      `The lease ${JSON.stringify(lease)} (term ${term}) is no longer held: ${words[reason]}. ` + "Stop the work, and acquire the lease again to continue.",
       facts,
     );
     this.name = "LeaseLostError";
@@ -60,14 +58,14 @@ export function lostDuringWork(loss: LeaseLostError, cause?: unknown): LeaseLost
 }
 
 const words: Readonly<Record<LossReason, string>> = {
-  expired: "its session was ended, since the cluster had not heard of it for its time to live",
+  expired: "its session expired",
   "cluster-changed": "the cluster that granted it was replaced",
-  released: "it was released here",
-  closed: "its cluster object was closed",
+  released: "this client released it",
+  closed: "the client was closed",
   revoked: "it was broken by an administrator",
-  preempted: "one that comes before its holder took it",
+  preempted: "a higher-ranked waiter preempted it",
   unreachable: "no renewal was confirmed in time",
-  suspended: "this machine slept past its deadline",
-  stalled: "this process stood still past its deadline",
-  "no-progress": "its work reported no progress, or did not renew it",
+  suspended: "this machine was suspended past the deadline",
+  stalled: "this process stalled past the deadline",
+  "no-progress": "the work did not report progress or renew in time",
 };

@@ -1,4 +1,4 @@
-/** What is asked of an acquire, checked before anything is sent. */
+/** Validates lease options and builds the acquire command. */
 import { QuorateError } from "@quorate/raft";
 import type { LeaseOptions } from "./leaseApi.ts";
 import {
@@ -28,9 +28,9 @@ export interface AcquirePlan {
   readonly ttlMs: number;
   readonly renewEveryMs: number;
   readonly progressMs: number | undefined;
-  /** Once it is held, its holder renews it. */
+  /** True if automatic renewal stops once the lease is held. */
   readonly isManual: boolean;
-  /** The lease has a session to itself. */
+  /** True if the lease needs a dedicated session. */
   readonly ownsSession: boolean;
 }
 
@@ -49,19 +49,19 @@ export function planOf(
   const { renewEveryMs = usualMs } = options;
   const shownNames = typeof given === "string" ? [given] : [...given];
   if (shownNames.length < 1 || shownNames.length > maxNamesAtOnce) {
-    throw invalid(`An acquire names 1 to ${maxNamesAtOnce} leases, not ${shownNames.length}.`);
+    throw invalid(`An acquire must name 1 to ${maxNamesAtOnce} leases, not ${shownNames.length}.`);
   }
   const names = shownNames.map(leaseName);
-  if (new Set(names).size < names.length) throw invalid(`A lease is named twice: ${shownNames.join(", ")}.`);
+  if (new Set(names).size < names.length) throw invalid(`Lease names must be unique: ${shownNames.join(", ")}.`);
   if (!isSessionTtl(ttlMs)) {
-    throw invalid(`ttlMs is ${ttlMs}; it has to be an integer from 1 to ${maxSessionTtlMs} ms, or Infinity.`);
+    throw invalid(`ttlMs is ${ttlMs}; it must be an integer from 1 to ${maxSessionTtlMs} ms, or Infinity.`);
   }
   if (progressMs !== undefined) requireNumber("progressMs", progressMs, 1, maxSessionTtlMs);
   requireRenewDeadline(options);
   const isManual = renewEveryMs === Number.POSITIVE_INFINITY;
   if (isEndless && (isManual || progressMs !== undefined || options.renewDeadlineMs !== undefined)) {
     throw invalid(
-      "With ttlMs Infinity no silence ends the lease: progressMs, renewDeadlineMs and renewals by hand contradict that.",
+      "An infinite ttlMs cannot be combined with progressMs, renewDeadlineMs or an infinite renewIntervalMs.",
     );
   }
   if (!isManual) requireNumber("renewEveryMs", renewEveryMs, 1, 0.9 * (isEndless ? maxSessionTtlMs : ttlMs));
@@ -80,11 +80,11 @@ export function planOf(
 
 export function leaseName(name: string): ByteString {
   if (typeof name !== "string") throw invalid(`A lease name must be a string, but has type ${typeof name}.`);
-  const bytes = keyBytes(name, "name of the lease");
+  const bytes = keyBytes(name, "lease name");
   if (bytes.length <= maxLeaseNameBytes) return bytes;
   throw new QuorateError(
     "TOO_LARGE",
-    `The name of the lease has ${bytes.length} bytes; at most ${maxLeaseNameBytes} are taken.`,
+    `The lease name has ${bytes.length} bytes; at most ${maxLeaseNameBytes} are allowed.`,
   );
 }
 
@@ -103,12 +103,12 @@ function commandOf(
   } = options;
   const holderBytes = utf8ByteString(holder);
   if (holderBytes === undefined || holderBytes.length > maxHolderBytes) {
-    throw invalid(`The holder's name has to be text of at most ${maxHolderBytes} bytes.`);
+    throw invalid(`holder must be text of at most ${maxHolderBytes} bytes.`);
   }
-  if (!Number.isSafeInteger(priority)) throw invalid(`priority is ${priority}; it has to be an integer.`);
+  if (!Number.isSafeInteger(priority)) throw invalid(`priority is ${priority}; it must be an integer.`);
   requireNumber("priority", priority, -maxPriority, maxPriority);
   if (!Number.isSafeInteger(lockDelayMs))
-    throw invalid(`lockDelayMs is ${lockDelayMs}; it has to be an integer.`);
+    throw invalid(`lockDelayMs is ${lockDelayMs}; it must be an integer.`);
   requireNumber("lockDelayMs", lockDelayMs, 0, maxLockDelayMs);
   const { bytes, format } = data === undefined ? noData : leaseData(data);
   return {
@@ -126,12 +126,12 @@ function commandOf(
   };
 }
 
-/** Nothing, where it says nothing of itself. */
+/** Omits `candidate` if all its fields have their default values. */
 function candidateOf({ preference = 0, version = "", zone = "" }: LeaseOptions): {
   readonly candidate?: Candidacy;
 } {
   if (!Number.isSafeInteger(preference))
-    throw invalid(`preference is ${preference}; it has to be an integer.`);
+    throw invalid(`preference is ${preference}; it must be an integer.`);
   requireNumber("preference", preference, 0, maxPreference);
   const candidate = { preference, version: word("version", version), zone: word("zone", zone) };
   return isPlainCandidacy(candidate) ? {} : { candidate };
@@ -140,7 +140,7 @@ function candidateOf({ preference = 0, version = "", zone = "" }: LeaseOptions):
 function word(what: string, text: string): ByteString {
   const bytes = utf8ByteString(text);
   if (bytes !== undefined && bytes.length <= maxCandidateWordBytes) return bytes;
-  throw invalid(`The ${what} has to be text of at most ${maxCandidateWordBytes} bytes.`);
+  throw invalid(`The ${what} must be text of at most ${maxCandidateWordBytes} bytes.`);
 }
 
 export function leaseData(data: Parameters<typeof encodeValue>[0]): ReturnType<typeof encodeValue> {
@@ -148,19 +148,19 @@ export function leaseData(data: Parameters<typeof encodeValue>[0]): ReturnType<t
   if (encoded.bytes.length <= maxLeaseDataBytes) return encoded;
   throw new QuorateError(
     "TOO_LARGE",
-    `The data of the lease has ${encoded.bytes.length} bytes; at most ${maxLeaseDataBytes} are taken.`,
+    `The lease data has ${encoded.bytes.length} bytes; at most ${maxLeaseDataBytes} are allowed.`,
   );
 }
 
-/** One that is no number would be a deadline that never comes. */
+/** Also rejects NaN, which would produce a deadline that never passes. */
 function requireRenewDeadline({ renewDeadlineMs = Number.POSITIVE_INFINITY }: LeaseOptions): void {
   if (renewDeadlineMs >= 1) return;
-  throw invalid(`renewDeadlineMs is ${renewDeadlineMs}; it has to be a number of milliseconds from 1.`);
+  throw invalid(`renewDeadlineMs is ${renewDeadlineMs}; it must be at least 1 ms.`);
 }
 
 function requireNumber(name: string, value: number, min: number, max: number): void {
   if (value >= min && value <= max) return;
-  throw invalid(`${name} is ${value}; it has to be from ${min} to ${max}.`);
+  throw invalid(`${name} is ${value}; it must be from ${min} to ${max}.`);
 }
 
 function invalid(sentence: string): QuorateError {

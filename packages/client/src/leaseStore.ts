@@ -1,4 +1,4 @@
-/** `cluster.lease`: leases as users ask for them, on top of what acquires them (leases.ts). */
+/** Implements `cluster.lease`. */
 import { afterEffect, QuorateError } from "@quorate/raft";
 import { backoffMs } from "./backoff.ts";
 import { type Answer, type CallPolicy, senseless } from "./caller.ts";
@@ -42,7 +42,7 @@ import { unexpected, type Writer } from "./writer.ts";
 
 export interface LeaseStorePorts extends AskPorts {
   readonly router: Router;
-  /** Undefined where the cluster object was made without a session: then it can hold none. */
+  /** Undefined with `session: false`. Such a client cannot hold leases. */
   readonly sessions: Session | undefined;
   readonly writer: Writer;
   readonly kv: KeyValueStore;
@@ -65,13 +65,13 @@ export function leaseStore(ports: LeaseStorePorts): LeaseStore {
     if (acquirer !== undefined) return acquirer;
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "This cluster object was made with `session: false`, and a lease lives as long as a session. Leave that out.",
+      "Leases require a session, but this client was created with `session: false`.",
     );
   };
   return {
     async acquire(names, options = {}) {
       const lease = await able().acquire(names, taken("cluster.lease.acquire", options), true);
-      if (lease === undefined) throw new Error("An acquire that waits ends with a lease.");
+      if (lease === undefined) throw new Error("A waiting acquire must return a lease.");
       return lease;
     },
     tryAcquire: async (names, options = {}) =>
@@ -86,7 +86,7 @@ export function leaseStore(ports: LeaseStorePorts): LeaseStore {
     watch: (name, options = {}) => watch(ports, name, taken("cluster.lease.watch", options).signal),
     break: async (name, options = {}) => breakLease(ports, name, taken("cluster.lease.break", options)),
     grantAtOnce: async (options = {}) =>
-      didAnything(await execute(ports, { kind: "grantAtOnce" }, taken("cluster.lease.grantAtOnce", options))),
+      didAnything(await execute(ports, { kind: "grantAtOnce" }, taken("cluster.lease.skipGracePeriod", options))),
     requestHandover: async (name, options = {}) => {
       const asked: Command = { kind: "requestHandover", name: leaseName(name) };
       return didAnything(await execute(ports, asked, taken("cluster.lease.requestHandover", options)));
@@ -123,11 +123,11 @@ function actsOf(ports: LeaseStorePorts): LeaseActs {
   };
 }
 
-/** Waits no longer than it can be held. */
+/** Stops waiting when the lease is lost. */
 async function renew(ports: LeaseStorePorts, lease: HeldLease, options: RequestOptions): Promise<void> {
   const { signal } = lease;
   await runFenced(ports, [lease], options, async (patience) => {
-    // Not `AbortSignal.any`: what that makes of a signal which lives for long is never forgotten by it in Node.js 20.
+    // In Node.js 20, `AbortSignal.any` leaks memory if a source signal is long-lived.
     const end = (): void => patience.end({ kind: "aborted", reason: signal.reason });
     signal.addEventListener("abort", end, { once: true });
     try {
@@ -138,7 +138,7 @@ async function renew(ports: LeaseStorePorts, lease: HeldLease, options: RequestO
   });
 }
 
-/** In the background, too, where the patience of whoever waits for it ends first. */
+/** If the call is cancelled, the release continues in the background. */
 async function release(ports: LeaseStorePorts, lease: HeldLease, options: RequestOptions): Promise<void> {
   const { session } = lease.facts;
   const released = ownsSession(ports, lease)
@@ -148,18 +148,18 @@ async function release(ports: LeaseStorePorts, lease: HeldLease, options: Reques
     await run(ports, options, async (patience) => {
       await within(released, patience);
       if (patience.ended !== undefined)
-        throw ports.caller.ended(patience, true, "it is released as soon as it can be");
+        throw ports.caller.ended(patience, true, "read the lease to check");
     });
   } catch (error) {
     throw afterEffect(error, "The release continues in the background.");
   }
 }
 
-/** Lost here, while its session may live on: the cluster must not keep it for nobody. */
+/** Frees a lease that was lost locally. Otherwise a live session would keep it forever. */
 function giveUp(ports: LeaseStorePorts, lease: HeldLease): void {
   const { session } = lease.facts;
   if (session.hasEnded) return;
-  // A session of its own is left to expire: an unclean end, after which its lock delay runs.
+  // Let a dedicated session expire. That is an unclean end, so the lock delay applies.
   if (ownsSession(ports, lease)) {
     if (session.isEndless) void session.close();
     else session.giveUp();
@@ -181,7 +181,7 @@ async function read(ports: LeaseStorePorts, name: string, options: RequestOption
   return reportIn(await ask(ports, body, options));
 }
 
-/** Decided as a fenced write is: a grant counts that its holder knows of, also where it is about to end. */
+/** Uses the same rule as a fenced write: a claimed grant is valid, even while it is being revoked. */
 async function verify(
   ports: LeaseStorePorts,
   sequencer: string,
@@ -190,7 +190,7 @@ async function verify(
   const asked = parseSequencer(sequencer);
   const { state, session, term } = await read(ports, asked.name, options);
   if (term === asked.term && (state === "held" || state === "ending")) return asked;
-  const why = session === 0 ? "nobody holds it now" : `it is held under term ${term} now`;
+  const why = session === 0 ? "the lease is not held" : `the lease is held in term ${term}`;
   throw new StaleTermError(asked.name, asked.term, session === 0 ? 0 : term, why);
 }
 
@@ -224,7 +224,7 @@ function limitIn({ limit = 1_000 }: { readonly limit?: number }): number {
   if (Number.isInteger(limit) && limit >= 1 && limit <= maxListLimit) return limit;
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `The limit is ${limit}; it has to be from 1 to ${maxListLimit}.`,
+    `The limit is ${limit}; it must be from 1 to ${maxListLimit}.`,
   );
 }
 
@@ -327,7 +327,7 @@ async function breakLease(ports: LeaseStorePorts, name: string, options: BreakOp
   if (!Number.isSafeInteger(afterMs) || afterMs < 0 || afterMs > maxBreakAfterMs) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `afterMs is ${afterMs}; it has to be an integer from 0 to ${maxBreakAfterMs} ms.`,
+      `afterMs is ${afterMs}; it must be an integer from 0 to ${maxBreakAfterMs} ms.`,
     );
   }
   const command: Command = { kind: "breakLease", name: leaseName(name), afterMs, force };

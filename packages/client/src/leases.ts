@@ -1,12 +1,11 @@
 /**
- * The leases of a cluster object: acquired, waited for, given back. Who gets what is decided by the cluster; here it
- * is asked, waited for, and never believed before a renewal that names it is confirmed.
+ * Acquires leases. The caller gets a lease only after a confirmed renewal includes it.
  *
- *     acquire ─► granted ──────────────────────────► renewal that names it ─► in hand
+ *     acquire ─► granted ──────────────────────────► confirmed by a renewal ─► returned
  *        └─────► queued ─► granted later ─► claimed ──────┘
  *
- * Whatever goes wrong on the way takes the acquire back, as often as it takes: a grant that nobody knows of would be
- * held for as long as this client lives.
+ * After any failure, the client cancels the acquire and retries until the cancellation succeeds. Otherwise an
+ * orphaned grant would last as long as the session.
  */
 import { afterEffect, QuorateError } from "@quorate/raft";
 import { backoffMs } from "./backoff.ts";
@@ -35,7 +34,7 @@ export interface LeasePorts {
 }
 
 type Attempt = HeldLease | "unavailable" | "again";
-/** Granted by the acquire itself, or to a waiter, who has to claim it. */
+/** An immediate grant is already claimed. A queued waiter must claim its grant. */
 interface Grant {
   readonly term: number;
   readonly isClaimed: boolean;
@@ -50,7 +49,7 @@ export class LeaseAcquirer {
     this.#ports = ports;
   }
 
-  /** Undefined only where it was not to wait. */
+  /** Returns undefined only if `wait` is false. */
   acquire(
     names: string | readonly string[],
     options: LeaseOptions,
@@ -166,11 +165,11 @@ export class LeaseAcquirer {
         return this.#waited(session, plan, bid, patience).catch((error: unknown) => {
           const { preempts, asksHandover } = plan.command;
           throw preempts || asksHandover
-            ? afterEffect(error, "The holder may have been told to give up the lease.")
+            ? afterEffect(error, "The current holder may have been asked to release the lease.")
             : error;
         });
       case "sessionEnded":
-        // It holds nothing now, whatever became of earlier copies.
+        // The session holds nothing now, even if an earlier attempt was granted.
         session.end();
         return "again";
       case "acquireCancelled":
@@ -211,7 +210,7 @@ export class LeaseAcquirer {
         if (session.isEndless && patience.ended === undefined) return "again";
         throw new QuorateError(
           "SESSION_ENDED",
-          `The session ended while it waited for ${plan.shownNames.join(", ")}, and its place with it. Acquire again.`,
+          `The session ended while waiting for ${plan.shownNames.join(", ")}. Acquire the lease again to rejoin the queue.`,
           { retryable: true },
         );
       case "gone":
@@ -221,7 +220,7 @@ export class LeaseAcquirer {
     }
   }
 
-  /** The renewal that it needs as well goes out beside it: it names the grant, whoever has claimed it. */
+  /** Sends the claim and the confirming renewal in parallel. A renewal also lists unclaimed grants. */
   async #claimed(
     session: ClientSession,
     plan: AcquirePlan,
@@ -236,13 +235,13 @@ export class LeaseAcquirer {
       ]);
       return executed?.result.kind === "leaseDone";
     } catch (error) {
-      // Whatever became of the claim: the grant went with the session.
+      // The grant ended with the session, whether or not the claim was applied.
       if (session.hasEnded && patience.ended === undefined) return false;
       throw error;
     }
   }
 
-  /** A renewal that was sent after the grant has been confirmed and named it. */
+  /** Waits until a renewal sent after the grant confirms the lease. */
   async #confirmed(session: ClientSession, lease: HeldLease, patience: Patience): Promise<Attempt> {
     for (let tries = 0; !lease.isConfirmed && !lease.isOver; tries += 1) {
       if (patience.ended !== undefined) throw this.#ports.sessions.ended(patience);
@@ -258,14 +257,12 @@ export class LeaseAcquirer {
 
 function notInTime(names: readonly string[], timeoutMs: number): QuorateError {
   const sentence =
-    `${names.join(", ")} could not be had within ${timeoutMs} ms: others hold it, or come before. ` +
-    "The place in the queue is given back.";
+    `Timed out after ${timeoutMs} ms waiting for lease ${names.map((name) => JSON.stringify(name)).join(", ")}. ` + "Another client may hold it or be ahead in the queue.";
   return new QuorateError("TIMED_OUT", sentence, { retryable: true });
 }
 
 function graceSentence(names: readonly string[], forMs: number): string {
   return (
-    `Nobody has ${names.join(", ")}, but no lease is granted for up to ${forMs} ms more: ` +
-    "its store was made of another cluster's, whose holders may believe in theirs until then. Wait with acquire()."
+    `Cannot grant ${names.join(", ")} for up to ${forMs} ms: the cluster was restored, and leases from the ` + "previous cluster may still be in use. Call acquire() to wait for the end of the grace period."
   );
 }

@@ -1,7 +1,4 @@
-/**
- * The members of the cluster as its users see and change them. What is sent, resent and reported is decided in
- * caller.ts; what may be changed, by the leader.
- */
+/** Administrative calls: members, sessions, leadership transfer and snapshots. */
 import { QuorateError } from "@quorate/raft";
 import { type Answered, type CallPolicy, senseless } from "./caller.ts";
 import type {
@@ -21,10 +18,10 @@ export interface JoinRequest {
   readonly votes: boolean;
 }
 
-const advice = "list the members to see";
+const advice = "list the members to check";
 const asking: CallPolicy = { target: "leader", resend: "always", hasEffect: false, advice };
 const once: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: true, advice };
-/** Done twice it is done once. */
+/** Joining is idempotent. */
 const joining: CallPolicy = { target: "leader", resend: "always", hasEffect: true, advice };
 
 export function clusterMembers(ports: AskPorts): ClusterMembers {
@@ -37,7 +34,7 @@ export function clusterMembers(ports: AskPorts): ClusterMembers {
     if (!Number.isSafeInteger(ifIndex) || ifIndex < -1) {
       throw new QuorateError(
         "INVALID_ARGUMENT",
-        `ifIndex is ${ifIndex}; it is the index of a list of members.`,
+        `ifIndex is ${ifIndex}; it must be the index returned by members.list().`,
       );
     }
     return ask(
@@ -57,7 +54,7 @@ export function clusterMembers(ports: AskPorts): ClusterMembers {
   };
 }
 
-/** For a node that waits to become a member. */
+/** Asks the leader to add a new node. */
 export function requestJoin(
   ports: AskPorts,
   request: JoinRequest,
@@ -77,7 +74,7 @@ async function ask(
 }
 
 function listOf({ body }: Answered): MemberList {
-  if (body.kind !== "members") throw senseless("a question about members", body, "unknown");
+  if (body.kind !== "members") throw senseless("a membership request", body, "unknown");
   return memberList(body.membership);
 }
 

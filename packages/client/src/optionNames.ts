@@ -1,8 +1,7 @@
 /**
- * The options of every call of a cluster object, by name. What a call does not take is refused, with where it belongs:
- * `docs/reference/options.md` lists the same, which a test compares.
+ * Validates option names and primitive types for every client call. Each call checks its own ranges.
  *
- * The compiler holds each list against its type. Names and primitive types are checked here; each call checks ranges.
+ * The compiler checks each list against its options type, and a test checks it against the options reference.
  */
 import { invariant, type OptionNames, QuorateError, refuseUnknownOptions } from "@quorate/raft";
 import type {
@@ -104,7 +103,7 @@ const transfer: OptionNames<TransferOptions> = { ...request, target: true };
 
 export type OptionsByCall = Readonly<Record<string, Readonly<Record<string, true>>>>;
 
-/** What each call takes. `cluster.lock` takes none: its `acquire`, `tryAcquire` and `run` do. */
+/** The options of each call. `cluster.lock` has none; pass them to `acquire`, `tryAcquire` or `run`. */
 export const clientOptions: OptionsByCall = {
   connect,
   "kv.get": read,
@@ -140,7 +139,7 @@ export const clientOptions: OptionsByCall = {
   "cluster.lease.history": request,
   "cluster.lease.watch": signal,
   "cluster.lease.break": breaking,
-  "cluster.lease.grantAtOnce": request,
+  "cluster.lease.skipGracePeriod": request,
   "cluster.lease.requestHandover": request,
   "lease.proclaim": request,
   "lease.checkpoint": request,
@@ -162,12 +161,11 @@ export const clientOptions: OptionsByCall = {
   "cluster.transferLeadership": transfer,
 };
 
-/** What one call names so, others name otherwise. */
+/** Options that have the same meaning under different names. */
 const sameThing: readonly (readonly string[])[] = [
   ["ttlMs", "leaseDurationMs", "sessionTtlMs"],
-  ["renewEveryMs", "retryPeriodMs"],
+  ["renewIntervalMs", "retryPeriodMs"],
   ["holder", "candidate"],
-  ["preempts", "preempt"],
   ["timeoutMs", "requestTimeoutMs"],
 ];
 
@@ -175,7 +173,7 @@ const sameThing: readonly (readonly string[])[] = [
 const optionTypes: ReadonlyMap<string, string> = new Map(
   Object.entries({
     boolean:
-      "asksHandover attached count force ifAbsent insecure learner memory preempt preempts prevKv progress rejoin session",
+      "attached count force ifAbsent insecure learner memory preempt prevKv progress rejoin requestHandover session",
     string: "candidate holder target version zone",
     function: "exit onLost onNewLeader",
   }).flatMap(([type, names]) => names.split(" ").map((name) => [name, type] as const)),
@@ -186,10 +184,10 @@ export function taken<Options>(call: string, given: Options): Options {
   return takenIn(clientOptions, call, given);
 }
 
-/** The same for the calls of another table. */
+/** Like `checkOptions`, with a custom table. */
 export function takenIn<Options>(table: OptionsByCall, call: string, given: Options): Options {
   const names = table[call];
-  invariant(names !== undefined, "a call that takes options is in their table", { call });
+  invariant(names !== undefined, "every call with options is listed in the options table", { call });
   refuseUnknownOptions(given, { call: `${call}()`, names, placeOf: (name) => placeOf(table, call, name) });
   if (given === undefined) return given;
   const copy: Record<string, unknown> = {};
@@ -214,26 +212,26 @@ export function requireOptionType(call: string, name: string, value: unknown): v
   );
 }
 
-/** The same thing as this call names it; or the call beside it that takes it; or any other, the first of the table. */
+/** Returns a hint for an unknown option. Prefers a synonym, then a related call that accepts it, then any call. */
 function placeOf(table: OptionsByCall, call: string, name: string): string | undefined {
   const words = sameThing.find((same) => same.includes(name)) ?? [];
   const takes = (taker: string, word: string): boolean => Object.hasOwn(table[taker] ?? {}, word);
   const own = words.find((word) => takes(call, word));
-  if (own !== undefined) return `here it is called ${own}`;
+  if (own !== undefined) return `use ${own} instead`;
   const others = Object.keys(table).filter((other) => other !== call);
   const beside = others.filter((other) => subjectOf(other) === subjectOf(call));
   const exact = (from: readonly string[]): string | undefined => from.find((other) => takes(other, name));
   const taker = exact(beside);
-  if (taker !== undefined) return `it is given to ${taker}()`;
+  if (taker !== undefined) return `pass it to ${taker}()`;
   for (const word of words) {
     const namer = beside.find((other) => takes(other, word));
-    if (namer !== undefined) return `it is called ${word} and given to ${namer}()`;
+    if (namer !== undefined) return `pass it to ${namer}() as ${word}`;
   }
   const stranger = exact(others);
-  return stranger === undefined ? undefined : `it is given to ${stranger}()`;
+  return stranger === undefined ? undefined : `pass it to ${stranger}()`;
 }
 
-/** `election` of `cluster.election` and of `election.lead`. */
+/** Returns `election` for both `cluster.election` and `election.lead`. */
 function subjectOf(call: string): string {
   return call.replace(/^cluster\./, "").split(".")[0] as string;
 }

@@ -1,9 +1,8 @@
 /**
- * How long one call may go on: until its time is over, its caller's signal aborts, or the cluster object closes,
- * whichever is first.
+ * Deadlines and cancellation, modelled on Go's context. A `CallContext` is cancelled when it times out, the
+ * caller's signal aborts, or the client closes. Every wait in the client uses one, so every promise settles.
  *
- * Everything in the client that waits, waits with a patience, so that every promise ends. A patience has one timer
- * and one listener on the caller's signal; `dispose` removes both, and whoever makes one disposes it.
+ * The creator of a context must call `dispose()` to remove its timer and signal listener.
  */
 import { type Cancel, type Clock, QuorateError } from "@quorate/raft";
 
@@ -38,7 +37,7 @@ export class Patience {
     this.#deadlineMs = clock.nowMs() + timeoutMs;
     this.#signal = signal;
     this.#abort = (): void => this.end({ kind: "aborted", reason: signal?.reason });
-    // An answer that has arrived but was not read yet counts: the poll phase comes before the verdict.
+    // Time out after the poll phase, so that a response that has already arrived is read first.
     this.#cancelTimer = clock.after(timeoutMs, () => {
       clock.defer(() => this.end({ kind: "timedOut", timeoutMs }));
     });
@@ -50,12 +49,12 @@ export class Patience {
     return this.#ended;
   }
 
-  /** At least 1, so that it is always a legal timeout. */
+  /** At least 1, so that it is always a valid timeout. */
   get remainingMs(): number {
     return Math.max(1, Math.ceil(this.#deadlineMs - this.#clock.nowMs()));
   }
 
-  /** Calls `fn` once when the patience ends; at once where it has. The result removes `fn`. */
+  /** Calls `fn` once on cancellation, or immediately if already cancelled. Returns a function that removes `fn`. */
   onEnd(fn: () => void): Cancel {
     if (this.#ended !== undefined) {
       fn();
@@ -76,10 +75,10 @@ export class Patience {
     for (const listener of listeners) listener();
   }
 
-  /** The call is over, or its caller is: nothing is called any more. */
+  /** Ends the context without calling its listeners. */
   dispose(): void {
     this.#listeners.clear();
-    this.#ended ??= { kind: "closed", reason: "The call is over." };
+    this.#ended ??= { kind: "closed", reason: "The call has finished." };
     this.#release();
   }
 
@@ -89,7 +88,7 @@ export class Patience {
   }
 }
 
-/** The calls under way of one cluster object, bounded, and ended together when it closes. */
+/** Tracks a client's calls in flight, limits their number, and cancels them on close. */
 export class Calls {
   readonly #clock: Clock;
   readonly #maxCalls: number;
@@ -99,7 +98,7 @@ export class Calls {
   #closedBecause: string | undefined;
   #release: Cancel | undefined;
 
-  /** `hold` is called when there is something to wait for, and its result when there is nothing any more. */
+  /** `hold` is called when the first call starts. The function that it returns is called when the last one ends. */
   constructor(clock: Clock, maxCalls: number, hold: () => Cancel) {
     this.#clock = clock;
     this.#maxCalls = maxCalls;
@@ -110,19 +109,19 @@ export class Calls {
     return this.#open.size;
   }
 
-  /** Runs `body` with a patience of its own, which ends also when the cluster object closes. */
+  /** Runs `body` with a new context, which is also cancelled when the client closes. */
   async run<T>(options: PatienceOptions, body: (patience: Patience) => Promise<T>): Promise<T> {
     if (this.#closedBecause === undefined && this.#open.size >= this.#maxCalls) {
       throw new QuorateError(
         "OVERLOADED",
-        `${this.#maxCalls} calls are under way, which is the limit. Wait for some of them before more are made.`,
+        `Too many calls in flight (limit: ${this.#maxCalls}). Wait for some to finish.`,
         { retryable: true },
       );
     }
     return this.#within(this.#open, options, body);
   }
 
-  /** As `run`, for what waits until something happens: it does not count, as it leaves others their room. */
+  /** Like `run`, for long polls. They do not count towards the limit, so they cannot starve other calls. */
   async wait<T>(options: PatienceOptions, body: (patience: Patience) => Promise<T>): Promise<T> {
     return this.#within(this.#waits, options, body);
   }
@@ -148,14 +147,14 @@ export class Calls {
     }
   }
 
-  /** `reason` is the sentence that calls under way, and later ones, are told. */
+  /** Pending and later calls reject with `reason` as their message. */
   close(reason: string): void {
     this.#closedBecause ??= reason;
     for (const patience of [...this.#open, ...this.#waits]) patience.end({ kind: "closed", reason });
   }
 }
 
-/** Resolves after `delayMs`, or as soon as the patience ends. */
+/** Resolves after `delayMs`, or earlier if the context is cancelled. */
 export function pause(clock: Clock, delayMs: number, patience: Patience): Promise<void> {
   return new Promise((resolve) => {
     const finish = (): void => {
@@ -169,7 +168,7 @@ export function pause(clock: Clock, delayMs: number, patience: Patience): Promis
   });
 }
 
-/** What `promise` gives, or undefined where the patience ends first. */
+/** Returns the result of `promise`, or undefined if the context is cancelled first. */
 export function within<T>(promise: Promise<T>, patience: Patience): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
     const cancel = patience.onEnd(() => resolve(undefined));

@@ -1,6 +1,6 @@
 /**
- * `bootMs` as of the last millisecond at most, for times of sending and the like, where earlier is on the safe side:
- * a reading costs system calls.
+ * Caches `bootMs` for up to 1 ms, because reading it takes system calls. Use it only if an earlier value is
+ * safe, as it is for send times.
  */
 import type { Clock } from "@quorate/raft";
 

@@ -1,9 +1,9 @@
 /**
- * When the sessions of one cluster object are renewed: each in its time, and those that are due together by one
- * request, however many they are. What an answer extends counts from when that very request was sent, and a session's
- * next renewal is due whether the one before was answered or not: attempts are never folded into each other.
+ * Schedules session renewals. Sessions that are due together share one request. Each renewal counts from its
+ * own send time, and is sent even if the previous one is still in flight.
  *
- * A session that such an answer leaves out asks by itself: it has ended, has other leases, or is renewed by the log.
+ * The server excludes a session from a batch if it has ended, its leases have changed, or it must be renewed
+ * through the log. That session then renews individually.
  */
 import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/raft";
 import { type Caller, type CallPolicy, senseless } from "./caller.ts";
@@ -16,14 +16,14 @@ export interface Renewable {
     readonly clusterId: string;
     readonly ttlMs: number;
     readonly renewEveryMs: number;
-    /** Renewals are left out as long as this is false. */
+    /** Renewals are skipped while this returns false. */
     readonly mayRenew: () => boolean;
   };
-  /** As far as is known. */
+  /** The last known lease set. */
   readonly leases: LeaseSet;
-  /** By itself, for `timeoutMs`. Never rejects. */
+  /** Renews this session outside a batch. Never rejects. */
   renewAlone(timeoutMs: number): Promise<void>;
-  /** A renewal that was sent at `sentMs` (`bootMs`) has been confirmed, with these leases. */
+  /** Reports that a renewal sent at `sentMs` (`bootMs`) confirmed these leases. */
   renewed(sentMs: number, leases: LeaseSet): void;
 }
 
@@ -33,18 +33,18 @@ export interface RenewalPorts {
   readonly logger: Logger;
 }
 
-/** Harmless when it comes twice. */
+/** Renewals are idempotent. */
 export const renewing: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
-/** Renewals are gathered into so many instants of the time between two of a session. */
+/** Due times are rounded down to this many slots per renewal interval. */
 const renewalSteps = 16;
-/** Of half a day, or of a time to live without an end, nobody waits for so long. */
+/** Caps the renewal timeout for long or infinite TTLs. */
 const longestMs = 60_000;
 
 export class Renewals {
   readonly #ports: RenewalPorts;
   readonly #dueMs: Map<Renewable, number> = new Map();
   readonly #dueAt: Map<number, Set<Renewable>> = new Map();
-  /** The keys of `#dueAt`, the latest first. */
+  /** The keys of `#dueAt`, in descending order. */
   readonly #instants: number[] = [];
   readonly #underWay: Set<Patience> = new Set();
   #cancel: Cancel | undefined;
@@ -54,10 +54,10 @@ export class Renewals {
     this.#ports = ports;
   }
 
-  /** From now on it is renewed. */
+  /** Schedules the session's next renewal. */
   add(session: Renewable): void {
     const { renewEveryMs } = session.options;
-    // A little early, with others: they travel in one frame, and share one confirmation.
+    // Renew slightly early, so that sessions can share one frame and one quorum check.
     const stepMs = renewEveryMs / renewalSteps;
     const dueMs = Math.floor((this.#ports.clock.nowMs() + renewEveryMs) / stepMs) * stepMs;
     this.#dueMs.set(session, dueMs);
@@ -70,7 +70,7 @@ export class Renewals {
     this.#arm();
   }
 
-  /** Renewals under way may still be answered. */
+  /** Stops scheduling renewals. Those in flight may still complete. */
   remove(session: Renewable): void {
     const dueMs = this.#dueMs.get(session);
     if (dueMs === undefined) return;
@@ -85,11 +85,11 @@ export class Renewals {
 
   close(): void {
     for (const patience of [...this.#underWay]) {
-      patience.end({ kind: "closed", reason: "The sessions are over." });
+      patience.end({ kind: "closed", reason: "The sessions were closed." });
     }
   }
 
-  /** Where it stands in `#instants`, or would. */
+  /** Returns the index or insertion point in `#instants`. */
   #placeOf(instantMs: number): number {
     let [low, high] = [0, this.#instants.length];
     while (low < high) {
@@ -147,9 +147,9 @@ export class Renewals {
       await this.#renewTogether(sessions, patience);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      // Not a verdict: a session is over when the server says so, and until then the next renewal may succeed.
+      // Not fatal: only the server decides that a session has expired, and the next renewal may succeed.
       const facts = { sessions: sessions.length, error: String(error) };
-      this.#ports.logger.debug(facts, "A renewal of sessions failed.");
+      this.#ports.logger.debug(facts, "Failed to renew a batch of sessions.");
     } finally {
       this.#underWay.delete(patience);
       patience.dispose();
@@ -157,7 +157,7 @@ export class Renewals {
   }
 
   async #renewTogether(sessions: readonly Renewable[], patience: Patience): Promise<void> {
-    // As of when they are sent; what is known when they are answered may be newer.
+    // Capture the sets now, because they may change before the response arrives.
     const known = sessions.map(({ leases }) => leases);
     const { body, sentMs } = await this.#ports.caller.call(
       {
@@ -178,7 +178,7 @@ export class Renewals {
   }
 }
 
-/** How long a renewal is tried: after half of a time to live others have taken its place. */
+/** A renewal times out after half the TTL, by which time later renewals have superseded it. */
 function timeoutOf(ttlMs: number): number {
   return Math.min(ttlMs / 2, longestMs);
 }

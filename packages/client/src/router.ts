@@ -1,11 +1,13 @@
 /**
- * Which node gets a request: writes go to the leader, reads to the home node, any that answers.
+ * Chooses the node for each request. Writes go to the leader. Reads go to the home node, which can be any
+ * responsive member.
  *
- * The leader is who says so itself, in the newest term heard of; hints only decide who is asked first. One search
- * serves all calls that wait (finder.ts), so a failover does not multiply with the calls under way.
+ * The leader is the node that reports itself as leader in the highest known term. Hints only determine which
+ * node is tried first. All waiting calls share one search, so the cost of a failover does not grow with their
+ * number.
  *
- * The router uses one cluster at a time. It switches only if that cluster has no leader and a configured endpoint
- * belongs to another cluster that has one, as happens after a restore.
+ * The router uses one cluster at a time. It switches only if that cluster has no leader and a configured
+ * endpoint belongs to another cluster that has one, as happens after a restore.
  */
 import { type Clock, ConnectionRefusedError, type Logger, QuorateError, type Random } from "@quorate/raft";
 import { askInTurn } from "./askInTurn.ts";
@@ -27,7 +29,7 @@ export interface RouterPorts extends ConnectionPorts {
 
 export interface RouterOptions {
   readonly endpoints: readonly string[];
-  /** The node that reads go to as long as it answers. */
+  /** The node that serves reads while it is available. */
   readonly preferred: string | undefined;
   readonly limits: ConnectionLimits;
 }
@@ -40,22 +42,22 @@ export type StatusAnswer =
 
 type LeaderAnswer = Extract<StatusAnswer, { kind: "answered" }>;
 
-/** An endpoint that takes longer is slow, and another one is asked beside it. */
+/** How long to wait for an endpoint before also trying the next one. */
 const staggerMs = 50;
-/** A round does not wait longer for slow nodes while others may have found a leader meanwhile. */
+/** Limits a search round, because other nodes may elect a leader while the round waits for a slow one. */
 const roundMs = 200;
-/** Between rounds of questions about a leader whose answers are late. */
+/** Backoff between searches for a newer leader while the current one is late. */
 const doubtPauses: BackoffOptions = { firstMs: 25, factor: 1.5, capMs: 250 };
-/** How long reads stay away from the preferred node after it could not serve one. */
+/** How long reads avoid the preferred node after it fails one. */
 const detourMs = 2_000;
-/** How long a node that could not serve is asked after the others: removed ones stand as if nothing were the matter. */
+/** How long a node that failed a read is tried last. A removed node can look healthy but fail every read. */
 const blameMs = 60_000;
 /**
  * How long the client waits for a leader of its cluster before it switches, if nodes of that cluster may still be
  * running. An ordinary election must not move the client to a misconfigured node.
  */
 const clusterSwitchMs = 2_000;
-/** Refusals of a moment; all others stand until somebody changes a configuration. */
+/** Transient handshake rejections. All others last until the configuration changes. */
 const passingRefusals: ReadonlySet<string> = new Set(["BUSY", "CLOSING", "STARTING"]);
 
 export class Router {
@@ -78,11 +80,11 @@ export class Router {
   #home: Connection | undefined;
   #hint: string | undefined;
   #avoided: string | undefined;
-  /** When each endpoint last could not serve as home. */
+  /** When each endpoint last failed as the home node. */
   readonly #blamedMs: Map<string, number> = new Map();
   #detourUntilMs = 0;
   #newestTerm = 0;
-  /** The term whose leader was lost when another node was last taken for its successor. */
+  /** The term after which the router last guessed a successor. */
   #presumedAfter = 0;
   #isDoubting = false;
   #endDoubtPause: () => void = () => {};
@@ -136,12 +138,15 @@ export class Router {
     return connection.closedBecause === undefined && this.#isInCluster(connection);
   }
 
-  /** Undefined where none is known. */
+  /** Undefined if no leader is known. */
   get leaderEndpoint(): string | undefined {
     return this.#leader?.closedBecause === undefined ? this.#leader?.endpoint : undefined;
   }
 
-  /** A connection to send to, or undefined where the patience ended first. Rejects where all endpoints refuse us. */
+  /**
+   * Returns a connection, or undefined if the call is cancelled first. Rejects if every node refuses this
+   * client.
+   */
   pick(target: Target, patience: Patience): Promise<Connection | undefined> {
     if (patience.ended !== undefined) return Promise.resolve(undefined);
     const known = target === "leader" ? this.#leader : this.#home;
@@ -157,7 +162,10 @@ export class Router {
     );
   }
 
-  /** `connection` could not serve a request for `target`; the next pick looks elsewhere, first at `hint`. */
+  /**
+   * Records that `connection` failed a request for `target`. The next pick tries other nodes, starting with
+   * `hint`.
+   */
   blame(target: Target, connection: Connection, reason: string, hint: string = ""): void {
     this.book.note(connection.endpoint, reason);
     if (target === "home") {
@@ -174,8 +182,8 @@ export class Router {
   }
 
   /**
-   * It leads, or is about to: a node that stands for election keeps writes until that is decided. To ask it first would
-   * cost the time in which it could have them.
+   * Uses a node as the leader before confirming it, which saves a round trip. A candidate buffers writes
+   * until its election is decided.
    */
   #presume(connection: Connection): Connection {
     this.#leader = connection;
@@ -190,7 +198,7 @@ export class Router {
     if (leads(answer.status) && answer.status.term >= this.#newestTerm) this.#follow(answer);
   }
 
-  /** Asks one node for its status; asked already, it is not asked twice. Never rejects. */
+  /** Fetches a node's status. Concurrent calls share one request. Never rejects. */
   askStatus(endpoint: string): Promise<StatusAnswer> {
     const asking = this.#asking.get(endpoint);
     if (asking !== undefined) return asking;
@@ -199,13 +207,13 @@ export class Router {
     return answer;
   }
 
-  /** Closes what is neither leader nor home nor a standby and has nothing to do. */
+  /** Closes idle connections, except to the leader, the home node and the warm endpoints. */
   trim(): void {
     const kept = standbyEndpoints(this.book);
     for (const connection of this.#open.values()) {
       const isInUse =
         connection === this.#leader || connection === this.#home || kept.includes(connection.endpoint);
-      if (!isInUse && connection.requestsUnderWay === 0) connection.close("the client does not need it now");
+      if (!isInUse && connection.requestsUnderWay === 0) connection.close("the client closed an idle connection");
     }
   }
 
@@ -222,7 +230,7 @@ export class Router {
       const connection = await this.#connect(endpoint);
       const attempt = await connection.request({ kind: "status" }, patience);
       if (attempt.kind !== "answered") return this.#failed(endpoint, attempt.reason);
-      if (attempt.body.kind !== "status") return this.#failed(endpoint, "it does not tell its status");
+      if (attempt.body.kind !== "status") return this.#failed(endpoint, "unexpected response to a status request");
       const { status } = attempt.body;
       connection.clusterId ||= status.clusterId;
       if (this.#isInOtherCluster(connection)) {
@@ -259,7 +267,8 @@ export class Router {
       return isLeader && given.status.term >= this.#newestTerm;
     });
     this.#hint = undefined;
-    // A term heard of once may be gone with its cluster's data: then the newest of those that answer counts.
+    // The highest known term may have been lost with the cluster's data. Fall back to the newest leader
+    // found.
     const found = answer ?? leaders.sort((a, b) => b.status.term - a.status.term)[0];
     if (found !== undefined && this.#isUsable(found.connection)) return this.#follow(found);
     if (replacement !== undefined) this.#considerSwitch(replacement, others.length + this.#asking.size > 0);
@@ -287,7 +296,7 @@ export class Router {
     }
   }
 
-  /** Once for each leader that was lost: if it does not win, the search goes on as before. */
+  /** Guesses the next leader, once per lost leader. If the guess is wrong, the normal search continues. */
   #successor(others: readonly LeaderAnswer[]): Connection | undefined {
     if (this.#presumedAfter >= this.#newestTerm) return undefined;
     const candidate = nearest(others.filter(({ connection }) => this.#isUsable(connection)));
@@ -296,7 +305,7 @@ export class Router {
     return this.#presume(candidate.connection);
   }
 
-  /** The first node of `candidates`, or of those that they name, that `isGood` by what it says of itself. */
+  /** Returns the first acceptable status from `candidates` or from the leaders that they report. */
   async #askForLeader(
     candidates: readonly string[],
     isGood: (given: LeaderAnswer) => boolean,
@@ -325,8 +334,9 @@ export class Router {
   }
 
   /**
-   * Answers of the leader are late. It may be slow; or it stands still, its connection stands too, and the others have
-   * another leader already. They are asked until it speaks again or one of them leads in a newer term.
+   * Looks for a newer leader while the current one is late. A paused leader keeps its connection open,
+   * although it may already have been replaced. Stops when the leader responds or a node leads in a higher
+   * term.
    */
   async #doubtLeader(): Promise<void> {
     if (this.#isDoubting) return;
@@ -346,7 +356,7 @@ export class Router {
       if (found !== undefined && this.#isUsable(found.connection)) {
         const { endpoint } = this.#follow(found);
         const { term } = found.status;
-        suspect.close(`${suspect.endpoint} was silent, and ${endpoint} leads in the newer term ${term}`);
+        suspect.close(`${suspect.endpoint} stopped responding, and ${endpoint} is the leader in the newer term ${term}`);
       } else await this.#pauseDoubt(backoffMs(this.random, doubtPauses, tries));
     }
     this.#isDoubting = false;
@@ -369,7 +379,7 @@ export class Router {
       (endpoint) => endpoint !== avoided,
     );
     const nowMs = this.clock.nowMs();
-    // Whoever was blamed goes to the end of the line, so that all have their turn, connected or not.
+    // Nodes that failed recently go last, so that nodes without an open connection are tried too.
     const placeOf = (endpoint: string): number => {
       if (first.includes(endpoint)) return -1;
       const blamedMs = this.#blamedMs.get(endpoint) ?? Number.NEGATIVE_INFINITY;
@@ -400,7 +410,7 @@ export class Router {
     return connection;
   }
 
-  /** Those in `first`, then those that a connection stands to, then the others, each group in random order. */
+  /** Returns `first`, then the connected endpoints, then the rest. The last two groups are shuffled. */
   #candidates(first: readonly (string | undefined)[]): string[] {
     const named = first.filter((endpoint) => endpoint !== undefined);
     const known = shuffle(this.random, [...this.book.all]);
@@ -409,8 +419,8 @@ export class Router {
   }
 
   /**
-   * To ask where a connection stands costs next to nothing, so those are asked at the same time, for one of them may
-   * lead by now. A hint is nearly always right: it is asked alone.
+   * Returns how many candidates to query in parallel. Queries over open connections are cheap, so they are
+   * all sent together. A hint is almost always right, so it is tried alone.
    */
   #connectedAtFront(candidates: readonly string[]): number {
     if (candidates[0] === this.#hint) return 1;
@@ -433,7 +443,7 @@ export class Router {
     return dial;
   }
 
-  /** True where a connection stands to each of them afterwards. Never rejects. */
+  /** Returns true if all endpoints are connected. Never rejects. */
   async #openAll(endpoints: readonly string[]): Promise<boolean> {
     const dials = await Promise.allSettled(endpoints.map((endpoint) => this.#connect(endpoint)));
     return dials.every(({ status }) => status === "fulfilled");
@@ -467,7 +477,7 @@ export class Router {
       this.book.note(endpoint, connection.closedBecause ?? "closed");
       this.#ports.logger.debug(
         { endpoint, reason: connection.closedBecause },
-        "A connection to a node ended.",
+        "A connection to a node closed.",
       );
     });
   }

@@ -1,8 +1,9 @@
 /**
- * The sequence numbers of one session: how many commands may be unanswered at once, and below which number all are
- * finished, so that the server may forget their answers.
+ * Allocates the sequence numbers of one session. It limits the commands in flight, and tracks which responses
+ * the server may discard.
  *
- * A number is finished when its command has its answer **or was given up**: a late arrival of it is then refused.
+ * A number is finished when its command gets a response or is abandoned. Once the number is acknowledged, the
+ * server rejects late copies of the command.
  */
 import { type Cancel, QuorateError } from "@quorate/raft";
 import type { Patience } from "./patience.ts";
@@ -36,16 +37,15 @@ export class SequenceWindow {
   }
 
   /**
-   * A number to send a command under, or undefined where the patience ended first. First come, first served.
-   * Rejects `OVERLOADED` where too many wait. Whoever gets a number finishes it.
+   * Returns the next sequence number in FIFO order, or undefined if the call is cancelled first. Rejects with
+   * `OVERLOADED` if too many calls are waiting. The caller must `finish` the number.
    */
   async take(patience: Patience): Promise<number | undefined> {
     if (this.#waiters.size === 0 && !this.#isFull) return this.#draw();
     if (this.#waiters.size >= this.#maxWaiting) {
       throw new QuorateError(
         "OVERLOADED",
-        `${sessionWindow} writes are under way and ${this.#maxWaiting} wait, which is the limit of one session. ` +
-          "Wait for some of them before more are made.",
+        `Too many writes in this session: ${sessionWindow} in flight and ${this.#maxWaiting} queued. ` + "Wait for some to finish.",
         { retryable: true },
       );
     }
@@ -61,7 +61,7 @@ export class SequenceWindow {
     }
   }
 
-  /** The session has ended: whoever waits goes on, and finds that out. */
+  /** Wakes all waiters after the session has ended. */
   release(): void {
     for (const waiter of this.#waiters) waiter(this.#draw());
   }

@@ -1,14 +1,8 @@
-/**
- * A sequencer: a lease and its term as one text, which its holder sends along with what it asks of a service. The
- * service asks the cluster whether it is still so (Chubby, §2.4), or writes to the store under it.
- *
- *     name:mode:term        orders/7:exclusive:41
- */
 import { QuorateError } from "@quorate/raft";
 
 export interface Sequencer {
   readonly name: string;
-  /** Leases are held by one holder at a time. */
+  /** A lease has only one holder at a time. */
   readonly mode: "exclusive";
   readonly term: number;
 }
@@ -17,13 +11,16 @@ export function sequencerOf(name: string, term: number): string {
   return `${name}:exclusive:${term}`;
 }
 
-/** From its end: a name may have colons itself. Throws `INVALID_ARGUMENT`. What it gives is a `fence` for writes. */
+/**
+ * Parses a token such as `orders/7:exclusive:41`. The name may contain colons. The result can be used as the
+ * `fence` of a write. Throws `INVALID_ARGUMENT`.
+ */
 export function parseSequencer(text: string): Sequencer {
   const [, name = "", digits = ""] = /^(.+):exclusive:([1-9]\d{0,15})$/su.exec(text) ?? [];
   const term = Number(digits);
   if (name !== "" && Number.isSafeInteger(term)) return { name, mode: "exclusive", term };
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `${JSON.stringify(text)} is no sequencer: it is what \`lease.sequencer()\` gives, name:exclusive:term.`,
+    `Invalid sequencer ${JSON.stringify(text)}: expected name:exclusive:term, as returned by lease.sequencer().`,
   );
 }

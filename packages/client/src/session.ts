@@ -1,10 +1,11 @@
 /**
- * The client's session: writes that are executed once, however often they have to be sent.
+ * Sends writes through a session, so that each is executed exactly once despite retries.
  *
- * Opened at the first write, renewed every TTL/4 through the leader, ended by `close`. A session that has ended is
- * never used again: a write that may have run under it is reported as unknown, and **never** sent again under another
- * session; a write that certainly did not run moves to a new one. An opening whose answer is lost leaves a session
- * that nobody renews, and that expires; one without an end is opened by the session, as a write.
+ * The shared session is opened by the first write and renewed every TTL/4. If it ends, a write that
+ * definitely did not run moves to a new session. A write that may have run is never resent, and fails with
+ * outcome `unknown`.
+ *
+ * If the response to `openSession` is lost, the orphaned session expires after its TTL.
  */
 import { QuorateError } from "@quorate/raft";
 import type { CallPolicy } from "./caller.ts";
@@ -22,7 +23,7 @@ export type SessionOptions = Pick<
   "ttlMs" | "requestTimeoutMs" | "maxWaiting" | "closeTimeoutMs"
 >;
 
-/** What a session of a lease's own has besides. */
+/** Options for a session that is dedicated to one lease. */
 export type OwnSessionOptions = Pick<ClientSessionOptions, "ttlMs" | "renewEveryMs" | "mayRenew">;
 
 const opening: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
@@ -31,7 +32,7 @@ export class Session implements Writer {
   readonly #ports: SessionPorts;
   readonly #options: SessionOptions;
   readonly #losses: SessionLossReporter;
-  /** The one for writes, and those of leases: all that are open, and those whose end the cluster is yet to be told. */
+  /** All shared and dedicated sessions that are open or still closing. */
   readonly #sessions: Set<ClientSession> = new Set();
   readonly #openById: Map<number, ClientSession> = new Map();
   #current: ClientSession | undefined;
@@ -60,19 +61,18 @@ export class Session implements Writer {
     return this.#options.requestTimeoutMs;
   }
 
-  /** How many were opened, and how many the cluster has ended; and what is left of those that are open. */
   metrics(): ClusterMetrics["sessions"] {
     const alive = [...this.#sessions].filter(({ hasEnded }) => !hasEnded);
     const open = alive.map(({ id, options, remainingMs }) => ({ id, ttlMs: options.ttlMs, remainingMs }));
     return { open, opened: this.#openedCount, expired: this.#expiredCount };
   }
 
-  /** The one for writes, and for all leases that have none of their own. */
+  /** The shared session carries writes and all leases that have no dedicated session. */
   isShared(session: ClientSession): boolean {
     return this.#shared.has(session);
   }
 
-  /** Why a call ended of which nothing was sent. */
+  /** Returns the error for a call that was cancelled before it sent anything. */
   ended(patience: Patience): QuorateError {
     return this.#ports.caller.ended(patience, false);
   }
@@ -100,7 +100,7 @@ export class Session implements Writer {
     return ops.some((op) => "attached" in op) ? undefined : session;
   }
 
-  /** Ends the sessions, within their bound. Never rejects. */
+  /** Closes all sessions within `closeTimeoutMs`. Never rejects. */
   async close(): Promise<void> {
     this.#isClosed = true;
     for (const patience of [...this.#own])
@@ -109,7 +109,7 @@ export class Session implements Writer {
     await Promise.all([...this.#sessions].map((session) => session.closeSoon()));
   }
 
-  /** An alive session, as far as is known; undefined where one has ended and has to be opened anew. */
+  /** Returns the shared session, opening it if necessary. Returns undefined if the caller should try again. */
   async opened(patience: Patience): Promise<ClientSession | undefined> {
     if (patience.ended !== undefined) throw this.ended(patience);
     if (this.#current !== undefined) return this.#current;
@@ -121,13 +121,13 @@ export class Session implements Writer {
       if (session === undefined) throw this.ended(patience);
       return session;
     } catch (error) {
-      // The opening has the usual patience; this caller may have a longer one.
+      // Opening uses the default timeout, but this caller may be willing to wait longer.
       if (patience.ended !== undefined || !isTimeout(error)) throw error;
       return undefined;
     }
   }
 
-  /** One more, for whoever closes it. */
+  /** Opens a new session. The caller must close it. */
   async open(options: OwnSessionOptions, patience: Patience): Promise<ClientSession> {
     const { ttlMs } = options;
     if (ttlMs === Number.POSITIVE_INFINITY) return this.#openEndless(options, patience);
@@ -140,8 +140,8 @@ export class Session implements Writer {
   }
 
   /**
-   * Opened twice, or for nobody, it would stay for ever. So it is opened by the session for writes, which does that
-   * once, and closed where nobody waits for it any more when it is there.
+   * Opens a session with an infinite TTL. To avoid orphans, the command goes through the shared session,
+   * which deduplicates it. If the caller has given up by then, the new session is closed.
    */
   async #openEndless(options: OwnSessionOptions, patience: Patience): Promise<ClientSession> {
     const { clock } = this.#ports.router;
@@ -151,7 +151,7 @@ export class Session implements Writer {
         try {
           return this.#made(await this.execute(command, own), options, clock.bootMs());
         } catch (error) {
-          // The session for writes ended meanwhile. One may be left behind, and the caller is not to suffer for it.
+          // The shared session ended. Retry instead of failing the call, although this may leave an orphan.
           if (!(error instanceof QuorateError) || error.code !== "SESSION_ENDED") throw error;
         }
       }
@@ -161,7 +161,7 @@ export class Session implements Writer {
     made.then(
       (late) => late.close(),
       (error: unknown) =>
-        this.#ports.logger.debug({ error: String(error) }, "A session that nobody waits for was not opened."),
+        this.#ports.logger.debug({ error: String(error) }, "Failed to open a session for a cancelled call."),
     );
     throw this.ended(patience);
   }
@@ -169,7 +169,7 @@ export class Session implements Writer {
   #made({ result, clusterId }: Executed, options: OwnSessionOptions, openedMs: number): ClientSession {
     if (result.kind === "refused") throw new QuorateError("OVERLOADED", result.reason, { retryable: true });
     if (result.kind !== "sessionOpened") throw unexpected(result, false);
-    if (this.#isClosed) throw new QuorateError("CLOSED", "The cluster object was closed.");
+    if (this.#isClosed) throw new QuorateError("CLOSED", "The client was closed.");
     const current = this.#ports.router.clusterId ?? clusterId;
     if (current !== clusterId) throw clusterChanged(clusterId, current);
     const session: ClientSession = new ClientSession(this.#ports, result.session, {

@@ -1,4 +1,3 @@
-/** `cluster.sessions`: who is alive at the cluster, and the end of a session that nobody is behind any more. */
 import { QuorateError } from "@quorate/raft";
 import { type CallPolicy, senseless } from "./caller.ts";
 import type { ClusterSessions, RequestOptions, SessionInfo, SessionListOptions } from "./cluster.ts";
@@ -8,12 +7,12 @@ import { encodeProposal, maxListLimit, type SessionReport, textOfByteString } fr
 import { executedOf, unexpected } from "./writer.ts";
 
 const reading: CallPolicy = { target: "home", resend: "always", hasEffect: false };
-/** A session's id is never used again, so it may be asked twice. */
+/** Session ids are never reused, so closing is idempotent. */
 const closing: CallPolicy = {
   target: "leader",
   resend: "always",
   hasEffect: true,
-  advice: "list the sessions to see",
+  advice: "list the sessions to check",
 };
 
 export function clusterSessions(ports: AskPorts): ClusterSessions {
@@ -26,10 +25,10 @@ export function clusterSessions(ports: AskPorts): ClusterSessions {
 async function list(ports: AskPorts, options: SessionListOptions): Promise<readonly SessionInfo[]> {
   const { after = 0, limit = 1_000 } = options;
   if (!Number.isInteger(limit) || limit < 1 || limit > maxListLimit) {
-    throw invalid(`The limit is ${limit}; it has to be from 1 to ${maxListLimit}.`);
+    throw invalid(`The limit is ${limit}; it must be from 1 to ${maxListLimit}.`);
   }
   if (!Number.isSafeInteger(after + 1) || after < 0)
-    throw invalid(`after is ${after}; it is a session's id.`);
+    throw invalid(`after is ${after}; it must be a session id.`);
   const patient = patienceOptions(options, ports.requestTimeoutMs);
   const body = { kind: "listSessions", from: after + 1, limit, consistency: "linearizable" } as const;
   const answered = await ports.calls.run(patient, (patience) => ports.caller.call(body, reading, patience));
@@ -37,10 +36,13 @@ async function list(ports: AskPorts, options: SessionListOptions): Promise<reado
   return answered.body.sessions.map(infoOf);
 }
 
-/** In no session's name: the store takes a session's own word for it that its leases are over. */
+/**
+ * Sends the command anonymously, because a session that closes itself is trusted to have stopped using its
+ * leases.
+ */
 async function close(ports: AskPorts, session: number, options: RequestOptions): Promise<boolean> {
   if (!Number.isSafeInteger(session) || session < 1) {
-    throw invalid(`${session} is no session's id; a list of sessions shows them.`);
+    throw invalid(`Invalid session id ${session}. List the sessions to find the id.`);
   }
   const proposal = encodeProposal({
     origin: { kind: "anonymous" },

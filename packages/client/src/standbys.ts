@@ -1,18 +1,14 @@
-/**
- * Connections to the nodes that may lead next, opened when there is nothing better to do. When the leader goes, its
- * successor is then one question away: dialing it first would cost more than its election.
- */
 import type { Cancel, Clock, Random } from "@quorate/raft";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { EndpointBook } from "./endpointBook.ts";
 
-/** A client of one moment, such as a command, is gone before it opens any. */
+/** The initial delay lets short-lived clients, such as CLI commands, finish without extra connections. */
 const openingPauses: BackoffOptions = { firstMs: 1_000, factor: 2, capMs: 30_000 };
-/** A node that was restarted is back within a second, and may lead soon after: the first tries come close together. */
+/** Retries quickly at first, because a restarted node is back within a second and may soon become leader. */
 const reopeningPauses: BackoffOptions = { firstMs: 150, factor: 1.15, capMs: 30_000 };
 const maxStandbys = 8;
 
-/** The members as they call themselves; before they are known, who was configured. */
+/** Returns the members' advertised endpoints, or the configured ones until the members are known. */
 export function standbyEndpoints({ members, configured }: EndpointBook): readonly string[] {
   const known = members.length > 0 ? members.map(({ endpoint }) => endpoint) : configured;
   return known.slice(0, maxStandbys);
@@ -21,11 +17,11 @@ export function standbyEndpoints({ members, configured }: EndpointBook): readonl
 export class Standbys {
   readonly #clock: Clock;
   readonly #random: Random;
-  /** True where a connection stands to each of them. Must not reject. */
+  /** Returns true if all endpoints are connected. Must not reject. */
   readonly #open: (endpoints: readonly string[]) => Promise<boolean>;
   #endpoints: readonly string[] = [];
   #pauses: BackoffOptions = openingPauses;
-  /** Since one was lost last. */
+  /** Attempts since a connection was last lost. */
   #tries = 0;
   #isMissing = false;
   #isBusy = false;
@@ -41,19 +37,19 @@ export class Standbys {
     this.#open = open;
   }
 
-  /** From now on these. */
+  /** Sets the endpoints to stay connected to. */
   keep(endpoints: readonly string[]): void {
     const pauses = this.#endpoints.length > 0 ? reopeningPauses : openingPauses;
     this.#endpoints = endpoints;
     this.#miss(pauses);
   }
 
-  /** One of the connections may be missing: it is opened after a pause. */
+  /** Schedules a reconnect after a connection has closed. */
   lost(): void {
     this.#miss(reopeningPauses);
   }
 
-  /** A pause that has grown long over another node is cut: the one that was just lost may be back soon. */
+  /** Resets the backoff. It may have grown because of another node, while this one may be back soon. */
   #miss(pauses: BackoffOptions): void {
     const hasTried = this.#tries > 0;
     this.#isMissing = true;
@@ -79,7 +75,7 @@ export class Standbys {
     this.#isBusy = false;
   }
 
-  /** False where it was cut short. */
+  /** Returns false if the delay was interrupted. */
   #pause(delayMs: number): Promise<boolean> {
     return new Promise((resolve) => {
       const cancelTimer = this.#clock.after(delayMs, () => resolve(true));

@@ -1,7 +1,3 @@
-/**
- * Takes a snapshot of the whole store from one node, part by part. All parts come from that node and from one view:
- * another node, or the same after a restart, knows nothing of it, and then it has to be taken again.
- */
 import { type Answer, type CallPolicy, senseless } from "./caller.ts";
 import type { RequestOptions, StoreSnapshot } from "./cluster.ts";
 import { type AskPorts, patienceOptions } from "./kv.ts";
@@ -17,7 +13,7 @@ const policy: CallPolicy = {
 
 export async function takeSnapshot(ports: AskPorts, options: RequestOptions): Promise<StoreSnapshot> {
   const taken = await ask(ports, { kind: "takeSnapshot" }, options);
-  if (taken.kind !== "snapshotTaken") throw senseless("a snapshot", taken, "none");
+  if (taken.kind !== "snapshotTaken") throw senseless("a snapshot request", taken, "none");
   const { snapshot, index, term, revision, membership } = taken;
   let isBegun = false;
   async function* parts(): AsyncGenerator<Uint8Array, void> {
@@ -28,7 +24,7 @@ export async function takeSnapshot(ports: AskPorts, options: RequestOptions): Pr
         options,
         membership.clusterId,
       );
-      if (answer.kind !== "snapshotPart") throw senseless("a part of a snapshot", answer, "none");
+      if (answer.kind !== "snapshotPart") throw senseless("a snapshot chunk request", answer, "none");
       if (answer.bytes.length === 0) return;
       yield answer.bytes;
     }
@@ -39,7 +35,7 @@ export async function takeSnapshot(ports: AskPorts, options: RequestOptions): Pr
     revision,
     members: memberList(membership),
     content() {
-      if (isBegun) throw new Error("The content of a snapshot is read once.");
+      if (isBegun) throw new Error("The content of a snapshot can be read only once.");
       isBegun = true;
       return parts();
     },

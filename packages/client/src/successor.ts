@@ -1,8 +1,3 @@
-/**
- * Who leads, and who is likely to next, by what nodes say of themselves.
- *
- * Sent to the one that is about to lead, a write is in its log with the first entry of its term.
- */
 import type { ReportedStatus } from "./protocol/index.ts";
 
 export function leads(status: ReportedStatus): boolean {
@@ -13,7 +8,10 @@ function mayLead({ standing, mute }: ReportedStatus): boolean {
   return standing === "born" && !mute;
 }
 
-/** Of nodes that know no leader the one that is nearest to leading, where one has begun. */
+/**
+ * Returns the node that is furthest along in an election, if any. If it wins, it appends the writes that it
+ * has buffered together with the first entry of its term.
+ */
 export function nearest<Answer extends { readonly status: ReportedStatus }>(
   answers: readonly Answer[],
 ): Answer | undefined {

@@ -1,9 +1,4 @@
-/**
- * Transactions as their users write them, and what comes back: compares, what is done where all hold, what is done
- * where not.
- *
- *     await kv.txn().if({ key: "a", version: 0 }).then({ put: "a", value: 1 }).else({ get: "a" }).commit();
- */
+/** The transaction builder behind `kv.txn()`. */
 import { type OptionNames, QuorateError, refuseUnknownOptions } from "@quorate/raft";
 import type { Key, KeySet, KeyValue, RequestOptions, Value } from "./cluster.ts";
 import { rangeOf, requireListOptions } from "./keySets.ts";
@@ -22,21 +17,21 @@ import {
 } from "./protocol/index.ts";
 import { encodeValue, keyBytes, keyValueOf } from "./values.ts";
 
-/** Names one thing of the key and what it has to be; an absent key has version, revisions and session 0, no value. */
+/** Compares one property of a key. For a missing key, the numeric properties are 0 and there is no value. */
 export type TxnKeyCompare = {
   readonly key: Key;
-  /** Default `=`. */
+  /** Default: `=`. */
   readonly is?: CompareOperator;
 } & (
   | { readonly version: number }
   | { readonly createRevision: number }
   | { readonly modRevision: number }
-  /** The id of the session that the key is attached to; 0: none. */
+  /** The id of the session that the key is attached to, or 0 for none. */
   | { readonly session: number }
   | { readonly value: Value }
 );
 
-/** That grant of the lease is in force: what fences a transaction. */
+/** Fences a transaction: true only if the lease is still held with this term. */
 export interface TxnHolds {
   readonly holds: { readonly name: Key; readonly term: number; readonly clusterId?: string };
 }
@@ -46,11 +41,11 @@ export type TxnCompare = TxnKeyCompare | TxnHolds;
 export interface TxnPut {
   readonly put: Key;
   readonly value: Value;
-  /** Attached to the session of this cluster object: deleted when that ends. */
+  /** Deletes the key when this client's session ends. */
   readonly attached?: boolean;
 }
 
-/** A key, or a set of keys: `{ prefix }` or `{ from, to }`. */
+/** Deletes a key, a `{ prefix }` or a `{ from, to }` range. */
 export interface TxnDelete {
   readonly delete: Key | KeySet;
 }
@@ -61,7 +56,7 @@ export interface TxnGet {
 
 export interface TxnList {
   readonly list: KeySet;
-  /** Default 1,000. */
+  /** Default: 1,000. */
   readonly limit?: number;
   readonly order?: "ascending" | "descending";
   readonly keysOnly?: boolean;
@@ -70,7 +65,7 @@ export interface TxnList {
 export type TxnOp = TxnPut | TxnDelete | TxnGet | TxnList;
 
 export interface TxnDeleted {
-  /** How many keys there were to delete. */
+  /** The number of deleted keys. */
   readonly deleted: number;
 }
 
@@ -80,7 +75,7 @@ export interface TxnGot {
 
 export interface TxnListed {
   readonly entries: readonly KeyValue[];
-  /** There are more than the limit, or than fit into one answer. */
+  /** True if the result was truncated by `limit` or by the maximum response size. */
   readonly more: boolean;
 }
 
@@ -101,17 +96,19 @@ export type TxnResult<Then extends readonly TxnOp[], Else extends readonly TxnOp
   | { readonly succeeded: false; readonly revision: number; readonly results: TxnResults<Else> };
 
 /**
- * All of it happens in one revision, or nothing does. A branch writes each key at most once, and its reads see the
- * store as it was before its writes.
+ * An atomic if/then/else transaction. All its writes share one revision. A branch may write each key at most
+ * once, and its reads do not see its own writes.
+ *
+ *     await kv.txn().if({ key: "a", version: 0 }).then({ put: "a", value: 1 }).else({ get: "a" }).commit();
  */
 export interface Txn<Then extends readonly TxnOp[] = [], Else extends readonly TxnOp[] = []> {
-  /** All of them have to hold. */
+  /** Adds compares. The `then` branch runs only if all of them are true. */
   if(...compares: readonly TxnCompare[]): Txn<Then, Else>;
   /** Adds operations that run if all compares hold. A branch has at most 128. */
   then<const Ops extends readonly TxnOp[]>(...ops: Ops): Txn<[...Then, ...Ops], Else>;
   /** Adds operations that run if a compare fails. */
   else<const Ops extends readonly TxnOp[]>(...ops: Ops): Txn<Then, [...Else, ...Ops]>;
-  /** Sends it. `revision` is the store's after it. */
+  /** Executes the transaction. `revision` is the store revision afterwards. */
   commit(options?: RequestOptions): Promise<TxnResult<Then, Else>>;
 }
 
@@ -151,7 +148,7 @@ function builder<Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(
         compares: [...parts.compares, ...compares.map(encodeCompare)],
         clusterId: compares.reduce(commonCluster, parts.clusterId),
       })),
-    // biome-ignore lint/suspicious/noThenProperty: it is what every user of a transaction looks for; see refuseAwait.
+    // biome-ignore lint/suspicious/noThenProperty: etcd users expect if/then/else; see rejectAwait.
     then: (...ops) => {
       refuseAwait(ops);
       return extend(() => ({ onSuccess: [...parts.onSuccess, ...ops.map(encodeOp)] }));
@@ -171,11 +168,11 @@ function builder<Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(
   };
 }
 
-/** `await` takes what has a `then` for a promise, and would wait for this for ever. */
+/** The builder has a `then` method, so awaiting it by mistake would otherwise hang. */
 function refuseAwait(ops: readonly unknown[]): void {
   const [, reject] = ops;
   if (typeof reject !== "function") return;
-  reject(new QuorateError("INVALID_ARGUMENT", "A transaction is sent by commit(): await that."));
+  reject(new QuorateError("INVALID_ARGUMENT", "Cannot await a transaction builder. Call commit() and await the result."));
 }
 
 function commonCluster(known: string | undefined, compare: TxnCompare): string | undefined {
@@ -193,17 +190,17 @@ function encodeTransaction({ failure, clusterId: _, ...parts }: Parts): Transact
   const transaction: Transaction = { kind: "transaction", ...parts };
   const problem = transactionProblem(transaction);
   if (problem !== undefined) {
-    throw new QuorateError("INVALID_ARGUMENT", `The transaction cannot be sent: ${problem}.`);
+    throw new QuorateError("INVALID_ARGUMENT", `Invalid transaction: ${problem}.`);
   }
   const { length } = encodeProposal({ origin: { kind: "anonymous" }, command: transaction });
   if (length > maxRequestBytes - maxOriginBytes) {
-    const sentence = `The transaction has ${length} bytes; about ${maxRequestBytes} are taken. Do it in parts.`;
+    const sentence = `The transaction has ${length} bytes; the limit is about ${maxRequestBytes}. Split it into smaller ones.`;
     throw new QuorateError("TOO_LARGE", sentence);
   }
   return transaction;
 }
 
-/** Three integers. */
+/** Space for the three integers of a session origin. */
 const maxOriginBytes = 24;
 const targets = ["version", "createRevision", "modRevision", "session", "value"] as const;
 const operators: readonly CompareOperator[] = ["=", "!=", "<", ">"];
@@ -217,10 +214,10 @@ const opNames = {
 const holdsNames: OptionNames<TxnHolds> = { holds: true };
 const compareNames = { key: true, is: true, ...Object.fromEntries(targets.map((target) => [target, true])) };
 
-/** Of a write alone these would be its condition. */
+/** Returns a hint for condition options, which apply only to standalone writes. */
 function placeOf(name: string): string | undefined {
   return name === "ifRevision" || name === "ifAbsent" || name === "fence"
-    ? "what has to hold stands in if()"
+    ? "put conditions in if()"
     : undefined;
 }
 
@@ -229,7 +226,7 @@ function encodeCompare(compare: TxnCompare): Compare {
   refuseUnknownOptions(compare, { call: "a compare", names });
   if ("holds" in compare) {
     const { name, term } = compare.holds;
-    return { kind: "holds", lease: { name: keyBytes(name, "name of a lease"), term } };
+    return { kind: "holds", lease: { name: keyBytes(name, "lease name"), term } };
   }
   const key = keyBytes(compare.key, "key of a compare");
   const { is: operator = "=" } = compare;
@@ -238,7 +235,7 @@ function encodeCompare(compare: TxnCompare): Compare {
   if (kind === undefined || named.length > 1 || !operators.includes(operator)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `A compare names one of ${targets.join(", ")}, and \`is\` one of ${operators.join(" ")}.`,
+      `A compare must have exactly one of ${targets.join(", ")}, and \`is\` must be one of ${operators.join(" ")}.`,
     );
   }
   const wanted = (compare as Partial<Record<string, unknown>>)[kind];
@@ -254,11 +251,11 @@ function encodeOp(op: TxnOp): TransactionOp {
   if (names.length !== 1) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "An operation of a transaction is { put, value }, { delete }, { get } or { list }; one of them.",
+      "A transaction operation must be exactly one of { put, value }, { delete }, { get } or { list }.",
     );
   }
   const [name = "get"] = names;
-  refuseUnknownOptions(op, { call: `a ${name} of a transaction`, names: opNames[name], placeOf });
+  refuseUnknownOptions(op, { call: `a ${name} in a transaction`, names: opNames[name], placeOf });
   if ("put" in op) {
     const { bytes, format } = encodeValue(op.value);
     requireOptionType("a put in a transaction", "attached", op.attached);

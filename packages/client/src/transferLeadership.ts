@@ -1,4 +1,3 @@
-/** Asks the leader to hand its office over. Resolves when another node leads, or the one that was named already did. */
 import { senseless } from "./caller.ts";
 import type { Succession, TransferOptions } from "./cluster.ts";
 import { type AskPorts, patienceOptions } from "./kv.ts";
@@ -9,11 +8,11 @@ export function transferLeadership(
 ): Promise<Succession> {
   const { target = "" } = options;
   return calls.run(patienceOptions(options, requestTimeoutMs), async (patience) => {
-    // Not sent twice: a second one would move the office on from the node that has it by then.
-    const advice = "ask for the status to see who leads";
+    // Not idempotent: a duplicate could move leadership away from the new leader.
+    const advice = "check the cluster status for the current leader";
     const policy = { target: "leader", resend: "ifNone", hasEffect: true, advice } as const;
     const { body } = await caller.call({ kind: "transfer", target }, policy, patience);
     if (body.kind === "transferred") return { leader: body.leader, term: body.term };
-    throw senseless("a transfer", body, "unknown");
+    throw senseless("a leadership transfer", body, "unknown");
   });
 }

@@ -1,7 +1,4 @@
-/**
- * Keys and values between JavaScript and the store's bytes. Everything is checked here, before anything is sent, and
- * what is refused is refused with a sentence.
- */
+/** Validates keys, key sets, cursors and values, and converts them to and from bytes. */
 import { types } from "node:util";
 import { QuorateError } from "@quorate/raft";
 import type { Key, KeyValue, Value } from "./cluster.ts";
@@ -18,32 +15,32 @@ import {
   utf8ByteString,
 } from "./protocol/index.ts";
 
-/** Values are large, and the engine's own coders are much faster than the pure ones that keys take. */
+/** Values can be large, so they use the native codecs. */
 const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** `what` names the argument in the message. A key has one byte at least; a bound of a range may be empty. */
+/** Encodes a key. `label` names the argument in errors. Pass `minBytes` 0 for a range bound, which may be empty. */
 export function keyBytes(key: Key, what: string, minBytes: 0 | 1 = 1): ByteString {
   const bytes = typeof key === "string" ? utf8ByteString(key) : bytesOfKey(key, what);
   if (bytes === undefined) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `The ${what} ${JSON.stringify(key)} has a lone surrogate, which has no UTF-8. Pass the bytes instead.`,
+      `The ${what} ${JSON.stringify(key)} has a lone surrogate and cannot be encoded as UTF-8. Pass a Uint8Array instead.`,
     );
   }
   if (bytes.length < minBytes) {
-    throw new QuorateError("INVALID_ARGUMENT", `The ${what} is empty; it has 1 to ${maxKeyBytes} bytes.`);
+    throw new QuorateError("INVALID_ARGUMENT", `The ${what} is empty; it must have 1 to ${maxKeyBytes} bytes.`);
   }
   if (bytes.length > maxKeyBytes) {
     throw new QuorateError(
       "TOO_LARGE",
-      `The ${what} has ${bytes.length} bytes; at most ${maxKeyBytes} are taken.`,
+      `The ${what} has ${bytes.length} bytes; at most ${maxKeyBytes} are allowed.`,
     );
   }
   return bytes;
 }
 
-/** A key as it is shown in messages. */
+/** Quotes and truncates a key for use in messages. */
 export function shown(key: ByteString): string {
   const text = textOfByteString(key);
   return JSON.stringify(text.length > 100 ? `${text.slice(0, 100)}…` : text);
@@ -60,7 +57,7 @@ export function encodeValue(value: Value, name = "value"): EncodedValue {
   if (encoded.bytes.length > maxValueBytes) {
     throw new QuorateError(
       "TOO_LARGE",
-      `The ${name} has ${encoded.bytes.length} bytes; at most ${maxValueBytes} are taken. Store a reference instead.`,
+      `The ${name} has ${encoded.bytes.length} bytes; at most ${maxValueBytes} are allowed. Store a reference instead.`,
     );
   }
   return encoded;
@@ -102,13 +99,13 @@ function encode(value: Value, name: string): EncodedValue {
   if (/\p{Surrogate}/u.test(value)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `The ${name} is text with a lone surrogate, which has no UTF-8. Pass the bytes instead.`,
+      `The ${name} has a lone surrogate and cannot be encoded as UTF-8. Pass a Uint8Array instead.`,
     );
   }
   return { bytes: encoder.encode(value), format: "text" };
 }
 
-/** JSON that was written by others and is none is given as its text. */
+/** Decodes a stored value. If another client stored invalid JSON, returns it as text. */
 export function decodeValue({ value, format }: Pick<StoredPair, "value" | "format">): unknown {
   if (format === "bytes") return value;
   const text = decoder.decode(value);

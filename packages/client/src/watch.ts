@@ -1,10 +1,10 @@
 /**
- * A watch, across the nodes and connections that serve it one after the other.
+ * Watches that resume across connection and node failures.
  *
- *     pick a node ─► watch from `next` ─► changes, progress … ─► lost? again, from `next`
+ *     pick a node ─► watch from `next` ─► changes, progress … ─► on failure, start again from `next`
  *
- * `next` moves only over revisions that were received whole, so nothing is left out and nothing comes twice; and over
- * progress, so that a quiet watch never asks for history that was cut away long ago.
+ * `next` advances only past complete revisions, so no event is lost or duplicated. Progress notifications
+ * also advance it, so that an idle watch does not resume from a compacted revision.
  */
 import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/raft";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
@@ -35,13 +35,13 @@ export interface WatchPorts {
   readonly hold: () => Cancel;
   readonly requestTimeoutMs: number;
   readonly errorOf: (failure: Failure) => QuorateError;
-  /** It is over. */
+  /** Called when the watch has ended. */
   readonly ended: (watch: KeyWatch) => void;
 }
 
 export interface WatchPlan {
   readonly range: KeyRange;
-  /** 0: after all that was acknowledged before. */
+  /** The first revision to deliver, or 0 to start after all acknowledged writes. */
   readonly from: number;
   readonly previous: boolean;
   readonly filter: WatchFilter;
@@ -49,7 +49,7 @@ export interface WatchPlan {
   readonly signal: AbortSignal | undefined;
 }
 
-/** How a stream of one node ended. */
+/** Why the stream from one node ended. */
 type StreamEnd =
   | { readonly kind: "lost"; readonly reason: string }
   | { readonly kind: "failed"; readonly failure: Failure }
@@ -63,7 +63,7 @@ export class KeyWatch implements Watch<WatchEvent> {
   readonly #queue: WatchQueue;
   readonly #startWaiters: Set<() => void> = new Set();
   readonly #abort: () => void;
-  /** The first revision that is still wanted; 0 until a node has said where the watch begins. */
+  /** The next revision to deliver, or 0 until a node reports the start revision. */
   #next: number;
   /** The cluster that `#next` refers to. */
   #clusterId: string | undefined;
@@ -89,7 +89,7 @@ export class KeyWatch implements Watch<WatchEvent> {
     const { signal } = plan;
     this.#abort = (): void => {
       const facts = { cause: signal?.reason };
-      this.finish(new QuorateError("ABORTED", "The caller's signal ended the watch.", facts));
+      this.finish(new QuorateError("ABORTED", "The watch was aborted.", facts));
     };
     if (signal?.aborted) this.#abort();
     else signal?.addEventListener("abort", this.#abort, { once: true });
@@ -141,14 +141,14 @@ export class KeyWatch implements Watch<WatchEvent> {
       release();
     }
     if (this.#startedAfter !== undefined) return { revision: this.#startedAfter };
-    if (this.#isOver) throw this.#error ?? new QuorateError("CLOSED", "The watch was ended.");
-    const asked = `Asked were ${router.book.report()}.`;
-    throw new QuorateError("TIMED_OUT", `No node took the watch within ${timeoutMs} ms. ${asked}`, {
+    if (this.#isOver) throw this.#error ?? new QuorateError("CLOSED", "The watch was closed.");
+    const asked = `Endpoints: ${router.book.report()}.`;
+    throw new QuorateError("TIMED_OUT", `Timed out after ${timeoutMs} ms waiting for the watch to start. ${asked}`, {
       retryable: true,
     });
   }
 
-  /** Ends it, with an error for its reader or quietly. Idempotent. */
+  /** Ends the watch. If `error` is defined, the consumer receives it. Idempotent. */
   finish(error: unknown): void {
     if (this.#isOver) return;
     this.#isOver = true;
@@ -156,7 +156,7 @@ export class KeyWatch implements Watch<WatchEvent> {
     this.#plan.signal?.removeEventListener("abort", this.#abort);
     this.#queue.end(error);
     this.#finishStream({ kind: "over", error });
-    this.#patience?.end({ kind: "closed", reason: "The watch is over." });
+    this.#patience?.end({ kind: "closed", reason: "The watch has ended." });
     this.#wakeStarters();
     this.#ports.ended(this);
   }
@@ -167,7 +167,7 @@ export class KeyWatch implements Watch<WatchEvent> {
       await this.#queue.room();
       if (this.#isOver) return;
       const pauseMs = tries > 1 ? backoffMs(router.random, pauses, tries - 2) : 0;
-      // The search for a node has its whole time, however long the pause before it is.
+      // The backoff must not use up the time for finding a node.
       const patience = new Patience(clock, { timeoutMs: pauseMs + this.#ports.requestTimeoutMs });
       this.#patience = patience;
       try {
@@ -183,7 +183,7 @@ export class KeyWatch implements Watch<WatchEvent> {
           if (!end.failure.retryable) this.finish(this.#ports.errorOf(end.failure));
           else router.blame("home", connection, end.failure.message);
         } else if (end.kind === "lost") {
-          logger.debug({ endpoint: connection.endpoint, reason: end.reason }, "A watch goes on elsewhere.");
+          logger.debug({ endpoint: connection.endpoint, reason: end.reason }, "Resuming a watch after a lost connection.");
         }
       } catch (error) {
         // All nodes refuse this client, or the cluster was replaced.
@@ -194,7 +194,7 @@ export class KeyWatch implements Watch<WatchEvent> {
     }
   }
 
-  /** Resolves when the node, the connection or the watch is done with it. */
+  /** Streams from one node, and resolves when that stream ends. */
   #streamFrom(connection: Connection): Promise<StreamEnd> {
     const { range, previous, filter } = this.#plan;
     this.#stream += 1;
@@ -237,7 +237,7 @@ export class KeyWatch implements Watch<WatchEvent> {
         this.#progressed(body.revision);
         return;
       case "compacted":
-        this.finish(new CompactedError(`the watch wanted revision ${this.#next}`, body.floor));
+        this.finish(new CompactedError(`the watch needs revision ${this.#next}`, body.floor));
         return;
       case "overflowed":
         this.finish(new OverflowError(body.revision));
@@ -246,7 +246,7 @@ export class KeyWatch implements Watch<WatchEvent> {
         this.#finishStream({ kind: "failed", failure: body.failure });
         return;
       default: {
-        const sentence = `The node answered a watch with "${body.kind}", which makes no sense.`;
+        const sentence = `Unexpected response "${body.kind}" to a watch.`;
         this.finish(new QuorateError("REFUSED", sentence));
       }
     }

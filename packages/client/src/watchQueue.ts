@@ -1,14 +1,9 @@
-/**
- * What a watch has received and its reader has not taken. The server's window bounds it, and each node has a window of
- * its own: so another one is asked only when there is room. Progress takes one place at most. It ends once, after what
- * it holds.
- */
 import { watchWindowBytes } from "./protocol/index.ts";
 import type { WatchEvent } from "./watching.ts";
 
 export interface QueuedEvent {
   readonly event: WatchEvent;
-  /** Counted against the window of this stream. */
+  /** The size charged to the flow control window of `stream`. */
   readonly bytes: number;
   readonly stream: number;
 }
@@ -35,7 +30,7 @@ export class WatchQueue {
     return this.#waiters.length > 0;
   }
 
-  /** Resolves when a whole window may come, or when it has ended. For one who waits. */
+  /** Resolves when less than one window is buffered or the queue has ended. Supports only one waiter. */
   room(): Promise<void> {
     if (this.#end !== undefined || this.#waitingBytes < watchWindowBytes) return Promise.resolve();
     return new Promise((resolve) => {
@@ -57,7 +52,7 @@ export class WatchQueue {
     this.#waitingBytes += item.bytes;
   }
 
-  /** With an error, or undefined for a quiet end. What is queued is still given. */
+  /** Ends the queue with an optional error. Buffered events are delivered first. */
   end(error: unknown): void {
     if (this.#end !== undefined) return;
     this.#end = { error };
@@ -65,7 +60,7 @@ export class WatchQueue {
     for (const waiter of this.#waiters.splice(0)) this.#give(waiter);
   }
 
-  /** Nobody reads any more. */
+  /** Ends the queue and discards buffered events. */
   drop(): void {
     this.#items = [];
     this.#at = 0;

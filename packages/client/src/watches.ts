@@ -1,4 +1,3 @@
-/** The open watches of one cluster object: bounded, and ended with it. */
 import { QuorateError } from "@quorate/raft";
 import type { KeySet } from "./cluster.ts";
 import { rangeOf } from "./keySets.ts";
@@ -16,25 +15,25 @@ export class Watches {
     this.#ports = ports;
   }
 
-  /** Throws `INVALID_ARGUMENT`, `CLOSED` or `OVERLOADED`; everything later is told to whoever reads it. */
+  /** Throws `INVALID_ARGUMENT`, `CLOSED` or `OVERLOADED`. Later errors are reported through the iterator. */
   open(keys: KeySet, options: WatchOptions = {}): Watch<WatchEvent> {
     const { from = 0, prevKv = false, filter, progress = false, signal } = options;
     if (options.from !== undefined && !(Number.isSafeInteger(from) && from >= 1)) {
       throw new QuorateError(
         "INVALID_ARGUMENT",
-        `A watch is from a revision, an integer from 1, not ${from}.`,
+        `from must be a positive integer revision, not ${from}.`,
       );
     }
     if (filter !== undefined && filter !== "puts" && filter !== "deletes") {
       throw new QuorateError(
         "INVALID_ARGUMENT",
-        `The filter of a watch is "puts" or "deletes", not ${String(filter)}.`,
+        `filter must be "puts" or "deletes", not ${String(filter)}.`,
       );
     }
     const range = rangeOf(keys);
     if (this.#closedBecause !== undefined) throw new QuorateError("CLOSED", this.#closedBecause);
     if (this.#open.size >= maxWatches) {
-      throw new QuorateError("OVERLOADED", `${maxWatches} watches are open, which is the limit. End some.`, {
+      throw new QuorateError("OVERLOADED", `Too many open watches (limit: ${maxWatches}). Close some first.`, {
         retryable: true,
       });
     }

@@ -1,14 +1,16 @@
-/** Watches as their users see them. */
 import type { KeyValue } from "./cluster.ts";
 
 export interface WatchOptions {
-  /** The first revision wanted, which must be kept. Default: after all that was acknowledged before the call. */
+  /**
+   * The first revision to deliver, which must not be compacted. By default, the watch starts after all writes
+   * that were acknowledged before the call.
+   */
   readonly from?: number;
-  /** With each change, the pair that it replaced or deleted. */
+  /** Includes the previous entry in each event. */
   readonly prevKv?: boolean;
-  /** Only puts, or only deletes. Default: both. */
+  /** Delivers only puts or only deletes. Default: both. */
   readonly filter?: "puts" | "deletes";
-  /** Also tell from time to time how far the watch has come, where nothing that it watches changes. */
+  /** Delivers periodic progress events while the watched keys do not change. */
   readonly progress?: boolean;
   /** Ends the watch with `ABORTED`. */
   readonly signal?: AbortSignal;
@@ -17,11 +19,11 @@ export interface WatchOptions {
 interface Change {
   readonly key: string;
   readonly keyBytes: Uint8Array;
-  /** The store's revision that this change is part of. */
+  /** The store revision of the change. */
   readonly revision: number;
-  /** No further change of this revision follows in this watch. */
+  /** True for the last event of this revision in this watch. */
   readonly last: boolean;
-  /** With `prevKv`, the pair before; undefined where there was none. */
+  /** The previous entry, if `prevKv` is set and the key existed. */
   readonly previous: KeyValue | undefined;
 }
 
@@ -34,7 +36,7 @@ export interface DeleteEvent extends Change {
   readonly kind: "delete";
 }
 
-/** Everything up to this revision has been given. */
+/** All changes up to this revision have been delivered. */
 export interface ProgressEvent {
   readonly kind: "progress";
   readonly revision: number;
@@ -44,18 +46,19 @@ export type ChangeEvent = PutEvent | DeleteEvent;
 export type WatchEvent = ChangeEvent | ProgressEvent;
 
 /**
- * Changes in the order of the store's revisions, each once, none left out. It begins when it is made, finds another
- * node by itself when its node goes, and goes on where it was.
+ * A stream of changes in revision order, without gaps or duplicates. It starts when it is created, and
+ * resumes on another node if its node fails. Leaving a `for await` loop closes it.
  *
- * `for await` rejects `COMPACTED` (`CompactedError`), `OVERFLOW` (`OverflowError`), `ABORTED`, `CLOSED`, `OVERLOADED`
- * or `REFUSED`, each after everything that was received before; leaving the loop ends the watch.
+ * On failure, the iterator first delivers all buffered events. It then rejects with `COMPACTED`
+ * (`CompactedError`), `OVERFLOW` (`OverflowError`), `CLUSTER_CHANGED`, `ABORTED`, `CLOSED`, `OVERLOADED` or
+ * `REFUSED`.
  */
 export interface Watch<Event extends WatchEvent = ChangeEvent>
   extends AsyncIterableIterator<Event>,
     AsyncDisposable {
   /**
-   * Resolves when a node has taken the watch: it gives all that changes after `revision`. Rejects `TIMED_OUT` where
-   * none did in time, and the watch goes on trying.
+   * Resolves when a node has accepted the watch, which then delivers every change after `revision`. If this
+   * call rejects with `TIMED_OUT`, the watch keeps trying to connect.
    */
   started(options?: { readonly timeoutMs?: number }): Promise<{ readonly revision: number }>;
   return(): Promise<IteratorResult<Event, undefined>>;

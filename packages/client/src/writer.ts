@@ -1,8 +1,6 @@
 /**
- * How a command reaches the store: through a session (session.ts), or, for one-shot commands, without one.
- *
- * Without a session a write is sent again only where no attempt can have had an effect; it then says `unknown` when it
- * does not know.
+ * The interface for executing commands, and its implementation for `session: false`. Without a session, a
+ * write is retried only if no earlier attempt can have taken effect.
  */
 import { QuorateError } from "@quorate/raft";
 import { type Answered, type Caller, type CallPolicy, senseless } from "./caller.ts";
@@ -11,14 +9,14 @@ import { type Command, type CommandResult, encodeProposal } from "./protocol/ind
 
 export interface Executed {
   readonly result: CommandResult;
-  /** An attempt before the answered one may have arrived too, or may still arrive. */
+  /** True if an earlier attempt got no response. It may have been executed, or may still arrive. */
   readonly earlierUnanswered: boolean;
   /** The cluster that the result refers to. */
   readonly clusterId: string;
 }
 
 export interface Writer {
-  /** Rejects where the command got no answer, or may not be sent again. `leaseSession` holds its fence. */
+  /** Rejects if no result arrives and retrying is no longer possible. `leaseSession` holds the command's fence. */
   execute(command: Command, patience: Patience, leaseSession?: number): Promise<Executed>;
   /** Never rejects. */
   close(): Promise<void>;
@@ -41,7 +39,7 @@ export function executedOf({ body, earlierUnanswered, clusterId }: Answered): Ex
   throw senseless("a write", body, "unknown");
 }
 
-/** A result that is none of those that the command can have; each says by itself that nothing was done. */
+/** Converts an unsuccessful command result to an error. */
 export function unexpected(result: CommandResult, earlierUnanswered: boolean): QuorateError {
   const outcome = earlierUnanswered || result.kind === "alreadyAcknowledged" ? "unknown" : "none";
   switch (result.kind) {
@@ -59,6 +57,6 @@ export function unexpected(result: CommandResult, earlierUnanswered: boolean): Q
       return new QuorateError("QUOTA_EXCEEDED", sentence, { outcome });
     }
     default:
-      return new QuorateError("REFUSED", `The store answered a write with "${result.kind}".`, { outcome });
+      return new QuorateError("REFUSED", `Unexpected result "${result.kind}" for a write.`, { outcome });
   }
 }

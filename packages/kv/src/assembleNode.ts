@@ -1,12 +1,12 @@
 /**
- * A node put together from its ports: log, links to peers, the machine, the server for clients, and a client of its
- * own that reaches this node without a socket.
+ * Builds a node from its ports: the log, the peer transport, the state machine, the client server, and a
+ * local client that reaches the node without a socket.
  *
  *     client ─ loopback ─┐                      ┌─ peers
  *                        ├─ server ─ RaftNode ──┤
  *     other clients ─────┘     machine          └─ log
  *
- * join() gives it real ports and a simulation its own: what is simulated is what ships. Knows no WebSocket, no disk.
+ * `join()` passes real ports and the simulator passes simulated ones, so both run the same code.
  */
 import type { Cluster } from "@quorate/client";
 import { createCluster, pauseFor, type ResolvedClientOptions } from "@quorate/client/internal";
@@ -41,7 +41,7 @@ import { commitIndexIn, OwnRemoval, type ToldMembership } from "./server/ownRemo
 import { defaultServerLimits, type ServerLimits } from "./server/serverLimits.ts";
 
 export interface NodePorts {
-  /** Opened for this node; closed with it, also where the assembly fails. */
+  /** An open log. It is closed with the node, or if the node fails to start. */
   readonly log: LogStore;
   readonly network: Network;
   readonly clock: Clock;
@@ -50,7 +50,7 @@ export interface NodePorts {
   /** See `ClusterPorts`. */
   readonly hold?: () => Cancel;
   readonly observer?: StartOptions<unknown>["observer"];
-  /** For checkers, which look at what passes a port. */
+  /** Lets checkers intercept calls to the state machine and the transport. */
   readonly wrap?: {
     machine(host: MachineHost): StateMachine<CommandResult>;
     transport(transport: Transport): Transport;
@@ -59,16 +59,16 @@ export interface NodePorts {
 
 export interface NodeOptions {
   readonly id: string;
-  /** Where to listen, for peers and clients alike. Undefined: nobody connects from outside. */
+  /** The listen address for peers and clients. If undefined, the node accepts no external connections. */
   readonly listen: string | undefined;
-  /** By node id. Undefined: a cluster of this node alone, at the address that it really listens at. */
+  /** Addresses by node id. If undefined, the node forms a single-node cluster at its bound address. */
   readonly peers: Readonly<Record<string, string>> | undefined;
   readonly raft: Required<
     Pick<RaftOptions, "heartbeatMs" | "electionTimeoutMinMs" | "electionTimeoutMaxMs">
   > &
     RaftOptions;
   readonly client: Omit<ResolvedClientOptions, "endpoints">;
-  /** A node without a cluster asks these members to take it in, before it starts. */
+  /** Members of a running cluster. An uninitialized node sends them a join request before it starts. */
   readonly via?: {
     readonly endpoints: readonly string[];
     readonly votes: boolean;
@@ -89,16 +89,19 @@ export interface NodeOptions {
 /** The node that runs in this process. */
 export interface NodeControl {
   readonly id: string;
-  /** Where it says that it can be reached; the port is the real one. */
+  /** The advertised address, with the port that was actually bound. */
   readonly address: string;
   status(): NodeStatus;
-  /** Hands leadership from this node to another one; see `RaftNode.transferLeadership`. */
+  /** Transfers leadership from this node to another. See `RaftNode.transferLeadership`. */
   transferLeadership(options?: TransferOptions): Promise<Succession>;
-  /** Resolves when it was closed; rejects with why when it had to stop by itself, `REMOVED` if it is no member now. */
+  /**
+   * Resolves when the node is closed. Rejects with the cause if the node stops on its own, for example with
+   * `REMOVED` if it is no longer a member.
+   */
   readonly closed: Promise<void>;
 }
 
-/** A cluster, seen from one of its nodes. `close` stops that node too. */
+/** A cluster client with an embedded node. `close()` also stops the node. */
 export interface NodeCluster extends Cluster {
   readonly node: NodeControl;
 }
@@ -109,7 +112,7 @@ export interface AssembledNode extends NodeCluster {
   readonly server: ClientServer;
 }
 
-/** The address of a node that listens nowhere: only its own client uses it, over the loopback. */
+/** The placeholder address of a node without a listener. Only the local client uses it. */
 const inProcessAddress = "ws://in-process:1";
 
 export async function assembleNode(ports: NodePorts, options: NodeOptions): Promise<AssembledNode> {
@@ -165,10 +168,12 @@ async function listenWithRetry(
   });
 }
 
-/** How long a node asks to be taken in. */
 const joinTimeoutMs = 30_000;
 
-/** The cluster that took this node in; undefined for one that belongs to a cluster already, or founds one. */
+/**
+ * Sends a join request to the seeds and returns the cluster id. Returns undefined if the node has no seeds or
+ * is already initialized.
+ */
 async function joinedCluster(
   { network, clock, random, logger, log, hold }: NodePorts,
   { via, client, signal }: NodeOptions,
@@ -263,7 +268,7 @@ function assemble(ports: NodePorts, options: NodeOptions, entrance: Entrance): A
   return handle({ id, address, raft, host, server, client, removal, listeners: entrance.listeners });
 }
 
-/** In election timeouts: after which a node without a leader looks again. */
+/** The interval between removal checks, in election timeouts. */
 const looksForLeader = 10;
 
 async function askMembers(
@@ -281,12 +286,12 @@ async function askMembers(
   }
 }
 
-/** Its own node first: over the loopback. */
+/** Lists the local node first, because the client reaches it without a socket. */
 function endpointsOf(address: string, others: readonly string[]): readonly string[] {
   return [...new Set([address, ...others])];
 }
 
-/** This node's own address needs no socket. */
+/** Routes connections to the local node's address through the in-memory network. */
 function shortcut(address: string, loopback: Network, network: Network): Network {
   return {
     dial: (to, hello, options) => (to === address ? loopback : network).dial(to, hello, options),
@@ -315,8 +320,9 @@ function handle(parts: Parts): AssembledNode {
   });
 
   /**
-   * The office first, while the node can still tell its clients who has it now; then the client, while the node still
-   * serves it; then the door, so that others ask other nodes at once.
+   * The order matters. Leadership is transferred first, while the node can still redirect its clients. The
+   * local client stops next, while the node still serves it. Then the server closes, so that remote clients
+   * fail over immediately.
    */
   async function end(reason: string): Promise<void> {
     removal.stop();
@@ -338,12 +344,12 @@ function handle(parts: Parts): AssembledNode {
       if (removed !== undefined) throw removed;
     },
     async (error: unknown) => {
-      server.close("this node had to stop");
+      server.close("this node stopped after an error");
       await close(hadToStop(error instanceof QuorateError ? error.message : String(error)));
       throw error;
     },
   );
-  // Whoever cares awaits `closed`; for whoever does not, a stopped node is no unhandled rejection.
+  // Awaiting `closed` is optional, so it must not cause an unhandled rejection.
   closed.catch(() => {});
 
   const assembled: AssembledNode = {
@@ -384,15 +390,15 @@ function nodeControl({ id, address, raft }: Parts, closed: Promise<void>): NodeC
 }
 
 function hadToStop(why: string): string {
-  return `The node of this process had to stop: ${why}`;
+  return `The embedded node stopped: ${why}`;
 }
 
-/** Listening begins before there is anybody to answer: until then, callers are told to come again. */
+/** The listener opens before the node is ready. Until then, connections are rejected with `STARTING`. */
 class Door {
   #answer: (hello: Hello) => Answer = () => ({
     kind: "refuse",
     code: "STARTING",
-    reason: "This node is starting: try again in a moment.",
+    reason: "This node is starting. Try again.",
   });
 
   open(answer: (hello: Hello) => Answer): void {

@@ -1,4 +1,4 @@
-/** @quorate/kv: join() a Quorate cluster as one of its nodes, in this process. */
+/** Runs a Quorate node in the current process. Start with `join()`. */
 export type * from "@quorate/client";
 export {
   CompactedError,

@@ -1,4 +1,4 @@
-/** @quorate/kv/internal: for sister packages, simulators and tests. No promise of stability; no WebSocket, no disk. */
+/** Unstable API for other Quorate packages and tests. It loads no WebSocket or disk code. */
 export {
   type AssembledNode,
   assembleNode,

@@ -1,4 +1,3 @@
-/** join(): a node of the cluster in this process. Only chooses real ports; assembleNode.ts puts the node together. */
 
 import { holdProcess } from "@quorate/client/internal";
 import {
@@ -18,12 +17,15 @@ import { type JoinOptions, resolveJoinOptions } from "./joinOptions.ts";
 import { NodePages } from "./pages/nodePages.ts";
 
 /**
- * Starts a node and gives the cluster as that node's process sees it. `join({ id: "a" })` alone is a whole cluster in
- * memory, for a service's own tests.
+ * Starts a node in this process and returns a client for its cluster. Without other options, `join({ id: "a"
+ * })` creates an in-memory single-node cluster, which is useful in tests.
  *
- * Resolves when the node runs, which does not mean that its peers do: requests wait for a leader within their timeout.
- * Rejects `INVALID_OPTIONS`, `ADDRESS_IN_USE`, `DIRECTORY_IN_USE`, `WRONG_DIRECTORY`, `DATA_LOST` or `STORAGE_FAILED`.
- * If the listen address is not available yet, waits up to 30 s for it and then rejects `UNAVAILABLE`.
+ * Resolves once this node is running, even if its peers are not. Requests wait for a leader until they time
+ * out.
+ *
+ * Rejects with `INVALID_OPTIONS`, `ADDRESS_IN_USE`, `DIRECTORY_IN_USE`, `WRONG_DIRECTORY`, `DATA_LOST` or
+ * `STORAGE_FAILED`. If the listen address is not available yet, waits up to 30 s and then rejects with
+ * `UNAVAILABLE`.
  */
 export async function join(options: JoinOptions): Promise<NodeCluster> {
   const { node, nodeId, dataDir, allowedHosts } = resolveJoinOptions(options);

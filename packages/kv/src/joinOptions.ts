@@ -1,7 +1,4 @@
-/**
- * What join() may be told, resolved once into a full, frozen object. Unsafe and contradictory options are refused
- * here, before a directory is touched or a port is opened, with the numbers in the message.
- */
+/** The options of `join()`. Unsafe or conflicting options are rejected before any directory or port is opened. */
 import { resolveClientOptions } from "@quorate/client/internal";
 import { maxStartRevision } from "@quorate/client/protocol";
 import {
@@ -22,35 +19,41 @@ import type { NodeOptions } from "./assembleNode.ts";
 import { taken, takenWithin } from "./optionNames.ts";
 
 export interface JoinOptions {
-  /** This node's name, the same at every start: letters, digits, `-` and `_`. */
+  /** The node's name, which must stay the same across restarts. It may contain letters, digits, `-` and `_`. */
   readonly id: string;
   /**
-   * Every node of the cluster and its address, this one included: 1 to 7. Left out: a cluster of this node alone.
+   * The addresses of all 1 to 7 nodes by id, including this one. If omitted, the node forms a single-node
+   * cluster.
    */
   readonly peers?: Readonly<Record<string, string>>;
   /**
-   * Addresses of members of a running cluster, in place of `peers`: a node without a cluster asks them to take it in.
-   * A node of the same id whose directory was wiped takes its own place. Later starts may give it too; it then means
-   * nothing.
+   * Addresses of members of a running cluster to join. Use it instead of `peers`. A node whose data directory
+   * was wiped replaces the member with the same id. It is safe to keep this option after the node has joined.
    */
   readonly via?: readonly string[];
-  /** With `via`: stays a learner, which is sent everything and does not vote. */
+  /** With `seeds`: joins as a learner, which replicates the log but does not vote. */
   readonly learner?: boolean;
-  /** Where to listen, for peers and clients. Default: this node's address in `peers`; without peers, nowhere. */
+  /**
+   * The listen address for peers and clients. Default: this node's address in `peers`, or no listener without
+   * `peers`.
+   */
   readonly listen?: string;
   /**
-   * With `via`: the address at which members and clients reach this node, for example through a proxy or a container's
-   * published port. Default: `listen`. With `peers`, the node advertises its entry in that list.
+   * With `seeds`: the address at which members and clients reach this node, for example through a proxy or a
+   * container's published port. Default: `listen`. With `peers`, the node advertises its entry in that list.
    */
   readonly advertise?: string;
-  /** Where the node keeps its log. A node alone that has none keeps everything in memory. */
+  /** The directory for the log and snapshots. A single-node cluster without one runs in memory. */
   readonly dataDir?: string;
-  /** Keeps everything in memory: for tests. Such a node of several cannot come back after it was stopped. */
+  /** Keeps all data in memory, for tests. In a multi-node cluster, such a node cannot be restarted. */
   readonly memory?: boolean;
-  /** Shared by all nodes and clients, at least 16 characters: whoever does not know it is refused. */
+  /** A secret of at least 16 characters that all nodes and clients share. Connections without it are rejected. */
   readonly secret?: string | undefined;
   readonly tls?: TlsOptions;
-  /** Listen off the loopback with neither TLS nor a secret: anyone who reaches the port can read and write. */
+  /**
+   * Allows listening on a non-loopback address without TLS or a secret. Anyone who reaches the port can read
+   * and write.
+   */
   readonly insecure?: boolean;
   /**
    * Additional host names, without ports, under which this node may be reached if it requires neither a secret nor
@@ -58,15 +61,18 @@ export interface JoinOptions {
    * node's own addresses are always allowed. `"*"` allows any name.
    */
   readonly allowedHosts?: readonly string[] | undefined;
-  /** Aborts the wait for the listen address or for the cluster in `via`. Has no effect once the node has started. */
+  /** Aborts the wait for the listen address or for the `seeds`. Has no effect once the node has started. */
   readonly signal?: AbortSignal | undefined;
-  /** Silent by default; pino fits. */
+  /** A pino-compatible logger. Default: no logging. */
   readonly logger?: Logger;
-  /** Default 50. */
+  /** The interval between the leader's heartbeats. Default 50. */
   readonly heartbeatMs?: number;
-  /** Timeouts are drawn from [min, max). Default 150 to 300. */
+  /** Each election timeout is chosen at random from [min, max). Default 150 to 300. */
   readonly electionTimeoutMs?: { readonly min: number; readonly max: number };
-  /** 1 to 100, default 1: a leader hands over to a node of higher priority that is there and keeps up. */
+  /**
+   * From 1 to 100. The leader transfers leadership to a reachable, up-to-date node of higher priority.
+   * Default 1.
+   */
   readonly priority?: number;
   /**
    * The leader raises the store revision to this value before its next write, so all new fencing tokens are above it.
@@ -74,29 +80,35 @@ export interface JoinOptions {
    * that high. An integer from 0 to 8e15. Default 0.
    */
   readonly minRevision?: number | undefined;
-  /** A leader whose own disk takes longer for a write hands over to a node that keeps more. Default 2,000. */
+  /**
+   * If a disk write on the leader takes longer than this, leadership moves to a node that has persisted more.
+   * Default 2,000.
+   */
   readonly diskStallMs?: number;
-  /** When the state is saved and the log cut behind it. The defaults suit nearly everybody. */
+  /** Controls snapshots and log compaction. The defaults suit most applications. */
   readonly snapshots?: SnapshotOptions;
-  /** How long a request of this object is tried, retries included. Default 5,000. */
+  /** The timeout for requests of the returned client, including retries. Default 5,000. */
   readonly requestTimeoutMs?: number;
-  /** How long the cluster remembers this process when it falls silent. Default 15,000; from 4 election timeouts. */
+  /**
+   * How long the client's session survives without keep-alives. At least 4 × `electionTimeoutMs.max`. Default
+   * 15,000.
+   */
   readonly sessionTtlMs?: number;
-  /** For tests, in place of WebSockets, the system's clock and its chance. */
+  /** For tests: `network`, `clock` and `random` replace WebSockets, the system clock and system randomness. */
   readonly network?: Network;
   readonly clock?: Clock;
   readonly random?: Random;
 }
 
-/** Each as the option of the same meaning in `RaftOptions` says. */
+/** See the corresponding fields of `RaftOptions` for details. */
 export interface SnapshotOptions {
-  /** A snapshot is taken after so many entries. Default 100,000. */
+  /** Takes a snapshot after this many log entries. Default 100,000. */
   readonly everyEntries?: number | undefined;
-  /** Or after so many bytes of them. Default 64 MiB. */
+  /** Takes a snapshot after this many bytes of log entries. Default 64 MiB. */
   readonly everyBytes?: number | undefined;
-  /** Entries that stay in the log for slow followers. Default 10,000. */
+  /** The number of entries that compaction keeps for slow followers. Default 10,000. */
   readonly keptEntries?: number | undefined;
-  /** What sending a snapshot takes of a link at most. Default 64 MiB a second. */
+  /** The rate limit for sending a snapshot to a follower. Default 64 MiB per second. */
   readonly maxBytesPerSecond?: number | undefined;
 }
 
@@ -104,7 +116,7 @@ export interface ResolvedJoin {
   readonly node: NodeOptions;
   readonly nodeId: NodeId;
   readonly allowedHosts: readonly string[];
-  /** Undefined: in memory. */
+  /** Undefined if the node runs in memory. */
   readonly dataDir: string | undefined;
 }
 
@@ -112,19 +124,17 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
   const { id, dataDir, memory = false } = taken("join", options);
   if (typeof id !== "string" || !isNodeId(id)) {
     throw invalid(
-      `The id ${JSON.stringify(id)} is no node id: use 1 to 63 letters, digits, - and _, beginning with a letter or ` +
-        "digit",
+      `Invalid node id ${JSON.stringify(id)}. Use 1 to 63 letters, digits, - and _, starting with a letter or digit`,
     );
   }
   const peers = resolvePeers(id, options.peers);
   const isAlone = peers === undefined || Object.keys(peers).length === 1;
   if (memory && dataDir !== undefined) {
-    throw invalid(`memory and dataDir (${dataDir}) contradict each other: a node keeps its log in one place`);
+    throw invalid(`memory and dataDir (${dataDir}) cannot be used together`);
   }
   if (!isAlone && !memory && dataDir === undefined) {
     throw invalid(
-      `Node ${id} is one of ${Object.keys(peers ?? {}).length} and has no dataDir to keep its promises in. ` +
-        "Give it one, or say memory: true in a test",
+      `Node ${id} requires dataDir because the cluster has ${Object.keys(peers ?? {}).length} nodes. ` + "In tests, set memory: true instead",
     );
   }
   const raft = resolveRaft(options);
@@ -160,16 +170,16 @@ function resolvePeers(
   if (given === undefined) return undefined;
   const names = Object.keys(given);
   if (!names.includes(id)) {
-    throw invalid(`peers lists ${names.join(", ") || "nobody"}, but not this node, ${id}. List every node`);
+    throw invalid(`peers must include this node (${id}), but lists ${names.join(", ") || "no nodes"}`);
   }
   if (names.length > maxVoters)
     throw invalid(`peers lists ${names.length} nodes; at most ${maxVoters} can vote`);
   const peers: Record<string, string> = {};
   for (const [name, address] of Object.entries(given)) {
-    if (!isNodeId(name)) throw invalid(`peers lists ${JSON.stringify(name)}, which is no node id`);
+    if (!isNodeId(name)) throw invalid(`peers contains the invalid node id ${JSON.stringify(name)}`);
     const parsed = parseAddress(address);
     if (parsed.port === 0 && names.length > 1) {
-      throw invalid(`The address of ${name} in peers is ${address}: others cannot know which port 0 becomes`);
+      throw invalid(`The address of ${name} in peers (${address}) cannot use port 0, because other nodes must know the port`);
     }
     const twin = Object.entries(peers).find(([, other]) => other === formatAddress(parsed));
     if (twin !== undefined) throw invalid(`peers gives ${twin[0]} and ${name} the same address, ${address}`);
@@ -181,17 +191,17 @@ function resolvePeers(
 function resolveVia(options: JoinOptions): NodeOptions["via"] {
   const { id, via, learner, peers, listen, advertise, dataDir, memory } = options;
   if (via === undefined) {
-    if (advertise !== undefined) throw invalid("advertise requires via. Otherwise, set the address in peers");
-    if (learner) throw invalid("learner is for a node that joins a running cluster: say which with via");
+    if (advertise !== undefined) throw invalid("advertise requires seeds. Otherwise, set the address in peers");
+    if (learner) throw invalid("learner requires seeds, because a learner can only join a running cluster");
     return undefined;
   }
   if (peers !== undefined) {
-    throw invalid("peers founds a cluster and via joins one that runs: give one of them");
+    throw invalid("peers and seeds cannot be used together. Use peers for a new cluster and seeds to join a running one");
   }
   if (listen === undefined)
-    throw invalid(`Node ${id} joins a cluster, whose members have to reach it: set listen`);
+    throw invalid(`seeds requires listen, so that the other members can reach node ${id}`);
   if (parseAddress(listen).port === 0) {
-    throw invalid(`listen is ${listen}, but a member has to be found at the same port again: name one`);
+    throw invalid(`listen (${listen}) cannot use port 0 with seeds, because a member must keep its port across restarts`);
   }
   const address = formatAddress(parseAddress(advertise ?? listen));
   if (/^wss?:\/\/(0\.0\.0\.0|\[::\]):|:0$/.test(address)) {
@@ -200,7 +210,7 @@ function resolveVia(options: JoinOptions): NodeOptions["via"] {
     );
   }
   if (dataDir === undefined && memory !== true) {
-    throw invalid(`Node ${id} joins a cluster and has no dataDir to keep its promises in`);
+    throw invalid(`Node ${id} requires dataDir to join a cluster`);
   }
   const { endpoints } = resolveClientOptions({ endpoints: via });
   return Object.freeze({
@@ -220,7 +230,7 @@ function resolveListen(
   const { port } = parseAddress(listen);
   if (port === 0 && peers !== undefined) {
     throw invalid(
-      `listen is ${listen}, but peers says ${peers[id]}: with peers, name the port. Port 0 is for a node alone`,
+      `listen (${listen}) cannot use port 0 with peers, because other nodes connect to ${peers[id]}`,
     );
   }
   const { tls, secret, insecure } = options;
@@ -244,21 +254,19 @@ function resolveRaft(options: JoinOptions): NodeOptions["raft"] {
     diskStallMs,
   })) {
     if (!Number.isSafeInteger(value) || value < 1)
-      throw invalid(`${name} is ${value}; it is a whole number from 1`);
+      throw invalid(`${name} must be a positive integer, but is ${value}`);
   }
   if (min >= max) {
     throw invalid(
-      `electionTimeoutMs.min (${min}) has to be below electionTimeoutMs.max (${max}): timeouts are drawn between the ` +
-        "two, and equal ones make elections tie",
+      `electionTimeoutMs.min (${min}) must be less than electionTimeoutMs.max (${max}), ` + "because equal timeouts cause split votes",
     );
   }
   if (heartbeatMs * 2 > min) {
     throw invalid(
-      `heartbeatMs (${heartbeatMs}) has to be at most half of electionTimeoutMs.min (${min}): otherwise one late ` +
-        "heartbeat deposes a healthy leader",
+      `heartbeatMs (${heartbeatMs}) must be at most half of electionTimeoutMs.min (${min}). ` + "Otherwise one late heartbeat starts an election",
     );
   }
-  if (priority > maxPriority) throw invalid(`priority is ${priority}, and goes from 1 to ${maxPriority}`);
+  if (priority > maxPriority) throw invalid(`priority must be from 1 to ${maxPriority}, but is ${priority}`);
   return Object.freeze({
     heartbeatMs,
     electionTimeoutMinMs: min,
@@ -281,7 +289,7 @@ function resolveSnapshots(options: SnapshotOptions): RaftOptions {
     if (value === undefined) continue;
     const least = name === "keptEntries" ? 0 : 1;
     if (!Number.isSafeInteger(value) || value < least) {
-      throw invalid(`snapshots.${name} is ${value}; it is a whole number from ${least}`);
+      throw invalid(`snapshots.${name} must be an integer of at least ${least}, but is ${value}`);
     }
     resolved[names[name as keyof SnapshotOptions]] = value;
   }
@@ -298,8 +306,7 @@ function resolveClient(options: JoinOptions, electionTimeoutMaxMs: number): Node
   const minTtlMs = 4 * electionTimeoutMaxMs;
   if (client.sessionTtlMs < minTtlMs) {
     throw invalid(
-      `sessionTtlMs (${client.sessionTtlMs}) has to be at least four times electionTimeoutMs.max ` +
-        `(${electionTimeoutMaxMs}), so ${minTtlMs}: a session has to outlive a change of leader`,
+      `sessionTtlMs (${client.sessionTtlMs}) must be at least ${minTtlMs}, four times electionTimeoutMs.max ` + `(${electionTimeoutMaxMs}), so that sessions survive a leader change`,
     );
   }
   return Object.freeze(client);

@@ -1,4 +1,3 @@
-/** The options of `join()` and of the node that it gives, by name, as those of a cluster object in its package. */
 import { clientOptions, type OptionsByCall, takenIn } from "@quorate/client/internal";
 import { type OptionNames, refuseUnknownOptions, type TransferOptions } from "@quorate/raft";
 import type { JoinOptions, SnapshotOptions } from "./joinOptions.ts";
@@ -43,13 +42,13 @@ const electionTimeoutMs: OptionNames<NonNullable<JoinOptions["electionTimeoutMs"
 const transfer: OptionNames<TransferOptions> = { target: true, signal: true };
 
 export const nodeOptions: OptionsByCall = { join, "node.transferLeadership": transfer };
-/** Options of `join()` that are objects themselves. */
+/** The nested options of `join()`. */
 const within: Readonly<Record<"snapshots" | "electionTimeoutMs", OptionsByCall[string]>> = {
   snapshots,
   electionTimeoutMs,
 };
 
-/** The options that a call was given; throws `INVALID_OPTIONS` where it does not take one of them. */
+/** Returns the options unchanged. Throws `INVALID_OPTIONS` if `call` does not accept one of them. */
 export function taken<Options>(call: string, given: Options): Options {
   return takenIn({ ...nodeOptions, ...clientOptions }, call, given);
 }

@@ -1,10 +1,6 @@
-/**
- * The one base class of every error that Quorate throws, and the codes that it can carry.
- *
- * `docs/reference/errors.md` documents each code; a test keeps the two in step.
- */
+/** The base class and codes of all Quorate errors. A test checks that the error reference documents every code. */
 
-/** Whether the request can have taken effect: certainly not, or perhaps. */
+/** `none` if the failed request definitely had no effect, and `unknown` if it may have had one. */
 export type Outcome = "none" | "unknown";
 
 export const errorCodes = [
@@ -48,14 +44,14 @@ export const errorCodes = [
 export type ErrorCode = (typeof errorCodes)[number];
 
 export interface ErrorFacts {
-  /** May the same request succeed if it is sent again? */
+  /** Whether the same request may succeed if it is retried. Default: false. */
   readonly retryable?: boolean;
-  /** Default `none`: the request certainly had no effect. */
+  /** Default: `none`. */
   readonly outcome?: Outcome;
   readonly cause?: unknown;
 }
 
-/** What happened and what to do about it, in `message`; for programs, `code`, `retryable` and `outcome`. */
+/** The base class of all Quorate errors. Programs should use `code`, `retryable` and `outcome`, not `message`. */
 export class QuorateError extends Error {
   readonly code: ErrorCode;
   readonly retryable: boolean;

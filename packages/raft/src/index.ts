@@ -1,4 +1,4 @@
-/** @quorate/raft: a pure Raft core, the runtime that drives it, and the ports that it reaches the world through. */
+/** @quorate/raft: a pure Raft core, the runtime that drives it, and the interfaces (ports) for its I/O. */
 export * from "./core/index.ts";
 export {
   afterEffect,

@@ -1,4 +1,4 @@
-/** @quorate/raft/internal: for sister packages, simulators and tests. No promise of stability. */
+/** @quorate/raft/internal: unstable exports for other Quorate packages and tests. */
 export { changeMembers, leaveJoint, promote, towards } from "./core/memberChange.ts";
 export { Applier, type ApplierPorts } from "./node/applier.ts";
 export { type BirthPorts, BirthProcess } from "./node/birthProcess.ts";

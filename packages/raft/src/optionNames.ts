@@ -1,44 +1,42 @@
 /**
- * Options by their names: one that a call does not take is refused, for whoever wrote it believes that it does
- * something. TypeScript sees most of that; plain JavaScript, and an object that was put together elsewhere, nothing.
- *
- * One that is `undefined` says nothing, and is let pass.
+ * Rejects unknown options, so that a typo is not silently ignored. TypeScript does not catch them in
+ * JavaScript code or in objects that are built elsewhere. Options set to `undefined` are ignored.
  */
 import { QuorateError } from "./errors.ts";
 
-/** Every option of a type, so that the compiler sees to it that none is forgotten. */
+/** The option names of a type. The compiler checks that the list is complete. */
 export type OptionNames<Options> = Readonly<Record<keyof Options & string, true>>;
 
 export interface TakenOptions {
-  /** What they are given to, for people: `election.lead()`. */
+  /** Name of the call in error messages, such as `election.lead()`. */
   readonly call: string;
-  /** By name, whatever the values are. */
+  /** An object whose keys are the valid option names. */
   readonly names: object;
-  /** Says where else a name belongs, as the rest of a sentence. Undefined: nowhere. */
+  /** Returns a hint for the error message if the option belongs to another call. */
   readonly placeOf?: (name: string) => string | undefined;
 }
 
-/** Throws `INVALID_OPTIONS`, with the name of the first that is not taken and where it belongs. */
+/** Throws `INVALID_OPTIONS` for the first unknown option, with a suggestion. */
 export function refuseUnknownOptions(
   given: unknown,
   { call, names, placeOf = () => undefined }: TakenOptions,
 ): void {
   if (given === undefined) return;
   if (typeof given !== "object" || given === null || Array.isArray(given)) {
-    const found = Array.isArray(given) ? "a list" : given === null ? "null" : `a ${typeof given}`;
-    throw invalid(`The options of ${call} are an object, and ${found} was given`);
+    const found = Array.isArray(given) ? "an array" : given === null ? "null" : `a ${typeof given}`;
+    throw invalid(`The options of ${call} must be an object, but got ${found}`);
   }
   for (const [name, value] of Object.entries(given)) {
     if (value === undefined || Object.hasOwn(names, name)) continue;
     const known = Object.keys(names);
     const near = nearestOf(name, known);
-    const all = known.length === 0 ? "it takes none" : `it takes ${known.join(", ")}`;
-    const advice = placeOf(name) ?? (near === undefined ? all : `it takes ${near}`);
-    throw invalid(`${name} is no option of ${call}: ${advice}`);
+    const all = known.length === 0 ? "it accepts no options" : `valid options are ${known.join(", ")}`;
+    const advice = placeOf(name) ?? (near === undefined ? all : `the closest match is ${near}`);
+    throw invalid(`Unknown option ${name} for ${call}: ${advice}`);
   }
 }
 
-/** The name that differs least, by one letter in three at most. */
+/** Returns the most similar name, if at most a third of its letters differ. */
 function nearestOf(given: string, names: readonly string[]): string | undefined {
   const [best] = names
     .map((name) => ({ name, edits: edits(given.toLowerCase(), name.toLowerCase()) }))
@@ -47,7 +45,7 @@ function nearestOf(given: string, names: readonly string[]): string | undefined 
   return best?.name;
 }
 
-/** Letters to insert, remove or replace until one is the other. */
+/** Returns the Levenshtein distance. */
 function edits(from: string, to: string): number {
   let row = Array.from({ length: to.length + 1 }, (_, at) => at);
   for (const [line, letter] of [...from].entries()) {

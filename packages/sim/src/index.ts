@@ -1,6 +1,6 @@
 /**
- * @quorate/sim: Quorate in virtual time. The shipped node on a network, disks and clocks that misbehave on purpose, one
- * seed deciding all, and every safety invariant checked at each event.
+ * Deterministic simulation of Quorate. Runs the production code in virtual time with network, disk and clock
+ * faults, and checks the safety invariants after every event. One seed determines the whole run.
  */
 export { explain } from "./checker/explanation.ts";
 export { assertLinearizable, type CheckOptions, checkLinearizability } from "./checker/linearizability.ts";

@@ -1,6 +1,6 @@
 /**
- * What options may be, said in one sentence each: checked once, before anything runs. A name that does not exist is
- * refused too, since a misspelt option would quietly leave its default in force.
+ * Validates options before a run. Unknown names are rejected, because a misspelled option would be silently
+ * ignored.
  */
 import { inspect } from "node:util";
 import { QuorateError, refuseUnknownOptions } from "@quorate/raft";
@@ -27,7 +27,7 @@ const runNames: Readonly<Record<keyof SimulationOptions, true>> = {
   recovers: true,
 };
 
-/** Of `openSimulation`, which `simulate` calls with its own ones. */
+/** Also accepts the options of `simulate`, which passes them on to `openSimulation`. */
 export function requireWorldOptions(options: WorldOptions): void {
   const { keptLines = 0, layer, linearizability, nodes, seed } = options;
   requireNames(options, Object.keys(runNames));

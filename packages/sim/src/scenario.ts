@@ -1,6 +1,6 @@
 /**
- * The steps of a scenario that is driven by hand, over what `openSimulation` gives. All waiting is in virtual time and
- * bounded; what does not come in time is an error, with the last lines of the trace.
+ * Helpers for scripted scenarios on top of `openSimulation`. Every wait has a deadline in virtual time.
+ * Timeout errors include the last lines of the trace.
  */
 import { configurationOf, hasQuorum, QuorateError, type StateMachine } from "@quorate/raft";
 import type { SimulatedCluster, SimulatedHost } from "./cluster/cluster.ts";
@@ -13,12 +13,11 @@ import { CommandWorkload } from "./workload/commandClients.ts";
 
 const shownLines = 20;
 
-/** A cluster, whoever its clients are. */
 type Stage = Pick<Simulation, "world" | "cluster" | "history">;
 
 /**
- * Cuts every path between nodes of different groups, in both directions, until `heal`. Nobody is told. Throws
- * `INVALID_OPTIONS` for a node in two groups.
+ * Silently cuts all paths between different groups until `heal`. Throws `INVALID_OPTIONS` if a node is listed
+ * twice.
  */
 export function partition(
   { cluster, world }: Simulation<FaultyCluster>,
@@ -29,7 +28,7 @@ export function partition(
     if (groups.flat().indexOf(name) === at) continue;
     throw new QuorateError(
       "INVALID_OPTIONS",
-      `The groups of a partition are apart from each other, and ${name} is listed twice.`,
+      `The groups of a partition must not overlap, but ${name} is listed twice.`,
     );
   }
   world.trace.note("##", `partition ${groups.map((group) => group.join(" ")).join(" | ")}`);
@@ -43,8 +42,8 @@ export function heal({ world }: Simulation<FaultyCluster>): void {
 }
 
 /**
- * Runs until one of `among` (default: all nodes) leads, has committed in its term, and is followed by a majority of the
- * whole cluster. Throws `TIMED_OUT` after `withinMs` of virtual time, `INVARIANT_BROKEN` at a violation.
+ * Runs until a node in `among` (default: all nodes) leads a majority and has committed in its term. Throws
+ * `TIMED_OUT` after `withinMs` of virtual time (default: 10,000), or `INVARIANT_VIOLATED` on a violation.
  */
 export async function runUntilLeader(
   simulation: Stage,
@@ -54,7 +53,7 @@ export async function runUntilLeader(
   if (cluster.hosts.every((host) => host.starts === 0)) {
     throw new QuorateError(
       "INVALID_OPTIONS",
-      "No node was started, so none will lead: call simulation.cluster.startAll() first.",
+      "No node has been started. Call simulation.cluster.startAll() first.",
     );
   }
   const { among = cluster.hosts.map((host) => host.name), withinMs = 10_000 } = options;
@@ -68,19 +67,19 @@ export async function runUntilLeader(
 }
 
 /**
- * Runs until the promise has settled, and gives back its value or throws its error. Throws `TIMED_OUT` after `withinMs`
- * of virtual time: what was asked of a node that died is never answered.
+ * Runs until the promise settles, and returns its result. Throws `TIMED_OUT` after `withinMs` of virtual
+ * time. The promises of a crashed node never settle.
  */
 export async function runUntil<T>(
   simulation: Simulation<FaultyCluster>,
   promise: Promise<T>,
   withinMs: number = 10_000,
 ): Promise<T> {
-  // For plain JavaScript, and for what returns nothing.
+  // JavaScript callers may pass the result of a function that returns nothing.
   if (typeof (promise as Promise<T> | undefined)?.then !== "function") {
     throw new QuorateError(
       "INVALID_OPTIONS",
-      `runUntil waits for a promise, but was given ${String(promise)}: perform() gives none, send() and write() do.`,
+      `runUntil expects a promise, but received ${String(promise)}. Use send() or write() instead of perform().`,
     );
   }
   let isSettled = false;
@@ -95,16 +94,16 @@ export async function runUntil<T>(
 }
 
 export interface SendOptions {
-  /** Which client sends it: 0 (default) to 2. */
+  /** The sending client, 0 to 2. Default: 0. */
   readonly client?: number;
-  /** How long the client waits and tries again, in virtual time. Default 2,000. */
+  /** The timeout in virtual time, including retries. Default: 2,000. */
   readonly timeoutMs?: number;
 }
 
 /**
- * A client sends a command to the machine of yours, by way of whom it takes for the leader; resolves with what the
- * machine's `apply` returned, as time goes on: `await runUntil(simulation, send(simulation, command))`. Rejects with
- * `TIMED_OUT`, whose `outcome` is `none` if the command certainly had no effect, else `unknown`.
+ * Sends a command to a custom state machine and resolves with the result of `apply`. Time must advance
+ * meanwhile: `await runUntil(simulation, send(simulation, command))`. Rejects with `TIMED_OUT`, whose
+ * `outcome` is `none` or `unknown`.
  */
 export async function send<Command, M extends StateMachine<unknown>>(
   simulation: MachineSimulation<Command, M>,
@@ -116,13 +115,12 @@ export async function send<Command, M extends StateMachine<unknown>>(
   const isUnknown = answer.kind === "unknown";
   throw new QuorateError(
     "TIMED_OUT",
-    `The command got no result in ${timeoutMs} ms of virtual time, and ` +
-      `${isUnknown ? "may have been applied or not" : "was certainly not applied"}: ${answer.reason}.`,
+    `The command timed out after ${timeoutMs} ms of virtual time and ` + `${isUnknown ? "may have been applied" : "was not applied"}: ${answer.reason}.`,
     { retryable: true, outcome: isUnknown ? "unknown" : "none" },
   );
 }
 
-/** What `state` says of the machine on this node; undefined while the node is down. */
+/** Returns the state of the custom state machine on a node, or undefined if the node is down. */
 export function stateOf<Command, M extends StateMachine<unknown>>(
   simulation: MachineSimulation<Command, M>,
   node: string,
@@ -134,11 +132,11 @@ function commandsOf({ workload }: Simulation, step: string): CommandWorkload {
   if (workload instanceof CommandWorkload) return workload;
   throw new QuorateError(
     "INVALID_OPTIONS",
-    `${step} is for a machine of your own: open the simulation with it, openSimulation({ seed, nodes, machine }).`,
+    `${step} requires a custom state machine. Use openSimulation({ seed, nodes, machine }).`,
   );
 }
 
-/** Throws `INVARIANT_BROKEN`, with the last lines of the trace, if anything was violated. */
+/** Throws `INVARIANT_VIOLATED` with the last lines of the trace if the run has a violation. */
 export function assertNoViolation(
   run: Pick<Simulation<FaultyCluster>, "world" | "history"> | SimulationResult,
 ): void {
@@ -165,6 +163,6 @@ function isFollowed(cluster: SimulatedCluster, host: SimulatedHost): boolean {
 function timedOut({ world }: Pick<Stage, "world">, what: string): QuorateError {
   return new QuorateError(
     "TIMED_OUT",
-    `${what} of virtual time. The last that happened:\n\n${world.trace.lastLines().slice(-shownLines).join("\n")}`,
+    `${what} of virtual time. Last events:\n\n${world.trace.lastLines().slice(-shownLines).join("\n")}`,
   );
 }

@@ -1,10 +1,9 @@
 /**
- * One run, from one seed or from a schedule: a safety phase in which everything goes wrong, then a liveness phase in
- * which a core is healed and has to work while the rest stays broken; at last everything is healed, and the cluster has
- * to come back, converge, and still hold all that it acknowledged.
+ * A run has three phases. The safety phase injects faults. The liveness phase heals a subset of the nodes,
+ * which must make progress. The recovery phase heals everything, and the cluster must converge with all
+ * acknowledged writes.
  *
- * The same seed and options give the same trace hash, and so does the schedule that the run leaves. Must never touch
- * real time or chance.
+ * The same seed and options, or the resulting schedule, always give the same trace hash.
  */
 import { QuorateError } from "@quorate/raft";
 import { drawFault } from "./faults/draw.ts";
@@ -23,38 +22,38 @@ import type { Chance } from "./world/chance.ts";
 export interface SimulationOptions extends WorldOptions {
   /** Virtual time of the safety phase. Default 8,000. */
   readonly durationMs?: number;
-  /** The safety phase ends after so many events, if it does not before. */
+  /** Ends the safety phase early after this many events. */
   readonly maxEvents?: number;
-  /** Whether the liveness phase follows, in which the cluster has to come back. Default true. */
+  /** Whether the liveness and recovery phases follow. Default: true. */
   readonly recovers?: boolean;
 }
 
 export interface ReplayOptions extends Omit<WorldOptions, "seed" | "nodes" | "layer" | "profile"> {
-  /** Decides everything: exactly these faults, and these operations if it has any. */
+  /** The schedule to replay. */
   readonly schedule: Schedule;
 }
 
 export interface SimulationResult {
   readonly seed: number;
   readonly nodes: number;
-  /** Covers every event; equal for equal seeds and options. */
+  /** A hash of all events. The same seed and options give the same hash. */
   readonly traceHash: string;
   readonly events: number;
   readonly virtualMs: number;
   readonly violations: readonly Violation[];
   readonly stats: WorkloadStats;
-  /** How often each interesting state was reached. */
+  /** The hit count of each coverage probe. */
   readonly marks: ReadonlyMap<string, number>;
-  /** Operations of clients that the checker of linearizability found a legal order for; 0: it was not asked. */
+  /** The number of operations checked for linearizability, or 0 if the check did not run. */
   readonly checkedOperations: number;
-  /** All that was done to the cluster: replays this run, to the same trace hash. */
+  /** Replays this run with the same trace hash. */
   readonly schedule: Schedule;
   readonly lastLines: readonly string[];
-  /** Commands for a machine of yours that were sent more than once, and where each copy was applied; by time. */
+  /** The custom commands that clients resent, and where each copy was applied, in time order. */
   readonly repetitions: readonly Happening[];
 }
 
-/** Throws `INVALID_OPTIONS` with the name and the value of what cannot be. */
+/** Runs one simulation from a seed or a schedule. Throws `INVALID_OPTIONS` if an option is invalid. */
 export async function simulate(options: SimulationOptions | ReplayOptions): Promise<SimulationResult> {
   requireSimulationOptions(options);
   const given = "schedule" in options ? options.schedule : undefined;
@@ -75,7 +74,7 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   const enough = await runFor(simulation, untilMs - world.timeline.nowMs, () => world.events >= maxEvents);
   const durationMs = enough ? world.timeline.nowMs : untilMs;
   const recovers = settings.recovers ?? true;
-  // A machine of somebody's own changes nothing of Raft's liveness, and its run should hold no more than was listed.
+  // A custom machine does not affect Raft's liveness, and its run should contain only the scheduled faults.
   const check = settings.machine === undefined ? checkLiveness : checkRecovery;
   if (history.violations.length === 0 && recovers) await check(simulation);
   const checkedOperations = history.violations.length === 0 ? (simulation.workload.checkHistory?.() ?? 0) : 0;
@@ -98,19 +97,17 @@ function settingsOf(options: SimulationOptions | ReplayOptions): SimulationOptio
   if (rest.machine === undefined && operations?.some(({ operation }) => operation.kind === "command")) {
     throw new QuorateError(
       "INVALID_OPTIONS",
-      "The schedule holds commands for a machine of its own: give that machine along with it, { schedule, machine }.",
+      "The schedule contains commands for a custom state machine. Pass { schedule, machine }.",
     );
   }
   return { linearizability: "always", ...rest, seed, nodes, layer, profile, durationMs, recovers };
 }
 
-/** Only its user knows what a machine can be told: a run without would pass without having tested anything. */
+/** The simulator cannot invent custom commands, and a run without commands would test nothing. */
 function withoutCommands(): QuorateError {
   return new QuorateError(
     "INVALID_OPTIONS",
-    "simulate draws no commands for a machine of yours: give a schedule whose operations hold some " +
-      "({ schedule, machine }), let checkSafety of @quorate/sim/property draw them from an arbitrary, or send them " +
-      "by hand (openSimulation, send).",
+    "simulate cannot generate commands for a custom state machine. Pass a schedule that contains commands, " + "use checkSafety from @quorate/sim/property, or use openSimulation and send.",
   );
 }
 
@@ -147,7 +144,7 @@ function arrangeOperations(
   }
 }
 
-/** Far rarer than reads and writes: what comes of one takes a time to live. */
+/** Much rarer than reads and writes, because the effects of a lease operation take a TTL to unfold. */
 const meanLeaseGapMs = 120;
 
 function drawAllOperations(simulation: FaultySimulation, performed: ScheduledOperation[]): void {

@@ -1,7 +1,3 @@
-/**
- * A run in progress: the world, the cluster in it, its faults and its clients. `simulate` drives one from a seed;
- * scenarios drive theirs by hand.
- */
 import { QuorateError, type StateMachine } from "@quorate/raft";
 import { machineAssembly, raftAssembly, storeAssembly } from "./cluster/assembly.ts";
 import { SimulatedCluster } from "./cluster/cluster.ts";
@@ -33,34 +29,35 @@ import type { Workload } from "./workload/workload.ts";
 import { World } from "./world/world.ts";
 
 export interface WorldOptions {
-  /** An unsigned 32-bit integer: it decides everything. */
+  /** An unsigned 32-bit integer that determines the whole run. */
   readonly seed: number;
-  /** 1 to 7. */
+  /** The number of nodes, 1 to 7. */
   readonly nodes: number;
   /**
-   * `store` (default): the whole node with its store, server and clients. `raft`: the runtime, log and links with
-   * nothing above Raft, which is faster. `core`: the bare cores over a simulated wire and disk of their own, without a
-   * byte or a promise, which is faster by far.
+   * How much of each node to run.
+   * - `store` (default): the full node with its store, server and clients.
+   * - `raft`: only the Raft node, log and transport, which is faster.
+   * - `core`: only the pure core, without serialization or promises, which is much faster.
    */
   readonly layer?: Layer;
-  /** A state machine of yours in place of the layer's own; the layer is then `raft`. */
+  /** A custom state machine. Implies the `raft` layer. */
   readonly machine?: AnyMachineUnderTest;
-  /** Overrides what the seed would draw. */
+  /** Overrides settings that would otherwise be generated from the seed. */
   readonly profile?: Partial<Profile>;
   /**
-   * Whether what the clients of the store did is held against the checker at the end. Default `sample`: the seed
-   * decides, for one run in four; a replay is always checked.
+   * Whether to check the store's client history for linearizability. The default, `sample`, checks one run in
+   * four. Replays are checked by default.
    */
   readonly linearizability?: "sample" | "always" | "never";
-  /** Lines of the trace kept for a failure. Default 200. */
+  /** The number of trace lines kept for failure reports. Default: 200. */
   readonly keptLines?: number;
-  /** Gets every line of the trace. */
+  /** Called with every line of the trace. */
   readonly onLine?: (line: string) => void;
-  /** Records the run as the data of a page; changes nothing in it. */
+  /** Records the run for the viewer, without affecting it. */
   readonly recorder?: RunRecorder;
 }
 
-/** `Cluster`: of whole nodes, as long as nothing else is said. */
+/** A run in progress, driven by `simulate` or by a scripted scenario. */
 export interface Simulation<Cluster extends FaultyCluster = SimulatedCluster> {
   readonly world: World;
   readonly cluster: Cluster;
@@ -70,15 +67,15 @@ export interface Simulation<Cluster extends FaultyCluster = SimulatedCluster> {
   readonly profile: Profile;
 }
 
-/** Whatever runs on its hosts. */
+/** A simulation of any layer. */
 export type FaultySimulation = Simulation<FaultyCluster>;
 
-/** Of a machine of yours: `send` gives it commands, `stateOf` shows what became of it. */
+/** A simulation of a custom state machine. Use `send` to submit commands and `stateOf` to inspect a replica. */
 export interface MachineSimulation<Command, M extends StateMachine<unknown>> extends Simulation {
   readonly machine: MachineUnderTest<Command, M>;
 }
 
-/** Throws `INVALID_OPTIONS` with the name and the value of what cannot be. */
+/** Creates a simulation without starting its nodes. Throws `INVALID_OPTIONS` if an option is invalid. */
 export function openSimulation<Command, M extends StateMachine<unknown>>(
   options: Omit<WorldOptions, "machine"> & { readonly machine: MachineUnderTest<Command, M> },
 ): MachineSimulation<Command, M>;
@@ -104,7 +101,7 @@ export function openSimulation(options: WorldOptions): FaultySimulation {
     ...chosen,
     options: { ...drawSnapshots(world.chance("snapshots"), chosen), ...chosen.options },
   };
-  // Nobody else brings them in.
+  // Only membership faults use spares.
   const spares = given.faults.member === undefined ? (options.profile?.spares ?? 0) : given.spares;
   const drawn = { ...given, spares };
   const profile = layer === "core" ? coreProfile(drawn) : drawn;
@@ -128,7 +125,7 @@ export function openSimulation(options: WorldOptions): FaultySimulation {
 
 type Population = Pick<FaultySimulation, "cluster" | "workload">;
 
-/** The hosts with what runs on them, and the clients that know how to speak to it. */
+/** Creates the cluster and workload for a layer. */
 function populate(
   world: World,
   checks: Checks,
@@ -155,7 +152,7 @@ function populate(
   }
 }
 
-/** A machine of the user's, and clients that send it commands. */
+/** Creates the cluster and workload for a custom state machine. */
 function populateWith(
   machine: AnyMachineUnderTest,
   world: World,
@@ -166,7 +163,7 @@ function populateWith(
   if (layer === "store" || layer === "core") {
     throw new QuorateError(
       "INVALID_OPTIONS",
-      `A machine of yours runs on the layer "raft", not "${layer}": leave layer out, or say layer: "raft".`,
+      `A custom state machine requires the layer "raft", not "${layer}". Omit layer, or set it to "raft".`,
     );
   }
   const replicas = new Replicas(machine, checks.history);
@@ -174,7 +171,7 @@ function populateWith(
   return { cluster, workload: new CommandWorkload(cluster, machine, replicas) };
 }
 
-/** A second opinion, on samples: by default the seed decides whether the checker looks at a run. */
+/** Returns a history recorder if this run will be checked for linearizability. */
 function recordedOf(
   { linearizability = "sample" }: WorldOptions,
   { world }: SimulatedCluster,
@@ -187,7 +184,10 @@ function recordedOf(
 const checkedOneIn = 4;
 const maxEventsAtOnce = 10_000;
 
-/** Runs until `isDone` (then true), for `durationMs` at most, or until something is violated. */
+/**
+ * Runs until `isDone`, a violation or the end of `durationMs`. Returns true if `isDone` holds without a
+ * violation.
+ */
 export async function runFor(
   { world, history, workload }: Pick<FaultySimulation, "world" | "history"> & Partial<FaultySimulation>,
   durationMs: number,
@@ -202,7 +202,7 @@ export async function runFor(
       if (eventsAt > maxEventsAtOnce) {
         history.fail(
           "L14 no busy loop",
-          `more than ${maxEventsAtOnce} events happened without time moving on`,
+          `more than ${maxEventsAtOnce} events ran without time advancing`,
         );
       }
     } else {

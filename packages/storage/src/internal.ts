@@ -1,6 +1,6 @@
 /**
- * For sister packages and tests: the log over its two small ports, memory adapters, the ports' conformance
- * suites, and the adapters below `openDirectory`. Nothing here loads LevelDB before a database is opened.
+ * Internals for other Quorate packages and tests: the log store, its disk and memory adapters, and the
+ * conformance suites. LevelDB is not loaded until a database is opened.
  */
 export {
   type BatchStoreUnderTest,

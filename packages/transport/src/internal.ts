@@ -1,2 +1,2 @@
-/** @quorate/transport/internal: for sister packages and tests. */
+/** Internals for other Quorate packages and tests. */
 export * from "./links.ts";

@@ -1,41 +1,38 @@
 /**
- * Every bound of the wire in one place: what may be longer, deeper or more than this is refused, never
- * truncated in silence. The numbers leave an order of magnitude between what Quorate sends and what it takes.
+ * The limits of the wire protocol. Input that exceeds a limit is rejected, never silently truncated. The
+ * limits are about ten times larger than normal traffic.
  */
 
-/**
- * Bytes in one frame, in either direction. A larger one closes the connection that carries it (WebSocket
- * 1009).
- */
+/** A larger frame, in either direction, closes its connection with WebSocket code 1009. */
 export const maxFrameBytes: number = 16 * 1024 * 1024;
 
-/** Bytes of entry data that a sender puts into one frame before it begins the next. */
+/** A sender starts a new frame after this much entry data. */
 export const frameTargetBytes: number = 4 * 1024 * 1024;
 
-/** Content of a snapshot in one message. */
+/** Snapshot content in one message. */
 export const maxChunkBytes: number = 1024 * 1024;
 
-/** A configuration in a message. */
+/** An encoded configuration in a message. */
 export const maxConfigurationBytes: number = 64 * 1024;
 
-/** Values in one frame: arrays and their items, so that a small frame cannot grow into a large heap. */
+/** Arrays and items in one frame. This prevents a small frame from allocating a lot of memory. */
 export const maxFrameValues: number = 1024 * 1024;
 
-/** Arrays inside arrays. */
+/** The nesting depth of arrays. */
 export const maxFrameDepth = 16;
 
-/** Characters of an address, `wss://host:port`. */
+/** Characters in an address such as `wss://host:port`. */
 export const maxAddressLength = 255;
 
-/** Characters of a sentence that is shown to the other side. */
+/** Characters in a reason that is sent to the remote side. */
 export const maxReasonLength = 500;
 
 /** Nodes that a message may list. */
 export const maxListedNodes = 64;
 
-/** Fields of a hello, and the characters of each value. */
+/** Fields in a hello, and characters in each value. */
 export const maxHelloFields = 24;
 export const maxHelloValueLength = 512;
 
-/** Connections that a node accepts from other members at the same time. */
+/** Concurrent incoming connections from other members. */
 export const maxIncomingPeers = 128;

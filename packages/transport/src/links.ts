@@ -1,6 +1,6 @@
 /**
- * @quorate/transport/links: everything but the WebSockets, for simulators and clients in tests. Does not load
- * `ws`.
+ * @quorate/transport/links: the package without the WebSocket network, for simulators and tests. Does not
+ * load `ws`.
  */
 export {
   asText,

@@ -1,4 +1,4 @@
-/** What the two clients may do next, and what reaches them. Their rules are those of leases.ts and clientSession.ts. */
+/** The transitions of the two clients. They model the real client's acquire and session logic. */
 import type { Command } from "@quorate/client/protocol";
 import { acquireCommand } from "../../machine/party.ts";
 import { applyNext, confirmed, heard, isSameFlight, withClient } from "./entries.ts";
@@ -44,7 +44,7 @@ function addRenewal(world: World, at: number, client: Client, add: Add): void {
   });
 }
 
-/** The answer to its acquire or claim. */
+/** The client receives the response to its acquire or claim. */
 function addAnswer(model: Model, world: World, at: number, client: Client, add: Add): void {
   const { answered, phase } = client;
   if (answered === undefined || (phase !== "acquiring" && phase !== "claiming")) return;
@@ -60,7 +60,7 @@ function addAnswer(model: Model, world: World, at: number, client: Client, add: 
 
 const nothing: Partial<Client> = { phase: "idle", term: 0, base: -1, awaits: 0, answered: undefined };
 
-/** It waits, and hears from some leader's store that it was granted. */
+/** A waiting client learns of its grant. */
 function addGrant(model: Model, world: World, at: number, client: Client, add: Add): void {
   if (client.phase !== "waiting") return;
   const { sequence } = client;
@@ -70,7 +70,7 @@ function addGrant(model: Model, world: World, at: number, client: Client, add: A
     addPromptClaim(model, world, at, client, term, add);
     return;
   }
-  const believes = model.breaks("believed before it is claimed");
+  const believes = model.breaks("used before it is claimed");
   add(`${clientNames[at]} hears of its grant of term ${term}`, () => {
     const phase = believes ? "holding" : "claiming";
     const claimed = sendCommand(model, world, at, `claim of term ${term}`, {
@@ -81,7 +81,7 @@ function addGrant(model: Model, world: World, at: number, client: Client, add: A
   });
 }
 
-/** Claimed, applied, renewed and confirmed at one moment. */
+/** Claims, renews and confirms the lease in one step. */
 function addPromptClaim(
   model: Model,
   world: World,
@@ -130,7 +130,7 @@ function addOwnActs(model: Model, world: World, at: number, client: Client, add:
       });
     });
   }
-  // Also what is lost is released: `giveUp`.
+  // This also models a client that gives up a lost lease.
   if (client.phase === "holding" && budget.releases > 0) {
     const { term } = client;
     add(`${clientNames[at]} releases`, () => {
@@ -139,7 +139,7 @@ function addOwnActs(model: Model, world: World, at: number, client: Client, add:
         lease: { name, term },
       });
       const spent = { ...released, budget: { ...budget, releases: budget.releases - 1 } };
-      return model.breaks("believed after its release") ? spent : withClient(spent, at, nothing);
+      return model.breaks("used after its release") ? spent : withClient(spent, at, nothing);
     });
   }
 }
@@ -150,7 +150,7 @@ function sendCommand(model: Model, world: World, at: number, label: string, comm
   return withClient(world, at, { outbox: [...outbox, id], nextSequence: nextSequence + 1 });
 }
 
-/** Answers stay on the network, so one may come late, twice, or never. */
+/** Responses stay in the network, so each may arrive late, repeatedly or never. */
 function addDelivery(model: Model, world: World, answer: Flight, add: Add): void {
   const { client: at, sent, term } = answer;
   const client = world.clients[at]!;

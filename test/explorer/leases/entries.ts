@@ -1,6 +1,6 @@
 /**
- * What an entry does when it is committed: to the machine, to the accounts of the leader that proposed it, and to what
- * clients can learn; and what must hold of it.
+ * Applies committed entries to the store, the leader's session tracking and the clients, and checks their
+ * invariants.
  */
 
 import { LeaseViolation, type Model } from "./model.ts";
@@ -12,7 +12,7 @@ export interface Pending {
   readonly term: number;
 }
 
-/** Committed, and applied where the leader is. Its accounts change only by what it proposed itself. */
+/** Commits and applies an entry on the leader. Only entries of its own term affect its session tracking. */
 export function applyNext(model: Model, world: World, entry: Pending): World {
   const { stores } = model;
   const { store, result } = stores.apply(world.store, entry.command, entry.term);
@@ -29,7 +29,7 @@ export function applyNext(model: Model, world: World, entry: Pending): World {
   return { ...next, leader: lookAtLease(model, afterOwn(model, next, command), store, next.now) };
 }
 
-/** Only a rule that is broken on purpose looks at it. */
+/** Only one deliberately broken rule needs the previous store. */
 function beforeOf(model: Model, { store, storeBefore }: World): number {
   return model.breaks("counted from the election") ? store : storeBefore;
 }
@@ -40,17 +40,17 @@ function afterOwn(model: Model, world: World, command: { readonly kind: string }
   const { sessions } = command as unknown as { sessions: readonly { session: number }[] };
   const client = model.stores.sessions.indexOf(sessions[0]!.session);
   if (command.kind === "markSilence") {
-    model.marks.add("a mark");
+    model.marks.add("a checkpoint");
     return withAccount(leader, client, { marking: -1, marked: leader.accounts[client]!.marking });
   }
   const office = officeOf(model, withAccount(leader, client, { expiring: false }));
   const isGone = model.stores.session(store, client) === undefined;
-  if (isGone || model.breaks("awaited, ended and forgotten")) office.forget(sessions[0]!.session);
+  if (isGone || model.breaks("expired despite a pending keep-alive")) office.forget(sessions[0]!.session);
   else office.hear(sessions[0]!.session, now * model.tickMs);
   return withOffice(model, leader, office);
 }
 
-/** The renewals of these sessions that wait for it: alive as of their arrival. */
+/** Confirms the keep-alives that waited for this logged renewal, as of their arrival times. */
 function logged(model: Model, world: World, sessions: readonly number[]): World {
   let next = world;
   for (const keeping of world.leader.keeping) {
@@ -77,7 +77,7 @@ export function heard(model: Model, leader: Leader, client: number, arrived: num
   return withOffice(model, leader, office);
 }
 
-/** A keep-alive sent at `sent` is answered: alive, with what the session has at that leader's store. */
+/** Confirms the keep-alive sent at `sent`. The response reports the session's lease in `store`. */
 export function confirmed(model: Model, world: World, store: number, client: number, sent: number): World {
   const { allowedTicks } = model.holders[client]!;
   if (model.stores.session(world.store, client) === undefined && world.now < sent + allowedTicks) {
@@ -101,7 +101,7 @@ export function withClient(world: World, at: number, changes: Partial<Client>): 
   return { ...world, clients: clients as unknown as World["clients"] };
 }
 
-/** leaseClock.ts, `#look`: a timer that runs stays, as long as it is for the same. */
+/** Models how `LeaseTimers` updates a timer: one of the same kind and term keeps running. */
 export function lookAtLease(model: Model, leader: Leader, store: number, now: number): Leader {
   const office = officeOf(model, leader);
   const heardMs = model.stores.sessions.map((session) => office.silentSinceMs(session));
@@ -118,7 +118,7 @@ function checkGrant(model: Model, before: number, after: number): void {
   }
 }
 
-/** Until then its client may believe, by a renewal that was confirmed. */
+/** A session must not expire while a confirmed renewal still lets its client use a lease. */
 function checkEnds(model: Model, world: World, after: number): void {
   for (const [client, { confirmed: sent }] of world.clients.entries()) {
     const { session } = { session: model.stores.session(after, client) };

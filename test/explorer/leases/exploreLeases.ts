@@ -1,6 +1,6 @@
 /**
- * Visits every world that two clients and their leaders can reach within a bound, and looks at each: at no moment do
- * both pass `check()`. What entries and answers must keep to is checked as they happen (entries.ts).
+ * Visits every state that two clients and their leaders can reach within a bound, and checks that the clients
+ * never both pass `check()`. The transitions check further invariants.
  */
 import { acquireBy, addClientSteps } from "./clientSteps.ts";
 import { lookAtLease } from "./entries.ts";
@@ -13,7 +13,7 @@ import { type Client, type Flight, Keys, type Leader, type World } from "./world
 export interface LeaseExploration {
   readonly states: number;
   readonly transitions: number;
-  /** Different states of the machine. */
+  /** The number of distinct store states. */
   readonly stores: number;
   readonly isComplete: boolean;
   readonly marks: ReadonlySet<string>;
@@ -59,7 +59,7 @@ export function exploreLeases(subject: Subject, bound: LeaseBound, broken?: Brok
   return { states: visited.size, transitions, stores: stores.size, isComplete, marks, violation };
 }
 
-/** A step that breaks what must hold on the way is one that ends in that. */
+/** A transition that violates an invariant leads to the violation instead of a state. */
 function stepsOf(model: Model, world: World): Step[] {
   const steps: Step[] = [];
   const add = (label: string, make: () => World): void => {
@@ -72,11 +72,11 @@ function stepsOf(model: Model, world: World): Step[] {
   };
   addLeaderSteps(model, world, add);
   addClientSteps(model, world, add);
-  if (world.now < model.bound.ticks) add(`it is ${world.now + 1}`, () => ticked(model, world));
+  if (world.now < model.bound.ticks) add(`time advances to ${world.now + 1}`, () => ticked(model, world));
   return steps;
 }
 
-/** What can extend nobody's deadline any more is forgotten. */
+/** Advances time, and drops messages that can no longer extend a deadline. */
 function ticked(model: Model, world: World): World {
   const now = world.now + 1;
   const isUseful = ({ client, sent }: Flight): boolean => sent + model.holders[client]!.allowedTicks > now;
@@ -102,7 +102,7 @@ function remaining(
 ): World["deposed"] {
   if (deposed === undefined) return undefined;
   const keeping = deposed.leader.keeping.filter(({ client, sent }) => isUseful({ client, sent, term: 0 }));
-  if (keeping.length === 0 && !model.breaks("no quorum asked")) return undefined;
+  if (keeping.length === 0 && !model.breaks("no quorum check")) return undefined;
   return { ...deposed, leader: { ...deposed.leader, keeping } };
 }
 
@@ -110,7 +110,7 @@ function believers(model: Model, { clients, now }: World): string | undefined {
   const believe = clients.filter(({ phase, base }, at) => {
     return phase === "holding" && base !== never && model.holders[at]!.passes(base, now);
   });
-  if (believe.length > 0) model.marks.add("a believer");
+  if (believe.length > 0) model.marks.add("a holder");
   return believe.length > 1 ? "two clients pass check() at once" : undefined;
 }
 

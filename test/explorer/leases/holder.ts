@@ -1,6 +1,6 @@
 /**
- * The real holder, asked at one moment: a new one is brought to where it stood, and then looked at or told something.
- * Its timers never run, as in a process that is frozen until it calls `check()`.
+ * Evaluates the real `HeldLease` at one instant by creating a new one in the required state. Its timers never
+ * fire, as in a process that is frozen until it calls `check()`.
  */
 
 import type { HeldLease, HeldLeaseFacts, LeaseActs } from "@quorate/client/internal";
@@ -10,9 +10,9 @@ import type { Subject } from "./subject.ts";
 
 export interface HolderOptions {
   readonly ttlMs: number;
-  /** Of true time. */
+  /** The length of a tick in real time. */
   readonly tickMs: number;
-  /** Of its clock, to true time. */
+  /** The rate of the holder's clock relative to real time. */
   readonly rate: number;
 }
 
@@ -27,7 +27,7 @@ const acts: LeaseActs = {
 const session = { options: { clusterId: "c" }, leave: () => {} } as unknown as HeldLeaseFacts["session"];
 
 export class Holder {
-  /** What a renewal allows, in ticks of true time, whole ones. */
+  /** How long a renewal is valid, in ticks, rounded up. */
   readonly allowedTicks: number;
   readonly #subject: Subject;
   readonly #options: HolderOptions;
@@ -42,7 +42,7 @@ export class Holder {
     this.allowedTicks = Math.ceil(this.#allowanceMs / (options.tickMs * options.rate));
   }
 
-  /** Its deadline counts from the sending at `base`: does `check()` pass? */
+  /** Returns whether `check()` passes at `now` if the last confirmed renewal was sent at `base`. */
   passes(base: number, now: number): boolean {
     const key = base * 256 + now;
     const known = this.#passes.get(key);
@@ -54,7 +54,7 @@ export class Holder {
     return passes;
   }
 
-  /** From where its deadline counts once an answer has come; -2: it is lost. */
+  /** Returns the new `base` after a response arrives, or -2 if the lease is lost. */
   renewed(base: number, sent: number, now: number): number {
     const key = ((base + 1) * 256 + sent) * 256 + now;
     const known = this.#renewed.get(key);
@@ -91,7 +91,7 @@ export class Holder {
     try {
       return clock.ms + lease.check().remainingMs;
     } catch {
-      return undefined; // it is lost, and that is what was asked
+      return undefined; // The lease is lost.
     }
   }
 

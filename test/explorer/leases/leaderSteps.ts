@@ -1,6 +1,6 @@
 /**
- * What the leader, and the deposed one, may do next: read, confirm, judge, mark, expire, commit, and be followed by
- * another. The rules are those of sessionClock.ts; `office.ts` lists which lines.
+ * The transitions of the leader and the deposed leader. They model `SessionExpirer`, and `mirrored` lists the
+ * corresponding source lines.
  */
 import { applyNext, confirmed, heard, isSameFlight, lookAtLease } from "./entries.ts";
 import type { Model } from "./model.ts";
@@ -48,11 +48,11 @@ function addArrivals(model: Model, world: World, add: Add): void {
       const { budget } = world;
       if (budget.duplicates > 0) {
         const less = { ...budget, duplicates: budget.duplicates - 1 };
-        add(`${label}, and will again`, () => ({ ...world, leader: arrive(world.leader), budget: less }));
+        add(`${label} and is duplicated`, () => ({ ...world, leader: arrive(world.leader), budget: less }));
       }
     }
     const { deposed } = world;
-    if (deposed !== undefined && model.breaks("no quorum asked") && !isBusy(deposed.leader)) {
+    if (deposed !== undefined && model.breaks("no quorum check") && !isBusy(deposed.leader)) {
       add(`${label} at the deposed leader`, () => {
         return { ...world, requests: rest, deposed: { ...deposed, leader: arrive(deposed.leader) } };
       });
@@ -66,7 +66,7 @@ function addVerdicts(model: Model, world: World, keeping: Keeping, add: Add): vo
   const label = `${clientNames[client]}'s keep-alive of ${sent}`;
   const others = leader.keeping.filter((one) => one !== keeping);
   if (stage === "logged" || !leader.isSettled) return;
-  add(`${label} has its quorum and is judged`, () => {
+  add(`${label} passes its quorum check and is handled`, () => {
     const found = model.stores.session(world.store, client);
     const { expiring, marking } = leader.accounts[client]!;
     const without = { ...world, leader: { ...leader, keeping: others } };
@@ -92,18 +92,18 @@ function withLoggedRenewal(model: Model, world: World, keeping: Keeping): World 
   return confirmed(model, next, world.store, keeping.client, keeping.sent);
 }
 
-/** It was confirmed while it led, and does not know that another leads by now. */
+/** A deposed leader responds to a keep-alive whose quorum check succeeded before the election. */
 function addDeposedVerdict(model: Model, world: World, keeping: Keeping, add: Add): void {
   const { client, sent } = keeping;
   const { leader, store } = world.deposed!;
-  add(`${clientNames[client]}'s keep-alive of ${sent} is judged by the deposed leader`, () => {
+  add(`${clientNames[client]}'s keep-alive of ${sent} is handled by the deposed leader`, () => {
     const found = model.stores.session(store, client);
     const { expiring, marking } = leader.accounts[client]!;
     const keeps = leader.keeping.filter((one) => one !== keeping);
-    const stays = keeps.length > 0 || model.breaks("no quorum asked");
+    const stays = keeps.length > 0 || model.breaks("no quorum check");
     const deposed = stays ? { store, leader: { ...leader, keeping: keeps } } : undefined;
     const without = { ...world, deposed };
-    // What it logs now is never committed.
+    // A deposed leader cannot commit a logged renewal.
     const isMarked = found !== undefined && (found.silentMs > 0 || marking !== never);
     if (expiring || found === undefined || isMarked) return without;
     model.marks.add("a renewal by a deposed leader");
@@ -117,17 +117,17 @@ function addSweeps(model: Model, world: World, add: Add): void {
   for (const [client, { expiryMs, markMs, isAwaited }] of duesOf(model, leader).entries()) {
     const found = model.stores.session(store, client);
     const { expiring } = leader.accounts[client]!;
-    if (found === undefined || expiring || (isAwaited && !model.breaks("awaited, ended and forgotten")))
+    if (found === undefined || expiring || (isAwaited && !model.breaks("expired despite a pending keep-alive")))
       continue;
     const kind = expiryMs <= nowMs ? "expireSessions" : "markSilence";
     if (kind === "markSilence" && markMs > nowMs) continue;
-    // Marks of a session that outlives the exploration only multiply the states.
+    // Checkpoints of a session that outlives the exploration only multiply the states.
     if (model.ttlsMs[client]! > model.bound.ticks * model.tickMs) continue;
     const { renewals } = found;
     const session = model.stores.sessions[client]!;
     const silentMs = kind === "markSilence" ? officeOf(model, leader).idleMs(session, nowMs) : 0;
-    if (silentMs === model.tickMs) model.marks.add("an early mark");
-    const what = kind === "markSilence" ? `a mark of ${silentMs} ms` : "an expiry";
+    if (silentMs === model.tickMs) model.marks.add("an early checkpoint");
+    const what = kind === "markSilence" ? `a checkpoint of ${silentMs} ms` : "an expiry";
     const label = `${what} of ${clientNames[client]} after ${renewals} renewals, by the leader of ${leader.term}`;
     const sessions = [{ session, renewals, silentMs }];
     const command = model.stores.command(
@@ -144,7 +144,7 @@ function addSweeps(model: Model, world: World, add: Add): void {
   }
 }
 
-/** Of one session, as its office sees it. */
+/** The deadlines of one session according to the leader's tracker. */
 export interface Dues {
   readonly expiryMs: number;
   readonly markMs: number;
@@ -189,7 +189,7 @@ function addTimerProgress(model: Model, world: World, add: Add): void {
   });
 }
 
-/** By an administrator, who leaves the holder its time. */
+/** An administrator breaks the lease without force. */
 function addBreak(model: Model, world: World, add: Add): void {
   const { budget, leader, pending } = world;
   if (budget.breaks === 0) return;
@@ -208,7 +208,7 @@ function settled(model: Model, world: World): World {
   return { ...next, leader: lookAtLease(model, { ...begun, isSettled: true }, store, now) };
 }
 
-/** office.ts, `begin`: the silence that is logged in what it has applied. */
+/** Models `SessionTracker.begin`, which reads the recorded idle times from the store. */
 function begin(model: Model, leader: Leader, now: number, store: number): Leader {
   const accounts = leader.accounts.map((account, client) => {
     return { ...account, silentBeforeMs: model.stores.session(store, client)?.silentMs ?? 0 };
@@ -217,8 +217,8 @@ function begin(model: Model, leader: Leader, now: number, store: number): Leader
 }
 
 /**
- * Of what was not committed, any first part may have reached those who elect. Any keep-alive that has arrived may have
- * got its quorum just before, and is judged later.
+ * Any prefix of the uncommitted entries may survive an election. Any pending keep-alive may have passed its
+ * quorum check just before, and be answered later.
  */
 function addElection(model: Model, world: World, add: Add): void {
   const { leader, pending, budget, store, storeBefore, now } = world;
@@ -235,7 +235,7 @@ function addElection(model: Model, world: World, add: Add): void {
   const early = model.breaks("counted from the election") ? [store, storeBefore] : [undefined];
   for (let survivors = 0; survivors <= pending.length; survivors += 1) {
     for (const applied of early) {
-      add(`another is elected in term ${term}, with ${survivors} of ${pending.length} entries`, () => ({
+      add(`a new leader is elected in term ${term}, with ${survivors} of ${pending.length} entries`, () => ({
         ...world,
         pending: pending.slice(0, survivors),
         leader: applied === undefined ? fresh : begin(model, fresh, now, applied),
@@ -246,9 +246,12 @@ function addElection(model: Model, world: World, add: Add): void {
   }
 }
 
-/** Undefined where it cannot answer anything any more. Of its accounts nothing else counts. */
+/**
+ * Keeps only the state that a deposed leader needs to respond. Returns undefined if it has nothing to respond
+ * to.
+ */
 function deposedBy(model: Model, leader: Leader, store: number): World["deposed"] {
-  const asksNobody = model.breaks("no quorum asked");
+  const asksNobody = model.breaks("no quorum check");
   const keeping = leader.keeping.filter(({ client, stage }) => {
     const { expiring, marking } = leader.accounts[client]!;
     return stage === "arrived" && (asksNobody || (!expiring && marking === never));

@@ -1,12 +1,10 @@
 /**
- * How far the exploration of sessions and leases goes: each bound is a question of its own.
- *
- * Those of every run take seconds and are explored to their end. `QUORATE_DEEP=1` adds those for a night, which may
- * end at their number of states instead.
+ * Bounds for the lease explorer. The quick ones are explored exhaustively within seconds. `QUORATE_DEEP=1`
+ * adds the nightly ones, which may stop at `maxStates`.
  */
 import type { LeaseBound } from "./model.ts";
 
-/** Ends after all that is explored. */
+/** Longer than any exploration. */
 const foreverMs = 1_000_000;
 const nothing = {
   renewals: [0, 0],
@@ -17,7 +15,7 @@ const nothing = {
   duplicates: 0,
 } as const;
 
-/** The first holds and may fall silent; the second waits, and believes at once in what it gets. */
+/** The first client holds the lease and may stop renewing. The second waits, and uses a grant immediately. */
 const silence: Omit<LeaseBound, "name" | "budget" | "marks"> = {
   from: "held",
   ticks: 7,
@@ -25,16 +23,16 @@ const silence: Omit<LeaseBound, "name" | "budget" | "marks"> = {
   isSecondPrompt: true,
   maxStates: 3_000_000,
 };
-/** Nobody falls silent; each message of the second is its own step. */
+/** No session expires, and each message of the second client is a separate step. */
 const handover: Omit<LeaseBound, "name" | "budget" | "marks"> = {
   ...silence,
   ticks: 1,
   ttlsMs: [foreverMs, foreverMs],
   isSecondPrompt: false,
 };
-/** A mark is possible at every tick, so a TTL of three ticks keeps the number of states small. */
+/** A checkpoint is possible at every tick, so a TTL of three ticks keeps the number of states small. */
 const shortTerms: typeof silence = { ...silence, ticks: 4, ttlsMs: [600, foreverMs], hasShortTerms: true };
-const expired: readonly string[] = ["a mark", "a logged renewal", "an expiry", "a grant that was claimed"];
+const expired: readonly string[] = ["a checkpoint", "a logged renewal", "an expiry", "a grant that was claimed"];
 const handedOver: readonly string[] = ["passOn", "a grant that was claimed", "a renewal outside the log"];
 
 export const quickLeaseBounds: readonly LeaseBound[] = [
@@ -46,7 +44,7 @@ export const quickLeaseBounds: readonly LeaseBound[] = [
   },
   {
     ...silence,
-    name: "a holder that is renewed once, and again by a copy",
+    name: "a holder that is renewed once, a duplicate keep-alive",
     budget: { ...nothing, renewals: [1, 0], duplicates: 1 },
     marks: expired,
   },
@@ -58,7 +56,7 @@ export const quickLeaseBounds: readonly LeaseBound[] = [
   },
   {
     ...handover,
-    name: "a release, a claim, a pass-on, and an acquire by who had it",
+    name: "a release, a claim, an unclaimed grant, a reacquire",
     budget: { ...nothing, renewals: [1, 1], releases: 1, acquires: 1 },
     marks: [...handedOver, "a grant that was acquired"],
   },
@@ -66,13 +64,13 @@ export const quickLeaseBounds: readonly LeaseBound[] = [
     ...shortTerms,
     name: "short terms, a holder that is renewed once, an election",
     budget: { ...nothing, renewals: [1, 0], elections: 1 },
-    marks: [...expired, "an early mark"],
+    marks: [...expired, "an early checkpoint"],
   },
   {
     ...shortTerms,
     name: "short terms, two elections",
     budget: { ...nothing, elections: 2 },
-    marks: ["an early mark", "an expiry"],
+    marks: ["an early checkpoint", "an expiry"],
   },
   {
     ...shortTerms,
@@ -87,11 +85,11 @@ export const deepLeaseBounds: readonly LeaseBound[] = [
     ...shortTerms,
     name: "short terms, a break, a holder that is renewed once, two elections",
     budget: { ...nothing, renewals: [1, 0], breaks: 1, elections: 2 },
-    marks: ["an early mark", "finish"],
+    marks: ["an early checkpoint", "finish"],
   },
   {
     ...silence,
-    name: "a holder that is renewed twice, an election, a copy",
+    name: "a holder that is renewed twice, an election, a duplicate keep-alive",
     ticks: 8,
     budget: { ...nothing, renewals: [2, 0], elections: 1, duplicates: 1 },
     marks: [...expired, "a renewal by a deposed leader"],
@@ -110,7 +108,7 @@ export const deepLeaseBounds: readonly LeaseBound[] = [
   },
   {
     ...silence,
-    name: "two clients that fall silent",
+    name: "two clients that stop renewing",
     from: "free",
     ticks: 9,
     ttlsMs: [1_000, 1_000],
@@ -120,7 +118,7 @@ export const deepLeaseBounds: readonly LeaseBound[] = [
   },
   {
     ...handover,
-    name: "a release, a claim, a pass-on, an acquire by who had it, an election",
+    name: "a release, a claim, an unclaimed grant, a reacquire, an election",
     budget: { ...nothing, renewals: [1, 1], releases: 1, acquires: 1, elections: 1 },
     marks: [...handedOver, "a grant that was acquired"],
   },

@@ -1,6 +1,6 @@
 /**
- * The real clock of leases, asked once for each state and moment: which timer it starts there, and what it proposes
- * when that is due.
+ * Runs the real `LeaseTimers` once per state and time, and memoizes the timer that it starts and the commands
+ * that it proposes.
  */
 import { type Command, decodeProposal } from "@quorate/client/protocol";
 import { Scheduler, silentLogger } from "@quorate/raft";
@@ -26,7 +26,7 @@ export class LeaseTimers {
     this.#options = options;
   }
 
-  /** `heardMs`: by session. */
+  /** `lastSeenMs` has one item per session. */
   started(store: number, office: number, now: number, heardMs: readonly number[]): Timer | undefined {
     const key = `${store}/${office}/${now}/${heardMs.join()}`;
     if (!this.#known.has(key)) this.#known.set(key, this.#start(store, office, now, heardMs));
@@ -57,7 +57,7 @@ export class LeaseTimers {
     }
   }
 
-  /** Returns what a clock that started at `now` proposes if it first runs at `tick`. */
+  /** Returns the command that timers started at `now` propose if they first run at `tick`. */
   #proposalAt(
     tick: number,
     store: number,

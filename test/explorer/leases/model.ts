@@ -1,4 +1,3 @@
-/** What is explored, and within what: the product or a broken one, and the bounds of one question. */
 import { Holder } from "./holder.ts";
 import type { Dues } from "./leaderSteps.ts";
 import { LeaseTimers } from "./leaseTimers.ts";
@@ -6,38 +5,38 @@ import { Stores } from "./stores.ts";
 import type { Subject } from "./subject.ts";
 import type { Budget } from "./world.ts";
 
-/** Each leaves out one rule of those that are said again here. */
+/** Each value disables one safety rule of the model. */
 export type BrokenRule =
-  /** A keep-alive is confirmed though an expiry of its session is under way. */
+  /** A keep-alive is confirmed while an expiry of its session is in flight. */
   | "confirmed while it expires"
-  /** Of a session whose silence is marked, a renewal is confirmed outside the log. */
+  /** A session with an idle time checkpoint is renewed without a log entry. */
   | "renewed outside the log"
   /** A logged renewal is answered before it is applied. */
   | "answered when appended"
-  /** The end of sessions is proposed though a keep-alive of them has arrived, and those that live on are forgotten. */
-  | "awaited, ended and forgotten"
-  /** A keep-alive is answered without asking a quorum. */
-  | "no quorum asked"
-  /** A new leader counts from its election, by what it has applied then. */
+  /** An expiry is proposed despite a pending keep-alive, and a session that survives it is no longer tracked. */
+  | "expired despite a pending keep-alive"
+  /** A keep-alive is confirmed without a quorum check. */
+  | "no quorum check"
+  /** A new leader starts counting at its election, before it has applied all earlier entries. */
   | "counted from the election"
-  /** A waiter believes in its grant before its claim is applied. */
-  | "believed before it is claimed"
-  /** `check()` passes on from the sending of a release. */
-  | "believed after its release";
+  /** A waiter uses its grant before its claim is applied. */
+  | "used before it is claimed"
+  /** `check()` still passes after a release is sent. */
+  | "used after its release";
 
 export interface LeaseBound {
   readonly name: string;
   /** `held`: the first client holds the lease, and the second waits for it. */
   readonly from: "free" | "held";
   readonly ticks: number;
-  /** Of each client's session. One beyond all ticks does not end. */
+  /** The session TTL of each client. */
   readonly ttlsMs: readonly [number, number];
   readonly budget: Budget;
-  /** The second client claims and is confirmed in one step: what comes between is another question's. */
+  /** The second client claims and renews in one step. Other bounds cover the intermediate states. */
   readonly isSecondPrompt: boolean;
   /** Every leader follows a short term, so it records idle time and timer progress early. */
   readonly hasShortTerms?: true;
-  /** What has to be seen for the question to be one. */
+  /** Coverage points that the exploration must reach to be meaningful. */
   readonly marks: readonly string[];
   readonly maxStates: number;
 }
@@ -51,14 +50,17 @@ export interface Model {
   readonly timers: LeaseTimers;
   readonly holders: readonly [Holder, Holder];
   readonly marks: Set<string>;
-  /** By the text of a leader, of each client: worked out once. */
+  /** Memoized deadlines of each client, by `leaderText`. */
   readonly dues: Map<string, readonly Dues[]>;
   breaks(rule: BrokenRule): boolean;
 }
 
-/** Five of them are a time to live of a second, and two are 0.4 of it. */
+/** With a TTL of one second, a checkpoint is due after two ticks and expiry after five. */
 export const tickMs = 200;
-/** As slow as `clockDrift` lets them be: whoever counts slower believes longer, so no other rate shows more. */
+/**
+ * The slowest clock rate that `clockDrift` allows. It is the worst case, because a slow holder uses its lease
+ * longest.
+ */
 const slowest = 0.98;
 
 export function createModel(subject: Subject, bound: LeaseBound, broken?: BrokenRule): Model {

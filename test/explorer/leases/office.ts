@@ -1,8 +1,8 @@
 /**
- * A leader's accounts as values, and the real `Office` that judges by them.
+ * Converts between the model's leader state and the real `SessionTracker`.
  *
- * What surrounds the office in sessionClock.ts waits for promises and timers, so its rules are said again in
- * leaderSteps.ts; `mirrored` has the lines that they stand for, and a test sees that those are still there.
+ * `SessionExpirer` depends on promises and timers, so the model restates its rules. A test checks that the
+ * source lines in `mirrored` still exist.
  */
 import type { Office } from "@quorate/kv/internal";
 import type { Model } from "./model.ts";
@@ -17,7 +17,7 @@ export const newAccount: Account = {
   expiring: false,
 };
 
-/** In sessionClock.ts and office.ts of packages/kv/src/server, each once. */
+/** Each must appear exactly once in the sources of `SessionExpirer` and `SessionTracker`. */
 export const mirrored: readonly string[] = [
   "return office === this.#office && point?.asLeader === true && point.term === office.term;",
   'if (!this.#isConfirmedBy(office, point)) end("notLeader");',
@@ -62,7 +62,10 @@ export function officeOf(model: Model, leader: Leader): Office {
   return office;
 }
 
-/** The accounts as `office` has them now; it knows of a mark under way, but not since when. */
+/**
+ * Copies the tracker's state back into the model. The tracker does not know when a pending checkpoint was
+ * proposed.
+ */
 export function withOffice(model: Model, leader: Leader, office: Office): Leader {
   const { tickMs, stores, ttlsMs } = model;
   const accounts = leader.accounts.map((before, at): Account => {

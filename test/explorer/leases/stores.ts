@@ -1,8 +1,8 @@
 /**
- * The states of the real machine, interned: each entry is applied once to each state that it meets.
+ * Interns the states of the real state machine, and applies each command to each state only once.
  *
- * An entry's index says only what came before what, so it is the first that the state has not used: states which
- * differ only in how many entries it took to reach them are one.
+ * Only the order of log indexes matters, so each entry gets the next index above those in the state. This
+ * merges states that differ only in the number of entries that led to them.
  */
 import {
   type Command,
@@ -16,7 +16,7 @@ import type { Subject } from "./subject.ts";
 export interface ExploredCommand {
   readonly label: string;
   readonly command: Command;
-  /** Whose command it is; the leader's or an administrator's: -1. */
+  /** The sending client, or -1 for the leader or an administrator. */
   readonly client: number;
   readonly sequence: number;
   readonly data: Uint8Array;
@@ -31,7 +31,7 @@ export interface SessionFacts {
 interface Known {
   readonly state: StoreState;
   readonly index: number;
-  /** By client; undefined where its session has ended. */
+  /** By client. Undefined if the session has ended. */
   readonly sessions: readonly (SessionFacts | undefined)[];
   readonly term: number;
   readonly holder: number;
@@ -73,22 +73,22 @@ export class Stores {
     return this.#at(store).state;
   }
 
-  /** Of a client; undefined where it has ended. */
+  /** Returns undefined if the client's session has ended. */
   session(store: number, client: number): SessionFacts | undefined {
     return this.#at(store).sessions[client];
   }
 
-  /** What the client has by its acquire of that sequence. */
+  /** Returns the client's acquisition with this sequence number. */
   lease(store: number, client: number, sequence: number): SessionLease | undefined {
     return this.session(store, client)?.leases.find((lease) => lease.sequence === sequence);
   }
 
-  /** The term of the name's last grant, and its holder's session; 0: nobody. */
+  /** Returns the term of the last grant and the holder's session, which is 0 if there is no holder. */
   grant(store: number): { readonly term: number; readonly holder: number } {
     return this.#at(store);
   }
 
-  /** With a sequence, as the client's own. */
+  /** Interns a command. If `client` is given, the command belongs to that client's session. */
   command(label: string, command: Command, client = -1, sequence = 0): number {
     const key = `${label}/${client}/${sequence}`;
     const known = this.#commandIds.get(key);
@@ -109,7 +109,7 @@ export class Stores {
     if (known !== undefined) return known;
     const { state, index } = this.#at(store);
     const copy = this.#subject.machine.viewOf(state);
-    copy.generation += 1; // what the original hangs on a session is copied before it is written to
+    copy.generation += 1; // Makes the copy clone shared sessions before changing them.
     const { data } = this.commands[command]!;
     const result = this.#subject.machine.applyEntry(copy, { index, term, kind: "command", data });
     const applied = { store: this.#intern(copy), result };

@@ -1,7 +1,4 @@
-/**
- * What is explored: the product's own state machine, its leader's accounts of silence, its timers of leases, and its
- * holder. A test puts another one in its place, loaded from sources with a bug.
- */
+/** The product code under exploration. Tests substitute versions with injected bugs. */
 import * as client from "@quorate/client/internal";
 import * as server from "@quorate/kv/internal";
 import * as machine from "@quorate/kv/machine";

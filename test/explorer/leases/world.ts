@@ -1,6 +1,6 @@
 /**
- * One moment of two clients, their messages, the leader, the one before it that does not know that it was deposed, and
- * the log. Plain values, never changed. Times are ticks of true time since the start; clients count theirs by it.
+ * One immutable state of the model: two clients, their messages, the leader, a deposed leader that still
+ * considers itself the leader, and the log. Times are ticks of real time since the start.
  */
 
 /** A keep-alive that a leader has read and not answered yet. */
@@ -8,14 +8,14 @@ export interface Keeping {
   readonly client: number;
   readonly sent: number;
   readonly arrived: number;
-  /** `logged`: its renewal is in the log, and not applied. */
+  /** `logged` means that the renewal is appended but not yet applied. */
   readonly stage: "arrived" | "logged";
 }
 
 export interface Timer {
   readonly what: string;
   readonly term: number;
-  /** What is proposed when it is due; an interned command. */
+  /** The interned command to propose when the timer is due. */
   readonly command: number;
   readonly due: number;
   /** By tick: the interned command that records its progress then. */
@@ -23,12 +23,12 @@ export interface Timer {
   readonly isProposed: boolean;
 }
 
-/** Of one client at one leader; never: -1. */
+/** A leader's tracking state for one client. A time of -1 means never. */
 export interface Account {
   readonly heard: number;
-  /** Milliseconds that were marked before this office. */
+  /** The idle time that earlier leaders recorded. */
   readonly silentBeforeMs: number;
-  /** When this office marked it last, and when it proposed the mark that is under way. */
+  /** The times of the last applied checkpoint and of the checkpoint in flight. */
   readonly marked: number;
   readonly marking: number;
   readonly expiring: boolean;
@@ -36,9 +36,9 @@ export interface Account {
 
 export interface Leader {
   readonly term: number;
-  /** From when it counts; never: -1. */
+  /** When the leader started counting idle time, or -1. */
   readonly since: number;
-  /** It has applied its no-op, and all entries before it. */
+  /** Whether the leader has applied its no-op. */
   readonly isSettled: boolean;
   readonly accounts: readonly [Account, Account];
   readonly keeping: readonly Keeping[];
@@ -49,23 +49,23 @@ export type Phase = "idle" | "acquiring" | "waiting" | "claiming" | "holding";
 
 export interface Client {
   readonly phase: Phase;
-  /** Of the acquire that it is about. */
+  /** The sequence number of the current acquire. */
   readonly sequence: number;
   readonly nextSequence: number;
   readonly term: number;
-  /** The sending of the renewal that its deadline counts from; none: -1. */
+  /** The send time of the renewal from which the deadline counts, or -1. */
   readonly base: number;
-  /** The sequence of the acquire or the claim whose answer it waits for; none: 0. */
+  /** The sequence number of the pending acquire or claim, or 0. */
   readonly awaits: number;
-  /** What the cluster has answered to that, and it has not read; nothing: undefined. */
+  /** The response to that command, until the client reads it. */
   readonly answered: { readonly kind: string; readonly term: number } | undefined;
-  /** Commands on their way; interned. */
+  /** Interned commands in flight. */
   readonly outbox: readonly number[];
-  /** The latest sending of all renewals that were confirmed, whether it knows of them or not; none: -1. */
+  /** The send time of the latest renewal that a leader confirmed, even if the response has not arrived, or -1. */
   readonly confirmed: number;
 }
 
-/** A keep-alive on its way, or its answer, which names the lease by its term where it is not ending. */
+/** A keep-alive or its response. A response carries the lease term, unless the lease is ending. */
 export interface Flight {
   readonly client: number;
   readonly sent: number;
@@ -85,14 +85,14 @@ export interface Budget {
 
 export interface World {
   readonly now: number;
-  /** What is committed, and applied at the leader; interned. */
+  /** The interned state that the leader has applied. */
   readonly store: number;
-  /** Before the last entry: what a follower may still have. */
+  /** The state before the last entry, which a follower may still have. */
   readonly storeBefore: number;
   /** Entries of the leader's log that are not committed. */
   readonly pending: readonly { readonly command: number; readonly term: number }[];
   readonly leader: Leader;
-  /** And what it has applied, for good. */
+  /** The deposed leader, and the last state that it applied. */
   readonly deposed: { readonly leader: Leader; readonly store: number } | undefined;
   readonly clients: readonly [Client, Client];
   readonly requests: readonly Flight[];
@@ -100,7 +100,7 @@ export interface World {
   readonly budget: Budget;
 }
 
-/** One text for all leaders that nothing can tell apart. */
+/** Returns a key that is equal for equivalent leader states. */
 export function leaderText({ term, since, isSettled, accounts, keeping, timer }: Leader): string {
   let text = `${term},${since},${isSettled}`;
   for (const { heard, silentBeforeMs, marked, marking, expiring } of accounts) {
@@ -129,7 +129,7 @@ function budgetText({ renewals, elections, acquires, releases, breaks, duplicate
   return `${renewals[0]},${renewals[1]},${elections},${acquires},${releases},${breaks},${duplicates}`;
 }
 
-/** Two worlds get the same key exactly when nothing can tell them apart: their parts are interned. */
+/** Builds short keys from interned parts. Two states have the same key exactly if they are equivalent. */
 export class Keys {
   readonly #ids: Map<string, string> = new Map();
 
@@ -148,7 +148,7 @@ export class Keys {
     return this.#id(leaderText(leader)) + people + flights + this.#id(budgetText(budget)) + old + numbers;
   }
 
-  /** Two characters. */
+  /** Returns a two-character id. */
   #id(text: string): string {
     const known = this.#ids.get(text);
     if (known !== undefined) return known;

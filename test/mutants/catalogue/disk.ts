@@ -1,4 +1,4 @@
-/** Bugs between the core and the disk: the driver, the log store, and the rule of opening. */
+/** Bugs in the core driver, the log store and crash recovery. */
 import { type Mutant, type Search, unsearched } from "../mutant.ts";
 
 const log = "packages/storage/src/log";
@@ -13,7 +13,7 @@ const lost: Search["as"] = ["durability", "no false refusal", "no unexpected sto
 export const disk: readonly Mutant[] = [
   {
     id: "early-persisted-event",
-    name: "the node reports a write before it is done",
+    name: "a write is reported as durable before it completes",
     source: "NATS 2.12.1 (Jepsen)",
     file: "packages/raft/src/node/coreDriver.ts",
     find: "    this.#ports.log.write(persist).then(\n",
@@ -23,7 +23,7 @@ export const disk: readonly Mutant[] = [
   },
   {
     id: "read-beyond-durable",
-    name: "entries are read for the machine beyond what is durable",
+    name: "entries to apply are read beyond the durable index",
     source: "the simulator, seed 8213",
     file: "packages/raft/src/node/coreDriver.ts",
     find: "return asIndex(Math.min(to, this.state.disk.durableIndex));",
@@ -33,7 +33,7 @@ export const disk: readonly Mutant[] = [
   },
   {
     id: "batch-repeats-entry",
-    name: "where a portion ends, the machine gets its last entry again",
+    name: "the last entry of an apply batch is applied again",
     source: "etcd 3.5's postmortem (#13766), convex#145",
     file: "packages/raft/src/node/applier.ts",
     find: "const from = asIndex(this.#appliedIndex + 1);",
@@ -53,8 +53,8 @@ export const disk: readonly Mutant[] = [
   },
   {
     id: "unawaited-superblock",
-    name: "the log store does not wait for its witness",
-    source: "storage-and-wire, the order of a write",
+    name: "the log store does not wait for the superblock",
+    source: "the superblock must be durable before an acknowledgement",
     file: `${log}/witness.ts`,
     find: "await slots.write(slotOf(made.record.k), encodeSlot(made.value));",
     replace: "slots.write(slotOf(made.record.k), encodeSlot(made.value)).catch(() => {});",
@@ -64,55 +64,55 @@ export const disk: readonly Mutant[] = [
   {
     id: "stale-hard-state",
     name: "the hard state comes from a database that lost its last batches",
-    source: "etcd#13509 and its family",
+    source: "etcd#13509 and related bugs",
     file: `${log}/judgement.ts`,
     find: 'return { kind: "open", record: witness, lostBatches: witness.k - database.k, unwitnessed: false };',
     replace: 'return { kind: "open", record: database, lostBatches: 0, unwitnessed: false };',
     killedBy: openingRule,
     search: unsearched(
-      "harm comes of it where a vote is lost and another candidate asks in its term: no seed of hundreds comes to that",
+      "it needs a lost vote and a second candidate in that term, which is too rare",
     ),
   },
   {
     id: "single-slot-open",
-    name: "a node opens by one slot of its witness, though a vote may be gone",
-    source: "storage-and-wire, the rule of opening",
+    name: "a node starts from one superblock slot although a vote may be lost",
+    source: "a node must not start if its last vote is unknown",
     file: `${log}/judgement.ts`,
     find: "if (oneBad && (database === undefined || database.k <= witness.k))",
     replace: "if (oneBad && database === undefined && witness.k < 0)",
     killedBy: logStore,
     search: unsearched(
-      "of the slots the simulator damages none: a crash tears one only when its batch is durable",
+      "the simulator tears a slot only after its batch is durable",
     ),
   },
   {
     id: "no-entry-checksum",
-    name: "an entry's checksum is not looked at",
+    name: "entry checksums are not verified",
     source: "NATS#7587; protocol-aware recovery (FAST '18)",
     file: `${log}/entryRecord.ts`,
     find: "if (crc32(bytes.subarray(4)) !== chain) return undefined;",
     replace: "if (bytes.length === 0) return undefined;",
     killedBy: logStore,
-    search: unsearched("the simulator's disks lose whole batches, and flip no bit within an entry"),
+    search: unsearched("the simulator's disks lose whole batches, but do not corrupt entries"),
   },
   {
     id: "no-chain-check",
-    name: "an opening does not follow the chain of its entries",
-    source: "storage-and-wire; LevelDB gives back older values in silence",
+    name: "recovery does not verify the checksum chain",
+    source: "LevelDB can silently return stale values",
     file: `${log}/scan.ts`,
     find: "if (stored.previous !== previous) return",
     replace: "if (stored.previous !== previous && index < 0) return",
     killedBy: openingRule,
-    search: unsearched("the simulator's disks lose whole batches, and give back no older value of a key"),
+    search: unsearched("the simulator's disks lose whole batches, but do not return stale values"),
   },
   {
     id: "truncation-not-stored",
-    name: "entries that were cut stay on the disk",
+    name: "truncated entries stay on disk",
     source: "openraft#561",
     file: `${log}/chainedLog.ts`,
     find: "        doomed.push(...deletions(truncateFrom, kept.index));\n",
     replace: "",
     killedBy: "test/storage/writeOrder.test.ts",
-    search: unsearched("an opening takes them away and says so: it trusts its record of where the log ends"),
+    search: unsearched("recovery deletes entries after the recorded end of the log"),
   },
 ];

@@ -1,4 +1,4 @@
-/** Bugs of what stands outside the store: terms checked by databases and files, and commands under a lease. */
+/** Bugs outside the store: fencing in databases and files, and commands that run under a lease. */
 import { type Mutant, unsearched } from "../mutant.ts";
 
 const fencing = "packages/client/src/fencing";
@@ -7,12 +7,12 @@ const resource = "test/fencing/fencedResource.test.ts";
 const sqlite = "test/fencing/sqlite.test.ts";
 const statements = "test/fencing/statements.test.ts";
 
-const outside = unsearched("it lies outside what is simulated: databases, files and processes");
+const outside = unsearched("external databases, files and processes are not simulated");
 
 export const fences: readonly Mutant[] = [
   {
     id: "guard-accepts-any-term",
-    name: "the guard row takes any term",
+    name: "the guard row accepts any term",
     source: "Kleppmann, How to do distributed locking",
     file: `${fencing}/sql/guardStatements.ts`,
     find: " WHERE fence.term <= excluded.term RETURNING term",
@@ -22,7 +22,7 @@ export const fences: readonly Mutant[] = [
   },
   {
     id: "guard-rejects-same-term",
-    name: "the guard row lets a term act once and not again",
+    name: "the guard row rejects a second use of the same term",
     source: "a holder's second transaction",
     file: `${fencing}/sql/guardStatements.ts`,
     find: "fence.term <= excluded.term",
@@ -32,8 +32,8 @@ export const fences: readonly Mutant[] = [
   },
   {
     id: "guard-missing-row",
-    name: "an answer of the database without a row is a consent",
-    source: "drivers that differ in what they answer",
+    name: "an empty database result counts as success",
+    source: "drivers return different result shapes",
     file: `${fencing}/sql/sqlFence.ts`,
     find: 'if (statements.judgedBy === "claim" && claimed === term) return;',
     replace: 'if (statements.judgedBy === "claim") return;',
@@ -42,8 +42,8 @@ export const fences: readonly Mutant[] = [
   },
   {
     id: "guard-transaction-ended",
-    name: "work that ended the guard's transaction is not noticed",
-    source: "a statement on a schema, which commits in passing",
+    name: "the guard does not detect that the work ended its transaction",
+    source: "DDL statements commit implicitly",
     file: `${fencing}/sql/sqlFence.ts`,
     find: "    await requireSameTransaction(connection);\n",
     replace: "",
@@ -52,8 +52,8 @@ export const fences: readonly Mutant[] = [
   },
   {
     id: "fence-before-durable",
-    name: "a fenced resource acts before its term is durable",
-    source: "a restart that lets an older term act again",
+    name: "a fenced operation runs before its term is durable",
+    source: "after a restart, an older term would be accepted again",
     file: `${fencing}/fencedResource.ts`,
     find: "      await this.#store.write(term);\n      this.#highest = term;\n",
     replace: "      this.#highest = term;\n      await this.#store.write(term);\n",
@@ -62,8 +62,8 @@ export const fences: readonly Mutant[] = [
   },
   {
     id: "fence-overlap",
-    name: "a newer term acts while an older one still does",
-    source: "the check and the act are two things",
+    name: "operations of two terms overlap",
+    source: "a race between the check and the operation",
     file: `${fencing}/fencedResource.ts`,
     find: "      await this.#ended();\n",
     replace: "",
@@ -72,7 +72,7 @@ export const fences: readonly Mutant[] = [
   },
   {
     id: "renewal-cancels-kill",
-    name: "a command that was asked to end lives on with the next renewal",
+    name: "a renewal cancels the pending kill of a command",
     source: "etcdctl lock, consul#9788",
     file: "packages/cli/src/lease/guardedChild.ts",
     find: "    if (isInDanger) this.#killAtMs = Math.min(this.#killAtMs, nowMs + remainingMs);\n",
@@ -82,7 +82,7 @@ export const fences: readonly Mutant[] = [
   },
   {
     id: "orphaned-process-group",
-    name: "what a command started outlives it",
+    name: "child processes outlive their command",
     source: "consul#9788, #1843",
     file: "packages/cli/src/lease/processGroup.ts",
     find: "process.kill(-groupId, signal);",

@@ -1,4 +1,4 @@
-/** Bugs of those who hold leases, and of the sessions that they live in; those of their grants are in leases.ts. */
+/** Bugs in lease holders and their sessions. */
 import { leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../mutant.ts";
 
 const played = "test/scenarios/coordination.test.ts";
@@ -13,7 +13,7 @@ const search: Search = {
 export const holders: readonly Mutant[] = [
   {
     id: "late-renewal-revives",
-    name: "an answer after the deadline gives a new one",
+    name: "a response after the deadline revives the lease",
     source: "awslabs/dynamodb-lock-client PR 116, tristanls#21",
     file: "packages/client/src/heldLease.ts",
     find: "if (this.#deadlineMs !== undefined && nowMs >= this.#deadlineMs) {",
@@ -23,7 +23,7 @@ export const holders: readonly Mutant[] = [
   },
   {
     id: "no-holder-deadline",
-    name: "a holder believes for as long as it is not told otherwise",
+    name: "a holder has no deadline timer",
     source: "kubernetes#23731, consul#18271",
     file: "packages/client/src/heldLease.ts",
     find: "    const endMs = this.#deadlineMs - leadMs;\n",
@@ -43,7 +43,7 @@ export const holders: readonly Mutant[] = [
   },
   {
     id: "clock-ignores-suspend",
-    name: "the holder's clock stands still while its machine sleeps",
+    name: "the holder's clock ignores a suspend",
     source: "nodejs/node#47724",
     file: "packages/client/src/heldLease.ts",
     find: "    const nowMs = this.#clock.bootMs();\n    if (this.#loss !== undefined) throw this.#loss;",
@@ -59,21 +59,21 @@ export const holders: readonly Mutant[] = [
     find: "const renewed = due.filter(({ options }) => options.mayRenew());",
     replace: "const renewed = due;",
     killedBy: "test/sim/leases.test.ts",
-    search: unsearched("no random client has work that stops while its process goes on"),
+    search: unsearched("the work of simulated clients never stalls"),
   },
   {
     id: "release-by-non-holder",
-    name: "whoever knows its term releases a lease",
+    name: "any client that knows the term can release a lease",
     source: "CURATOR-604, #620, #696",
     file: "packages/kv/src/machine/leases.ts",
     find: "grant === undefined || grant.term !== term || grant.session !== sender.id",
     replace: "grant === undefined || grant.term !== term",
     killedBy: "test/machine/leases.test.ts",
-    search: unsearched("no random client releases what another holds"),
+    search: unsearched("simulated clients release only their own leases"),
   },
   {
     id: "idle-time-not-cleared",
-    name: "marks of silence add up, and no renewal clears them",
+    name: "a renewal does not clear the checkpointed idle time",
     source: "etcd#2660, #13491",
     file: "packages/kv/src/machine/sessions.ts",
     find: "    session.silentMs = 0;\n",
@@ -89,12 +89,12 @@ export const holders: readonly Mutant[] = [
     find: "      office.expiring.delete(session);\n",
     replace: '      if (outcome === "applied") office.expiring.delete(session);\n',
     killedBy: "test/kv/sessionClock.test.ts",
-    search: unsearched("a proposal of a leader that stays one fails only where it is overloaded"),
+    search: unsearched("a stable leader's proposal fails only under overload"),
   },
   {
     id: "batch-renews-checkpointed",
-    name: "renewals of many confirm a session whose silence is logged",
-    source: "coordination, §2: the next leader would not know of it",
+    name: "a batch renewal confirms a session with checkpointed idle time",
+    source: "the next leader must learn of the renewal",
     file: "packages/kv/src/server/office.ts",
     find: "return silentMs === 0 && !this.expiring.has(session)",
     replace: "return silentMs >= 0 && !this.expiring.has(session)",
@@ -103,8 +103,8 @@ export const holders: readonly Mutant[] = [
   },
   {
     id: "batch-renews-expiring",
-    name: "renewals of many confirm a session whose end is proposed",
-    source: "coordination, §2: from that turn on the leader confirms none",
+    name: "a batch renewal confirms a session whose expiry is in flight",
+    source: "no renewal may succeed after the expiry is proposed",
     file: "packages/kv/src/server/office.ts",
     find: "return silentMs === 0 && !this.expiring.has(session) &&",
     replace: "return silentMs === 0 &&",
@@ -113,8 +113,8 @@ export const holders: readonly Mutant[] = [
   },
   {
     id: "batch-renews-omitted",
-    name: "an answer to renewals of many counts for those that it leaves out",
-    source: "coordination, §3: extends only leases that the answer names",
+    name: "a batch renewal extends sessions that the response excludes",
+    source: "a response extends only the leases that it confirms",
     file: "packages/client/src/renewals.ts",
     find: "if (apart.has(session.id)) void session.renewAlone(patience.remainingMs);",
     replace: "if (apart.has(-session.id)) void session.renewAlone(patience.remainingMs);",

@@ -1,25 +1,24 @@
-/** Bugs of the index of the store's keys. */
 import { type Mutant, unsearched } from "../mutant.ts";
 
 const machine = "packages/kv/src/machine";
 const asInMap = "test/machine/keyIndex.test.ts";
-const byBytes = "coordination, §1: keys compare by bytes";
-const everywhere = unsearched("all nodes have it: their stores agree, and the runs write few keys");
+const byBytes = "keys compare by bytes";
+const everywhere = unsearched("all replicas make the same error, and runs use few keys");
 
 export const keyIndex: readonly Mutant[] = [
   {
     id: "index-view-shared",
-    name: "the index of a view of the state is written on by the machine",
-    source: "coordination, §1: a copy-on-write ordered map, whose clone is the snapshot",
+    name: "writes modify the key index of a snapshot view",
+    source: "a snapshot is a copy-on-write clone",
     file: `${machine}/keyIndex.ts`,
     find: "    // What both have now is of neither any more.\n    this.owner = {};\n",
     replace: "",
     killedBy: asInMap,
-    search: unsearched("a snapshot of few keys is written before the next entry comes"),
+    search: unsearched("a small snapshot completes before the next entry is applied"),
   },
   {
     id: "leaf-prefix-ignored",
-    name: "a key that begins otherwise than all of a leaf is put among them by its next bytes",
+    name: "an insert ignores the common prefix of a leaf",
     source: byBytes,
     file: `${machine}/keyLeaf.ts`,
     find: "return -1 - (beginsAsAll(leaf, slabs, key) ? low : endFor(leaf, slabs, key));",
@@ -29,7 +28,7 @@ export const keyIndex: readonly Mutant[] = [
   },
   {
     id: "signed-key-bytes",
-    name: "a key whose first byte is above 127 comes before the others",
+    name: "key bytes compare as signed values",
     source: byBytes,
     file: `${machine}/packedKey.ts`,
     find: "const signBit = -0x8000_0000;",
@@ -39,8 +38,8 @@ export const keyIndex: readonly Mutant[] = [
   },
   {
     id: "separator-wrong-leaf",
-    name: "a key that separates two leaves is looked for in the first one",
-    source: "the B+ tree: a separator is the first that may be in what follows it",
+    name: "a separator key is looked up in the left leaf",
+    source: "a B+ tree separator belongs to the right subtree",
     file: `${machine}/keyNodes.ts`,
     find: "if ((separators[middle] as ByteString) <= key) low = middle + 1;",
     replace: "if ((separators[middle] as ByteString) < key) low = middle + 1;",
@@ -49,8 +48,8 @@ export const keyIndex: readonly Mutant[] = [
   },
   {
     id: "descending-bound",
-    name: "a list that descends begins with the key that it ends before",
-    source: "etcd's range: its end is not in it",
+    name: "a descending list includes its exclusive upper bound",
+    source: "range ends are exclusive, as in etcd",
     file: `${machine}/keyCursor.ts`,
     find: "this.slot = step > 0 ? from : from - 1;",
     replace: "this.slot = step > 0 || found >= 0 ? from : from - 1;",

@@ -1,4 +1,4 @@
-/** Bugs of leases: of those who grant them, and of those who believe in them. */
+/** Bugs in lease grants and deadlines. */
 import { leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../mutant.ts";
 
 const machine = "test/machine/leases.test.ts";
@@ -13,7 +13,7 @@ const search: Search = {
   as: ["lease exclusion", "lease deadline", "lease terms rise", "fencing"],
 };
 const costsTime = unsearched(
-  "a waiter that is gone has the lease for a time to live: it costs time, and no more",
+  "it only delays the next grant by one TTL",
 );
 
 export const leases: readonly Mutant[] = [
@@ -30,7 +30,7 @@ export const leases: readonly Mutant[] = [
   {
     id: "claimed-grant-passed-on",
     name: "a grant that was claimed is passed on",
-    source: "coordination, §3: applies only if unclaimed",
+    source: "only an unclaimed grant may be passed on",
     file: "packages/kv/src/machine/leases.ts",
     find: 'if (what === "passOn" && !grant.claimed)',
     replace: 'if (what === "passOn")',
@@ -49,7 +49,7 @@ export const leases: readonly Mutant[] = [
   },
   {
     id: "term-does-not-rise",
-    name: "the term of a grant does not rise with it",
+    name: "a new grant does not get a higher term",
     source: "Chubby, §2.4",
     file: "packages/kv/src/machine/leaseQueues.ts",
     find: "term: raisedRevision(change),",
@@ -59,29 +59,29 @@ export const leases: readonly Mutant[] = [
   },
   {
     id: "no-grace-period",
-    name: "a restored cluster grants what a holder of the old one may still believe in",
+    name: "a restored cluster grants leases without a grace period",
     source:
-      "coordination, §3: restoring grants nothing for the largest finite TTL in use; RFC 8881, §8.4.2.1",
+      "the grace period covers the largest finite TTL; RFC 8881, §8.4.2.1",
     file: "packages/kv/src/machine/leaseQueues.ts",
     find: "if (state.graceMs > 0) return false;",
     replace: "if (state.graceMs < 0) return false;",
     killedBy: "test/sim/restoredCluster.test.ts",
-    search: unsearched("random runs never make one cluster of another's store"),
+    search: unsearched("the lease profile does not restore clusters"),
   },
   {
     id: "preempt-higher-priority",
-    name: "a lease is taken from a holder that comes first",
-    source: "coordination, §3 and §4: strategies are decided in the state machine",
+    name: "a waiter preempts a holder with a higher priority",
+    source: "strategies are decided in the state machine",
     file: "packages/kv/src/machine/leases.ts",
     find: "if (!grants.every((grant) => isBetter(rank, grant))) return;",
     replace: "",
     killedBy: machine,
-    search: unsearched("no random client takes a lease from its holder by force of its rank"),
+    search: unsearched("simulated clients do not preempt"),
   },
   {
     id: "early-cancel-lost",
     name: "a cancel that comes before its acquire is forgotten",
-    source: "coordination, §3: applied first, it stores the answer",
+    source: "a cancel must store the result of its acquire",
     file: "packages/kv/src/machine/leases.ts",
     find: "if (sequence >= ackedBelow && !answers.has(sequence))\n    keepAnswer(change.state, sender.session, sequence, cancelled);",
     replace: "",
@@ -90,7 +90,7 @@ export const leases: readonly Mutant[] = [
   },
   {
     id: "fence-ignores-term",
-    name: "a fenced write asks for some holder, not for its own term",
+    name: "a fenced write accepts any term if the lease is held",
     source: "Kleppmann, How to do distributed locking",
     file: "packages/kv/src/machine/leaseReads.ts",
     find: "return grant?.term === term && grant.claimed;",
@@ -107,13 +107,13 @@ export const leases: readonly Mutant[] = [
     replace: "return found !== undefined && renewals >= 0;",
     killedBy: ends,
     search: unsearched(
-      "a second lock: a leader proposes no end of a session of which a renewal is under way",
+      "the check is redundant: a leader proposes no expiry while a renewal is in flight",
     ),
   },
   {
     id: "immediate-break",
-    name: "a broken lease is finished at once, though its holder does not know",
-    source: "coordination, §3: a TTL after the last keep-alive answered unflagged",
+    name: "a break completes before the holder's deadline",
+    source: "a break waits one TTL after the last renewal that did not report it",
     file: "packages/kv/src/server/leaseClock.ts",
     find: "dueMs: this.#ports.heardMs(grant.session) + ttlMs };",
     replace: "dueMs: Math.min(nowMs, ttlMs + nowMs) };",
@@ -122,8 +122,8 @@ export const leases: readonly Mutant[] = [
   },
   {
     id: "renewal-not-logged",
-    name: "a renewal of a session whose silence is logged stays out of the log",
-    source: "coordination, §2: the next leader would not know of it",
+    name: "the renewal of a session with checkpointed idle time is not logged",
+    source: "the next leader must learn of the renewal",
     file: "packages/kv/src/server/sessionClock.ts",
     find: "} else if (!office.confirms(session, found)) {",
     replace: "} else if (found.silentMs < 0) {",
@@ -133,7 +133,7 @@ export const leases: readonly Mutant[] = [
   {
     id: "idle-time-lost",
     name: "idle time is lost in short terms",
-    source: "coordination, §2: leader changes do not keep a dead session for ever",
+    source: "leader changes must not keep a dead session alive",
     file: "packages/kv/src/server/office.ts",
     find: "    if (this.#marksEarly(session, ttlMs)) return nextMarkMs(sinceMs, lastMs);\n",
     replace: "",
@@ -152,8 +152,8 @@ export const leases: readonly Mutant[] = [
   },
   {
     id: "deadline-from-response",
-    name: "a holder counts its deadline from the answer, not from the sending",
-    source: "redlock#296, and the 2 × TTL of many",
+    name: "a holder counts its deadline from the response instead of the request",
+    source: "redlock#296",
     file: "packages/client/src/heldLease.ts",
     find: "const deadlineMs = sentMs + this.facts.allowanceMs;",
     replace: "const deadlineMs = Math.max(sentMs, nowMs) + this.facts.allowanceMs;",
@@ -162,7 +162,7 @@ export const leases: readonly Mutant[] = [
   },
   {
     id: "deadline-from-retry",
-    name: "a holder believes for a whole time to live after its last renewal is answered again",
+    name: "a holder's deadline is one TTL too late",
     source: "consul#1172, microsoft/etcd3#158: 2 × TTL",
     file: "packages/client/src/leaseDeadline.ts",
     find: "const allowance = ttlMs * (1 - clockDrift) - marginOfTtlMs;",
@@ -172,8 +172,8 @@ export const leases: readonly Mutant[] = [
   },
   {
     id: "ending-lease-extended",
-    name: "a lease that is ending is extended like any other",
-    source: "coordination, §3: it extends only leases that the set names not as ending",
+    name: "a renewal extends a lease that is ending",
+    source: "a lease that is ending must not be extended",
     file: "packages/client/src/heldLease.ts",
     find: '    if (lease.ending !== "none") return;\n',
     replace: "",
@@ -182,8 +182,8 @@ export const leases: readonly Mutant[] = [
   },
   {
     id: "valid-during-release",
-    name: "a holder believes in its lease until the release is answered",
-    source: "coordination, §3: check() throws from the sending",
+    name: "a lease stays valid while its release is in flight",
+    source: "check() must throw as soon as the release is sent",
     file: "packages/client/src/heldLease.ts",
     find: '    this.#finish("released", "released");\n',
     replace: "",

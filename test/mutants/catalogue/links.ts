@@ -1,4 +1,4 @@
-/** Bugs of the links between members: who may speak, and what is taken from the wire. */
+/** Bugs in peer admission and frame validation. */
 import { type Mutant, unsearched } from "../mutant.ts";
 
 const registry = "test/node/peerRegistry.test.ts";
@@ -6,7 +6,7 @@ const registry = "test/node/peerRegistry.test.ts";
 export const links: readonly Mutant[] = [
   {
     id: "wiped-node-accepted",
-    name: "a wiped directory speaks for the member that it was",
+    name: "a wiped node is accepted as its old incarnation",
     source: "openraft's wipe, redisraft#2, nexus#3939",
     file: "packages/raft/src/node/peerRegistry.ts",
     find: '    return refuse(\n      "otherIncarnation",',
@@ -14,23 +14,23 @@ export const links: readonly Mutant[] = [
       '    if (known.id !== peer.member) return undefined;\n    return refuse(\n      "otherIncarnation",',
     killedBy: registry,
     search: unsearched(
-      "no seed looks at who is linked: an incarnation that is no member counts for nothing anyway",
+      "the core ignores an incarnation that is not a member",
     ),
   },
   {
     id: "old-version-accepted",
-    name: "a member of an older release is spoken with after the version was raised",
-    source: "etcd's cluster version; coordination, §1",
+    name: "an older release is accepted after the version was raised",
+    source: "etcd's cluster version",
     file: "packages/raft/src/node/peerRegistry.ts",
     find: "?? this.#judgeMachine(peer, name);",
     replace: "?? (name === undefined ? this.#judgeMachine(peer, name) : undefined);",
     killedBy: registry,
-    search: unsearched("the simulator's random runs know one release"),
+    search: unsearched("random runs use a single release"),
   },
   {
     id: "rollback-accepted",
-    name: "an older copy of a directory speaks again",
-    source: "etcd#13509 and its family",
+    name: "a node with an older copy of its directory is accepted",
+    source: "etcd#13509 and related bugs",
     file: "packages/raft/src/node/peerRegistry.ts",
     find: "return this.#judgeCluster(peer, name) ?? this.#judgeAge(peer, name) ?? this",
     replace: "return this.#judgeCluster(peer, name) ?? this",
@@ -46,8 +46,8 @@ export const links: readonly Mutant[] = [
   },
   {
     id: "other-cluster-accepted",
-    name: "members of two clusters speak to each other",
-    source: "testing.md, S21",
+    name: "a member of another cluster is accepted",
+    source: "clusters must be isolated from each other",
     file: "packages/raft/src/node/peerRegistry.ts",
     find: "if (peer.clusterId === clusterId) return undefined;",
     replace: "return undefined;",
@@ -83,7 +83,7 @@ export const links: readonly Mutant[] = [
   },
   {
     id: "wrong-target-accepted",
-    name: "whoever looks for another node is let in",
+    name: "a connection for another node is accepted",
     source: "an address that moved to another node",
     file: "packages/transport/src/links/incomingLinks.ts",
     find: "    if (hello.to !== self) {",
@@ -93,12 +93,12 @@ export const links: readonly Mutant[] = [
   },
   {
     id: "no-frame-checksum",
-    name: "a frame's checksum is not looked at",
+    name: "frame checksums are not verified",
     source: "Stone and Partridge, SIGCOMM 2000",
     file: "packages/transport/src/websocket/sealedFrame.ts",
     find: "return crc32(frame) === sealed.readUInt32BE(0) ? frame : undefined;",
     replace: "return frame;",
     killedBy: "test/transport/damagedFrames.test.ts",
-    search: unsearched("frames are sealed below the simulated network"),
+    search: unsearched("the checksum is below the simulated network"),
   },
 ];

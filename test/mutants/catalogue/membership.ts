@@ -1,4 +1,4 @@
-/** Bugs of membership and of handing leadership over. */
+/** Bugs in membership changes and leadership transfer. */
 import { type Mutant, type Search, unsearched } from "../mutant.ts";
 
 const core = "packages/raft/src/core";
@@ -8,17 +8,17 @@ const changes = "test/core/membership.test.ts";
 const ownRemoval = "packages/kv/src/server/ownRemoval.ts";
 const removal = "test/kv/ownRemoval.test.ts";
 const noAnswers = unsearched(
-  "it takes a node that is removed and taken in again at once, or two clusters at one address: random runs come to neither",
+  "it needs an immediate rejoin or two clusters at one address, which random runs do not produce",
 );
 
 const run = { kind: "seeds", layer: "raft", nodes: 3, durationMs: 6_000, profile: "membership" } as const;
-/** Who counts wrongly commits too early, or elects too easily. */
+/** A miscounted quorum commits too early or elects with too few votes. */
 const counted: Search["as"] = ["commit rule", "membership"];
 
 export const membership: readonly Mutant[] = [
   {
     id: "joint-new-majority-only",
-    name: "a joint configuration asks for a majority of its new voters alone",
+    name: "a joint configuration requires only a majority of the new voters",
     source: "CCF#3948",
     file: `${core}/quorum.ts`,
     find: "return hasMajority(voters, has) && (outgoing.length === 0 || hasMajority(outgoing, has));",
@@ -28,8 +28,8 @@ export const membership: readonly Mutant[] = [
   },
   {
     id: "change-before-commit",
-    name: "a leader changes its members before it has committed in its term",
-    source: "the bug of 2015 in the single-server change (raft-dev)",
+    name: "a leader changes the membership before it has committed in its term",
+    source: "the single-server membership bug (raft-dev, 2015)",
     file: `${core}/membership.ts`,
     find: 'if (commitIndex < leading.noopIndex) return "notReady";',
     replace: 'if (commitIndex < 0) return "notReady";',
@@ -38,7 +38,7 @@ export const membership: readonly Mutant[] = [
   },
   {
     id: "concurrent-changes",
-    name: "a change of members begins while another is under way",
+    name: "a membership change starts while another is in progress",
     source: "the dissertation, §4.1",
     file: `${core}/membership.ts`,
     find: 'if (commitIndex < index || isJoint(configuration)) return "changing";',
@@ -63,7 +63,7 @@ export const membership: readonly Mutant[] = [
   },
   {
     id: "leaving-leader-counts",
-    name: "a leader that is going counts itself",
+    name: "a removed leader counts itself in the quorum",
     source: "the dissertation, §4.2.2",
     file: `${core}/commit.ts`,
     find: "const index = asIndex(reachedByQuorum(configurationOf(state.log), matchOf));",
@@ -87,30 +87,30 @@ export const membership: readonly Mutant[] = [
   },
   {
     id: "early-transfer",
-    name: "a target of a transfer is told before everything is committed",
+    name: "a transfer target campaigns before all entries are committed",
     source: "hashicorp/raft#581, etcd#12704",
     file: `${core}/transfer.ts`,
     find: "if (peer.match !== log.lastIndex || state.commitIndex !== log.lastIndex) return;",
     replace: "if (peer.match !== log.lastIndex) return;",
     killedBy: transfer,
     search: unsearched(
-      "it leaves writes without an outcome, which clients stand: it is no violation of safety",
+      "it only causes unknown outcomes, which clients retry safely",
     ),
   },
   {
     id: "live-voters-removed",
-    name: "living voters are taken away while others are gone",
+    name: "removing a live voter may leave no reachable quorum",
     source: "etcd's strict reconfiguration check; the simulator, seed 535 of the profile churn",
     file: `${core}/membership.ts`,
     find: "if (!keepsVoters && !hasQuorum(next, (id) => isHeard(state, leading, id)))",
     replace: "if (!keepsVoters && !hasQuorum(next, (id) => isHeard(state, leading, id) || id !== undefined))",
     killedBy: "test/core/membershipLimits.test.ts",
-    search: unsearched("it takes a chain of faults that one seed in hundreds comes to"),
+    search: unsearched("it needs a sequence of faults that only one seed in hundreds produces"),
   },
   {
     id: "removal-from-own-log",
-    name: "a node believes by its own log alone that it was removed",
-    source: "found here: one that was taken in again stopped on its way through its log",
+    name: "a node concludes from its own log alone that it was removed",
+    source: "found in this project: a rejoined node stopped while it replayed its log",
     file: ownRemoval,
     find: "if (told.list.members.some(({ member }) => member === node.member)) return;",
     replace:
@@ -120,7 +120,7 @@ export const membership: readonly Mutant[] = [
   },
   {
     id: "removal-uncommitted",
-    name: "a node believes in a membership without it that may still be overwritten",
+    name: "a node acts on an uncommitted removal",
     source: "the dissertation, §4.1: a configuration is in force before it is committed",
     file: ownRemoval,
     find: "if (told.list.index > Math.max(told.commitIndex, commitIndex)) return;",
@@ -130,8 +130,8 @@ export const membership: readonly Mutant[] = [
   },
   {
     id: "removal-other-cluster",
-    name: "what a node of another cluster has committed counts, if it has a member's name",
-    source: "found here: a new cluster at the addresses of an old one",
+    name: "a node trusts the commit index of another cluster's node with a member's name",
+    source: "found in this project: a new cluster at the addresses of an old one",
     file: ownRemoval,
     find: "(node) => node.clusterId === clusterId && members.some(({ id }) => id === node.id),",
     replace: "(node) => clusterId !== node.id && members.some(({ id }) => id === node.id),",

@@ -1,4 +1,3 @@
-/** Bugs of linearizable reads, from the leader's rounds to the server that answers. */
 import type { Mutant, Search } from "../mutant.ts";
 
 const core = "packages/raft/src/core";
@@ -10,7 +9,7 @@ const as: Search["as"] = ["linearizable reads"];
 export const linearizableReads: readonly Mutant[] = [
   {
     id: "read-without-quorum",
-    name: "a read is answered without asking a quorum",
+    name: "a read is served without quorum confirmation",
     source: "etcd#741, Consul 2014, d-engine#381",
     file: `${core}/reads.ts`,
     find: "if (!hasQuorum(configurationOf(state.log), answered)) return;",
@@ -20,7 +19,7 @@ export const linearizableReads: readonly Mutant[] = [
   },
   {
     id: "stale-read-token",
-    name: "an answer to an older read token confirms a newer read",
+    name: "a response to an older read token confirms a newer read",
     source: "etcd#20418",
     file: `${core}/reads.ts`,
     find: "(leading.peers.get(id)?.token ?? 0) >= round.token;",
@@ -40,7 +39,7 @@ export const linearizableReads: readonly Mutant[] = [
   },
   {
     id: "read-before-commit",
-    name: "a new leader answers reads before it has committed in its term",
+    name: "a new leader serves reads before it has committed in its term",
     source: "etcd#7331, tikv#9239, redisraft#18",
     file: `${core}/reads.ts`,
     find: "if (state.commitIndex < leading.noopIndex) return;",
@@ -60,7 +59,7 @@ export const linearizableReads: readonly Mutant[] = [
   },
   {
     id: "local-read-only",
-    name: "the server reads what it has, and asks no leader",
+    name: "the server serves a linearizable read without a read index",
     source: "etcd#741",
     file: "packages/kv/src/server/readBatch.ts",
     find: "const point = this.#node.readIndex();",
@@ -70,7 +69,7 @@ export const linearizableReads: readonly Mutant[] = [
   },
   {
     id: "reused-read-index",
-    name: "a read shares the index that a turn before it has asked for",
+    name: "a read reuses the read index of an earlier turn",
     source: "etcd#20418, in the runtime",
     file: "packages/raft/src/node/coreDriver.ts",
     find: "    this.#nextRead = undefined;\n",

@@ -1,4 +1,3 @@
-/** Bugs of replication: appends, acks, and what commits. */
 import { type Mutant, type Search, unsearched } from "../mutant.ts";
 
 const core = "packages/raft/src/core";
@@ -8,13 +7,13 @@ const follower = "test/core/follower.test.ts";
 const threeNodes = { kind: "seeds", layer: "core", nodes: 3, durationMs: 2_000 } as const;
 const fiveNodes = { kind: "seeds", layer: "core", nodes: 5, durationMs: 4_000 } as const;
 
-/** A cut below the commit index is noticed at once; the core's own invariants may come first, and stop the node. */
+/** Truncation below the commit index is detected immediately, possibly by a core assertion that stops the node. */
 const cut: Search["as"] = ["commit agreement", "index order", "no unexpected stop"];
 
 export const replication: readonly Mutant[] = [
   {
     id: "commit-old-term",
-    name: "an entry of an older term commits by counting",
+    name: "an entry from an older term is committed by counting replicas",
     source: "the paper, Figure 8; logcabin#44",
     file: `${core}/commit.ts`,
     find: "if (index <= state.commitIndex || termAt(state.log, index) !== state.currentTerm) return;",
@@ -24,7 +23,7 @@ export const replication: readonly Mutant[] = [
   },
   {
     id: "unsorted-quorum",
-    name: "the quorum's index is taken of values that lost their order",
+    name: "the quorum index is computed from unsorted values",
     source: "openraft#1802",
     file: `${core}/quorum.ts`,
     find: "  while (at > 0 && values[at - 1]! < value) {",
@@ -54,19 +53,19 @@ export const replication: readonly Mutant[] = [
   },
   {
     id: "ack-last-index",
-    name: "the last index is acknowledged, not what was verified",
+    name: "a follower acknowledges its last index instead of its verified index",
     source: "CCF#6016",
     file: `${core}/follower.ts`,
     find: "const matchIndex = asIndex(Math.min(following.verified, disk.durableIndex));",
     replace: "const matchIndex = disk.durableIndex;",
     killedBy: durability,
     search: unsearched(
-      "a probe begins where the logs part, so that its entries cut what is wrong: only appends of very few bytes end before",
+      "a probe starts at the conflict and truncates it, unless appends are very small",
     ),
   },
   {
     id: "append-always-truncates",
-    name: "every append truncates what follows it, below the commit index too",
+    name: "every append truncates later entries, even committed ones",
     source: "openraft#511",
     file: `${core}/follower.ts`,
     find: `  while (at < entries.length && isHeld(state, entries[at]!)) at += 1;
@@ -83,7 +82,7 @@ export const replication: readonly Mutant[] = [
   },
   {
     id: "no-previous-entry-check",
-    name: "an append is taken without a look at the entry before it",
+    name: "an append is accepted without checking the previous entry's term",
     source: "the paper, §5.3",
     file: `${core}/follower.ts`,
     find: "if (prevIndex >= state.commitIndex && termAt(state.log, prevIndex) !== prevTerm) {",
@@ -96,7 +95,7 @@ export const replication: readonly Mutant[] = [
   },
   {
     id: "commit-unverified",
-    name: "a follower commits what it holds, verified or not",
+    name: "a follower commits unverified entries",
     source: "CCF#8172",
     file: `${core}/follower.ts`,
     find: "commitUpTo(state, asIndex(Math.min(request.commitIndex, end)));",
@@ -106,7 +105,7 @@ export const replication: readonly Mutant[] = [
   },
   {
     id: "heartbeat-commit-too-high",
-    name: "a heartbeat tells the commit index to whoever may not hold it",
+    name: "a heartbeat's commit index exceeds the follower's match index",
     source: "the dissertation, §3.5; openraft#1500",
     file: `${core}/replication.ts`,
     find: "const commitIndex = asIndex(Math.min(peer.match, state.commitIndex));",
@@ -116,7 +115,7 @@ export const replication: readonly Mutant[] = [
   },
   {
     id: "overwritten-entries-durable",
-    name: "a write that was overtaken makes its overwritten entries durable",
+    name: "a completed write marks entries as durable that were replaced in the meantime",
     source: "etcd-io/raft, the ABA race of asynchronous writes",
     file: `${core}/disk.ts`,
     find: "disk.outstanding.upTo > kept) disk.outstanding.upTo = kept;",
@@ -126,17 +125,17 @@ export const replication: readonly Mutant[] = [
   },
   {
     id: "stale-append-response",
-    name: "an answer of an older session is believed",
+    name: "an append response from an older epoch is accepted",
     source: "raft-rs#571, etcd-io/raft#349",
     file: `${core}/replication.ts`,
     find: "  if (response.session !== peer.session) return;\n  const { result } = response;",
     replace: "  const { result } = response;",
     killedBy: "test/core/sessions.test.ts",
-    search: unsearched("no member loses a log within a term before membership changes"),
+    search: unsearched("it needs a member that loses its log within a term"),
   },
   {
     id: "no-retransmission",
-    name: "nothing is sent again that was lost on the way",
+    name: "a lost probe is never retransmitted",
     source: "etcd-io/raft#52: stuck in the probe",
     file: `${core}/replication.ts`,
     find: '  if (peer.mode === "probe") clearInflight(peer);\n',

@@ -1,4 +1,3 @@
-/** Bugs of snapshots and compaction. */
 import { type Mutant, type Search, unsearched } from "../mutant.ts";
 
 const core = "packages/raft/src/core";
@@ -7,13 +6,13 @@ const taker = "test/node/snapshotTaker.test.ts";
 const receiving = "test/core/snapshotReceiving.test.ts";
 
 const run = { kind: "seeds", layer: "core", nodes: 5, durationMs: 8_000, profile: "churn" } as const;
-/** The core's own invariants may notice first, and stop the node. */
+/** A core assertion may detect the bug first and stop the node. */
 const stops: Search["as"] = ["no unexpected stop"];
 
 export const snapshots: readonly Mutant[] = [
   {
     id: "append-after-compaction",
-    name: "an append goes out though its previous entry is compacted",
+    name: "an append is sent although its previous entry is compacted",
     source: "etcd-io/raft#31, #36",
     file: `${core}/snapshotSending.ts`,
     find: 'return peer.mode !== "snapshot" && peer.next <= log.boundary.index;',
@@ -23,7 +22,7 @@ export const snapshots: readonly Mutant[] = [
   },
   {
     id: "send-compacted-entries",
-    name: "entries that were read before they were compacted are sent",
+    name: "entries are sent that were compacted during the read",
     source: "found by the simulator",
     file: `${core}/replication.ts`,
     find: "if (needsSnapshot(state, peer)) return; // what it was read for was compacted meanwhile",
@@ -63,7 +62,7 @@ export const snapshots: readonly Mutant[] = [
   },
   {
     id: "keep-conflicting-suffix",
-    name: "the suffix is kept over a snapshot whose boundary has another term",
+    name: "the log suffix is kept although it conflicts with the snapshot's term",
     source: "openraft#561",
     file: `${core}/snapshots.ts`,
     find: "return index <= commitIndex || termAt(log, index) === term;",
@@ -76,33 +75,33 @@ export const snapshots: readonly Mutant[] = [
   },
   {
     id: "compact-too-far",
-    name: "the log is compacted beyond what the kept snapshots reach back to",
-    source: "raft.md rule 37",
+    name: "the log is compacted beyond the older snapshot",
+    source: "the durable log must connect to each retained snapshot",
     file: `${core}/snapshots.ts`,
     find: "snapshots.compactableTo = asIndex(Math.min(tail, compactableTo ?? 0));",
     replace: "snapshots.compactableTo = asIndex(Math.max(tail, compactableTo ?? 0));",
     killedBy: sending,
-    search: unsearched("what the older snapshot is for shows only where the newer one is damaged"),
+    search: unsearched("the older snapshot is needed only if the newer one is corrupt"),
   },
   {
     id: "snapshot-ahead-of-log",
-    name: "a snapshot is written ahead of the log on the disk",
-    source: "raft.md rule 37",
+    name: "a snapshot includes entries that are not durable",
+    source: "the durable log must connect to each retained snapshot",
     file: "packages/raft/src/node/snapshotTaker.ts",
     find: "while (disk.durableIndex < index && !this.#isCancelled) {",
     replace: "while (disk.durableIndex < 0 && !this.#isCancelled) {",
     killedBy: taker,
-    search: unsearched("the log store refuses it, for it looks for the entry's checksum"),
+    search: unsearched("the log store rejects the snapshot, because it needs the entry's checksum"),
   },
   {
     id: "snapshot-without-yield",
-    name: "a snapshot is written without letting the node have its turns",
-    source: "raft.md rule 34",
+    name: "a snapshot is written without yielding to the event loop",
+    source: "a snapshot must not block the event loop",
     file: "packages/raft/src/node/snapshotTaker.ts",
     find: "await pace.rest();\n      if (this.#isCancelled) return false;",
     replace: "if (this.#isCancelled) return false;",
     killedBy: taker,
-    search: unsearched("it makes pauses, which is no violation of safety"),
+    search: unsearched("it only causes pauses"),
   },
   {
     id: "empty-log-term",
@@ -120,58 +119,58 @@ export const snapshots: readonly Mutant[] = [
   {
     id: "ack-before-install",
     name: "a snapshot is acknowledged before it is installed",
-    source: "jraft#480, raft.md rule 35",
+    source: "jraft#480",
     file: `${core}/snapshotReceiving.ts`,
     find: '} else incoming.phase = "received";',
     replace: '} else {\n    incoming.phase = "received";\n    acknowledge(state, header);\n  }',
     killedBy: receiving,
-    search: unsearched("the acknowledgement claims what is durable, which is less: the leader takes no harm"),
+    search: unsearched("the acknowledgement is limited to the durable index, so it is harmless"),
   },
   {
     id: "append-during-install",
-    name: "appends go on while a snapshot is installed",
-    source: "raft.md rule 35",
+    name: "appends are accepted during snapshot installation",
+    source: "the log must not change during snapshot installation",
     file: `${core}/follower.ts`,
     find: "if (isPending(state.snapshots.incoming)) return; // the log stands still",
     replace: "if (state.commitIndex < 0) return;",
     killedBy: receiving,
     search: unsearched(
-      "a leader sends no entries where it sends a snapshot: only old copies of its appends come meanwhile",
+      "only delayed duplicate appends can arrive during a transfer",
     ),
   },
   {
     id: "campaign-during-install",
     name: "a node campaigns while it installs a snapshot",
-    source: "etcd's promotable; raft.md rule 12",
+    source: "etcd's promotable()",
     file: `${core}/roles.ts`,
     find: "if (floor !== undefined || isPending(snapshots.incoming)) return false;",
     replace: "if (floor !== undefined) return false;",
     killedBy: receiving,
-    search: unsearched("its log is short, and nobody elects it"),
+    search: unsearched("the node's log is too short to win"),
   },
   {
     id: "compact-during-transfer",
-    name: "compaction leaves nothing for a follower that is sent a snapshot",
+    name: "compaction removes the entries that follow a snapshot in transfer",
     source: "hashicorp/raft#697, #704",
     file: `${core}/snapshots.ts`,
     find: "if (leading !== undefined) upTo = heldBack(leading, upTo);",
     replace: "if (leading !== undefined) upTo = Math.max(upTo, 0);",
     killedBy: sending,
-    search: unsearched("one snapshot after the other is slow and violates nothing"),
+    search: unsearched("repeated snapshots are slow but safe"),
   },
   {
     id: "stale-snapshot-response",
-    name: "a snapshot's answer of another session is believed",
+    name: "a snapshot response from another epoch is accepted",
     source: "scylla#29092",
     file: `${core}/snapshotSending.ts`,
     find: "if (transfer === undefined || response.session !== peer.session) return;",
     replace: "if (transfer === undefined) return;",
     killedBy: sending,
-    search: unsearched("the offset of the chunk still has to fit, and what comes of it is a chunk too many"),
+    search: unsearched("the offset must still match, so the only effect is an extra chunk"),
   },
   {
     id: "snapshot-uncommitted-config",
-    name: "a snapshot carries the newest configuration, committed or not",
+    name: "a snapshot contains an uncommitted configuration",
     source: "canonical/raft#250, #323, #354",
     file: `${core}/log.ts`,
     find: "while (at > 0 && log.configurations[at]!.index > index) at -= 1;",

@@ -1,4 +1,4 @@
-/** Bugs of the store, its sessions and its clients. */
+/** Bugs in the store, its sessions and its clients. */
 import { leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../mutant.ts";
 
 const sessions = "test/machine/sessions.test.ts";
@@ -8,13 +8,13 @@ const rollingUpgrade = "test/sim/rollingUpgrade.test.ts";
 const store = { kind: "seeds", layer: "store", nodes: 3, durationMs: 4_000 } as const;
 const once: Search["as"] = ["exactly once"];
 
-const noReleases = unsearched("the simulator's random runs know one release");
+const noReleases = unsearched("random runs use a single release");
 
 export const keyValueStore: readonly Mutant[] = [
   {
     id: "early-version-raise",
-    name: "the machine's version is raised though a member does not know it",
-    source: "etcd's cluster version; coordination, §1: switched on by an entry once all members support it",
+    name: "the state machine version is raised before all members support it",
+    source: "etcd's cluster version",
     file: "packages/kv/src/server/machineUpgrade.ts",
     find: "const version = Math.min(known, ...shown.map((one) => one.version ?? 0));",
     replace: "const version = known;",
@@ -23,8 +23,8 @@ export const keyValueStore: readonly Mutant[] = [
   },
   {
     id: "early-command-proposed",
-    name: "a command of a later version goes into the log before every member knows it",
-    source: "coordination, §1: apply is deterministic",
+    name: "a new command is proposed before all members support it",
+    source: "apply is deterministic",
     file: "packages/kv/src/server/requestHandler.ts",
     find: "if (version > host.store.version) {",
     replace: "if (version < host.store.version) {",
@@ -33,8 +33,8 @@ export const keyValueStore: readonly Mutant[] = [
   },
   {
     id: "early-command-applied",
-    name: "a command of a later version is run by those who know it",
-    source: "coordination, §1: the same error result on every node",
+    name: "upgraded nodes apply a new command before the version is raised",
+    source: "every node must return the same result",
     file: "packages/kv/src/machine/applyEntry.ts",
     find: "if (isTooNew(state, command)) return { result: unknownCommand, ...untouched };",
     replace: "",
@@ -43,7 +43,7 @@ export const keyValueStore: readonly Mutant[] = [
   },
   {
     id: "no-deduplication",
-    name: "a command that comes twice runs twice",
+    name: "a duplicate command runs twice",
     source: "rqlite#2759, atomix#341, iggy#3753",
     file: "packages/kv/src/machine/exactlyOnce.ts",
     find: "if (stored !== undefined) return stored;",
@@ -53,7 +53,7 @@ export const keyValueStore: readonly Mutant[] = [
   },
   {
     id: "ended-session-executes",
-    name: "a command of a session that has ended runs",
+    name: "a command runs although its session has ended",
     source: "the dissertation, §6.3",
     file: "packages/kv/src/machine/exactlyOnce.ts",
     find: "if (session === undefined) return sessionEnded;",
@@ -70,12 +70,12 @@ export const keyValueStore: readonly Mutant[] = [
     replace: "  if (term > change.term) return nothing;\n",
     killedBy: sessions,
     search: unsearched(
-      "an expiry is proposed in its own term; only a copy kept for long could be of an older one",
+      "an expiry is normally appended in the term that proposed it",
     ),
   },
   {
     id: "idle-before-leadership",
-    name: "a new leader counts a session's silence from before its office",
+    name: "a new leader counts idle time from before its election",
     source: "etcd#2660",
     file: "packages/kv/src/server/office.ts",
     find: "return Math.max(this.sinceMs ?? Number.POSITIVE_INFINITY, this.heardMs.get(session) ?? 0);",
@@ -85,7 +85,7 @@ export const keyValueStore: readonly Mutant[] = [
   },
   {
     id: "renewal-during-expiry",
-    name: "a keep-alive is confirmed while the expiry is under way",
+    name: "a keep-alive is confirmed while the expiry is in flight",
     source: "etcd#14758",
     file: "packages/kv/src/server/sessionClock.ts",
     find: '    else if (office.expiring.has(session)) end("notNow");\n',
@@ -95,18 +95,18 @@ export const keyValueStore: readonly Mutant[] = [
   },
   {
     id: "retry-in-new-session",
-    name: "a write that may have run goes on under another session",
+    name: "a write with an unknown outcome is retried in a new session",
     source: "the dissertation, §6.3",
     file: "packages/client/src/clientSession.ts",
     find: "if (!executed.earlierUnanswered) return undefined;",
     replace: "if (!executed.earlierUnanswered || this.hasEnded) return undefined;",
     killedBy: "test/client/session.test.ts",
-    search: unsearched("no random request waits longer than a session lives without being heard"),
+    search: unsearched("simulated requests time out before their session expires"),
   },
   {
     id: "unknown-reported-as-none",
-    name: "a write whose leader fell is told to have had no effect",
-    source: "rule 9 of errors: an unknown outcome is never called none",
+    name: "a write with an unknown outcome is reported as not applied",
+    source: "an unknown outcome must never be reported as none",
     file: "packages/raft/src/node/waiters.ts",
     find: "      if (index <= commitIndex) continue;\n",
     replace:

@@ -1,4 +1,4 @@
-/** Bugs of elections: votes, pre-votes, quorums, and who may disturb whom. */
+/** Bugs in elections: votes, pre-votes, quorums and leader stickiness. */
 import { type Mutant, unsearched } from "../mutant.ts";
 
 const core = "packages/raft/src/core";
@@ -25,7 +25,7 @@ export const votes: readonly Mutant[] = [
   },
   {
     id: "vote-before-sync",
-    name: "a vote leaves before it is durable",
+    name: "a vote is sent before it is durable",
     source: "sofa-jraft#1241, #1245",
     file: `${core}/outbox.ts`,
     find: 'message.kind === "voteResponse" && message.granted);',
@@ -35,8 +35,8 @@ export const votes: readonly Mutant[] = [
   },
   {
     id: "campaign-with-unsynced-log",
-    name: "a candidate asks with a log that is not durable",
-    source: "a late grant, given to a longer log than the candidate has after a crash",
+    name: "a candidate requests votes before its log is durable",
+    source: "a delayed vote may be for a longer log than the candidate has after a crash",
     file: `${core}/outbox.ts`,
     find: 'message.kind === "voteRequest" && isLogDurable(disk, log)',
     replace: 'message.kind === "voteRequest" && (isLogDurable(disk, log) || true)',
@@ -51,7 +51,7 @@ export const votes: readonly Mutant[] = [
     find: "else if (votes.has(state.options.self)) takeOffice(state);",
     replace: "else takeOffice(state);",
     killedBy: durability,
-    search: unsearched("the core's own invariant stops the node at the step that would break the rule"),
+    search: unsearched("a core assertion stops the node before the violation"),
   },
   {
     id: "step-down-clears-vote",
@@ -71,7 +71,7 @@ export const votes: readonly Mutant[] = [
   },
   {
     id: "duplicate-vote-counts",
-    name: "a vote that comes twice counts twice",
+    name: "a duplicate vote counts twice",
     source: "coyote's Raft sample",
     file: `${core}/election.ts`,
     find: "  if (votes.has(from)) return;\n  votes.set(from, granted);\n  const configuration = configurationOf(state.log);",
@@ -91,7 +91,7 @@ export const votes: readonly Mutant[] = [
   },
   {
     id: "half-is-quorum",
-    name: "of an even number of voters, half is a quorum",
+    name: "exactly half of the voters count as a quorum",
     source: "wenweihu86/raft-java#21",
     file: `${core}/quorum.ts`,
     find: "return Math.floor(voters.length / 2) + 1;",
@@ -123,7 +123,7 @@ export const votes: readonly Mutant[] = [
   },
   {
     id: "vote-ignores-log",
-    name: "a vote does not look at the candidate's log",
+    name: "a voter ignores the candidate's log",
     source: "the paper, §5.4.1",
     file: `${core}/vote.ts`,
     find: "return state.floor === undefined && isUpToDate(state.log, candidate);",
@@ -139,35 +139,35 @@ export const votes: readonly Mutant[] = [
   },
   {
     id: "no-leader-stickiness",
-    name: "a node that hears its leader gives votes against it",
+    name: "a follower grants votes while its leader is alive",
     source: "Dissertation §4.2.3, openraft#2111",
     file: `${core}/timers.ts`,
     find: "return state.nowMs - state.election.leaderHeardMs < state.options.electionTimeoutMinMs;",
     replace: "return state.nowMs < state.election.leaderHeardMs;",
     killedBy: liveness,
-    search: unsearched("it disturbs good leaders, which is no violation of safety"),
+    search: unsearched("it only causes unnecessary elections"),
   },
   {
     id: "pre-vote-no-rejection",
-    name: "a refused pre-vote is not answered",
+    name: "a rejected pre-vote gets no response",
     source: "etcd#8243",
     file: `${core}/vote.ts`,
     find: '  post(state, from, { kind: "preVoteResponse", term, granted });',
     replace: '  if (granted) post(state, from, { kind: "preVoteResponse", term, granted });',
     killedBy: liveness,
     search: unsearched(
-      "in the end some message of another kind teaches the term: it costs time, and no more",
+      "it only causes a delay, until another message carries the term",
     ),
   },
   {
     id: "pre-candidate-keeps-leader",
-    name: "a pre-candidate still believes in its leader",
+    name: "a pre-candidate does not forget its leader",
     source: "etcd#9586",
     file: `${core}/roles.ts`,
     find: 'becomeFollower(state, state.currentTerm, undefined);\n  state.role = "preCandidate";',
     replace: 'becomeFollower(state, state.currentTerm, state.leader);\n  state.role = "preCandidate";',
     killedBy: liveness,
-    search: unsearched("it makes elections slower, which is no violation of safety"),
+    search: unsearched("it only slows down elections"),
   },
   {
     id: "timer-during-vote-sync",
@@ -177,24 +177,24 @@ export const votes: readonly Mutant[] = [
     find: "if (isVoteNews && durable.term === state.currentTerm) armElectionTimer(state);",
     replace: "if (isVoteNews && durable.term < 0) armElectionTimer(state);",
     killedBy: durability,
-    search: unsearched("it costs elections on slow disks, which is no violation of safety"),
+    search: unsearched("it only causes extra elections on slow disks"),
   },
   {
     id: "no-check-quorum",
-    name: "a leader that nobody answers stays in office",
+    name: "a leader without a quorum does not step down",
     source: "openraft#2080",
     file: `${core}/step.ts`,
     find: "      becomeFollower(state, state.currentTerm, undefined);\n      return;",
     replace: "      leading.quorumCheckMs = nowMs + options.electionTimeoutMaxMs;",
     killedBy: liveness,
     search: unsearched(
-      "its followers leave it after a timeout; its clients wait longer, which is no violation of safety",
+      "it only delays clients until the followers time out",
     ),
   },
   {
     id: "recovering-node-votes",
-    name: "a member that lost entries votes all the same",
-    source: "NATS#7587; storage-and-wire's floor",
+    name: "a member votes although it lost entries",
+    source: "NATS#7587",
     file: `${core}/vote.ts`,
     find: "return state.floor === undefined && isUpToDate(state.log, candidate);",
     replace: "return isUpToDate(state.log, candidate);",

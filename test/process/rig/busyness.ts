@@ -1,6 +1,6 @@
 /**
- * How much more this machine is asked to do than it can, 1 where it can do everything. Bounds of time are stretched by
- * it: they are promises about Quorate on a machine that has time for it, and tests run on machines that are shared.
+ * Returns the load average per core, at least 1. Time limits scale with it, because tests run on shared
+ * machines.
  */
 import { availableParallelism, loadavg } from "node:os";
 

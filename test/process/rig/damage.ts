@@ -1,13 +1,13 @@
-/** What can happen to a node's files while it is down. Each is done to the directory of one node of three. */
+/** Ways to corrupt the data directory of a stopped node. */
 import { cp, open, readdir, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
 
 export interface Directories {
-  /** Of the node that is down. */
+  /** The directory of the stopped node. */
   readonly own: string;
-  /** A copy of it from some time before. */
+  /** An earlier copy of that directory. */
   readonly older: string;
-  /** Of a node that runs. */
+  /** A copy of another node's directory. */
   readonly others: string;
 }
 
@@ -15,14 +15,14 @@ export type Damage = (directories: Directories) => Promise<void>;
 
 const slotBytes = 4_096;
 
-/** The largest file of the log with this ending: what a flipped byte most likely hits. */
+/** Returns the largest LevelDB file with this extension, which a random bit flip is most likely to hit. */
 async function largest(directory: string, ending: ".log" | ".ldb"): Promise<string> {
   const folder = join(directory, "log");
   const names = (await readdir(folder)).filter((name) => name.endsWith(ending));
   const sizes = await Promise.all(names.map(async (name) => (await stat(join(folder, name))).size));
   const size = Math.max(...sizes);
   const name = names[sizes.indexOf(size)];
-  if (name === undefined || size === 0) throw new Error(`No ${ending} file with anything in it in ${folder}`);
+  if (name === undefined || size === 0) throw new Error(`No non-empty ${ending} file in ${folder}`);
   return join(folder, name);
 }
 
@@ -44,7 +44,7 @@ async function flipAt(file: Awaited<ReturnType<typeof open>>, position: number):
   await file.write(byte, 0, 1, position);
 }
 
-/** A slot holds its record twice: damaging one copy is not the same as damaging both. */
+/** Each slot has two copies of its record. `copies` is how many of them to corrupt. */
 async function flipSlots(directory: string, slots: readonly number[], copies: 1 | 2): Promise<void> {
   const file = await open(join(directory, "witness"), "r+");
   try {
@@ -82,13 +82,13 @@ export const damages: readonly (readonly [title: string, damage: Damage])[] = [
   ["the .log file emptied", async ({ own }) => truncate(await largest(own, ".log"), 0)],
   ["the .log file deleted", async ({ own }) => rm(await largest(own, ".log"))],
   ["one byte of an .ldb file flipped", async ({ own }) => flipByte(await largest(own, ".ldb"), 0.4)],
-  ["one byte of one witness slot flipped", async ({ own }) => flipSlots(own, [0], 1)],
-  ["one byte of both witness slots flipped", async ({ own }) => flipSlots(own, [0, 1], 1)],
-  ["the first witness slot ruined", async ({ own }) => flipSlots(own, [0], 2)],
-  ["the second witness slot ruined", async ({ own }) => flipSlots(own, [1], 2)],
-  ["both witness slots ruined", async ({ own }) => flipSlots(own, [0, 1], 2)],
-  ["the witness file deleted", async ({ own }) => rm(join(own, "witness"))],
+  ["one byte of one superblock slot flipped", async ({ own }) => flipSlots(own, [0], 1)],
+  ["one byte of both superblock slots flipped", async ({ own }) => flipSlots(own, [0, 1], 1)],
+  ["the first superblock slot destroyed", async ({ own }) => flipSlots(own, [0], 2)],
+  ["the second superblock slot destroyed", async ({ own }) => flipSlots(own, [1], 2)],
+  ["both superblock slots destroyed", async ({ own }) => flipSlots(own, [0, 1], 2)],
+  ["the superblock deleted", async ({ own }) => rm(join(own, "witness"))],
   ["the directory wiped", async ({ own }) => rm(own, { recursive: true })],
-  ["the directory put back from an older copy", async ({ own, older }) => replaceBy(older, own)],
+  ["the directory restored from an older copy", async ({ own, older }) => replaceBy(older, own)],
   ["another node's directory in its place", async ({ own, others }) => replaceBy(others, own)],
 ];

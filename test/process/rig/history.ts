@@ -1,19 +1,19 @@
 /**
- * What clients asked and were told, and what must follow from it. Pure: verdicts about data.
+ * Checks a history of writes against the data in the store.
  *
- * Every key is written once, so that each promise can be checked by itself: an acknowledged write is there, with its
- * value and the revision that was told; an unknown one is there at most once; a refused one is not there at all.
+ * Each key is written once, so each write can be checked independently. An acknowledged write must be present
+ * with its value and revision, an unknown write at most once, and a rejected write not at all.
  */
 
 export type WriteOutcome =
   | { readonly kind: "acknowledged"; readonly revision: number }
-  /** `none`: certainly without effect; `unknown`: perhaps. */
+  /** `none` if the write definitely had no effect. */
   | { readonly kind: "failed"; readonly outcome: "none" | "unknown"; readonly code: string };
 
 export interface WriteRecord {
   readonly key: string;
   readonly value: string;
-  /** Monotonic, of the process that asked. */
+  /** The client's monotonic time. */
   readonly invokedMs: number;
   readonly completedMs: number;
   readonly outcome: WriteOutcome;
@@ -31,7 +31,7 @@ function acknowledged(records: readonly WriteRecord[]): { record: WriteRecord; r
   );
 }
 
-/** Whether one node has everything that was promised; complaints, at most ten of them. */
+/** Returns up to ten differences between the history and one node's data. */
 export function durabilityComplaints(
   records: readonly WriteRecord[],
   found: ReadonlyMap<string, FoundPair>,
@@ -42,22 +42,22 @@ export function durabilityComplaints(
     const pair = found.get(key);
     if (outcome.kind === "acknowledged") {
       if (pair === undefined)
-        complaints.push(`${key}: acknowledged at revision ${outcome.revision}, and gone`);
+        complaints.push(`${key}: acknowledged at revision ${outcome.revision}, but missing`);
       else if (pair.modRevision !== outcome.revision) {
         complaints.push(`${key}: acknowledged at ${outcome.revision}, read back at ${pair.modRevision}`);
       }
     } else if (outcome.outcome === "none" && pair !== undefined) {
-      complaints.push(`${key}: failed for certain (${outcome.code}), and yet written`);
+      complaints.push(`${key}: definitely failed (${outcome.code}), but is present`);
     }
     if (pair !== undefined && pair.value !== value)
       complaints.push(`${key}: ${String(pair.value)}, not ${value}`);
     if (pair !== undefined && pair.version !== 1) complaints.push(`${key}: executed ${pair.version} times`);
   }
-  for (const key of found.keys()) if (!written.has(key)) complaints.push(`${key}: nobody wrote it`);
+  for (const key of found.keys()) if (!written.has(key)) complaints.push(`${key}: never written`);
   return complaints.slice(0, 10);
 }
 
-/** Whether acknowledged revisions are unique and rise with real time. */
+/** Checks that acknowledged revisions are unique and follow real-time order. */
 export function orderComplaints(records: readonly WriteRecord[]): string[] {
   const complaints: string[] = [];
   const byRevision = new Map<number, string>();
@@ -79,14 +79,14 @@ export function orderComplaints(records: readonly WriteRecord[]): string[] {
     }
     if (revision <= highest) {
       complaints.push(
-        `${record.key}: revision ${revision}, but ${highest} was acknowledged before it was asked`,
+        `${record.key}: revision ${revision}, but ${highest} was acknowledged before this write started`,
       );
     }
   }
   return complaints.slice(0, 10);
 }
 
-/** The longest time without an acknowledged write that touches [fromMs, toMs]. */
+/** Returns the longest gap between acknowledged writes that overlaps [fromMs, toMs]. */
 export function longestGapMs(records: readonly WriteRecord[], fromMs: number, toMs: number): number {
   const times = acknowledged(records)
     .map(({ record }) => record.completedMs)

@@ -1,11 +1,11 @@
-/** A series of kills under load, drawn from a seed, after each of which every node must come back by itself. */
+/** A seeded series of kills under load. After each one, every node must recover without intervention. */
 import type { Load } from "./load.ts";
 import type { RealCluster } from "./realCluster.ts";
 import { pause } from "./waiting.ts";
 
 export interface KillPlan {
   readonly kills: number;
-  /** How many of them hit all nodes at once; the others hit one. */
+  /** How many kills hit all nodes at once. The others hit one node. */
   readonly ofAll: number;
   readonly seed: number;
 }
@@ -26,7 +26,7 @@ export async function killUnderLoad(cluster: RealCluster, load: Load, plan: Kill
   const everyNth = plan.kills / Math.max(1, plan.ofAll);
   let ofAllSoFar = 0;
   for (let kill = 0; kill < plan.kills; kill += 1) {
-    // At any point of a write, not always at the same one.
+    // Vary the point within a write at which the kill happens.
     await pause(random() * 40);
     const all = ofAllSoFar < plan.ofAll && kill >= (ofAllSoFar + 1) * everyNth - 1;
     if (all) ofAllSoFar += 1;

@@ -1,6 +1,6 @@
 /**
- * A process that waits for a lease, holds it, and looks at it as often as it can. What it finds goes out as lines of
- * JSON, with times of the clock that all processes of a machine share.
+ * Acquires a lease and checks it continuously. Prints JSON lines with timestamps from the host's monotonic
+ * clock.
  *
  *   node leaseHolder.js ENDPOINTS NAME TTL       commands on standard input: release | block MS
  */
@@ -25,7 +25,7 @@ tell({ kind: "held", atMs: nowMs(), term: lease.term });
 let lastMs = nowMs();
 let isOver = false;
 
-/** The time is read first: it passed the check at that instant, or later. */
+/** Reads the time first, so that the lease is known to be valid at or after that time. */
 function look() {
   if (isOver) return;
   const readMs = nowMs();

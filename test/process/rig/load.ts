@@ -1,6 +1,4 @@
-/**
- * A steady load of puts by clients that know nothing of what is done to the nodes, and a record of what each was told.
- */
+/** Generates a steady load of puts and records their outcomes. */
 import type { Cluster } from "@quorate/client";
 import { QuorateError } from "@quorate/raft";
 import type { WriteOutcome, WriteRecord } from "./history.ts";
@@ -8,13 +6,12 @@ import { until } from "./waiting.ts";
 
 export interface LoadOptions {
   readonly clients: readonly Cluster[];
-  /** Begins every key. */
   readonly prefix: string;
-  /** Over all clients. */
+  /** Total rate across all clients. */
   readonly perSecond: number;
   /** Default 10 s. */
   readonly requestTimeoutMs?: number;
-  /** Writes that one client has under way at most; what would be more is left out. Default 256. */
+  /** Maximum writes in flight per client. Further writes are skipped. Default: 256. */
   readonly maxUnderWay?: number;
 }
 
@@ -36,7 +33,7 @@ export class Load {
     return this.records.filter((record) => record.outcome.kind === "acknowledged").length;
   }
 
-  /** Until `count` more writes were acknowledged than now. */
+  /** Waits until `count` more writes are acknowledged. */
   async progress(count: number, withinMs?: number): Promise<void> {
     const goal = this.acknowledged + count;
     await until(`${count} more writes are acknowledged`, () => this.acknowledged >= goal, {
@@ -44,7 +41,7 @@ export class Load {
     });
   }
 
-  /** Sends nothing more and waits until every write under way has ended. */
+  /** Stops sending and waits for the writes in flight. */
   async stop(): Promise<readonly WriteRecord[]> {
     clearInterval(this.#timer);
     await Promise.all(this.#underWay);

@@ -1,8 +1,4 @@
-/**
- * One `quorate node` as a real process: started, killed, stopped, frozen and started again under the same name.
- *
- * No node outlives the test process: what is still there at its exit is killed, each by its own id.
- */
+/** Runs `quorate node` as a child process. Nodes that are still running are killed when the test process exits. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
 import { within, witnesses } from "./waiting.ts";
@@ -19,16 +15,15 @@ export interface Exit {
 
 export interface NodeSpec {
   readonly id: string;
-  /** Where it listens. */
   readonly listen: string;
-  /** Where the others, and clients, reach it; the same list for all nodes. */
+  /** The advertised addresses. Must be the same for all nodes. */
   readonly peers: Readonly<Record<string, string>>;
-  /** Joins the cluster of these members instead of founding one with its peers. */
+  /** Joins the cluster at these addresses instead of bootstrapping a new one. */
   readonly join?: readonly string[];
   readonly dataDir: string;
   readonly moreArguments?: readonly string[];
   readonly environment?: Readonly<Record<string, string>>;
-  /** Turns the command line into another one, such as one below a file-size limit. */
+  /** Wraps the command line, for example to set a file size limit. */
   readonly wrap?: (commandLine: readonly string[]) => readonly string[];
 }
 
@@ -38,7 +33,7 @@ process.once("exit", () => {
 });
 
 const maxLogLines = 2_000;
-/** Of each node, beside a wait in vain. */
+/** Log lines per node to include in a timeout error. */
 const shownLogLines = 60;
 
 export class NodeProcess {
@@ -63,22 +58,22 @@ export class NodeProcess {
 
   get pid(): number {
     const pid = this.#child?.pid;
-    if (pid === undefined) throw new Error(`Node ${this.id} does not run`);
+    if (pid === undefined) throw new Error(`Node ${this.id} is not running`);
     return pid;
   }
 
-  /** What it wrote to standard error since its last start. */
+  /** The node's stderr since its last start. */
   get log(): string {
     return this.#log.join("\n");
   }
 
-  /** How its last run ended. */
+  /** The exit status of the latest run. */
   get exited(): Promise<Exit> {
     return this.#exited;
   }
 
   start(changes: Partial<NodeSpec> = {}): void {
-    if (this.#child !== undefined) throw new Error(`Node ${this.id} runs already`);
+    if (this.#child !== undefined) throw new Error(`Node ${this.id} is already running`);
     const spec = { ...this.spec, ...changes };
     const peers = Object.entries(spec.peers).map(([id, address]) => `${id}=${address}`);
     const cluster = spec.join === undefined ? ["--peers", peers.join(",")] : ["--join", spec.join.join(",")];
@@ -120,7 +115,7 @@ export class NodeProcess {
         living.delete(child);
         // Keep the log of an unexpected exit, so that a failing test can show the cause.
         if (this.#exitExpected) witnesses.delete(tell);
-        else end = `, which ended: code ${code}, signal ${signal}`;
+        else end = `, exited with code ${code}, signal ${signal}`;
         if (this.#child === child) this.#child = undefined;
         if (rest !== "") this.#log.push(rest);
         resolve({ code, signal });
@@ -128,27 +123,27 @@ export class NodeProcess {
     });
   }
 
-  /** Sends a signal and nothing more: `SIGSTOP` and `SIGCONT` freeze and thaw it. */
+  /** Sends a signal without waiting for its effect. */
   signal(signal: NodeJS.Signals): void {
     if (signal !== "SIGSTOP" && signal !== "SIGCONT") this.#exitExpected = true;
     process.kill(this.pid, signal);
   }
 
-  /** Resolves when the process is gone. Also ends one that is frozen. */
+  /** Kills the process, even if it is paused, and waits for it to exit. */
   async kill(): Promise<void> {
     if (this.#child === undefined) return;
     this.signal("SIGKILL");
     await this.ended(10_000);
   }
 
-  /** Asks it to stop, as a service manager does. */
+  /** Sends SIGTERM and waits for the process to exit. */
   async stop(): Promise<Exit> {
     if (this.#child !== undefined) this.signal("SIGTERM");
     return this.ended();
   }
 
-  /** How the run under way ends. */
+  /** Waits for the current run to exit. */
   ended(withinMs = 20_000): Promise<Exit> {
-    return within(`the end of node ${this.id}`, this.#exited, withinMs);
+    return within(`node ${this.id} to exit`, this.#exited, withinMs);
   }
 }

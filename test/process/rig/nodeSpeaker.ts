@@ -1,6 +1,6 @@
 /**
- * One node by itself: its own status, its own applied data, its own answers, whoever leads. Speaks the client protocol
- * over a bare WebSocket, so that no client's routing and retrying stands between the test and the node.
+ * A minimal client for one node. It uses a plain WebSocket, so no routing or retry hides the node's own
+ * responses.
  */
 import { crc32 } from "node:zlib";
 import {
@@ -39,7 +39,7 @@ export class NodeSpeaker {
     this.#address = address;
   }
 
-  /** Undefined where the node does not answer, such as one that is down or frozen. */
+  /** Returns the node's status, or undefined if it does not respond. */
   async view(): Promise<NodeView | undefined> {
     try {
       const body = await this.ask({ kind: "status" });
@@ -49,7 +49,7 @@ export class NodeSpeaker {
     }
   }
 
-  /** Everything below `prefix`, which is ASCII, that the node has applied. */
+  /** Reads all locally applied keys with an ASCII prefix. */
   async readAll(prefix: string): Promise<Map<string, FoundPair>> {
     const found = new Map<string, FoundPair>();
     let range: KeyRange = prefixRange(prefix);
@@ -58,7 +58,7 @@ export class NodeSpeaker {
         { kind: "list", range, limit: 10_000, reverse: false, keysOnly: false, consistency: "local" },
         pageAnswerMs,
       );
-      if (body.kind !== "listed") throw new Error(`${this.#address} answered ${JSON.stringify(body)}`);
+      if (body.kind !== "listed") throw new Error(`Unexpected response from ${this.#address}: ${JSON.stringify(body)}`);
       for (const pair of body.pairs) found.set(pair.key, asFound(pair));
       const last = body.pairs.at(-1);
       if (!body.more || last === undefined) return found;
@@ -71,7 +71,7 @@ export class NodeSpeaker {
     this.#socket = undefined;
   }
 
-  /** A write without a session, exactly as it arrives: never sent twice. */
+  /** Sends a write once, without a session. */
   put(key: string, value: string, answerMs?: number): Promise<ResponseBody> {
     const proposal = encodeProposal({
       origin: { kind: "anonymous" },
@@ -91,14 +91,14 @@ export class NodeSpeaker {
     return this.ask({ kind: "get", key, consistency: "linearizable" }, answerMs);
   }
 
-  /** Rejects where no answer comes in time. */
+  /** Rejects on a timeout. */
   async ask(body: RequestBody, answerMs: number = defaultAnswerMs): Promise<ResponseBody> {
     const socket = await within(`a connection to ${this.#address}`, this.#connected(), answerMs);
     const id = this.#nextId++;
     const answer = new Promise<ResponseBody>((resolve) => this.#pending.set(id, resolve));
     socket.send(sealed(packr.pack(requestsToWire([{ id, timeoutMs: answerMs, body }]))));
     try {
-      return await within(`an answer of ${this.#address}`, answer, answerMs);
+      return await within(`a response from ${this.#address}`, answer, answerMs);
     } finally {
       this.#pending.delete(id);
     }
@@ -127,7 +127,7 @@ export class NodeSpeaker {
   }
 }
 
-/** With its checksum in front, as every frame is. */
+/** Prepends the frame's checksum. */
 export function sealed(frame: Uint8Array): Buffer {
   const bytes = Buffer.alloc(4 + frame.length);
   bytes.writeUInt32BE(crc32(frame), 0);

@@ -1,7 +1,4 @@
-/**
- * A cluster of real node processes on this machine, each with its own directory and ports, and what a test does to it
- * from outside. Everything is gone after `dispose`, also when the test failed.
- */
+/** A local cluster of node processes. `dispose` removes all its processes and directories. */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -15,7 +12,7 @@ import { until, within } from "./waiting.ts";
 
 export interface RealClusterOptions {
   readonly size: 1 | 3 | 5;
-  /** With a proxy in front of every node, which the others and the clients go through. */
+  /** Routes all peer and client traffic through one proxy per node. */
   readonly proxies?: boolean;
   readonly moreArguments?: readonly string[];
 }
@@ -40,7 +37,7 @@ export class RealCluster implements AsyncDisposable {
     this.#speakers = new Map(nodes.map((node) => [node.id, new NodeSpeaker(node.spec.listen)]));
   }
 
-  /** Founded, with a leader, and every node follows it. */
+  /** Starts the cluster and waits until all nodes follow one leader. */
   static async start(options: RealClusterOptions): Promise<RealCluster> {
     const cluster = await RealCluster.prepare(options);
     try {
@@ -54,7 +51,7 @@ export class RealCluster implements AsyncDisposable {
     }
   }
 
-  /** Nothing runs yet but the proxies. */
+  /** Sets up the cluster and its proxies without starting the nodes. */
   static async prepare(options: RealClusterOptions): Promise<RealCluster> {
     const { size, proxies = false, moreArguments = [] } = options;
     const directory = await mkdtemp(join(tmpdir(), "quorate-test-"));
@@ -83,19 +80,19 @@ export class RealCluster implements AsyncDisposable {
     return found;
   }
 
-  /** The proxy in front of a node: what is set there for `a` is done to what `a` says to that node. */
+  /** Returns the proxy in front of a node. Its rules are keyed by the sender. */
   proxy(id: string): LinkProxy {
     const found = this.#proxies.get(id);
     if (found === undefined) throw new Error(`There is no proxy in front of ${id}`);
     return found;
   }
 
-  /** Where clients reach the nodes. */
+  /** The addresses for clients. */
   get endpoints(): readonly string[] {
     return Object.values((this.nodes[0] as NodeProcess).spec.peers);
   }
 
-  /** A client of all nodes, or of those that are named; closed with the cluster. */
+  /** Connects to the given nodes, by default all. The client is closed with the cluster. */
   async client(ids: readonly string[] = this.nodes.map((node) => node.id)): Promise<Cluster> {
     const endpoints = ids.map((id) => this.node(id).spec.peers[id] as string);
     const client = await connect({ endpoints });
@@ -103,7 +100,7 @@ export class RealCluster implements AsyncDisposable {
     return client;
   }
 
-  /** What a node itself says, asked at its own address; undefined where it does not answer. */
+  /** Returns a node's own status, or undefined if it does not respond. */
   async view(id: string): Promise<NodeView | undefined> {
     return this.speaker(id).view();
   }
@@ -113,7 +110,7 @@ export class RealCluster implements AsyncDisposable {
     return views.filter((view) => view !== undefined);
   }
 
-  /** The node that leads in the newest term, once one does and knows it. */
+  /** Waits for a leader and returns the one with the highest term. */
   async leader(withinMs?: number): Promise<NodeProcess> {
     const id = await until(
       "a node leads",
@@ -127,18 +124,18 @@ export class RealCluster implements AsyncDisposable {
   }
 
   /**
-   * Until every running node is a voter that follows the one leader and has applied what was committed when this was
-   * called. True under load too.
+   * Waits until every running node can vote, follows the same leader and has applied all entries committed
+   * before the call. Works under load.
    */
   async healthy(withinMs?: number): Promise<void> {
     const ids = this.nodes.filter((node) => node.isRunning).map((node) => node.id);
     const committed = Math.max(0, ...(await this.views()).map((view) => view.commitIndex));
-    await this.#untilViews(ids, "take part", withinMs, (views) => {
+    await this.#untilViews(ids, "are healthy", withinMs, (views) => {
       return followOneLeader(views) && views.every((view) => view.appliedIndex >= committed);
     });
   }
 
-  /** Until the nodes that are named follow one leader and have applied all that any of them has. For quiet times. */
+  /** Waits until the given nodes follow one leader and have applied all entries. Use only without load. */
   async agree(ids: readonly string[], withinMs?: number): Promise<readonly NodeView[]> {
     return this.#untilViews(ids, "agree", withinMs, (views) => {
       const last = Math.max(...views.map((view) => view.lastIndex));
@@ -176,11 +173,11 @@ export class RealCluster implements AsyncDisposable {
       const { members: _, ...facts } = view;
       return `${id}: ${JSON.stringify(facts)}`;
     }
-    const state = node.isRunning ? "runs and does not answer" : "does not run";
-    return `${id}: ${state}; its last words:\n${node.log.split("\n").slice(-8).join("\n")}`;
+    const state = node.isRunning ? "not responding" : "not running";
+    return `${id}: ${state}; last log lines:\n${node.log.split("\n").slice(-8).join("\n")}`;
   }
 
-  /** Everything below `prefix` that a node has applied, read from that node alone. */
+  /** Reads all keys with `prefix` from one node's local state. */
   async readAll(id: string, prefix: string): Promise<ReadonlyMap<string, FoundPair>> {
     return this.speaker(id).readAll(prefix);
   }
@@ -188,7 +185,7 @@ export class RealCluster implements AsyncDisposable {
   async dispose(): Promise<void> {
     for (const speaker of this.#speakers.values()) speaker.close();
     await Promise.allSettled(
-      this.#clients.map((client) => within("the end of a client", client.close(), 5_000)),
+      this.#clients.map((client) => within("a client to close", client.close(), 5_000)),
     );
     await Promise.allSettled(this.nodes.map((node) => node.kill()));
     await Promise.allSettled([...this.#proxies.values()].map((proxy) => proxy.close()));
@@ -199,7 +196,7 @@ export class RealCluster implements AsyncDisposable {
     await this.dispose();
   }
 
-  /** Speaks to one node at its own address, past its proxy. */
+  /** Returns a direct client for one node, which bypasses its proxy. */
   speaker(id: string): NodeSpeaker {
     const speaker = this.#speakers.get(id);
     if (speaker === undefined) throw new Error(`There is no node ${id}`);

@@ -1,7 +1,6 @@
-/** Whether a process still runs anything. */
 import { readFileSync } from "node:fs";
 
-/** A zombie, which nobody has fetched yet, runs nothing any more: what has lost its parent may stay one for long. */
+/** A zombie does not count as running, because an orphan may not be reaped for a long time. */
 export function isRunning(pid: number): boolean {
   try {
     return !/^State:\tZ/m.test(readFileSync(`/proc/${pid}/status`, "utf8"));

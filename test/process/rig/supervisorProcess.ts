@@ -1,7 +1,6 @@
 /**
- * `quorate cluster --json` as a real process, in a process group of its own, as a shell would start it.
- *
- * Its nodes are not its children's children alone: what is left of them after a test is killed by id.
+ * Runs `quorate cluster --json` in its own process group, as a shell would. Nodes that outlive it are killed
+ * by process id.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { readFileSync } from "node:fs";
@@ -51,7 +50,7 @@ export class SupervisorProcess implements AsyncDisposable {
     return this.#errors;
   }
 
-  /** Every process id that it ever gave to a node. */
+  /** The process ids of all nodes that the supervisor has started. */
   get nodePids(): readonly number[] {
     return this.events.flatMap((event) => {
       const several = (event.nodes as readonly SupervisedNode[] | undefined) ?? [];
@@ -61,46 +60,46 @@ export class SupervisorProcess implements AsyncDisposable {
   }
 
   ended(withinMs = 20_000): Promise<Exit> {
-    return within("the end of the supervisor", this.#exited, withinMs);
+    return within("the supervisor to exit", this.#exited, withinMs);
   }
 
-  /** The first event of this kind from number `from` on. */
+  /** Waits for the first event of this kind at position `from` or later. */
   event(kind: string, from = 0, withinMs?: number): Promise<SupervisorEvent> {
     return until(
       `the event "${kind}" among ${this.events.map((seen) => seen.event).join(", ")}; ${this.#errors}`,
       () => {
         const found = this.events.slice(from).find((event) => event.event === kind);
-        if (found === undefined && this.#isOver) throw new Error(`It has ended: ${this.#errors}`);
+        if (found === undefined && this.#isOver) throw new Error(`The supervisor exited: ${this.#errors}`);
         return found;
       },
       withinMs === undefined ? {} : { withinMs },
     );
   }
 
-  /** Resolves with the nodes, as the ready line tells them. */
+  /** Resolves with the nodes of the `ready` event. */
   async ready(): Promise<readonly SupervisedNode[]> {
     const event = await this.event("ready");
     return event.nodes as readonly SupervisedNode[];
   }
 
-  /** To the supervisor alone. */
+  /** Signals only the supervisor. */
   signal(signal: NodeJS.Signals): void {
     this.#child.kill(signal);
   }
 
-  /** To the whole foreground group, as a terminal does. */
+  /** Signals the whole process group, as a terminal does. */
   ctrlC(): void {
     process.kill(-(this.#child.pid as number), "SIGINT");
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
     if (!this.#isOver) this.signal("SIGTERM");
-    await within("the end of the supervisor", this.#exited, 10_000).catch(() => this.signal("SIGKILL"));
+    await within("the supervisor to exit", this.#exited, 10_000).catch(() => this.signal("SIGKILL"));
     for (const pid of this.nodePids) if (isQuorateNode(pid)) process.kill(pid, "SIGKILL");
   }
 }
 
-/** Not so for one that has ended and only waits to be reaped: whoever inherits an orphan may take seconds over it. */
+/** Returns false for a zombie, because reaping an orphan can take seconds. */
 export function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0);
@@ -110,7 +109,7 @@ export function isAlive(pid: number): boolean {
   return stateOf(pid) !== "Z";
 }
 
-/** The kernel's letter; undefined where there is no /proc. */
+/** Returns the state letter from /proc, or undefined if it is unavailable. */
 function stateOf(pid: number): string | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
@@ -120,7 +119,7 @@ function stateOf(pid: number): string | undefined {
   }
 }
 
-/** Process ids are given out again: only a process that still is one of ours may be ended. */
+/** Process ids are reused, so check the command line before killing a process. */
 function isQuorateNode(pid: number): boolean {
   return isAlive(pid) && commandLineOf(pid).includes(quorateCommand);
 }

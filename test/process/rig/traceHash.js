@@ -1,6 +1,6 @@
 /**
- * Runs one seed of each layer on the built simulator and prints their trace hashes: `node traceHash.js SEED [worker]`,
- * the second word for a run in a worker thread.
+ * Prints the trace hash of one seed for each simulator layer. Usage: `node traceHash.js SEED [worker]`. With
+ * `worker`, the simulation runs in a worker thread.
  */
 import { isMainThread, parentPort, Worker, workerData } from "node:worker_threads";
 import { simulate } from "@quorate/sim";

@@ -1,4 +1,4 @@
-/** The trace hashes of a seed in a process of its own, by any Node.js and any of its options. */
+/** Computes trace hashes in a separate process, with a given Node.js binary and options. */
 import { execFile } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -7,13 +7,13 @@ const script = fileURLToPath(new URL("./traceHash.js", import.meta.url));
 
 export interface TraceRun {
   readonly seed: number;
-  /** Default: the Node.js that runs this. */
+  /** Default: the current Node.js binary. */
   readonly node?: string;
   readonly nodeOptions?: readonly string[];
   readonly inWorker?: boolean;
 }
 
-/** Of layer `raft`, then of layer `store`. */
+/** Returns the hashes of the `raft` and `store` layers. */
 export async function traceHashes(run: TraceRun): Promise<string> {
   const { seed, node = process.execPath, nodeOptions = [], inWorker = false } = run;
   const args = [...nodeOptions, script, String(seed), ...(inWorker ? ["worker"] : [])];

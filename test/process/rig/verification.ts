@@ -1,9 +1,8 @@
-/** The verdict over a whole cluster after a run: every node has what was promised, and all have the same. */
 import { expect } from "vitest";
 import { durabilityComplaints, orderComplaints, type WriteRecord } from "./history.ts";
 import type { RealCluster } from "./realCluster.ts";
 
-/** Waits until the named nodes (default: all) agree, then reads each by itself and holds it against the history. */
+/** Waits until the nodes (default: all) converge, and checks each node's data against the history. */
 export async function expectKept(
   cluster: RealCluster,
   records: readonly WriteRecord[],
@@ -14,8 +13,8 @@ export async function expectKept(
   await cluster.agree(ids);
   const [first, ...others] = await Promise.all(ids.map((id) => cluster.readAll(id, prefix)));
   expect(durabilityComplaints(records, first ?? new Map())).toEqual([]);
-  // Compared as text: of two maps with thousands of entries a difference would take minutes to print.
+  // Compare as text, because printing a diff of two large maps takes minutes.
   const asText = JSON.stringify([...(first ?? [])]);
   for (const other of others)
-    expect(JSON.stringify([...other]) === asText, "all nodes have the same").toBe(true);
+    expect(JSON.stringify([...other]) === asText, "all nodes have the same data").toBe(true);
 }

@@ -1,24 +1,21 @@
-/**
- * Waiting for what must become true, with a deadline. Tests never sleep for a guess: a slow machine waits longer, a
- * quick one not at all.
- */
+/** Waits for conditions with a deadline, so that tests need no fixed sleeps. */
 
 export interface Deadline {
-  /** Default 20 s: far more than anything here takes on an idle machine. */
+  /** Default: 20 s, far longer than any step takes on an idle machine. */
   readonly withinMs?: number;
 }
 
-/** What is said beside a wait in vain: such as the end of the log of each node that runs. */
+/** Sources of extra text for timeout errors, such as the last log lines of each node. */
 export const witnesses: Set<() => string> = new Set();
 
-/** A pause between two looks at the same condition, or a span of time that is itself what is measured. */
+/** Sleeps. Use only between polls or if the duration is part of the test. */
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
 /**
- * Looks until `probe` gives something else than undefined or false, and gives that. A probe that throws is asked
- * again; after the deadline the message says what was waited for, and what the last look saw.
+ * Polls `probe` and returns its first result other than undefined or false. Exceptions are retried. The
+ * timeout error includes the last result.
  */
 export async function until<T>(
   what: string,
@@ -38,16 +35,16 @@ export async function until<T>(
     await pause(15);
   } while (performance.now() < endMs);
   const said = [...witnesses].map((tell) => `\n${tell()}`).join("");
-  throw new Error(`Waited ${withinMs} ms in vain until ${what}; the last look saw: ${String(last)}${said}`, {
+  throw new Error(`Timed out after ${withinMs} ms waiting until ${what}; last result: ${String(last)}${said}`, {
     cause: last,
   });
 }
 
-/** `promise`, or an error that says what was waited for. */
+/** Adds a timeout to `promise`. */
 export async function within<T>(what: string, promise: Promise<T>, withinMs = 20_000): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`Waited ${withinMs} ms in vain for ${what}`)), withinMs);
+    timer = setTimeout(() => reject(new Error(`Timed out after ${withinMs} ms waiting for ${what}`)), withinMs);
   });
   try {
     return await Promise.race([promise, late]);

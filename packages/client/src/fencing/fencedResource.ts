@@ -1,29 +1,32 @@
 /**
- * A resource of one process, a directory of files or an HTTP service, that lets only the newest term act.
+ * Fences a resource that one process owns, such as a directory or an HTTP service.
  *
- *   run(term) ─▶ older than the highest seen?  StaleTermError
- *             ─▶ newer?  older ones are refused from here on; those that act are waited for; the term is written down
- *             ─▶ act;  acts of one term may overlap
+ *   run(term) ─▶ lower than the highest term?  throw StaleTermError
+ *             ─▶ higher?  reject older terms, wait for their running operations, persist the term
+ *             ─▶ run the operation (operations with the same term may overlap)
  *
- * Must never act under a term that is not kept durably yet: after a restart it would let an older one act again.
+ * A term must be durable before its first operation runs. Otherwise a restart would admit older terms again.
  */
 import { type OptionNames, QuorateError, refuseUnknownOptions } from "@quorate/raft";
 import { requireResource, requireTerm } from "./fencedAct.ts";
 import { StaleTermError } from "./staleTermError.ts";
 
-/** Where the highest term is kept. One process owns it. */
+/** Durable storage for the highest term. Only one process may use it. */
 export interface TermStore {
-  /** The term last written; 0 where none ever was. Rejects where that cannot be told for certain. */
+  /** Returns the last written term, or 0 if there is none. Must reject if the value is uncertain. */
   read(): Promise<number>;
-  /** Resolves when the term is durable: synced, not only written. */
+  /** Resolves when the term is synced to durable storage. */
   write(term: number): Promise<void>;
 }
 
 export interface FencedResourceOptions {
-  /** Its name in errors: 1 to 255 characters of printable ASCII. */
+  /** The name used in errors: 1 to 255 printable ASCII characters. */
   readonly resource: string;
   readonly store: TermStore;
-  /** Acts that may wait for older ones to end, 1 to 100,000; more are refused with `OVERLOADED`. Default 1,024. */
+  /**
+   * How many operations may wait for older ones to finish, from 1 to 100,000. Further operations reject with
+   * `OVERLOADED`. Default: 1,024.
+   */
   readonly maxWaiting?: number;
 }
 
@@ -33,13 +36,13 @@ export class FencedResource {
   readonly resource: string;
   readonly #store: TermStore;
   readonly #maxWaiting: number;
-  /** Durable. */
+  /** The highest durable term. */
   #highest: number;
-  /** The highest that asked, at least `#highest`: what is below it is refused. */
+  /** The highest term passed to `run`, and at least `#highest`. Lower terms are rejected. */
   #announced: number;
   #acting = 0;
   #waiting = 0;
-  /** Resolves when no act is under way. */
+  /** Resolves when no operation is running. */
   #idle: PromiseWithResolve | undefined;
   #raising: { readonly term: number; readonly done: Promise<void> } | undefined;
 
@@ -51,7 +54,7 @@ export class FencedResource {
     this.#announced = highest;
   }
 
-  /** Reads the highest term. Rejects `INVALID_ARGUMENT`, or as the store does. */
+  /** Loads the highest term from the store. Rejects with `INVALID_ARGUMENT` or the store's error. */
   static async open(options: FencedResourceOptions): Promise<FencedResource> {
     refuseUnknownOptions(options, { call: "FencedResource.open()", names: optionNames });
     const { resource, store, maxWaiting = 1_024 } = options;
@@ -59,7 +62,7 @@ export class FencedResource {
     if (!Number.isInteger(maxWaiting) || maxWaiting < 1 || maxWaiting > 100_000) {
       throw new QuorateError(
         "INVALID_ARGUMENT",
-        `maxWaiting is ${maxWaiting}; it has to be from 1 to 100000.`,
+        `maxWaiting is ${maxWaiting}; it must be from 1 to 100000.`,
       );
     }
     const highest = await store.read();
@@ -67,16 +70,16 @@ export class FencedResource {
     return new FencedResource({ resource, store, maxWaiting }, highest);
   }
 
-  /** The highest term that asked to act; 0: none ever. */
+  /** The highest term seen so far, or 0 if there is none. */
   get highest(): number {
     return this.#announced;
   }
 
   /**
-   * Acts under `term`, and gives what `act` gives. Acts of older terms that are under way are waited for, so `act`
-   * should have a bound in time of its own; `signal` ends only the waiting before it.
+   * Runs `operation` under `term` and returns its result. Newer terms wait for running operations, so give
+   * each operation its own timeout. `signal` cancels only the wait before the operation starts.
    *
-   * Rejects `StaleTermError`, `ABORTED`, `OVERLOADED`, as the store does, or with what `act` threw.
+   * Rejects with `StaleTermError`, `ABORTED`, `OVERLOADED`, or the error of the store or the operation.
    */
   async run<Result>(
     term: number,
@@ -88,7 +91,7 @@ export class FencedResource {
     this.#refuseOlder(term);
     this.#announced = term;
     if (this.#highest < term) await this.#wait(() => this.#raiseTo(term), signal);
-    // A newer one may have come while this one waited.
+    // A newer term may have arrived during the wait.
     this.#refuseOlder(term);
     this.#acting += 1;
     try {
@@ -107,7 +110,7 @@ export class FencedResource {
     if (this.#waiting >= this.#maxWaiting) {
       throw new QuorateError(
         "OVERLOADED",
-        `${this.#waiting} acts on ${JSON.stringify(this.resource)} wait for older ones to end, as many as may. Try later.`,
+        `Too many operations (${this.#waiting}) are waiting for ${JSON.stringify(this.resource)}. Try again later.`,
         { retryable: true },
       );
     }
@@ -119,11 +122,11 @@ export class FencedResource {
     }
   }
 
-  /** One raise at a time; a failed one leaves older terms refused, and the next act of this term tries again. */
+  /** Persists one term at a time. After a failure, older terms stay rejected and the next operation retries. */
   async #raiseTo(term: number): Promise<void> {
     while (this.#highest < term) {
       if (this.#raising !== undefined && this.#raising.term < term) {
-        // What becomes of an older one's raise is told to its own acts.
+        // A failure to persist an older term is reported to that term's operations.
         await this.#raising.done.catch(() => {});
         continue;
       }
@@ -165,7 +168,7 @@ function promiseWithResolve(): PromiseWithResolve {
 }
 
 function aborted(signal: AbortSignal): QuorateError {
-  return new QuorateError("ABORTED", "The caller's signal ended the waiting.", { cause: signal.reason });
+  return new QuorateError("ABORTED", "The operation was aborted before it started.", { cause: signal.reason });
 }
 
 function throwIfAborted(signal: AbortSignal | undefined): void {

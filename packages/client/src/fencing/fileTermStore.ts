@@ -1,16 +1,17 @@
-/**
- * The highest term in a file: replaced whole and synced before a term acts, checked when it is read. A file that says
- * nothing certain is an error, never 0: that would let every term act again.
- */
 import { open, readFile, rename } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
 import { QuorateError } from "@quorate/raft";
 import type { TermStore } from "./fencedResource.ts";
 
-/** `{"quorateTerm":42,"again":42}`: said twice, so that a damaged digit is noticed. */
+/** `{"quorateTerm":42,"again":42}`. The term is stored twice to detect a corrupt digit. */
 const content = /^\{"quorateTerm":(\d{1,16}),"again":(\d{1,16})\}\n$/;
 
-/** Its directory has to exist, on a local disk. One process owns the file. */
+/**
+ * Stores the highest term in a file, which is replaced atomically and synced. Its directory must exist on a
+ * local disk, and only one process may use the file.
+ *
+ * A corrupt file causes `STORAGE_FAILED`. Reading it as 0 would admit every old term again.
+ */
 export function fileTermStore(path: string): TermStore {
   const file = resolve(path);
   return {
@@ -22,15 +23,14 @@ export function fileTermStore(path: string): TermStore {
       if (term !== undefined && term === again && Number.isSafeInteger(value)) return value;
       throw new QuorateError(
         "STORAGE_FAILED",
-        `${file} does not hold a term: it is damaged, or another's. Nothing acts until it is put right. Write the ` +
-          `highest term that may have acted, the lease's present one at least: {"quorateTerm":N,"again":N} and a newline.`,
+        `${file} is corrupt or is not a term file. To repair it, write {"quorateTerm":N,"again":N} and a newline. ` + "N must be the highest term that may have been used, and at least the lease's current term.",
       );
     },
     async write(term) {
       const fresh = `${file}.new`;
       await writeSynced(fresh, `{"quorateTerm":${term},"again":${term}}\n`);
       await rename(fresh, file);
-      // Without this the new name may be gone after a power cut, and with it the term.
+      // Sync the directory, or a power failure could undo the rename.
       const folder = await open(dirname(file), "r");
       try {
         await folder.sync();

@@ -1,6 +1,6 @@
 /**
- * @quorate/client/fencing: what a resource outside the store needs to refuse a holder that lost its lease. Loads
- * nothing of the client: a billing service that only checks terms imports this and no cluster.
+ * @quorate/client/fencing lets an external resource reject a holder that has lost its lease. It does not load
+ * the client or need a cluster connection.
  */
 export type { FencedAct } from "./fencedAct.ts";
 export { FencedResource, type FencedResourceOptions, type TermStore } from "./fencedResource.ts";

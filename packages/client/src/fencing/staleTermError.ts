@@ -1,27 +1,28 @@
-/** The error with which a resource refuses an act under a term that a newer one has replaced. */
 import { QuorateError } from "@quorate/raft";
 
 /**
- * Code `STALE_TERM`, never retryable, outcome `none`: nothing was written. The lease of this term is lost for good,
- * whatever its holder believes; stop, and acquire it again.
+ * Thrown if a fenced operation uses an outdated term. Code `STALE_TERM`, outcome `none`, not retryable. The
+ * lease is permanently lost: stop the work and acquire the lease again.
  */
 export class StaleTermError extends QuorateError {
   readonly resource: string;
-  /** The term of the act that was refused. */
+  /** The rejected term. */
   readonly term: number;
-  /** The newer term that the resource has seen; of the store, the one in force, 0 where nobody holds the lease. */
+  /**
+   * The highest term that the resource has seen. For the key-value store, the current term, or 0 if the lease
+   * is free.
+   */
   readonly highest: number;
 
   constructor(
     resource: string,
     term: number,
     highest: number,
-    why: string = `it has seen term ${highest}, so another holder has the lease`,
+    why: string = `another holder has already used term ${highest}`,
   ) {
     super(
       "STALE_TERM",
-      `${JSON.stringify(resource)} refuses term ${term}: ${why}. ` +
-        "Nothing was written. Stop this work; it may go on only under a lease that is acquired again.",
+      `Stale term ${term} for ${JSON.stringify(resource)}: ${why}. ` + "Nothing was written. Stop the work and acquire the lease again.",
     );
     this.name = "StaleTermError";
     this.resource = resource;

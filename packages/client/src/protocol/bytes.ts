@@ -1,8 +1,8 @@
 /**
- * Writes and reads the numbers and byte runs of encoded commands.
+ * Reads and writes the integers and byte arrays in encoded commands.
  *
- * A varint is little-endian base 128, of the fewest bytes, up to 2^53 - 1. The reader is total: at the first thing
- * that is wrong it stops, remembers why, and gives zeros from then on; `problem` is looked at once, at the end.
+ * A varint is minimal little-endian base 128, up to 2^53 - 1. The reader never throws. It records the first
+ * error in `problem` and returns zeros afterwards, so callers check only once, at the end.
  */
 import type { ByteString, KeyRange } from "./types.ts";
 
@@ -12,7 +12,7 @@ export function varintBytes(value: number): number {
   return length;
 }
 
-/** What bytes are written to: a buffer, or a count of how many there would be. */
+/** The output of an encoder: either a buffer or a byte counter. */
 export interface ByteSink {
   byte(value: number): void;
   varint(value: number): void;
@@ -40,7 +40,7 @@ export class ByteCounter implements ByteSink {
   }
 }
 
-/** Fills a buffer whose size was computed before. */
+/** Writes into a buffer of precomputed size. */
 export class ByteWriter implements ByteSink {
   readonly bytes: Uint8Array;
   private at = 0;
@@ -77,7 +77,7 @@ export class ByteWriter implements ByteSink {
 }
 
 export class ByteReader {
-  /** The first thing that was wrong. */
+  /** The first decoding error. */
   problem: string | undefined;
   private readonly bytes: Uint8Array;
   private at = 0;
@@ -112,7 +112,7 @@ export class ByteReader {
       value += (next & 0x7f) * unit;
       unit *= 0x80;
       if (next >= 0x80) continue;
-      if (next === 0 && length > 1) this.fail(`its ${what} is not of the fewest bytes`);
+      if (next === 0 && length > 1) this.fail(`its ${what} is not minimally encoded`);
       else if (value <= Number.MAX_SAFE_INTEGER) return value;
       break;
     }
@@ -125,7 +125,7 @@ export class ByteReader {
     return byteStringOf(this.bytes, from, this.at);
   }
 
-  /** A copy. */
+  /** Reads a length-prefixed byte array and returns a copy. */
   run(what: string, maxLength: number): Uint8Array {
     const from = this.runStart(what, maxLength);
     const copy = new Uint8Array(this.at - from);
@@ -133,17 +133,17 @@ export class ByteReader {
     return copy;
   }
 
-  /** Not a copy: it is as good as the bytes that are read. */
+  /** Reads a length-prefixed byte array and returns a view of the input. */
   view(what: string, maxLength: number): Uint8Array {
     const from = this.runStart(what, maxLength);
     return this.bytes.subarray(from, this.at);
   }
 
   end(): void {
-    if (this.at < this.bytes.length) this.fail("it has bytes after its end");
+    if (this.at < this.bytes.length) this.fail("it has trailing bytes");
   }
 
-  /** Moves past the run; on a problem the run is empty. */
+  /** Skips a length-prefixed byte array and returns its start offset. After an error, the array is empty. */
   private runStart(what: string, maxLength: number): number {
     const length = this.varint(`${what}'s length`);
     const from = this.at;
@@ -154,14 +154,14 @@ export class ByteReader {
   }
 }
 
-/** Arguments of one call of `String.fromCharCode`; far below any engine's limit. */
+/** Arguments per `String.fromCharCode` call, far below any engine's limit. */
 const chunkBytes = 8_192;
 
-/** The bytes from `from` to before `to`, one character a byte: a flat string, which holds nothing of `bytes`. */
+/** Copies the bytes from `from` up to, but excluding, `to` into a byte string. */
 export function byteStringOf(bytes: Uint8Array, from: number = 0, to: number = bytes.length): ByteString {
   let result = "";
   for (let at = from; at < to; at += chunkBytes) {
-    // As a list of just that length, which the engine makes arguments of much faster than of bytes of an array.
+    // V8 converts a plain array to arguments much faster than a typed array.
     const units = new Array<number>(Math.min(chunkBytes, to - at));
     for (let n = 0; n < units.length; n += 1) units[n] = bytes[at + n] as number;
     result += String.fromCharCode.apply(null, units);
@@ -169,7 +169,7 @@ export function byteStringOf(bytes: Uint8Array, from: number = 0, to: number = b
   return result;
 }
 
-/** A new array. Characters above U+00FF are not checked for: see `isByteString`. */
+/** Copies a byte string into a new array. Does not validate it; see `isByteString`. */
 export function bytesOf(key: ByteString): Uint8Array {
   const bytes = new Uint8Array(key.length);
   writeByteString(bytes, 0, key);
@@ -188,12 +188,12 @@ export function prefixRange(prefix: ByteString): KeyRange {
   return { from: prefix, to: prefix.slice(0, end - 1) + String.fromCharCode(prefix.charCodeAt(end - 1) + 1) };
 }
 
-/** The one key. */
+/** Returns the range that contains only `key`. */
 export function singleKeyRange(key: ByteString): KeyRange {
   return { from: key, to: keyAfter(key) };
 }
 
-/** The first possible key after `key`: where the page after it begins. */
+/** Returns the smallest key that sorts after `key`. */
 export function keyAfter(key: ByteString): ByteString {
   return `${key}\0`;
 }
@@ -237,16 +237,19 @@ export function isUtf8(key: ByteString): boolean {
 }
 
 const sharedBytes = 65_536;
-/** Larger ones have an array of their own. */
+/** Larger copies get their own buffer. */
 export const maxSharedBytes: number = sharedBytes / 8;
 
 export class FrameCopies {
-  /** Of small ones, that were not copied yet: an array has no room but for them, since nobody counts it as taken. */
+  /**
+   * Bytes of small items still to be copied. Buffers are sized to fit, because no memory limit counts spare
+   * space.
+   */
   private left: number;
   private shared: Uint8Array = new Uint8Array(0);
   private used = 0;
 
-  /** `smallBytes`: what all of them have together that are not larger than `maxSharedBytes`. */
+  /** `smallBytes` is the total size of all items of at most `maxSharedBytes`. */
   constructor(smallBytes: number) {
     this.left = smallBytes;
   }

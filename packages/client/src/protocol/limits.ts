@@ -1,48 +1,48 @@
 /**
- * The limits of the protocol and of the store, and the checks of keys, values and time-to-live against them.
+ * Limits of the protocol and the store.
  *
- * These are constants of the protocol's version, the same on every node: `apply` may therefore use them. A limit that
- * an operator can set is checked before proposing, never here.
+ * The constants are part of the protocol version and identical on every node, so the state machine may use
+ * them. Limits that are configured per node must be checked before proposing instead.
  */
 import type { ByteString } from "./types.ts";
 
 export const maxKeyBytes = 4_096;
 
-/** A bound of a range may lie just after the longest key: the key and one zero byte. */
+/** The successor of the longest key has one extra zero byte. */
 export const maxRangeBoundBytes: number = maxKeyBytes + 1;
 
 export const maxValueBytes = 1_048_576;
 
-/** An encoded proposal, and so an entry. Above the largest key and value together, with room for what comes later. */
+/** Maximum size of an encoded proposal. It fits the largest key and value, with headroom. */
 export const maxRequestBytes = 1_572_864;
 
-/** Content of a snapshot in one response. */
+/** Maximum snapshot data per response. */
 export const maxSnapshotPartBytes = 1_048_576;
 
 export const maxListLimit = 10_000;
 export const defaultListLimit = 1_000;
 
-/** A page of a list ends before its pairs would exceed this, but has one pair at least. */
+/** Maximum size of a list page. A page always has room for at least one entry. */
 export const maxPageBytes = 1_048_576;
 
-/** A page of leases, as of a list: their data may be much more than a frame holds. */
+/** Maximum size of a page of leases, whose data could otherwise exceed a frame. */
 export const maxLeasePageBytes = 4_194_304;
 
-/** Counted for each pair of a page besides the bytes of its key and value. */
+/** Added to the size of each entry's key and value. */
 export const pairOverheadBytes = 64;
 
 /**
- * What a transaction may answer, in bytes of the keys and values that it reads and their overhead; of values alone a
- * page at most. It is one answer, kept until its client has it.
+ * Maximum size of a transaction's response, counting keys, values and overhead. The values alone are limited
+ * to one page. The response is stored until the client acknowledges it.
  */
 export const maxTransactionAnswerBytes = 2_097_152;
 
-/** Compares of a transaction, and operations of each of its branches. */
+/** Maximum compares per transaction, and maximum operations per branch. */
 export const maxTransactionOps = 128;
 
 /**
- * What one transaction deletes by ranges, in keys and in bytes of what they hold: it is one revision, and one revision
- * reaches a watch whole. Above it the transaction is refused, and has to be done in parts.
+ * Maximum keys and bytes that one transaction may delete by range, because a watch receives each revision as
+ * a whole. Larger deletes are rejected and must be split.
  */
 export const maxRangeDeletes = 2_048;
 export const maxRangeDeleteBytes = 4_194_304;
@@ -50,8 +50,9 @@ export const maxRangeDeleteBytes = 4_194_304;
 export const keyByteWeight = 16;
 
 /**
- * Four times the default maximal election timeout (300 ms): a session outlives one change of leader. The server
- * checks it, against its own election timeout; the state machine, which may not know that, takes any TTL from 1 ms.
+ * Four times the default maximum election timeout (300 ms), so that a session survives a leader change. The
+ * server enforces the minimum from its own election timeout. The state machine does not know that timeout and
+ * accepts 1 ms.
  */
 export const minSessionTtlMs = 1_200;
 export const maxSessionTtlMs = 86_400_000;
@@ -59,61 +60,61 @@ export const defaultSessionTtlMs = 15_000;
 /** The TTL that applies to a session with an infinite TTL while it holds no lease and no key. */
 export const emptySessionTtlMs = 60_000;
 
-/** Sessions alive at once in one store. */
+/** Maximum open sessions per store. */
 export const maxSessions = 100_000;
 
 /**
- * Bytes of a session's kept answers, of which none is forgotten before its client has it: from here on new commands of
- * the session are refused until it says that it has some. One answer may exceed it, by one of a transaction at most.
+ * Maximum size of a session's unacknowledged responses. At the limit, new commands are rejected until the
+ * client acknowledges some. The total can exceed the limit by one response.
  */
 export const maxSessionAnswerBytes = 8_388_608;
 
-/** Keys attached to one session, all of which go in the entry that ends it. */
+/** Maximum keys attached to a session, because one log entry deletes them all. */
 export const maxKeysOfSession = 2_048;
 /** Bytes of those keys and their values, counted as for `maxRangeDeleteBytes`. */
 export const maxAttachedBytes = 4_194_304;
 
-/** Leases that the store knows: held, waited for, in their delay, or remembered for the count of their grants. */
+/** Maximum lease names per store, whether held, queued for, delayed or idle. */
 export const maxLeases = 200_000;
-/** Leases that nobody holds or waits for: above this, those are forgotten that have been so for the longest. */
+/** Maximum names with no holder or waiter. Above it, the names that have been idle longest are evicted. */
 export const maxIdleLeases = 10_000;
-/** Past grants that a name remembers. */
+/** Maximum past grants kept per name. */
 export const maxPastGrantsOfName = 16;
-/** Past grants that all names remember: above this, a name remembers only its last one. */
+/** Maximum past grants across all names. Above it, a name keeps only its latest one. */
 export const maxPastGrants = 65_536;
-/** Names in one acquire. */
+/** Maximum names per acquire. */
 export const maxNamesAtOnce = 32;
-/** Places in the queue of one name. */
+/** Maximum queue length per name. */
 export const maxPlacesOfName = 10_000;
-/** Leases and places of one session. Each name of an acquire counts, because one entry removes them all. */
+/** Maximum names that a session holds or waits for, because one log entry removes them all. */
 export const maxAcquisitionsOfSession = 2_048;
 export const maxLeaseNameBytes = 512;
 export const maxHolderBytes = 256;
 export const maxLeaseDataBytes = 65_536;
 export const maxLockDelayMs = 3_600_000;
-/** How long a break may let its holder go on. */
+/** Maximum `afterMs` of a break. */
 export const maxBreakAfterMs = 86_400_000;
-/** Of a candidate's version, and of its zone. */
+/** Maximum size of a candidate's `version` and of its `zone`. */
 export const maxCandidateWordBytes = 64;
 export const maxPreference = 1_023;
-/** In absolute value. */
+/** Maximum absolute value of a priority. */
 export const maxPriority = 2_147_483_647;
-/** Sessions, or leases, in one command of the leader's. */
+/** Maximum sessions or leases per internal command. */
 export const maxBatchedItems = 1_024;
-/** Sessions in one request that renews them. */
+/** Maximum sessions per `renewAll` request. */
 export const maxRenewalsAtOnce = 1_024;
 
-/** The longest delay that timers of Node.js take. */
+/** The longest delay that Node.js timers support. */
 export const maxRequestTimeoutMs = 2_147_483_647;
 
 export const maxIdChars = 128;
 export const maxEndpointChars = 2_048;
 export const maxCodeChars = 64;
-/** Longer sentences are cut off by the sender. */
+/** The sender truncates longer messages. */
 export const maxMessageChars = 4_096;
 export const maxReportedMembers = 256;
 export const maxComplaints = 256;
-/** Changes of membership in one request. */
+/** Maximum membership changes per request. */
 export const maxMembershipChanges = 32;
 
 /** A key is 1 to 4,096 bytes. */
@@ -121,12 +122,12 @@ export function isKey(key: ByteString): boolean {
   return key.length >= 1 && key.length <= maxKeyBytes && isByteString(key);
 }
 
-/** Each character is one byte. */
+/** True if every character fits in one byte. */
 export function isByteString(text: string): boolean {
   return !/[\u0100-\uffff]/.test(text);
 }
 
-/** Infinity: it does not end by itself. */
+/** Accepts `Infinity`, for a session that does not expire. */
 export function isSessionTtl(ttlMs: number): boolean {
   return isFiniteTtl(ttlMs) || ttlMs === Number.POSITIVE_INFINITY;
 }
@@ -135,7 +136,7 @@ export function isFiniteTtl(ttlMs: number): boolean {
   return Number.isSafeInteger(ttlMs) && ttlMs >= 1 && ttlMs <= maxSessionTtlMs;
 }
 
-/** As a whole number, for bytes: 0 stands for a time to live without an end. */
+/** An infinite TTL is encoded as 0. */
 export function ttlToWire(ttlMs: number): number {
   return ttlMs === Number.POSITIVE_INFINITY ? 0 : ttlMs;
 }
@@ -147,15 +148,15 @@ export function ttlFromWire(number: number): number {
 /** The highest `minRevision`. It leaves room for 10^15 writes below 2^53. */
 export const maxStartRevision = 8e15;
 
-// The limits of the store that change what a command comes to. They are part of the replicated state, the same on
-// every node, and changed by a command; a node's own options never decide a result.
+// Configurable limits that affect command results. They are replicated and changed by a command, because
+// results must not depend on a node's local options.
 
 export interface StoreLimits {
-  /** Revisions kept for past reads and watches. */
+  /** The number of revisions kept for historical reads and watches. */
   readonly historyRevisions: number;
-  /** Bytes of what those revisions replaced or deleted, with their keys and an overhead a change. */
+  /** Maximum size of that history: replaced and deleted values, their keys, and an overhead per change. */
   readonly historyBytes: number;
-  /** Bytes of all keys, values, held leases and queue places. A request that would exceed it is rejected. */
+  /** Maximum size of all keys, values, held leases and waiters. A request that would exceed it is rejected. */
   readonly quotaBytes: number;
 }
 
@@ -163,14 +164,14 @@ export type StoreLimitName = keyof StoreLimits;
 
 export const storeLimitNames: readonly StoreLimitName[] = ["historyRevisions", "historyBytes", "quotaBytes"];
 
-/** What a store starts with. All of it is in memory, several times over while a snapshot is written. */
+/** The whole store is held in memory, and can take several times this much while a snapshot is written. */
 export const defaultStoreLimits: StoreLimits = {
   historyRevisions: 100_000,
   historyBytes: 67_108_864,
   quotaBytes: 536_870_912,
 };
 
-/** From and to, both inclusive. The longest walk of a past read is over `historyRevisions`. */
+/** Inclusive bounds. `historyRevisions` also bounds the work of a historical read. */
 export const storeLimitBounds: Readonly<Record<StoreLimitName, readonly [min: number, max: number]>> = {
   historyRevisions: [1, 1_000_000],
   historyBytes: [4_096, 1_073_741_824],
@@ -187,7 +188,7 @@ export function storeLimitProblem(limits: Partial<StoreLimits>): string | undefi
     const value = limits[name];
     if (value === undefined || isStoreLimit(name, value)) continue;
     const [min, max] = storeLimitBounds[name];
-    return `its ${name} is ${value}, and has to be an integer from ${min} to ${max}`;
+    return `${name} is ${value}; it must be an integer from ${min} to ${max}`;
   }
   return undefined;
 }

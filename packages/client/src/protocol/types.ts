@@ -1,12 +1,12 @@
 /** Basic types that commands, requests and responses share. */
 
-/** How a value's bytes are meant: raw bytes, UTF-8 text, or JSON in UTF-8. */
+/** How to interpret a value: raw bytes, UTF-8 text, or JSON in UTF-8. */
 export type Format = "bytes" | "text" | "json";
 
 /** The position of a format is its number on disk and on the wire. Append only. */
 export const formats: readonly Format[] = ["bytes", "text", "json"];
 
-/** A key as the state machine holds it: one character (U+0000 to U+00FF) a byte, so that `<` is byte order. */
+/** Bytes stored as a string with one character (U+0000 to U+00FF) per byte, so that `<` compares in byte order. */
 export type ByteString = string;
 
 /** A set of keys: `from` ≤ key < `to`; an empty `to` means no upper bound. A prefix is such a range. */
@@ -17,24 +17,24 @@ export interface KeyRange {
 
 export interface StoredPair {
   readonly key: ByteString;
-  /** Empty where only keys were asked for. */
+  /** Empty in a keys-only result. */
   readonly value: Uint8Array;
   readonly format: Format;
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
-  /** That it is attached to; left out where it is attached to none. */
+  /** The session that the key is attached to, if any. */
   readonly session?: number;
 }
 
-/** A lease by its name and the term of one grant: no other grant of the name is meant. */
+/** Identifies one grant of a lease. */
 export interface LeaseAt {
   readonly name: ByteString;
-  /** The store's revision of the grant: the fencing token. From 1. */
+  /** The fencing token, which is the store revision of the grant. At least 1. */
   readonly term: number;
 }
 
-/** The compiler proves that this is never reached. */
+/** Marks an exhaustive `switch`. Defined here because the pure layers cannot import the Raft package. */
 export function unreachable(value: never): never {
-  throw new Error(`Broken invariant: every member of the union is handled ${JSON.stringify(value)}`);
+  throw new Error(`Invariant violated: unhandled union member ${JSON.stringify(value)}`);
 }

@@ -1,7 +1,4 @@
-/**
- * Leader election: candidates for one role, of which one leads at a time, under a term. Written on the public API
- * alone: the cluster decides who leads, by the order and the priorities of those who wait for the lease.
- */
+/** Leader election on top of the public lease API. The holder of the lease is the leader. */
 import { afterEffect, QuorateError } from "@quorate/raft";
 import type { Cluster, RequestOptions, Value } from "../cluster.ts";
 import type { Lease, LeaseCandidate, LeaseInfo } from "../leaseApi.ts";
@@ -26,61 +23,63 @@ export interface Leader {
 
 export interface LeadOptions extends WorkOptions {
   /**
-   * Ends the campaigning: a candidate that waits rejects `ABORTED`. Work under way is waited for, so give it the same
-   * signal; `lead` then gives what it gives.
+   * Stops campaigning. A waiting candidate rejects with `ABORTED`. If the work is running, `lead` waits for
+   * it and returns its result, so pass the same signal to the work.
    */
   readonly signal?: AbortSignal;
-  /** After a loss, campaign again. Default true; with false it rejects `LeaseLostError`. */
+  /** Campaigns again after losing the lease. If false, `lead` rejects with `LeaseLostError`. Default: true. */
   readonly rejoin?: boolean;
   /**
-   * As client-go's `OnStoppedLeading`: called after each loss, once the work has settled, before it campaigns again.
-   * What the work threw of its own is the error's `cause`. It may be `async`, and is waited for. What it throws or
-   * rejects with, `lead` rejects with.
+   * Like `OnStoppedLeading` in client-go. Called after each loss once the work has settled, and awaited
+   * before the next campaign. If the work threw another error, that is the `cause`. If the callback fails,
+   * `lead` rejects with its error.
    */
   readonly onLost?: (error: LeaseLostError) => unknown;
   /**
-   * As client-go's: called once with each new leader that this process hears of, in the order of their terms: the one
-   * that leads when the campaign begins, and this candidate too. Not when a leader goes: `election.observe` and
-   * `election.leader` tell that, and the own loss `lease.signal`. While this process is cut off, it hears of nobody.
+   * Like `OnNewLeader` in client-go. Called once for each leader that this process observes, in term order,
+   * including the initial leader and this candidate. It is not called while the process is disconnected or
+   * when a leader steps down. Use `observe()`, `leader()` or `lease.signal` to detect a step-down.
    *
-   * It may be `async`; one call is not waited for before the next, and `lead` settles when all have. What it throws or
-   * rejects with, `lead` rejects with: at once while it waits, and once the work has settled while it leads.
+   * Async calls may overlap, and `lead` waits for all of them before it settles. If a call fails, `lead`
+   * rejects with its error after any running work has settled.
    */
   readonly onNewLeader?: (leader: Leader) => unknown;
 }
 
 export interface Election {
   readonly name: string;
-  /** Whether this candidate leads now, by its own deadline, as `lease.check()` decides it. */
+  /** True if this candidate is the leader, according to the same local deadline as `lease.check()`. */
   readonly isLeading: boolean;
   /**
-   * Campaigns, runs `work` as the leader, gives up the role when it has settled, and gives what it gives. After a loss
-   * it waits for the work to settle, tells `onLost`, and campaigns again. The work is to call `lease.check()` before
-   * each effect.
+   * Campaigns, runs `work` as the leader, resigns, and returns the result. If the lease is lost, waits for
+   * the work to settle, calls `onLost`, and campaigns again. The work should call `lease.check()` before each
+   * side effect.
    *
-   * Rejects with what `work` throws while it leads, and does not campaign again then; `ABORTED` where the signal ends
-   * the waiting; `CLOSED` where the cluster object is closed, after the work has settled; with what a callback has
-   * failed with; with an `AggregateError` where there are several of these.
+   * Stops campaigning and rejects with:
+   * - the error from a callback, or from `work` while the lease is held
+   * - `ABORTED` if the signal aborts while the candidate is waiting
+   * - `CLOSED` if the client is closed, after the work has settled
+   * - an `AggregateError` if several of these occur
    */
   lead<Result>(work: Work<Result>, options?: LeadOptions): Promise<Result>;
-  /** Waits until this candidate leads. Hold the lease with `await using`; `release` resigns. */
+  /** Waits until this candidate is the leader. To resign, release the lease or use `await using`. */
   campaign(options?: RequestOptions): Promise<Lease>;
-  /** Who leads, then who stands, in the order in which they would lead. */
+  /** Returns the leader, followed by the other candidates in order of succession. */
   candidates(options?: RequestOptions): Promise<readonly LeaseCandidate[]>;
   /**
-   * Who leads now, as a majority of the cluster has it; undefined where nobody does. Rejects `TIMED_OUT` without a
-   * majority: nobody can tell then.
+   * Returns the current leader, or undefined if there is none. Rejects with `TIMED_OUT` if the cluster has no
+   * quorum.
    */
   leader(options?: RequestOptions): Promise<Leader | undefined>;
-  /** Who leads now, and each change that is seen. Ends with `signal`. */
+  /** Yields the current leader, then each observed change until `signal` aborts. */
   observe(options?: { readonly signal?: AbortSignal }): AsyncIterable<Leader | undefined>;
-  /** What everybody reads of the leader from now on: only while this candidate leads. */
+  /** Replaces the leader's `data`. Rejects with `REFUSED` if this candidate is not the leader. */
   proclaim(data: Value, options?: RequestOptions): Promise<void>;
-  /** Gives up the role. Does nothing where this candidate does not lead. */
+  /** Gives up leadership. Does nothing if this candidate is not the leader. */
   resign(options?: RequestOptions): Promise<void>;
 }
 
-/** Between campaigns that were refused. */
+/** Backoff between failed campaigns. */
 const firstPauseMs = 50;
 const longestPauseMs = 1_000;
 
@@ -157,7 +156,7 @@ async function standAndWork<Result>(
   }
 }
 
-/** A place that went with its session is taken anew; the cluster may be away, or refuse, for as long as it likes. */
+/** Retries with no time limit after retryable errors, such as an outage or an expired session. */
 async function campaignOn(
   { clock }: ElectionCluster,
   election: Election,
@@ -171,7 +170,7 @@ async function campaignOn(
       if (failed.aborted) throw failed.reason;
       if (signal.aborted || !(error instanceof QuorateError) || !error.retryable) throw error;
     }
-    // A refusal may come at once, of this process itself: without a pause nothing else would ever run in it.
+    // A local error can occur without any I/O, so retrying without a delay would starve the event loop.
     await pauseFor(clock, delayMs, signal);
   }
 }
@@ -191,16 +190,16 @@ async function* observe(
   }
 }
 
-/** A grant that nobody knows of yet leads nobody. */
+/** An unclaimed grant does not count as leadership. */
 function leaderIn({ state, term, holder, data }: LeaseInfo): Leader | undefined {
   if (term === null || (state !== "held" && state !== "ending")) return undefined;
   return { term, candidate: holder ?? "", data };
 }
 
 function notLeading(name: string): QuorateError {
-  return new QuorateError("REFUSED", `This candidate does not lead ${JSON.stringify(name)} now.`);
+  return new QuorateError("REFUSED", `This candidate is not the leader of ${JSON.stringify(name)}.`);
 }
 
 function severalSentence(name: string, errors: readonly unknown[]): string {
-  return `Several things failed while this candidate stood for ${JSON.stringify(name)}: ${errors.map(String).join("; ")}`;
+  return `Multiple errors occurred in election ${JSON.stringify(name)}: ${errors.map(String).join("; ")}`;
 }

@@ -1,4 +1,4 @@
-/** A lock: a lease, taken for a piece of work. Written on the public API alone. */
+/** Distributed locks on top of the public lease API. */
 import type { Cluster, RequestOptions } from "../cluster.ts";
 import type { Lease, LeaseOptions } from "../leaseApi.ts";
 import { taken } from "../optionNames.ts";
@@ -12,13 +12,13 @@ import {
 
 export interface Lock {
   readonly name: string;
-  /** Waits for its turn; `signal` and `timeoutMs` take the place back. Hold it with `await using`. */
+  /** Waits for the lock. On abort or timeout, leaves the queue. Use `await using` to release the lock. */
   acquire(options?: LeaseOptions): Promise<Lease>;
-  /** Undefined where somebody has it. */
+  /** Acquires the lock without waiting. Returns undefined if it is unavailable. */
   tryAcquire(options?: LeaseOptions): Promise<Lease | undefined>;
   /**
-   * Acquires, runs, and releases when `work` has settled; gives what it gives. Rejects `LeaseLostError` where the lock
-   * was lost meanwhile, whatever the work came to: what it threw is the error's `cause`.
+   * Acquires the lock, runs `work`, releases the lock, and returns the result. If the lock was lost, rejects
+   * with `LeaseLostError` even if the work succeeded. An error from the work becomes its `cause`.
    */
   run<Result>(work: Work<Result>, options?: LeaseOptions & WorkOptions): Promise<Result>;
 }
@@ -34,7 +34,7 @@ export function createLock(cluster: LockCluster, name: string): Lock {
   };
 }
 
-/** As redlock has it: all of the names or none, `ms` the time to live, renewed as long as `work` runs. */
+/** Implements `cluster.using`. */
 export function usingLocks<Result>(
   cluster: LockCluster,
   names: string | readonly string[],

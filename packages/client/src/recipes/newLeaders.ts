@@ -1,9 +1,3 @@
-/**
- * Tells a candidate of each new leader, itself too, once, in the order of their terms. A leader that goes is nothing
- * new. What cannot be asked for now is asked for again, as long as the candidate stands.
- *
- * What the callback throws, or rejects with, is kept for whoever campaigns, and nobody is told any more.
- */
 import { type Clock, QuorateError } from "@quorate/raft";
 import type { Election, Leader } from "./election.ts";
 import { pauseFor } from "./pause.ts";
@@ -13,11 +7,14 @@ const pauseMs = 1_000;
 export interface NewLeaders {
   /** Aborts with the first failure. */
   readonly failed: AbortSignal;
-  /** Nobody is told any more. Gives all failures, once every call of the callback has settled. Never rejects. */
+  /** Stops notifications, waits for running callbacks, and returns their errors. Never rejects. */
   end(): Promise<readonly unknown[]>;
 }
 
-/** Without `tell` nobody is asked. */
+/**
+ * Calls `listener` once for each new leader, in term order, and retries through outages. Notifications stop
+ * when the listener fails. Without a listener, no requests are sent.
+ */
 export function tellNewLeaders(
   clock: Clock,
   election: Pick<Election, "observe">,
@@ -72,7 +69,7 @@ async function observe(
       for await (const leader of election.observe({ signal })) heard(leader);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      // The campaign meets the same, and says so.
+      // The campaign gets the same error and reports it.
       if (!error.retryable) return;
     }
     await pauseFor(clock, pauseMs, signal);

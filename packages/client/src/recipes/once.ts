@@ -1,10 +1,9 @@
 /**
- * Work that is to be done once: a record of it is kept under the term of whoever did it. Written on the public API
- * alone.
+ * Implements `cluster.once` with a lease and a fenced record of the result.
  *
- * Work that is recorded as done does not run again, and two processes that check their lease never run it at the same
- * time. If a process dies between the work and the record, the work runs again. Give external services an idempotency
- * key.
+ * Work that is recorded as done does not run again, and two processes that check their lease never run it at
+ * the same time. If a process dies between the work and the record, the work runs again. Give external
+ * services an idempotency key.
  */
 import { afterEffect, QuorateError } from "@quorate/raft";
 import type { Cluster, Json, RequestOptions } from "../cluster.ts";
@@ -12,19 +11,19 @@ import type { Lease, LeaseOptions } from "../leaseApi.ts";
 import { taken } from "../optionNames.ts";
 import { type WorkPorts, workUnder } from "./workUnderLease.ts";
 
-/** `signal` and `timeoutMs` end the waiting for the lease; work that was done is recorded as long as that is held. */
+/** `signal` and `timeoutMs` apply until the work starts. Storing the result is retried while the lease is held. */
 export interface OnceOptions extends RequestOptions {
   readonly ttlMs?: LeaseOptions["ttlMs"];
 }
 
 export interface OnceResult<Result> {
   readonly result: Result;
-  /** False where the record told it. */
+  /** False if the result came from an earlier run. */
   readonly ran: boolean;
 }
 
 const prefix = "quorate/once/";
-/** The longest that a request may take. */
+/** The maximum request timeout. */
 const longestMs = 2_147_483_647;
 
 /**
@@ -35,7 +34,7 @@ type OnceRecord<Result> = { readonly state: "started" | "done" } | { readonly re
 
 const rejectedResultCodes: readonly string[] = ["INVALID_ARGUMENT", "TOO_LARGE", "QUOTA_EXCEEDED"];
 
-/** `key` names the work: "charge/42/2026-11". The result is kept as JSON, and given to whoever asks later. */
+/** `key` identifies the work, as in "charge/42/2026-11". The result is stored as JSON for later callers. */
 export async function doOnce<Result extends Json>(
   cluster: Pick<Cluster, "kv" | "lease"> & WorkPorts,
   key: string,

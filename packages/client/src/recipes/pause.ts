@@ -1,4 +1,3 @@
-/** Pauses of recipes, which end early with a signal. */
 import type { Clock } from "@quorate/raft";
 
 export function pauseFor(clock: Clock, delayMs: number, signal: AbortSignal | undefined): Promise<void> {

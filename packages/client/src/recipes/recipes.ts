@@ -1,4 +1,3 @@
-/** The recipes as they hang on a cluster object. */
 import type { Cluster } from "../cluster.ts";
 import { taken } from "../optionNames.ts";
 import { createElection } from "./election.ts";
@@ -8,7 +7,7 @@ import type { WorkPorts } from "./workUnderLease.ts";
 
 export type Recipes = Pick<Cluster, "election" | "lock" | "using" | "once">;
 
-/** They call the object that they hang on, and tell `works` what runs under their leases. */
+/** Returns the recipe methods of a client. */
 export function recipesOf(cluster: () => Cluster, works: NonNullable<WorkPorts["works"]>): Recipes {
   const ports = (): Pick<Cluster, "kv" | "lease"> & WorkPorts => {
     const { kv, lease, clock } = cluster();

@@ -1,45 +1,44 @@
 /**
- * Runs work as long as a lease is held, and gives the lease back when the work has **settled**: never before, for it
- * would go on beside its successor's.
+ * Runs work under a lease. The lease is released only after the work has settled, so that the work cannot
+ * overlap with that of the next holder.
  */
 import { type Clock, callListener, QuorateError } from "@quorate/raft";
 import type { Lease } from "../leaseApi.ts";
 import { LeaseLostError, lostDuringWork } from "../leaseLostError.ts";
 
 const closedUnderWay =
-  "The cluster object was closed while work ran under one of its leases, which ended with it: that work may have gone " +
-  "on beside another holder's. End the work first, and close then.";
+  "The client was closed while work was running under one of its leases. The work may have overlapped with " + "another holder. Stop the work before closing the client.";
 
 export type Work<Result> = (lease: Lease) => Result | Promise<Result>;
 
 export interface WorkOptions {
   /**
-   * Work that goes on for so long after its lease was lost ends this process, with exit code 1: it ignores its signal,
-   * and somebody else does the same work by now. Default: it is waited for.
+   * Exits the process with code 1 if the work is still running this long after the lease was lost. By then,
+   * another holder may be doing the same work. Default: wait indefinitely.
    */
   readonly exitOnLossMs?: number;
-  /** For tests, in place of `process.exit(1)`. */
+  /** For tests. Replaces `process.exit(1)`. */
   readonly exit?: (error: LeaseLostError) => void;
 }
 
 export interface WorkPorts {
   readonly clock: Clock;
-  /** Told of work under way. */
+  /** Tracks running work for metrics and health checks. */
   readonly works?: { began(lease: Lease): () => void };
 }
 
 export type WorkOutcome<Result> =
   | { readonly kind: "done"; readonly result: Result }
   | { readonly kind: "failed"; readonly error: unknown }
-  /** Whatever it gave: part of it may have been done beside another holder's. What it threw is the error's cause. */
+  /** The work may have overlapped with another holder, so its result is discarded. Its error becomes the `cause`. */
   | { readonly kind: "lost"; readonly error: LeaseLostError };
 
-/** Before a lease is acquired for it: throws `INVALID_OPTIONS`. */
+/** Throws `INVALID_OPTIONS`. Call it before acquiring the lease. */
 export function requireWorkOptions({ exitOnLossMs = 0 }: WorkOptions): void {
   if (exitOnLossMs >= 0) return;
   throw new QuorateError(
     "INVALID_OPTIONS",
-    `exitOnLossMs is ${exitOnLossMs}; it has to be a number of milliseconds from 0.`,
+    `exitOnLossMs is ${exitOnLossMs}; it must be at least 0 ms.`,
   );
 }
 
@@ -70,12 +69,12 @@ async function settled<Result>(lease: Lease, work: Work<Result>): Promise<WorkOu
   }
 }
 
-/** What has become of the work, which has settled, by what has become of its lease. */
+/** Combines the outcome of the work with the state of its lease. */
 function judged<Result>(outcome: WorkOutcome<Result>, loss: LeaseLostError | undefined): WorkOutcome<Result> {
   if (loss === undefined || loss.reason === "released") return outcome;
   const failure = outcome.kind === "failed" && !tellsOf(loss, outcome.error) ? outcome : undefined;
   if (loss.reason !== "closed") return { kind: "lost", error: lostDuringWork(loss, failure?.error) };
-  // Its own error tells more.
+  // The work's error is more informative than `CLOSED`.
   if (failure !== undefined) return failure;
   return {
     kind: "failed",
@@ -83,12 +82,12 @@ function judged<Result>(outcome: WorkOutcome<Result>, loss: LeaseLostError | und
   };
 }
 
-/** The loss of another lease, which the work held besides, is an error of its own. */
+/** The loss of a different lease counts as an ordinary error of the work. */
 function tellsOf({ lease, term }: LeaseLostError, error: unknown): boolean {
   return error instanceof LeaseLostError && error.lease === lease && error.term === term;
 }
 
-/** As of now; the signal may not have fired yet. */
+/** Checks the clock, because the signal may not have fired yet. */
 function lossOf(lease: Lease): LeaseLostError | undefined {
   try {
     lease.check();

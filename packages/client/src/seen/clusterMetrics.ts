@@ -1,4 +1,4 @@
-/** What a cluster object tells of itself as numbers: gathered when somebody asks, and as Prometheus reads it. */
+/** Formats metrics in the Prometheus text exposition format, version 0.0.4. */
 import type { LossReason } from "../leaseLostError.ts";
 import type { LeaseMetrics } from "./leaseCounts.ts";
 import { type Metric, metricsText, type Sample } from "./metric.ts";
@@ -8,40 +8,40 @@ import type { OverdueWork } from "./workRegister.ts";
 export interface SessionMetrics {
   readonly id: number;
   readonly ttlMs: number;
-  /** For how long its last confirmed renewal is good, as of now; 0: it may be over. */
+  /** How much longer the last confirmed renewal is valid. 0 means that the session may have expired. */
   readonly remainingMs: number;
 }
 
 export interface ClusterMetrics {
   readonly requests: Readonly<Record<RequestKind, RequestMetrics>>;
-  /** Requests that failed, by the error's code. */
+  /** The number of failed requests, by error code. */
   readonly failures: Readonly<Record<string, number>>;
   readonly connections: number;
-  /** The endpoint of the node that writes go to; null where none is known. */
+  /** The endpoint that receives writes, or null if no leader is known. */
   readonly leaderEndpoint: string | null;
   readonly sessions: {
     readonly open: readonly SessionMetrics[];
     readonly opened: number;
-    /** Those that the cluster ended. */
+    /** The number of sessions that the cluster ended. */
     readonly expired: number;
   };
   readonly leases: {
     readonly held: readonly LeaseMetrics[];
     readonly acquired: number;
     readonly jeopardies: number;
-    /** By how they were lost, or `released`. */
+    /** The number of lost or released leases, by reason. */
     readonly ended: Readonly<Partial<Record<LossReason, number>>>;
   };
-  /** Work that goes on after its lease was lost. */
+  /** Work that is still running after its lease was lost. */
   readonly overdueWork: readonly OverdueWork[];
 }
 
-/** In the exposition format 0.0.4, for a service's own page of metrics. */
+/** Returns the metrics in Prometheus text format 0.0.4, for your service's metrics endpoint. */
 export function prometheusText(metrics: ClusterMetrics): string {
   return metricsText(metricsOf(metrics));
 }
 
-/** More than these would make a page grow with the data. */
+/** Limits the number of per-session and per-lease series. */
 const maxListed = 1_000;
 
 export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
@@ -50,54 +50,54 @@ export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
     requestKinds.map((kind) => ({ labels: { kind }, value: value(requests[kind]) }));
   return [
     metric(
-      "requests_answered_total",
+      "requests_completed_total",
       "counter",
-      "Requests that were answered",
+      "Requests completed",
       each((one) => one.answered),
     ),
     metric(
-      "requests_under_way",
+      "requests_in_flight",
       "gauge",
-      "Requests without an answer yet",
+      "Requests in flight",
       each((one) => one.underWay),
     ),
     metric(
       "retries_total",
       "counter",
-      "Attempts after the first of a request",
+      "Request retries",
       each((one) => one.retries),
     ),
     metric(
       "redirects_total",
       "counter",
-      "Answers of nodes that did not lead",
+      "NOT_LEADER responses received",
       each((one) => one.redirects),
     ),
     metric(
       "request_failures_total",
       "counter",
-      "Requests that failed, by the error's code",
+      "Failed requests, by error code",
       Object.entries(failures).map(([code, value]) => ({ labels: { code }, value })),
     ),
     latencies(requests),
     metric("connections", "gauge", "Connections to nodes", [{ value: connections }]),
-    metric("knows_leader", "gauge", "1 where a leader is known", [
+    metric("has_leader", "gauge", "1 if the client knows a leader, otherwise 0", [
       { value: leaderEndpoint === null ? 0 : 1 },
     ]),
-    metric("sessions_opened_total", "counter", "Sessions that were opened", [{ value: sessions.opened }]),
-    metric("sessions_expired_total", "counter", "Sessions that the cluster ended", [
+    metric("sessions_opened_total", "counter", "Sessions opened", [{ value: sessions.opened }]),
+    metric("sessions_expired_total", "counter", "Sessions ended by the cluster", [
       { value: sessions.expired },
     ]),
     metric(
       "session_remaining_seconds",
       "gauge",
-      "For how long the last confirmed renewal is good",
+      "Remaining validity of the last confirmed renewal",
       sessions.open
         .slice(0, maxListed)
         .map(({ id, remainingMs }) => ({ labels: { session: String(id) }, value: remainingMs / 1_000 })),
     ),
     ...leaseMetrics(leases),
-    metric("overdue_work", "gauge", "Work that goes on after its lease was lost", [
+    metric("overdue_work", "gauge", "Work functions still running after their lease was lost", [
       { value: overdueWork.length },
     ]),
   ];
@@ -119,7 +119,7 @@ function latencies(requests: ClusterMetrics["requests"]): Metric {
       { suffix: "_count", labels: { kind }, value: answered },
     ];
   });
-  return metric("request_seconds", "histogram", "From a call to its answer, retries included", samples);
+  return metric("request_duration_seconds", "histogram", "Request duration, including retries", samples);
 }
 
 function leaseMetrics({ held, acquired, jeopardies, ended }: ClusterMetrics["leases"]): readonly Metric[] {
@@ -129,38 +129,38 @@ function leaseMetrics({ held, acquired, jeopardies, ended }: ClusterMetrics["lea
       return found === null ? [] : [{ labels: { name: lease.name }, value: found }];
     });
   return [
-    metric("leases_acquired_total", "counter", "Leases that came into this process's hands", [
+    metric("leases_acquired_total", "counter", "Leases acquired by this client", [
       { value: acquired },
     ]),
-    metric("lease_jeopardies_total", "counter", "Leases that came into danger", [{ value: jeopardies }]),
+    metric("lease_jeopardies_total", "counter", "Times a lease entered jeopardy", [{ value: jeopardies }]),
     metric(
       "leases_ended_total",
       "counter",
-      "Leases that were released or lost here, by how",
+      "Leases released or lost, by reason",
       Object.entries(ended).map(([reason, value]) => ({ labels: { reason }, value })),
     ),
     metric(
       "lease_held_term",
       "gauge",
-      "The term by which this process holds it",
+      "Term of the held lease",
       each(({ term }) => term),
     ),
     metric(
       "lease_held_seconds",
       "gauge",
-      "For how long this process holds it",
+      "Time since the lease was acquired",
       each(({ heldMs }) => heldMs / 1_000),
     ),
     metric(
       "lease_remaining_seconds",
       "gauge",
-      "Until its deadline in this process",
+      "Time until the local lease deadline",
       each(({ remainingMs }) => remainingMs / 1_000),
     ),
     metric(
       "lease_since_progress_seconds",
       "gauge",
-      "Since its work last reported",
+      "Time since the work last reported progress",
       each(({ sinceProgressMs }) => (sinceProgressMs === null ? null : sinceProgressMs / 1_000)),
     ),
   ];

@@ -1,31 +1,28 @@
-/**
- * Whether this process can count on the cluster now, and whether the cluster can count on it: for a service's own
- * health check. Asks every node, and a quorum by way of one linearizable read.
- */
+/** Builds the results of `cluster.status()` and `cluster.health()` from the responses of the nodes. */
 import type { ClusterStatus, MemberList } from "../cluster.ts";
 import type { ClusterMetrics, SessionMetrics } from "./clusterMetrics.ts";
 import type { LeaseMetrics } from "./leaseCounts.ts";
 
 export interface ClusterHealth {
-  /** There are no problems. */
+  /** True if `problems` is empty. */
   readonly isHealthy: boolean;
-  /** Sentences. What does not work now, or may do harm: work that goes on after its lease was lost is one. */
+  /** Current failures and hazards, such as work that is still running after its lease was lost. */
   readonly problems: readonly string[];
-  /** Sentences. What works, and needs somebody's eye. */
+  /** Conditions that need attention, but do not make the client unhealthy. */
   readonly warnings: readonly string[];
-  /** A majority answered a linearizable read just now. */
+  /** True if a linearizable read succeeded during the check. */
   readonly hasQuorum: boolean;
-  /** Node id, as most nodes of the newest term say. */
+  /** The leader's node id, according to most of the nodes in the highest term. */
   readonly leader: string | null;
   readonly term: number;
-  /** Of this process, with what is left of each. */
+  /** This client's open sessions. */
   readonly sessions: readonly SessionMetrics[];
   readonly leases: readonly LeaseMetrics[];
 }
 
 export interface HealthSources {
   readonly status: ClusterStatus;
-  /** Or why no quorum answered. */
+  /** The result of the linearizable read, or the reason why it failed. */
   readonly members: MemberList | { readonly problem: string };
   readonly metrics: ClusterMetrics;
   readonly sessionWarnings: readonly string[];
@@ -34,12 +31,11 @@ export interface HealthSources {
 export function healthOf({ status, members, metrics, sessionWarnings }: HealthSources): ClusterHealth {
   const hasQuorum = !("problem" in members);
   const problems = [
-    ...("problem" in members ? [`No quorum answers: ${members.problem}`] : []),
+    ...("problem" in members ? [`Cannot reach a quorum: ${members.problem}`] : []),
     ...metrics.sessions.open.filter(({ remainingMs }) => remainingMs <= 0).map(sessionProblem),
     ...metrics.overdueWork.map(
       ({ name, term, overdueMs }) =>
-        `The work under the lease ${JSON.stringify(name)} of term ${term} goes on, ${Math.round(overdueMs)} ms after ` +
-        "that was lost: somebody else may do the same. End it, or this process.",
+        `Work under lease ${JSON.stringify(name)} (term ${term}) is still running ${Math.round(overdueMs)} ms after ` + "the lease was lost. Another holder may be doing the same work. Stop the work or this process.",
     ),
   ];
   const warnings = [
@@ -49,7 +45,7 @@ export function healthOf({ status, members, metrics, sessionWarnings }: HealthSo
       .filter((lease) => lease.status === "jeopardy")
       .map(
         ({ name, remainingMs }) =>
-          `The lease ${JSON.stringify(name)} is in jeopardy: ${Math.round(remainingMs)} ms are left of it.`,
+          `The lease ${JSON.stringify(name)} is in jeopardy: ${Math.round(remainingMs)} ms remain.`,
       ),
   ];
   return {
@@ -65,7 +61,7 @@ export function healthOf({ status, members, metrics, sessionWarnings }: HealthSo
 }
 
 function sessionProblem({ id, ttlMs }: SessionMetrics): string {
-  return `Session ${id} may be over: no renewal was confirmed for as long as its time to live of ${ttlMs} ms allows.`;
+  return `Session ${id} may have expired: no renewal was confirmed within its TTL of ${ttlMs} ms.`;
 }
 
 function nodeWarnings({ nodes }: ClusterStatus, members: HealthSources["members"]): readonly string[] {
@@ -76,7 +72,7 @@ function nodeWarnings({ nodes }: ClusterStatus, members: HealthSources["members"
   const spare = Math.ceil(voters.length / 2) - 1 - away;
   const thin =
     away > 0 && spare <= 0
-      ? [`${away} of ${voters.length} voters are away: the loss of one more stops all writes.`]
+      ? [`${away} of ${voters.length} voters are unreachable. Losing one more will stop all writes.`]
       : [];
   return [
     ...thin,

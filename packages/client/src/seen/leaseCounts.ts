@@ -1,4 +1,3 @@
-/** The leases in this process's hands, and what became of those that were. */
 import type { HeldLease } from "../heldLease.ts";
 import type { LeaseStatus } from "../leaseApi.ts";
 import { LeaseLostError, type LossReason } from "../leaseLostError.ts";
@@ -7,17 +6,17 @@ export interface LeaseMetrics {
   readonly name: string;
   readonly term: number;
   readonly status: LeaseStatus;
-  /** Until its deadline, as of now. */
+  /** Time until the local deadline. */
   readonly remainingMs: number;
-  /** Since it was in hand. */
+  /** Time since the lease was acquired. */
   readonly heldMs: number;
-  /** Since its work last reported; null where it need not. */
+  /** Time since the last progress report, or null if `progressMs` is not set. */
   readonly sinceProgressMs: number | null;
 }
 
 export class LeaseCounts {
   acquired = 0;
-  /** How often one of them came into danger. */
+  /** How many times a lease entered jeopardy. */
   jeopardies = 0;
   readonly #nowMs: () => number;
   readonly #held: Map<HeldLease, number> = new Map();
@@ -43,7 +42,7 @@ export class LeaseCounts {
     else lease.signal.addEventListener("abort", over, { once: true });
   }
 
-  /** By how they were lost, or `released`. */
+  /** The number of lost or released leases, by reason. */
   get ended(): Readonly<Partial<Record<LossReason, number>>> {
     return Object.fromEntries(this.#ended);
   }

@@ -1,15 +1,12 @@
-/**
- * Metrics as plain data, and as the text that Prometheus reads (its exposition format, version 0.0.4).
- */
 export interface Sample {
   readonly labels?: Readonly<Record<string, string>>;
   readonly value: number;
-  /** Of a histogram: which of its series. */
+  /** Selects the series of a histogram. */
   readonly suffix?: "_bucket" | "_sum" | "_count";
 }
 
 export interface Metric {
-  /** Without the prefix that all of them have. */
+  /** The name without the `quorate_` prefix. */
   readonly name: string;
   readonly kind: "gauge" | "counter" | "histogram";
   readonly help: string;

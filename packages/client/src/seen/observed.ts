@@ -1,4 +1,4 @@
-/** What is counted of one cluster object, and its numbers put together. */
+/** Collects the metrics of one client. */
 import type { Caller } from "../caller.ts";
 import type { Router } from "../router.ts";
 import type { Session } from "../session.ts";
@@ -9,7 +9,7 @@ import { WorkRegister } from "./workRegister.ts";
 export interface ObservedParts {
   readonly caller: Caller;
   readonly router: Router;
-  /** Undefined where the object was made without a session. */
+  /** Undefined with `session: false`. */
   readonly sessions: Session | undefined;
 }
 

@@ -1,26 +1,25 @@
-/** What became of the requests of a cluster object, counted as it happens: how many, how long, how often again. */
 import { type RequestBody, unreachable } from "../protocol/index.ts";
 
-/** `write`: commands. `renewal`: signs of life of sessions. `admin`: about the cluster itself. */
+/** `write` covers all commands, `renewal` session keep-alives, and `admin` cluster administration. */
 export type RequestKind = "write" | "read" | "renewal" | "admin";
 
 export interface RequestMetrics {
   readonly answered: number;
-  /** Without an answer, or refused. */
+  /** Requests that were rejected or got no response. */
   readonly failed: number;
   readonly underWay: number;
-  /** Attempts after the first one of a request. */
+  /** Attempts after the first. */
   readonly retries: number;
-  /** Answers of nodes that did not lead. */
+  /** `NOT_LEADER` responses. */
   readonly redirects: number;
-  /** Of those that were answered, from the call to its answer, retries included. */
+  /** Duration of completed requests, including retries. */
   readonly latency: Latency;
 }
 
 export interface Latency {
   readonly sumMs: number;
   readonly maxMs: number;
-  /** `[ms, how many took at most so long]`. */
+  /** Cumulative histogram buckets, as `[upper bound in ms, count]`. */
   readonly buckets: readonly (readonly [number, number])[];
 }
 
@@ -35,7 +34,7 @@ class Counter {
   redirects = 0;
   sumMs = 0;
   maxMs = 0;
-  /** How many took longer than the bound before, and at most this one. */
+  /** Non-cumulative count per bucket. */
   readonly byBound: number[] = boundsMs.map(() => 0);
 
   note(tookMs: number): void {
@@ -66,7 +65,7 @@ export class RequestCounts {
   };
   readonly #failures: Map<string, number> = new Map();
 
-  /** Undefined: it waits for something to happen, which says nothing about the cluster. */
+  /** Returns undefined for long polls and watches, whose duration does not reflect cluster performance. */
   of(body: RequestBody): Counter | undefined {
     const kind = kindOf(body.kind);
     return kind === undefined ? undefined : this.#counters[kind];
@@ -83,7 +82,7 @@ export class RequestCounts {
     return { write: write.read(), read: read.read(), renewal: renewal.read(), admin: admin.read() };
   }
 
-  /** By the error's code. */
+  /** The number of failures, by error code. */
   get failures(): Readonly<Record<string, number>> {
     return Object.fromEntries(this.#failures);
   }

@@ -1,26 +1,22 @@
-/**
- * Work that runs under leases, so that work which goes on after its lease was lost can be seen: somebody else does the
- * same by then (kubernetes#82960).
- */
 import type { Lease } from "../leaseApi.ts";
 
 export interface OverdueWork {
   readonly name: string;
   readonly term: number;
-  /** Since its lease was lost, as far as this process has seen. */
+  /** Time since this process detected the loss of the lease. */
   readonly overdueMs: number;
 }
 
 export class WorkRegister {
   readonly #nowMs: () => number;
-  /** When each lost its lease; undefined: it is held, or nobody has noticed. */
+  /** When each lease was lost, or undefined if no loss has been detected. */
   readonly #running: Map<Lease, number | undefined> = new Map();
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
   }
 
-  /** The result says that the work has settled. */
+  /** Starts tracking work. Call the returned function when the work has settled. */
   began(lease: Lease): () => void {
     const onLoss = (): void => void this.#running.set(lease, this.#nowMs());
     this.#running.set(lease, undefined);
@@ -31,7 +27,10 @@ export class WorkRegister {
     };
   }
 
-  /** What is past its deadline though nobody has noticed counts, too. A lease that its work gave back does not. */
+  /**
+   * Work that outlived its lease, and that another holder may be repeating (kubernetes#82960). Includes
+   * leases past their deadline whose signal has not fired yet. Excludes released leases.
+   */
   get overdue(): readonly OverdueWork[] {
     const nowMs = this.#nowMs();
     return [...this.#running]

@@ -1,10 +1,10 @@
 /**
- * The replicated state machine: one committed entry in, one result out.
+ * The replicated state machine: applies one committed entry and returns its result.
  *
- *     entry ─► decode ─► exactly once, by (session, sequence) ─► run ─► settle queues of leases ─► record ─► result
+ *     entry ─► decode ─► deduplicate ─► run ─► settle lease queues ─► record history ─► result
  *
- * Total and deterministic: it reads the entry and the state, nothing else, and a command that makes no sense gets the
- * same answer on every node. It throws in one case alone: the log goes on in a version that this release does not know.
+ * The result depends only on the entry and the state, so even a malformed command has the same result on
+ * every node. Applying throws only if the log moves to a version that this release does not support.
  */
 import {
   type ByteString,
@@ -25,19 +25,19 @@ import { type AppliedEntry, bumpRevision, type StoreState } from "./storeState.t
 import { runTransaction } from "./transaction.ts";
 import { recordWrites } from "./writes.ts";
 
-/** What an entry has answered, and what those who wait for changes have to look at. */
+/** The result of an entry, and the changes that waiting requests need to know about. */
 export interface Applied {
   readonly result: CommandResult;
   readonly leases: ReadonlySet<ByteString>;
-  /** Ended, or with other leases than before. */
+  /** Sessions that ended or whose leases changed. */
   readonly sessions: ReadonlySet<number>;
   readonly ended: readonly EndedGrant[];
-  /** How many sessions it ended since they were silent. */
+  /** The number of sessions that expired. */
   readonly expired: number;
 }
 
 const nothing: CommandResult = { kind: "nothing" };
-/** As of a release that does not know its number. */
+/** Must equal the result on a release that does not know the opcode. */
 const unknownCommand: CommandResult = {
   kind: "malformed",
   reason: "The command is malformed: its command is unknown.",
@@ -58,7 +58,7 @@ const handlers: Handlers<CommandKind> = {
   raiseVersion,
 };
 
-/** Entries are applied in the order of the log, each exactly once. */
+/** Applies an entry. The caller must apply each entry exactly once, in log order. */
 export function applyEntry(state: StoreState, entry: AppliedEntry): CommandResult {
   return applyAndTell(state, entry).result;
 }

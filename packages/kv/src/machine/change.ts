@@ -1,12 +1,7 @@
-/**
- * What one entry changes. Its writes and grants share one revision, and the queues of all leases that it touched are
- * settled once, when all else is done: at most one grant a name and revision.
- */
 import type { ByteString, CommandKind, CommandOf, CommandResult, GrantEnd } from "@quorate/client/protocol";
 import type { NewChange } from "./history.ts";
 import type { AppliedEntry, StoreState } from "./storeState.ts";
 
-/** The end of a grant of that name. */
 export interface EndedGrant {
   readonly name: ByteString;
   readonly end: GrantEnd;
@@ -17,19 +12,22 @@ export interface Change {
   readonly index: number;
   /** The Raft term of the entry. */
   readonly term: number;
-  /** The session and sequence that sent it, if any. */
+  /** The session and sequence number of the command, if it has any. */
   readonly sender: { readonly session: number; readonly sequence: number } | undefined;
-  /** Undefined as long as nothing of the entry has raised the store's. */
+  /** The revision that all writes and grants of the entry share. Undefined until the first of them. */
   revision: number | undefined;
-  /** The keys that it has written, each once: a record of the history when the entry is done. */
+  /** The entry's writes, one per key. They become one history record. */
   readonly writes: NewChange[];
-  /** Grants that are over, each once a name. */
+  /** The grants that ended, one item per lease name. */
   readonly ended: EndedGrant[];
-  /** How many sessions it ended since they were silent. */
+  /** The number of sessions that expired. */
   expired: number;
-  /** Leases whose grant, queue or delay it changed. */
+  /**
+   * Leases whose grant, queue or lock delay changed. Their queues are settled at the end of the entry, so a
+   * lease is granted at most once per revision.
+   */
   readonly touched: Set<ByteString>;
-  /** Sessions that it ended, or whose acquisitions it changed. */
+  /** Sessions that ended or whose acquisitions changed. */
   readonly sessions: Set<number>;
 }
 
@@ -48,7 +46,7 @@ export function changeOf(state: StoreState, { index, term }: AppliedEntry, sende
   };
 }
 
-/** The revision of this entry's writes and grants. */
+/** Returns the revision for this entry's writes and grants. The first call increments the store revision. */
 export function raisedRevision(change: Change): number {
   if (change.revision === undefined) {
     change.state.revision += 1;

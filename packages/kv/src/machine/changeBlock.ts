@@ -1,13 +1,12 @@
 /**
- * Some hundred changes of the history, packed: of each its revision, the number of the key's next change, and the pair
- * that it replaced. A block grows at its end; what was cut away of it stays in memory for as long as it does, so it is
- * small in bytes too. It begins as large as the one before became: what is too much of it, or was let go of as it grew,
- * is memory for nothing.
+ * An append-only block of a few hundred packed history changes. Compacted changes stay in memory until their
+ * whole block is dropped, so blocks also have a byte limit. Each change has this layout:
  *
- *   revision, next change    8 bytes each, as doubles; next: 0 where there is none yet
- *   flags (4 bytes)          it replaced a pair; it put one
- *   key hash (4 bytes)
- *   pair                     as in a slab; of a key that was absent, one without a value
+ *   revision      8 bytes, double
+ *   next change   8 bytes, double: the number of the key's next change, or 0
+ *   flags         4 bytes: whether the key existed before, and after
+ *   key hash      4 bytes
+ *   previous pair as in a slab; without a value if the key did not exist
  */
 import { type ByteString, type KeyRange, pairOverheadBytes, type StoredPair } from "@quorate/client/protocol";
 import { compareKeyAt } from "./packedKey.ts";
@@ -24,23 +23,23 @@ import {
 } from "./packedPair.ts";
 
 export interface ChangeBlock {
-  /** The number of its first change. */
+  /** The number of the block's first change. */
   readonly first: number;
   slab: Slab;
-  /** Where each change begins. */
+  /** The byte offset of each change. */
   readonly starts: number[];
   count: number;
-  /** Its first changes that were cut away. */
+  /** The number of leading changes that have been compacted. */
   cut: number;
   end: number;
-  /** It does not grow any more. */
+  /** A closed block accepts no more changes. */
   readonly isClosed: boolean;
 }
 
 export const maxBlockChanges = 256;
 const maxBlockBytes = 262_144;
 const minBlockBytes = 1_024;
-/** Of its bytes: what a block has more room for than the one before needed, and by how much it grows beyond that. */
+/** A new block has 1/16 more space than the estimate, and grows by 1/4 if that is not enough. */
 const marginPart = 16;
 const growthPart = 4;
 
@@ -50,12 +49,12 @@ const hasAfter = 2;
 
 const noBytes = new Uint8Array(0);
 
-/** With room for so many bytes. */
+/** `room` is the initial capacity in bytes. */
 export function createBlock(first: number, room: number): ChangeBlock {
   return { first, slab: createSlab(room), starts: [], count: 0, cut: 0, end: 0, isClosed: false };
 }
 
-/** What comes after `block`, which is full, will take about as much. */
+/** Creates the successor of a full block. It is sized like `block`, to avoid both unused space and reallocation. */
 export function blockAfter(first: number, block: ChangeBlock | undefined): ChangeBlock {
   const { count, end } = block ?? { count: 1, end: 0 };
   const likely = (end * maxBlockChanges) / count;
@@ -63,7 +62,7 @@ export function blockAfter(first: number, block: ChangeBlock | undefined): Chang
   return createBlock(first, Math.ceil(room));
 }
 
-/** As it is now. It shares the memory, where more may come after its end. */
+/** Returns a fixed view of the block. It shares memory with the original, which may keep growing. */
 export function closedBlock(block: ChangeBlock): ChangeBlock {
   return { ...block, isClosed: true };
 }
@@ -72,7 +71,7 @@ export function isFull({ isClosed, count, end }: ChangeBlock): boolean {
   return isClosed || count >= maxBlockChanges || end >= maxBlockBytes;
 }
 
-/** What a change takes of a block. */
+/** Returns the packed size of a change. */
 export function neededBytes(key: ByteString, before: StoredPair | undefined): number {
   return headerBytes + packedBytes(key, before?.value ?? noBytes, before?.session);
 }
@@ -101,7 +100,7 @@ function nothingOf(key: ByteString): StoredPair {
   return { key, value: noBytes, format: "bytes", createRevision: 0, modRevision: 0, version: 0 };
 }
 
-/** Makes room for `bytes` more. */
+/** Ensures that `bytes` more bytes fit into the block. */
 export function reserve(block: ChangeBlock, bytes: number): void {
   const { slab, end } = block;
   if (end + bytes <= slab.bytes.length) return;
@@ -122,7 +121,7 @@ export function setNext({ slab, starts }: ChangeBlock, at: number, change: numbe
   slab.view.setFloat64((starts[at] as number) + 8, change);
 }
 
-/** It put a pair. */
+/** Returns whether the key exists after the change. */
 export function leavesPair({ slab, starts }: ChangeBlock, at: number): boolean {
   return (slab.view.getUint32((starts[at] as number) + 16) & hasAfter) !== 0;
 }
@@ -146,25 +145,28 @@ export function isOfKey({ slab, starts }: ChangeBlock, at: number, key: ByteStri
   return hasKeyAt(slab, (starts[at] as number) + headerBytes, key);
 }
 
-/** As `isInRange`, of its key, without making a string of that. */
+/** Like `isInRange` for the change's key, but allocates no string. */
 export function isOfRange({ slab, starts }: ChangeBlock, at: number, { from, to }: KeyRange): boolean {
   const start = (starts[at] as number) + headerBytes;
   return compareKeyAt(slab, start, from) >= 0 && (to === "" || compareKeyAt(slab, start, to) < 0);
 }
 
-/** It replaced a pair: the key was there. */
+/** Returns whether the key existed before the change. */
 export function replacesPair({ slab, starts }: ChangeBlock, at: number): boolean {
   return (slab.view.getUint32((starts[at] as number) + 16) & hasBefore) !== 0;
 }
 
-/** What it replaced was written after `revision`: then another change after that was the key's first. */
+/**
+ * Returns whether the replaced pair was written after `revision`. If so, this is not the key's first change
+ * since then.
+ */
 export function replacesLater({ slab, starts }: ChangeBlock, at: number, revision: number): boolean {
   const start = starts[at] as number;
   const isReplacing = (slab.view.getUint32(start + 16) & hasBefore) !== 0;
   return isReplacing && modRevisionAt(slab, start + headerBytes) > revision;
 }
 
-/** Undefined: the key was absent. */
+/** Returns the pair that the change replaced, or undefined if the key did not exist. */
 export function beforeAt(block: ChangeBlock, at: number): StoredPair | undefined {
   if (!replacesPair(block, at)) return undefined;
   const { slab, starts } = block;
@@ -172,7 +174,7 @@ export function beforeAt(block: ChangeBlock, at: number): StoredPair | undefined
   return unpackPair(slab, start + headerBytes, packedKeyAt(slab, start + headerBytes));
 }
 
-/** What keeping it costs: see `historyBytes` of the limits. */
+/** Returns the bytes that the change counts towards the `historyBytes` limit. */
 export function changeBytesAt({ slab, starts }: ChangeBlock, at: number): number {
   return pairOverheadBytes + contentBytesAt(slab, (starts[at] as number) + headerBytes);
 }

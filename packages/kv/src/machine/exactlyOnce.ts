@@ -1,9 +1,10 @@
 /**
- * Runs each command of a session once, however often and in whatever order its copies arrive (Dissertation §6.3).
+ * Runs each command of a session exactly once, even if it is duplicated or reordered (Raft dissertation,
+ * §6.3).
  *
- * An answer is kept until the client says that it has it, and is never evicted before. So the table is bounded by
- * refusing what lies beyond the window, or finds no room for its answer, never by forgetting. A command of a session
- * that has ended is refused, since whether it ran before can no longer be known.
+ * A response is stored until the client acknowledges it, and is never evicted. To bound memory, a command is
+ * rejected if it is beyond the sequence window or there is no space for its response. Commands of an ended
+ * session are rejected too, because they may already have run.
  */
 import {
   answerBytes,
@@ -81,7 +82,7 @@ function dropAnswer(state: StoreState, session: SessionState, sequence: number):
   state.answerBytes -= bytes;
 }
 
-/** Copies arrive out of order: an older `ackedBelow` changes nothing. */
+/** Ignores a lower `ackedBelow`, because commands can arrive out of order. */
 function raiseAcknowledged(state: StoreState, session: SessionState, ackedBelow: number): void {
   const { answers } = session;
   if (ackedBelow <= session.ackedBelow) return;

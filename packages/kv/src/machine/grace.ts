@@ -1,18 +1,18 @@
 /**
- * The time in which a store that was made of another one grants nothing: whoever held a lease of the old one may
- * believe in it for a time to live after its last renewal, which no member of the new cluster has seen (NFSv4 has the
- * same for a server that lost its state: RFC 8881, §8.4.2.1). Bidders wait in queues meanwhile, and are granted when it
- * is over.
+ * A restored cluster grants no leases during a grace period. A holder in the old cluster may consider its
+ * lease valid for one TTL after a renewal that the new cluster never saw. NFSv4 does the same after a server
+ * loses its state (RFC 8881, §8.4.2.1). Acquire requests are queued until the period ends.
  *
- * The machine knows no time: leaders count the period, record what is left of it, and end it with a command.
+ * The state machine has no clock. Leaders measure the period, record the remaining time, and end it with a
+ * command.
  */
 import { type CommandResult, defaultSessionTtlMs } from "@quorate/client/protocol";
 import type { Change } from "./change.ts";
 import type { StoreState } from "./storeState.ts";
 
 /**
- * The longest finite time to live of its sessions. Those that were opened after it was saved are not in it: they are
- * taken to have had the default at least.
+ * Returns the longest finite session TTL. The result is at least the default TTL, to cover sessions that were
+ * opened after the state was saved.
  */
 export function graceNeeded(state: StoreState): number {
   let longestMs = Math.max(defaultSessionTtlMs, state.graceMs);
@@ -37,7 +37,7 @@ export function endGrace(change: Change, office: number): void {
   if (office === change.term) grantAtOnce(change);
 }
 
-/** An administrator knows that nobody believes in a lease of the old store any more. */
+/** Ends the grace period early. The administrator must know that no holder from the old cluster is still active. */
 export function grantAtOnce(change: Change): CommandResult {
   const { graceMs } = change.state;
   // The leader grants the leases in batches, because thousands of grants in one entry would stall every node.
@@ -45,11 +45,10 @@ export function grantAtOnce(change: Change): CommandResult {
   return { kind: "gracePeriod", forMs: graceMs };
 }
 
-/** For people; undefined where leases are granted. */
+/** Returns a status warning during the grace period. */
 export function graceNotice({ graceMs }: StoreState): string | undefined {
   if (graceMs === 0) return undefined;
   return (
-    `No lease is granted for up to ${graceMs} ms more: the store was made of another cluster's, ` +
-    "whose holders may believe in their leases until then. Whoever asks for one waits in its queue."
+    `No lease is granted for up to ${graceMs} ms more, because this cluster was restored and leases of the old ` + "cluster may still be in use. Acquire requests are queued until then."
   );
 }

@@ -1,9 +1,8 @@
 /**
- * A digest of the whole state, for comparing replicas: equal states have equal digests, whatever the order in which
- * their maps were filled.
+ * Hashes the whole state to compare replicas. The hash does not depend on insertion order.
  *
- * Two lanes of 32 bits, the first FNV-1a. It finds differences that faults make; it is no defence against someone who
- * makes two states collide on purpose.
+ * It has two 32-bit lanes, the first of which is FNV-1a. It detects accidental differences and is not
+ * cryptographic.
  */
 import {
   type ByteString,
@@ -16,7 +15,7 @@ import { recordsAfter } from "./history.ts";
 import type { Acquisition, LeaseState } from "./leaseState.ts";
 import type { SessionState, StoreState } from "./storeState.ts";
 
-/** 16 hexadecimal digits. */
+/** Returns 16 hexadecimal digits. */
 export function hashState(state: StoreState): string {
   const digest: Digest = { first: 0x811c9dc5, second: 0x9e3779b9 };
   addNumber(digest, state.revision);
@@ -76,7 +75,7 @@ function addSession(digest: Digest, session: SessionState): void {
   }
 }
 
-/** The keys and acquisitions of a session are those that name it: they are counted with the keys and the leases. */
+/** Also covers the sessions' acquisitions, just as `addPair` covers their attached keys. */
 function addLease(digest: Digest, lease: LeaseState): void {
   addText(digest, lease.name);
   for (const number of [lease.term, lease.transitions, lease.changed, lease.delayMs])
@@ -110,7 +109,7 @@ function addAcquisition(digest: Digest, acquisition: Acquisition): void {
   for (const flag of [acquisition.claimed, acquisition.handover]) addNumber(digest, flag ? 1 : 0);
 }
 
-/** Numbers, truths, texts, bytes and lists of such. */
+/** Adds a number, boolean, string, byte array, or an array of these. */
 function addWire(digest: Digest, value: unknown): void {
   if (value instanceof Uint8Array) addBytes(digest, value);
   else if (Array.isArray(value)) {
@@ -123,7 +122,7 @@ function byNumber<Item>(items: ReadonlyMap<number, Item>): readonly [number, Ite
   return [...items].sort(([a], [b]) => a - b);
 }
 
-/** One unit of 32 bits or fewer. The second lane rotates, so that the two never fall together. */
+/** Adds up to 32 bits. The second lane rotates, which keeps it independent of the first. */
 function add(digest: Digest, unit: number): void {
   digest.first = Math.imul(digest.first ^ unit, 0x01000193);
   const mixed = Math.imul(digest.second ^ unit, 0x85ebca6b);

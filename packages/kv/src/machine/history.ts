@@ -1,9 +1,9 @@
 /**
- * What each kept revision changed, oldest first. Watches are told from it, and reads of the past undo it.
+ * The changes of each retained revision, oldest first. Watches replay them, and historical reads undo them.
  *
- * Kept is what each change replaced, packed into blocks. What it put is what the key's next change replaced, or the
- * present pair. The history is cut in `apply` alone, by the replicated limits, so that every node has the same one.
- * Blocks only grow at their end, so a view of the whole costs one reference a block.
+ * A change stores only the pair that it replaced. Its new pair is found in the key's next change or in the
+ * keyspace. The history is compacted only while an entry is applied, according to replicated limits, so it is
+ * the same on every node. Blocks are append-only, so a view costs one reference per block.
  */
 import type { ByteString, StoredPair, StoreLimits } from "@quorate/client/protocol";
 import {
@@ -29,17 +29,16 @@ import type { PairMap } from "./pairMap.ts";
 
 export interface PairChange {
   readonly key: ByteString;
-  /** Undefined: the key was absent. */
+  /** Undefined if the key did not exist. */
   readonly before: StoredPair | undefined;
-  /** Undefined: it was deleted. */
+  /** Undefined if the key was deleted. */
   readonly after: StoredPair | undefined;
 }
 
-/** A change as it is added. */
 export interface NewChange {
   readonly key: ByteString;
   readonly before: StoredPair | undefined;
-  /** False: it deletes the key. */
+  /** False for a delete. */
   readonly puts: boolean;
 }
 
@@ -49,15 +48,15 @@ export interface RevisionRecord {
 }
 
 export interface History {
-  /** The oldest revision that can be read: that of the newest record cut away, or 0. */
+  /** The oldest readable revision, which is that of the last compacted record, or 0. */
   floor: number;
-  /** Revisions kept. */
+  /** The number of retained revisions. */
   size: number;
-  /** What keeping them costs: see `historyBytes` of the limits. */
+  /** The size that counts towards the `historyBytes` limit. */
   bytes: number;
-  /** None is empty. */
+  /** No block is empty. */
   blocks: ChangeBlock[];
-  /** How many changes there ever were, since this history began: the number of the next one, from 1. */
+  /** The number of the next change. Changes are numbered consecutively. */
   nextChange: number;
 }
 
@@ -65,7 +64,7 @@ export function createHistory(floor: number = 0): History {
   return { floor, size: 0, bytes: 0, blocks: [], nextChange: 1 };
 }
 
-/** The revision is above all that are there. Changes of one revision are of different keys. */
+/** Appends a record. `revision` must be higher than all others, and the keys must be distinct. */
 export function addRecord(history: History, revision: number, changes: readonly NewChange[]): void {
   let block = history.blocks.at(-1);
   if (block === undefined || isFull(block)) {
@@ -88,7 +87,7 @@ export function addRecord(history: History, revision: number, changes: readonly 
   history.size += 1;
 }
 
-/** The newest record is always kept, however large it is. */
+/** Drops the oldest records until the history is within its limits. Always keeps the newest record. */
 export function cutHistory(history: History, limits: StoreLimits): void {
   let emptied = 0;
   for (const block of history.blocks) {
@@ -113,7 +112,7 @@ function isAbove({ size, bytes }: History, limits: StoreLimits): boolean {
   return size > 1 && (size > limits.historyRevisions || bytes > limits.historyBytes);
 }
 
-/** The records after `revision`, oldest first, as they are kept while the caller takes them: in one turn. */
+/** Yields the records after `revision`, oldest first. The history must not change during iteration. */
 export function* recordsAfter(
   history: History,
   pairs: PairMap,
@@ -134,13 +133,13 @@ export function* recordsAfter(
   if (found !== undefined) yield found;
 }
 
-/** A kept change. The same object is given again and again, with another place. */
+/** The position of a change. Iterators reuse the object, so do not keep it. */
 export interface ChangePlace {
   block: ChangeBlock;
   at: number;
 }
 
-/** The changes after `revision`, oldest first, in one turn. */
+/** Yields the changes after `revision`, oldest first. The history must not change during iteration. */
 export function* changesAfter({ blocks }: History, revision: number): Generator<ChangePlace, void> {
   const first = Math.max(
     0,
@@ -156,7 +155,7 @@ export function* changesAfter({ blocks }: History, revision: number): Generator<
   }
 }
 
-/** All of them, the newest revision first, and the changes of each in their order. */
+/** Yields all changes, newest revision first. Changes within a revision keep their order. */
 export function* changesBackwards({ blocks }: History): Generator<ChangePlace, void> {
   for (let n = blocks.length - 1; n >= 0; n -= 1) {
     const block = blocks[n] as ChangeBlock;
@@ -170,12 +169,12 @@ export function* changesBackwards({ blocks }: History): Generator<ChangePlace, v
   }
 }
 
-/** All of it as it is now, for as long as its holder likes. */
+/** Returns a view that later changes do not affect. */
 export function historyView({ floor, size, bytes, blocks, nextChange }: History): History {
   return { floor, size, bytes, blocks: blocks.map(closedBlock), nextChange };
 }
 
-/** What the change put. */
+/** Returns the pair that the change wrote. */
 function afterOf(
   history: History,
   pairs: PairMap,
@@ -184,23 +183,23 @@ function afterOf(
 ): StoredPair | undefined {
   if (!leavesPair(block, at)) return undefined;
   const next = nextOf(block, at);
-  // A view shares its blocks with a state that goes on: changes after its own are none.
+  // A view shares its blocks with the live state, so ignore links to changes made after the view.
   if (next === 0 || next >= history.nextChange) return pairs.get(key);
   const found = blockOf(history, next);
   const before = found && isOfKey(found, next - found.first, key) && beforeAt(found, next - found.first);
   if (before && before.modRevision === revisionAt(block, at)) return before;
-  // Two states that go on from one share them, and each has its own next change.
+  // Two forks of a state share blocks, so the link may belong to the other fork. Fall back to a scan.
   for (const later of changesAfter(history, revisionAt(block, at))) {
     if (isOfKey(later.block, later.at, key)) return beforeAt(later.block, later.at);
   }
   return pairs.get(key);
 }
 
-/** The change that put what is replaced now learns by which one. */
+/** Links the key's previous change, made at `modRevision`, to the change that is being added. */
 function linkTo(history: History, key: ByteString, modRevision: number): void {
   if (modRevision <= history.floor) return;
   const { blocks, nextChange } = history;
-  // One that was begun for this very change is empty yet.
+  // A block that was just created for this change is still empty.
   const block = blocks[lastBlock(blocks, (one) => one.count > 0 && revisionAt(one, 0) <= modRevision)];
   if (block === undefined) return;
   const hash = keyHash(key);
@@ -218,7 +217,7 @@ function blockOf({ blocks }: History, change: number): ChangeBlock | undefined {
   return block !== undefined && change < block.first + block.count ? block : undefined;
 }
 
-/** The last block of which it is true; -1: of none. It is true of the first ones. */
+/** Binary search for the last block that satisfies `isTrue`, or -1. The matching blocks must come first. */
 function lastBlock(blocks: readonly ChangeBlock[], isTrue: (block: ChangeBlock) => boolean): number {
   let [low, high] = [0, blocks.length];
   while (low < high) {
@@ -229,7 +228,7 @@ function lastBlock(blocks: readonly ChangeBlock[], isTrue: (block: ChangeBlock) 
   return low - 1;
 }
 
-/** The first of the block's changes that is of a revision above. */
+/** Returns the index of the block's first change after `revision`. */
 function firstAfter(block: ChangeBlock, revision: number): number {
   let [low, high] = [0, block.count];
   while (low < high) {

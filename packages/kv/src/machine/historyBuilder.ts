@@ -1,6 +1,6 @@
 /**
- * Builds a history from its newest revision down, as snapshots hold it: in place, block by block, with nothing left to
- * be done at the end.
+ * A snapshot stores the history newest first. The builder packs it block by block, so that no long pass is
+ * needed at the end.
  */
 import type { ByteString, StoredPair } from "@quorate/client/protocol";
 import {
@@ -15,7 +15,7 @@ import {
 import type { History } from "./history.ts";
 import type { PairMap } from "./pairMap.ts";
 
-/** Of the first change that comes after those that are built: there is room for all, on both sides. */
+/** Restored changes are numbered downwards from here, and new changes upwards. */
 const firstNumber: number = 2 ** 52;
 
 export interface ReplacedPair {
@@ -25,14 +25,13 @@ export interface ReplacedPair {
 
 export class HistoryBuilder {
   private readonly history: History;
-  /** The present ones. */
   private readonly pairs: PairMap;
-  /** Of each key, the number of the oldest change that is built; negative where the key was absent before it. */
+  /** The number of each key's oldest packed change. Negative if that change created the key. */
   private readonly known: Map<ByteString, number> = new Map();
-  /** Not built yet: the newest first. */
+  /** Records that are not packed yet, newest first. */
   private records: { readonly revision: number; readonly changes: readonly ReplacedPair[] }[] = [];
   private waiting = 0;
-  /** The newest first. */
+  /** Newest first. */
   private blocks: ChangeBlock[] = [];
   private next: number = firstNumber;
 
@@ -42,7 +41,7 @@ export class HistoryBuilder {
     history.nextChange = firstNumber;
   }
 
-  /** Of a revision below all that were added. */
+  /** `revision` must be lower than all revisions added so far. */
   add(revision: number, changes: readonly ReplacedPair[]): void {
     this.records.push({ revision, changes });
     this.waiting += changes.length;

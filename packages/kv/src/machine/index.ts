@@ -1,4 +1,4 @@
-/** The replicated state machine of the store: keys, revisions, sessions, exactly once. Pure. */
+/** The pure, replicated state machine: keys, revisions, sessions and leases. */
 export { type Applied, applyAndTell, applyEntry } from "./applyEntry.ts";
 export type { EndedGrant } from "./change.ts";
 export { type ContentRestoration, restoreContent } from "./content/restoreContent.ts";

@@ -1,7 +1,4 @@
-/**
- * Goes through an index of keys, a place at a time: it makes nothing on its way, and looks for a key at its start
- * alone.
- */
+/** A cursor searches the index once, for its start key, and then iterates over addresses without allocating. */
 import type { ByteString } from "@quorate/client/protocol";
 import { type KeyLeaf, slotOf } from "./keyLeaf.ts";
 import { childOf, type InnerNode, type KeyNode } from "./keyNodes.ts";
@@ -9,13 +6,13 @@ import type { PairSlabs } from "./pairSlabs.ts";
 
 export class KeyCursor {
   private readonly step: 1 | -1;
-  /** The inner nodes above the leaf, from the root, and which child of each it is in. */
+  /** The inner nodes from the root to the leaf. `slots` has the child taken at each. */
   private readonly path: InnerNode[] = [];
   private readonly slots: number[] = [];
   private leaf: KeyLeaf;
   private slot: number;
 
-  /** Upwards from `key` on, or downwards from what is before it; default: from the first or the last. */
+  /** Ascends from `key` (inclusive) or descends from it (exclusive). Without a key, covers the whole index. */
   constructor(root: KeyNode, slabs: PairSlabs, step: 1 | -1, key: ByteString | undefined) {
     this.step = step;
     if (key === undefined) {
@@ -29,7 +26,7 @@ export class KeyCursor {
     this.slot = step > 0 ? from : from - 1;
   }
 
-  /** Undefined: there are no more. */
+  /** Returns the next address, or undefined at the end. */
   next(): number | undefined {
     while (this.slot < 0 || this.slot >= this.leaf.places.length) if (!this.toNextLeaf()) return undefined;
     const place = this.leaf.places[this.slot];
@@ -51,7 +48,7 @@ export class KeyCursor {
     return false;
   }
 
-  /** To the leaf that has `key`; default: that at the end where it begins. */
+  /** Descends to the leaf for `key`. Without a key, descends to the first leaf in iteration order. */
   private descend(from: KeyNode, key?: ByteString): KeyLeaf {
     let node = from;
     while (node.children !== undefined) {

@@ -1,9 +1,8 @@
 /**
- * Where each key's pair is: a copy-on-write B+ tree of places in the slabs, in the order of the keys that lie there.
- * A clone is O(1).
+ * A copy-on-write B+ tree of slab addresses, sorted by the bytes of their keys. Cloning is O(1).
  *
- * Its shape never decides a result: only the order of the keys does, which is that of bytes. A node goes when it has
- * become empty, and is not merged with others before: there are never more of them than keys, each of which takes more.
+ * No result depends on the shape of the tree. Nodes are removed when empty and are never merged. This wastes
+ * little memory, because there are never more leaves than keys.
  */
 import type { ByteString } from "@quorate/client/protocol";
 import { KeyCursor } from "./keyCursor.ts";
@@ -37,22 +36,19 @@ export class KeyIndex {
   private owner: Owner = {};
   private root: KeyNode;
 
-  /**
-   * `slabs` have its places; what it has is in use there until it is replaced or deleted here. Smaller nodes are for
-   * tests.
-   */
+  /** An address must stay live in `slabs` until it is replaced or deleted here. Tests pass a smaller `maxItems`. */
   constructor(slabs: PairSlabs, maxItems: number = maxNodeItems) {
     this.slabs = slabs;
     this.maxItems = maxItems;
     this.root = createLeaf(this.owner, slabs, []);
   }
 
-  /** `slabs` are a clone of its own. Both may be written to; neither sees what the other writes. */
+  /** Returns an independent, writable copy. `slabs` must be a clone of this index's slabs. */
   clone(slabs: PairSlabs): KeyIndex {
     const copy = new KeyIndex(slabs, this.maxItems);
     copy.size = this.size;
     copy.root = this.root;
-    // What both have now is of neither any more.
+    // The nodes are now shared, so neither index may change them in place.
     this.owner = {};
     return copy;
   }
@@ -64,13 +60,13 @@ export class KeyIndex {
     return slot < 0 ? undefined : node.places[slot];
   }
 
-  /** The key at `place` is `key`, which may be there already. */
+  /** Inserts or replaces `key`, which must be the key stored at `address`. */
   put(key: ByteString, place: number): void {
     this.root = this.owned(this.root);
     this.grow(this.putIn(this.root, key, place));
   }
 
-  /** False where there was no such key. */
+  /** Returns whether the key existed. */
   delete(key: ByteString): boolean {
     const before = this.size;
     this.root = this.owned(this.root);
@@ -79,14 +75,14 @@ export class KeyIndex {
     return this.size < before;
   }
 
-  /** The keys at `places` ascend, and the first comes after the last one that is there. Leaves full nodes behind. */
+  /** Bulk-loads addresses into full nodes. Their keys must be sorted and greater than all existing keys. */
   append(places: readonly number[]): void {
     this.root = this.owned(this.root);
     let leaf = this.lastLeaf();
     const [first] = places;
     const last = leaf.places.at(-1);
     if (first !== undefined && last !== undefined && !this.isBefore(last, first)) {
-      throw new Error("A run of keys begins before the index ends.");
+      throw new Error("Appended keys must be greater than all keys in the index.");
     }
     let at = 0;
     while (at < places.length && leaf.places.length < this.maxItems) {
@@ -101,21 +97,21 @@ export class KeyIndex {
     this.size += places.length;
   }
 
-  /** Ascends from `first` on; as long as it is not written to. */
+  /** Returns an ascending cursor from `first` (inclusive). A write invalidates it. */
   from(first?: ByteString): KeyCursor {
     return new KeyCursor(this.root, this.slabs, 1, first);
   }
 
-  /** Descends from what is before `end`; as long as it is not written to. */
+  /** Returns a descending cursor from `end` (exclusive). A write invalidates it. */
   before(end?: ByteString): KeyCursor {
     return new KeyCursor(this.root, this.slabs, -1, end);
   }
 
-  /** Throws where its parts contradict each other: for tests, since it looks at all of them. */
+  /** Throws if the tree is inconsistent. For tests only, because it visits every key. */
   checkValid(): void {
     const found = this.checkNode(this.root, undefined, undefined);
     if (found.keys !== this.size)
-      throw new Error(`The index has ${found.keys} keys, and counted ${this.size}.`);
+      throw new Error(`The index contains ${found.keys} keys, but its size is ${this.size}.`);
   }
 
   private putIn(node: KeyNode, key: ByteString, place: number): NodeSplit | undefined {
@@ -162,7 +158,7 @@ export class KeyIndex {
     }
   }
 
-  /** To be written to; the root must be owned. */
+  /** Returns the last leaf, ready for writing. The root must be owned. */
   private lastLeaf(): KeyLeaf {
     let node = this.root;
     while (node.children !== undefined) node = this.ownedChild(node, node.children.length - 1);
@@ -173,7 +169,7 @@ export class KeyIndex {
     return node.owner === this.owner ? node : ownedCopy(node, this.owner);
   }
 
-  /** `node` is owned. */
+  /** The parent must be owned. */
   private ownedChild({ children }: InnerNode, slot: number): KeyNode {
     const child = this.owned(children[slot] as KeyNode);
     children[slot] = child;
@@ -200,7 +196,7 @@ export class KeyIndex {
     return packedKeyAt(this.slabs.slabAt(place), this.slabs.byteAt(place));
   }
 
-  /** All of its keys are from `from` on and before `to`. */
+  /** All keys under `node` must be in [from, to). */
   private checkNode(node: KeyNode, from?: ByteString, to?: ByteString): { keys: number; depth: number } {
     const { length } = node.children ?? node.places;
     if (length > this.maxItems || (length === 0 && node !== this.root)) {
@@ -212,7 +208,7 @@ export class KeyIndex {
     }
     const { separators } = node;
     if (separators.length !== length - 1) {
-      throw new Error(`${separators.length} separators are between ${length} nodes.`);
+      throw new Error(`A node has ${separators.length} separators for ${length} children.`);
     }
     const parts = node.children.map((child, slot) =>
       this.checkNode(child, slot === 0 ? from : separators[slot - 1], separators[slot] ?? to),
@@ -226,13 +222,13 @@ export class KeyIndex {
     const keys = places.map((place) => this.keyAt(place));
     const [first = ""] = keys;
     if (parts.length !== keys.length)
-      throw new Error(`There are ${parts.length} parts of ${keys.length} keys.`);
+      throw new Error(`A leaf has ${parts.length} key parts for ${keys.length} keys.`);
     for (const [slot, key] of keys.entries()) {
       const before = slot === 0 ? from : keys[slot - 1];
       const isAfter = before === undefined || (slot === 0 ? key >= before : key > before);
-      if (!isAfter || (to !== undefined && key >= to)) throw new Error(`${key} is at the wrong place.`);
+      if (!isAfter || (to !== undefined && key >= to)) throw new Error(`Key ${key} is out of order.`);
       const isOfLeaf = key.length >= shared && key.startsWith(first.slice(0, shared));
-      if (!isOfLeaf || parts[slot] !== keyPart(key, shared)) throw new Error(`The part of ${key} is wrong.`);
+      if (!isOfLeaf || parts[slot] !== keyPart(key, shared)) throw new Error(`Wrong key part for ${key}.`);
     }
   }
 }

@@ -1,29 +1,29 @@
 /**
- * A leaf of the index of keys: places alone, for the keys are read where the pairs lie. As strings they would be a
- * million objects for the garbage collector to mark.
+ * Leaves store slab addresses instead of key strings, so the garbage collector does not have to mark one
+ * object per key.
  *
- * Of each key four bytes are kept beside its place, from where the keys of the leaf begin to differ. They nearly always
- * tell where a key is, so that a search reads one key where it lies, not six all over the memory.
+ * Next to each address, a leaf caches the four key bytes that follow the leaf's common prefix. These decide
+ * almost all comparisons, so a search reads one key from a slab instead of six.
  */
 import type { ByteString } from "@quorate/client/protocol";
 import { compareKeyAt, keyPart, keyPartAt, sharedOfKeysAt, sharedWithKeyAt } from "./packedKey.ts";
 import type { PairSlabs } from "./pairSlabs.ts";
 
-/** Who may write to a node; whoever else meets it copies it first. It has nothing but its identity. */
+/** An identity token for copy-on-write. An index must copy a node that it does not own before changing it. */
 export type Owner = Readonly<Record<string, never>>;
 
 export interface KeyLeaf {
   readonly owner: Owner;
-  /** In the order of their keys. */
+  /** Sorted by key. */
   readonly places: number[];
-  /** The `keyPart` of each, after the bytes that all begin with. */
+  /** The `keyPart` of each key, taken after the common prefix. */
   readonly parts: number[];
-  /** How many those are, at least. */
+  /** A lower bound for the length of the common prefix. */
   shared: number;
   readonly children: undefined;
 }
 
-/** Wide, since each node costs the garbage collector some objects, and a search only one step more. */
+/** Wide nodes mean fewer heap objects, and doubling the width adds only one search step. */
 export const maxNodeItems = 64;
 
 export function createLeaf(owner: Owner, slabs: PairSlabs, places: number[]): KeyLeaf {
@@ -36,7 +36,7 @@ export function copyLeaf({ places, parts, shared }: KeyLeaf, owner: Owner): KeyL
   return { owner, places: places.slice(), parts: parts.slice(), shared, children: undefined };
 }
 
-/** Where `key` is; where it would be inserted, as `-1 - slot`, where it is not. */
+/** Returns the slot of `key`. If the key is missing, returns `-1 - slot` for the slot where it belongs. */
 export function slotOf(leaf: KeyLeaf, slabs: PairSlabs, key: ByteString): number {
   const { places, parts } = leaf;
   const part = keyPart(key, leaf.shared);
@@ -52,18 +52,18 @@ export function slotOf(leaf: KeyLeaf, slabs: PairSlabs, key: ByteString): number
   return -1 - (beginsAsAll(leaf, slabs, key) ? low : endFor(leaf, slabs, key));
 }
 
-/** The part of a key tells its place among the others only where it does. */
+/** Key parts give the correct order only for keys that start with the leaf's common prefix. */
 function beginsAsAll({ places, shared }: KeyLeaf, slabs: PairSlabs, key: ByteString): boolean {
   const [first] = places;
   return first === undefined || sharedWithKeyAt(slabs.slabAt(first), slabs.byteAt(first), key) >= shared;
 }
 
-/** Of a key that does not: before all of them or after. */
+/** A key without the common prefix belongs before or after all keys of the leaf. */
 function endFor({ places }: KeyLeaf, slabs: PairSlabs, key: ByteString): number {
   return compare(slabs, places[0] as number, key) < 0 ? places.length : 0;
 }
 
-/** What has become too much for the leaf comes into another, which is given back. */
+/** Inserts an address. If the leaf overflows, splits it and returns the new right leaf. */
 export function insertPlace(
   leaf: KeyLeaf,
   slabs: PairSlabs,
@@ -89,12 +89,12 @@ export function removePlace({ places, parts }: KeyLeaf, slot: number): void {
   parts.splice(slot, 1);
 }
 
-/** Where a node is split that has become too large: keys that are written in their order leave full nodes behind. */
+/** Splits in the middle, or at the end after an append, so that sequential inserts produce full nodes. */
 export function splitPoint(length: number, inserted: number): number {
   return inserted === length - 1 ? inserted : length >>> 1;
 }
 
-/** As `splice` does, without making an array of what it took out. */
+/** Like `splice`, but allocates no result array. */
 export function insertAt<Item>(items: Item[], at: number, item: Item): void {
   items.push(item);
   for (let n = items.length - 1; n > at; n -= 1) items[n] = items[n - 1] as Item;

@@ -1,6 +1,3 @@
-/**
- * The inner nodes of the index of keys. They hold separators, of which there is one a leaf, each as short as it can be.
- */
 import type { ByteString } from "@quorate/client/protocol";
 import { copyLeaf, insertAt, type KeyLeaf, type Owner, splitPoint } from "./keyLeaf.ts";
 
@@ -8,12 +5,15 @@ export type KeyNode = KeyLeaf | InnerNode;
 
 export interface InnerNode {
   readonly owner: Owner;
-  /** Keys before `separators[n]` are in `children[n]` or before it, all others after it. One fewer than children. */
+  /**
+   * `separators[n]` is the shortest key that is above all keys in `children[n]` and not above any in
+   * `children[n + 1]`.
+   */
   readonly separators: ByteString[];
   readonly children: KeyNode[];
 }
 
-/** What came out of a node that was split, after it. */
+/** The new right sibling of a node that was split. */
 export interface NodeSplit {
   readonly separator: ByteString;
   readonly right: KeyNode;
@@ -29,19 +29,19 @@ export function ownedCopy(node: KeyNode, owner: Owner): KeyNode {
     : createInner(owner, node.separators.slice(), node.children.slice());
 }
 
-/** Which child has `key`, or would have it. */
+/** Returns the slot of the child that covers `key`. */
 export function childOf({ separators }: InnerNode, key: ByteString): number {
   let [low, high] = [0, separators.length];
   while (low < high) {
     const middle = (low + high) >>> 1;
-    // The engine compares strings by code units, and here each of them is a byte.
+    // Strings compare by code unit, and each code unit here is one byte.
     if ((separators[middle] as ByteString) <= key) low = middle + 1;
     else high = middle;
   }
   return low;
 }
 
-/** What the child at `slot` was split into. Splits the node where it has become too large. */
+/** Inserts the new sibling of the child at `slot`. Splits the parent if it overflows. */
 export function insertChild(
   { owner, separators, children }: InnerNode,
   slot: number,
@@ -58,6 +58,6 @@ export function insertChild(
 
 export function removeChild({ separators, children }: InnerNode, slot: number): void {
   children.splice(slot, 1);
-  // Either of the two beside it will do: there is no key between them any more.
+  // Either adjacent separator can go, because no key is left between them.
   separators.splice(Math.max(0, slot - 1), 1);
 }

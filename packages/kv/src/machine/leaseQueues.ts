@@ -1,9 +1,9 @@
 /**
- * Places in queues, grants, and their ends. No command is decided here: leases.ts and sessionEnds.ts say what happens
- * to which acquisition, and `settleQueues`, called once at the end of an entry, grants what has become free.
+ * Maintains lease queues and grants on behalf of the command handlers. `settleQueues` runs at the end of each
+ * entry and grants the leases that have become free.
  *
- * A waiter for several names is granted when it is the first in each of their queues and all of them are free. All
- * queues have one order, so such waiters never wait for each other in a circle.
+ * A waiter for several names is granted when all are free and it is first in every queue. All queues use the
+ * same order, so such waiters cannot deadlock.
  */
 import { type ByteString, type GrantEnd, maxIdleLeases } from "@quorate/client/protocol";
 import { type Change, raisedRevision } from "./change.ts";
@@ -19,16 +19,16 @@ export function leaseOf(state: Pick<StoreState, "leases">, name: ByteString): Le
   return { name, term: 0, transitions: 0, changed: 0, grant: undefined, queue: [], delayMs: 0, past: [] };
 }
 
-/** Nobody holds it or waits for it. */
+/** Returns whether the lease has no holder, waiter or lock delay. */
 export function isFree({ grant, queue, delayMs }: LeaseState): boolean {
   return grant === undefined && delayMs === 0 && queue.length === 0;
 }
 
-/** Takes its place in the queue of each of its names; `settleQueues` grants it where it is the first of all. */
+/** Adds the acquisition to the queue of each of its names. */
 export function enqueue(change: Change, acquisition: Acquisition): void {
   for (const name of acquisition.names) {
     const lease = leaseOf(change.state, name);
-    // Only here one that rests is taken up again: all else happens to those that are held, waited for, or delayed.
+    // This is the only way for an idle lease to become active again.
     change.state.idleLeases.delete(idleKey(lease));
     const at = firstAfter(lease.queue, acquisition);
     update(change, { ...lease, queue: lease.queue.toSpliced(at, 0, acquisition) });
@@ -36,7 +36,7 @@ export function enqueue(change: Change, acquisition: Acquisition): void {
   keep(change, acquisition);
 }
 
-/** Something of it is different, but not whether it waits or holds. */
+/** Updates the fields of an existing grant. */
 export function replaceGrant(change: Change, acquisition: Acquisition): void {
   for (const name of acquisition.names) {
     update(change, { ...leaseOf(change.state, name), grant: acquisition });
@@ -44,7 +44,7 @@ export function replaceGrant(change: Change, acquisition: Acquisition): void {
   keep(change, acquisition);
 }
 
-/** Its place or its grant goes; after an unclean end its lock delay runs. */
+/** Removes a waiter or ends a grant. An unclean end starts the lock delay. */
 export function drop(change: Change, acquisition: Acquisition, end: GrantEnd): void {
   forget(change, acquisition);
   for (const name of acquisition.names) {
@@ -60,7 +60,7 @@ export function drop(change: Change, acquisition: Acquisition, end: GrantEnd): v
   }
 }
 
-/** All of them at once: a queue is gone through once, however many of its places go. */
+/** Like `drop` for many acquisitions, but scans each queue only once. */
 export function dropAll(change: Change, gone: readonly Acquisition[], end: GrantEnd): void {
   const places = new Map<ByteString, Set<number>>();
   for (const acquisition of gone) {
@@ -84,7 +84,7 @@ export function endDelay(change: Change, lease: LeaseState): void {
   update(change, { ...lease, delayMs: 0 });
 }
 
-/** Grants what can be granted, and forgets what nobody has an interest in any more. */
+/** Grants the changed leases to their next waiters if possible, and evicts the oldest idle leases. */
 export function settleQueues(change: Change): void {
   const { state, touched } = change;
   if (touched.size === 0) return;
@@ -101,18 +101,18 @@ export function settleQueues(change: Change): void {
   }
 }
 
-/** By when it was last changed, then by name: those of one entry are forgotten in an order, too. */
+/** Sorts by last change and then by name, which makes the eviction order deterministic. */
 export function idleKey({ name, changed }: LeaseState): ByteString {
   return String(changed).padStart(16, "0") + name;
 }
 
-/** Nobody has an interest in it; what was granted once is remembered for a while. */
+/** Keeps a free lease until it is evicted. A lease that was never granted is deleted immediately. */
 function rest(state: StoreState, lease: LeaseState): void {
   if (lease.term > 0) state.idleLeases.set(idleKey(lease), lease.name);
   else state.leases.delete(lease.name);
 }
 
-/** Nothing keeps it from being granted: it is the first in each of its queues. */
+/** Returns whether all of the waiter's names are available and it is first in each queue. */
 export function isItsTurn(state: Pick<StoreState, "leases" | "graceMs">, waiter: Acquisition): boolean {
   if (state.graceMs > 0) return false;
   return waiter.names.every((name) => {
@@ -125,7 +125,7 @@ function grantNext(change: Change, { queue }: LeaseState): void {
   const first = queue[0];
   if (first === undefined || !isItsTurn(change.state, first)) return;
   const leases = first.names.map((name) => leaseOf(change.state, name));
-  // Whoever is granted by its own acquire learns it by the answer, and has nothing to claim.
+  // An immediate grant needs no claim, because the response to the acquire reports it.
   const grant: Acquisition = {
     ...first,
     term: raisedRevision(change),

@@ -1,4 +1,3 @@
-/** What can be read of leases. Nothing here changes the state. */
 import type {
   ByteString,
   CandidateReport,
@@ -16,28 +15,28 @@ import type { StoreState } from "./storeState.ts";
 
 const noBytes = new Uint8Array(0);
 
-/** Whether that very grant is in force, and known to its holder. What a fenced write asks. */
+/** The check for a fenced write: returns whether the grant with this term is current and claimed. */
 export function holdsLease(state: StoreState, { name, term }: LeaseAt): boolean {
   const grant = state.leases.get(name)?.grant;
   return grant?.term === term && grant.claimed;
 }
 
-/** Of the grant in force; 0 where there is none. */
+/** Returns the term of the current grant, or 0 if there is none. */
 export function termInForce(state: StoreState, name: ByteString): number {
   return state.leases.get(name)?.grant?.term ?? 0;
 }
 
-/** A name that was never heard of is free, and was granted 0 times. */
+/** An unknown name is reported as a free lease that was never granted. */
 export function getLease(state: StoreState, name: ByteString): LeaseReport {
   return reportOf(state, leaseOf(state, name));
 }
 
-/** Of a name that was never heard of: none. The oldest first. */
+/** Returns the lease's ended grants, oldest first. */
 export function pastGrantsOf(state: StoreState, name: ByteString): readonly PastGrant[] {
   return state.leases.get(name)?.past ?? [];
 }
 
-/** In byte order of the names. It ends before its leases would exceed `maxBytes`, but has one at least. */
+/** Returns a page of leases in byte order of their names. Only a page with one lease can exceed `maxBytes`. */
 export function listLeases(
   state: StoreState,
   range: KeyRange,
@@ -56,7 +55,7 @@ export function listLeases(
   return { leases, more: false };
 }
 
-/** Who holds it, then who waits for it, in the order in which they would be granted it. */
+/** Returns the holder, followed by the waiters in queue order. */
 export function listCandidates(
   state: StoreState,
   name: ByteString,
@@ -81,7 +80,7 @@ function standingOf({
   return ending === "none" ? "held" : "ending";
 }
 
-/** Undefined where the session is not alive. */
+/** Returns undefined if the session does not exist. */
 export function leaseSetOf(state: StoreState, session: number): LeaseSet | undefined {
   const found = state.sessions.get(session);
   if (found === undefined) return undefined;

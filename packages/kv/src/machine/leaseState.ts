@@ -1,7 +1,4 @@
-/**
- * Leases as the state holds them. Nothing here is ever changed, only replaced, so that a view of the state costs
- * nothing.
- */
+/** Lease records are immutable, so views of the state can share them. */
 import type {
   ByteString,
   Candidacy,
@@ -11,28 +8,28 @@ import type {
   TimerProgress,
 } from "@quorate/client/protocol";
 
-/** One acquire of a session: a place in the queues of its names, or the grant of all of them. */
+/** One acquire request of a session. It either waits for all of its names or holds all of them. */
 export interface Acquisition {
   readonly session: number;
-  /** Of the acquire, by which the session knows it. */
+  /** The sequence number of the acquire command, which identifies it within the session. */
   readonly sequence: number;
   readonly names: readonly ByteString[];
   readonly priority: number;
   readonly candidate: Candidacy;
-  /** The index of the acquire's entry: its identity, and first come, first served. */
+  /** The log index of the acquire command. It is unique and gives the arrival order. */
   readonly ticket: number;
   readonly holder: ByteString;
   readonly data: Uint8Array;
   readonly format: Format;
   readonly lockDelayMs: number;
-  /** The store's revision of the grant, the same for all of its names; 0: it waits. */
+  /** The fencing token for all names: the store revision of the grant. 0 while waiting. */
   readonly term: number;
-  /** Granted to a waiter it counts only when that has said that it knows. */
+  /** A grant to a waiter takes effect only after the waiter has claimed it. */
   readonly claimed: boolean;
   readonly ending: LeaseEnding;
-  /** A break leaves it so long, and marks it `ending` then; undefined: it was not broken. */
+  /** After a delayed break, the time until the grant is revoked. Otherwise undefined. */
   readonly breakAfterMs: number | undefined;
-  /** Somebody asked it to hand over. */
+  /** Whether a handover was requested. */
   readonly handover: boolean;
 }
 
@@ -40,29 +37,29 @@ export type Rank = Pick<Acquisition, "priority" | "candidate">;
 
 export interface LeaseState {
   readonly name: ByteString;
-  /** Of the last grant; 0 before the first. Only rises, since it is a revision. */
+  /** The term of the last grant, or 0. It is a revision, so it never decreases. */
   readonly term: number;
-  /** Grants so far. */
+  /** The number of grants so far. */
   readonly transitions: number;
-  /** The index of the entry that changed it last. */
+  /** The log index of the last change. */
   readonly changed: number;
   readonly grant: Acquisition | undefined;
-  /** In the order in which they are granted. */
+  /** The waiters, in the order in which they will be granted. */
   readonly queue: readonly Acquisition[];
-  /** Its last holder was lost uncleanly, and it is granted to nobody for so long; 0: it may be granted. */
+  /** The lock delay after an unclean end. The lease cannot be granted until this is reset to 0. */
   readonly delayMs: number;
   /** The last recorded timer progress. Each kind of timer runs at most once per term, so the two identify the timer. */
   readonly timer?: Omit<TimerProgress, "name">;
-  /** Its grants that are over, the oldest first, as far as they are remembered: see pastGrants.ts. */
+  /** The most recent ended grants, oldest first. */
   readonly past: readonly PastGrant[];
 }
 
-/** Whoever comes first in a queue: the better one, then the earlier one. The same order in all queues. */
+/** The order of all queues: by rank, then by arrival. */
 export function comesBefore(a: Acquisition, b: Acquisition): boolean {
   return isBetter(a, b) || (a.ticket < b.ticket && !isBetter(b, a));
 }
 
-/** By preference, then by priority. */
+/** Compares by preference, then by priority. */
 export function isBetter(a: Rank, b: Rank): boolean {
   const [preferred, other] = [a.candidate.preference, b.candidate.preference];
   return preferred === other ? a.priority > b.priority : preferred > other;

@@ -1,8 +1,6 @@
 /**
- * The commands about leases: acquire, cancel, claim, release, describe, break, handover, and what the leader's timers
- * say. Here is decided who holds what; queues and grants are kept in leaseQueues.ts.
- *
- * Whatever names a term touches that grant and no other.
+ * Handlers for the lease commands of clients and of the leader's timers. A command that names a term affects
+ * only the grant with that term.
  */
 
 import type { leaseCommands } from "@quorate/client/protocol";
@@ -103,7 +101,10 @@ function acquireLease(change: Change, command: Acquire): CommandResult {
   return { kind: "leaseQueued", ahead: ahead(change, command) };
 }
 
-/** Also where the acquire has not arrived: then this is its answer. */
+/**
+ * Cancels an acquire. If it has not arrived yet, stores `acquireCancelled` as its response so that it never
+ * runs.
+ */
 function cancelAcquire(change: Change, sequence: number): CommandResult {
   const sender = senderOf(change);
   if (sender === undefined) return sessionNeeded;
@@ -128,7 +129,10 @@ function releaseLease(change: Change, lease: LeaseAt): CommandResult {
   return ofHolder(change, lease, (grant) => drop(change, grant, "released"));
 }
 
-/** As the leader's timers would end it later: its holder stopped when it lost it, wherever it was. */
+/**
+ * Ends a grant that its holder has lost. The end is unclean, as after a timeout, because the holder's work
+ * was interrupted.
+ */
 function loseLease(change: Change, lease: LeaseAt): CommandResult {
   return ofHolder(change, lease, (grant) =>
     drop(change, grant, grant.ending === "none" ? "lost" : grant.ending),
@@ -152,7 +156,7 @@ function breakLease(change: Change, { name, afterMs, force }: Break): CommandRes
     endDelay(change, lease);
     return { kind: "leaseDone", term: lease.term };
   }
-  // A grant that is not claimed is believed by nobody.
+  // No client uses an unclaimed grant, so it can end immediately.
   if (force || !grant.claimed) {
     drop(change, grant, "forced");
     if (force) endBroken(change, grant.session);
@@ -205,7 +209,7 @@ function markTimer({ state }: Change, { what, name, term, remainingMs }: TimerPr
 
 const sessionNeeded: CommandResult = {
   kind: "malformed",
-  reason: "The command is malformed: it is about a lease of a session, and names none.",
+  reason: "The command is malformed: lease commands require a session.",
 };
 
 function senderOf({ state, sender }: Change): Sender | undefined {
@@ -214,7 +218,7 @@ function senderOf({ state, sender }: Change): Sender | undefined {
   return { id: sender.session, sequence: sender.sequence, session };
 }
 
-/** Does it to the sender's grant of that name and term. */
+/** Calls `run` if the sender holds the grant with this name and term. */
 function ofHolder(change: Change, { name, term }: LeaseAt, run: (grant: Acquisition) => void): CommandResult {
   const sender = senderOf(change);
   if (sender === undefined) return sessionNeeded;
@@ -230,18 +234,18 @@ function ask(change: Change, grant: Acquisition): void {
   if (!grant.handover) replaceGrant(change, { ...grant, handover: true });
 }
 
-/** Those who hold some of the names, each once. */
+/** Returns the distinct grants that hold any of the names. */
 function grantsOf({ state }: Change, names: Acquire["names"]): ReadonlySet<Acquisition> {
   const grants = names.map((name) => leaseOf(state, name).grant);
   return new Set(grants.filter((grant) => grant !== undefined));
 }
 
-/** All who are in its way, or nobody: it would not be granted anything for it otherwise. */
+/** Preempts all holders of the names or none, because preempting only some would not lead to a grant. */
 function preempt(change: Change, names: Acquire["names"], rank: Rank): void {
   const grants = [...grantsOf(change, names)];
   if (!grants.every((grant) => isBetter(rank, grant))) return;
   for (const grant of grants) {
-    // As in a break: one that is not claimed is believed by nobody.
+    // No client uses an unclaimed grant, so it can end immediately.
     if (!grant.claimed) drop(change, grant, "unclaimed");
     else if (grant.ending === "none") replaceGrant(change, { ...grant, ending: "preempted", handover: true });
   }
@@ -251,7 +255,7 @@ function unavailable(at: number, { grant }: LeaseState): CommandResult {
   return { kind: "leaseUnavailable", at, term: grant?.term ?? 0, holder: grant?.holder ?? "" };
 }
 
-/** How many come before it, in the queue where it has the most before it. */
+/** Returns the largest number of holders and waiters ahead of this acquire in any of its queues. */
 function ahead({ state, index }: Change, { names }: Acquire): number {
   return Math.max(
     ...names.map((name) => {
@@ -267,14 +271,14 @@ function fullness(
   leases: readonly LeaseState[],
 ): string | undefined {
   if (session.leaseNames + leases.length > maxAcquisitionsOfSession) {
-    return `The session would hold or wait for more than ${maxAcquisitionsOfSession} leases, its limit. Release some.`;
+    return `A session can hold or wait for at most ${maxAcquisitionsOfSession} leases. Release some first.`;
   }
   const unknown = leases.filter(({ name }) => !state.leases.has(name)).length;
   if (state.leases.size + unknown > maxLeases) {
-    return `The store knows ${state.leases.size} leases; its limit is ${maxLeases}. Wait until some are released.`;
+    return `The store has ${state.leases.size} leases, and its limit is ${maxLeases}. Wait until some are released.`;
   }
   if (leases.some(({ queue }) => queue.length >= maxPlacesOfName)) {
-    return `${maxPlacesOfName} wait for the lease, its limit. Try again when some have gone.`;
+    return `The lease has reached its limit of ${maxPlacesOfName} waiters. Try again later.`;
   }
   return undefined;
 }

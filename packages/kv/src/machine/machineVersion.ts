@@ -3,32 +3,34 @@ import { type Command, type CommandOf, commandSpecs } from "@quorate/client/prot
 import type { Change } from "./change.ts";
 import type { StoreState } from "./storeState.ts";
 
-/** The log, or a snapshot, is of a version that this release does not know: whoever went on would misread it. */
+/** Thrown if a log or snapshot has a version that this release does not support and would misread. */
 export class NewerVersionError extends Error {
   readonly version: number;
 
   constructor(version: number, supported: number) {
     super(
-      `The state is of version ${version} of the state machine, and this release knows none above ${supported}: it ` +
-        "would misread it. Start a newer release on this directory, which is as it should be",
+      `The data has state machine version ${version}, but this release supports only up to ${supported}. ` + "The data is intact. Use a newer release",
     );
     this.name = "NewerVersionError";
     this.version = version;
   }
 }
 
-/** Throws `NewerVersionError`, and the state is as it was. In the term of the leader that has asked the members. */
+/**
+ * Applies only in the term of the leader that checked the members. If the version is unsupported, throws
+ * `UnsupportedVersionError` and changes nothing.
+ */
 export function raiseVersion({ state, term }: Change, { office, version }: CommandOf<"raiseVersion">): void {
   if (office === term) setVersion(state, Math.max(version, state.version));
 }
 
-/** Throws `NewerVersionError`. */
+/** Throws `UnsupportedVersionError` if this release does not support the version. */
 export function setVersion(state: StoreState, version: number): void {
   if (version > state.supportedVersion) throw new NewerVersionError(version, state.supportedVersion);
   state.version = version;
 }
 
-/** Members that do not know it may still be there, and call it malformed: so does everybody. */
+/** Older members treat a command of a later version as malformed, so all members must do the same. */
 export function isTooNew({ version }: StoreState, { kind }: Command): boolean {
   return commandSpecs[kind].since > version;
 }

@@ -1,9 +1,12 @@
-/** Keys as they lie in a slab, compared with others without being made strings of. */
+/** The following functions compare packed keys without allocating strings. */
 import type { ByteString } from "@quorate/client/protocol";
 import { byteStringOf } from "@quorate/client/protocol";
 import { keyBytesAt, keyFrom, type Slab } from "./packedPair.ts";
 
-/** Below 0 where the key there comes before `key`, 0 where it is that, above 0 where it comes after it. */
+/**
+ * Returns a negative number, 0 or a positive number if the packed key is less than, equal to or greater than
+ * `key`.
+ */
 export function compareKeyAt(slab: Slab, at: number, key: ByteString): number {
   const length = keyBytesAt(slab, at);
   const shared = sharedWithKeyAt(slab, at, key);
@@ -11,7 +14,7 @@ export function compareKeyAt(slab: Slab, at: number, key: ByteString): number {
   return (slab.bytes[keyFrom(slab, at) + shared] as number) - key.charCodeAt(shared);
 }
 
-/** How many bytes both begin with. */
+/** Returns the length of the common prefix of the packed key and `key`. */
 export function sharedWithKeyAt(slab: Slab, at: number, key: ByteString): number {
   const { bytes } = slab;
   const from = keyFrom(slab, at);
@@ -21,7 +24,7 @@ export function sharedWithKeyAt(slab: Slab, at: number, key: ByteString): number
   return shared;
 }
 
-/** As `sharedWithKeyAt`, of two that lie in slabs. */
+/** Returns the length of the common prefix of two packed keys. */
 export function sharedOfKeysAt(one: Slab, oneAt: number, other: Slab, otherAt: number): number {
   const oneFrom = keyFrom(one, oneAt);
   const otherFrom = keyFrom(other, otherAt);
@@ -31,15 +34,16 @@ export function sharedOfKeysAt(one: Slab, oneAt: number, other: Slab, otherAt: n
   return shared;
 }
 
-/** The shortest beginning of the right key that comes after the left one. The right key does. */
+/** Returns the shortest prefix of the right key that is greater than the left key. Requires left < right. */
 export function separatorAt(left: Slab, leftAt: number, right: Slab, rightAt: number): ByteString {
   const from = keyFrom(right, rightAt);
   return byteStringOf(right.bytes, from, from + sharedOfKeysAt(left, leftAt, right, rightAt) + 1);
 }
 
 /**
- * Four bytes of a key as a number that orders as they do, from `from` on; those behind its end are 0. Keys that are
- * the same before `from` order as their parts do, where these differ. It is a small integer of the engine's.
+ * Packs the four key bytes at `from` into an order-preserving integer, padded with zeros. If two keys are
+ * equal before `from` and their parts differ, the parts give their order. The result is signed, so that V8
+ * stores it without boxing.
  */
 export function keyPart(key: ByteString, from: number): number {
   let part = 0;
@@ -47,7 +51,7 @@ export function keyPart(key: ByteString, from: number): number {
   return part ^ signBit;
 }
 
-/** `keyPart` of the key there. */
+/** Like `keyPart`, for a packed key. */
 export function keyPartAt(slab: Slab, at: number, from: number): number {
   const length = keyBytesAt(slab, at);
   const start = keyFrom(slab, at);

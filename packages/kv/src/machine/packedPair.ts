@@ -1,20 +1,22 @@
 /**
- * One pair as bytes in a slab. A million pairs as objects, each with its array and buffer, cost the garbage collector
- * pauses of hundreds of milliseconds and more memory than they hold; as bytes they cost it nothing.
+ * The binary layout of a key-value pair in a slab. A million pairs stored as objects would more than double
+ * the memory use and cause garbage collection pauses of hundreds of milliseconds.
  *
- *   createRevision, modRevision, version    8 bytes each, as doubles
- *   length of the value 24 bits, format 4 bits, attached 4 bits; length of the key 4 bytes
- *   session (8 bytes, where it is attached), key, value, and up to the next multiple of 8 nothing
+ *   createRevision, modRevision, version   8 bytes each, doubles
+ *   value length, format, attached         24, 4 and 4 bits
+ *   key length                             4 bytes
+ *   session                                8 bytes, only if attached
+ *   key, value                             padded together to a multiple of 8
  */
 import { type ByteString, byteStringOf, type Format, type StoredPair } from "@quorate/client/protocol";
 
-/** A piece of memory that pairs are packed into, in two ways to look at it. */
+/** Two views of one buffer of packed pairs. */
 export interface Slab {
   readonly bytes: Uint8Array;
   readonly view: DataView;
 }
 
-/** By their numbers in a slab. */
+/** A slab stores the index into this list. */
 const formats: readonly Format[] = ["bytes", "text", "json"];
 
 const headerBytes = 32;
@@ -27,13 +29,13 @@ export function createSlab(length: number): Slab {
   return { bytes, view: new DataView(bytes.buffer) };
 }
 
-/** What it takes: a multiple of 8. */
+/** Returns the packed size of a pair, which is a multiple of 8. */
 export function packedBytes(key: ByteString, value: Uint8Array, session: number | undefined): number {
   const length = headerBytes + (session === undefined ? 0 : sessionBytes) + key.length + value.length;
   return Math.ceil(length / 8) * 8;
 }
 
-/** `at` is a multiple of 8, and there is room. */
+/** `at` must be a multiple of 8, and the pair must fit. */
 export function packPair({ bytes, view }: Slab, at: number, pair: StoredPair): void {
   const { key, value, format, createRevision, modRevision, version, session } = pair;
   const attached = session === undefined ? 0 : attachedUnit;
@@ -59,7 +61,7 @@ function isAttachedAt(view: DataView, at: number): boolean {
   return view.getUint32(at + 24) >= attachedUnit;
 }
 
-/** Where its key begins. */
+/** Returns the byte offset of the key. */
 export function keyFrom({ view }: Slab, at: number): number {
   return at + headerBytes + (isAttachedAt(view, at) ? sessionBytes : 0);
 }
@@ -77,7 +79,7 @@ export function modRevisionAt({ view }: Slab, at: number): number {
   return view.getFloat64(at + 8);
 }
 
-/** Of its key and value. */
+/** Returns the combined length of the key and the value. */
 export function contentBytesAt(slab: Slab, at: number): number {
   return keyBytesAt(slab, at) + valueBytesAt(slab.view, at);
 }
@@ -91,12 +93,12 @@ export function hasKeyAt(slab: Slab, at: number, key: ByteString): boolean {
   if (keyBytesAt(slab, at) !== key.length) return false;
   const { bytes } = slab;
   const from = keyFrom(slab, at);
-  // From its end: keys that lie together differ there.
+  // Compare backwards, because neighbouring keys usually differ at the end.
   for (let n = key.length - 1; n >= 0; n -= 1) if (bytes[from + n] !== key.charCodeAt(n)) return false;
   return true;
 }
 
-/** Its value is a view of the slab, which is never written to there again. */
+/** The returned value is a view of the slab. Those bytes are never overwritten. */
 export function unpackPair(slab: Slab, at: number, key: ByteString): StoredPair {
   const { bytes, view } = slab;
   const valueFrom = keyFrom(slab, at) + key.length;

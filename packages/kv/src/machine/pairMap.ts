@@ -1,9 +1,9 @@
 /**
- * The pairs by their keys: a copy-on-write index from key to place, and the slabs that the places are in, keys
- * included. A clone is O(1), but for a reference a slab.
+ * The current key-value pairs: a copy-on-write index from key to address, and the slabs that store the pairs.
+ * A clone costs one reference per slab.
  *
- * Slabs that are used badly are emptied as it is written to: each write looks at a few more of what such a slab holds,
- * and moves what is in use. So no more than a quarter of what is in use is held besides it, at no pause.
+ * Each write also moves a few live pairs out of a sparsely used slab. This incremental compaction keeps
+ * garbage at about a quarter of the live data, without pauses.
  */
 import { type ByteString, type KeyRange, maxPageBytes, type StoredPair } from "@quorate/client/protocol";
 import { KeyIndex } from "./keyIndex.ts";
@@ -18,19 +18,19 @@ import {
 } from "./packedPair.ts";
 import { PairSlabs } from "./pairSlabs.ts";
 
-/** What may be held besides what is in use: that, and a quarter of it. */
+/** Compaction starts when garbage exceeds a quarter of the live data by this amount. */
 const allowedBytes = 16_384;
-/** Bytes of a slab that a write looks at, for each that it wrote; and at most. */
+/** The bytes that compaction scans per byte written, and the limit per write. */
 const scannedPerByte = 4;
 const maxScanned = 32_768;
 
 export class PairMap {
   private readonly slabs: PairSlabs;
   private readonly index: KeyIndex;
-  /** The next place of the slab that is being emptied. */
+  /** The next address to scan in the slab that is being compacted. */
   private emptying: number | undefined;
 
-  /** The key that was looked for last, and where it is: a write looks for its key several times. */
+  /** Caches the last lookup, because a write looks up its key several times. */
   private lastKey: ByteString | undefined;
   private lastPlace: number | undefined;
 
@@ -43,7 +43,7 @@ export class PairMap {
     return this.index.size;
   }
 
-  /** Both may be written to; neither sees what the other writes. */
+  /** Returns an independent, writable copy. */
   clone(): PairMap {
     const slabs = this.slabs.clone();
     return new PairMap(slabs, this.index.clone(slabs));
@@ -60,7 +60,7 @@ export class PairMap {
       : unpackPair(this.slabs.slabAt(place), this.slabs.byteAt(place), key);
   }
 
-  /** 0 where the key is absent. */
+  /** Returns 0 if the key does not exist. */
   modRevisionOf(key: ByteString): number {
     const place = this.find(key);
     return place === undefined ? 0 : modRevisionAt(this.slabs.slabAt(place), this.slabs.byteAt(place));
@@ -85,19 +85,22 @@ export class PairMap {
     return true;
   }
 
-  /** `pairs` have ascending keys, all of them after the last key that is there. Copies them. */
+  /** Copies `pairs` into the keyspace. Their keys must be sorted and greater than all existing keys. */
   append(pairs: readonly StoredPair[]): void {
     this.lastKey = undefined;
     this.index.append(pairs.map((pair) => this.slabs.add(pair)));
   }
 
-  /** From `first` on, as they are while the caller takes them: in one turn. */
+  /** Yields pairs in ascending order from `first`. The keyspace must not change during iteration. */
   *pairs(first?: ByteString): Generator<StoredPair, void> {
     const cursor = this.index.from(first);
     for (let place = cursor.next(); place !== undefined; place = cursor.next()) yield this.pairAt(place);
   }
 
-  /** All of them, once: slabs go as what is in them was taken. Of a clone that nobody uses in any other way. */
+  /**
+   * Yields all pairs and frees their slabs along the way. This destroys the keyspace, so call it only on a
+   * clone.
+   */
   *drain(): Generator<StoredPair, void> {
     const cursor = this.index.from();
     for (let place = cursor.next(); place !== undefined; place = cursor.next()) {
@@ -106,15 +109,15 @@ export class PairMap {
     }
   }
 
-  /** Those before `end`, the last first; in one turn. */
+  /** Yields the pairs before `end` in descending order. The keyspace must not change during iteration. */
   *pairsBackwards(end?: ByteString): Generator<StoredPair, void> {
     const cursor = this.index.before(end);
     for (let place = cursor.next(); place !== undefined; place = cursor.next()) yield this.pairAt(place);
   }
 
   /**
-   * How many keys there are from `from` on and before `to`, where there is one, but `most` at most: where there are
-   * more, with the next of them. Makes no strings of those that it counts.
+   * Counts up to `limit` keys in [from, to) without allocating strings. If there are more, also returns the
+   * next key.
    */
   count(from: ByteString, to: ByteString | undefined, most: number): { count: number; next?: ByteString } {
     const cursor = this.index.from(from);
@@ -129,7 +132,7 @@ export class PairMap {
     return { count };
   }
 
-  /** Returns the size of the first `most` pairs of a range (the last if `reverse`). Stops after a page of keys. */
+  /** Returns the size of the first `limit` pairs of a range (the last if `reverse`). Stops after a page of keys. */
   measure(
     { from, to }: KeyRange,
     most: number,
@@ -152,12 +155,12 @@ export class PairMap {
     return size;
   }
 
-  /** Bytes of slabs that hold a pair, and all that are held. */
+  /** Slab bytes used by live pairs, and slab bytes including garbage. */
   get memory(): { readonly live: number; readonly held: number } {
     return { live: this.slabs.live, held: this.slabs.end };
   }
 
-  /** Throws where its parts contradict each other: for tests, since it looks at all of them. */
+  /** Throws if the keyspace is inconsistent. For tests only, because it visits every key. */
   checkValid(): void {
     this.index.checkValid();
     let live = 0;
@@ -166,7 +169,7 @@ export class PairMap {
       live += packedBytesAt(this.slabs.slabAt(place), this.slabs.byteAt(place));
     }
     if (live !== this.slabs.live)
-      throw new Error(`${live} bytes are in use, and ${this.slabs.live} counted.`);
+      throw new Error(`Live pairs use ${live} bytes, but the slabs count ${this.slabs.live}.`);
   }
 
   private find(key: ByteString): number | undefined {
@@ -193,7 +196,7 @@ export class PairMap {
     return bytes;
   }
 
-  /** Goes on with emptying a slab, by as much as `bytes` were written or freed. */
+  /** Does compaction work in proportion to the `bytes` that were just written or freed. */
   private tidy(bytes: number): void {
     const { slabs } = this;
     if (this.emptying === undefined && slabs.end - slabs.live > slabs.live / 4 + allowedBytes) {
@@ -203,7 +206,7 @@ export class PairMap {
     while (this.emptying !== undefined && left > 0) left -= this.emptyNext(this.emptying);
   }
 
-  /** How many bytes it looked at. */
+  /** Moves the pair at `address` if it is live. Returns the number of bytes scanned. */
   private emptyNext(place: number): number {
     const { slabs, index } = this;
     const slab = slabs.slabAt(place);

@@ -1,40 +1,39 @@
 /**
- * The memory of the pairs: slabs that only grow at their end, each with a count of the bytes in it that are in use.
+ * Allocates pairs in append-only slabs and counts the live bytes of each slab.
  *
- * A pair's place is one number. What is no longer in use stays where it is until its whole slab can go; nothing is
- * ever written over, so whoever looks at a slab may do so for as long as he likes. What a place means is this store's
- * own business: no result depends on it.
+ * A released pair stays in place until its whole slab is dropped. Nothing is overwritten, so a view of a slab
+ * stays valid. Addresses are local to one node, and no result depends on them.
  */
 import type { StoredPair } from "@quorate/client/protocol";
 import { createSlab, packedBytes, packedBytesAt, packPair, type Slab } from "./packedPair.ts";
 
-/** A place is `slab * placesOfSlab + byte / 8`. */
+/** An address is `slab * addressesPerSlab + byte / 8`. */
 const maxSlabBytes = 1_048_576;
 const placesOfSlab: number = maxSlabBytes / 8;
 const minSlabBytes = 4_096;
-/** Larger ones have a slab of their own. */
+/** A larger pair gets its own slab. */
 const maxSharedBytes: number = maxSlabBytes / 8;
-/** Of a store that grows, the next slab has this part of what there is. */
+/** A new slab is sized at 1/8 of the live data. */
 const growthPart = 8;
 
 interface Usage {
-  /** Bytes up to its end, and those of them that are in use. */
+  /** Bytes written, and bytes still live. */
   end: number;
   live: number;
 }
 
 export class PairSlabs {
-  /** Bytes that are in use, and all up to the slabs' ends. */
+  /** Live bytes and written bytes across all slabs. */
   live = 0;
   end = 0;
   private slabs: (Slab | undefined)[] = [];
   private usage: Usage[] = [];
-  /** Numbers of slabs that are gone. */
+  /** Ids of dropped slabs, for reuse. */
   private unused: number[] = [];
-  /** The one that grows; -1: none. */
+  /** The id of the slab that receives new pairs, or -1. */
   private open = -1;
 
-  /** O(1) but for a reference a slab. Both may be written to; neither sees what the other writes. */
+  /** Returns an independent, writable copy. It costs one reference per slab. */
   clone(): PairSlabs {
     const copy = new PairSlabs();
     copy.live = this.live;
@@ -60,7 +59,7 @@ export class PairSlabs {
     return place;
   }
 
-  /** Another copy of what is there. */
+  /** Copies a pair and returns its new address. */
   copy(place: number): number {
     const from = this.slabAt(place);
     const at = this.byteAt(place);
@@ -70,7 +69,7 @@ export class PairSlabs {
     return to;
   }
 
-  /** What is there is no longer in use. Gives back how many bytes it had. */
+  /** Marks a pair as garbage and returns its packed size. */
   release(place: number): number {
     const id = Math.floor(place / placesOfSlab);
     const bytes = packedBytesAt(this.slabAt(place), this.byteAt(place));
@@ -81,12 +80,12 @@ export class PairSlabs {
     return bytes;
   }
 
-  /** The whole slab that it was in is. */
+  /** Returns whether the slab of this address has been dropped. */
   isGone(place: number): boolean {
     return this.slabs[Math.floor(place / placesOfSlab)] === undefined;
   }
 
-  /** The next place of its slab, in use or not. */
+  /** Returns the address of the next pair in the same slab, live or not. */
   after(place: number): number | undefined {
     const id = Math.floor(place / placesOfSlab);
     const slab = this.slabs[id];
@@ -95,7 +94,7 @@ export class PairSlabs {
     return (next - id * placesOfSlab) * 8 < (this.usage[id]?.end ?? 0) ? next : undefined;
   }
 
-  /** The first place of the slab that has the least in use of what it holds, the open one left out. */
+  /** Returns the first address of the slab with the lowest share of live data, excluding the open slab. */
   emptiest(): number | undefined {
     let found: number | undefined;
     let least = 1;

@@ -1,6 +1,6 @@
 /**
- * Puts and deletes, each under a condition and a fence. A write that changes a key raises the store's revision; a
- * write that was refused, or had nothing to delete, does not.
+ * Puts and deletes, with an optional condition and fence. Only a write that changes a key raises the store
+ * revision.
  */
 
 import type { Command, CommandResult, Condition, kvCommands, LeaseAt } from "@quorate/client/protocol";
@@ -40,13 +40,12 @@ function deletePair(change: Change, { key, condition, fence }: Delete): CommandR
   return { kind: "deleted", revision: state.revision, existed };
 }
 
-/** Of a key that is to be attached, without a session to attach it to. */
 export const noSession: CommandResult = {
   kind: "malformed",
-  reason: "The command is malformed: it attaches a key to its session, and names none.",
+  reason: "The command is malformed: attaching a key requires a session.",
 };
 
-/** The fence first: whoever does not hold the lease has no business with the key. */
+/** Checks the fence first, because the condition is irrelevant to a client that has lost its lease. */
 function refusalOf(
   state: StoreState,
   condition: Condition,
@@ -59,7 +58,7 @@ function refusalOf(
   return conditionHolds(condition, modRevision) ? undefined : { kind: "conflict", modRevision };
 }
 
-/** A key that is absent has modRevision 0, here and in a conflict's answer; so revision 0 means absent, as in etcd. */
+/** As in etcd, a missing key has modRevision 0, both in conditions and in conflict results. */
 function conditionHolds(condition: Condition, modRevision: number): boolean {
   if (condition.kind === "none") return true;
   return modRevision === (condition.kind === "absent" ? 0 : condition.revision);

@@ -1,9 +1,9 @@
 /**
- * A digest of all pairs that is kept from change to change: the sum of a hash of each, whatever their order. So members
- * can be compared at any time, at the cost of a hash for each change.
+ * An incremental digest of all pairs: the sum of their hashes. It costs one hash per change and lets members
+ * be compared at any time.
  *
- * Two sums of 32 bits over one hash of 32 bits a pair (MurmurHash3's mixing). It finds what faults make different; it
- * is no defence against someone who makes two states collide on purpose.
+ * It keeps two 32-bit sums of a 32-bit hash with MurmurHash3 mixing. It detects accidental differences and is
+ * not cryptographic.
  */
 import type { StoredPair } from "@quorate/client/protocol";
 import type { StoreState } from "./storeState.ts";
@@ -29,7 +29,7 @@ export function takeFromDigest(digest: PairsDigest, pair: StoredPair): void {
   digest.second = (digest.second - finish(hash ^ 0x5bd1e995)) | 0;
 }
 
-/** The digest of the pairs, and with it the revision, the history and how much else there is. */
+/** Combines the digest of the pairs with the revision, the limits and the sizes of the other state. */
 export function comparableDigest(state: StoreState): readonly [number, number] {
   const { revision, bytes, pairs, digest, history, limits, sessions, leases } = state;
   const { floor, size } = history;
@@ -57,7 +57,7 @@ function hashOf({
   hash = mix(hash, value.length);
   const { length } = value;
   const words = length - (length % 4);
-  // Words of four bytes, the lowest first: the hash of a value is most of what a write costs here.
+  // Hash four bytes at a time, because hashing the value dominates the cost of a write.
   const view = new DataView(value.buffer, value.byteOffset, length);
   for (let at = 0; at < words; at += 4) hash = mix(hash, view.getInt32(at, true));
   for (let at = words; at < length; at += 1) hash = mix(hash, value[at] as number);

@@ -1,8 +1,8 @@
 /**
- * Reads of the store as it was at a kept revision: the present, with what has changed since undone.
+ * Historical reads start from the current state and undo the changes since the requested revision.
  *
- * Their cost grows with how many revisions lie between, which the limits of the history bound; the writes pay nothing
- * for them but their records. Each read is a generator that yields after a bounded amount of work.
+ * Their cost grows with the number of those changes, which the history limits bound. Writes pay only for
+ * their history records. Each read is a generator that yields after a bounded amount of work.
  */
 import {
   type ByteString,
@@ -27,19 +27,18 @@ import type { StoreState } from "./storeState.ts";
 
 export type Standing =
   | { readonly kind: "kept" }
-  /** `floor` is the oldest revision that can be read. */
   | { readonly kind: "compacted"; readonly floor: number }
-  /** `revision` is the store's present one. */
+  /** `revision` is the current store revision. */
   | { readonly kind: "future"; readonly revision: number };
 
-/** Whether the store can be read as it was at `revision`. */
+/** Returns whether the store can be read at `revision`. */
 export function standingOf(state: StoreState, revision: number): Standing {
   if (revision > state.revision) return { kind: "future", revision: state.revision };
   const { floor } = state.history;
   return revision < floor ? { kind: "compacted", floor } : { kind: "kept" };
 }
 
-/** What a read needs of the store. It must not change until the read is done. */
+/** The state that a historical read uses. It must not change until the read is done. */
 export type ReadView = Pick<StoreState, "pairs" | "history">;
 
 /** Changes or pairs that one step examines. */
@@ -102,7 +101,7 @@ class PageCandidates {
   range: KeyRange;
   private readonly span: ListSpan;
   private readonly pairs: StoredPair[] = [];
-  /** What was added since the last trim. Trimming once per page keeps the cost per pair low. */
+  /** The amount added since the last trim. Trimming once per page keeps the cost per pair low. */
   private added = 0;
   private bytes = 0;
 

@@ -1,6 +1,6 @@
 /**
- * What can be read of the state. Nothing here changes it. Values are given out as they are held, never copied: they
- * are not to be written to, and whoever keeps one keeps all of its slab.
+ * Read-only queries on the state. Returned values are views of slabs: do not modify them, and note that
+ * keeping one keeps its whole slab in memory.
  */
 import {
   type ByteString,
@@ -12,24 +12,24 @@ import {
 import type { StoreState } from "./storeState.ts";
 
 export interface ListSpan {
-  /** Pairs at most; from 1. */
+  /** The maximum number of pairs, at least 1. */
   readonly limit: number;
   readonly reverse: boolean;
   /** Leaves the values empty. */
   readonly keysOnly: boolean;
-  /** The page ends before its pairs exceed this, but has one pair at least. Default: `maxPageBytes`. */
+  /** The size limit of the page. Only a page with one pair can exceed it. Default: `maxPageBytes`. */
   readonly maxBytes?: number;
 }
 
 export interface ListedPairs {
   readonly pairs: readonly StoredPair[];
-  /** There are more in the range: after the last of these, or before it where `reverse` was asked for. */
+  /** Whether the range has more pairs after this page. */
   readonly more: boolean;
 }
 
 const noBytes = new Uint8Array(0);
 
-/** The store's revision: that of its last change of a key; 0 where nothing was ever written. */
+/** Returns the store revision, which is 0 for a new store. */
 export function revision(state: StoreState): number {
   return state.revision;
 }
@@ -42,12 +42,15 @@ export function getPair(state: StoreState, key: ByteString): StoredPair | undefi
   return state.pairs.get(key);
 }
 
-/** In byte order of the keys. The next page begins at `keyAfter` the last key, or in reverse ends before it. */
+/**
+ * Returns a page in byte order of the keys. The next page starts at `keyAfter(lastKey)`, or in reverse ends
+ * before `lastKey`.
+ */
 export function listPairs(state: StoreState, range: KeyRange, span: ListSpan): ListedPairs {
   return pageOf(pairsIn(state, range, span.reverse), span);
 }
 
-/** As many of `all` as fit on a page. */
+/** Takes pairs from `all` until the page is full. */
 export function pageOf(all: Iterable<StoredPair>, span: ListSpan): ListedPairs {
   const maxBytes = span.maxBytes ?? maxPageBytes;
   const pairs: StoredPair[] = [];
@@ -60,7 +63,7 @@ export function pageOf(all: Iterable<StoredPair>, span: ListSpan): ListedPairs {
   return { pairs, more: false };
 }
 
-/** The range's pairs, in the asked order, as they are while the caller takes them: in one turn. */
+/** Yields the pairs in a range. The state must not change during iteration. */
 export function* pairsIn(
   { pairs }: Pick<StoreState, "pairs">,
   { from, to }: KeyRange,
@@ -76,12 +79,12 @@ export function isAlive(state: StoreState, session: number): boolean {
   return state.sessions.has(session);
 }
 
-/** Undefined where the session is not alive. */
+/** Returns undefined if the session does not exist. */
 export function sessionTtlMs(state: StoreState, session: number): number | undefined {
   return state.sessions.get(session)?.ttlMs;
 }
 
-/** Each living session's id and its `ttlMs`, in the order in which they were opened: a new map. */
+/** Returns a new map from session id to TTL, oldest session first. */
 export function sessions(state: StoreState): Map<number, number> {
   const ttls = new Map<number, number>();
   for (const [id, session] of state.sessions.entries()) ttls.set(id, session.ttlMs);

@@ -1,8 +1,7 @@
-/** What can be read of sessions, by anyone. Nothing here changes the state. */
 import type { SessionReport } from "@quorate/client/protocol";
 import type { SessionState, StoreState } from "./storeState.ts";
 
-/** In the order in which they were opened, from the id `from` on. */
+/** Returns a page of sessions, oldest first, starting at the id `from`. */
 export function listSessions(
   state: StoreState,
   from: number,

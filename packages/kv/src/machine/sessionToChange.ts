@@ -1,9 +1,8 @@
-/** Sessions that a view may share are copied before they are written to. */
 import type { SessionState, StoreState } from "./storeState.ts";
 
 /**
- * The session, to be written to: a copy of its own where a view still shares it. So a view costs nothing when it is
- * taken, and each session one copy when it is next used.
+ * Returns a session that is safe to modify, copying it first if a view shares it. So taking a view copies no
+ * sessions.
  */
 export function sessionToChange(state: StoreState, id: number): SessionState | undefined {
   const session = state.sessions.get(id);

@@ -1,12 +1,12 @@
 /**
- * Opening sessions, their silence, and their ends.
+ * Opens, renews and ends sessions.
  *
- * The machine knows no time: the leader's session clock decides that a session has been silent for too long, and says
- * so in a command, which counts only in the term that it was proposed in. A leader that was deposed meanwhile ends
- * nobody, since its successor counts from when it took office, less the silence that is logged here.
+ * The state machine has no clock. The leader's `SessionExpirer` proposes expiries, which apply only in the
+ * term in which they were proposed. A deposed leader must not expire a session, because its successor counts
+ * the TTL from the start of its own term, minus the recorded idle time.
  *
- * At a session's end its attached keys, its leases and its places in queues go, in one revision; of several that end in
- * one entry, all go before anything is granted.
+ * When a session ends, its attached keys, grants and waiters are removed in one revision. If an entry ends
+ * several sessions, all are removed before any lease is granted.
  */
 
 import type { sessionCommands } from "@quorate/client/protocol";
@@ -40,10 +40,10 @@ export const sessionHandlers: Handlers<keyof typeof sessionCommands> = {
   renewSessions: (change, { sessions }) => renewSessions(change, sessions),
 };
 
-/** The session's id is its entry's index: unique in the log, so never used twice. */
+/** The session id is the log index of the entry, so it is never reused. */
 function openSession({ state, index }: Change, ttlMs: number): CommandResult {
   if (state.sessions.size >= maxSessions) {
-    const reason = `The store has ${maxSessions} sessions, its limit. Close some, or wait until some have ended.`;
+    const reason = `The store has reached its limit of ${maxSessions} sessions. Close some, or wait until some expire.`;
     return { kind: "refused", reason };
   }
   state.sessions.set(index, createSession(ttlMs, state.generation));
@@ -51,8 +51,8 @@ function openSession({ state, index }: Change, ttlMs: number): CommandResult {
 }
 
 /**
- * By its own process, which knows that its leases are over. Anybody else may close only a session that holds none and
- * waits for none: its process would go on believing in them.
+ * Closes a session. If it holds or waits for leases, only its owner may close it, because the owner would
+ * otherwise keep using them.
  */
 function closeSession(change: Change, session: number): CommandResult {
   const found = change.state.sessions.get(session);
@@ -85,8 +85,9 @@ function expireSessions(change: Change, { office, sessions }: Expiries): void {
 }
 
 /**
- * Returns the idle time after which the session expires, in milliseconds. An infinite TTL protects only what a session
- * holds. Otherwise a process that died while waiting for a lease would leave its session behind for ever.
+ * Returns the idle time after which the session expires, in milliseconds. An infinite TTL applies only while
+ * the session holds a lease or a key. Otherwise a process that died while waiting for a lease would leak its
+ * session.
  */
 export function effectiveTtlMs({ ttlMs, acquisitions, keys }: SessionState): number {
   if (ttlMs < Number.POSITIVE_INFINITY || keys.size > 0) return ttlMs;
@@ -112,7 +113,7 @@ function renewSessions({ state }: Change, sessions: readonly number[]): void {
   }
 }
 
-/** And silence means anything for it. */
+/** Returns whether the session can expire and has not been renewed since the command was proposed. */
 function isUpToDate(state: StoreState, { session, renewals }: SessionAt): boolean {
   const found = state.sessions.get(session);
   return found?.renewals === renewals && effectiveTtlMs(found) < Number.POSITIVE_INFINITY;
@@ -126,7 +127,7 @@ export function endBroken(change: Change, session: number): void {
   }
 }
 
-/** Their stored answers go with them. */
+/** Also discards the sessions' stored responses. */
 function endSessions(change: Change, ids: readonly number[], end: GrantEnd): void {
   const { state } = change;
   const gone: Acquisition[] = [];

@@ -1,13 +1,13 @@
 /**
  * The replicated limits of the store. Every part of the state is subject to one of these totals:
  *
- *     keys, values, grants, queue places, lock delays   quotaBytes
- *     key history                                       historyBytes
- *     stored responses                                  a quarter of quotaBytes (exactlyOnce.ts)
- *     sessions, idle lease names, past grants           maxSessions, maxIdleLeases, maxPastGrants
+ *     keys, values, grants, waiters, lock delays   quotaBytes
+ *     key history                                  historyBytes
+ *     stored responses                             a quarter of quotaBytes
+ *     sessions, idle lease names, past grants      maxSessions, maxIdleLeases, maxPastGrants
  *
- * The quota covers what a user can delete or release. The other parts have separate bounds, because a client needs a
- * session and a stored response to free space, and a release adds a past grant.
+ * The quota covers data that a user can delete or release. The other parts have separate bounds, because a
+ * client needs a session and a stored response to free space, and a release adds a past grant.
  */
 import {
   type ByteString,
@@ -25,14 +25,14 @@ const leaseOverheadBytes = 128;
 /** Leases may always use this share of the quota, so that a store full of keys does not stop locks and elections. */
 const leaseReserveShare = 1 / 16;
 
-/** A quota below what the store holds refuses what would grow it, and deletes nothing. */
+/** Lowering the quota below the current size deletes nothing. It only rejects further growth. */
 export function limitStore({ state }: Change, limits: Partial<StoreLimits>): CommandResult {
   state.limits = { ...state.limits, ...limits };
   cutHistory(state.history, state.limits);
   return { kind: "storeLimited", limits: state.limits };
 }
 
-/** Returns the bytes that a grant or a queue place counts towards the quota. */
+/** Returns the bytes that a grant or a waiter counts towards the quota. */
 export function bytesOfAcquisition({ names, holder, data, candidate }: Acquisition): number {
   const fields = holder.length + data.length + candidate.version.length + candidate.zone.length;
   return names.reduce((sum, name) => sum + bytesOfName(name), leaseOverheadBytes + fields);

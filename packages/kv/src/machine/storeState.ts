@@ -1,6 +1,6 @@
 /**
- * The whole replicated state, as plain data. It changes in `applyEntry` alone, and is the same on every node that has
- * applied the same entries: it holds no time, no chance, and nothing of the node that it is on.
+ * The replicated state. It is the same on all nodes that have applied the same entries, so it must not depend
+ * on time, randomness or the local node.
  */
 import {
   type ByteString,
@@ -15,60 +15,57 @@ import { createKeyMap, createNumberMap, type OrderedMap } from "./orderedMap.ts"
 import { PairMap } from "./pairMap.ts";
 import { createDigest, type PairsDigest } from "./pairsDigest.ts";
 
-/**
- * What is added here is added to `viewOf` (viewState.ts), to `hashState`, and to the content of snapshots as a section
- * of its own (content/sections.ts).
- */
+/** A new field must also be added to `viewOf`, to `hashState` and to a snapshot section. */
 export interface StoreState {
-  /** One more for each entry that changed a key or granted a lease. */
+  /** Incremented by each entry that changes a key or grants a lease. */
   revision: number;
   pairs: PairMap;
   /** Bytes of all pairs (see `bytesOfPair`). Counts towards the quota. Recomputed on restore. */
   bytes: number;
-  /** As `bytes`. */
+  /** Recomputed on restore. */
   digest: PairsDigest;
-  /** Bytes of all grants, queue places and lock delays. Counts towards the quota. Recomputed on restore. */
+  /** Bytes of all grants, waiters and lock delays. Counts towards the quota. Recomputed on restore. */
   leaseBytes: number;
   /** Bytes of the stored responses of all sessions. Recomputed on restore. */
   answerBytes: number;
   history: History;
   limits: StoreLimits;
-  /** By session id, which is the order in which they were opened. Changed through `sessionToChange`. */
+  /** By session id, so oldest first. Use `mutableSession` to modify a session. */
   sessions: OrderedMap<number, SessionState>;
   leases: OrderedMap<ByteString, LeaseState>;
-  /** Names that nobody holds or waits for, by `idleKey`: those first that have been so for the longest. */
+  /** The names of free leases by `idleKey`, so longest idle first. */
   idleLeases: OrderedMap<ByteString, ByteString>;
-  /** How many `past` grants all leases remember together. Counted again at a restore. */
+  /** The total number of `past` grants of all leases. Recomputed on restore. */
   pastGrants: number;
-  /** Nothing is granted until the leader says that this is over: see grace.ts. 0: it is. */
+  /** The remaining grace period after a restore. No lease is granted until it is 0. */
   graceMs: number;
   /** The highest `version` that this node accepts. Not replicated. */
   readonly supportedVersion: number;
-  /** Of the machine: commands of a later one are not run. See machineVersion.ts. */
+  /** The state machine version. Commands of a later version are not run. */
   version: number;
-  /** How many views were taken of it. Of this node alone: no result depends on it, and no digest has it. */
+  /** The number of views taken. It is local to this node, and no result or digest depends on it. */
   generation: number;
 }
 
 export interface SessionState {
-  /** The state's `generation` when it was made or last copied: a view that is younger shares it. */
+  /** The store's `generation` when this object was created. Views taken since then share the object. */
   generation: number;
   readonly ttlMs: number;
-  /** The client has the answers of all sequences below; they are forgotten here. Only rises. */
+  /** The client has acknowledged the responses to all lower sequence numbers. Never decreases. */
   ackedBelow: number;
-  /** By sequence, from `ackedBelow` to before `ackedBelow + sessionWindow`. */
+  /** Stored responses by sequence number, in [ackedBelow, ackedBelow + sessionWindow). */
   readonly answers: Map<number, CommandResult>;
-  /** Of all of them, see `answerBytes`. Worked out again at a restore. */
+  /** Bytes of the stored responses. Recomputed on restore. */
   answerBytes: number;
-  /** Those of its renewals that were logged. */
+  /** The number of renewals that went through the log. */
   renewals: number;
-  /** For how long it was silent, as leaders have logged since its last logged renewal. Milliseconds. */
+  /** The idle time that leaders have recorded since the last logged renewal. */
   silentMs: number;
-  /** The index of the entry that changed its acquisitions last; 0: it never had any. */
+  /** The log index of the last change to `acquisitions`, or 0. */
   version: number;
-  /** What it holds and waits for, by sequence: also in `leases`. */
+  /** The session's grants and waiters by sequence number. `StoreState.leases` has the same objects. */
   readonly acquisitions: Map<number, Acquisition>;
-  /** The keys that are attached to it: also in `pairs`. */
+  /** The keys that are attached to the session. */
   readonly keys: Set<ByteString>;
   /** Bytes of the attached pairs (see `removalBytes`). Recomputed on restore. */
   attachedBytes: number;
@@ -76,11 +73,11 @@ export interface SessionState {
   leaseNames: number;
 }
 
-/** A committed entry, of which the machine needs no more than this. */
+/** The fields of a committed entry that the state machine uses. */
 export interface AppliedEntry {
   readonly index: number;
   readonly term: number;
-  /** Only `command` entries are for the machine. */
+  /** The state machine ignores all kinds except `command`. */
   readonly kind: string;
   readonly data: Uint8Array;
 }

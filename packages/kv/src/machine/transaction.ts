@@ -1,6 +1,7 @@
 /**
- * Transactions. All that is asked is looked at first: what the compares say, what the reads find, what is to be
- * written, and whether it fits. Only then is anything changed, all in one revision; so a refusal changes nothing.
+ * A transaction runs in two phases. The first evaluates the comparisons and reads, plans the writes and
+ * checks the limits. The second applies all writes in one revision. So a rejected transaction changes
+ * nothing.
  */
 import {
   type CommandResult,
@@ -28,30 +29,29 @@ import { quotaRefusal } from "./storeLimits.ts";
 import type { StoreState } from "./storeState.ts";
 import { attachmentRefusal, bytesOfPair, growthOf, removalBytes, type Write, writePair } from "./writes.ts";
 
-/** What the ops come to, before anything is done. */
+/** The outcome of the first phase. */
 interface Plan {
-  /** That sends it. */
+  /** The sender's session. */
   readonly session: number | undefined;
   readonly writes: Write[];
   readonly results: TransactionOpResult[];
-  /** Of all values that are read. */
+  /** The size of all values read. */
   readBytes: number;
-  /** Of all that is read, as it goes to the client in one answer and into its session's table. */
+  /** The size of the response, which is also stored in the session. */
   answerBytes: number;
-  /** Found by ranges that are to be deleted. */
+  /** The number of keys that range deletes match. */
   deletes: number;
   deletedBytes: number;
 }
 
 const readsTooLarge: CommandResult = {
   kind: "tooLarge",
-  reason: `The transaction reads more than ${maxPageBytes} bytes; read less in it, or outside of it.`,
+  reason: `The transaction reads more than ${maxPageBytes} bytes. Read less, or read outside the transaction.`,
 };
 const deletesTooLarge: CommandResult = {
   kind: "tooLarge",
   reason:
-    `The transaction deletes more than ${maxRangeDeletes} keys or ${maxRangeDeleteBytes} bytes by ranges ` +
-    `(a byte of a key counts as ${keyByteWeight}); delete in parts.`,
+    `The transaction deletes more than ${maxRangeDeletes} keys or ${maxRangeDeleteBytes} bytes with range deletes ` + `(each key byte counts ${keyByteWeight} times). Delete smaller ranges.`,
 };
 
 export function runTransaction(change: Change, transaction: Transaction): CommandResult {
@@ -96,7 +96,7 @@ function compareHolds(state: StoreState, compare: Compare): boolean {
   return pair !== undefined && isOrdered(byteOrder(pair.value, compare.value), compare.operator);
 }
 
-/** `order` is below, at or above 0 as the first is below, equal to or above the second. */
+/** `order` is the result of a comparator: negative, 0 or positive. */
 function isOrdered(order: number, operator: CompareOperator): boolean {
   switch (operator) {
     case "=":
@@ -147,7 +147,7 @@ function planOp(state: StoreState, plan: Plan, op: TransactionOp): void {
       return;
     }
     case "list": {
-      // A page has one pair at least: where even that is too much, the budget is exceeded and the whole refused.
+      // A page includes its first pair even if that exceeds the budget. The transaction is then rejected.
       const left = Math.min(maxPageBytes - plan.readBytes, maxTransactionAnswerBytes - plan.answerBytes);
       const maxBytes = Math.max(1, left);
       const { pairs, more } = listPairs(state, op.range, { ...op, maxBytes });
@@ -163,7 +163,7 @@ function planOp(state: StoreState, plan: Plan, op: TransactionOp): void {
   }
 }
 
-/** Results are kept until the client has them, and must keep no slab alive. */
+/** Copies the values, so that a stored response does not keep whole slabs in memory. */
 function ownResult(result: TransactionOpResult): TransactionOpResult {
   if (result.kind === "listed") return { ...result, pairs: result.pairs.map(ownCopy) };
   return result.kind === "got" ? { ...result, pair: result.pair && ownCopy(result.pair) } : result;
@@ -173,7 +173,7 @@ function ownCopy(pair: StoredPair): StoredPair {
   return { ...pair, value: pair.value.slice() };
 }
 
-/** Stops where it is too much: the transaction is then refused whole. */
+/** Stops once a limit is exceeded. The caller then rejects the transaction. */
 function planDeletes(state: StoreState, plan: Plan, range: KeyRange): number {
   let count = 0;
   for (const before of pairsIn(state, range, false)) {

@@ -1,14 +1,12 @@
-/**
- * The state as it is now, for whoever reads it while the machine goes on: what a snapshot is written from.
- *
- * Taken in O(1), but for one reference a block of the history. Its maps are copy-on-write, and what hangs on a session
- * is copied before it is next written to (sessionToChange.ts). A view is only read, and used up as its content is
- * written.
- */
 import { historyView } from "./history.ts";
 import type { StoreState } from "./storeState.ts";
 
-/** Every field is named, so that one that was forgotten is found by the compiler. */
+/**
+ * Returns a copy-on-write view of the state, from which a snapshot can be written while entries are applied.
+ * It costs one reference per slab and history block. Writing the snapshot consumes the view.
+ *
+ * The fields are listed explicitly, so that the compiler reports a missing one.
+ */
 export function viewOf(state: StoreState): StoreState {
   const { revision, bytes, digest, limits, pastGrants, graceMs, version, generation } = state;
   const view: StoreState = {

@@ -1,7 +1,3 @@
-/**
- * The one way to change keys. What an entry writes is of one revision, and becomes one record of the history; the bytes
- * that the store holds, the digest of its pairs and the keys of sessions are kept in step.
- */
 import {
   type ByteString,
   type CommandResult,
@@ -18,12 +14,12 @@ import { addToDigest, takeFromDigest } from "./pairsDigest.ts";
 import { sessionToChange } from "./sessionToChange.ts";
 import type { SessionState } from "./storeState.ts";
 
-/** Of a key that the entry has not written before. */
+/** A planned write. An entry may write each key only once. */
 export interface Write {
   readonly key: ByteString;
-  /** The pair as it is now. */
+  /** The current pair. */
   readonly before: StoredPair | undefined;
-  /** Undefined: the key is deleted. */
+  /** Undefined for a delete. */
   readonly put: NewValue | undefined;
 }
 
@@ -34,7 +30,10 @@ export interface NewValue {
   readonly session: number | undefined;
 }
 
-/** Gives back the revision that it is part of. */
+/**
+ * Applies a write and returns its revision. Every key change must use this function, which also maintains the
+ * store size, the digest and the attached keys of sessions.
+ */
 export function writePair(change: Change, { key, before, put }: Write): number {
   const { state } = change;
   const revision = raisedRevision(change);
@@ -80,37 +79,40 @@ function pairOf(
   };
 }
 
-/** False where there was no such key. */
+/** Returns whether the key existed. */
 export function removePair(change: Change, key: ByteString): boolean {
   const before = change.state.pairs.get(key);
   if (before !== undefined) writePair(change, { key, before, put: undefined });
   return before !== undefined;
 }
 
-/** When all else of the entry is done. */
+/** Adds the entry's writes to the history as one record. Must be the last step of applying an entry. */
 export function recordWrites({ state, revision, writes }: Change): void {
   if (revision === undefined || writes.length === 0) return;
   addRecord(state.history, revision, writes);
   cutHistory(state.history, state.limits);
 }
 
-/** What a pair counts against the quota. */
+/** Returns the bytes that a pair counts towards the quota. */
 export function bytesOfPair({ key, value }: StoredPair): number {
   return pairOverheadBytes + key.length + value.length;
 }
 
-/** Returns what a pair counts towards the limits on what one entry removes. */
+/** Returns the bytes that a pair counts towards the removal limits of one entry. */
 export function removalBytes({ key, value }: Pick<StoredPair, "key" | "value">): number {
   return pairOverheadBytes + keyByteWeight * key.length + value.length;
 }
 
-/** By how many bytes the store grows; negative where it shrinks. */
+/** Returns the change in store size in bytes, which may be negative. */
 export function growthOf({ key, before, put }: Write): number {
   const freed = before === undefined ? 0 : bytesOfPair(before);
   return (put === undefined ? 0 : pairOverheadBytes + key.length + put.value.length) - freed;
 }
 
-/** Why no more keys may be attached to the sender's session: all of them go in one entry. */
+/**
+ * Returns a rejection if the writes attach too much to the sender's session. The limits exist because one
+ * entry deletes all attached keys when the session ends.
+ */
 export function attachmentRefusal(
   { state, sender }: Change,
   writes: readonly Write[],

@@ -1,4 +1,4 @@
-/** What a node can be watched by, gathered when somebody asks; only what happened is counted as it happens. */
+/** The node's Prometheus metrics. Counters follow events, and gauges are computed on each scrape. */
 import { type ClusterMetrics, type Metric, metricsOf, type Sample } from "@quorate/client/internal";
 import { type CommandResult, textOfByteString } from "@quorate/client/protocol";
 import { type Clock, type NodeStatus, nodeIdOf, type RaftNode, type Role } from "@quorate/raft";
@@ -11,12 +11,12 @@ export interface MetricSources {
   readonly host: MachineHost;
   readonly server: ClientServer;
   readonly clock: Clock;
-  /** Of the client in this process. */
+  /** The metrics of the local client. */
   readonly metrics: () => ClusterMetrics;
 }
 
 const roles: readonly Role[] = ["follower", "preCandidate", "candidate", "leader"];
-/** Leases that are told one by one; more would make the page grow with the data. */
+/** Limits the per-lease series, so that the response does not grow with the data. */
 const maxLeases = 1_000;
 
 export class NodeMetrics {
@@ -29,7 +29,7 @@ export class NodeMetrics {
   #leader: string | undefined;
   #snapshots = { taken: 0, installed: 0, failed: 0 };
 
-  /** Observes as long as the node lives. */
+  /** Subscribes to events for the lifetime of the node. */
   constructor(sources: MetricSources) {
     this.#sources = sources;
     sources.raft.observe((event) => {
@@ -82,24 +82,24 @@ export class NodeMetrics {
       {
         name: "raft_role",
         kind: "gauge",
-        help: "1 for the role that this node has",
+        help: "1 for the current role of this node",
         samples: roles.map((role) => ({ labels: { role }, value: Number(role === status.role) })),
       },
-      gauge("raft_term", "The term that this node is in", status.term),
-      gauge("raft_has_leader", "1 where this node knows a leader", Number(status.leader !== undefined)),
+      gauge("raft_term", "Current Raft term", status.term),
+      gauge("raft_has_leader", "1 if this node knows a leader", Number(status.leader !== undefined)),
       gauge(
-        "raft_mute",
-        "1 while this node may not vote, for what it had acknowledged is gone",
+        "raft_recovering",
+        "1 if this node lost acknowledged entries and cannot vote yet",
         Number(status.floor !== undefined),
       ),
-      gauge("raft_last_index", "The last entry of the log", status.lastIndex),
-      gauge("raft_durable_index", "The last entry on this node's disk", status.durableIndex),
-      gauge("raft_commit_index", "The last entry known to be committed", status.commitIndex),
-      gauge("raft_applied_index", "The last entry that the store has applied", status.appliedIndex),
-      gauge("raft_compacted_index", "The log begins after this entry", status.compactedIndex),
+      gauge("raft_last_index", "Index of the last log entry", status.lastIndex),
+      gauge("raft_durable_index", "Index of the last entry synced to disk", status.durableIndex),
+      gauge("raft_commit_index", "Index of the last entry known to be committed", status.commitIndex),
+      gauge("raft_applied_index", "Index of the last applied entry", status.appliedIndex),
+      gauge("raft_compacted_index", "Index of the last compacted entry", status.compactedIndex),
       gauge(
-        "raft_complaints",
-        "Sentences that quorate status shows about this node",
+        "raft_warnings",
+        "Number of Raft warnings in this node's status",
         status.complaints.length,
       ),
     ];
@@ -111,16 +111,16 @@ export class NodeMetrics {
     return [
       gauge(
         "raft_leader_tenure_seconds",
-        "For how long this node has led; 0 where it does not",
+        "Time since this node became leader, or 0 if it is not the leader",
         tenureMs / 1_000,
       ),
-      counter("raft_elections_started_total", "Elections that this node stood in", this.#elections),
+      counter("raft_elections_started_total", "Elections that this node started", this.#elections),
       counter(
         "raft_elections_lost_total",
-        "Elections that this node stood in and did not win",
+        "Elections that this node started and lost",
         this.#electionsLost,
       ),
-      counter("raft_leader_changes_total", "New leaders that this node has seen", this.#leaderChanges),
+      counter("raft_leader_changes_total", "Leader changes seen by this node", this.#leaderChanges),
     ];
   }
 
@@ -129,35 +129,35 @@ export class NodeMetrics {
     return [
       gauge(
         "raft_snapshot_index",
-        "The last entry in the newest snapshot; 0 without one",
+        "Index of the last entry in the newest snapshot, or 0",
         snapshot?.index ?? 0,
       ),
-      gauge("raft_snapshot_bytes", "The size of the newest snapshot", snapshot?.bytes ?? 0),
+      gauge("raft_snapshot_bytes", "Size of the newest snapshot", snapshot?.bytes ?? 0),
       counter("raft_snapshots_taken_total", "Snapshots that this node took", taken),
       counter(
         "raft_snapshots_installed_total",
-        "Snapshots of a leader that this node put in place",
+        "Snapshots received from a leader and installed",
         installed,
       ),
-      counter("raft_snapshots_failed_total", "Snapshots that came to nothing", failed),
+      counter("raft_snapshots_failed_total", "Snapshots that failed", failed),
     ];
   }
 
   #store(): readonly Metric[] {
     const { host, server } = this.#sources;
     return [
-      gauge("store_revision", "The store's revision on this node", revision(host.store)),
+      gauge("store_revision", "Store revision on this node", revision(host.store)),
       gauge("store_keys", "Keys in the store", pairCount(host.store)),
       gauge("store_sessions", "Sessions in the store", host.store.sessions.size),
       counter(
         "sessions_expired_total",
-        "Sessions that ended by their silence, in entries that this process applied",
+        "Session expiries applied by this process",
         server.sessionsExpired,
       ),
-      gauge("server_connections", "Connections of clients to this node", server.connections),
+      gauge("server_connections", "Open client connections", server.connections),
       gauge(
-        "server_requests_under_way",
-        "Requests of clients that this node has not answered yet",
+        "server_requests_in_flight",
+        "Client requests in flight",
         server.requestsUnderWay,
       ),
     ];
@@ -172,17 +172,17 @@ export class NodeMetrics {
     const each = (value: (lease: (typeof leases)[number]) => number): readonly Sample[] =>
       leases.map((lease) => ({ labels: { name: lease.name }, value: value(lease) }));
     return [
-      gauge("store_leases", "Names of leases that the store knows", host.store.leases.size),
+      gauge("store_leases", "Lease names in the store", host.store.leases.size),
       {
         name: "lease_ends_total",
         kind: "counter",
-        help: "Grants that are over, by how they ended, in entries that this process applied",
+        help: "Ended grants applied by this process, by reason",
         samples: [...server.leaseEnds.counts].map(([end, value]) => ({ labels: { end }, value })),
       },
       {
         name: "lease_flapping",
         kind: "gauge",
-        help: "1 for each lease that is lost again and again, on the leader",
+        help: "1 for each lease that is lost repeatedly (leader only)",
         samples: server.leaseEnds.flapping
           .slice(-maxLeases)
           .map((name) => ({ labels: { name: textOfByteString(name) }, value: 1 })),
@@ -190,7 +190,7 @@ export class NodeMetrics {
       {
         name: "leader_election_master_status",
         kind: "gauge",
-        help: "1 where the lease is held, by the name of the lease and its holder",
+        help: "1 if the lease is held, by lease name and holder",
         samples: leases.map(({ name, holder, state }) => ({
           labels: { name, holder: textOfByteString(holder) },
           value: Number(state === "held" || state === "ending"),
@@ -199,19 +199,19 @@ export class NodeMetrics {
       {
         name: "lease_term",
         kind: "gauge",
-        help: "The fencing token of the last grant",
+        help: "Fencing token of the last grant",
         samples: each(({ term }) => term),
       },
       {
-        name: "lease_waiting",
+        name: "lease_waiters",
         kind: "gauge",
-        help: "Who waits for it",
+        help: "Number of waiters for the lease",
         samples: each(({ waiting }) => waiting),
       },
       {
         name: "lease_transitions_total",
         kind: "counter",
-        help: "How often it was granted",
+        help: "Number of times the lease was granted",
         samples: each(({ transitions }) => transitions),
       },
     ];
@@ -223,15 +223,15 @@ function peers({ peers: list }: NodeStatus): readonly Metric[] {
     list.map((peer) => ({ labels: { peer: nodeIdOf(peer.member) }, value: value(peer) }));
   return [
     {
-      name: "raft_peer_linked",
+      name: "raft_peer_connected",
       kind: "gauge",
-      help: "1 where a link to the peer stands",
+      help: "1 if the peer is connected",
       samples: each((peer) => Number(peer.linked)),
     },
     {
       name: "raft_peer_match_index",
       kind: "gauge",
-      help: "What the leader knows the peer to have; 0 on other nodes",
+      help: "Highest index known to be replicated on the peer (0 unless this node is the leader)",
       samples: each((peer) => peer.matchIndex ?? 0),
     },
   ];

@@ -1,13 +1,13 @@
 /**
- * The pages of a node, on the port where peers and clients connect: whether it lives, whether it serves, and what it
- * can be watched by. Made when somebody asks; until the node runs, every page says that it starts.
+ * The node's HTTP endpoints, served on the same port as peers and clients. They return 503 while the node
+ * starts.
  *
- *     /healthz   the process serves                  for whoever would restart it
- *     /readyz    requests are served from here       for whoever would send it some
- *     /metrics   for Prometheus
- *     /v1/watch  changes of keys, waited for (watchPage.ts)
+ *     /healthz   liveness: the process responds
+ *     /readyz    readiness: the node can serve requests
+ *     /metrics   Prometheus metrics
+ *     /v1/watch  long-polling watch
  *
- * The last two ask for the shared secret where there is one.
+ * The last two require the shared secret if one is configured.
  */
 import { metricsText, metricsType } from "@quorate/client/internal";
 import { type NodeStatus, scheduled, type WorkQueue } from "@quorate/raft";
@@ -15,7 +15,7 @@ import type { Page, PageRequest, Pages } from "@quorate/transport";
 import { type MetricSources, NodeMetrics } from "./nodeMetrics.ts";
 import { type WatchPageSources, watchPage } from "./watchPage.ts";
 
-/** Entries that a node may be behind the commit index and still count as ready. */
+/** A node is not ready if it has more committed entries than this left to apply. */
 const maxLag = 10_000;
 
 type PageSources = MetricSources & WatchPageSources;
@@ -30,7 +30,7 @@ interface Opened {
 export class NodePages {
   #node: Opened | undefined;
 
-  /** From now on, of this node. */
+  /** Called once the node has started. */
   open(sources: PageSources): void {
     this.#node = {
       sources,
@@ -71,13 +71,13 @@ export class NodePages {
 
   #trusted<T>({ isTrusted }: PageRequest, page: (node: Opened) => T): T | Page {
     if (!isTrusted) {
-      return words(401, "This is for those who know the shared secret: authorization: Bearer SECRET.");
+      return words(401, "This endpoint requires the shared secret. Send the header Authorization: Bearer SECRET.");
     }
     return this.#node === undefined ? words(503, "This node is starting.") : page(this.#node);
   }
 }
 
-/** Makes a page within the node's time budget, and counts it as an unsent response until its request ends. */
+/** Renders a response within the node's time budget, and counts it as unsent until its request ends. */
 function render(
   { sources, queue }: Opened,
   { signal, disconnect }: PageRequest,
@@ -99,8 +99,8 @@ function render(
 
 function whyNotReady(status: NodeStatus): string | undefined {
   if (status.waitsFor !== undefined) return status.waitsFor;
-  if (status.leader === undefined) return "This node knows no leader.";
-  if (status.isBehind) return "This node is being sent a snapshot.";
+  if (status.leader === undefined) return "This node has no leader.";
+  if (status.isBehind) return "This node is receiving a snapshot.";
   const lag = status.commitIndex - status.appliedIndex;
   return lag > maxLag ? `This node has ${lag} committed entries still to apply.` : undefined;
 }

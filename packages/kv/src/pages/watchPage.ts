@@ -1,11 +1,11 @@
 /**
- * A watch for those who have HTTP alone: a request that is answered when something has changed.
+ * A long-polling watch for HTTP clients.
  *
- *     GET /v1/watch?prefix=jobs/                 ─► { "events": [], "next": 125 }          where a watch begins
- *     GET /v1/watch?prefix=jobs/&from=125        ─► { "events": [ … ], "next": 131 }       as soon as there are some
- *     GET /v1/watch?prefix=jobs/&from=131        …
+ *     GET /v1/watch?prefix=jobs/            ─► { "events": [], "next": 125 }      the starting revision
+ *     GET /v1/watch?prefix=jobs/&from=125   ─► { "events": [ … ], "next": 131 }   waits for changes
+ *     GET /v1/watch?prefix=jobs/&from=131   …
  *
- * `next` is what to ask for next: whoever does so is told of each change once, in order, and of none too few.
+ * A client that passes each `next` as `from` receives every change exactly once, in order.
  */
 import type { ChangeEvent, KeySet, KeyValue, KeyValueStore, Watch, WatchEvent } from "@quorate/client";
 import { CompactedError, clusterChanged } from "@quorate/client/internal";
@@ -20,7 +20,7 @@ export interface WatchPageSources {
 
 interface Asked {
   readonly keys: KeySet;
-  /** Undefined: only where a watch would begin. */
+  /** If undefined, the response contains only the starting revision. */
   readonly from: number | undefined;
   readonly timeoutMs: number;
 }
@@ -32,7 +32,7 @@ interface Changes {
 
 const defaultTimeoutMs = 30_000;
 const maxTimeoutMs = 300_000;
-/** Whole revisions up to this many changes, or bytes of values; one revision is never cut. */
+/** A response ends after this many events or value bytes, but never in the middle of a revision. */
 const maxEvents = 1_000;
 const maxBytes = 1_048_576;
 
@@ -86,7 +86,7 @@ async function collected(
   let bytes = 0;
   const endMs = clock.nowMs() + timeoutMs;
   for (;;) {
-    // What has arrived already is taken along; only for the first of them is it worth waiting.
+    // Wait only for the first revision. After that, take the events that have already arrived.
     const waitMs = whole > 0 ? 0 : endMs - clock.nowMs();
     const event = await within(watch.next(), waitMs, clock);
     if (event?.value === undefined) break;
@@ -101,7 +101,7 @@ async function collected(
   return { events: events.slice(0, whole), next };
 }
 
-/** Undefined where it takes longer. */
+/** Resolves to undefined on timeout. */
 function within<T>(result: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
     const cancel = clock.after(Math.max(0, limitMs), () => resolve(undefined));
@@ -112,7 +112,7 @@ function within<T>(result: Promise<T>, limitMs: number, clock: Clock): Promise<T
 function readQuery(query: URLSearchParams): Asked {
   const [key, prefix] = [query.get("key"), query.get("prefix")];
   if ((key === null) === (prefix === null)) {
-    throw new QuorateError("INVALID_ARGUMENT", "Say what to watch: ?key=KEY or ?prefix=PREFIX, one of them.");
+    throw new QuorateError("INVALID_ARGUMENT", "Specify exactly one of ?key=KEY and ?prefix=PREFIX.");
   }
   return {
     keys: key ?? { prefix: prefix ?? "" },
@@ -126,7 +126,7 @@ function wholeNumber(query: URLSearchParams, name: string, min: number, max: num
   if (text === null) return undefined;
   const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (value >= min && value <= max) return value;
-  throw new QuorateError("INVALID_ARGUMENT", `${name} is "${text}", and goes from ${min} to ${max}.`);
+  throw new QuorateError("INVALID_ARGUMENT", `${name} must be an integer from ${min} to ${max}, but is "${text}".`);
 }
 
 function statusOf(code: string): number {
@@ -149,7 +149,7 @@ function eventAsJson(event: ChangeEvent): object {
     : { kind, key, revision };
 }
 
-/** Bytes are written in base64; `format` tells. */
+/** Values of the format `bytes` are encoded in base64. */
 function entryAsJson({ format, bytes, value, createRevision, version }: KeyValue): object {
   const shown = format === "bytes" ? Buffer.from(bytes).toString("base64") : value;
   return { value: shown, format, createRevision, version };

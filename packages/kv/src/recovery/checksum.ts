@@ -1,4 +1,4 @@
-/** The length and the CRC-32 of a snapshot's content, added up piece by piece. */
+/** The running length and CRC-32 of a snapshot's content. */
 import { crc32 } from "node:zlib";
 
 export interface Checksum {

@@ -1,6 +1,6 @@
 /**
- * The store of a stopped node, rebuilt from its directory: the newest snapshot, and every entry after it, whether it
- * was committed or not. Nobody can tell from one directory alone, and an entry that was not committed may have been.
+ * Rebuilds the store of a stopped node from its newest snapshot and all later entries. One directory alone
+ * does not show which entries were committed, so all are applied.
  */
 import {
   type Boundary,
@@ -23,29 +23,30 @@ import {
 
 export interface DirectoryStore {
   readonly store: StoreState;
-  /** The last entry that is in it. */
+  /** The last entry applied to the store. */
   readonly boundary: Boundary;
   readonly configuration: Configuration;
   readonly clusterId: string;
   readonly identity: Identity;
-  /** What was found before it was opened. */
+  /** The result of inspecting the directory before it was opened. */
   readonly report: Report;
 }
 
 /**
- * Opens the directory as a start of its node does, and closes it again. Rejects `DIRECTORY_IN_USE` where the node runs,
- * `DATA_LOST` or `WRONG_DIRECTORY` where it is none that starts as a member of a cluster.
+ * Opens the directory as a starting node would, reads the store, and closes it. Rejects with
+ * `DIRECTORY_IN_USE` if the node is running, and with `DATA_LOST` or `WRONG_DIRECTORY` if it could not start
+ * as a cluster member.
  */
 export async function readDirectoryStore(directory: string): Promise<DirectoryStore> {
   const report = await examine(directory);
   const { identity, prognosis, verdict } = report;
   if (identity === undefined || !["voter", "mute"].includes(prognosis)) {
-    throw new QuorateError("DATA_LOST", `${directory} holds no store that can be taken from it. ${verdict}`);
+    throw new QuorateError("DATA_LOST", `Cannot read a store from ${directory}. ${verdict}`);
   }
   const log = await openDirectory(directory, { nodeId: identity.nodeId, random: systemRandom() });
   try {
     const { standing } = log;
-    if (standing.kind !== "born") throw new QuorateError("DATA_LOST", `${directory} is of no cluster.`);
+    if (standing.kind !== "born") throw new QuorateError("DATA_LOST", `${directory} does not belong to a cluster.`);
     const { restored, birth } = standing;
     const { store, boundary } = await replayLog(log, restored);
     const configuration = restored.configurations.at(-1)?.configuration ?? birth.configuration;
@@ -56,12 +57,15 @@ export async function readDirectoryStore(directory: string): Promise<DirectorySt
 }
 
 export interface FirstMember extends NewClusterOptions {
-  /** A directory that is empty, or is not there. */
+  /** A directory that is empty or does not exist. */
   readonly directory: string;
   readonly nodeId: NodeId;
 }
 
-/** Changes `store`. The caller has seen to it that the directory is empty. */
+/**
+ * Creates the data directory of a new single-node cluster. Modifies `from.store`. The caller must ensure that
+ * the directory is empty.
+ */
 export async function makeNewCluster(from: StoreAt, first: FirstMember): Promise<NewCluster> {
   startRevision(from.store, first); // Throws before the directory is created.
   const random = systemRandom();

@@ -1,4 +1,4 @@
-/** @quorate/kv/recovery: what `quorate snapshot` and `quorate recover` do with files and directories. */
+/** Backup and disaster recovery, as used by `quorate snapshot` and `quorate recover`. */
 export { type DirectoryStore, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
 export {
   bearNewCluster,

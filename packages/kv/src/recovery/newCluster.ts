@@ -1,10 +1,9 @@
 /**
- * A new cluster out of the store of an old one: its first member's directory.
+ * Creates a new cluster from the store of an old one. The old cluster's last grants are unknown, so:
  *
- * Clients of the old cluster must not mistake it for theirs, and what the old one granted must not outrank what the new
- * one grants, though nobody knows any more what it granted last. So it has another cluster id, every session is at its
- * end, and the revision, which fencing tokens are made of, rises to the wall clock in microseconds. And whoever held a
- * lease may believe in it for as long as its time to live: until then the new one grants nothing.
+ * - The cluster gets a new id and all sessions end. Old clients cannot mistake it for their cluster.
+ * - The revision rises to the wall clock in microseconds. New fencing tokens are higher than all old ones.
+ * - No lease is granted during a grace period, because old holders may use theirs for one more TTL.
  */
 import { encodeProposal, maxStartRevision } from "@quorate/client/protocol";
 import {
@@ -34,16 +33,16 @@ import {
 import { readingState } from "../server/readingState.ts";
 import { checksumOf } from "./checksum.ts";
 
-/** A store, and the last entry that is in it. */
+/** A store and the last entry applied to it. */
 export interface StoreAt {
   readonly store: StoreState;
   readonly boundary: Boundary;
 }
 
-/** Where the new cluster's member says that it can be reached, and what is known of the old one's clients. */
+/** `address` is the advertised address of the new cluster's first member. */
 export interface NewClusterOptions {
   readonly address: string;
-  /** Nobody of them believes in a lease any more: grants begin at once. */
+  /** Allows grants immediately. Safe only if no client of the old cluster still uses a lease. */
   readonly grantsAtOnce?: boolean;
   /** The wall clock, which sets the first revision. Default: the current time. */
   readonly now?: Date;
@@ -56,14 +55,14 @@ export interface NewCluster {
   readonly member: string;
   readonly revision: number;
   readonly sessionsEnded: number;
-  /** Of those, sessions without a time to live: what they held, they may believe in for ever. */
+  /** The number of ended sessions with an infinite TTL. Their owners may keep using their leases indefinitely. */
   readonly endlessSessionsEnded: number;
-  /** Nothing is granted until so long after its leader took office; 0: grants begin at once. */
+  /** How long after the first election no lease is granted. 0 if the grace period was skipped. */
   readonly graceMs: number;
   readonly boundary: Boundary;
 }
 
-/** `log` is new, and its node's. Changes `store`. */
+/** Bootstraps a single-node cluster in `log`, which must be uninitialized. Modifies `from.store`. */
 export async function bearNewCluster(
   log: LogStore,
   random: Random,
@@ -125,8 +124,8 @@ export function startRevision(
 }
 
 /**
- * Ends all sessions, as if time had run out, each by an entry that the old log never had. Nothing is granted meanwhile,
- * or the next one in each queue would be, whose session goes as well.
+ * Expires all sessions with synthetic entries and raises the revision. The grace period starts first, so that
+ * no lease passes to a waiter whose session is about to expire too.
  */
 function begunAnew({ store, boundary }: StoreAt, grantsAtOnce: boolean, revision: number): Boundary {
   const { term } = boundary;
@@ -146,7 +145,7 @@ function begunAnew({ store, boundary }: StoreAt, grantsAtOnce: boolean, revision
   return { index: asIndex(index + 1), term };
 }
 
-/** What became of the leases, for whoever made it. */
+/** Explains to the operator what happened to sessions and leases. */
 export function newClusterSentences({
   revision,
   sessionsEnded,
@@ -157,16 +156,13 @@ export function newClusterSentences({
     endlessSessionsEnded === 0
       ? []
       : [
-          `${endlessSessionsEnded} of them had no time to live: what they held, their processes may believe in for ever. ` +
-            "Stop those processes.",
+          `${endlessSessionsEnded} of them had no time to live, so their processes may keep using their leases. ` + "Stop those processes.",
         ];
   const grants =
     graceMs === 0
-      ? "It grants leases at once: whoever still believes in one of the old cluster's is not waited for."
-      : `It grants no lease until ${graceMs / 1_000} s after its leader took office, for holders of the old cluster may ` +
-        "believe in theirs until then; who asks for one waits. Sessions that were opened later than what is in it, with " +
-        "a longer time to live, are not known: start it later by so much.";
-  return [`${sessionsEnded} sessions were ended. The revision goes on at ${revision}.`, ...endless, grants];
+      ? "The cluster grants leases immediately, even if leases of the old cluster are still in use."
+      : `The cluster grants no lease until ${graceMs / 1_000} s after it elects a leader, because leases of the old ` + "cluster may still be in use. If a session with a longer time to live was opened after this data was saved, " + "delay the start by the difference.";
+  return [`${sessionsEnded} sessions were ended. The revision continues at ${revision}.`, ...endless, grants];
 }
 
 const readBytes = 1_048_576;
@@ -190,7 +186,7 @@ async function restoredStore({ snapshots }: LogStore, { snapshot }: RestoredStat
   if (sum.value !== snapshot.checksum) {
     throw new QuorateError(
       "SNAPSHOT_DAMAGED",
-      `The snapshot at entry ${snapshot.boundary.index} is damaged.`,
+      `The snapshot at entry ${snapshot.boundary.index} is corrupt.`,
     );
   }
   return restoration.finish();

@@ -1,8 +1,8 @@
 /**
- * The way back from a lost majority: what one node still has becomes a new cluster, whose only member it is.
+ * Recovers from the loss of a majority by turning one node's data into a new single-node cluster.
  *
- * What the lost nodes had acknowledged and this one never saw is gone; what this one had and nobody acknowledged may be
- * in it. So it is done only by somebody who names the node, and the old data is kept in a subdirectory.
+ * Acknowledged writes that this node never received are lost, and unacknowledged writes may appear. So the
+ * operator must name the node explicitly, and the old data is kept in a subdirectory.
  */
 import { readFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
@@ -12,7 +12,7 @@ import { graceNeeded } from "../machine/index.ts";
 import { type DirectoryStore, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
 import type { NewCluster, NewClusterOptions } from "./newCluster.ts";
 
-/** The file in the new directory that tells what was done. */
+/** The file in the data directory that records the recovery. */
 export const recoveryRecordName = "recovered.json";
 
 export interface RecoveryRecord {
@@ -23,12 +23,12 @@ export interface RecoveryRecord {
     readonly clusterId: string;
     readonly incarnation: string;
     readonly members: readonly string[];
-    /** The last entry that it had. */
+    /** The index of the node's last entry. */
     readonly index: number;
     readonly term: number;
-    /** What its log once had, where it had lost entries: up to this index. */
+    /** If the node had lost entries, the index that its log once reached. */
     readonly floorIndex: number | null;
-    /** Where the old directory is kept. */
+    /** The path of the archived data. */
     readonly directory: string;
   };
   readonly to: { readonly clusterId: string; readonly member: string; readonly revision: number };
@@ -46,7 +46,10 @@ export interface RecoverOptions extends Partial<NewClusterOptions> {
   readonly now: Date;
 }
 
-/** `address`: where the new cluster's member is reached; default: where the old one was. */
+/**
+ * Replaces the directory's contents with a new single-node cluster. `address` defaults to the node's previous
+ * address.
+ */
 export async function recoverDirectory(
   directory: string,
   { now, address, minRevision, grantsAtOnce = false }: RecoverOptions,
@@ -74,7 +77,7 @@ export async function recoverDirectory(
   });
 }
 
-/** What was recorded when this directory was recovered; undefined where it never was. */
+/** Returns the directory's recovery record, or undefined if it was never recovered. */
 export async function readRecoveryRecord(directory: string): Promise<RecoveryRecord | undefined> {
   try {
     return JSON.parse(await readFile(join(directory, recoveryRecordName), "utf8")) as RecoveryRecord;
@@ -110,11 +113,11 @@ function addressOf({ configuration, identity }: DirectoryStore): string {
   if (own !== undefined) return own.address;
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `Node ${identity.nodeId} is no member of the last membership that it knows: say where it listens.`,
+    `Node ${identity.nodeId} is not in its last known membership, so its address is unknown. Specify the address.`,
   );
 }
 
-/** What may be lost, in sentences, for whoever is about to decide. */
+/** Describes the possible data loss, for the operator to read before confirming. */
 export function lossSentences({
   report,
   configuration,
@@ -125,15 +128,13 @@ export function lossSentences({
   const members = membersOf(configuration).map(({ id }) => nodeIdOf(id));
   const { floor } = report;
   return [
-    `It was one of ${members.length} members (${members.join(", ")}) of cluster ${clusterId}.`,
-    `It has entries up to ${boundary.index}, the last one of term ${boundary.term}. What the others acknowledged after that is gone for good.`,
+    `The node was one of ${members.length} members (${members.join(", ")}) of cluster ${clusterId}.`,
+    `Its log ends at entry ${boundary.index} (term ${boundary.term}). Any later writes are permanently lost.`,
     ...(floor === undefined || floor.lastIndex <= boundary.index
       ? []
-      : [`It once had entries up to ${floor.lastIndex} itself, and lost those after ${boundary.index}.`]),
-    "Its last entries may never have been acknowledged, and are kept nevertheless.",
-    `Its sessions end, with their leases; no lease is granted until ${graceNeeded(store) / 1_000} s after the new ` +
-      "cluster's leader took office, unless --skip-grace-period says that nobody believes in one any more.",
-    "The other members can never come back to it: their directories belong to the old cluster. Should a majority " +
-      "of them be started again, two clusters go on, and each takes writes.",
+      : [`Its log once reached entry ${floor.lastIndex}, but the entries after ${boundary.index} were lost.`]),
+    "Its last entries are kept, even if they were never committed.",
+    `All sessions and leases end. No lease is granted until ${graceNeeded(store) / 1_000} s after the new ` + "cluster elects a leader. If no old lease is still in use, --skip-grace-period avoids this wait.",
+    "The other members cannot rejoin with their old data directories. If a majority " + "of them is restarted, two separate clusters will accept writes.",
   ];
 }

@@ -1,4 +1,4 @@
-/** Saving a store to a file, looking at such a file, and making a new cluster of one. */
+/** Saves, inspects and restores backup files. */
 import type { MemberList, StoreSnapshot } from "@quorate/client";
 import {
   asIndex,
@@ -26,26 +26,26 @@ import { readingState } from "../server/readingState.ts";
 import { makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
 import type { NewCluster, NewClusterOptions } from "./newCluster.ts";
 
-/** What is in a snapshot file, all of which was read and verified. */
+/** A summary of a snapshot file that was fully read and verified. */
 export interface SnapshotSummary {
   readonly path: string;
-  /** Of the cluster that it was taken of. */
+  /** The id of the source cluster. */
   readonly clusterId: string;
-  /** The last entry that is in it. */
+  /** The index of the last included entry. */
   readonly index: number;
   readonly term: number;
   readonly revision: number;
   readonly pairs: number;
   readonly sessions: number;
   readonly leases: number;
-  /** Of the content, and its CRC-32. */
+  /** The length of the content. `checksum` is its CRC-32. */
   readonly bytes: number;
   readonly checksum: number;
-  /** Ids of the members that the cluster had. */
+  /** The node ids of the source cluster's members. */
   readonly members: readonly string[];
 }
 
-/** The newest store that the directory of a stopped node has, its last entries included, committed or not. */
+/** Saves the store of a stopped node to a file, including entries that may not have been committed. */
 export async function saveDirectory(directory: string, path: string): Promise<SnapshotSummary> {
   const { store, boundary, clusterId, configuration } = await readDirectoryStore(directory);
   const at: ConfigurationAt = { index: asIndex(0), configuration };
@@ -54,7 +54,7 @@ export async function saveDirectory(directory: string, path: string): Promise<Sn
   return inspectSnapshot(path);
 }
 
-/** What a node that runs has given. */
+/** Saves a snapshot from a running node to a file. */
 export async function saveStoreSnapshot(snapshot: StoreSnapshot, path: string): Promise<SnapshotSummary> {
   const { index, term, members } = snapshot;
   const facts = {
@@ -107,8 +107,8 @@ async function loadSnapshot(path: string): Promise<{ summary: SnapshotSummary; s
 }
 
 /**
- * Makes a new cluster of one node out of a snapshot. Rejects `INVALID_ARGUMENT` where the directory is not empty, and
- * `SNAPSHOT_DAMAGED` before anything was made.
+ * Creates a new single-node cluster from a snapshot file. Rejects with `INVALID_ARGUMENT` if the directory is
+ * not empty. If the file is corrupt, rejects with `SNAPSHOT_CORRUPT` before creating anything.
  */
 export async function restoreSnapshot(
   path: string,

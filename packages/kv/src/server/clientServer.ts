@@ -1,6 +1,6 @@
 /**
- * The client protocol's server on a node: takes connections, hands their requests to the handler, and gives up what
- * nobody waits for any more.
+ * The server for the client protocol. Accepts connections, connects the request handlers and background tasks
+ * to the state machine, and times out overdue requests.
  */
 import { clientRole, judgeClient, machineOf, serverHello } from "@quorate/client/internal";
 import type { CommandResult } from "@quorate/client/protocol";
@@ -39,7 +39,7 @@ export interface ServerPorts {
 
 export interface ServerOptions {
   readonly pid: number;
-  /** Where this node says that it can be reached. */
+  /** This node's advertised address. */
   readonly address: string;
   readonly configuredPeers: Readonly<Record<string, string>>;
   /** See `JoinOptions.minRevision`. */
@@ -51,30 +51,30 @@ export interface ServerOptions {
 }
 
 export interface ClientServer {
-  /** The answer to the hello of anyone who is no peer. */
+  /** Accepts or rejects the hello of a connection that is not from a peer. */
   accept(hello: Hello): Answer;
   readonly sessionClock: SessionClock;
   readonly leaseEnds: LeaseEnds;
-  /** Sessions that ended by their silence, of the entries that this process has applied. */
+  /** The number of session expiries that this process has applied. */
   readonly sessionsExpired: number;
   readonly unsent: UnsentResponses;
   readonly connections: number;
   readonly requestsUnderWay: number;
-  /** Open on all connections. */
+  /** The number of open watches on all connections. */
   readonly watches: number;
-  /** Resolves when what is under way is answered, or after a few turns: for a node that is about to close. */
+  /** For shutdown: resolves when all requests in flight have been answered, or after a few event loop turns. */
   answered(): Promise<void>;
-  /** Closes every connection, so that clients ask other nodes at once. Idempotent. */
+  /** Closes every connection, so that clients fail over immediately. Idempotent. */
   close(reason: string): void;
 }
 
-/** Deadlines are looked at this often, and only while requests are under way. */
+/** The interval between deadline checks while requests are in flight. */
 const deadlineStepMs = 100;
-/** A waiter may have to find the new leader first. */
+/** Leaves a waiter enough time to find a new leader before it claims its grant. */
 function claimWindowMs({ electionTimeoutMaxMs }: ServerOptions): number {
   return Math.max(1_000, 4 * electionTimeoutMaxMs);
 }
-/** Of the event loop. What takes longer than these, a client asks again of another node. */
+/** Event loop turns to wait at shutdown. Clients retry slower requests on another node. */
 const maxFarewellTurns = 20;
 
 export function createClientServer(ports: ServerPorts, options: ServerOptions): ClientServer {
@@ -222,15 +222,14 @@ class Server implements ClientServer {
     const { limits } = this.#options;
     if (this.#isClosed) return { kind: "refuse", code: "CLOSING", reason: "This node is closing." };
     if (hello.role !== clientRole) {
-      const reason = `The hello's role is ${JSON.stringify(hello.role ?? "")}; here are clients and peers served.`;
+      const reason = `Unknown role ${JSON.stringify(hello.role ?? "")} in the hello. This node accepts only clients and peers.`;
       return { kind: "refuse", code: "ROLE", reason };
     }
     const judged = judgeClient(hello);
     if (judged.kind === "refuse") return judged;
     if (this.#connections.size >= limits.maxConnections) {
       const reason =
-        `This node has ${limits.maxConnections} connections of clients, its limit. A client that lives for more than ` +
-        "a second keeps one to every member: share one cluster object in each process.";
+        `This node has reached its limit of ${limits.maxConnections} client connections. Each long-lived client ` + "connects to every member, so share one cluster object in each process.";
       return { kind: "refuse", code: "BUSY", reason };
     }
     return {
@@ -250,7 +249,7 @@ class Server implements ClientServer {
             expect: () => this.#watchDeadlines(),
             closed: (closed, reason) => {
               this.#connections.delete(closed);
-              this.#ports.logger.debug({ reason }, "A client's connection ended.");
+              this.#ports.logger.debug({ reason }, "Client connection closed.");
             },
           },
           channel,
@@ -265,7 +264,7 @@ class Server implements ClientServer {
     const turn = (): Promise<void> => new Promise((resolve) => this.#ports.clock.defer(resolve));
     const isBusy = (): boolean => this.#shared.total.requests > 0 || this.unsent.bytes > 0;
     for (let turns = 0; isBusy() && turns < maxFarewellTurns; turns += 1) await turn();
-    await turn(); // the last answers leave at the end of a turn
+    await turn(); // The last responses are sent at the end of a turn.
   }
 
   close(reason: string): void {

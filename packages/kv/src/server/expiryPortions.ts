@@ -1,10 +1,10 @@
 /**
- * A crowd of sessions that end, in portions that are one entry each. What an entry costs each node is what goes with
- * its sessions, so a portion is bounded by that too: it has one session at least, whose bounds are the store's.
+ * Mass expiries are split into batches of one entry each. The cost of an entry depends on the keys and leases
+ * that it removes, so batches are limited by that weight too.
  */
 import type { SessionState } from "../machine/index.ts";
 
-/** Keys and leases that go in one entry, where it has more than one session. */
+/** The weight limit of a batch. A single session may exceed it, within the store's per-session limits. */
 export const maxEndedAtOnce = 2_048;
 
 /** Returns how many keys and leases end with the session. Large values count as one key per 2 KiB. */
@@ -14,7 +14,7 @@ export function weightOf(session: SessionState | undefined): number {
     : Math.max(session.keys.size, session.attachedBytes / 2_048) + session.leaseNames;
 }
 
-/** In their order, each of `most` at most. */
+/** Splits `items` into batches of at most `limit` items, preserving their order. */
 export function portionsOf<Item>(
   items: readonly Item[],
   most: number,

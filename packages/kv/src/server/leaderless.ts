@@ -1,13 +1,11 @@
 /**
- * When a node gives up those who wait for changes: without a leader it hears of nothing new, and its silence would look
- * like peace.
+ * A node without a leader receives no changes, which a waiting client cannot distinguish from an idle store.
+ * So the node ends watches and lease waits after a few seconds without a leader.
  */
 import { QuorateError } from "@quorate/raft";
 
-/** How often the leader is looked for. */
 export const leaderLookMs = 1_000;
 
-/** Looks without a leader after which whoever waits here is better off at another node. */
 const maxLeaderlessLooks = 3;
 
 export class Leaderless {
@@ -18,7 +16,7 @@ export class Leaderless {
     this.#hasLeader = hasLeader;
   }
 
-  /** Looks. True where it has been so for too long. */
+  /** Performs one check. Returns true if too many consecutive checks have found no leader. */
   isForLong(): boolean {
     this.#looks = this.#hasLeader() ? 0 : this.#looks + 1;
     return this.#looks >= maxLeaderlessLooks;
@@ -26,6 +24,6 @@ export class Leaderless {
 }
 
 export function leaderlessError(): QuorateError {
-  const sentence = "It has known no leader for some seconds, so it hears of no change. Ask another node.";
+  const sentence = "This node has had no leader for several seconds and receives no changes. Try another node.";
   return new QuorateError("UNAVAILABLE", sentence, { retryable: true });
 }

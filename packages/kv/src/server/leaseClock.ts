@@ -1,14 +1,14 @@
 /**
- * The timers of leases: a grant that nobody claims is passed on, a break's time runs out, an ending is finished, a lock
- * delay is over; and of all of them, where the store was made of another one: grants begin (grace.ts). They run on the
- * leader alone and act by log command. Many timers go in batches, one at a time, so that they keep no write waiting.
+ * The leader's timers for unclaimed grants, delayed breaks, revocations, lock delays and the grace period. A
+ * timer takes effect by proposing a command. Due timers are proposed one batch at a time, so that they do not
+ * delay writes.
  *
- * A leader records the progress of the timers that it inherited, and its successor resumes from there. So a timer
- * restarts at most once however often leaders change, and a stable cluster writes nothing extra.
+ * A leader records the progress of the timers that it inherited, and its successor resumes from there. So a
+ * timer restarts at most once however often leaders change, and a stable cluster writes nothing extra.
  *
- * An ending is finished one TTL after the last keep-alive that this leader may have answered without telling of it: by
- * then its holder's own deadline, counted from when it sent that, is over. What is proposed names the office's term
- * and the lease's, so it touches no other grant.
+ * A revoked or preempted grant ends one TTL after the last keep-alive whose response may not have reported
+ * that. By then the holder's own deadline has passed, because the holder counts from the send time. Each
+ * command carries the leader term and the lease term, so it cannot affect another grant.
  */
 import {
   type ByteString,
@@ -36,14 +36,14 @@ export interface LeaseClockPorts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly store: Pick<StoreState, "sessions" | "leases" | "graceMs" | "version">;
-  /** When the session was last heard in this office, or when the office began; in `bootMs`. */
+  /** Returns the time of the session's last keep-alive in this term, or else the start of the term, in `bootMs`. */
   readonly heardMs: (session: number) => number;
 }
 
 export interface LeaseClockOptions {
   /** How long a waiter that was granted a lease may take to claim it. */
   readonly claimWindowMs: number;
-  /** After which a proposal that failed is made again. */
+  /** The delay before a failed proposal is retried. */
   readonly retryMs: number;
 }
 
@@ -53,7 +53,6 @@ interface Timer extends LeaseDue {
   readonly markMs: number;
 }
 
-/** Leases that one step looks at. */
 const lookedAtOnce = 4_096;
 
 export class LeaseClock {
@@ -61,13 +60,13 @@ export class LeaseClock {
   readonly #options: LeaseClockOptions;
   readonly #queue: WorkQueue;
   readonly #timers: Map<ByteString, Timer> = new Map();
-  /** The Raft term of the office; undefined where this node does not lead. */
+  /** Undefined if this node is not the leader. */
   #office: number | undefined;
   #cancel: Cancel | undefined;
   #armedMs: number = Number.POSITIVE_INFINITY;
-  /** Proposed, and not applied yet. */
+  /** The batch that is proposed but not yet applied. */
   #portion: Command | undefined;
-  /** When grants may begin; Infinity where they have. */
+  /** The end of the grace period, or Infinity if there is none. */
   #graceEndMs: number = Number.POSITIVE_INFINITY;
   #graceMarkMs = 0;
   #termStartMs = 0;
@@ -96,7 +95,7 @@ export class LeaseClock {
     this.#armBy(Math.min(markMs, this.#graceEndMs));
   }
 
-  /** An entry was applied. In the same turn. */
+  /** Must be called synchronously after each applied entry. */
   applied(): void {
     const office = this.#office;
     const isOver = this.#graceEndMs < Number.POSITIVE_INFINITY && this.#ports.store.graceMs === 0;
@@ -105,7 +104,7 @@ export class LeaseClock {
     this.#lookAtAll(office, Number.POSITIVE_INFINITY);
   }
 
-  /** Those that change before they are looked at are looked at then, too. */
+  /** Updates the timers of all leases in several steps. `changed` handles leases that change in the meantime. */
   #lookAtAll(office: number, markMs: number, from?: ByteString): void {
     if (office !== this.#office) return;
     const { clock, store } = this.#ports;
@@ -131,7 +130,7 @@ export class LeaseClock {
     this.#graceEndMs = Number.POSITIVE_INFINITY;
   }
 
-  /** These were changed by an entry. */
+  /** Updates the timers of the leases that an entry changed. */
   changed(names: Iterable<ByteString>): void {
     if (this.#office === undefined) return;
     const nowMs = this.#ports.clock.bootMs();
@@ -147,8 +146,8 @@ export class LeaseClock {
     const next = this.#nextOf(lease, nowMs);
     const before = this.#timers.get(name);
     if (next === undefined || next.dueMs === Number.POSITIVE_INFINITY) this.#timers.delete(name);
-    // One that runs already was begun when it became so: what has changed since is something else. But another break
-    // may leave less time, and never more.
+    // An unrelated change must not restart a running timer. A second break may shorten it, but never extends
+    // it.
     else if (
       before?.what !== next.what ||
       before.term !== lease.term ||
@@ -161,7 +160,7 @@ export class LeaseClock {
     }
   }
 
-  /** The one timer that a lease can have. Of a grant of several names, the first of them has it. */
+  /** Returns the lease's timer, if it needs one. A grant of several names has one timer, on its first name. */
   #nextOf(lease: LeaseState, nowMs: number): { what: DueKind; dueMs: number } | undefined {
     const { name, grant, delayMs } = lease;
     if (grant === undefined) {
@@ -179,14 +178,14 @@ export class LeaseClock {
       : { what: "revoke", dueMs: nowMs + grant.breakAfterMs };
   }
 
-  /** By the end of the grace period alone: all else grants in the entry that it is. */
+  /** True only just after the grace period. In all other cases, the entry that frees a lease also grants it. */
   #isLeftUngranted({ name, queue: [first] }: LeaseState): boolean {
     const { store } = this.#ports;
     if (first === undefined || first.names[0] !== name) return false;
     return isItsTurn(store, first);
   }
 
-  /** One for all; where those that it was for are gone, it finds nothing to do. */
+  /** All timers share one clock timeout. It does no harm if it fires when nothing is due. */
   #armBy(dueMs: number): void {
     if (dueMs >= this.#armedMs) return;
     this.#cancel?.();
@@ -194,7 +193,7 @@ export class LeaseClock {
     const delayMs = Math.max(1, dueMs - this.#ports.clock.bootMs());
     this.#cancel = this.#ports.clock.after(delayMs, () => {
       this.#cancel = undefined;
-      // A claim that has arrived while this process stood still counts first.
+      // First process any claims that arrived while this process was paused.
       this.#ports.clock.defer(() => this.#queue.add(() => this.#run()));
     });
   }
@@ -214,9 +213,9 @@ export class LeaseClock {
       if (dueMs <= nowMs) {
         // The timer of a grant affects all of its names.
         names += this.#ports.store.leases.get(name)?.grant?.names.length ?? 1;
-        // One that was never granted has no term, and a command has to name one.
+        // The command requires a positive term, even for a lease that was never granted.
         due.push({ what, name, term: Math.max(1, term) });
-        // What is applied changes the lease, and ends the timer; what fails is tried again.
+        // Schedule a retry. If the command is applied, the lease changes and this timer is removed.
         this.#timers.set(name, {
           ...timer,
           dueMs: nowMs + this.#options.retryMs,
@@ -228,7 +227,7 @@ export class LeaseClock {
     if (due.length > 0) {
       const [{ what, name, term } = { what: "", name: "", term: 0 }] = due;
       const facts = { leases: due.length, what, name, term };
-      this.#proposeBatch({ kind: "leasesDue", office, due }, facts, "The time of leases had run out.");
+      this.#proposeBatch({ kind: "leasesDue", office, due }, facts, "Lease timers expired.");
       return;
     }
     const timers = this.#takeProgress(nowMs);
@@ -259,7 +258,7 @@ export class LeaseClock {
     });
   }
 
-  /** When it is to be looked at again. */
+  /** Checkpoints or ends the grace period if that is due. Returns the time of the next check. */
   #endGraceBy(office: number, nowMs: number): number {
     const { graceMs } = this.#ports.store;
     if (graceMs === 0) return Number.POSITIVE_INFINITY;
@@ -271,12 +270,12 @@ export class LeaseClock {
       }
       return Math.min(this.#graceEndMs, this.#graceMarkMs);
     }
-    void this.#propose({ kind: "endGrace", office }, { graceMs }, "Leases are granted from now on.");
+    void this.#propose({ kind: "endGrace", office }, { graceMs }, "The grace period has ended. Leases can now be granted.");
     this.#graceEndMs = nowMs + this.#options.retryMs;
     return this.#graceEndMs;
   }
 
-  /** What fails is tried again when its timer runs out the next time. */
+  /** A failed proposal is retried when its timer next fires. */
   #propose(command: Command, facts: Readonly<Record<string, unknown>>, done?: string): Promise<void> {
     const { node, logger } = this.#ports;
     return node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).then(
@@ -285,7 +284,7 @@ export class LeaseClock {
       },
       (error: unknown) => {
         if (!(error instanceof QuorateError)) throw error;
-        logger.debug({ ...facts, code: error.code }, "Timers of leases are tried again.");
+        logger.debug({ ...facts, code: error.code }, "Failed to propose a lease timer command. Retrying.");
       },
     );
   }

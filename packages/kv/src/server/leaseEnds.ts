@@ -1,20 +1,17 @@
 /**
- * How grants of leases end, as this node applies it: counted by how, and watched for names that are lost again and
- * again.
+ * Counts ended grants by reason and detects flapping leases.
  *
- * A grant that was given back is no trouble, however often: locks go from hand to hand. One that its holder did not
- * give back is, when it happens to one name many times in a short time: its work does not fit into its time to live, or
- * its processes die at it. That is judged by the leader alone, for the time that it has led, and only said: nothing is
- * decided by it.
+ * Frequent releases are normal for a lock. Frequent losses suggest that the TTL is too short or that the
+ * holders crash. Only the leader detects flapping, within its own term, and the only effect is a warning.
  */
 import { type ByteString, type GrantEnd, grantEnds, textOfByteString } from "@quorate/client/protocol";
 import type { Clock, Logger } from "@quorate/raft";
 import type { EndedGrant } from "../machine/index.ts";
 
-/** So many losses of one name within so long are said. */
+/** A lease is flapping if it is lost this many times within `flappingWindowMs`. */
 export const flappingLosses = 5;
 export const flappingWindowMs = 300_000;
-/** Names of which losses are remembered, and those that are said one by one. */
+/** Limits for the number of tracked leases and of status warnings. */
 const maxNames = 10_000;
 const maxSaid = 8;
 
@@ -25,13 +22,13 @@ export class LeaseEnds {
   readonly #logger: Logger;
   readonly #counts: Map<GrantEnd, number> = new Map(grantEnds.map((end) => [end, 0]));
   /**
-   * When each name was lost, the last few times: of names that were lost lately, and of those lost before them, which
-   * go when there are many new ones. Never one by one: the first key of a map of which thousands were deleted is found
-   * by passing over all of these.
+   * The recent loss times of each lease, in two generations. The older generation is dropped as a whole.
+   * Evicting single keys would be slow, because finding the first key of a Map skips over all deleted
+   * entries.
    */
   #lately: Map<ByteString, readonly number[]> = new Map();
   #before: Map<ByteString, readonly number[]> = new Map();
-  /** Those that were lost too often; some may have been left in peace since. */
+  /** May include leases that have since stopped flapping. */
   readonly #flapping: Set<ByteString> = new Set();
   #isInOffice = false;
 
@@ -40,12 +37,12 @@ export class LeaseEnds {
     this.#logger = logger;
   }
 
-  /** Since this process began; after a restart, of the entries that it applies again, too. */
+  /** Counts since the process started, including entries replayed after a restart. */
   get counts(): ReadonlyMap<GrantEnd, number> {
     return this.#counts;
   }
 
-  /** Names that were lost too often; on a node that does not lead: none. */
+  /** The names of flapping leases. Empty unless this node is the leader. */
   get flapping(): readonly ByteString[] {
     for (const name of this.#flapping) {
       if (this.#recent(name).length < flappingLosses) this.#flapping.delete(name);
@@ -53,7 +50,6 @@ export class LeaseEnds {
     return [...this.#flapping];
   }
 
-  /** For people, in the node's status. */
   get complaints(): readonly string[] {
     return this.flapping.slice(-maxSaid).map(sentenceOf);
   }
@@ -102,8 +98,6 @@ export class LeaseEnds {
 
 function sentenceOf(name: ByteString): string {
   return (
-    `The lease ${JSON.stringify(textOfByteString(name))} was lost ${flappingLosses} times within ` +
-    `${flappingWindowMs / 60_000} minutes, each time by a holder that did not give it back: see quorate lease show, ` +
-    "why its holders die, fall silent or stand still, and whether its time to live is too short."
+    `The lease ${JSON.stringify(textOfByteString(name))} was lost ${flappingLosses} times within ` + `${flappingWindowMs / 60_000} minutes without being released. Check whether its holders crash, disconnect ` + "or stall, and whether its time to live is too short. See quorate lease show."
   );
 }

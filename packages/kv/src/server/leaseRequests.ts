@@ -1,4 +1,4 @@
-/** What a node answers to what is asked about leases, and about the leases of a session. */
+/** Handles session renewals, lease reads, and requests that wait for a lease or session to change. */
 import {
   type LeaseRequest,
   maxLeasePageBytes,
@@ -45,7 +45,7 @@ export class LeaseRequests {
     this.#ports = ports;
   }
 
-  /** What waits for a change gives back how to end that; it is answered within `timeoutMs`. */
+  /** Returns a cancel function if the request waits for a change. Such a request is answered within `timeoutMs`. */
   handle(body: LeaseRequest, context: RequestContext): Cancel | undefined {
     switch (body.kind) {
       case "renew":
@@ -118,7 +118,7 @@ export class LeaseRequests {
       case "notLeader":
         return this.#ports.failed(notLeader());
       case "notNow": {
-        const sentence = "The session was silent for long, and its renewal is not confirmed yet: ask again.";
+        const sentence = "The renewal of this idle session is not confirmed yet. Try again.";
         return this.#ports.failed(new QuorateError("OVERLOADED", sentence, { retryable: true }));
       }
       default:
@@ -157,7 +157,7 @@ export class LeaseRequests {
       if (why === "leaderless") read(() => failed(leaderlessError()));
       else read(() => ({ kind: "lease", lease: getLease(host.store, name), revision: revision(host.store) }));
     };
-    // A node that is behind knows an older change; whoever asks waits for a newer one.
+    // A lagging node may have an older change than the client has seen. Wait for a newer one.
     if (getLease(host.store, name).changed <= changed) return waits.forLease(name, timeoutMs, tell);
     tell("changed");
     return undefined;
@@ -198,7 +198,7 @@ export class LeaseRequests {
 }
 
 export function notLeader(): QuorateError {
-  return new QuorateError("NOT_LEADER", "It does not lead; only the leader answers this.", {
+  return new QuorateError("NOT_LEADER", "This node is not the leader.", {
     retryable: true,
   });
 }

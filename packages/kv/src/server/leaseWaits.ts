@@ -1,9 +1,9 @@
 /**
- * Those who wait until something of a session's leases, or of one lease, is other than they know. A change answers each
- * of them once, so a thousand waiters for one lease cost nothing until it is their turn.
+ * Requests that wait for a lease or a session's leases to change. Only the affected requests are woken, so a
+ * thousand waiters for one lease cost nothing until their turn.
  *
- * What they are told is what was applied here: it may be out of date by then, and proves nothing. Whoever acts on it
- * does so by a command, which the state machine judges.
+ * A response reflects local state and may be stale. This is safe, because a client acts on it with a command
+ * that the state machine validates.
  */
 import type { ByteString } from "@quorate/client/protocol";
 import type { Cancel, Clock, Steps, WorkQueue } from "@quorate/raft";
@@ -31,7 +31,7 @@ export class LeaseWaits {
     return this.#bySession.size + this.#byLease.size;
   }
 
-  /** `end` is called once, unless the result is called before. */
+  /** Calls `end` once, unless the wait is cancelled first. */
   forSession(session: number, timeoutMs: number, end: (why: WaitEnd) => void): Cancel {
     return this.#bySession.add(session, timeoutMs, end);
   }
@@ -54,13 +54,13 @@ export class LeaseWaits {
     for (const name of leases) this.#byLease.end(name, "changed");
   }
 
-  /** Anything may be different now. */
+  /** Wakes all waits, because a snapshot may have changed anything. */
   restored(): void {
     this.#bySession.endAll("changed");
     this.#byLease.endAll("changed");
   }
 
-  /** Another node has the newest state now. */
+  /** Ends the session waits, so that their clients move to the new leader. */
   officeLost(): void {
     this.#bySession.endAll("officeLost");
   }

@@ -1,6 +1,6 @@
 /**
- * The pure machine as Raft's runtime wants it, and as the server reads it. The state lives here; it changes in `apply`,
- * and as a whole when a snapshot is restored.
+ * Adapts the pure state machine to Raft's `StateMachine` port. Owns the state, which changes only when an
+ * entry is applied or a snapshot is restored.
  */
 import { type CommandResult, machineVersion } from "@quorate/client/protocol";
 import type { Entry, MachineVersions, Snapshotting, StateMachine } from "@quorate/raft";
@@ -18,13 +18,13 @@ import { readingState } from "./readingState.ts";
 export interface MachineHost {
   readonly store: StoreState;
   readonly machine: StateMachine<CommandResult> & Snapshotting & { readonly versions: MachineVersions };
-  /** Entries of this version are about to come: whoever knows less is no member to speak with. 1: none are. */
+  /** Requires peers to support `version`, ahead of the entry that raises it. Pass 1 to withdraw the requirement. */
   readonly demand: (version: number) => void;
-  /** Called for each session that an entry opens, in the turn in which it is applied. */
+  /** Called synchronously when an entry opens a session. */
   onSessionOpened: (session: number) => void;
-  /** Called for each entry that ended sessions or changed leases, in the turn in which it is applied. */
+  /** Called synchronously when an entry ends sessions or changes leases. */
   onLeasesChanged: (applied: Applied) => void;
-  /** Called after each entry, in the turn in which it is applied. */
+  /** Called synchronously after each entry. */
   onApplied: (entry: Entry) => void;
   /** Called when a snapshot has replaced the whole state. */
   onRestored: () => void;

@@ -1,12 +1,12 @@
 /**
- * Raises the machine's version of a cluster that is upgraded one node at a time, from the leader alone: as soon as
- * every member has shown in its hello that it knows a later one.
+ * Raises the state machine version during a rolling upgrade. Runs only on the leader.
  *
- *     a member greets, comes or goes ─► all know a later one? ─► from now on nobody who knows less is spoken with
- *                                                             ─► entry ─► applied: commands of that version may come
+ * When a peer connects or the membership changes, the leader checks the versions from all members' hellos. If
+ * all support a later version, it stops accepting older peers and proposes `raiseVersion`. Commands of that
+ * version are accepted once the entry is applied.
  *
- * A member that was not heard of yet may be anything: it is waited for. The entry names its office, so that one that a
- * deposed leader has left behind counts for nothing.
+ * A member with an unknown version blocks the upgrade. The command carries the leader term, so it has no
+ * effect if it is appended in a later term.
  */
 import { type CommandResult, encodeProposal } from "@quorate/client/protocol";
 import {
@@ -28,7 +28,6 @@ export interface UpgradePorts {
   readonly logger: Logger;
 }
 
-/** After which a proposal that failed is made again. */
 const retryMs = 200;
 
 interface Shown {
@@ -39,7 +38,7 @@ interface Shown {
 export class MachineUpgrade {
   readonly #ports: UpgradePorts;
   readonly #stopObserving: () => void;
-  /** The Raft term of the office; undefined where this node does not lead. */
+  /** Undefined if this node is not the leader. */
   #office: number | undefined;
   #isUnderWay = false;
   #cancelRetry: Cancel | undefined;
@@ -58,7 +57,7 @@ export class MachineUpgrade {
     this.#office = undefined;
     this.#cancelRetry?.();
     this.#cancelRetry = undefined;
-    // What it has left in the log is demanded when it is applied.
+    // If a pending `raiseVersion` still commits, applying it restores the requirement.
     this.#ports.host.demand(1);
   }
 
@@ -67,7 +66,7 @@ export class MachineUpgrade {
     this.officeLost();
   }
 
-  /** For people, on the leader; undefined where no member is of an older release. */
+  /** A status warning on the leader while some members run an older release. */
   get notice(): string | undefined {
     const { store, machine } = this.#ports.host;
     const { known } = machine.versions;
@@ -76,27 +75,24 @@ export class MachineUpgrade {
     if (older.length === 0) return undefined;
     const names = older.map(({ name, version }) => `${name} (${version})`).join(", ");
     return (
-      `Members of an older release, by the version of the state machine that they know: ${names}. Commands of version ` +
-      `${known} are refused until they are upgraded or removed.`
+      `Some members support only an older state machine version: ${names}. Commands of version ` + `${known} are rejected until these members are upgraded or removed.`
     );
   }
 
-  /** Why commands of a later version than the state's are refused. */
+  /** Returns the error for a command whose version the cluster has not reached yet. */
   pending(version: number): QuorateError {
     const { store, machine } = this.#ports.host;
     const late = this.#shown().filter((one) => (one.version ?? 0) < version);
     const who = late.map(({ name, version: known }) =>
-      known === undefined ? `${name} was not heard of yet` : `${name} knows version ${known}`,
+      known === undefined ? `${name} has not reported its version` : `${name} supports version ${known}`,
     );
     const why =
       version > machine.versions.known
-        ? `which this node does not know itself: it knows ${machine.versions.known}`
-        : `which every member has to know${who.length === 0 ? "" : `: ${who.join(", ")}`}`;
+        ? `but this node supports only version ${machine.versions.known}`
+        : `which every member must support${who.length === 0 ? "" : `: ${who.join(", ")}`}`;
     return new QuorateError(
       "UPGRADE_PENDING",
-      `This is a command of ${version === Number.POSITIVE_INFINITY ? "a later version" : `version ${version}`} of the ` +
-        `state machine, ${why}. The cluster is of version ${store.version}. Nothing was done: upgrade all members, or ` +
-        "remove those that are left behind, and try again.",
+      `The command requires ${version === Number.POSITIVE_INFINITY ? "a later version" : `version ${version}`} of the ` + `state machine, ${why}. The cluster is at version ${store.version}. Upgrade or remove the older members ` + "and try again.",
       { retryable: true },
     );
   }
@@ -105,7 +101,7 @@ export class MachineUpgrade {
     if (kind === "peerLinked" || kind === "membershipChanged") this.#look();
   }
 
-  /** Those in force, and what they have shown last. */
+  /** Returns the current members and the version that each last reported. */
   #shown(): readonly Shown[] {
     const { node, host } = this.#ports;
     const { configuration, peers } = node.status();

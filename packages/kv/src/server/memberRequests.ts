@@ -1,6 +1,6 @@
 /**
- * What a node answers to those who ask about the members of the cluster or change them. What may be changed is decided
- * in the core; here names are turned into members, and back.
+ * Handles membership requests by translating between node names and members. The Raft core decides which
+ * changes are allowed.
  */
 import type { MemberReport, MembershipChange, MembershipReport, RequestBody } from "@quorate/client/protocol";
 import {
@@ -22,7 +22,7 @@ import { parseAddress } from "@quorate/transport/links";
 type MemberRequest = Extract<RequestBody, { readonly kind: "listMembers" | "changeMembers" | "joinCluster" }>;
 type MemberNode = Pick<RaftNode<unknown>, "status" | "readIndex" | "changeMembers">;
 
-/** Versions of the state machine: what a node that asks to be taken in knows, and what it has to know. */
+/** The state machine version that a joining node supports, and the version that the cluster requires. */
 export interface KnownVersions {
   readonly shown: number;
   readonly required: () => number;
@@ -63,19 +63,18 @@ async function change(
   await node.changeMembers(resolved, ifIndex < 0 ? {} : { ifIndex: asIndex(ifIndex) });
 }
 
-/** Idempotent: the node asks until it is answered. */
+/** Idempotent, because a joining node retries until it gets a response. */
 async function takeIn(
   node: MemberNode,
   request: Extract<MemberRequest, { kind: "joinCluster" }>,
   { shown, required }: KnownVersions,
 ): Promise<void> {
   const { member: id } = request;
-  if (!isMemberId(id)) throw invalid(`${JSON.stringify(id)} is no member's id`);
+  if (!isMemberId(id)) throw invalid(`${JSON.stringify(id)} is not a valid member id`);
   await node.readIndex();
   if (shown < required()) {
     const sentence =
-      `${nodeIdOf(id)} runs a release that knows version ${shown} of the state machine, and this cluster's entries are of ` +
-      `version ${required()}: it would misread them. Start it with a newer release.`;
+      `${nodeIdOf(id)} supports state machine version ${shown}, but the cluster requires ` + `version ${required()}. Start it with a newer release.`;
     throw new QuorateError("CHANGE_REFUSED", sentence);
   }
   const member = { id, address: request.endpoint };
@@ -83,8 +82,8 @@ async function takeIn(
   if (change === undefined) {
     const { configurationIndex, commitIndex } = node.status();
     if (configurationIndex <= commitIndex) return;
-    // It may still be overwritten: who took it for done would wait for its birth for ever.
-    throw new QuorateError("CHANGE_REFUSED", "The change that adds it is not committed yet. Ask again.", {
+    // The change could still be overwritten, and the joining node would then wait forever to be initialized.
+    throw new QuorateError("CHANGE_REFUSED", "The change that adds the node is not committed yet. Try again.", {
       retryable: true,
     });
   }
@@ -92,11 +91,11 @@ async function takeIn(
   await node.changeMembers([change]);
 }
 
-/** Only a leader knows for sure; its configuration is also the one that its answer is checked against. */
+/** Throws unless this node is the leader, because changes are validated against the leader's configuration. */
 function configurationOf(node: MemberNode): Configuration {
   const { configuration, role } = node.status();
   if (configuration !== undefined && role === "leader") return configuration;
-  throw new QuorateError("NOT_LEADER", "It does not lead; only the leader answers this.", {
+  throw new QuorateError("NOT_LEADER", "This node is not the leader.", {
     retryable: true,
   });
 }
@@ -111,7 +110,7 @@ function memberNamed(configuration: Configuration, name: string): MemberId {
   }
   if (other === undefined) return only.id;
   const all = found.map((member) => member.id).join(" and ");
-  throw invalid(`${JSON.stringify(name)} names the members ${all}: say which`);
+  throw invalid(`${JSON.stringify(name)} matches the members ${all}. Use the full member id`);
 }
 
 function checkedAddress(address: string): string {

@@ -1,14 +1,12 @@
-/**
- * What a leader knows of the silence of sessions, for one term of office. All times are `bootMs`.
- */
+/** Tracks session idle time during one leader term. All times are in `bootMs`. */
 import type { SessionAt } from "@quorate/client/protocol";
 import type { Cancel } from "@quorate/raft";
 import { effectiveTtlMs, type SessionState } from "../machine/index.ts";
 
-/** What a keep-alive is answered; `notNow` has to be asked again, here or at another leader. */
+/** After `notNow`, the client must retry the keep-alive on this leader or the next. */
 export type Verdict = "alive" | "ended" | "notLeader" | "notNow";
 
-/** What is to be done about the silence of a session. */
+/** Whether a session is due to expire, or only to have its idle time checkpointed. */
 export type Lateness = "expired" | "silent";
 
 export type Due = Readonly<Record<Lateness, readonly SessionAt[]>>;
@@ -33,15 +31,15 @@ export function nextMarkMs(termStartMs: number, lastMs: number): number {
 
 export class Office {
   readonly term: number;
-  /** When the office was confirmed and its no-op applied; undefined until then. */
+  /** When leadership was confirmed and the term's no-op was applied. Undefined until then. */
   sinceMs: number | undefined;
-  /** When each session was last heard, in this office. */
+  /** The time of each session's last keep-alive in this term. */
   readonly heardMs: Map<number, number> = new Map();
-  /** An expiry of it is proposed. */
+  /** Sessions with an expiry in flight. */
   readonly expiring: Set<number> = new Set();
-  /** Its silence is proposed. */
+  /** Sessions with a checkpoint in flight. */
   readonly marking: Set<number> = new Set();
-  /** When this office logged its silence last. */
+  /** The time of each session's last checkpoint in this term. */
   readonly markedMs: Map<number, number> = new Map();
   /** Keep-alives whose renewals are to be logged in this turn. */
   readonly renewing: Renewing[] = [];
@@ -49,11 +47,11 @@ export class Office {
   /** When the timer is due. */
   dueMs: number = Number.POSITIVE_INFINITY;
   isSweeping = false;
-  /** What those that end portions of a crowd wait for together. */
+  /** A delay that concurrent expiry batches share. */
   passing: Promise<boolean> | undefined;
-  /** Keep-alives that have arrived and are not judged yet, by session. */
+  /** The number of undecided keep-alives per session. */
   readonly #arrived: Map<number, number> = new Map();
-  /** What was logged of a session's silence before this office. */
+  /** The idle time that earlier leaders recorded for each session. */
   readonly #silentBeforeMs: Map<number, number> = new Map();
   readonly #previousTermMs: number;
 
@@ -80,7 +78,7 @@ export class Office {
     else this.#arrived.set(session, others);
   }
 
-  /** A keep-alive of it has arrived and is not judged yet. */
+  /** Returns whether a keep-alive of the session has arrived and is still undecided. */
   isAwaited(session: number): boolean {
     return this.#arrived.has(session);
   }
@@ -101,12 +99,15 @@ export class Office {
     return Math.max(this.sinceMs ?? Number.POSITIVE_INFINITY, this.heardMs.get(session) ?? 0);
   }
 
-  /** A keep-alive is confirmed without the log: no end of it is under way, no silence is logged or about to be. */
+  /**
+   * Returns whether a keep-alive can be confirmed without a log entry. The session must have no recorded idle
+   * time, and no expiry or checkpoint in flight.
+   */
   confirms(session: number, { silentMs }: SessionState): boolean {
     return silentMs === 0 && !this.expiring.has(session) && !this.marking.has(session);
   }
 
-  /** Undefined also while its end is under way, or a keep-alive of it waits to be judged. */
+  /** Returns the action that is due. Nothing is due while an expiry or a keep-alive is in flight. */
   latenessOf(session: number, state: SessionState, nowMs: number): Lateness | undefined {
     const ttlMs = effectiveTtlMs(state);
     if (this.expiring.has(session) || this.isAwaited(session)) return undefined;
@@ -123,7 +124,7 @@ export class Office {
     return due;
   }
 
-  /** When it may be ended. */
+  /** Returns the earliest time at which the session may expire. */
   expiryMs(session: number, ttlMs: number): number {
     return this.silentSinceMs(session) + ttlMs - (this.#silentBeforeMs.get(session) ?? 0);
   }
@@ -143,8 +144,8 @@ export class Office {
   }
 
   /**
-   * A mark costs a live session one logged renewal. So an inherited session is marked early only if leadership is
-   * unstable, or if it has a mark already.
+   * A checkpoint costs a live session one logged renewal. So an inherited session is checkpointed early only
+   * if leadership is unstable, or if it already has a checkpoint.
    */
   #marksEarly(session: number, ttlMs: number): boolean {
     if (this.sinceMs === undefined || this.heardMs.has(session)) return false;

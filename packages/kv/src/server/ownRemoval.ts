@@ -1,13 +1,12 @@
 /**
- * Learns that this node was removed from its cluster, and says so once. Nobody speaks to a member that left, so one
- * that was away meanwhile would look for a leader for ever.
+ * Detects that this node was removed from its cluster. Peers do not contact a removed member, so a node that
+ * was offline during its removal would otherwise wait for a leader forever.
  *
- *     its log has the committed removal ─┐
- *     no leader at two looks in a row ───┴─► asks the members that it knows ─► a committed membership lacks it ─► told
+ * If the log contains a committed removal, or two consecutive checks find no leader, the node queries the
+ * other members. It reports the removal only if a committed membership of the same cluster excludes it.
  *
- * Its log alone does not tell: who was added, removed before anybody reached him, and then taken in again, comes by the
- * first two entries on his way to the third. Must never take for a removal what may still be overwritten, or what
- * another cluster says.
+ * The local log is not enough: a node that was added, removed and added again replays its removal while it
+ * catches up.
  */
 import type { MemberList, NodeReport } from "@quorate/client";
 import {
@@ -26,22 +25,22 @@ export interface RemovalPorts {
   readonly node: Pick<RaftNode<unknown>, "member" | "status" | "observe">;
   readonly clock: Pick<Clock, "after">;
   readonly logger: Pick<Logger, "debug" | "error">;
-  /** Between two looks for a leader. */
+  /** The interval between checks for a leader. */
   readonly lookEveryMs: number;
-  /** Between the knowledge and `removed`: whoever asked for the removal over this node is still to be answered. */
+  /** The delay before `removed` is called, so that this node can still respond to the request that removed it. */
   readonly graceMs: number;
-  /** Asks the cluster of these addresses; ends in bounded time, and with the signal. */
+  /** Fetches the membership from these addresses. Must time out and must honour the signal. */
   ask(endpoints: readonly string[], signal: AbortSignal): Promise<ToldMembership>;
   removed(error: QuorateError): void;
 }
 
-/** The linearizable list of members, and a log index that was known to be committed before that list was asked for. */
+/** A linearizable member list, and an index that was known to be committed before the list was requested. */
 export interface ToldMembership {
   readonly list: MemberList;
   readonly commitIndex: number;
 }
 
-/** What members of the list's cluster say. One of their names at their address may be of another cluster by now. */
+/** Returns the highest commit index among the listed members. Ignores nodes that now belong to another cluster. */
 export function commitIndexIn({ clusterId, members }: MemberList, nodes: readonly NodeReport[]): number {
   const told = nodes.filter(
     (node) => node.clusterId === clusterId && members.some(({ id }) => id === node.id),
@@ -52,7 +51,7 @@ export function commitIndexIn({ clusterId, members }: MemberList, nodes: readonl
 export class OwnRemoval {
   readonly #ports: RemovalPorts;
   readonly #stopObserving: () => void;
-  /** Of the next look, or of the end. */
+  /** Cancels the next check or the pending `removed` call. */
   #cancel: Cancel | undefined;
   readonly #over: AbortController = new AbortController();
   #wasLeaderless = false;
@@ -78,7 +77,7 @@ export class OwnRemoval {
     this.#cancel = clock.after(lookEveryMs, () => this.#lookNow());
   }
 
-  /** Where a look is under way, the next one comes after it. */
+  /** Does nothing during a check, which schedules the next one when it ends. */
   #lookNow(): void {
     if (this.#isLooking) return;
     this.#cancel?.();
@@ -89,7 +88,7 @@ export class OwnRemoval {
     });
   }
 
-  /** An election may just be under way at one look; at the second one it would take remarkably long. */
+  /** One check without a leader may just coincide with an election, so it takes two in a row. */
   async #look(): Promise<void> {
     const { node } = this.#ports;
     const { leader, standing, configuration, removedAt } = node.status();
@@ -110,8 +109,8 @@ export class OwnRemoval {
     const advertised = peers.map(({ address }) => address);
     const told = await ask([...new Set([...endpoints, ...advertised])], this.#over.signal).catch(
       (error: unknown) => {
-        // Nobody need be there who could answer: it is asked again after later looks.
-        logger.debug({ err: String(error) }, "Nobody could say whether this node is still a member.");
+        // All members may be unreachable. A later check tries again.
+        logger.debug({ err: String(error) }, "Could not check whether this node is still a member.");
         return undefined;
       },
     );
@@ -121,8 +120,8 @@ export class OwnRemoval {
     const { removedAt } = node.status();
     this.#tell(
       removedAt === undefined
-        ? `the membership of entry ${told.list.index} does not name it, the other members say`
-        : `entry ${removedAt} of its log says so, and so do the other members`,
+        ? `the other members report that the membership at entry ${told.list.index} excludes it`
+        : `entry ${removedAt} of its log removes it, and the other members confirm this`,
     );
   }
 
@@ -132,7 +131,7 @@ export class OwnRemoval {
     const { node, clock, logger, graceMs, removed } = this.#ports;
     const { clusterId = "" } = node.status();
     const error = new QuorateError("REMOVED", removalSentence(node.member, clusterId, by));
-    logger.error({ code: error.code }, `The node stops: ${error.message}`);
+    logger.error({ code: error.code }, `Stopping the node: ${error.message}`);
     this.#cancel = clock.after(graceMs, () => removed(error));
   }
 }

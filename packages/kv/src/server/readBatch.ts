@@ -1,12 +1,12 @@
 /**
- * All reads that arrive before the node's turn share one read index, so a thousand of them cost one round of the
- * quorum. It is asked for at once: what was proposed with them goes to the followers in the same frame.
+ * Reads that arrive before the node's next turn share one read index, and so one quorum round trip. The index
+ * is requested immediately, so that it shares a frame with concurrent proposals.
  *
- * The node says which reads may share: it gives the same promise until its turn has taken the question. A read that
- * comes later is of the next batch, for what was committed in between is not at the older index.
+ * `readIndex()` returns the same promise until the node processes the request. Later reads form a new batch,
+ * because the older index may miss entries that were committed in between.
  *
- * A read may run in any turn after its read index is applied: a later state is linearizable too. Callbacks only
- * schedule the work, because a batch can be large.
+ * A read may run in any turn after its read index is applied: a later state is linearizable too. Callbacks
+ * only schedule the work, because a batch can be large.
  */
 import type { QuorateError, RaftNode, ReadPoint } from "@quorate/raft";
 import { asQuorateError } from "./failureOf.ts";
@@ -18,14 +18,14 @@ interface Read {
 
 export class ReadBatch {
   readonly #node: Pick<RaftNode<unknown>, "readIndex">;
-  /** The newest, until it is confirmed. */
+  /** The latest batch, until its read index is confirmed. */
   #newest: { readonly point: Promise<ReadPoint>; readonly reads: Read[] } | undefined;
 
   constructor(node: Pick<RaftNode<unknown>, "readIndex">) {
     this.#node = node;
   }
 
-  /** Exactly one of the two is called, once. Neither may throw. */
+  /** Calls either `run` or `fail`, exactly once. Neither may throw. */
   add(run: Read["run"], fail: Read["fail"]): void {
     const point = this.#node.readIndex();
     if (this.#newest?.point === point) this.#newest.reads.push({ run, fail });

@@ -1,8 +1,10 @@
-/** A state that only a later release understands, as the error that whoever has it is told. */
 import { QuorateError } from "@quorate/raft";
 import { NewerVersionError } from "../machine/index.ts";
 
-/** Runs what reads a log or a snapshot. Throws `NEWER_VERSION` where this release does not know its version. */
+/**
+ * Runs a function that reads a log or snapshot. Throws `UNSUPPORTED_VERSION` if the data requires a newer
+ * release.
+ */
 export function readingState<T>(read: () => T): T {
   try {
     return read();

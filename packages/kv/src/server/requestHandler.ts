@@ -1,7 +1,4 @@
-/**
- * What a node answers to each request of a client. Every request is answered once: a refusal, an error and a result
- * are all answers.
- */
+/** Dispatches client requests. Each request gets exactly one response, which is a result or a failure. */
 import {
   type CommandResult,
   commandSpecs,
@@ -56,7 +53,7 @@ export interface HandlerFacts {
   readonly pid: number;
   readonly address: string;
   readonly configuredPeers: Readonly<Record<string, string>>;
-  /** Four times the maximal election timeout: a session has to outlive a change of leader. */
+  /** Four times the maximum election timeout, so that a session survives a leader change. */
   readonly minSessionTtlMs: number;
   /** See `JoinOptions.minRevision`. */
   readonly minRevision?: number | undefined;
@@ -78,7 +75,7 @@ export interface RequestContext {
   readonly write: (cost: () => WriteCost, propose: () => Promise<ResponseBody>) => void;
 }
 
-/** Answered once; watches are streams, and the connection's own. */
+/** A request with a single response. Watches are streams, which the connection handles itself. */
 export type AnsweredRequest = Exclude<RequestBody, WatchMessage>;
 
 export class RequestHandler {
@@ -111,7 +108,7 @@ export class RequestHandler {
     return this.#reads;
   }
 
-  /** What waits for a change, and may go on for `timeoutMs`, gives back how to end that. */
+  /** Returns a cancel function if the request waits for a change, which can take up to `timeoutMs`. */
   handle(body: AnsweredRequest, context: RequestContext): Cancel | undefined {
     switch (body.kind) {
       case "renew":
@@ -184,7 +181,7 @@ export class RequestHandler {
     }
   }
 
-  /** The answer to a request that this node does not take, or gives up. */
+  /** Builds a failure response. `NOT_LEADER` includes the leader's address if it is known. */
   failed(error: QuorateError): ResponseBody {
     const hint = error.code === "NOT_LEADER" ? this.#leaderHint() : "";
     return {
@@ -193,7 +190,7 @@ export class RequestHandler {
     };
   }
 
-  /** A candidate that is about to lead keeps writes until it does. */
+  /** Falls back to the candidate, which buffers writes until it is elected. */
   #leaderHint(): string {
     const { leaderAddress, candidateAddress } = this.#ports.node.status();
     return leaderAddress ?? candidateAddress ?? "";
@@ -203,7 +200,7 @@ export class RequestHandler {
     const { host, node, upgrade } = this.#ports;
     const version = versionOfProposal(proposal);
     if (version > host.store.version) {
-      // A node that does not lead may be behind.
+      // A follower may not have applied the latest version yet.
       respond(this.failed(node.status().role === "leader" ? upgrade.pending(version) : notLeader()));
       return;
     }
@@ -241,7 +238,10 @@ export class RequestHandler {
     return `The store revision (${current}) is below this node's minRevision (${minRevision}). Set it on every node.`;
   }
 
-  /** What depends on this node's own options is checked here: the machine, the same everywhere, may not know them. */
+  /**
+   * Returns why a proposal is invalid, if it is. Checks that depend on node options belong here, because the
+   * state machine must behave the same on all nodes.
+   */
   #problemOf(proposal: Uint8Array): string | undefined {
     const kind = peekCommandKind(proposal);
     if (kind === undefined) return "The command is malformed: its header cannot be read.";
@@ -254,9 +254,7 @@ export class RequestHandler {
     const { minSessionTtlMs } = this.#facts;
     if (command.kind !== "openSession" || command.ttlMs >= minSessionTtlMs) return undefined;
     return (
-      `A session's time to live of ${command.ttlMs} ms is below ${minSessionTtlMs} ms, four times the longest ` +
-      "election timeout here: it would not outlive a change of leader. " +
-      `Take ${minSessionTtlMs} to ${maxSessionTtlMs} ms.`
+      `The session time to live must be from ${minSessionTtlMs} to ${maxSessionTtlMs} ms, but is ${command.ttlMs} ms. ` + "The minimum is four times the longest election timeout, so that sessions survive a leader change."
     );
   }
 

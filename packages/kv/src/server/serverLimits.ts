@@ -1,14 +1,14 @@
-/** The bounds of what clients may take of a node. Each has an error of its own when it is hit. */
+/** Limits on the resources that clients can use on one node. */
 
 export interface ServerLimits {
-  /** Client connections at once. */
+  /** Concurrent client connections. */
   readonly maxConnections: number;
-  /** Requests under way, on one connection and on all. */
+  /** Requests in flight, per connection and in total. */
   readonly maxRequestsPerConnection: number;
   readonly maxRequests: number;
   /** Requests of one connection that wait for something to change. */
   readonly maxWaitsPerConnection: number;
-  /** The same on all connections. */
+  /** Requests on all connections that wait for something to change. */
   readonly maxWaits: number;
   /** Bytes of the requests in flight on all connections. */
   readonly maxPendingBytes: number;
@@ -22,11 +22,11 @@ export interface ServerLimits {
   readonly maxUnsentBytes: number;
   /** How long a client with unsent responses may read nothing. */
   readonly maxStalledMs: number;
-  /** Sessions in one entry that ends them, marks their silence or renews them. */
+  /** Sessions per expiry, checkpoint or renewal entry. */
   readonly maxExpiriesAtOnce: number;
-  /** Such entries that are not applied yet: what a write may have to wait for, on each node. */
+  /** Expiry batches in flight. A write may have to wait for all of them. */
   readonly maxExpiriesUnderWay: number;
-  /** Open watches, on one connection and on all. */
+  /** Open watches, per connection and in total. */
   readonly maxWatchesPerConnection: number;
   readonly maxWatches: number;
 }

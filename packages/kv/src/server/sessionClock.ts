@@ -1,16 +1,19 @@
 /**
- * Ends the sessions of clients that have fallen silent. Runs on the leader alone, and forgets everything with its
- * office: a new leader gives every session a whole TTL from when it took office, less the silence that is logged.
+ * Expires idle sessions. Runs only on the leader. A new leader gives each session a full TTL from the start
+ * of its term, minus the idle time that is checkpointed in the log.
  *
- *     keep-alive arrives ─► quorum confirmed ─► alive, and no expiry under way? ─► heard at its arrival
- *     silent for 0.4 TTL ─► its silence is logged: the next leader need not wait for that again
- *     not heard since a short term ─► its idle time is logged at short intervals, because this term may be short too
- *     silent for its TTL ─► quorum confirmed, a heartbeat passed, all that arrived read ─► expiry proposed
+ *     keep-alive arrives          confirm leadership, then renew the session from the arrival time
+ *     idle for 0.4 TTL            checkpoint the idle time, so that the next leader need not wait for it again
+ *     idle after a short term     checkpoint at short intervals, because this term may be short too
+ *     idle for a full TTL         confirm leadership, wait one heartbeat, read pending input, propose the expiry
  *
- * Only keep-alives and the opening count as life: a client's commands may be copies that the network kept.
- * While a session's silence is logged, or proposed to be, its renewal is logged too, and confirmed when it is applied.
- * From the turn in which an expiry is proposed, no keep-alive of that session is confirmed until the expiry has
- * certainly failed. What is proposed names this office's term, so it ends nobody in a later one.
+ * Only opening a session and keep-alives count as activity, because a command may be a delayed duplicate.
+ * Three rules keep expiry safe:
+ *
+ * - If a session has a checkpoint, applied or in flight, its renewal is confirmed only through the log.
+ * - Once an expiry is proposed, no keep-alive of that session is confirmed unless the expiry has definitely
+ *   failed.
+ * - Expiries and checkpoints carry the leader term, so they have no effect in a later term.
  */
 import { type Command, type CommandResult, encodeProposal, type SessionAt } from "@quorate/client/protocol";
 import {
@@ -30,20 +33,20 @@ export interface SessionClockPorts {
   readonly node: RaftNode<CommandResult>;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** As applied now. */
+  /** The live state. */
   readonly store: Pick<StoreState, "sessions">;
-  /** This node leads, and has applied all that was committed before. */
+  /** Called once this node is the leader and has applied all entries of earlier terms. */
   readonly onOffice?: (term: number) => void;
   readonly onOfficeLost?: () => void;
 }
 
 export interface SessionClockOptions {
   readonly heartbeatMs: number;
-  /** A pause of this process longer than this may have cost it its office. */
+  /** A longer pause of this process may have cost the node its leadership. */
   readonly electionTimeoutMinMs: number;
-  /** Sessions in one entry. */
+  /** Sessions per entry. */
   readonly maxExpiriesAtOnce: number;
-  /** Such entries that are not applied yet. */
+  /** Batches that are proposed but not yet applied. */
   readonly maxExpiriesUnderWay: number;
 }
 
@@ -77,12 +80,12 @@ export class SessionClock {
     return this.#office !== undefined;
   }
 
-  /** Sessions that this clock holds anything of: 0 on a node that does not lead. */
+  /** The number of tracked sessions. 0 unless this node is the leader. */
   get tracked(): number {
     return this.#office?.heardMs.size ?? 0;
   }
 
-  /** The session cannot have been told by this office that it is alive after this; in `bootMs`. */
+  /** Returns the latest time, in `bootMs`, from which a confirmed keep-alive of the session can count. */
   heardMs(session: number): number {
     return this.#office?.silentSinceMs(session) ?? Number.POSITIVE_INFINITY;
   }
@@ -92,22 +95,22 @@ export class SessionClock {
     this.#leaveOffice();
   }
 
-  /** An entry has opened a session. */
+  /** Called when an entry opens a session. */
   opened(session: number): void {
     const office = this.#office;
     const state = this.#session(session);
     if (office === undefined || state === undefined) return;
     const nowMs = this.#ports.clock.bootMs();
     office.heardMs.set(session, nowMs);
-    // Sessions that were closed leave here when the timer is due, and at the latest when they are most of the map.
+    // Closed sessions are normally pruned when the timer fires. Prune early if they fill most of the map.
     if (office.heardMs.size > 2 * this.#ports.store.sessions.size + 64) this.#forgetEnded(office);
     const firstMs = office.markMs(session, effectiveTtlMs(state));
     if (office.sinceMs !== undefined && firstMs < office.dueMs) this.#arm(office, firstMs);
   }
 
   /**
-   * A keep-alive has arrived. The result is called once, when its quorum is confirmed, or without a point where it was
-   * not; then `answer` is called once.
+   * Registers a keep-alive. Call the returned function once, with the read point, or with undefined if the
+   * quorum check failed. The callback then receives the result.
    */
   keepAlive(session: number, answer: (verdict: Verdict) => void): (point: ReadPoint | undefined) => void {
     const office = this.#office;
@@ -125,8 +128,9 @@ export class SessionClock {
   }
 
   /**
-   * As `keepAlive`, of many that have arrived together. The result is called once, and gives those that are not
-   * confirmed by this, or have other leases than at that version; undefined where this node does not lead.
+   * The batch form of `keepAlive`. The returned function returns the sessions that must renew individually,
+   * because they could not be confirmed or their version differs. It returns undefined if leadership was not
+   * confirmed.
    */
   keepAlives(
     sessions: readonly number[],
@@ -174,7 +178,7 @@ export class SessionClock {
     }
   }
 
-  /** Those of a turn in one entry. */
+  /** Renews a session through the log. Renewals of the same turn are batched. */
   #logRenewal(office: Office, session: number, arrivedMs: number, end: (verdict: Verdict) => void): void {
     const isFirst = office.renewing.length === 0;
     office.renewing.push({ session, arrivedMs, end });
@@ -233,7 +237,7 @@ export class SessionClock {
     this.#ports.onOfficeLost?.();
   }
 
-  /** A read index of its own term: the office is real, and everything before it is applied. */
+  /** Waits for a read index in this term, which proves leadership and that all earlier entries are applied. */
   async #settleIn(office: Office): Promise<void> {
     while (this.#office === office) {
       if (await this.#isConfirmed(office)) {
@@ -254,20 +258,23 @@ export class SessionClock {
       if (!(error instanceof QuorateError)) throw error;
       this.#ports.logger.debug(
         { term: office.term, code: error.code },
-        "The leader could not confirm its office.",
+        "Could not confirm leadership.",
       );
       return false;
     }
   }
 
-  /** True after `delayMs`; false where it took so much longer that the process must have stood still. */
+  /**
+   * Waits for `delayMs`. Resolves to false if leadership was lost, or if the wait took so long that the
+   * process must have been paused.
+   */
   #pass(office: Office, delayMs: number): Promise<boolean> {
     const { clock } = this.#ports;
     const startMs = clock.bootMs();
     return new Promise((resolve) => {
       const cancel = clock.after(delayMs, () => {
         office.cancelTimer = undefined;
-        // The poll phase comes first: keep-alives that have arrived count before any verdict.
+        // Let the event loop poll first, so that keep-alives that have already arrived are counted.
         clock.defer(() => resolve(clock.bootMs() - startMs - delayMs < this.#options.electionTimeoutMinMs));
       });
       office.cancelTimer = () => {
@@ -345,7 +352,7 @@ export class SessionClock {
   async #sweep(office: Office): Promise<void> {
     office.isSweeping = true;
     while (this.#office === office && isAnyone(await this.#due(office))) {
-      // After a pause of this process its clock has jumped and its clients' keep-alives may still be on their way.
+      // After a process pause, the clock has jumped and keep-alives may still be unread.
       const isConfirmed = await this.#isConfirmed(office);
       const isSteady = this.#office === office && (await this.#pass(office, this.#options.heartbeatMs));
       if (isConfirmed && isSteady) await this.#endDue(office);
@@ -355,8 +362,8 @@ export class SessionClock {
   }
 
   /**
-   * A crowd goes in portions, a few at a time, so that it never keeps writes waiting. All sessions are looked at once
-   * for it; whoever falls due meanwhile comes next time.
+   * Proposes the due expiries and checkpoints a few batches at a time, so that they do not delay writes.
+   * Sessions that become due after the scan wait for the next sweep.
    */
   async #endDue(office: Office): Promise<void> {
     const { maxExpiriesAtOnce: most, maxExpiriesUnderWay: underWay } = this.#options;
@@ -372,8 +379,9 @@ export class SessionClock {
   }
 
   /**
-   * One after the other, until one fails. After one that took as long as if this process had stood still, what has
-   * arrived meanwhile is heard first; under overload all of them are such, and those that are left have their turn.
+   * Proposes batches in sequence until one fails. If a batch took long enough to suggest a process pause,
+   * waits for pending keep-alives and then continues. Stopping instead would starve expiry under overload,
+   * when every batch is slow.
    */
   async #endPortions(office: Office, portions: Due[]): Promise<void> {
     const { clock } = this.#ports;
@@ -390,7 +398,7 @@ export class SessionClock {
     }
   }
 
-  /** Those that end portions side by side wait together. */
+  /** Waits for one heartbeat interval. Concurrent callers share the wait. */
   #passOnce(office: Office): Promise<boolean> {
     office.passing ??= this.#pass(office, this.#options.heartbeatMs).finally(() => {
       office.passing = undefined;
@@ -409,7 +417,7 @@ export class SessionClock {
     return new Promise((resolve) => this.#scan(visit, () => resolve(due)));
   }
 
-  /** Keep-alives may have come while the portion before was under way. */
+  /** Keep-alives may have arrived while the previous batch was in flight. */
   #stillDue(office: Office, lateness: Lateness, some: readonly SessionAt[]): SessionAt[] {
     const nowMs = this.#ports.clock.bootMs();
     return some.filter(({ session, renewals }) => {
@@ -423,16 +431,17 @@ export class SessionClock {
     const { logger } = this.#ports;
     for (const { session } of sessions) office.expiring.add(session);
     const outcome = await this.#outcomeOf({ kind: "expireSessions", office: office.term, sessions });
-    // Unknown means that leadership went, and this office with it: they stay marked, and are forgotten with it.
+    // An unknown outcome means that leadership was lost. The sessions stay in `expiring` until the tracker is
+    // discarded.
     if (outcome === "unknown") return false;
     for (const { session } of sessions) {
       office.expiring.delete(session);
       if (outcome !== "applied") continue;
       if (this.#session(session) === undefined) office.forget(session);
-      else office.hear(session, this.#ports.clock.bootMs()); // void: a renewal came into the log before it
+      else office.hear(session, this.#ports.clock.bootMs()); // A renewal reached the log first.
     }
     if (outcome === "none") return false;
-    logger.info({ sessions: sessions.length, term: office.term }, "Silent sessions were ended.");
+    logger.info({ sessions: sessions.length, term: office.term }, "Expired idle sessions.");
     return true;
   }
 

@@ -1,8 +1,8 @@
 /**
- * Backups that clients take: a view of the store for each, of which they ask one part after the other.
+ * Serves backups. Each backup is a view of the store that the client downloads part by part.
  *
- * A view holds on to what it shows while the store goes on, so there are few at a time, and one that nobody asks for
- * any more is dropped; one that was given whole makes room for another.
+ * A view keeps old data in memory, so only a few may exist at a time. Idle ones are dropped, and completed
+ * ones make room for new ones.
  */
 import { maxSnapshotPartBytes, type ResponseBody } from "@quorate/client/protocol";
 import { type Cancel, type Clock, QuorateError, type RaftNode } from "@quorate/raft";
@@ -11,7 +11,7 @@ import type { MachineHost } from "./machineHost.ts";
 import { membershipReport } from "./memberRequests.ts";
 
 export const maxExports = 4;
-/** For which nobody asks for the next part. */
+/** An export is dropped if no part is requested for this long. */
 export const exportIdleMs = 60_000;
 
 export interface ExportPorts {
@@ -24,9 +24,9 @@ interface Export {
   readonly parts: Iterator<Uint8Array>;
   /** The number of `part`; -1 before the first. */
   number: number;
-  /** Asked for again, it is given again. */
+  /** The last part sent, kept for retries. */
   part: Uint8Array;
-  /** It has given its end, which may be asked for again. */
+  /** The final, empty part was sent. The client may still retry it. */
   isOver: boolean;
   cancelIdle: Cancel;
 }
@@ -40,11 +40,11 @@ export class SnapshotExports {
     this.#ports = ports;
   }
 
-  /** As the store is now: the caller has confirmed that it is up to date. */
+  /** Starts an export of the current state. The caller must have waited for a read index. */
   take(): ResponseBody {
     if (this.#underWay.size >= maxExports) this.#dropOver();
     if (this.#underWay.size >= maxExports) {
-      const sentence = `${maxExports} snapshots are being taken from this node, its limit. Try again later.`;
+      const sentence = `This node has reached its limit of ${maxExports} concurrent snapshot downloads. Try again later.`;
       throw new QuorateError("OVERLOADED", sentence, { retryable: true });
     }
     const { node, host } = this.#ports;
@@ -68,7 +68,7 @@ export class SnapshotExports {
     const found = this.#underWay.get(name);
     if (found === undefined || number < found.number || number > found.number + 1) {
       const sentence =
-        "This node has no such part of a snapshot: it was restarted, or asked too late. Take another.";
+        "The snapshot part is not available. The download expired or the node restarted. Take a new snapshot.";
       throw new QuorateError("INVALID_ARGUMENT", sentence);
     }
     found.cancelIdle();
@@ -82,7 +82,7 @@ export class SnapshotExports {
     return { kind: "snapshotPart", bytes: found.part };
   }
 
-  /** Whoever asks for more is told that there is none. */
+  /** Drops all exports. Later requests for their parts fail. */
   stop(): void {
     for (const name of [...this.#underWay.keys()]) this.#drop(name);
   }
@@ -101,7 +101,7 @@ export class SnapshotExports {
   }
 }
 
-/** None is empty: that is how the end is told. */
+/** Never yields an empty part, because that marks the end. */
 function* piecesOf(chunks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
   for (const chunk of chunks) {
     for (let from = 0; from < chunk.length; from += maxSnapshotPartBytes) {

@@ -1,10 +1,9 @@
 /**
- * Members hold their stores against each other while they run, by way of the log: at each 4,096th entry the leader
- * proposes the digest that it had there, and whoever applies that compares its own. No member waits for it, nothing is
- * walked through, and an idle cluster writes nothing.
+ * Detects diverged replicas. At every 4,096th entry, the leader proposes its digest at that index, and each
+ * member compares it with its own. This needs no waiting and no scan, and an idle cluster writes nothing.
  *
- * Of keys and values all is compared; of sessions and leases how many there are. A difference means that one of the two
- * is damaged, or applied an entry otherwise; which of them cannot be told here, so nobody is stopped: it is said.
+ * The digest covers all keys and values, but only the number and size of sessions and leases. A mismatch does
+ * not show which of the two nodes is wrong, so it raises a warning and stops neither.
  */
 import {
   type CommandResult,
@@ -22,12 +21,12 @@ export interface ComparisonPorts {
 }
 
 export const comparedEvery = 4_096;
-/** A proposal is applied long before so many more have come. */
+/** The number of digests to keep. A `checkHash` command is applied long before its digest is evicted. */
 const maxKept = 8;
 
 export class StateComparison {
   readonly #ports: ComparisonPorts;
-  /** By index: what this store was then. */
+  /** This node's digests by log index. */
   readonly #digests: Map<number, readonly [number, number]> = new Map();
   #difference: string | undefined;
 
@@ -35,12 +34,12 @@ export class StateComparison {
     this.#ports = ports;
   }
 
-  /** A sentence once a difference was seen: it stays for as long as the process runs. */
+  /** Set after a mismatch, for the lifetime of the process. */
   get complaint(): string | undefined {
     return this.#difference;
   }
 
-  /** An entry was applied, which left the store like this. */
+  /** Must be called after each applied entry. */
   applied({ index, kind, data }: Entry, store: StoreState): void {
     if (index % comparedEvery === 0) this.#note(index, comparableDigest(store));
     if (kind === "command" && peekCommandKind(data) === "compareStates") this.#compare(data);
@@ -53,14 +52,14 @@ export class StateComparison {
     this.#ports.defer(() => this.#propose(index, digest));
   }
 
-  /** Lost, it is proposed again with the next one. */
+  /** A failed proposal is not retried, because the next check covers it. */
   #propose(index: number, digest: readonly [number, number]): void {
     const { node, logger } = this.#ports;
     if (node.status().role !== "leader") return;
     const command = { kind: "compareStates", index, digest, node: nodeIdOf(node.member) } as const;
     node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).catch((error: unknown) => {
       if (!(error instanceof QuorateError)) throw error;
-      logger.debug({ index, code: error.code }, "The states at this entry could not be compared.");
+      logger.debug({ index, code: error.code }, "Failed to propose a corruption check.");
     });
   }
 
@@ -71,9 +70,7 @@ export class StateComparison {
     const own = this.#digests.get(index);
     if (own === undefined || (own[0] === digest[0] && own[1] === digest[1])) return;
     this.#difference =
-      `At entry ${index} the store of this node was another than that of ${node}, which led: one of the two is ` +
-      `damaged. If the other nodes say nothing, it is this one: remove it and let it join anew with an empty ` +
-      `directory. If they say the same, it is ${node}.`;
+      `At entry ${index} the store of this node differed from that of the leader, ${node}. One of them is corrupt. ` + "If no other node reports this, remove this node and add it again with an empty data directory. " + `If the other nodes report it too, replace ${node}.`;
     this.#ports.logger.error({ index, node, own, digest }, this.#difference);
   }
 }

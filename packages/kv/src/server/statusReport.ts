@@ -1,16 +1,15 @@
-/** A node's own view of itself, as clients are told it. */
 import type { ReportedMember, ReportedStatus } from "@quorate/client/protocol";
 import { membersOf, type NodeStatus, nodeIdOf } from "@quorate/raft";
 
 export interface ReportSources {
   readonly status: NodeStatus;
   readonly revision: number;
-  /** Of the store. */
+  /** Warnings from the store, in addition to those from Raft. */
   readonly complaints: readonly string[];
   readonly pid: number;
-  /** Where this node says that it can be reached. */
+  /** This node's advertised address. */
   readonly address: string;
-  /** What it was told at its start: all that is known of the others before the cluster is born. */
+  /** The `peers` option, which is reported as the member list until the cluster is bootstrapped. */
   readonly configuredPeers: Readonly<Record<string, string>>;
 }
 

@@ -45,11 +45,11 @@ function* readInSteps(view: ReadView, read: StoreRead, revision: number): Steps<
 
 function futureRevision(wanted: number, present: number, isLocal: boolean): QuorateError {
   const advice = isLocal
-    ? 'It may not have applied it yet: read without { consistency: "local" }.'
-    : "It does not exist yet.";
+    ? 'This node may be behind. Read without { consistency: "local" }.'
+    : "That revision does not exist yet.";
   return new QuorateError(
     "FUTURE_REVISION",
-    `The store is at revision ${present}, before ${wanted}. ${advice}`,
+    `Cannot read revision ${wanted}, because the store is at revision ${present}. ${advice}`,
     {
       retryable: isLocal,
     },

@@ -1,8 +1,10 @@
 /**
- * Estimates what a write costs before it is proposed, from what it would touch in the current store.
+ * Estimates the cost of a write before it is proposed, from the data that it would touch in the current
+ * store.
  *
- * A committed entry must be applied, and every later read and keep-alive waits for it. So expensive writes have to
- * wait before they enter the log. The estimate affects only when a write is proposed, never its result.
+ * A committed entry must be applied, and every later read and keep-alive waits for it. So expensive writes
+ * have to wait before they enter the log. The estimate affects only when a write is proposed, never its
+ * result.
  */
 import {
   decodeProposal,

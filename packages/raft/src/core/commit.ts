@@ -1,9 +1,4 @@
-/**
- * The commit index: how it rises, on a leader by counting, on a follower by what it was told and has
- * verified.
- *
- * It never falls within a start, and never passes the end of the log.
- */
+/** Advances the commit index. It never decreases while the node runs and never passes the end of the log. */
 import { invariant } from "./invariant.ts";
 import { cachedBytes, configurationOf, termAt } from "./log.ts";
 import { reachedByQuorum } from "./quorum.ts";
@@ -11,9 +6,9 @@ import type { LeadingState, RaftState } from "./state.ts";
 import { asIndex, type Index, type MemberId } from "./types.ts";
 
 /**
- * Commits what a quorum holds durably, provided that it is of this leader's own term: entries of older terms
- * commit with it, never by count (§5.4.2, Figure 8). The leader counts itself like any other, by its own
- * disk.
+ * Commits the highest index that is durable on a quorum, if that entry has the current term. Entries of older
+ * terms are only committed indirectly (§5.4.2, Figure 8). The leader's own copy also counts only once it is
+ * durable.
  */
 export function commitByCount(state: RaftState, leading: LeadingState): void {
   const matchOf = (id: MemberId): number =>
@@ -33,7 +28,7 @@ function releaseUncommitted(state: RaftState, leading: LeadingState, index: Inde
 
 export function commitUpTo(state: RaftState, index: Index): void {
   if (index <= state.commitIndex) return;
-  invariant(index <= state.log.lastIndex, "what commits is in the log", {
+  invariant(index <= state.log.lastIndex, "the commit index is within the log", {
     index,
     lastIndex: state.log.lastIndex,
   });

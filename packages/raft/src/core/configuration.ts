@@ -1,8 +1,8 @@
 /**
- * A configuration as bytes: what an entry of kind `configuration` and the record of birth hold.
+ * Encodes a configuration for `configuration` entries and the bootstrap record.
  *
- * JSON in ASCII, one byte a character, so that no text codec is needed here. Empty lists are left out. What is read
- * back is checked field by field: a configuration that is not understood must never be taken for another.
+ * The format is ASCII-only JSON, so the core needs no text codec. Empty lists are omitted. Decoding validates
+ * every field, because an unknown format must never be misread as a different configuration.
  */
 import { type Configuration, isMemberId, type Learner, type Member, type MemberId } from "./types.ts";
 
@@ -28,7 +28,7 @@ function plainLearner({ id, address, promotes, replaces }: Learner): Record<stri
   return { id, address, promotes, ...(replaces === undefined ? {} : { replaces }) };
 }
 
-/** Undefined when the bytes are not a configuration. */
+/** Returns undefined if the bytes are not a valid configuration. */
 export function decodeConfiguration(bytes: Uint8Array): Configuration | undefined {
   let text = "";
   for (const byte of bytes) {
@@ -45,7 +45,7 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration | undefine
   return voters.some((voter) => learnerIds.has(voter.id)) ? undefined : { voters, outgoing, learners };
 }
 
-/** Undefined for an empty list, one with a member that is not understood, or with one member twice. */
+/** Returns undefined if the list is empty or contains a malformed or duplicate member. */
 function asList<T extends Member>(
   value: unknown,
   asItem: (item: unknown) => T | undefined,
@@ -83,7 +83,7 @@ function parse(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
-    return undefined; // said by the caller, who knows where the bytes came from
+    return undefined; // The caller reports the error, because it knows the source of the bytes.
   }
 }
 

@@ -1,12 +1,11 @@
 /**
- * What goes into the core and what comes out of it: the whole surface between Raft and the world.
+ * The inputs and outputs of the Raft core.
  *
  *        events  ──▶  step(state, event, nowMs)  ──▶  takeEffects(state)  ──▶  effects
  *
- * The order of durability is in the data. The core keeps two outboxes: `sendNow`, true whatever the disk says, and
- * `sendAfterPersist`, promises that wait for the write that backs them. `Effects.send` holds only what may leave;
- * a promise comes out of the core with the effects of the `persisted` event of its own write, so a caller cannot
- * send it too early.
+ * The core enforces durability itself. Votes and acknowledgements stay inside it until the `persisted` event
+ * of the write that they depend on. `Effects.send` therefore contains only messages that are safe to send
+ * immediately.
  */
 import type { MemberChange, MemberChangeRefusal } from "./memberChange.ts";
 import type { Message, SnapshotChunk } from "./messages.ts";
@@ -26,63 +25,66 @@ import type {
 
 export type Role = "follower" | "preCandidate" | "candidate" | "leader";
 
-/** All numbers are resolved and checked before they reach the core; durations are in milliseconds. */
+/** Validated options with all defaults applied. Durations are in milliseconds. */
 export interface CoreOptions {
   readonly self: MemberId;
   readonly heartbeatMs: number;
   readonly electionTimeoutMinMs: number;
-  /** Exclusive: timeouts are drawn from [min, max). */
+  /** Exclusive: each timeout is chosen at random from [min, max). */
   readonly electionTimeoutMaxMs: number;
-  /** Appends in flight to one peer, by count and by bytes of entry data. */
+  /** Limits on unacknowledged appends per peer, by count and by bytes of entry data. */
   readonly maxInflightAppends: number;
   readonly maxInflightBytes: number;
-  /** Bytes of entry data in one append; a single larger entry still goes alone. */
+  /** Maximum bytes of entry data per append. A larger entry is sent on its own. */
   readonly maxAppendBytes: number;
-  /** Entries appended by this leader and not yet committed, by count and by bytes. The no-op is never refused. */
+  /** Limits on the leader's uncommitted entries, by count and by bytes. The no-op is exempt. */
   readonly maxUncommittedEntries: number;
   readonly maxUncommittedBytes: number;
-  /** Reads that wait for a confirmed read index. */
+  /** Maximum number of reads waiting for a read index. */
   readonly maxPendingReads: number;
-  /** Memory for durable, applied entries that slow followers may need, the overhead of each included. */
+  /** Size of the cache of durable, applied entries for slow followers, including per-entry overhead. */
   readonly maxCachedBytes: number;
-  /** Content of a snapshot in one chunk, and what a transfer may take of a link on average. */
+  /** Size of one snapshot chunk, and the average rate limit of one snapshot transfer. */
   readonly snapshotChunkBytes: number;
   readonly maxSnapshotBytesPerSecond: number;
-  /** Entries before the newest snapshot that compaction leaves for slow followers, by count and by bytes. */
+  /** Entries before the newest snapshot that compaction keeps for slow followers, by count and by bytes. */
   readonly compactionTailEntries: number;
   readonly compactionTailBytes: number;
-  /** A leader whose own write takes longer hands over to a voter that keeps more. */
+  /**
+   * If a disk write takes longer than this, the leader transfers leadership to a voter with more durable
+   * entries.
+   */
   readonly diskStallMs: number;
-  /** Seed of the core's own generator (unsigned 32 bits), whose state is part of the core's state. */
+  /** Unsigned 32-bit seed of the core's random number generator. */
   readonly seed: number;
 }
 
-/** What the disk gave back, from which a core starts. */
+/** The persistent state from which a core starts. */
 export interface RestoredState {
   readonly term: Term;
   readonly vote: MemberId | undefined;
   readonly floor: Floor | undefined;
-  /** Where the log begins: at or before the snapshot's boundary. */
+  /** The last compacted entry. It is at or before the last entry of `snapshot`. */
   readonly boundary: Boundary;
   /**
-   * The newest good one: the machine is restored from it, and entries are applied from its boundary on. All of its
-   * entries are committed. Undefined where there is none: then the boundary is that of birth.
+   * The newest valid snapshot, from which the state machine is restored. All entries that it covers are
+   * committed. If it is undefined, the log starts at index 1.
    */
   readonly snapshot: SnapshotHeader | undefined;
   readonly lastIndex: Index;
-  /** The terms of the entries after the boundary, ascending; empty for an empty log. */
+  /** The terms of the entries after `lastIncluded`, in ascending order. */
   readonly termRuns: readonly TermRun[];
-  /** Ascending; the first is the one in force at the snapshot's boundary, or that of birth. Never empty. */
+  /** In ascending order and never empty. The first one comes from the snapshot or the bootstrap record. */
   readonly configurations: readonly ConfigurationAt[];
-  /** How often this directory was opened; makes read request ids unique across restarts. */
+  /** Number of times the data directory was opened. Makes read request ids unique across restarts. */
   readonly boot: number;
 }
 
 export type Event =
-  /** The timer armed at `nextDeadlineMs` fired. Harmless at any other time. */
+  /** The timer for `nextDeadlineMs` fired. Extra ticks are harmless. */
   | { readonly kind: "tick" }
   | { readonly kind: "received"; readonly from: MemberId; readonly message: Message }
-  /** Append this if we lead; answered once in `Effects.proposals` with the same `id`. */
+  /** Proposes an entry. `Effects.proposals` reports exactly one outcome with the same `id`. */
   | {
       readonly kind: "proposed";
       readonly id: number;
@@ -90,8 +92,8 @@ export type Event =
       readonly data: Uint8Array;
     }
   /**
-   * Change the membership if we lead; answered once in `Effects.memberships` with the same `id`. `ifIndex`: only if the
-   * configuration in force is that of this index.
+   * Requests a membership change. `Effects.memberships` reports exactly one outcome with the same `id`. If
+   * `ifIndex` is set, it must be the index of the effective configuration.
    */
   | {
       readonly kind: "membershipRequested";
@@ -99,43 +101,46 @@ export type Event =
       readonly changes: readonly MemberChange[];
       readonly ifIndex: Index | undefined;
     }
-  /** Ask for a read index; answered once in `Effects.reads` with the same `id`, now or later. */
+  /** Requests a read index. `Effects.reads` eventually reports exactly one outcome with the same `id`. */
   | { readonly kind: "readRequested"; readonly id: number }
-  /** The write `sequence` and all before it are durable. */
+  /** All writes up to and including `sequence` are durable. */
   | { readonly kind: "persisted"; readonly sequence: number }
-  /** Entries that an effect `load` asked for. */
+  /** The result of a read in `Effects.loads`. */
   | { readonly kind: "loaded"; readonly load: Load; readonly entries: readonly Entry[] }
   /** The state machine has applied everything up to `upTo`. */
   | { readonly kind: "applied"; readonly upTo: Index }
-  /** A connection with this peer was closed from its side: its process ended, or one link broke. */
+  /** The peer closed a connection. Either its process exited or only this connection broke. */
   | { readonly kind: "peerLost"; readonly peer: MemberId }
-  /** Hand leadership to `target`, or to the best voter; answered once in `Effects.transfers` with the same `id`. */
+  /**
+   * Transfers leadership to `target`, by default the most up-to-date voter. `Effects.transfers` reports
+   * exactly one outcome with the same `id`.
+   */
   | { readonly kind: "transferRequested"; readonly id: number; readonly target: MemberId | undefined }
-  /** A snapshot of this node's own state is durable. Nothing after `compactableTo` is to be compacted. */
+  /** A local snapshot is durable. Entries after `compactableTo` must not be compacted. */
   | {
       readonly kind: "snapshotTaken";
       readonly header: SnapshotHeader;
       readonly compactableTo: Index | undefined;
     }
-  /** Content that an effect `chunkLoads` asked for; undefined: the snapshot is no longer there. */
+  /** The result of a read in `Effects.chunkLoads`. `data` is undefined if the snapshot is unreadable. */
   | { readonly kind: "chunkLoaded"; readonly load: ChunkLoad; readonly data: Uint8Array | undefined }
-  /** What became of a chunk of an effect `chunks`: `offset` bytes of its snapshot are here now. */
+  /** A chunk from `Effects.chunks` was handled, and `offset` bytes of its snapshot are now stored. */
   | { readonly kind: "chunkStored"; readonly chunk: ReceivedChunk; readonly offset: number }
-  /** All chunks are here, verified and durable. */
+  /** All chunks are received, verified and durable. */
   | { readonly kind: "snapshotReceived"; readonly header: SnapshotHeader }
-  /** An effect `install` was carried out: the log store begins at the snapshot, and the machine is restored from it. */
+  /** `Effects.install` completed: the log starts at the snapshot, and the state machine is restored from it. */
   | { readonly kind: "snapshotInstalled"; readonly header: SnapshotHeader };
 
-/** One atomic, synced write: truncation, entries, hard state. At most one is outstanding. */
+/** One atomic, synced write of a truncation, new entries and the hard state. At most one is outstanding. */
 export interface Persist {
-  /** Rises by one with each write of this start. */
+  /** Increases by one with each write. Resets when the node restarts. */
   readonly sequence: number;
   readonly term: Term;
   readonly vote: MemberId | undefined;
   readonly floor: Floor | undefined;
   /** Delete every entry from this index on before `entries` are added. */
   readonly truncateFrom: Index | undefined;
-  /** Consecutive; the first follows what is left. */
+  /** Consecutive entries that directly follow the log after truncation. */
   readonly entries: readonly Entry[];
 }
 
@@ -144,7 +149,7 @@ export interface Envelope {
   readonly message: Message;
 }
 
-/** Read entries `from`..`to` (inclusive) from the log store, at most `maxBytes` but at least one, for `peer`. */
+/** A request to read entries `from`..`to` (inclusive) for `peer`: up to `maxBytes`, but at least one entry. */
 export interface Load {
   readonly peer: MemberId;
   readonly term: Term;
@@ -154,7 +159,7 @@ export interface Load {
   readonly maxBytes: number;
 }
 
-/** Read content of a snapshot from `offset` on, `bytes` at most, for `peer`. */
+/** A request to read up to `bytes` of a snapshot for `peer`, starting at `offset`. */
 export interface ChunkLoad {
   readonly peer: MemberId;
   readonly term: Term;
@@ -164,13 +169,13 @@ export interface ChunkLoad {
   readonly bytes: number;
 }
 
-/** A chunk to be stored where it continues what is here of its snapshot; anything else is not taken. */
+/** A snapshot chunk to store. Its data is ignored unless it directly follows the bytes already stored. */
 export interface ReceivedChunk {
   readonly from: MemberId;
   readonly message: SnapshotChunk;
 }
 
-/** Of a snapshot that is sent. `sent`: the follower has it; `overtaken`: it needs it no longer. */
+/** The progress of an outgoing snapshot. `sent`: the follower installed it. `superseded`: it is no longer needed. */
 export interface SnapshotProgress {
   readonly kind: "begun" | "sent" | "overtaken" | "aborted";
   readonly peer: MemberId;
@@ -178,19 +183,19 @@ export interface SnapshotProgress {
 }
 
 /**
- * Why a proposal or a read was not taken. Nothing of it happened. `handedOver`: a successor is about to be known.
- * `elsewhere`: a snapshot brings this node up to date, which takes longer than a read should wait.
+ * Why a proposal or read was rejected without effect. `handedOver`: a leadership transfer is completing.
+ * `receivingSnapshot`: the node is catching up from a snapshot, which takes longer than a read should wait.
  */
 export type RefusalReason = "notLeader" | "handedOver" | "overloaded" | "mute" | "elsewhere";
 
-/** Why a transfer did not begin: `nobodyElse` has a vote, or the target has none. */
+/** Why a leadership transfer did not start. */
 export type TransferRefusal = "notLeader" | "nobodyElse" | "notVoter" | "overloaded";
 
-/** Why a transfer ended without a successor. The node leads on, but for `leadershipLost`. */
+/** Why a leadership transfer was aborted. The node is still the leader, except after `leadershipLost`. */
 export type TransferAbort = "timedOut" | "superseded" | "targetLost" | "targetRemoved" | "leadershipLost";
 
 export type TransferOutcome =
-  /** This node stepped down for a newer term after the target was told, or the target leads already. */
+  /** This node saw a newer term after it sent `timeoutNow`, or the target is already the leader. */
   | { readonly kind: "handedOver"; readonly id: number }
   | { readonly kind: "refused"; readonly id: number; readonly reason: TransferRefusal }
   | { readonly kind: "aborted"; readonly id: number; readonly reason: TransferAbort };
@@ -200,7 +205,7 @@ export type ProposalOutcome =
   | { readonly kind: "refused"; readonly id: number; readonly reason: RefusalReason };
 
 export type ReadOutcome =
-  /** `asLeader`: confirmed by a quorum of this node's own followers, in `term`. */
+  /** `asLeader` is true if this node confirmed the index itself, as the leader of `term`. */
   | {
       readonly kind: "confirmed";
       readonly id: number;
@@ -210,22 +215,23 @@ export type ReadOutcome =
     }
   | { readonly kind: "refused"; readonly id: number; readonly reason: RefusalReason };
 
-/** Why a change of membership was not begun. Nothing of it happened. */
+/** Why a membership change was rejected without effect. */
 export type MembershipRefusal =
   | "notLeader"
   /** This leader has not committed an entry of its own term yet. */
   | "notReady"
-  /** An earlier change is not over. */
+  /** An earlier change is still in progress. */
   | "changing"
-  /** The configuration in force is another than the one that the change was made for. */
+  /** `ifIndex` does not match the effective configuration. */
   | "superseded"
-  /** Of the voters that would be left, the leader hears no quorum: nothing could be committed any more. */
+  /** The leader cannot reach a quorum of the remaining voters, so the cluster could no longer commit. */
   | "quorumSilent"
   | MemberChangeRefusal;
 
 /**
- * `appended`: in force on this leader. It is over when this entry is committed and, where the change goes by way of a
- * joint configuration, when the leader has led out of that; what commits at `index` in another term is another's.
+ * `appended` means that the change is effective on this leader. It is complete once the entry is committed
+ * and the cluster has left any joint configuration. If `index` commits with another term, the change was
+ * overwritten.
  */
 export type MembershipOutcome =
   | { readonly kind: "appended"; readonly id: number; readonly index: Index; readonly term: Term }
@@ -234,7 +240,10 @@ export type MembershipOutcome =
 export interface MembershipView {
   /** The newest configuration in the log, committed or not. */
   readonly inForce: ConfigurationAt;
-  /** With whom links are to be kept: who belongs to it, who may belong to it again, who is yet to be told. */
+  /**
+   * The nodes to stay connected to: all members, and removed members whose removal is uncommitted or not yet
+   * sent to them.
+   */
   readonly linked: readonly Member[];
 }
 
@@ -247,32 +256,35 @@ export interface RoleChange {
 export interface Effects {
   /** Start this write now. Undefined while an earlier one is outstanding. */
   readonly persist: Persist | undefined;
-  /** In order for each receiver. */
+  /** Messages to send, in order per receiver. */
   readonly send: readonly Envelope[];
   readonly loads: readonly Load[];
   readonly chunkLoads: readonly ChunkLoad[];
-  /** Received, to be stored in order. */
+  /** Received snapshot chunks to store in order. */
   readonly chunks: readonly ReceivedChunk[];
   /**
-   * Put this snapshot, which is here whole, in the place of the log and of the machine's state, while nothing is
-   * applied. It counts as a write: none other is outstanding meanwhile.
+   * Pause applying, and replace the log and the state machine's state with this fully received snapshot. The
+   * core starts no other write until the installation completes.
    */
   readonly install: SnapshotHeader | undefined;
-  /** Entries up to here are needed no more, and count as gone already. */
+  /** Delete the entries up to this index. The core already treats them as compacted. */
   readonly compactTo: Index | undefined;
-  /** Snapshots that are sent. Each one that began ends, and is to be kept until then. */
+  /**
+   * Progress of outgoing snapshots. Retain a snapshot from `started` until its final event, which always
+   * follows.
+   */
   readonly snapshots: readonly SnapshotProgress[];
-  /** The newest snapshot cannot be used any more: take another one. */
+  /** The newest snapshot is unusable, so a new one is needed. */
   readonly snapshotWanted: boolean;
-  /** Everything up to here may be applied. Never falls within a start. */
+  /** Entries up to this index may be applied. Never decreases while the node runs. */
   readonly commitIndex: Index;
   readonly proposals: readonly ProposalOutcome[];
   readonly reads: readonly ReadOutcome[];
   readonly memberships: readonly MembershipOutcome[];
-  /** Set when it changed since the last effects. */
+  /** Set if the membership changed since the last effects. */
   readonly membership: MembershipView | undefined;
   readonly transfers: readonly TransferOutcome[];
-  /** Set when role, term or known leader changed since the last effects. */
+  /** Set if the role, term or known leader changed since the last effects. */
   readonly roleChange: RoleChange | undefined;
   /** When the next `tick` is due. */
   readonly nextDeadlineMs: number;

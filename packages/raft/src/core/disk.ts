@@ -1,8 +1,9 @@
 /**
- * What is on disk, what is on its way there, and what the next write has to carry.
+ * Tracks which state is durable, builds the next write, and delays messages until the state behind them is
+ * durable.
  *
- * At most one write is out. A truncation cuts the claims of the write that is out as well, so that its
- * completion never marks an overwritten entry durable (the ABA case of asynchronous storage writes).
+ * At most one write is outstanding. A truncation also shortens the range of that write, so that its
+ * completion never marks an overwritten entry as durable (the ABA problem of asynchronous storage writes).
  */
 import type { Persist } from "./contract.ts";
 import { invariant } from "./invariant.ts";
@@ -20,22 +21,22 @@ export interface OutstandingWrite {
   readonly sequence: number;
   readonly hardState: HardState;
   readonly sinceMs: number;
-  /** Entries up to here are durable once it completes; lowered when they are overwritten meanwhile. */
+  /** The last index that this write makes durable. A truncation lowers it. */
   upTo: Index;
 }
 
 export interface DiskState {
-  /** Of the last write that was handed out. */
+  /** Sequence number of the last write that was started. */
   sequence: number;
   outstanding: OutstandingWrite | undefined;
   durable: HardState;
-  /** The log on disk equals the log in memory up to here. */
+  /** The log on disk matches the log in memory up to this index. */
   durableIndex: Index;
-  /** Entries up to here were handed to a write. */
+  /** The last index that was submitted to a write. */
   handedIndex: Index;
-  /** Where the next write has to cut the log on disk. */
+  /** The index from which the next write must truncate the log on disk. */
   truncateFrom: Index | undefined;
-  /** Reads were asked for since then and none was answered; undefined: none is under way. */
+  /** Time since which reads have been pending without any completing. Undefined if none is pending. */
   readingSinceMs: number | undefined;
 }
 
@@ -51,33 +52,36 @@ export function createDisk(durable: HardState, lastIndex: Index): DiskState {
   };
 }
 
-/** Something is read for a follower. */
+/** Records the start of a disk read for a follower. */
 export function noteRead(disk: DiskState, nowMs: number): void {
   disk.readingSinceMs ??= nowMs;
 }
 
-/** The disk has answered: what else is under way counts from when it is asked for again. */
+/** Records that a read completed. Other pending reads are timed again from their next retry. */
 export function noteReadDone(disk: DiskState): void {
   disk.readingSinceMs = undefined;
 }
 
-/** How long the disk has owed an answer to a write or a read; 0 where it owes none. */
+/** Returns how long the oldest write or read has been pending, or 0 if the disk is idle. */
 export function stalledMs({ outstanding, readingSinceMs }: DiskState, nowMs: number): number {
   return nowMs - Math.min(outstanding?.sinceMs ?? nowMs, readingSinceMs ?? nowMs);
 }
 
-/** The log in memory was cut: nothing from `from` on counts as written any more. */
+/** Records a truncation in memory: entries starting at `from` no longer count as written. */
 export function noteTruncation(disk: DiskState, from: Index): void {
   const kept = asIndex(from - 1);
   if (from <= disk.handedIndex) {
-    disk.truncateFrom = from; // of two cuts before a write, the second is always the deeper one
+    disk.truncateFrom = from; // A second truncation before the write always has a lower index.
     disk.handedIndex = kept;
   }
   if (disk.durableIndex > kept) disk.durableIndex = kept;
   if (disk.outstanding !== undefined && disk.outstanding.upTo > kept) disk.outstanding.upTo = kept;
 }
 
-/** The next write, if none is out and something changed: everything that gathered since the last one. */
+/**
+ * Returns one write with all changes since the last one. Returns undefined if the disk is busy or nothing
+ * changed.
+ */
 export function nextWrite({
   disk,
   currentTerm: term,
@@ -114,15 +118,15 @@ function unwritten(log: LogState, from: Index): readonly Entry[] {
   return entries;
 }
 
-/** All of the log in memory is on the disk, and nothing else follows it there. */
+/** Returns true if the log on disk is identical to the log in memory. */
 export function isLogDurable({ durableIndex, truncateFrom }: DiskState, { lastIndex }: LogState): boolean {
   return durableIndex === lastIndex && truncateFrom === undefined;
 }
 
-/** A write is done. False for one that was reported before. */
+/** Records that a write completed. Returns false if it was already recorded. */
 export function completeWrite(disk: DiskState, sequence: number): boolean {
   const write = disk.outstanding;
-  invariant(sequence <= disk.sequence, "only writes that were handed out complete", { sequence });
+  invariant(sequence <= disk.sequence, "a completed write was started earlier", { sequence });
   if (write === undefined || sequence < write.sequence) return false;
   disk.outstanding = undefined;
   disk.durable = write.hardState;
@@ -130,7 +134,7 @@ export function completeWrite(disk: DiskState, sequence: number): boolean {
   return true;
 }
 
-/** The write that makes `term`, and with `withVote` also `vote`, durable; 0 when they are. */
+/** Returns the sequence of the write that persists `term` (and `vote`, if `withVote`), or 0 if already durable. */
 export function writeThatHolds(
   disk: DiskState,
   term: Term,

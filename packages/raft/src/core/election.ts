@@ -1,8 +1,8 @@
 /**
- * The asking side of an election: from the election timeout over the pre-vote to the vote (§5.2, Dissertation
- * §9.6).
+ * Leader election with pre-vote (§5.2, Dissertation §9.6), and fast failover.
  *
- * A candidate's own vote counts like any other: once it is durable. It asks for the others' meanwhile.
+ * A candidate requests votes while its own vote is being written, but counts its own vote only once it is
+ * durable.
  */
 import { awaitLeader } from "./awaitedLeader.ts";
 import { release } from "./heldProposals.ts";
@@ -17,8 +17,8 @@ import { armElectionTimer } from "./timers.ts";
 import { asTerm, type MemberId } from "./types.ts";
 
 /**
- * No leader was heard for an election timeout, or the candidacy came to nothing. While term or vote wait for
- * a slow disk no new round starts: the last one has not begun yet (RATIS-980).
+ * Starts a new election round. While the term or vote is still being written, the previous round has had no
+ * chance to succeed, so only the timer restarts (RATIS-980).
  */
 export function onElectionTimeout(state: RaftState): void {
   const { durable } = state.disk;
@@ -46,7 +46,10 @@ function campaign(state: RaftState): void {
   countVote(state, state.options.self, true);
 }
 
-/** `transfer`: the leader told us to, and whoever hears it need not refuse us for that. */
+/**
+ * Requests votes in a new term. If `transfer` is true, voters may grant them even though they have a live
+ * leader.
+ */
 export function standForElection(state: RaftState, transfer: boolean): void {
   becomeCandidate(state);
   awaitLeader(state);
@@ -62,25 +65,25 @@ export function standForElection(state: RaftState, transfer: boolean): void {
   }
 }
 
-/** Our term and vote are durable. A candidate's time begins now: before, it could not win. */
+/** Called when the term and vote are durable. The timer restarts, because the candidate could not win before now. */
 export function countOwnVote(state: RaftState): void {
   armElectionTimer(state);
   countVote(state, state.options.self, true);
 }
 
-/** A refusal's higher term was adopted before. */
+/** If a rejection carries a higher term, the caller has already adopted it. */
 export function onPreVoteResponse(state: RaftState, from: MemberId, response: PreVoteResponse): void {
   if (state.role !== "preCandidate") return;
   if (response.granted && response.term !== state.currentTerm + 1) return;
   countVote(state, from, response.granted);
 }
 
-/** The term of the response is our own. */
+/** The response must have the current term. */
 export function onVoteResponse(state: RaftState, from: MemberId, response: VoteResponse): void {
   if (state.role === "candidate") countVote(state, from, response.granted);
 }
 
-/** The first answer of each voter counts; one that the configuration does not name never does. */
+/** Counts the first response of each voter. Responses from non-voters have no effect. */
 function countVote(state: RaftState, from: MemberId, granted: boolean): void {
   const { votes } = state.election;
   if (votes.has(from)) return;
@@ -88,21 +91,19 @@ function countVote(state: RaftState, from: MemberId, granted: boolean): void {
   const configuration = configurationOf(state.log);
   if (hasQuorum(configuration, (id) => votes.get(id) === true)) {
     if (state.role === "preCandidate") standForElection(state, false);
-    else if (votes.has(state.options.self)) takeOffice(state); // else it waits for its own, needed or not
+    else if (votes.has(state.options.self)) takeOffice(state); // Its own vote must be durable first.
   } else if (!hasQuorum(configuration, (id) => votes.get(id) !== false)) {
     loseElection(state);
   }
 }
 
-/** What waited for the election goes into the log behind the no-op, in the same write. */
+/** Becomes leader and appends the buffered proposals after the no-op, in the same write. */
 function takeOffice(state: RaftState): void {
   becomeLeader(state);
   for (const { id, kind, data } of release(state.election.held)) propose(state, id, kind, data);
 }
 
-/**
- * It cannot be won any more. The timer runs on: the next round begins no sooner than without the refusals.
- */
+/** Abandons an election that cannot be won. The deadline is kept, so rejections do not speed up the next round. */
 function loseElection(state: RaftState): void {
   const { deadlineMs } = state.election;
   becomeFollower(state, state.currentTerm, undefined);

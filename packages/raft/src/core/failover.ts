@@ -1,12 +1,3 @@
-/**
- * Fast failover: a process that dies closes its connections, and whoever was connected to it need not wait for its
- * silence.
- *
- * A lost connection is a hint about one link and no proof of a death. It therefore only brings a pre-vote forward, and
- * whoever still hears the leader refuses that: when just one link broke, nothing comes of it.
- *
- * Nobody waits for others to notice: the last one that does is granted what the first ones were refused.
- */
 import { awaitLeader, isLeaderAwaited } from "./awaitedLeader.ts";
 import { onElectionTimeout } from "./election.ts";
 import { configurationOf, lastTerm } from "./log.ts";
@@ -19,13 +10,21 @@ import { armElectionTimer } from "./timers.ts";
 import type { MemberId } from "./types.ts";
 
 /**
- * All followers lose a dead leader at the same moment. Two of them ask each other, and one yields. Of more than two,
- * some could win the pre-votes of the others before they hear of one another: those start apart, by a little for each.
+ * All followers notice a dead leader at the same time. If there are two, one yields to the other. If there
+ * are more, several could win a pre-vote at once, so each waits for a random delay that grows with the number
+ * of voters.
  */
 const spreadMsPerVoter = 4;
 const alwaysTogether = 3;
 
-/** The peer closed its connection with us, or its process died. Never told of our own close, nor of silence. */
+/**
+ * Fast failover: starts a pre-vote early if the leader closed its connection, as happens when its process
+ * dies. Not called for a local close or a timeout.
+ *
+ * A closed connection does not prove that the leader is dead. Voters that still hear from the leader reject
+ * the pre-vote, so one broken connection is harmless. If the leader is dead, the last follower to notice gets
+ * the pre-votes.
+ */
 export function onPeerLost(state: RaftState, peer: MemberId): void {
   if (state.role !== "follower" || state.leader !== peer) return;
   becomeFollower(state, state.currentTerm, undefined);
@@ -44,8 +43,9 @@ function drawnSpreadMs({ log, random }: RaftState): number {
 }
 
 /**
- * A pre-vote is refused since our log is newer. Our own round may have come to nothing, for the asker still heard the
- * leader then: where that is gone, it is our turn now and not after a timeout, since without us the asker may not win.
+ * Called after this node rejected a pre-vote because its own log is newer. Its own round may have failed
+ * because the requester still had a live leader. It retries immediately, because the requester may be unable
+ * to win.
  */
 export function goInstead(state: RaftState, asker: MemberId): void {
   const { role, election } = state;
@@ -56,8 +56,9 @@ export function goInstead(state: RaftState, asker: MemberId): void {
 }
 
 /**
- * We granted a pre-vote: who granted needs no start of its own so soon. Of two that asked each other at the same
- * moment one goes on, the same in the eyes of both, since the request that each sent arrives before its grant.
+ * Cancels this node's early election after it granted a pre-vote. If two nodes ask each other at the same
+ * time, both agree on which one continues, because each request arrives before the grant from the same
+ * sender.
  */
 export function yieldTo(state: RaftState, from: MemberId, request: PreVoteRequest): void {
   if (!state.election.isBroughtForward) return;
@@ -74,7 +75,7 @@ export function yieldTo(state: RaftState, from: MemberId, request: PreVoteReques
   }
 }
 
-/** We grant only to a log that is no older than ours: a newer one goes first, and of equal ones the lower name. */
+/** Prefers the newer log, and then the lower id. The requester's log is known to be at least as new as ours. */
 function isPreferred(state: RaftState, from: MemberId, request: PreVoteRequest): boolean {
   const { log, options } = state;
   const isEqual = request.lastIndex === log.lastIndex && request.lastTerm === lastTerm(log);

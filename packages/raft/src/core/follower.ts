@@ -1,8 +1,8 @@
 /**
- * The follower's side of replication: what it takes from its leader, and what it says to it (§5.3).
+ * The follower's side of log replication (§5.3).
  *
- * An ack claims only what appends of this session verified **and** what is durable here. Nothing at or below
- * the commit index is ever cut.
+ * A follower acknowledges an entry only if it is durable and was verified in the current epoch. It never
+ * truncates a committed entry.
  */
 import { commitUpTo } from "./commit.ts";
 import { noteTruncation } from "./disk.ts";
@@ -16,31 +16,31 @@ import { createFollowing, type RaftState } from "./state.ts";
 import { armElectionTimer } from "./timers.ts";
 import { asIndex, type Entry, type Index, type MemberId, type Term } from "./types.ts";
 
-/** The term of the request is our own. */
+/** The request must have the current term. */
 export function onAppendRequest(state: RaftState, from: MemberId, request: AppendRequest): void {
   hearLeader(state, from);
   if (!enterSession(state, request.session) || !isWellFormed(request)) return;
-  if (isPending(state.snapshots.incoming)) return; // the log stands still
+  if (isPending(state.snapshots.incoming)) return; // The log is frozen until the snapshot is installed.
   const { prevIndex, prevTerm, entries } = request;
-  // Below the commit index the leader's log is ours, whatever this old message says of it (openraft#511).
+  // Committed entries always match the leader's log, even if a stale message disagrees (openraft#511).
   if (prevIndex >= state.commitIndex && termAt(state.log, prevIndex) !== prevTerm) {
     reject(state, prevIndex, prevTerm);
     return;
   }
-  state.snapshots.incoming = undefined; // we are helped without
+  state.snapshots.incoming = undefined; // The log matches, so no snapshot is needed.
   storeEntries(state, entries);
   const end = Math.max(prevIndex + entries.length, state.commitIndex);
   const { following } = state;
   if (end > following.verified) following.verified = asIndex(end);
   commitUpTo(state, asIndex(Math.min(request.commitIndex, end)));
-  // With entries on their way to the disk, the ack of their write says more. The first one of a session goes
-  // at once: it ends the leader's probing.
+  // If entries are being written, acknowledge after the write. The first ack of an epoch is always sent
+  // immediately, because it ends the leader's probing.
   if (end <= state.disk.durableIndex || following.acked < 0) following.ackOwed = true;
 }
 
 /**
- * Answered at once: the disk must not depose a leader. It commits no more than appends of this session
- * verified.
+ * Responds without waiting for entries to be written, so that a slow disk cannot depose the leader. Commits
+ * only entries that were verified in this epoch.
  */
 export function onHeartbeat(state: RaftState, from: MemberId, heartbeat: Heartbeat): void {
   hearLeader(state, from);
@@ -49,8 +49,8 @@ export function onHeartbeat(state: RaftState, from: MemberId, heartbeat: Heartbe
   if (!enterSession(state, session)) return;
   const { verified } = state.following;
   commitUpTo(state, asIndex(Math.min(commitIndex, verified)));
-  // The leader believes in more than we know of: we were restarted since. Let it probe, or we never learn
-  // what commits.
+  // This node restarted and forgot which entries it had verified. Make the leader probe again, or the commit
+  // index would never advance.
   if (commitIndex > Math.max(verified, state.commitIndex)) reject(state, commitIndex, state.currentTerm);
 }
 
@@ -66,16 +66,13 @@ export function hearLeader(state: RaftState, from: MemberId): void {
   armElectionTimer(state);
 }
 
-/** False for a message of a session that the leader has left. */
+/** Adopts a newer replication epoch. Returns false if the given epoch is stale. */
 export function enterSession(state: RaftState, session: number): boolean {
   if (session > state.following.session) state.following = { ...createFollowing(), session };
   return session === state.following.session;
 }
 
-/**
- * Entries that follow one another, in terms that the leader can have. Anything else is no append and gets no
- * answer.
- */
+/** Returns true if the indexes are consecutive and the terms are valid. A malformed append gets no response. */
 function isWellFormed(request: AppendRequest): boolean {
   let index: number = request.prevIndex;
   let term: Term = request.prevTerm;
@@ -105,23 +102,23 @@ function storeEntries(state: RaftState, entries: readonly Entry[]): void {
   for (; at < entries.length; at += 1) appendEntry(log, entries[at]!);
 }
 
-/** Before the boundary everything is committed, though its terms are forgotten. */
+/** Compacted entries count as present: they are committed, although their terms are no longer known. */
 function isHeld(state: RaftState, entry: Entry): boolean {
   return entry.index < state.log.boundary.index || termAt(state.log, entry.index) === entry.term;
 }
 
-/** Says where the logs may still agree, so that the leader skips a whole term at a time. */
+/** Rejects an append with a hint that lets the leader skip a whole term at a time. */
 function reject(state: RaftState, rejectedIndex: Index, prevTerm: Term): void {
   const { log, currentTerm: term, leader, following } = state;
   if (leader === undefined) return;
   const hintIndex = lastIndexOfTermAtMost(log, rejectedIndex, prevTerm);
   const hintTerm = termAt(log, hintIndex);
-  invariant(hintTerm !== undefined, "a hint lies in the log", { hintIndex });
+  invariant(hintTerm !== undefined, "the rejection hint is within the log", { hintIndex });
   const result = { kind: "rejected", rejectedIndex, hintIndex, hintTerm } as const;
   post(state, leader, { kind: "appendResponse", term, session: following.session, result });
 }
 
-/** The end of a follower's turn: one ack for all appends of it, once the term may be spoken of. */
+/** Sends one ack for all appends of the turn, once the current term is durable. */
 export function flushFollower(state: RaftState): void {
   const { following, disk, leader, currentTerm: term } = state;
   if (!following.ackOwed || leader === undefined || disk.durable.term < term) return;
@@ -132,7 +129,7 @@ export function flushFollower(state: RaftState): void {
   post(state, leader, { kind: "appendResponse", term, session: following.session, result });
 }
 
-/** More of what was verified is durable. */
+/** Schedules an ack if more verified entries have become durable. */
 export function oweAck(state: RaftState): void {
   const { following, disk } = state;
   if (Math.min(following.verified, disk.durableIndex) > following.acked && following.verified > 0) {

@@ -1,6 +1,9 @@
 /**
- * Proposals that wait in the core for what is decided within milliseconds: whether a transfer comes about, or who leads
- * next. They are bounded like entries that are not committed, were not appended, and each is answered in the end.
+ * Buffers proposals while a leadership transfer or an election is about to finish.
+ *
+ * If this node ends up as the leader, it appends them. Otherwise it rejects them as soon as it can name a
+ * leader or a candidate to redirect to. They wait for at most one election timeout, so an isolated node does
+ * not block its clients. The limits for uncommitted entries also apply to this buffer.
  */
 import type { RefusalReason } from "./contract.ts";
 import type { RaftState } from "./state.ts";
@@ -31,7 +34,7 @@ export function hold(state: RaftState, held: HeldProposals, proposal: HeldPropos
   } else refuse(state, [proposal], "overloaded");
 }
 
-/** Nobody holds them any more: they are for whoever asked to answer. */
+/** Empties the buffer. The caller must append or reject the returned proposals. */
 export function release(held: HeldProposals): readonly HeldProposal[] {
   const { items } = held;
   held.items = [];

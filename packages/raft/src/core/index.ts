@@ -1,15 +1,15 @@
 /**
  * The pure Raft core.
  *
- *   tick, received, proposed,            ┌────────────┐       persist      one atomic write, one at a time
- *   readRequested, persisted,    ──────▶ │ RaftState  │ ────▶ send         what may leave now
+ *   tick, received, proposed,            ┌────────────┐       persist      one atomic write at a time
+ *   readRequested, persisted,    ──────▶ │ RaftState  │ ────▶ send         messages that are safe to send
  *   loaded, applied,              step   │            │       loads        entries to read for slow followers
  *   snapshotTaken, chunkLoaded, …        │ plain data │       commitIndex, proposals, reads, roleChange
  *                                        │            │       chunkLoads, chunks, install, compactTo
  *   each with nowMs                      └────────────┘       nextDeadlineMs
- *                                                       takeEffects, once a turn
+ *                                                       takeEffects, once per turn
  *
- * It has no clock, no chance, no socket and no disk of its own, and it must never get one.
+ * The core must never read a clock, use system randomness or perform I/O.
  */
 import { cachedFrom } from "./log.ts";
 import type { RaftState } from "./state.ts";
@@ -69,8 +69,8 @@ export type { TransferState } from "./transferState.ts";
 export * from "./types.ts";
 
 /**
- * Entries `from`..`to` (inclusive), at most `maxBytes` of data but at least one. Undefined when `from` is not
- * in memory any more: then it is durable, and the log store has it.
+ * Returns entries `from`..`to` (inclusive): up to `maxBytes` of data, but at least one entry. Returns
+ * undefined if `from` is no longer cached and must be read from the log store.
  */
 export function cachedEntries(
   state: RaftState,

@@ -1,17 +1,16 @@
-/** Assertions that stay on in production, and the end of a `switch` over a union. */
 
-/** A sentence that must be true was not. The node that throws it stops: its state can no longer be trusted. */
+/** Thrown when an invariant is violated. The node stops, because its state can no longer be trusted. */
 export class InvariantError extends Error {
   readonly data: Readonly<Record<string, unknown>>;
 
   constructor(sentence: string, data: Readonly<Record<string, unknown>>) {
-    super(`Broken invariant: ${sentence} ${JSON.stringify(data)}`);
+    super(`Invariant violated: ${sentence} ${JSON.stringify(data)}`);
     this.name = "InvariantError";
     this.data = data;
   }
 }
 
-/** Throws `InvariantError` unless `condition` holds. `sentence` says what should have been true. */
+/** Throws `InvariantError` unless `condition` holds, also in production. `message` states the expected condition. */
 export function invariant(
   condition: boolean,
   sentence: string,
@@ -20,7 +19,7 @@ export function invariant(
   if (!condition) throw new InvariantError(sentence, data);
 }
 
-/** The default of a `switch` that handles every member of a union: the compiler proves that it is never reached. */
+/** Use as the `default` of a `switch` to make the compiler check that the switch is exhaustive. */
 export function unreachable(value: never): never {
   throw new InvariantError("every member of the union is handled", { value });
 }

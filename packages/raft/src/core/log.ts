@@ -1,8 +1,9 @@
 /**
- * The log in memory: the terms of all entries as runs, the last entries themselves, and the configurations.
+ * The in-memory log: the run-length encoded terms of all entries, the most recent entries, and the
+ * configurations.
  *
- * No cost here grows with the length of the log. Entries that left the tail are in the log store. This file
- * knows nothing of the disk, of commitment or of roles: who truncates has checked that it may.
+ * Older entries are only in the log store, so no operation slows down as the log grows. Callers must check
+ * that a truncation is safe.
  */
 import { decodeConfiguration } from "./configuration.ts";
 import type { RestoredState } from "./contract.ts";
@@ -22,22 +23,22 @@ import {
 export interface LogState {
   boundary: Boundary;
   lastIndex: Index;
-  /** Ascending in both fields. */
+  /** In ascending order of both index and term. */
   runs: TermRun[];
-  /** The entries in memory, consecutive up to `lastIndex`, from position `head` on; before it there is nothing. */
+  /** The cached entries, from position `head` up to the entry at `lastIndex`. */
   tail: (Entry | undefined)[];
-  /** What lies before it was let go of; cut off now and then, so that letting go costs next to nothing. */
+  /**
+   * Position of the first cached entry. The empty slots before it are removed in bulk, which keeps eviction
+   * cheap.
+   */
   head: number;
-  /** What the entries in memory take of it: see `heldBytes`. */
+  /** Estimated memory use of the cached entries. */
   tailBytes: number;
-  /** Ascending; the last one is in force. Never empty. */
+  /** In ascending order and never empty. The last one is effective. */
   configurations: ConfigurationAt[];
 }
 
-/**
- * What an entry takes of memory besides its data: the objects that it consists of, and its place in lists. A log of
- * small entries is mostly this.
- */
+/** Estimated memory use of a cached entry, excluding its data. This dominates if entries are small. */
 export const entryOverheadBytes = 160;
 
 function heldBytes({ data }: Entry): number {
@@ -57,7 +58,7 @@ export function createLog(restored: RestoredState): LogState {
   };
 }
 
-/** The configuration in force: the newest in the log, committed or not (Dissertation §4.1). */
+/** Returns the effective configuration: the newest one in the log, committed or not (Dissertation §4.1). */
 export function configurationOf(log: LogState): Configuration {
   return newestConfiguration(log).configuration;
 }
@@ -66,10 +67,7 @@ export function newestConfiguration(log: LogState): ConfigurationAt {
   return log.configurations[log.configurations.length - 1]!;
 }
 
-/**
- * The configurations that decide together while it is open which of the newest ones commit: the last one at or before
- * `commitIndex` and all after it.
- */
+/** Returns the last committed configuration and all uncommitted ones. Any of them may end up effective. */
 export function openConfigurations(log: LogState, commitIndex: Index): readonly ConfigurationAt[] {
   let from = log.configurations.length - 1;
   while (from > 0 && log.configurations[from]!.index > commitIndex) from -= 1;
@@ -80,14 +78,14 @@ export function lastTerm(log: LogState): Term {
   return log.runs.length === 0 ? log.boundary.term : log.runs[log.runs.length - 1]!.term;
 }
 
-/** The term of the entry at `index`, the boundary's included; undefined when the log does not hold it. */
+/** Returns the term at `index`, or undefined if the index is before `lastIncluded` or past the end of the log. */
 export function termAt(log: LogState, index: Index): Term | undefined {
   if (index === log.boundary.index) return log.boundary.term;
   if (index < log.boundary.index || index > log.lastIndex) return undefined;
   return log.runs[runAt(log, index)]!.term;
 }
 
-/** The position of the run that holds `index`, which lies after the boundary and not after the end. */
+/** Returns the position of the run that contains `index`, which must be within the log. */
 function runAt(log: LogState, index: Index): number {
   let low = 0;
   let high = log.runs.length - 1;
@@ -101,8 +99,8 @@ function runAt(log: LogState, index: Index): number {
 }
 
 /**
- * The last index at or before `index` whose term is at most `term`: where two logs may still agree. Both
- * sides of a rejected append use it, so that a probe skips a whole term (§5.3, last paragraphs).
+ * Returns the last index at or before `index` whose term is at most `term`. After a rejected append, leader
+ * and follower both use this to skip whole terms that cannot match (§5.3, last paragraphs).
  */
 export function lastIndexOfTermAtMost(log: LogState, index: Index, term: Term): Index {
   let found = Math.min(index, log.lastIndex);
@@ -118,7 +116,7 @@ export function appendEntry(log: LogState, entry: Entry): void {
     lastIndex: log.lastIndex,
   });
   const term = lastTerm(log);
-  invariant(entry.term >= term, "terms rise along the log", { index: entry.index, term: entry.term });
+  invariant(entry.term >= term, "terms never decrease along the log", { index: entry.index, term: entry.term });
   if (entry.term > term || log.runs.length === 0) {
     log.runs.push({ firstIndex: entry.index, term: entry.term });
   }
@@ -127,16 +125,16 @@ export function appendEntry(log: LogState, entry: Entry): void {
   log.tailBytes += heldBytes(entry);
   if (entry.kind === "configuration") {
     const configuration = decodeConfiguration(entry.data);
-    invariant(configuration !== undefined, "an entry of kind configuration holds one", {
+    invariant(configuration !== undefined, "a configuration entry can be decoded", {
       index: entry.index,
     });
     log.configurations.push({ index: entry.index, configuration });
   }
 }
 
-/** Removes every entry from `from` on, and with them the configurations that they set. */
+/** Removes the entries starting at `from`, and the configurations that they set. */
 export function truncateLog(log: LogState, from: Index): void {
-  invariant(from > log.boundary.index, "the boundary is never truncated", { from, boundary: log.boundary });
+  invariant(from > log.boundary.index, "compacted entries are never truncated", { from, boundary: log.boundary });
   while (log.tail.length > log.head && log.lastIndex >= from) {
     log.tailBytes -= heldBytes(log.tail.pop()!);
     log.lastIndex = asIndex(log.lastIndex - 1);
@@ -149,17 +147,17 @@ export function truncateLog(log: LogState, from: Index): void {
   }
 }
 
-/** The configuration in force at `index`, which is at or after that of the first one known. */
+/** Returns the configuration that is effective at `index`, which must not precede the oldest known one. */
 export function configurationAt(log: LogState, index: Index): ConfigurationAt {
   let at = log.configurations.length - 1;
   while (at > 0 && log.configurations[at]!.index > index) at -= 1;
   return log.configurations[at]!;
 }
 
-/** Moves the boundary up to `index`: what it stands for is in a snapshot. */
+/** Discards the entries up to `index`. A snapshot must cover them. */
 export function compactLog(log: LogState, index: Index): void {
   const term = termAt(log, index);
-  invariant(term !== undefined, "the log is compacted up to an entry that it holds", { index });
+  invariant(term !== undefined, "the compaction index is within the log", { index });
   while (log.runs.length > 1 && log.runs[1]!.firstIndex <= index + 1) log.runs.shift();
   if (index === log.lastIndex) log.runs = [];
   else if (log.runs[0]!.firstIndex <= index) {
@@ -170,7 +168,7 @@ export function compactLog(log: LogState, index: Index): void {
   log.boundary = { index, term };
 }
 
-/** The log is what the snapshot stands for, and nothing after it. */
+/** Replaces the whole log with an empty one that starts after the snapshot. */
 export function replaceLog(log: LogState, { boundary, configuration }: SnapshotHeader): void {
   log.boundary = boundary;
   log.lastIndex = boundary.index;
@@ -182,8 +180,8 @@ export function replaceLog(log: LogState, { boundary, configuration }: SnapshotH
 }
 
 /**
- * The last index before the newest `maxEntries` entries up to `end`, or before fewer of them where those are more than
- * `maxBytes`, as `heldBytes` counts them. What is not in memory counts by number alone.
+ * Returns the index just before the longest range that ends at `end` and fits both limits. Only cached
+ * entries count towards `maxBytes`.
  */
 export function tailBefore(log: LogState, end: Index, maxEntries: number, maxBytes: number): Index {
   const first = firstCachedIndex(log);
@@ -196,14 +194,14 @@ export function tailBefore(log: LogState, end: Index, maxEntries: number, maxByt
   return asIndex(from);
 }
 
-/** The first entry in memory; one past the end when there is none. */
+/** Returns the index of the first cached entry, or `lastIndex + 1` if the cache is empty. */
 export function firstCachedIndex(log: LogState): Index {
   return asIndex(log.lastIndex + 1 - (log.tail.length - log.head));
 }
 
 /**
- * Entries `from`..`to` (inclusive), at most `maxBytes` of data but at least one; fewer where the log ends.
- * Undefined when `from` is no longer in memory.
+ * Returns the existing entries in `from`..`to` (inclusive): up to `maxBytes` of data, but at least one entry.
+ * Returns undefined if `from` is no longer cached.
  */
 export function cachedFrom(
   log: LogState,
@@ -226,7 +224,7 @@ export function cachedFrom(
   return log.tail.slice(start, end) as Entry[];
 }
 
-/** Bytes of data of entries `from`..`to` (inclusive); undefined when `from` is no longer in memory. */
+/** Returns the data size of entries `from`..`to` (inclusive), or undefined if `from` is no longer cached. */
 export function cachedBytes(log: LogState, from: Index, to: Index): number | undefined {
   const first = firstCachedIndex(log);
   if (from < first) return undefined;
@@ -236,15 +234,12 @@ export function cachedBytes(log: LogState, from: Index, to: Index): number | und
   return bytes;
 }
 
-/**
- * Lets go of entries up to `limit` while more than `maxBytes` are in memory. The caller knows that they are
- * durable.
- */
+/** Evicts entries up to `limit` until the cache fits `maxBytes`. Those entries must be durable. */
 export function trimCache(log: LogState, limit: Index, maxBytes: number): void {
   let first = firstCachedIndex(log) as number;
   while (log.tailBytes > maxBytes && first <= limit) {
     log.tailBytes -= heldBytes(log.tail[log.head]!);
-    log.tail[log.head] = undefined; // or it would stay in memory until the list is cut
+    log.tail[log.head] = undefined; // Allow garbage collection before the array shrinks.
     log.head += 1;
     first += 1;
   }

@@ -1,37 +1,37 @@
 /**
- * What a change of membership makes of a configuration: arithmetic on plain data, with every refusal named.
+ * Computes the configuration that results from a membership change.
  *
- * A new voter always comes in as a learner and is promoted by the leader when it has caught up, so that adding one
- * that is not there never blocks a quorum (Dissertation §4.2.1). Nothing here knows of logs or roles.
+ * A new voter always starts as a learner and is promoted once it has caught up. Adding an unreachable node
+ * therefore never blocks the quorum (Dissertation §4.2.1).
  */
 import { unreachable } from "./invariant.ts";
 import { membersOf } from "./quorum.ts";
 import { type Configuration, type Learner, type Member, type MemberId, nodeIdOf } from "./types.ts";
 
-/** At most so many members vote, those that wait for their promotion included. */
+/** Maximum number of voters, including learners that await promotion. */
 export const maxVoters = 7;
-/** At most so many members are learners. */
+/** Maximum number of learners. */
 export const maxLearners = 8;
 
 export type MemberChange =
-  /** Comes in as a learner; `promotes`: becomes a voter when it has caught up. */
+  /** Adds a learner. If `promotes` is true, it becomes a voter once it has caught up. */
   | { readonly kind: "add"; readonly member: Member; readonly promotes: boolean }
-  /** A learner becomes a voter when it has caught up. */
+  /** Makes a learner a voter once it has caught up. */
   | { readonly kind: "promote"; readonly id: MemberId }
-  /** A voter becomes a learner, or a learner is not to be promoted after all. */
+  /** Makes a voter a learner, or cancels a learner's pending promotion. */
   | { readonly kind: "demote"; readonly id: MemberId }
   | { readonly kind: "remove"; readonly id: MemberId }
-  /** `by` comes in as a learner and takes the place of `id`, which leaves in the same step. */
+  /** Adds `by` as a learner. The step that promotes it also removes `id`. */
   | { readonly kind: "replace"; readonly id: MemberId; readonly by: Member }
   | { readonly kind: "move"; readonly id: MemberId; readonly address: string };
 
 export type MemberChangeRefusal =
-  /** It is a member already. */
+  /** The node is already a member. */
   | "isMember"
-  /** Another member has this node's name: it is to be replaced or removed. */
+  /** Another member has the same node id and must be replaced or removed. */
   | "nameTaken"
   | "unknownMember"
-  /** It is what the change asks for already. */
+  /** The change would have no effect. */
   | "unchanged"
   | "noVoterLeft"
   | "tooManyMembers";
@@ -41,7 +41,7 @@ interface Draft {
   learners: Learner[];
 }
 
-/** All changes together, from a configuration that is not joint; the result is not joint either. */
+/** Applies all changes atomically. Neither the input nor the result is a joint configuration. */
 export function changeMembers(
   configuration: Configuration,
   changes: readonly MemberChange[],
@@ -85,7 +85,7 @@ function plain({ id, address }: Member): Member {
 function add(draft: Draft, learner: Learner): MemberChangeRefusal | undefined {
   for (const { id } of [...draft.voters, ...draft.learners]) {
     if (id === learner.id) return "isMember";
-    // A wiped node comes back under its name: the member that it was goes when it is promoted.
+    // A wiped node rejoins under the same node id. Its old incarnation is removed when it is promoted.
     if (nodeIdOf(id) === nodeIdOf(learner.id) && id !== learner.replaces) return "nameTaken";
   }
   draft.learners.push(learner);
@@ -140,9 +140,11 @@ function hasVoter({ voters }: Draft, id: MemberId): boolean {
 }
 
 /**
- * What takes a node in that asks for it: adds it, or puts it in the place of the member of its name. One that was wiped
- * again while it waited for its promotion takes the place of that learner, not of the voter. One that was added and
- * could not be reached may come back with another address. Undefined: it is a member, and looked for where it is.
+ * Returns the change that admits a joining node, or undefined if it is already a member at that address.
+ *
+ * A known member is moved to its new address. A new incarnation replaces the member with the same node id. If
+ * both a learner and a voter have that id, the node was wiped again before its promotion, and it replaces the
+ * learner.
  */
 export function admission(
   configuration: Configuration,
@@ -160,7 +162,7 @@ export function admission(
     : { kind: "replace", id: before.id, by: member };
 }
 
-/** A learner that caught up becomes a voter; the one whose place it takes leaves. */
+/** Makes a learner a voter, and removes the voter that it replaces. */
 export function promote(configuration: Configuration, learner: Learner): Configuration {
   const staying = configuration.voters.filter((voter) => voter.id !== learner.replaces);
   return {
@@ -171,8 +173,8 @@ export function promote(configuration: Configuration, learner: Learner): Configu
 }
 
 /**
- * The configuration that leads from one to the other: `next` itself where at most one voter comes or goes, for then
- * every two majorities intersect (Dissertation §4.1); else the joint one of both.
+ * Returns the next step from `current` to `next`. If at most one voter is added or removed, all majorities
+ * overlap and the step is `next` itself (Dissertation §4.1). Otherwise it is the joint configuration.
  */
 export function towards(current: Configuration, next: Configuration): Configuration {
   const coming = missingFrom(current.voters, next.voters);
@@ -184,7 +186,7 @@ function missingFrom(these: readonly Member[], those: readonly Member[]): number
   return those.filter((member) => !these.some((other) => other.id === member.id)).length;
 }
 
-/** The end of a joint configuration. */
+/** Returns the configuration that follows a joint one. */
 export function leaveJoint({ voters, learners }: Configuration): Configuration {
   return { voters, outgoing: [], learners };
 }

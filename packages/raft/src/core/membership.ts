@@ -1,10 +1,10 @@
 /**
- * How the membership changes, by joint consensus (Dissertation §4): one change at a time, in force as soon as it is in
- * the log, and never before the leader has committed an entry of its own term (the bug of 2015 in the single-server
- * change).
+ * Membership changes by joint consensus (Dissertation §4). One change runs at a time and takes effect when it
+ * is appended. A leader must first commit an entry of its own term, which avoids the single-server change bug
+ * of 2015.
  *
- * The leader goes on by itself: out of a joint configuration, and from learner to voter. What is to be done next stands
- * in the configuration alone, so that a new leader continues what an old one began.
+ * The leader leaves joint configurations and promotes learners automatically. The pending steps are stored in
+ * the configuration, so a new leader can finish them.
  */
 import { commitByCount } from "./commit.ts";
 import { encodeConfiguration } from "./configuration.ts";
@@ -18,7 +18,7 @@ import { abandonTransfer } from "./snapshotSending.ts";
 import type { LeadingState, RaftState } from "./state.ts";
 import type { Configuration, Index, Learner, Member, MemberId } from "./types.ts";
 
-/** `ifIndex` is the index of the configuration that the change was thought out for; undefined: any. */
+/** If `ifIndex` is set, the change is rejected unless that is the index of the effective configuration. */
 export function requestMembership(
   state: RaftState,
   id: number,
@@ -53,8 +53,9 @@ function admitChange(
 }
 
 /**
- * It answered lately, or is this leader itself. Whoever takes living voters away while others are gone would leave a
- * cluster that can commit nothing, not even the next change: so nobody is only taken for heard, as after a pause.
+ * Returns true for the leader itself and for peers that responded recently. Only real responses count, not
+ * the contact that is assumed after a pause. Removing live voters while others are down could leave a cluster
+ * that cannot commit anything, not even the next change.
  */
 function isHeard({ nowMs, options }: RaftState, { peers }: LeadingState, id: MemberId): boolean {
   if (id === options.self) return true;
@@ -62,7 +63,7 @@ function isHeard({ nowMs, options }: RaftState, { peers }: LeadingState, id: Mem
   return peer !== undefined && nowMs - peer.answeredMs < options.electionTimeoutMaxMs;
 }
 
-/** In force from now on: all that it names are sent the log, and the quorum is another one. */
+/** Appends a configuration. It immediately determines the replication targets and the quorum. */
 function appendConfiguration(state: RaftState, leading: LeadingState, configuration: Configuration): Index {
   const data = encodeConfiguration(configuration);
   const before = membersOf(configurationOf(state.log));
@@ -72,7 +73,10 @@ function appendConfiguration(state: RaftState, leading: LeadingState, configurat
   return index;
 }
 
-/** Whoever comes in gets a session of its own; whoever goes is kept until it was told. */
+/**
+ * Starts a new epoch for each added member. Keeps replicating to removed members until they learn of their
+ * removal.
+ */
 function adjustPeers(state: RaftState, leading: LeadingState, before: readonly Member[], index: Index): void {
   const members = new Set<MemberId>();
   for (const { id } of membersOf(configurationOf(state.log))) {
@@ -91,14 +95,14 @@ function adjustPeers(state: RaftState, leading: LeadingState, before: readonly M
   }
 }
 
-/** At the end of a leader's turn: takes the step that the configuration in force asks for, once it is committed. */
+/** Takes the next step of a membership change once the previous one is committed. Called after each leader turn. */
 export function continueMembership(state: RaftState, leading: LeadingState): void {
   const { index, configuration } = newestConfiguration(state.log);
   if (leading.leaving.size > 0) letGo(state, leading);
   if (state.commitIndex < index || state.commitIndex < leading.noopIndex) return;
   if (isJoint(configuration)) appendConfiguration(state, leading, leaveJoint(configuration));
   else if (!isVoter(configuration, state.options.self)) {
-    // Its own removal is committed, which was its last duty (Dissertation §4.2.2).
+    // The leader steps down once its own removal is committed (Dissertation §4.2.2).
     becomeFollower(state, state.currentTerm, undefined);
     return;
   } else {
@@ -106,7 +110,7 @@ export function continueMembership(state: RaftState, leading: LeadingState): voi
     if (learner === undefined) return;
     appendConfiguration(state, leading, towards(configuration, promote(configuration, learner)));
   }
-  commitByCount(state, leading); // a sole voter is its own quorum, and of fewer voters fewer are needed
+  commitByCount(state, leading); // The new quorum may be smaller and already reached.
 }
 
 function nextToPromote(
@@ -121,8 +125,9 @@ function nextToPromote(
 }
 
 /**
- * In rounds: each is over when the learner has what the log held at its beginning. One that took no longer than an
- * election timeout leaves so little to catch up on that a promotion costs no availability (Dissertation §4.2.1).
+ * A learner catches up in rounds. A round ends when the learner has all entries that existed at its start. If
+ * a round takes at most one election timeout, the promotion will not affect availability (Dissertation
+ * §4.2.1).
  */
 function hasCaughtUp(state: RaftState, leading: LeadingState, learner: Learner): boolean {
   const peer = leading.peers.get(learner.id);
@@ -134,8 +139,8 @@ function hasCaughtUp(state: RaftState, leading: LeadingState, learner: Learner):
 }
 
 /**
- * A member that left is sent the log until it knows that it left, so that it does not campaign in vain; or for some
- * election timeouts, since it may be gone for good.
+ * Stops replicating to a removed member once it knows of its removal and so will not campaign. Gives up after
+ * a timeout, because the member may be permanently down.
  */
 function letGo(state: RaftState, leading: LeadingState): void {
   for (const [id, leave] of leading.leaving) {
@@ -149,7 +154,7 @@ function letGo(state: RaftState, leading: LeadingState): void {
   }
 }
 
-/** In election timeouts. */
+/** How long to keep replicating to a removed member, in election timeouts. */
 const patience = 10;
 
 function knows(peer: Progress | undefined, index: Index): boolean {

@@ -1,8 +1,8 @@
 /**
- * What is told outside of the membership: the configuration in force, and with whom to keep links.
+ * Reports the effective configuration and the nodes to stay connected to.
  *
- * More than the members: while a change is open, those that it removes, for it may be overwritten; and those that a
- * leader has yet to tell that they left.
+ * A removed member stays in the list while its removal could be overwritten, and until the leader has
+ * notified it.
  */
 import type { MembershipView } from "./contract.ts";
 import { type LogState, newestConfiguration, openConfigurations } from "./log.ts";

@@ -1,15 +1,15 @@
 /**
- * What members say to each other: one union member a message, no optional fields.
+ * The Raft messages.
  *
- * Every message carries the sender's term (a pre-vote request: the term that it proposes). A response names the
- * request that it answers by `session` and `token`, so that a late one can be told from a current one.
+ * Every message carries the sender's term, except that a pre-vote carries the proposed term. Responses echo
+ * the `epoch` and `token` of their request, so that stale responses can be detected.
  */
 import type { Entry, Index, SnapshotHeader, Term } from "./types.ts";
 
-/** Would you vote for me in `term`? Changes neither term nor vote (Dissertation §9.6). */
+/** Asks whether the receiver would vote for the sender. Changes neither term nor vote (Dissertation §9.6). */
 export interface PreVoteRequest {
   readonly kind: "preVoteRequest";
-  /** The term that the sender would campaign in: its own + 1. */
+  /** The sender's current term plus one. */
   readonly term: Term;
   readonly lastIndex: Index;
   readonly lastTerm: Term;
@@ -17,7 +17,10 @@ export interface PreVoteRequest {
 
 export interface PreVoteResponse {
   readonly kind: "preVoteResponse";
-  /** Granted: the proposed term, repeated. Refused: the voter's own term, which the sender adopts if higher. */
+  /**
+   * The proposed term if granted. Otherwise the voter's current term, which the requester adopts if it is
+   * higher.
+   */
   readonly term: Term;
   readonly granted: boolean;
 }
@@ -27,7 +30,7 @@ export interface VoteRequest {
   readonly term: Term;
   readonly lastIndex: Index;
   readonly lastTerm: Term;
-  /** The leader itself told the sender to campaign: hearing that leader is no reason to refuse. */
+  /** True during a leadership transfer. The receiver may then vote even if it has a live leader. */
   readonly transfer: boolean;
 }
 
@@ -40,7 +43,7 @@ export interface VoteResponse {
 export interface AppendRequest {
   readonly kind: "appendRequest";
   readonly term: Term;
-  /** The replication session: rises whenever the leader starts anew with this peer (raft-rs#571). */
+  /** The replication epoch. Increases whenever the leader resets its progress for this peer (raft-rs#571). */
   readonly session: number;
   readonly prevIndex: Index;
   readonly prevTerm: Term;
@@ -56,11 +59,11 @@ export interface AppendResponse {
 }
 
 export type AppendResult =
-  /** The follower's log equals the leader's up to `matchIndex`, **durably**, as far as this session verified it. */
+  /** The follower's log is durable and matches the leader's up to `matchIndex`, as verified in this epoch. */
   | { readonly kind: "matched"; readonly matchIndex: Index }
   /**
-   * The entry at `rejectedIndex` (the request's `prevIndex`) is missing or of another term. The follower's log may
-   * match at `hintIndex`, where it has `hintTerm`.
+   * The entry at `rejectedIndex` (the request's `prevIndex`) is missing or has another term. The logs may
+   * match at `hintIndex`, where the follower has `hintTerm`.
    */
   | {
       readonly kind: "rejected";
@@ -75,7 +78,7 @@ export interface Heartbeat {
   readonly session: number;
   /** At most the receiver's known match index. */
   readonly commitIndex: Index;
-  /** The newest read token of the leader's term: made by the leader, rising, never reused. */
+  /** The leader's newest read token. Tokens increase and are never reused within a term. */
   readonly token: number;
 }
 
@@ -86,7 +89,7 @@ export interface HeartbeatResponse {
   readonly token: number;
 }
 
-/** The leader hands its office over: campaign at once, if you hold this last entry of mine. */
+/** Makes the target of a leadership transfer campaign immediately, if it has the leader's last entry. */
 export interface TimeoutNow {
   readonly kind: "timeoutNow";
   readonly term: Term;
@@ -95,36 +98,36 @@ export interface TimeoutNow {
 }
 
 /**
- * A piece of a snapshot, for a follower whose next entry is compacted away. Whole in itself, so that a transfer goes on
- * over restarts of the follower. Empty: it only asks how much of the snapshot the follower has.
+ * Part of a snapshot, for a follower whose next entry was compacted. Every chunk includes the header, so a
+ * transfer survives a restart of the follower. A chunk without data only asks for the follower's offset.
  */
 export interface SnapshotChunk {
   readonly kind: "snapshotChunk";
   readonly term: Term;
   readonly session: number;
   readonly header: SnapshotHeader;
-  /** Where `data` belongs in the content. */
+  /** Byte offset of `data` in the snapshot. */
   readonly offset: number;
   readonly data: Uint8Array;
 }
 
 /**
- * How much of the snapshot the follower has, which promises nothing. That it is installed is said by an
- * `appendResponse` that matches its boundary.
+ * Reports how much of a snapshot the follower has received, without any durability guarantee. The follower
+ * confirms the installation separately, with an `appendResponse`.
  */
 export interface SnapshotResponse {
   readonly kind: "snapshotResponse";
   readonly term: Term;
   readonly session: number;
-  /** Of the snapshot's boundary. */
+  /** The snapshot's last included index. */
   readonly index: Index;
-  /** `offset` of the chunk that this answers. */
+  /** The `offset` of the chunk that caused this response. */
   readonly answers: number;
-  /** Where the next chunk belongs. */
+  /** The offset of the next chunk that the follower needs. */
   readonly offset: number;
 }
 
-/** A follower asks the leader for a read index. `requestId` is unique for (sender, boot, counter). */
+/** A follower's request for a read index. `requestId` is unique per sender, also across restarts. */
 export interface ReadIndexRequest {
   readonly kind: "readIndexRequest";
   readonly term: Term;
@@ -135,7 +138,7 @@ export interface ReadIndexResponse {
   readonly kind: "readIndexResponse";
   readonly term: Term;
   readonly requestId: ReadRequestId;
-  /** The read index, or -1: the receiver of the request could not confirm that it leads. */
+  /** The read index, or -1 if the responding node could not confirm that it is the leader. */
   readonly readIndex: number;
 }
 

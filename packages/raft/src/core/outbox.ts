@@ -1,10 +1,3 @@
-/**
- * Where every message goes: at once when its truth does not hang on a write, else it waits for the write that
- * backs it.
- *
- * A vote that is given needs term and vote on disk, a request for votes the log that it claims, and every other message
- * its term. Acks are built from durable indexes only. Nothing else in the core decides when something may leave.
- */
 import type { Envelope } from "./contract.ts";
 import { isLogDurable, writeThatHolds } from "./disk.ts";
 import type { Message } from "./messages.ts";
@@ -16,24 +9,26 @@ export function post(state: RaftState, to: MemberId, message: Message): void {
   const envelope: Envelope = { to, message };
   if (sequence === 0) state.outbox.sendNow.push(envelope);
   else if (message.kind !== "readIndexResponse") wait(state.outbox, sequence, envelope);
-  // A refused read index is a courtesy: without it the asker's own time limit or the new term ends the read.
+  // A rejected read index can be dropped: the requester's timeout or the new term ends the read anyway.
 }
 
 /**
- * The write that a message waits for; 0: none.
+ * Returns the sequence of the write that must complete before the message is sent, or 0 if there is none.
  *
- * A request for votes promises nothing of its sender's own vote, which counts once it is durable, like any other. What
- * a crash must not take back is the log that voters judge it by: the candidate may ask in the same term again, and a
- * late grant to the longer log would count for the shorter one. Of a term that is new the write brings log and vote.
+ * A granted vote needs a durable term and vote. A vote request needs a durable log. Every other message needs
+ * a durable term. Acks only ever contain durable indexes.
+ *
+ * A vote request need not wait for the candidate's own vote, which is not counted until it is durable. It
+ * must wait for the log: after a crash the candidate could campaign in the same term with a shorter log, and
+ * count a late vote for the longer one. The write that persists a new term also persists the log and the
+ * vote.
  */
 function backingWrite({ disk, log, currentTerm, vote }: RaftState, message: Message): number {
   if (message.kind === "voteRequest" && isLogDurable(disk, log)) return 0;
   return writeThatHolds(disk, currentTerm, vote, message.kind === "voteResponse" && message.granted);
 }
 
-/**
- * While a write takes its time, the newest message of a kind replaces the one before: what waits is bounded.
- */
+/** Keeps only the newest message per kind and receiver, so that a slow write cannot make the queue grow. */
 function wait(outbox: Outbox, sequence: number, envelope: Envelope): void {
   const { kind } = envelope.message;
   if (kind !== "readIndexRequest") {
@@ -45,7 +40,7 @@ function wait(outbox: Outbox, sequence: number, envelope: Envelope): void {
   outbox.sendAfterPersist.push({ sequence, envelope });
 }
 
-/** The write `sequence` is durable: what waited for it, or for one before it, may leave. */
+/** Releases the messages that waited for write `sequence` or an earlier one. */
 export function releaseAfter(state: RaftState, sequence: number): void {
   const { outbox } = state;
   const still: WaitingEnvelope[] = [];
@@ -56,7 +51,7 @@ export function releaseAfter(state: RaftState, sequence: number): void {
   outbox.sendAfterPersist = still;
 }
 
-/** A candidacy that was over before its log was durable asks nobody: the log may be another one by now. */
+/** A vote request is dropped if its candidacy has ended, because the log may have changed since. */
 function isVain({ role, currentTerm }: RaftState, message: Message): boolean {
   return message.kind === "voteRequest" && !(role === "candidate" && message.term === currentTerm);
 }

@@ -1,6 +1,3 @@
-/**
- * A write became durable: the moment at which promises may be made, and our own vote and match count.
- */
 import { commitByCount } from "./commit.ts";
 import { completeWrite } from "./disk.ts";
 import { countOwnVote } from "./election.ts";
@@ -26,7 +23,7 @@ export function onPersisted(state: RaftState, sequence: number): void {
       break;
     case "follower":
       oweAck(state);
-      // The candidate gets a whole timeout from the moment at which it can have our vote (RATIS-980).
+      // Give the candidate a full timeout from the moment the vote is sent (RATIS-980).
       if (isVoteNews && durable.term === state.currentTerm) armElectionTimer(state);
       break;
     case "preCandidate":

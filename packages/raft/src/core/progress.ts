@@ -1,37 +1,37 @@
 /**
- * What a leader knows of one follower: how far its log is equal, what is on its way, when it was last heard.
+ * The leader's replication state for one follower.
  *
- * `probe` finds where the logs agree, one append in flight; `replicate` sends ahead inside a window; `snapshot` sends
- * what is compacted away. Always `match < next`, and `match` never falls within a session. Pure bookkeeping: nothing
- * here sends.
+ * In `probe` mode the leader sends one append at a time to find where the logs match. In `replicate` mode it
+ * pipelines appends within a window. In `snapshot` mode it sends a snapshot. `match < next` always holds, and
+ * `match` never decreases within an epoch.
  */
 import type { ChunkLoad, CoreOptions, Load } from "./contract.ts";
 import { invariant } from "./invariant.ts";
 import { asIndex, type Index, type MemberId, type SnapshotHeader } from "./types.ts";
 
 export interface InflightAppend {
-  /** The last entry that the append carried, or its `prevIndex`. */
+  /** Index of the append's last entry, or its `prevIndex` if it was empty. */
   readonly lastIndex: Index;
   readonly bytes: number;
   readonly sentMs: number;
 }
 
-/** A snapshot on its way to a follower. */
+/** The state of an outgoing snapshot. */
 export interface SnapshotTransfer {
   readonly header: SnapshotHeader;
-  /** Bytes of content that the follower has, once it has answered at all. */
+  /** Bytes that the follower has. Valid only after its first response. */
   offset: number;
   isAnswered: boolean;
-  /** The chunk that an answer is awaited to. */
+  /** The chunk that awaits a response. */
   asked: { readonly offset: number } | undefined;
   load: ChunkLoad | undefined;
-  /** Since the last answer. */
+  /** Attempts since the last response. */
   attempts: number;
-  /** So often all was there, and the follower began anew. */
+  /** How often the follower discarded the complete snapshot and started again. */
   restarts: number;
-  /** When something is to be done next. */
+  /** When the next step is due. */
   dueMs: number;
-  /** No chunk leaves before, so that the link is left to others. */
+  /** The earliest time at which the rate limit allows the next chunk. */
   notBeforeMs: number;
 }
 
@@ -39,32 +39,32 @@ export interface Progress {
   readonly id: MemberId;
   session: number;
   mode: "probe" | "replicate" | "snapshot";
-  /** The follower's log is durably equal to ours up to here, as this session learnt. */
+  /** The highest index that the follower acknowledged as durable in this epoch. */
   match: Index;
   /** The next entry to send. */
   next: Index;
-  /** Appends that are not covered by an ack, oldest first. */
+  /** Unacknowledged appends, oldest first. */
   inflight: InflightAppend[];
   inflightBytes: number;
-  /** The commit index that the follower can have learnt from what was sent. */
+  /** The highest commit index that the follower can know from the messages sent so far. */
   sentCommit: Index;
-  /** An empty append is due: something sent seems to be lost. */
+  /** An append appears to be lost, so an empty one must be sent to check. */
   emptyOwed: boolean;
-  /** Entries asked for from the log store, at most once at a time. */
+  /** The pending read from the log store, if any. */
   load: Load | undefined;
   loadSentMs: number;
-  /** Set exactly while `mode` is snapshot. */
+  /** Set if and only if `mode` is `snapshot`. */
   transfer: SnapshotTransfer | undefined;
-  /** It was sent a snapshot of `from` and is not up to date yet; since then `newer` ones were taken here. */
+  /** Delays compaction while the follower catches up from the snapshot at `from`. `newer` counts later snapshots. */
   hold: { readonly from: Index; newer: number } | undefined;
-  /** A promotion goes by rounds: this one ends when the follower has what the log held when it began. */
+  /** The index that ends a learner's current catch-up round. */
   roundEnd: Index;
   roundStartMs: number;
-  /** When an answer in our own term last came, or is taken to have come: a new leader, and one after a pause, waits. */
+  /** Time of the last response in this term. Also reset after an election or a pause, to give the peer time. */
   heardMs: number;
-  /** When one really came; -Infinity: none did yet. */
+  /** Time of the last actual response, or -Infinity if there was none. */
   answeredMs: number;
-  /** The newest read token answered. */
+  /** The newest read token that the follower acknowledged. */
   token: number;
 }
 
@@ -91,15 +91,15 @@ export function createProgress(id: MemberId, session: number, next: Index, nowMs
   };
 }
 
-/** An answer in our own term came. */
+/** Records a response in the current term. */
 export function noteAnswer(peer: Progress, nowMs: number): void {
   peer.heardMs = nowMs;
   peer.answeredMs = nowMs;
 }
 
-/** Starts anew: answers to what was sent before are dropped, and nothing is known to be equal. */
+/** Resets the progress. Responses from earlier epochs are ignored from now on. */
 export function beginSession(peer: Progress, session: number): void {
-  invariant(session > peer.session, "sessions rise", { session, before: peer.session });
+  invariant(session > peer.session, "replication epochs increase", { session, before: peer.session });
   peer.session = session;
   peer.next = asIndex(peer.match + 1);
   peer.match = asIndex(0);
@@ -122,7 +122,7 @@ export function clearInflight(peer: Progress): void {
   peer.inflightBytes = 0;
 }
 
-/** The follower acknowledged up to `match`. True when that is news. */
+/** Records an ack up to `match`. Returns true if the match index increased. */
 export function raiseMatch(peer: Progress, match: Index): boolean {
   const news = match > peer.match;
   if (news) peer.match = match;
@@ -138,10 +138,7 @@ export function raiseMatch(peer: Progress, match: Index): boolean {
   return news;
 }
 
-/**
- * The probe's previous entry is matched. What the probe carried counts as sent; if it was lost, that is found
- * out.
- */
+/** Called when a probe matched. Its entries count as sent; heartbeats detect if they were lost. */
 function enterReplicate(peer: Progress): void {
   const sent = peer.inflight[0]?.lastIndex ?? 0;
   peer.mode = "replicate";
@@ -159,7 +156,7 @@ export function hasRoom(peer: Progress, options: CoreOptions): boolean {
   return peer.inflight.length < options.maxInflightAppends && peer.inflightBytes < options.maxInflightBytes;
 }
 
-/** True when an append has been without an ack for longer than `patienceMs`. */
+/** Returns true if an append has been unacknowledged for at least `timeoutMs`. */
 export function isOverdue(peer: Progress, nowMs: number, patienceMs: number): boolean {
   const oldest = peer.inflight[0];
   return oldest !== undefined && nowMs - oldest.sentMs >= patienceMs;

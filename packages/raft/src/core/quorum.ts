@@ -1,13 +1,12 @@
 /**
- * The arithmetic of quorums, over a `Configuration` and never over a bare count: a majority of the voters, and while
- * the configuration is joint also one of the outgoing voters (Dissertation §4.3).
+ * Quorum calculations. A quorum is a majority of the voters. In a joint configuration it must also include a
+ * majority of the outgoing voters (Dissertation §4.3).
  *
- * A member that is not a voter is never asked for, so what it answered cannot count, be it a learner, or a leader
- * outside its own configuration.
+ * Only voters are consulted, so neither a learner nor a removed leader can ever count.
  */
 import type { Configuration, Member, MemberId } from "./types.ts";
 
-/** A configuration that is not joint and has no learners. */
+/** Returns a configuration that is not joint and has no learners. */
 export function votersOnly(voters: readonly Member[]): Configuration {
   return { voters, outgoing: [], learners: [] };
 }
@@ -16,12 +15,12 @@ export function isJoint(configuration: Configuration): boolean {
   return configuration.outgoing.length > 0;
 }
 
-/** How many of `voters` are a majority: of four it takes three. */
+/** Returns the size of a majority, for example 3 for 4 voters. */
 export function majorityOf(voters: readonly Member[]): number {
   return Math.floor(voters.length / 2) + 1;
 }
 
-/** True for a voter of either list. */
+/** Returns true for a current or outgoing voter. */
 export function isVoter({ voters, outgoing }: Configuration, id: MemberId): boolean {
   return includes(voters, id) || includes(outgoing, id);
 }
@@ -34,7 +33,7 @@ function includes(members: readonly Member[], id: MemberId): boolean {
   return members.some((member) => member.id === id);
 }
 
-/** Everybody who is sent the log: voters, outgoing voters and learners, each once. */
+/** Returns the voters, outgoing voters and learners, without duplicates. */
 export function membersOf(configuration: Configuration): readonly Member[] {
   const { voters, outgoing, learners } = configuration;
   if (outgoing.length === 0 && learners.length === 0) return voters;
@@ -45,12 +44,12 @@ export function membersOf(configuration: Configuration): readonly Member[] {
   return [...members.values()];
 }
 
-/** Everybody who is asked for a vote, each once. */
+/** Returns the current and outgoing voters, without duplicates. */
 export function votersOf({ voters, outgoing }: Configuration): readonly Member[] {
   return outgoing.length === 0 ? voters : membersOf({ voters, outgoing, learners: [] });
 }
 
-/** True when the voters for whom `has` is true are a quorum. */
+/** Returns true if the voters that satisfy `has` form a quorum. */
 export function hasQuorum({ voters, outgoing }: Configuration, has: (id: MemberId) => boolean): boolean {
   return hasMajority(voters, has) && (outgoing.length === 0 || hasMajority(outgoing, has));
 }
@@ -62,9 +61,8 @@ function hasMajority(voters: readonly Member[], has: (id: MemberId) => boolean):
 }
 
 /**
- * The highest value that a quorum has reached: of match indexes the index that may commit, of times the
- * moment since which a quorum was heard. Sorted anew each time, for nothing is then kept that could lose its
- * order (openraft#1802).
+ * Returns the highest value that a quorum has reached, such as a match index or a contact time. The values
+ * are sorted on every call, so there is no cached order that could become stale (openraft#1802).
  */
 export function reachedByQuorum(
   { voters, outgoing }: Configuration,

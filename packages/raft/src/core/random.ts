@@ -1,8 +1,7 @@
 /**
- * A small seeded generator (sfc32, public domain by Chris Doty-Humphrey) whose state is plain data.
+ * A small seeded generator (sfc32, public domain by Chris Doty-Humphrey) that randomizes timeouts.
  *
- * The state is part of `RaftState`, so that a run is repeated by its seed. It spreads timeouts; it is no
- * secret and must never be used for one.
+ * Its state is part of `RaftState`, so a seed reproduces a run. It is not cryptographically secure.
  */
 export interface RandomState {
   a: number;
@@ -11,7 +10,7 @@ export interface RandomState {
   counter: number;
 }
 
-/** `salt` keeps members apart that were given the same seed: equal timeouts would split every vote. */
+/** `salt` makes members with the same seed differ, because equal timeouts would split every vote. */
 export function createRandom(seed: number, salt: string): RandomState {
   const random: RandomState = { a: hash(salt), b: 0x9e3779b9, c: seed | 0, counter: 1 };
   for (let round = 0; round < 12; round += 1) nextUint32(random);
@@ -28,7 +27,7 @@ export function nextUint32(random: RandomState): number {
   return result >>> 0;
 }
 
-/** A number in [min, max); `min` when the range is empty. */
+/** Returns a number in [min, max), or `min` if the range is empty. */
 export function nextBetween(random: RandomState, min: number, max: number): number {
   return min + Math.floor((nextUint32(random) / 4294967296) * (max - min));
 }

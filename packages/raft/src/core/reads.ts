@@ -1,9 +1,9 @@
 /**
- * Linearizable reads by ReadIndex (Dissertation §6.4).
+ * Linearizable reads with ReadIndex (Dissertation §6.4).
  *
- * A round is confirmed by a quorum that answers a token which the leader made after the round's reads had
- * arrived. The token rises with each round of a term and is never taken from a request, so that no late or
- * repeated answer can confirm a read that came after it (etcd#20418).
+ * The leader batches reads into a round and then creates a new token. The round is confirmed when a quorum
+ * echoes that token. Tokens increase and never come from a request, so a late or duplicate response cannot
+ * confirm a newer read (etcd#20418).
  */
 import type { RefusalReason } from "./contract.ts";
 import { configurationOf } from "./log.ts";
@@ -27,7 +27,7 @@ function refuseRead(state: RaftState, id: number, reason: RefusalReason): void {
   state.outbox.reads.push({ kind: "refused", id, reason });
 }
 
-// --- as leader
+// --- Leader
 
 export function onReadIndexRequest(state: RaftState, from: MemberId, request: ReadIndexRequest): void {
   const read: LeaderRead = { kind: "remote", from, requestId: request.requestId };
@@ -57,8 +57,8 @@ function respond(
 }
 
 /**
- * At the end of a turn: all reads that wait become one round, unless one is under way or nothing of this term
- * is committed yet, for until then the leader may not know the newest commit index (etcd#7331).
+ * Starts one round for all waiting reads, unless a round is in flight. The leader must first commit an entry
+ * of its own term, because until then its commit index may be stale (etcd#7331).
  */
 export function startReadRound(state: RaftState, leading: LeadingState): void {
   if (leading.readRound !== undefined || leading.readsWaiting.length === 0) return;
@@ -67,10 +67,10 @@ export function startReadRound(state: RaftState, leading: LeadingState): void {
   leading.readRound = { token: leading.token, index: state.commitIndex, reads: leading.readsWaiting };
   leading.readsWaiting = [];
   leading.heartbeatOwed = true;
-  confirmReads(state, leading); // a sole voter is its own quorum
+  confirmReads(state, leading); // A sole voter is its own quorum.
 }
 
-/** Answers the round's reads once a quorum of voters has answered its token or a newer one. */
+/** Confirms the round's reads once a quorum has echoed its token or a newer one. */
 export function confirmReads(state: RaftState, leading: LeadingState): void {
   const round = leading.readRound;
   if (round === undefined) return;
@@ -86,20 +86,20 @@ export function confirmReads(state: RaftState, leading: LeadingState): void {
   }
 }
 
-/** After a pause, answers that were given before it confirm nothing: the reads wait for a new token. */
+/** Makes the reads wait for a new token after a pause, because responses from before the pause may be stale. */
 export function restartReadRound(leading: LeadingState): void {
   if (leading.readRound === undefined) return;
   leading.readsWaiting = [...leading.readRound.reads, ...leading.readsWaiting];
   leading.readRound = undefined;
 }
 
-/** Leadership goes, at once and for all its reads. `state` is already what comes after it. */
+/** Rejects all pending reads of a leader that stepped down. `state` must already have the new role. */
 export function refuseLeaderReads(state: RaftState, leading: LeadingState): void {
   for (const read of leading.readRound?.reads ?? []) answerRefused(state, read, "notLeader");
   for (const read of leading.readsWaiting) answerRefused(state, read, "notLeader");
 }
 
-// --- as follower
+// --- Follower
 
 function forwardedReads(state: RaftState): number {
   let count = state.forwarding.waiting.length;
@@ -107,7 +107,7 @@ function forwardedReads(state: RaftState): number {
   return count;
 }
 
-/** At the end of a turn: one request for all reads that came in it. */
+/** Sends one request to the leader for all reads of this turn. */
 export function forwardReads(state: RaftState): void {
   const { forwarding, leader } = state;
   if (forwarding.waiting.length === 0 || leader === undefined) return;
@@ -143,7 +143,7 @@ function confirmForwarded(state: RaftState, id: number, index: number): void {
   });
 }
 
-/** Whoever was asked may no longer answer, or we could not read up to what it answers. */
+/** Rejects all forwarded reads, because the leader changed or this node is too far behind to serve them. */
 export function refuseForwardedReads(state: RaftState, reason: RefusalReason): void {
   const { forwarding } = state;
   for (const round of forwarding.rounds) for (const id of round.ids) refuseRead(state, id, reason);

@@ -1,10 +1,8 @@
 /**
- * The leader's side of replication: what it sends to each follower, and what it learns from the answers
- * (§5.3).
+ * The leader's side of log replication (§5.3).
  *
- * Nothing is sent while events are taken in; `flushLeader` sends once at the end of a turn, so that all
- * proposals of a turn share one append a peer. Whatever may be lost on the way is found out again by the next
- * heartbeat.
+ * `flushLeader` sends once at the end of a turn, so all proposals of the turn share one append per peer.
+ * Heartbeats detect lost messages.
  */
 import { heldForLeader } from "./awaitedLeader.ts";
 import { commitByCount } from "./commit.ts";
@@ -51,14 +49,14 @@ export function propose(state: RaftState, id: number, kind: EntryKind, data: Uin
     state.outbox.proposals.push({ kind: "refused", id, reason: reason ?? "notLeader" });
     return;
   }
-  invariant(kind !== "configuration", "membership does not change", { id });
+  invariant(kind !== "configuration", "a proposal is not a configuration entry", { id });
   const term = state.currentTerm;
   const index = appendOwn(state.log, term, kind, data);
   leading.uncommittedBytes += data.length;
   state.outbox.proposals.push({ kind: "appended", id, index, term });
 }
 
-/** The no-op counts for nothing; one entry larger than the limit may go when nothing else is uncommitted. */
+/** The no-op does not count. An entry larger than the limit is accepted if nothing else is uncommitted. */
 function overload(state: RaftState, leading: LeadingState, bytes: number): RefusalReason | undefined {
   const { maxUncommittedBytes, maxUncommittedEntries } = state.options;
   const entries = state.log.lastIndex - Math.max(state.commitIndex, leading.noopIndex);
@@ -66,7 +64,7 @@ function overload(state: RaftState, leading: LeadingState, bytes: number): Refus
   return entries < maxUncommittedEntries && fits ? undefined : "overloaded";
 }
 
-// --- answers
+// --- Responses
 
 export function onAppendResponse(
   state: RaftState,
@@ -93,25 +91,24 @@ function onRejected(
   result: Extract<AppendResult, { kind: "rejected" }>,
 ): void {
   const { rejectedIndex, hintIndex, hintTerm } = result;
-  if (rejectedIndex === 0) return; // index 0 is equal in every log
+  if (rejectedIndex === 0) return; // Index 0 matches in every log.
   if (rejectedIndex <= peer.match) {
-    // Late, or the follower lost what it had acknowledged. A new session tells: in it, nothing old is
-    // believed.
+    // Either the rejection is stale or the follower lost acknowledged entries. Start a new epoch to find out.
     leading.session += 1;
     abandonTransfer(state, peer);
     beginSession(peer, leading.session);
     return;
   }
-  if (peer.mode === "snapshot") return; // answers what was sent before
-  if (peer.mode === "probe" && rejectedIndex !== peer.next - 1) return; // answers an earlier probe
-  // Before our log begins nothing is known of terms: a snapshot will have to do.
+  if (peer.mode === "snapshot") return; // The append was sent before the snapshot.
+  if (peer.mode === "probe" && rejectedIndex !== peer.next - 1) return; // A response to an earlier probe.
+  // The terms of compacted entries are unknown, so the follower will need a snapshot.
   const isCompacted = hintIndex < state.log.boundary.index;
   const agreed = isCompacted ? hintIndex : lastIndexOfTermAtMost(state.log, hintIndex, hintTerm);
   const next = Math.max(peer.match, Math.min(rejectedIndex - 1, agreed)) + 1;
   enterProbe(peer, asIndex(next));
 }
 
-/** A follower that answers heartbeats but not appends has lost some. */
+/** If a follower responds to heartbeats but not to appends, the appends are presumed lost. */
 export function onHeartbeatResponse(
   state: RaftState,
   leading: LeadingState,
@@ -141,13 +138,13 @@ export function onLoaded(
   const peer = leading.peers.get(load.peer);
   if (peer?.load === undefined || load.term !== state.currentTerm) return;
   if (load.session !== peer.session || load.from !== peer.load.from) return;
-  if (!areOurs(state, load, entries)) return; // asked for again after a while
+  if (!areOurs(state, load, entries)) return; // The load is retried after a timeout.
   peer.load = undefined;
-  if (needsSnapshot(state, peer)) return; // what it was read for was compacted meanwhile
+  if (needsSnapshot(state, peer)) return; // The entries were compacted during the read.
   if (peer.mode === "replicate" && peer.next === load.from) sendAppend(state, peer, entries);
 }
 
-/** Read outside of a turn: believed only when it is still what our log says. */
+/** The log may have changed during the asynchronous read. */
 function areOurs(state: RaftState, load: Load, entries: readonly Entry[]): boolean {
   let index = load.from as number;
   for (const entry of entries) {
@@ -157,16 +154,16 @@ function areOurs(state: RaftState, load: Load, entries: readonly Entry[]): boole
   return entries.length > 0;
 }
 
-// --- sending
+// --- Sending
 
-/** The end of a leader's turn. */
+/** Sends the heartbeats and appends that are due at the end of a turn. */
 export function flushLeader(state: RaftState, leading: LeadingState): void {
   startReadRound(state, leading);
   if (leading.heartbeatOwed) sendHeartbeats(state, leading);
   for (const peer of leading.peers.values()) sendAppends(state, peer);
 }
 
-/** The one kind of message that also says that we are there: a round of them puts the next one off. */
+/** Sends a heartbeat to every peer and restarts the heartbeat interval. Appends do not restart it. */
 function sendHeartbeats(state: RaftState, leading: LeadingState): void {
   leading.heartbeatOwed = false;
   leading.heartbeatDueMs = state.nowMs + state.options.heartbeatMs;
@@ -185,7 +182,7 @@ function sendAppends(state: RaftState, peer: Progress): void {
     continueTransfer(state, peer);
     return;
   }
-  if (needsSnapshot(state, peer)) return; // it is not there, or there is none yet
+  if (needsSnapshot(state, peer)) return; // The peer is unreachable, or there is no usable snapshot yet.
   if (peer.mode === "probe") {
     if (peer.inflight.length === 0) sendAppend(state, peer, nextEntries(state, peer) ?? []);
     return;
@@ -212,7 +209,7 @@ function nextEntries(state: RaftState, peer: Progress): readonly Entry[] | undef
 function sendAppend(state: RaftState, peer: Progress, entries: readonly Entry[]): void {
   const prevIndex = asIndex(peer.next - 1);
   const prevTerm = termAt(state.log, prevIndex);
-  invariant(prevTerm !== undefined, "an append follows an entry that the log knows", {
+  invariant(prevTerm !== undefined, "the previous entry of an append is within the log", {
     prevIndex,
     boundary: state.log.boundary,
   });
@@ -227,7 +224,7 @@ function sendAppend(state: RaftState, peer: Progress, entries: readonly Entry[])
   recordSent(peer, lastIndex, bytes, state.nowMs);
 }
 
-/** One load at a time; one that is never answered is asked for again. */
+/** Requests one load at a time, and retries it after a timeout. */
 function askForEntries(state: RaftState, peer: Progress): void {
   const patienceMs = state.options.electionTimeoutMaxMs;
   if (peer.load !== undefined && state.nowMs - peer.loadSentMs < patienceMs) return;

@@ -1,9 +1,8 @@
 /**
- * The four roles and every change between them (paper, Figure 4, with the pre-candidate of Dissertation
- * §9.6).
+ * Role transitions (Figure 4, with the pre-candidate of Dissertation §9.6).
  *
- * The vote goes only when the term rises, whatever the role (CCF#5891). What belongs to a role ends with it,
- * reads first.
+ * The vote is cleared only when the term increases, never because of a role change (CCF#5891). Leaving a role
+ * ends its pending work, starting with reads.
  */
 import { endAwaiting } from "./awaitedLeader.ts";
 import { noteReadDone } from "./disk.ts";
@@ -21,9 +20,7 @@ import { asIndex, asTerm, type EntryKind, type Index, type MemberId, type Term }
 
 const noData = new Uint8Array(0);
 
-/**
- * Follows `leader` in `term`, or nobody yet. The election timer runs on for one that was a follower already.
- */
+/** `leader` is undefined if it is not known yet. An existing follower keeps its election deadline. */
 export function becomeFollower(state: RaftState, term: Term, leader: MemberId | undefined): void {
   const wasFollower = state.role === "follower";
   const changes = term !== state.currentTerm || leader !== state.leader;
@@ -49,16 +46,13 @@ export function becomeFollower(state: RaftState, term: Term, leader: MemberId | 
 }
 
 function adoptTerm(state: RaftState, term: Term): void {
-  invariant(term >= state.currentTerm, "terms never fall", { term, currentTerm: state.currentTerm });
+  invariant(term >= state.currentTerm, "the term never decreases", { term, currentTerm: state.currentTerm });
   if (term === state.currentTerm) return;
   state.currentTerm = term;
   state.vote = undefined;
 }
 
-/**
- * Neither term nor vote change. The leader that was not heard is forgotten: it must not make us refuse
- * others.
- */
+/** Keeps the term and vote. Forgets the old leader, so that this node can grant pre-votes to others. */
 export function becomePreCandidate(state: RaftState): void {
   becomeFollower(state, state.currentTerm, undefined);
   state.role = "preCandidate";
@@ -72,7 +66,7 @@ export function becomeCandidate(state: RaftState): void {
   armElectionTimer(state);
 }
 
-/** Opens the term with a no-op, for only an entry of its own term commits what came before (§5.4.2, §8). */
+/** Starts the term with a no-op, because only an entry of the current term commits earlier entries (§5.4.2, §8). */
 export function becomeLeader(state: RaftState): void {
   const { nowMs, options, log } = state;
   invariant(state.role === "candidate", "only a candidate becomes leader", { role: state.role });
@@ -99,7 +93,7 @@ export function becomeLeader(state: RaftState): void {
     transfer: undefined,
   };
   state.leading = leading;
-  noteReadDone(state.disk); // of an earlier office, if any
+  noteReadDone(state.disk); // Forget any read from an earlier term.
   for (const { id } of membersOf(configurationOf(log))) {
     if (id === options.self) continue;
     leading.session += 1;
@@ -108,7 +102,7 @@ export function becomeLeader(state: RaftState): void {
   appendOwn(log, state.currentTerm, "noop", noData);
 }
 
-/** Appends an entry of the leader's own term. Nothing is sent or written before the end of the turn. */
+/** Appends a new entry on the leader. It is sent and written at the end of the turn. */
 export function appendOwn(log: LogState, term: Term, kind: EntryKind, data: Uint8Array): Index {
   const index = asIndex(log.lastIndex + 1);
   appendEntry(log, { term, index, kind, data });
@@ -116,9 +110,9 @@ export function appendOwn(log: LogState, term: Term, kind: EntryKind, data: Uint
 }
 
 /**
- * A mute member, one that is about to begin at a snapshot, a learner, or one whose removal is known to be committed may
- * not lead. One whose removal is still open may be needed to commit it (openraft#2091, Dissertation §4.2.2); it does
- * not count itself.
+ * Returns false for a learner, a recovering node, a node that is installing a snapshot, and a node whose
+ * removal is committed. A node with an uncommitted removal may be needed to commit it, so it may campaign,
+ * although its own vote does not count (openraft#2091, Dissertation §4.2.2).
  */
 export function mayCampaign({ floor, log, snapshots, commitIndex, options }: RaftState): boolean {
   if (floor !== undefined || isPending(snapshots.incoming)) return false;

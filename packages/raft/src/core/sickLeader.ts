@@ -1,11 +1,3 @@
-/**
- * A leader whose own disk hangs: its heartbeats are healthy and the others serve it, but it keeps nothing itself
- * (hashicorp/raft#503, #612, #666). It hands over to a voter that keeps more, and does not come back at once.
- *
- * Where no voter keeps more it stays: a slow disk that all share must not make every leader resign for ever. Where one
- * does and cannot be brought to lead, it just goes: a follower that needs what only the hung disk has may be what keeps
- * the rest of the log from being committed, for which a handover waits.
- */
 import { stalledMs } from "./disk.ts";
 import { configurationOf } from "./log.ts";
 import { becomeFollower } from "./roles.ts";
@@ -13,11 +5,19 @@ import type { LeadingState, RaftState } from "./state.ts";
 import { beginTransfer } from "./transfer.ts";
 import type { MemberId } from "./types.ts";
 
-/** In stalls: how long the doubled pauses grow, and after how long without one they begin anew. */
+/** The maximum back-off, and the stall-free time that resets it, as multiples of `diskStallMs`. */
 const longestPause = 4;
 const forgottenAfter = 8;
 
-/** Looked at with each of the leader's ticks. */
+/**
+ * Called on every leader tick. A leader with a stalled disk still sends heartbeats, so no election replaces
+ * it (hashicorp/raft#503, #612, #666). It transfers leadership to a voter with more durable entries and backs
+ * off from campaigning.
+ *
+ * If there is no such voter, it stays, because a shared slow disk must not make every leader resign. If the
+ * transfer fails, it steps down. A transfer waits for the whole log to commit, which may require reads from
+ * the stalled disk.
+ */
 export function checkOwnDisk(state: RaftState, leading: LeadingState): void {
   const { backoff, disk, nowMs, options } = state;
   const { diskStallMs } = options;
@@ -29,7 +29,7 @@ export function checkOwnDisk(state: RaftState, leading: LeadingState): void {
   }
   const target = keepsMore(state, leading);
   if (target === undefined) return;
-  // The last attempt was for this stall already, and came to nothing.
+  // True if a transfer already failed during this stall.
   const hasTried = nowMs - stallMs + diskStallMs <= backoff.untilMs - backoff.lengthMs;
   backoff.lengthMs = Math.min(Math.max(diskStallMs, 2 * backoff.lengthMs), longestPause * diskStallMs);
   backoff.untilMs = nowMs + backoff.lengthMs;
@@ -38,8 +38,8 @@ export function checkOwnDisk(state: RaftState, leading: LeadingState): void {
 }
 
 /**
- * The voter with the highest match, if that is beyond what our own disk has; where it is a read that hangs, one that
- * has as much will do: it has a disk that answers, as its acknowledgements say.
+ * Returns the voter with the highest match index, if that exceeds the leader's durable index. If only a read
+ * is stalled, an equal index is enough, because the voter's acks show that its disk works.
  */
 function keepsMore(state: RaftState, leading: LeadingState): MemberId | undefined {
   const { disk } = state;

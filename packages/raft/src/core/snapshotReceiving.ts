@@ -1,8 +1,9 @@
 /**
- * The follower's side of a snapshot: what it takes, and how it comes to stand on it.
+ * The follower's side of a snapshot transfer.
  *
- * Only what is newer than everything committed here is taken. The log stands still from the moment at which all chunks
- * are here until store, machine and core begin at the snapshot together; nothing is acknowledged in between.
+ * A follower accepts only a snapshot beyond its commit index. After the last chunk, the log is frozen and
+ * nothing is acknowledged until the log store, the state machine and the core have all installed the
+ * snapshot.
  */
 import { commitUpTo } from "./commit.ts";
 import type { ReceivedChunk } from "./contract.ts";
@@ -16,7 +17,7 @@ import { isHeld, isPending } from "./snapshots.ts";
 import { clearReachedFloor, type RaftState } from "./state.ts";
 import { asIndex, type MemberId, type SnapshotHeader } from "./types.ts";
 
-/** The term of the chunk is our own. */
+/** The chunk must have the current term. */
 export function onSnapshotChunk(state: RaftState, from: MemberId, message: SnapshotChunk): void {
   hearLeader(state, from);
   if (!enterSession(state, message.session)) return;
@@ -49,7 +50,7 @@ function checkAgainstCommitted({ log, commitIndex }: RaftState, { boundary }: Sn
   invariant(isConsistent, "a snapshot never contradicts a committed entry", { boundary, index, term });
 }
 
-/** What it stands for is committed and in our log, as far as that goes: the leader need not send it. */
+/** Acknowledges a snapshot that the local log already covers, so that the leader stops sending it. */
 function acknowledge(state: RaftState, { boundary }: SnapshotHeader): void {
   const { following } = state;
   const end = Math.max(boundary.index, state.commitIndex);
@@ -80,7 +81,7 @@ function respond(state: RaftState, to: MemberId, message: SnapshotChunk, offset:
   post(state, to, { kind: "snapshotResponse", term: state.currentTerm, session, index, answers, offset });
 }
 
-/** One that we do without by now is left where it is; the next one takes its place. */
+/** A snapshot that is no longer needed stays on disk until the next one replaces it. */
 export function onSnapshotReceived(state: RaftState, header: SnapshotHeader): void {
   const { snapshots } = state;
   const { incoming } = snapshots;
@@ -92,7 +93,10 @@ export function onSnapshotReceived(state: RaftState, header: SnapshotHeader): vo
   } else incoming.phase = "received";
 }
 
-/** At the end of a turn, once log and disk are equal: only then can the store see what of the log is to be kept. */
+/**
+ * Returns the snapshot to install. Waits until the log is durable, so that the store can decide which entries
+ * to keep.
+ */
 export function nextInstall({ snapshots, disk }: RaftState): SnapshotHeader | undefined {
   const { incoming } = snapshots;
   if (incoming?.phase !== "received" || disk.outstanding !== undefined) return undefined;
@@ -103,8 +107,8 @@ export function nextInstall({ snapshots, disk }: RaftState): SnapshotHeader | un
 export function onSnapshotInstalled(state: RaftState, header: SnapshotHeader): void {
   const { snapshots, log, disk, following } = state;
   const { index } = header.boundary;
-  invariant(snapshots.incoming?.phase === "installing", "only what was to be installed is", { index });
-  invariant(index > state.commitIndex, "a snapshot is installed over older state only", {
+  invariant(snapshots.incoming?.phase === "installing", "a completed snapshot installation was started earlier", { index });
+  invariant(index > state.commitIndex, "an installed snapshot is beyond the commit index", {
     index,
     commitIndex: state.commitIndex,
   });
@@ -114,7 +118,7 @@ export function onSnapshotInstalled(state: RaftState, header: SnapshotHeader): v
   snapshots.compactableTo = index;
   if (isHeld(state, header.boundary)) compactLog(log, index);
   else replaceLog(log, header);
-  invariant(lastTerm(log) <= state.currentTerm, "no entry is of a term that was never reached", { index });
+  invariant(lastTerm(log) <= state.currentTerm, "no entry has a term above the current term", { index });
   disk.durableIndex = log.lastIndex;
   disk.handedIndex = log.lastIndex;
   state.commitIndex = index;

@@ -1,12 +1,12 @@
 /**
- * The leader's side of a snapshot: to a follower whose next entry is compacted away it sends the newest one, chunk by
- * chunk, one under way, and no faster than is allowed.
+ * The leader's side of a snapshot transfer. If a follower's next entry was compacted, the leader sends its
+ * newest snapshot, one chunk at a time and with a rate limit.
  *
- *     ask how much is there ──▶ load ──▶ send ──▶ answered ──▶ … ──▶ all there ──▶ the follower matches the boundary
- *                                  └── no answer: asked again, later each time ──┘
+ *     query offset ──▶ load ──▶ send ──▶ response ──▶ … ──▶ all received ──▶ the follower acknowledges
+ *                       └── no response: retry with back-off ──┘
  *
- * A transfer ends with the term, the session or the follower. What the follower has of it stays there, and the next
- * one of the same snapshot goes on from it.
+ * A transfer is aborted if the term or epoch changes or the follower is removed. The follower keeps the
+ * partial file, so a later transfer of the same snapshot resumes from there.
  */
 import type { ChunkLoad, SnapshotProgress } from "./contract.ts";
 import { noteRead } from "./disk.ts";
@@ -20,24 +20,24 @@ import { asIndex, type MemberId } from "./types.ts";
 
 const noData = new Uint8Array(0);
 
-/** In longest election timeouts, doubled for each attempt without an answer. */
+/** The retry delay doubles with each attempt, up to this multiple of the maximum election timeout. */
 const longestPatience = 16;
 const maxAttempts = 8;
-/** So often a follower may find the whole content damaged. */
+/** How often a follower may reject the complete snapshot before the leader considers its own copy corrupt. */
 const maxRestarts = 2;
 
-/** The entry before the follower's next one is compacted away: nothing but a snapshot helps it. */
+/** Returns true if the follower's next entry was compacted. */
 export function needsSnapshot({ log }: RaftState, peer: Progress): boolean {
   return peer.mode !== "snapshot" && peer.next <= log.boundary.index;
 }
 
-/** Asks nothing of a follower that is not there: it is found out when it is heard again. */
+/** Does nothing if the follower is unreachable. The transfer starts when it responds again. */
 export function beginTransfer(state: RaftState, peer: Progress): void {
   const { snapshots, nowMs, options, log } = state;
   const header = snapshots.newest;
   if (header === undefined || snapshots.isDoubtful) return;
   if (nowMs - peer.heardMs > options.electionTimeoutMaxMs) return;
-  invariant(header.boundary.index >= log.boundary.index, "the log reaches back to the newest snapshot", {
+  invariant(header.boundary.index >= log.boundary.index, "the log is not compacted beyond the newest snapshot", {
     boundary: log.boundary,
     snapshot: header.boundary,
   });
@@ -58,7 +58,7 @@ export function beginTransfer(state: RaftState, peer: Progress): void {
   tell(state, peer, "begun");
 }
 
-/** At the end of a turn: the next step that is due. */
+/** Takes the next step of the transfer if it is due. Called at the end of a turn. */
 export function continueTransfer(state: RaftState, peer: Progress): void {
   const { transfer } = peer;
   if (transfer === undefined || state.nowMs < transfer.dueMs) return;
@@ -146,7 +146,7 @@ export function onSnapshotResponse(
   if (transfer === undefined || response.session !== peer.session) return;
   const { header } = transfer;
   if (response.index !== header.boundary.index || response.offset > header.bytes) return;
-  if (transfer.asked?.offset !== response.answers) return; // answers an earlier chunk
+  if (transfer.asked?.offset !== response.answers) return; // A response to an earlier chunk.
   const wasWhole = transfer.isAnswered && response.answers + state.options.snapshotChunkBytes >= header.bytes;
   transfer.asked = undefined;
   transfer.isAnswered = true;
@@ -154,40 +154,40 @@ export function onSnapshotResponse(
   transfer.offset = response.offset;
   if (response.offset === 0 && response.answers > 0 && wasWhole) transfer.restarts += 1;
   if (transfer.restarts > maxRestarts) doubt(state, peer, transfer);
-  // Once all is there, the follower installs it: it is asked now and then whether it still is there itself.
+  // While the follower installs the complete snapshot, only poll it occasionally.
   else if (response.offset === header.bytes)
     transfer.dueMs = state.nowMs + state.options.electionTimeoutMaxMs;
   else transfer.dueMs = Math.max(state.nowMs, transfer.notBeforeMs);
 }
 
-/** Our own file seems to be damaged, or is gone. */
+/** Aborts the transfer and requests a new snapshot, because the local file appears to be corrupt or missing. */
 function doubt(state: RaftState, peer: Progress, { header }: SnapshotTransfer): void {
   if (state.snapshots.newest === header) state.snapshots.isDoubtful = true;
   state.outbox.snapshotWanted = true;
   endTransfer(state, peer, "aborted");
 }
 
-/** The follower acknowledged more. What it has may be more than the snapshot, or enough for it to do without. */
+/** Ends the transfer if the follower has installed the snapshot or can continue from the log. */
 export function onMatchRaised(state: RaftState, peer: Progress): void {
   const newest = state.snapshots.newest?.boundary.index ?? 0;
   if (peer.hold !== undefined && peer.match >= newest) peer.hold = undefined;
   const { transfer } = peer;
   if (transfer === undefined) return;
-  // The answer to the last chunk may come late, or never.
+  // The response to the last chunk may be late or lost.
   const isWhole =
     transfer.isAnswered && transfer.offset + state.options.snapshotChunkBytes >= transfer.header.bytes;
   if (peer.match >= transfer.header.boundary.index) endTransfer(state, peer, isWhole ? "sent" : "overtaken");
   else if (termAt(state.log, peer.match) !== undefined) endTransfer(state, peer, "overtaken");
 }
 
-/** Whatever comes next is found out by a probe, from what the follower has. */
+/** Returns to probing from the follower's match index. */
 function endTransfer(state: RaftState, peer: Progress, how: SnapshotProgress["kind"]): void {
   tell(state, peer, how);
   if (how === "aborted") peer.hold = undefined;
   enterProbe(peer, asIndex(peer.match + 1));
 }
 
-/** A session or an office ends, or the follower goes. */
+/** Called when the epoch or the leadership ends, or the follower is removed. */
 export function abandonTransfer(state: RaftState, peer: Progress): void {
   tell(state, peer, "aborted");
 }

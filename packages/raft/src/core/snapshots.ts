@@ -1,27 +1,21 @@
-/**
- * What a core knows of snapshots: the newest one of its own, how far the log may be compacted, and the one that is on
- * its way to it.
- *
- * Plain data and its bookkeeping. Content never comes here: it goes from file to wire to file.
- */
+/** Tracks the newest local snapshot, the incoming snapshot, and how far the log may be compacted. */
 import { compactLog, tailBefore, termAt } from "./log.ts";
 import type { LeadingState, RaftState } from "./state.ts";
 import { asIndex, type Boundary, type Index, type SnapshotHeader } from "./types.ts";
 
 export interface SnapshotsState {
-  /** Good for others, and for the next start. */
+  /** The snapshot to send to followers and to restore after a restart. */
   newest: SnapshotHeader | undefined;
-  /** It could not be read, or those who got it found it damaged: it is sent to nobody. */
+  /** True if the newest snapshot was unreadable or followers found it corrupt. It is then no longer sent. */
   isDoubtful: boolean;
-  /** Up to here the log may be compacted, as far as this node itself goes. */
+  /** How far the log may be compacted, ignoring the needs of followers. */
   compactableTo: Index;
   incoming: IncomingSnapshot | undefined;
 }
 
 /**
- *     receiving ──▶ received ──▶ installing ──▶ the log begins at it
- *
- * The first may end at any time, with the term, the leader or the session. From `received` on the log stands still.
+ * A snapshot from the leader. The `receiving` phase can be aborted by a change of term, leader or epoch. In
+ * the later phases the log is frozen.
  */
 export interface IncomingSnapshot {
   readonly header: SnapshotHeader;
@@ -33,27 +27,27 @@ export function createSnapshots(newest: SnapshotHeader | undefined, boundary: In
   return { newest, isDoubtful: false, compactableTo: boundary, incoming: undefined };
 }
 
-/** In longest election timeouts: how long a transfer that goes silent keeps reads away. */
+/** How long a stalled transfer makes this node reject reads, in maximum election timeouts. */
 const patience = 10;
 
-/** A snapshot is on its way: what is committed cannot be applied before it is here. */
+/** Returns true if this node must receive a snapshot before it can apply committed entries. */
 export function isBehind({ snapshots, nowMs, options }: RaftState): boolean {
   const { incoming } = snapshots;
   if (incoming === undefined) return false;
   return isPending(incoming) || nowMs - incoming.heardMs < patience * options.electionTimeoutMaxMs;
 }
 
-/** It will be installed, whatever else happens. */
+/** Returns true if the snapshot is fully received. Its installation can then no longer be cancelled. */
 export function isPending(incoming: IncomingSnapshot | undefined): boolean {
   return incoming !== undefined && incoming.phase !== "receiving";
 }
 
-/** What the snapshot stands for is in our log: then it is committed, and there is nothing to install. */
+/** Returns true if the local log already covers a snapshot, so there is nothing to install. */
 export function isHeld({ commitIndex, log }: RaftState, { index, term }: Boundary): boolean {
   return index <= commitIndex || termAt(log, index) === term;
 }
 
-/** A snapshot of our own. An older one than we have by now, of a peer, changes nothing. */
+/** Records a local snapshot, unless a newer one from the leader was installed in the meantime. */
 export function onSnapshotTaken(
   state: RaftState,
   header: SnapshotHeader,
@@ -71,8 +65,8 @@ export function onSnapshotTaken(
 }
 
 /**
- * At the end of a turn. The core counts the entries as gone before the disk deletes them, so that nobody asks for them
- * any more. Undefined: nothing is to be done.
+ * Returns the index up to which the store should compact, if any. The core discards the entries first, so it
+ * never requests an entry that is being deleted.
  */
 export function nextCompaction(state: RaftState): Index | undefined {
   const { log, snapshots, leading } = state;
@@ -84,13 +78,13 @@ export function nextCompaction(state: RaftState): Index | undefined {
   return log.boundary.index;
 }
 
-/** So many newer snapshots may be taken while the log is kept for a follower. */
+/** How many newer snapshots may be taken while compaction waits for a follower. */
 const maxNewer = 4;
 
 /**
- * A follower that was sent a snapshot needs what follows it, or it is sent the next one, and never comes out of that
- * (hashicorp/raft#697). It is given the time of a few snapshots of our own, which bounds the log in entries and in
- * bytes.
+ * Delays compaction for followers that received a snapshot. Without the entries after it, they would need one
+ * snapshot after another (hashicorp/raft#697). The delay is limited to a few local snapshots, which bounds
+ * the log in entries and in bytes.
  */
 function heldBack(leading: LeadingState, upTo: number): number {
   let least = upTo;

@@ -1,7 +1,7 @@
 /**
- * The whole state of a core, as plain data: a simulator may print, compare and hash it.
+ * The complete state of a core. It is plain data, so a simulator can print, compare and hash it.
  *
- * Everything may be read from outside; only the files of this folder write to it.
+ * Any code may read the state, but only the core may modify it.
  */
 import type {
   ChunkLoad,
@@ -44,9 +44,9 @@ export interface RaftState {
   readonly options: CoreOptions;
   readonly boot: number;
   random: RandomState;
-  /** The time of the last event; never falls. */
+  /** Time of the last event. Never decreases. */
   nowMs: number;
-  /** When the last effects asked to be stepped again. */
+  /** The `nextDeadlineMs` of the last effects. */
   toldDeadlineMs: number;
   currentTerm: Term;
   vote: MemberId | undefined;
@@ -59,45 +59,43 @@ export interface RaftState {
   disk: DiskState;
   snapshots: SnapshotsState;
   election: ElectionState;
-  /** Set by a leader that handed over since its disk hung: until then it does not campaign. */
+  /** After giving up leadership because of a disk stall, the node does not campaign until `untilMs`. */
   backoff: { untilMs: number; lengthMs: number };
   following: FollowingState;
   forwarding: ForwardingState;
-  /** Set exactly while `role` is leader. */
+  /** Set if and only if `role` is `leader`. */
   leading: LeadingState | undefined;
   outbox: Outbox;
 }
 
 export interface ElectionState {
   deadlineMs: number;
-  /** The next round, or the one under way, was brought forward when the leader's connection was lost. */
+  /** True if the current or next round starts early because the leader's connection closed. */
   isBroughtForward: boolean;
-  /** A successor of the leader that went is expected until then; 0: none is. See awaitedLeader.ts. */
+  /** Proposals are buffered for a new leader until this time. 0 if no new leader is expected. */
   awaitedUntilMs: number;
-  /** What waits for the successor. */
+  /** Proposals that wait for the new leader. */
   readonly held: HeldProposals;
-  /** Answers to our own (pre-)candidacy, the first of each voter. */
+  /** The first response of each voter in the current pre-vote or election. */
   votes: Map<MemberId, boolean>;
-  /** When the leader of this term was last heard. Means something only while `leader` is known. */
+  /** Time of the last message from the leader. Valid only while `leader` is set. */
   leaderHeardMs: number;
 }
 
-/** What the leader of this term has shown us. */
+/** A follower's replication state for the current leader. */
 export interface FollowingState {
-  /** Of its newest append or heartbeat; 0 before the first. */
+  /** The newest epoch received from the leader, initially 0. */
   session: number;
-  /** Our log equals the leader's up to here, in memory, as appends of this session showed. */
+  /** Appends of this epoch showed that the in-memory log matches the leader's up to this index. */
   verified: Index;
-  /** The highest ack of this session; -1 before the first. */
+  /** The highest index acknowledged in this epoch, initially -1. */
   acked: number;
   ackOwed: boolean;
 }
 
-/**
- * Reads that this follower asks its leader about. They end with the leader's answer, its term, or by time.
- */
+/** Reads that a follower forwards to the leader. Each ends with a response, a term change or a timeout. */
 export interface ForwardingState {
-  /** Of the last request of this boot. */
+  /** Number of the last request since the node started. */
   counter: number;
   waiting: number[];
   /** Oldest first. */
@@ -110,7 +108,7 @@ export interface ForwardedRound {
   readonly deadlineMs: number;
 }
 
-/** A member that the configuration of `index` lacks; let go of at `untilMs` at the latest. */
+/** A member that was removed at `index`. Replication to it stops by `untilMs`. */
 export interface Leaving {
   readonly member: Member;
   readonly index: Index;
@@ -118,18 +116,18 @@ export interface Leaving {
 }
 
 export interface LeadingState {
-  /** Everybody else who is sent the log: members, and those that left and are yet to be told. */
+  /** All replication targets: the other members, and removed members that have not been notified yet. */
   peers: Map<MemberId, Progress>;
   leaving: Map<MemberId, Leaving>;
-  /** Of the newest replication session; one counter for all peers, so that no session of a term repeats. */
+  /** The newest replication epoch. All peers share this counter, so epochs are unique within a term. */
   session: number;
-  /** The entry that opened this term. Once it is committed, everything acknowledged before is. */
+  /** Index of the first entry of this term. Committing it commits all earlier entries. */
   noopIndex: Index;
-  /** Bytes of own entries after the no-op that are not committed. */
+  /** Data size of the uncommitted entries after the no-op. */
   uncommittedBytes: number;
   heartbeatDueMs: number;
   heartbeatOwed: boolean;
-  /** When it is to be checked whether a quorum was heard. */
+  /** When to check next that a quorum is reachable. */
   quorumCheckMs: number;
   /** The newest read token of this term. */
   token: number;
@@ -142,7 +140,7 @@ export type LeaderRead =
   | { readonly kind: "local"; readonly id: number }
   | { readonly kind: "remote"; readonly from: MemberId; readonly requestId: ReadRequestId };
 
-/** Reads that a quorum's answers to `token` confirm, at the commit index of the round's start. */
+/** Reads that wait for a quorum to echo `token`. `index` is the commit index at the start of the round. */
 export interface ReadRound {
   readonly token: number;
   readonly index: Index;
@@ -150,15 +148,15 @@ export interface ReadRound {
 }
 
 export interface WaitingEnvelope {
-  /** The write that backs it. */
+  /** The write that must complete first. */
   readonly sequence: number;
   readonly envelope: Envelope;
 }
 
 export interface Outbox {
-  /** True whatever the disk says. */
+  /** Messages that do not depend on a pending write. */
   sendNow: Envelope[];
-  /** Promises, until their write is durable. */
+  /** Messages that wait for a write to become durable. */
   sendAfterPersist: WaitingEnvelope[];
   loads: Load[];
   chunkLoads: ChunkLoad[];
@@ -169,25 +167,25 @@ export interface Outbox {
   reads: ReadOutcome[];
   memberships: MembershipOutcome[];
   transfers: TransferOutcome[];
-  /** What was last told; a difference is told with the next effects. */
+  /** The values last reported in the effects, used to detect changes. */
   toldRole: RoleChange;
   toldMembership: MembershipView;
 }
 
 export function createState(options: CoreOptions, restored: RestoredState, nowMs: number): RaftState {
   const log = createLog(restored);
-  invariant(log.lastIndex >= log.boundary.index, "a log does not end before its boundary", {
+  invariant(log.lastIndex >= log.boundary.index, "the log does not end before its last compacted entry", {
     lastIndex: log.lastIndex,
     boundary: log.boundary,
   });
-  // What a snapshot stands for is committed, and the machine is restored from it.
+  // Entries in the snapshot are committed, and the state machine is restored from it.
   const settled = restored.snapshot?.boundary.index ?? log.boundary.index;
-  invariant(settled >= log.boundary.index && settled <= log.lastIndex, "the log reaches to its snapshot", {
+  invariant(settled >= log.boundary.index && settled <= log.lastIndex, "the snapshot index is within the log", {
     settled,
     lastIndex: log.lastIndex,
     boundary: log.boundary,
   });
-  invariant(lastTerm(log) <= restored.term, "no entry is of a term that was never reached", {
+  invariant(lastTerm(log) <= restored.term, "no entry has a term above the current term", {
     term: restored.term,
     lastTerm: lastTerm(log),
   });
@@ -239,7 +237,7 @@ export function createState(options: CoreOptions, restored: RestoredState, nowMs
     },
   };
   clearReachedFloor(state);
-  // Nobody else can lead: nothing is to be waited for.
+  // A sole voter can campaign immediately.
   if (isOnlyVoter(state)) state.election.deadlineMs = nowMs;
   return state;
 }
@@ -254,11 +252,11 @@ function isOnlyVoter(state: RaftState): boolean {
   return isAlone && isVoter(configuration, state.options.self);
 }
 
-/** Ends the muteness of a member whose **durable** log has regained what it lost. The next write says so. */
+/** Ends recovery once the durable log reaches the recovery target. The next write persists this. */
 export function clearReachedFloor(state: RaftState): void {
   if (state.floor === undefined) return;
   const { durableIndex } = state.disk;
   const durableTerm = termAt(state.log, durableIndex);
-  invariant(durableTerm !== undefined, "the durable end lies in the log", { durableIndex });
+  invariant(durableTerm !== undefined, "the durable index is within the log", { durableIndex });
   if (reachesFloor(state.floor, durableIndex, durableTerm)) state.floor = undefined;
 }

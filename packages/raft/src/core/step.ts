@@ -1,9 +1,6 @@
 /**
- * One event in, effects out. This page is the whole of the control flow: who is asked about what, in which
- * order.
- *
- * `step` only changes the state; whatever is to leave is gathered, and `takeEffects` hands it out once a
- * turn.
+ * The entry points of the core. `step` dispatches one event and only updates the state. `takeEffects` returns
+ * the accumulated output once per turn.
  */
 import { expireAwaiting } from "./awaitedLeader.ts";
 import type { Effects, Event, MembershipView, RoleChange } from "./contract.ts";
@@ -111,10 +108,7 @@ function onTick(state: RaftState): void {
   else if (state.nowMs >= state.election.deadlineMs) onElectionTimeout(state);
 }
 
-/**
- * A leader that a quorum has not answered for an election timeout keeps nobody waiting for it
- * (openraft#2080).
- */
+/** A leader steps down if no quorum responds within an election timeout (check-quorum, openraft#2080). */
 function onLeaderTick(state: RaftState, leading: LeadingState): void {
   const { nowMs, options } = state;
   if (nowMs >= leading.quorumCheckMs) {
@@ -133,7 +127,7 @@ function onLeaderTick(state: RaftState, leading: LeadingState): void {
 }
 
 function onApplied(state: RaftState, upTo: Index): void {
-  invariant(upTo <= state.commitIndex, "only what is committed is applied", {
+  invariant(upTo <= state.commitIndex, "only committed entries are applied", {
     upTo,
     commitIndex: state.commitIndex,
   });
@@ -195,15 +189,15 @@ function receive(state: RaftState, from: MemberId, message: Message): void {
 }
 
 /**
- * Whoever hears of a higher term follows in it (§5.1). Not so for a term that is only proposed, nor for a
- * request for votes, which a node that hears its leader refuses untouched.
+ * A node adopts any higher term that it sees (§5.1), with two exceptions. A pre-vote only proposes a term. A
+ * vote request is rejected without a term change if the node has a live leader.
  */
 function teachesTerm(message: Message): boolean {
   if (message.kind === "preVoteResponse") return !message.granted;
   return message.kind !== "preVoteRequest" && message.kind !== "voteRequest";
 }
 
-/** A leader of an older term learns ours and steps down: so it, or we, come back. */
+/** Responds with the current term, so that the stale leader steps down. */
 function refuseAppend(state: RaftState, to: MemberId, request: AppendRequest): void {
   const { session, prevIndex: rejectedIndex } = request;
   const result = { kind: "rejected", rejectedIndex, hintIndex: asIndex(0), hintTerm: asTerm(0) } as const;
@@ -215,7 +209,7 @@ function refuseHeartbeat(state: RaftState, to: MemberId, heartbeat: Heartbeat | 
   post(state, to, { kind: "heartbeatResponse", term: state.currentTerm, session, token: 0 });
 }
 
-/** Ends the turn: sends what is due, starts a write if none is out, and hands everything over. */
+/** Ends the turn and returns its effects, including the messages that are due and the next write. */
 export function takeEffects(state: RaftState): Effects {
   if (state.leading !== undefined) continueMembership(state, state.leading);
   const { leading } = state;
@@ -266,12 +260,12 @@ function emptyOutbox(outbox: Outbox, effects: Effects): void {
   outbox.snapshotWanted = false;
 }
 
-/** Most lists of most turns are empty: those stay with the outbox, and nothing is made for them. */
+/** Most lists are empty in most turns. Returning a shared empty array avoids allocating new ones. */
 function handedOver<T>(gathered: readonly T[]): readonly T[] {
   return gathered.length > 0 ? gathered : nothing;
 }
 
-/** Not frozen: that would be another kind of array, and slow down whoever goes through the lists. */
+/** Not frozen, because V8 gives frozen arrays another elements kind, which slows down the loops that read them. */
 const nothing: readonly never[] = [];
 
 function roleChange(state: RaftState): RoleChange | undefined {
@@ -282,7 +276,7 @@ function roleChange(state: RaftState): RoleChange | undefined {
   return outbox.toldRole;
 }
 
-/** Looked at only while something of it is open or new, for this is asked at every turn. */
+/** Runs every turn, so it builds a new view only during a membership change. */
 function membershipChange({ log, commitIndex, leading, outbox }: RaftState): MembershipView | undefined {
   const { toldMembership: told } = outbox;
   const isSettled = membersOf(told.inForce.configuration).length === told.linked.length;
@@ -293,9 +287,7 @@ function membershipChange({ log, commitIndex, leading, outbox }: RaftState): Mem
   return view;
 }
 
-/**
- * Applied entries go first. A state machine that lags reads from the log store rather than fill the memory.
- */
+/** Evicts applied entries first. If the state machine lags far behind, it must read from the log store instead. */
 function trimMemory(state: RaftState): void {
   const { maxCachedBytes, maxUncommittedBytes } = state.options;
   const settled = Math.min(state.disk.durableIndex, state.commitIndex);

@@ -1,8 +1,8 @@
 /**
- * The timers of a core: deadlines in its state, acted on by a `tick` alone, and told outside as one next deadline.
+ * Timers are deadlines in the state. The effects report the earliest one, and only a `tick` acts on them.
  *
- * A core that is stepped much later than it had asked to be was paused with its process: what it did not hear
- * meanwhile says nothing about the others.
+ * If the core is stepped long after its deadline, the process was paused. Missing messages during that time
+ * do not mean that a peer failed.
  */
 
 import { nextBetween } from "./random.ts";
@@ -10,7 +10,7 @@ import { nextTransferMs } from "./snapshotSending.ts";
 import type { RaftState } from "./state.ts";
 import type { MemberId } from "./types.ts";
 
-/** Draws a new election timeout and starts it now. */
+/** Restarts the election timer with a new random timeout. */
 export function armElectionTimer(state: RaftState): void {
   const { electionTimeoutMinMs, electionTimeoutMaxMs } = state.options;
   state.election.isBroughtForward = false;
@@ -19,9 +19,8 @@ export function armElectionTimer(state: RaftState): void {
 }
 
 /**
- * True while a leader is known that was heard within the shortest election timeout: then nobody else is
- * needed. A leader that asks for votes itself has lost its office and is no reason to refuse it
- * (hashicorp/raft#606).
+ * Returns true if the leader made contact within the minimum election timeout. A leader that requests votes
+ * itself has stepped down and does not count (hashicorp/raft#606).
  */
 export function hasLiveLeader(state: RaftState, asker: MemberId): boolean {
   if (state.role === "leader") return true;
@@ -29,7 +28,7 @@ export function hasLiveLeader(state: RaftState, asker: MemberId): boolean {
   return state.nowMs - state.election.leaderHeardMs < state.options.electionTimeoutMinMs;
 }
 
-/** Moves the clock of the core. True when the process seems to have been paused. */
+/** Advances the core's clock. Returns true if the process appears to have been paused. */
 export function advanceClock(state: RaftState, nowMs: number): boolean {
   if (nowMs <= state.nowMs) return false;
   const expectedMs = Math.max(state.nowMs, state.toldDeadlineMs);
@@ -37,7 +36,7 @@ export function advanceClock(state: RaftState, nowMs: number): boolean {
   return nowMs - expectedMs > state.options.electionTimeoutMinMs;
 }
 
-/** After a pause nothing is decided by what was not heard: everybody gets a full new timeout. */
+/** Gives every peer a full new timeout after a pause. */
 export function restartTimers(state: RaftState): void {
   armElectionTimer(state);
   if (state.leading === undefined) return;

@@ -1,12 +1,12 @@
 /**
- * Leadership transfer (Dissertation §3.10): proposals wait, the target catches up, and is told to campaign at once.
+ * Leadership transfer (Dissertation §3.10). The leader buffers proposals, lets the target catch up, and sends
+ * it `timeoutNow`.
  *
- *     transferRequested ──▶ waits until target and quorum hold the whole log ──▶ timeoutNow ──▶ a newer term
- *                              │ an election timeout passed, or the target is no voter any more
- *                              └──▶ aborted: the proposals that waited go on
+ *     transferRequested ──▶ wait until the target and a quorum have the whole log ──▶ timeoutNow ──▶ a newer term
+ *                              │ an election timeout passes, or the target is no longer a voter
+ *                              └──▶ abort, and append the buffered proposals
  *
- * The target is told only when everything is committed too: the leader then leaves nothing behind whose outcome its
- * clients could not be told.
+ * The leader waits for the whole log to commit, so that no client is left with an unknown outcome.
  */
 import type { TransferAbort } from "./contract.ts";
 import { standForElection } from "./election.ts";
@@ -21,10 +21,10 @@ import type { LeadingState, RaftState } from "./state.ts";
 import { answerAborted, answerRefused } from "./transferState.ts";
 import type { MemberId } from "./types.ts";
 
-/** Callers that wait for one transfer. */
+/** Maximum number of requests that can wait for one transfer. */
 const maxAskers = 64;
 
-/** `asked` undefined: the voter that is best caught up. */
+/** The target defaults to the most up-to-date voter. */
 export function requestTransfer(state: RaftState, id: number, asked: MemberId | undefined): void {
   const { leading } = state;
   if (leading === undefined) {
@@ -60,12 +60,12 @@ export function beginTransfer(
   leading.transfer = { target, deadlineMs, ids, toldMs: undefined, held: noneHeld() };
 }
 
-/** A voter that a joint configuration is about to let go of is no successor. */
+/** An outgoing voter of a joint configuration is not a valid target. */
 function staysVoter({ log }: RaftState, id: MemberId): boolean {
   return configurationOf(log).voters.some((voter) => voter.id === id);
 }
 
-/** Of the voters that were heard lately the one with the highest match; of equal ones the first. */
+/** Prefers voters that responded recently, then the highest match index, then configuration order. */
 function bestTarget(state: RaftState, leading: LeadingState): MemberId | undefined {
   let best: Progress | undefined;
   for (const { id } of configurationOf(state.log).voters) {
@@ -81,7 +81,7 @@ function isBetter(state: RaftState, peer: Progress, best: Progress): boolean {
   return isHeard === isBestHeard ? peer.match > best.match : isHeard;
 }
 
-/** The end of a leader's turn: the target is told as soon as it may be, and again where that seems lost. */
+/** Sends `timeoutNow` once the target is ready, and repeats it every heartbeat interval in case it was lost. */
 export function flushTransfer(state: RaftState, leading: LeadingState): void {
   const { transfer } = leading;
   if (transfer === undefined) return;
@@ -97,18 +97,18 @@ export function flushTransfer(state: RaftState, leading: LeadingState): void {
   post(state, peer.id, { kind: "timeoutNow", term, lastIndex: log.lastIndex, lastTerm: lastTerm(log) });
 }
 
-/** The target's process ended: nobody need wait for it. */
+/** Aborts the transfer immediately if the target disconnected. */
 export function onTargetLost(state: RaftState, leading: LeadingState, peer: MemberId): void {
   if (leading.transfer?.target === peer) abortTransfer(state, leading, "targetLost");
 }
 
-/** One election timeout is enough for a target that is there. */
+/** Aborts a transfer after one election timeout, which is enough for a healthy target. */
 export function expireTransfer(state: RaftState, leading: LeadingState): void {
   const { transfer } = leading;
   if (transfer !== undefined && state.nowMs >= transfer.deadlineMs) abortTransfer(state, leading, "timedOut");
 }
 
-/** The leader stays, and takes up what waited, in its order. */
+/** Keeps leadership and appends the buffered proposals in order. */
 function abortTransfer(state: RaftState, leading: LeadingState, reason: TransferAbort): void {
   const { transfer } = leading;
   if (transfer === undefined) return;
@@ -118,8 +118,9 @@ function abortTransfer(state: RaftState, leading: LeadingState, reason: Transfer
 }
 
 /**
- * Our leader wants us to take over, now and without a pre-vote, which the others would refuse while they hear it. The
- * term is our own. Without its last entry we would only depose it, so that is waited for: it tells us again.
+ * Campaigns without a pre-vote, which voters with a live leader would reject. The message must have the
+ * current term. If the leader's last entry is missing, a campaign would only depose the leader, so the node
+ * waits for a retry.
  */
 export function onTimeoutNow(
   state: RaftState,

@@ -1,9 +1,3 @@
-/**
- * What a leader remembers of a transfer under way: for whom it is, who asked, and the proposals that wait meanwhile.
- *
- * It is a part of `LeadingState`, so that nothing of it outlives the office: a flag that did would make a later leader
- * refuse all writes (hashicorp/raft#696). Whoever waits is answered when it ends.
- */
 import type { TransferAbort, TransferRefusal } from "./contract.ts";
 import { type HeldProposals, refuse, release } from "./heldProposals.ts";
 import type { RaftState } from "./state.ts";
@@ -12,15 +6,19 @@ import type { MemberId } from "./types.ts";
 export interface TransferState {
   readonly target: MemberId;
   readonly deadlineMs: number;
-  /** Those who asked. Empty where the leader itself wants to go. */
+  /** Ids of the waiting requests. Empty if the core started the transfer itself. */
   readonly ids: number[];
-  /** When the target was last told to campaign. */
+  /** When `timeoutNow` was last sent. */
   toldMs: number | undefined;
-  /** Meanwhile nothing is appended: the target could never be told that it has all (hashicorp/raft#581). */
+  /** Proposals are buffered during a transfer, or the target might never catch up (hashicorp/raft#581). */
   readonly held: HeldProposals;
 }
 
-/** The office goes, by this transfer or not. `isSucceeded`: to a newer term. Nothing that waited was appended. */
+/**
+ * Ends a transfer when the leader steps down for any reason, and rejects the buffered proposals. Transfer
+ * state must not outlive the leadership, or the node would reject all writes when it is re-elected
+ * (hashicorp/raft#696).
+ */
 export function endWithOffice(state: RaftState, transfer: TransferState, isSucceeded: boolean): void {
   const isHandedOver = isSucceeded && transfer.toldMs !== undefined;
   const reason = isHandedOver ? "handedOver" : "notLeader";

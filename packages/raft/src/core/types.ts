@@ -1,34 +1,33 @@
 /**
- * The nouns of Raft, as plain data. Words are the paper's: term, index, entry, voter, configuration.
+ * The basic types of Raft, named as in the paper.
  *
- * Numbers are branded, so that a term is never passed where an index is meant; a brand costs nothing at run time.
+ * Numbers are branded, so that a term cannot be passed as an index. Brands have no run-time cost.
  */
 
 declare const brand: unique symbol;
 type Branded<T, Name extends string> = T & { readonly [brand]: Name };
 
-/** A Raft term: an integer ≥ 0 that only rises. 0 is the term before the first election. */
+/** A Raft term: a non-negative integer that never decreases. It is 0 before the first election. */
 export type Term = Branded<number, "Term">;
 
-/** A position in the log: an integer ≥ 0. The first entry has index 1; 0 is the boundary before it. */
+/** A position in the log. The first entry has index 1, and 0 is the position before it. */
 export type Index = Branded<number, "Index">;
 
 /** The name an operator gives to a node: `[A-Za-z0-9][A-Za-z0-9_-]{0,62}`. */
 export type NodeId = Branded<string, "NodeId">;
 
 /**
- * A node's name and its incarnation, `a.9f86d081884c7d65`: the identity that Raft counts.
+ * The identity of a member: its node id and incarnation, such as `a.9f86d081884c7d65`.
  *
- * A wiped directory comes back with another incarnation, so it is simply another member, and one that no
- * configuration names. Votes, acks and tokens are therefore counted from the exact incarnations of a configuration
- * without a further check.
+ * A wiped data directory gets a new incarnation, which is not in any configuration. Its votes, acks and read
+ * tokens therefore never count as those of the old member.
  */
 export type MemberId = Branded<string, "MemberId">;
 
-/** What an entry carries. `noop` opens a leader's term; `configuration` holds an encoded `Configuration`. */
+/** `noop` starts a leader's term, and `configuration` holds an encoded `Configuration`. */
 export type EntryKind = "noop" | "command" | "configuration";
 
-/** One entry of the log. `data` is opaque to the core and is never written to after the entry was made. */
+/** A log entry. `data` is opaque to the core and must not be modified. */
 export interface Entry {
   readonly term: Term;
   readonly index: Index;
@@ -36,35 +35,32 @@ export interface Entry {
   readonly data: Uint8Array;
 }
 
-/** A member: its identity and the `ws://host:port` address that it is reached at. */
+/** A member's identity and its `ws://host:port` address. */
 export interface Member {
   readonly id: MemberId;
   readonly address: string;
 }
 
-/** A member that is sent the log and does not vote. */
+/** A member that replicates the log but does not vote. */
 export interface Learner extends Member {
-  /** It becomes a voter as soon as it has caught up: the intent outlives the leader that was asked for it. */
+  /** If true, the learner becomes a voter once it has caught up, even if the leader changes first. */
   readonly promotes: boolean;
-  /** The voter that leaves in the change that promotes this one. */
+  /** The voter that is removed when this learner is promoted. */
   readonly replaces: MemberId | undefined;
 }
 
-/**
- * Who belongs to the cluster, and who votes. Quorums are always taken over a `Configuration` (quorum.ts), never over
- * a count.
- */
+/** The members of a cluster. Quorums are always computed from a configuration, never from a count. */
 export interface Configuration {
   readonly voters: readonly Member[];
   /**
-   * The voters before the change, while it is joint: then every decision needs a majority of both lists
-   * (Dissertation §4.3). Empty otherwise. One that will be a learner is in `learners` already.
+   * The previous voters in a joint configuration, and otherwise empty. Every decision then needs a majority
+   * of both lists (Dissertation §4.3). A voter that is being demoted is also in `learners`.
    */
   readonly outgoing: readonly Member[];
   readonly learners: readonly Learner[];
 }
 
-/** A configuration and the index of the entry that set it; index 0 is the configuration of birth. */
+/** A configuration and the index of the entry that set it. The bootstrap configuration has index 0. */
 export interface ConfigurationAt {
   readonly index: Index;
   readonly configuration: Configuration;
@@ -76,38 +72,38 @@ export interface TermRun {
   readonly term: Term;
 }
 
-/** The last entry before the log's first one: index and term 0 at birth, a snapshot's last entry later. */
+/** The last entry that a snapshot or a compaction covers. Both fields are 0 for a log that was never compacted. */
 export interface Boundary {
   readonly index: Index;
   readonly term: Term;
 }
 
 /**
- * What a snapshot stands for, and what its content is: the state of the machine after the entry at `boundary`. The same
- * on every member that holds the same snapshot.
+ * Describes a snapshot of the state machine after the entry `lastIncluded`. All copies of a snapshot have the
+ * same header.
  */
 export interface SnapshotHeader {
   readonly boundary: Boundary;
-  /** The log's chain value at the boundary: equal on all members. */
+  /** The log's chained checksum at `lastIncluded`, which is the same on all members. */
   readonly chain: number;
-  /** In force at the boundary. */
+  /** The effective configuration at `lastIncluded`. */
   readonly configuration: ConfigurationAt;
-  /** Of the content. */
+  /** Size of the content. */
   readonly bytes: number;
   /** CRC-32 of the content. */
   readonly checksum: number;
 }
 
 /**
- * What a member had when it was found that its log lost acknowledged entries. While it is set the member is mute: it
- * neither votes nor campaigns, until its durable log reaches `lastIndex` or ends in a term above `lastTerm`.
+ * The end of a member's log before it lost acknowledged entries. The member is recovering and neither votes
+ * nor campaigns until its durable log reaches `lastIndex` or a term above `lastTerm`.
  */
 export interface Floor {
   readonly lastIndex: Index;
   readonly lastTerm: Term;
 }
 
-/** True once a log that ends at (`lastIndex`, `lastTerm`) has regained what the floor names. */
+/** Returns true if a log that ends at (`lastIndex`, `lastTerm`) has reached the recovery target. */
 export function reachesFloor(floor: Floor, lastIndex: Index, lastTerm: Term): boolean {
   return lastIndex >= floor.lastIndex || lastTerm > floor.lastTerm;
 }
@@ -131,7 +127,7 @@ export function isIncarnation(value: string): boolean {
   return incarnationPattern.test(value);
 }
 
-/** Joins a node's name and its incarnation (16 hexadecimal digits). */
+/** Builds a member id from a node id and an incarnation of 16 hexadecimal digits. */
 export function memberId(node: NodeId, incarnation: string): MemberId {
   return `${node}.${incarnation}` as MemberId;
 }
@@ -141,7 +137,7 @@ export function isMemberId(value: string): value is MemberId {
   return dot > 0 && isNodeId(value.slice(0, dot)) && isIncarnation(value.slice(dot + 1));
 }
 
-/** The operator's name of a member: `a` of `a.9f86d081884c7d65`. */
+/** Returns a member's node id, for example `a` for `a.9f86d081884c7d65`. */
 export function nodeIdOf(member: MemberId): NodeId {
   return member.slice(0, member.indexOf(".")) as NodeId;
 }

@@ -1,8 +1,6 @@
 /**
- * The answering side of an election. An answer depends on term, log, liveness of the leader and muteness
- * alone, not on who is in our configuration, for we may be the one who has not heard of a change.
- *
- * Every refusal is said, with our own term, so that whoever lags behind catches up (etcd#8243).
+ * The voter's side of an election. The decision ignores the local configuration, which may be out of date.
+ * Every rejection is sent with the current term, so that a lagging candidate catches up (etcd#8243).
  */
 import { endAwaiting } from "./awaitedLeader.ts";
 import { goInstead, yieldTo } from "./failover.ts";
@@ -14,7 +12,7 @@ import type { RaftState } from "./state.ts";
 import { hasLiveLeader } from "./timers.ts";
 import type { Index, MemberId, Term } from "./types.ts";
 
-/** Changes neither term nor vote nor timer. */
+/** Changes neither the term nor the vote. */
 export function onPreVoteRequest(state: RaftState, from: MemberId, request: PreVoteRequest): void {
   const isTimely = request.term > state.currentTerm && !hasLiveLeader(state, from);
   const granted = isTimely && mayVoteFor(state, request);
@@ -32,13 +30,13 @@ export function onVoteRequest(state: RaftState, from: MemberId, request: VoteReq
   post(state, from, { kind: "voteResponse", term: state.currentTerm, granted });
 }
 
-/** Whoever waits here for a leader is better off where it is likely to be. */
+/** Also rejects the buffered proposals, so that their clients move to the likely leader. */
 function giveVote(state: RaftState, candidate: MemberId): void {
   state.vote = candidate;
   endAwaiting(state);
 }
 
-/** One vote a term, first come, first served; the same candidate may ask again. */
+/** A node votes for one candidate per term, first come, first served. That candidate may ask again. */
 function isFree(state: RaftState, candidate: MemberId): boolean {
   return state.vote === candidate || (state.vote === undefined && state.leader === undefined);
 }
@@ -47,7 +45,7 @@ function mayVoteFor(state: RaftState, candidate: { lastIndex: Index; lastTerm: T
   return state.floor === undefined && isUpToDate(state.log, candidate);
 }
 
-/** The later last term wins; of equal ones, the longer log (§5.4.1). */
+/** Compares the last terms, and then the lengths of the logs (§5.4.1). */
 function isUpToDate(log: LogState, candidate: { lastIndex: Index; lastTerm: Term }): boolean {
   const ownTerm = lastTerm(log);
   if (candidate.lastTerm !== ownTerm) return candidate.lastTerm > ownTerm;

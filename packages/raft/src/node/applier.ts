@@ -1,16 +1,16 @@
 /**
- * Feeds committed entries to the state machine: each once, in order, one per scheduler step, so that a backlog never
- * keeps heartbeats waiting. Entries come from memory where they are, from the log store otherwise.
+ * Applies committed entries to the state machine, once each and in order. Each entry is one scheduler step,
+ * so a backlog cannot delay heartbeats. Entries that are not cached are read from the log store.
  */
 import { asIndex, type Entry, type Index } from "../core/types.ts";
 import type { WorkQueue } from "./scheduler.ts";
 
 export interface ApplierPorts {
-  /** Entries in memory from `from` on, or undefined when they have to be read. */
+  /** Returns cached entries, or undefined if they must be read from the log store. */
   cached(from: Index, to: Index, maxBytes: number): readonly Entry[] | undefined;
   read(from: Index, to: Index, maxBytes: number): Promise<readonly Entry[]>;
   apply(entry: Entry): void;
-  /** After each entry. */
+  /** Called after each entry. */
   applied(upTo: Index): void;
   readonly queue: WorkQueue;
   failed(error: unknown): void;
@@ -42,7 +42,7 @@ export class Applier {
     if (!this.#running) this.#continue();
   }
 
-  /** A snapshot takes the place of the machine's state: nothing is applied until `resumeAt`. */
+  /** Stops applying until `resumeAt` is called, so that a snapshot can be installed. */
   hold(): void {
     this.#held = true;
   }

@@ -1,11 +1,11 @@
 /**
- * How a cluster comes into being, and how a member that has not heard of its birth is told.
+ * Bootstraps a new cluster, and sends the bootstrap record to members that lack it.
  *
- * The node with the lowest id founds, and only when **every** listed node has promised itself, durably, to this very
- * founder. A node that promised itself, or that was a member before, founds nothing and follows no other founder: so
- * two clusters can never come of one list, and a wiped node never founds a second one.
+ * The node with the lowest id is the coordinator. It creates the cluster only after every listed node has
+ * durably promised to join it. A node that has made a promise or was ever a member accepts no other
+ * coordinator. One peer list therefore never produces two clusters, even if a node is wiped.
  *
- * Messages may be lost: whatever is not answered is asked again.
+ * Messages may be lost, so they are repeated until a response arrives.
  */
 import { unreachable } from "../core/invariant.ts";
 import { votersOnly } from "../core/quorum.ts";
@@ -25,28 +25,28 @@ export interface BirthPorts {
   readonly log: LogStore;
   readonly random: Random;
   readonly self: MemberId;
-  /** Every node of the cluster to be, this one included, sorted by id. */
+  /** All initial nodes, including this one, sorted by id. */
   readonly peers: readonly PeerAddress[];
-  /** The cluster that this node was added to: it founds nothing, and takes no other birth. */
+  /** Id of the cluster that this node was added to. If set, the node never bootstraps a new cluster. */
   readonly joins: string | undefined;
   readonly clock: Clock;
   readonly electionTimeoutMaxMs: number;
-  /** Whether the configuration in force names this member. Asked of a node that is born. */
+  /** Returns true if the member is in the effective configuration. Called only on an initialized node. */
   isMember(member: MemberId): boolean;
   send(to: MemberId, message: BirthMessage): void;
-  /** The directory is a member now. Called once. */
+  /** Called once, when the bootstrap record is durable. */
   born(birth: Birth): void;
   complain(sentence: string, peer: NodeId): void;
   failed(error: unknown): void;
 }
 
 const repeatMs = 200;
-/** So many election timeouts a node that was added waits to be told of its birth: a leader may be elected meanwhile. */
+/** How many election timeouts a joining node waits for the bootstrap record. This leaves time for an election. */
 const toldWithinTimeouts = 10;
 
 export class BirthProcess {
   readonly #ports: BirthPorts;
-  /** Reached now and, when last seen, without a cluster. */
+  /** Connected peers that are not known to be initialized. */
   readonly #unborn = new Map<NodeId, MemberId>();
   readonly #promised = new Map<NodeId, MemberId>();
   #bearing = false;
@@ -78,18 +78,18 @@ export class BirthProcess {
     }
   }
 
-  /** There is no way to it: it is told when it is linked again. */
+  /** Stops sending to the peer until it reconnects. */
   unlinked(peer: MemberId): void {
     this.heardAsMember(peer);
   }
 
-  /** It spoke as a member: it needs no telling. */
+  /** Records that the peer no longer needs bootstrap messages. */
   heardAsMember(peer: MemberId): void {
-    if (this.#unborn.size === 0) return; // as for every message of a grown cluster
+    if (this.#unborn.size === 0) return; // Fast path: this runs for every Raft message.
     if (this.#unborn.get(nodeIdOf(peer)) === peer) this.#unborn.delete(nodeIdOf(peer));
   }
 
-  /** What was lost is said again, until all that it is for have been heard as members. */
+  /** Repeats the messages until all connected peers are initialized. */
   #arrangeRepeat(): void {
     if (this.#cancelRepeat !== undefined || this.#isStopped || this.#unborn.size === 0) return;
     this.#cancelRepeat = this.#ports.clock.after(repeatMs, () => {
@@ -113,7 +113,7 @@ export class BirthProcess {
         return;
       case "birthRefusal":
         this.#ports.complain(
-          `${nodeIdOf(from)} does not join the founding: ${message.reason}`,
+          `${nodeIdOf(from)} rejected the bootstrap: ${message.reason}`,
           nodeIdOf(from),
         );
         return;
@@ -128,7 +128,7 @@ export class BirthProcess {
     }
   }
 
-  /** Whoever adds it may remove it again before it was told, and it does not hear of that: nobody links to it. */
+  /** A joining node needs a timeout. If it is removed again before a member contacts it, nothing notifies it. */
   #waitToBeTold(): void {
     const { clock, electionTimeoutMaxMs, failed, joins, log, peers, self } = this.#ports;
     if (joins === undefined || log.standing.kind !== "unborn") return;
@@ -136,9 +136,7 @@ export class BirthProcess {
     const withinMs = toldWithinTimeouts * electionTimeoutMaxMs;
     this.#cancelWait = clock.after(withinMs, () => {
       const sentence =
-        `${nodeIdOf(self)} was added to cluster ${joins}, and no member of it said so within ${withinMs} ms: either none ` +
-        `can reach it at ${ownAddress}, or it was removed again. It may stand in the list of members still: start it ` +
-        `again at an address (--listen) that they reach, or take it out with quorate member remove ${nodeIdOf(self)}.`;
+        `${nodeIdOf(self)} was added to cluster ${joins}, but no member contacted it within ${withinMs} ms. Either no ` + `member can reach it at ${ownAddress}, or it was removed again. Restart it with a reachable listen address, ` + `or remove member ${nodeIdOf(self)} if it is still listed.`;
       failed(new QuorateError("TIMED_OUT", sentence, { retryable: true }));
     });
   }
@@ -155,7 +153,7 @@ export class BirthProcess {
 
   #answer(founder: MemberId, theirs: readonly PeerAddress[]): void {
     const { log, peers, send, failed } = this.#ports;
-    // A late question: the notice has overtaken it, and there is nothing to promise any more.
+    // The commit overtook this prepare, so no promise is needed.
     if (this.#bearing && log.standing.kind === "unborn") return;
     const reason = this.#reasonAgainst(founder, theirs);
     if (reason !== undefined) {
@@ -165,7 +163,7 @@ export class BirthProcess {
     log.promise(founder).then(
       () => send(founder, { kind: "birthPromise", founder, peers }),
       (error: unknown) => {
-        // What was written before it, a birth or another promise, may have decided otherwise meanwhile.
+        // An earlier queued write, of a bootstrap record or another promise, may have ruled out this promise.
         const late = isRefusal(error) ? this.#reasonAgainst(founder, theirs) : undefined;
         if (late === undefined) failed(error);
         else send(founder, { kind: "birthRefusal", reason: late });
@@ -178,18 +176,18 @@ export class BirthProcess {
     const { standing } = log;
     if (standing.kind === "born") {
       const { clusterId } = standing.birth;
-      return `it is a member of cluster ${clusterId} already; a node that was wiped cannot found it again.`;
+      return `it is already a member of cluster ${clusterId}. A wiped node cannot bootstrap the cluster again.`;
     }
     if (standing.kind === "lost")
-      return "it was a member before and lost the record of it; a member has to tell it.";
-    if (this.#ports.joins !== undefined) return `it joins the cluster ${this.#ports.joins}.`;
+      return "it lost its cluster metadata and must get it from an existing member.";
+    if (this.#ports.joins !== undefined) return `it is joining cluster ${this.#ports.joins}.`;
     if (!sameNodes(peers, theirs)) {
-      return `its list of peers is ${list(peers)}, the founder's is ${list(theirs)}; give every node the same list.`;
+      return `its peers are ${list(peers)}, but the coordinator's are ${list(theirs)}. Give every node the same peers.`;
     }
     if (peers[0]?.nodeId !== nodeIdOf(founder))
-      return `only ${String(peers[0]?.nodeId)}, the lowest id, founds.`;
+      return `only the node with the lowest id (${String(peers[0]?.nodeId)}) can be the coordinator.`;
     if (standing.promisedTo !== undefined && standing.promisedTo !== founder) {
-      return `it is promised to ${standing.promisedTo}; wipe its data directory, which holds nothing yet.`;
+      return `it already accepted coordinator ${standing.promisedTo}. Wipe its data directory, which has no data yet.`;
     }
     return undefined;
   }
@@ -213,13 +211,14 @@ export class BirthProcess {
     this.#bear({ clusterId: randomHex(random, 32), configuration: votersOnly(voters) });
   }
 
-  /** Acknowledged whenever it is said again; the first time it may be lost with whoever said it. */
+  /** The commit is acknowledged when it is repeated, once the record is durable. */
   #takeNotice(from: MemberId, birth: Birth): void {
     const { log, self, send } = this.#ports;
     const { clusterId } = birth;
     if (clusterId === this.#clusterId) send(from, { kind: "birthAck", clusterId });
     if (log.standing.kind === "born" || this.#bearing) return;
-    // One that joined is in no birth: what it was a member of is all that it has left to know it by.
+    // A member that joined later is not in the bootstrap configuration, so it can only compare the cluster
+    // id.
     const isOwn = log.standing.kind === "lost" && log.standing.clusterId === clusterId;
     if (isOwn || this.#ports.joins === clusterId || names(birth.configuration, self)) this.#bear(birth);
   }
@@ -260,8 +259,8 @@ function names(configuration: Configuration, member: MemberId): boolean {
 }
 
 /**
- * Ids alone are compared: an address may rightly differ from node to node (names, proxies), and a wrong one is found
- * out by the hello of whoever answers there.
+ * Compares only ids. Addresses may legitimately differ between nodes (DNS names, proxies), and the handshake
+ * detects a wrong one.
  */
 function sameNodes(a: readonly PeerAddress[], b: readonly PeerAddress[]): boolean {
   return a.length === b.length && a.every((peer, position) => peer.nodeId === b[position]?.nodeId);

@@ -1,4 +1,3 @@
-/** Sentences about what keeps a node from taking part, for its status and its log: the newest few, each once. */
 import type { Refusal, Standing } from "../ports/index.ts";
 
 const maxComplaints = 16;
@@ -30,27 +29,25 @@ export class Complaints {
   }
 }
 
-/** Of a moment: nothing that anybody should look at. */
+/** Returns true if the refusal is temporary and needs no warning. */
 export function isPassing({ code }: Refusal): boolean {
   return code === "STARTING" || code === "CLOSING";
 }
 
-/** What is wrong with a directory that was opened, if anything is. */
+/** Returns a warning if the data directory has lost data. */
 export function complaintOf(standing: Standing): string | undefined {
   switch (standing.kind) {
     case "unborn":
       return undefined;
     case "lost":
       return (
-        "The record of this node's membership is gone from its log. It stays mute until a member tells it its " +
-        `cluster again and its log is back at entry ${standing.floor.lastIndex}.`
+        "This node lost its cluster metadata and is recovering. It cannot vote until a member sends the metadata " + `and its log reaches entry ${standing.floor.lastIndex}.`
       );
     case "born": {
       const { floor } = standing.restored;
       if (floor === undefined) return undefined;
       return (
-        "Entries that this node had acknowledged are gone from its log. It stays mute until the leader has brought " +
-        `it back to entry ${floor.lastIndex}; it needs no help for that as long as a majority of the others is up.`
+        "This node lost acknowledged log entries and is recovering. It cannot vote until its log reaches " + `entry ${floor.lastIndex}. Recovery is automatic if the other members have a quorum.`
       );
     }
   }

@@ -1,12 +1,12 @@
 /**
- * Drives the core: inbox → batch → step → effects. One turn takes everything that has arrived, steps the core through
- * it, and carries out the effects once: one frame a peer, one write at a time.
+ * Connects the core to the ports. Each turn steps the core through all queued events and then performs the
+ * effects once, with one frame per peer and at most one write.
  *
  *   inbox ──▶ turn: step, step, step … ──▶ effects ──▶ transport, log store, applier, waiters, snapshots
  *               ▲                                          │
  *               └────── persisted, loaded, applied ◀───────┘
  *
- * It decides nothing about Raft.
+ * The driver contains no Raft logic.
  */
 import {
   asIndex,
@@ -38,7 +38,7 @@ import type { SnapshotEvent } from "./snapshotEvents.ts";
 import { SnapshotWork } from "./snapshotWork.ts";
 import type { Waiters } from "./waiters.ts";
 
-/** Sees each step as it happens. For simulators and traces; must not change what it is shown. */
+/** Observes each step, for simulators and traces. It must not modify its arguments. */
 export interface CoreObserver {
   started?(state: RaftState): void;
   stepped?(state: RaftState, event: Event, nowMs: number): void;
@@ -58,7 +58,7 @@ export interface DriverPorts<Result> {
   send(to: MemberId, messages: readonly Message[]): void;
   roleChanged(change: RoleChange): void;
   membershipChanged(view: MembershipView): void;
-  /** A write, a read of the log, the state machine or an invariant failed: the node must stop. */
+  /** Called if the log store, the state machine or an invariant fails. The node must stop. */
   failed(error: unknown): void;
 }
 
@@ -66,22 +66,22 @@ export class CoreDriver<Result> {
   readonly state: RaftState;
   readonly #ports: DriverPorts<Result>;
   readonly #applier: Applier;
-  /** Undefined where the machine keeps its whole log. */
+  /** Undefined if the state machine does not support snapshots. */
   readonly #snapshots: SnapshotWork | undefined;
   #inbox: Event[] = [];
-  /** What the inbox asks for those that read. */
+  /** The shared read that is queued for the next turn. */
   #nextRead: Promise<ReadPoint> | undefined;
   #turnDue = false;
   #stopped = false;
   #cancelTimer: Cancel | undefined;
-  /** When the timer that runs is due; never after the deadline. */
+  /** When the current timer fires. Never later than the deadline. */
   #timerAtMs = Number.POSITIVE_INFINITY;
-  /** When the core wants to be stepped. */
+  /** When the core needs its next tick. */
   #deadlineMs = Number.POSITIVE_INFINITY;
   #reportedAppliedIndex: Index;
   readonly #runTurn = (): void => this.#turn();
 
-  /** The machine has the state of the restored snapshot, if there is one. */
+  /** The state machine must already be restored from `restored.snapshot`, if there is one. */
   constructor(options: CoreOptions, restored: RestoredState, ports: DriverPorts<Result>) {
     this.#ports = ports;
     this.state = createState(options, restored, ports.clock.nowMs());
@@ -127,7 +127,7 @@ export class CoreDriver<Result> {
     return this.#applier.appliedIndex;
   }
 
-  /** How many events wait for the next turn. */
+  /** Number of events queued for the next turn. */
   get backlog(): number {
     return this.#inbox.length;
   }
@@ -139,8 +139,8 @@ export class CoreDriver<Result> {
   }
 
   /**
-   * All that ask before the turn that takes the question in share it, unless a signal of their own may end it. Whoever
-   * comes later asks anew: the index of that turn may be older than what was committed when they asked.
+   * Calls without a signal share one request until the next turn starts. Later calls need a new request,
+   * because that turn's index may miss entries committed since.
    */
   readIndex(signal: AbortSignal | undefined): Promise<ReadPoint> {
     if (signal === undefined && this.#nextRead !== undefined) return this.#nextRead;
@@ -169,7 +169,7 @@ export class CoreDriver<Result> {
     const events = this.#inbox;
     this.#inbox = [];
     this.#nextRead = undefined;
-    // Read after the inbox was taken: read before, an arrival could be stamped earlier than it was sent.
+    // Read the clock after taking the inbox, so that no message appears to arrive before it was sent.
     const nowMs = this.#ports.clock.nowMs();
     try {
       for (const event of events) this.#step(event, nowMs);
@@ -177,7 +177,7 @@ export class CoreDriver<Result> {
         this.#reportedAppliedIndex = this.#applier.appliedIndex;
         this.#step({ kind: "applied", upTo: this.#reportedAppliedIndex }, nowMs);
       }
-      // Last, so that no timeout is acted on before what had already arrived.
+      // Tick last, so that messages that have already arrived can prevent a timeout.
       if (nowMs >= this.#deadlineMs) this.#step({ kind: "tick" }, nowMs);
       this.#perform(takeEffects(this.state), nowMs);
     } catch (error) {
@@ -193,14 +193,14 @@ export class CoreDriver<Result> {
   #perform(effects: Effects, nowMs: number): void {
     const { observer, waiters, memberships } = this.#ports;
     observer.effectsTaken?.(this.state, effects);
-    // What others and the disk have to do goes out before anybody here is told: a new role is looked at by many.
+    // Start network and disk I/O before notifying listeners, because a role change can trigger a lot of work.
     if (effects.send.length > 0) this.#sendInOrder(effects.send);
     if (effects.persist !== undefined) this.#persist(effects.persist);
-    // Transfers before proposals: what is refused after one waits for the successor's name.
+    // Handle transfers first, so that rejected proposals wait until the new leader is known.
     for (const outcome of effects.transfers) waiters.transferAnswered(outcome, this.state.role === "leader");
     for (const outcome of effects.proposals) waiters.proposalAnswered(outcome);
     for (const outcome of effects.memberships) memberships.answered(outcome);
-    // Before the role: a leader that committed its own removal steps down in the same turn.
+    // Before the role change, because a leader steps down in the turn that commits its own removal.
     memberships.progressed(this.state.log, effects.commitIndex);
     if (effects.membership !== undefined) this.#ports.membershipChanged(effects.membership);
     if (effects.roleChange !== undefined) {
@@ -219,10 +219,7 @@ export class CoreDriver<Result> {
     this.#armTimer(effects.nextDeadlineMs, nowMs);
   }
 
-  /**
-   * Nobody waits for the news of a commit as whoever is answered by it does: where a turn has nothing else to send, it
-   * leaves after the answers.
-   */
+  /** If a turn only announces a new commit index, defers the messages so that client responses go out first. */
   #sendInOrder(envelopes: readonly Envelope[]): void {
     if (!envelopes.every(({ message }) => isNews(message))) this.#send(envelopes);
     else this.#ports.clock.defer(() => this.#sendNews(envelopes));
@@ -237,7 +234,7 @@ export class CoreDriver<Result> {
     }
   }
 
-  /** One frame a peer. Peers are few, and most turns speak to one or two of them. */
+  /** Sends one frame per peer. A linear search is enough, because most turns address only one or two peers. */
   #send(envelopes: readonly Envelope[]): void {
     const frames: { readonly to: MemberId; readonly messages: Message[] }[] = [];
     for (let at = 0; at < envelopes.length; at += 1) {
@@ -269,16 +266,16 @@ export class CoreDriver<Result> {
   }
 
   /**
-   * Beyond the durable index the disk may still hold what another leader once sent: a follower can know that an entry
-   * is committed before it has written it.
+   * Limits a read to the durable index. A follower can learn that an entry is committed while its disk still
+   * has an older leader's entry at that index.
    */
   #lastOnDisk(to: Index): Index {
     return asIndex(Math.min(to, this.state.disk.durableIndex));
   }
 
   /**
-   * The deadline moves on with every heartbeat that is heard. A timer that runs is left alone as long as it is not
-   * late: when it is due, it goes on for the rest, which costs less than arming anew each turn.
+   * Every heartbeat postpones the deadline. Letting an early timer fire and restart is cheaper than replacing
+   * the timer on every turn.
    */
   #armTimer(deadlineMs: number, nowMs: number): void {
     this.#deadlineMs = deadlineMs;
@@ -309,7 +306,7 @@ export class CoreDriver<Result> {
   }
 }
 
-/** It brings no entry and asks for no promise: only how far the log is committed. */
+/** Returns true for an append that carries only the commit index. */
 function isNews(message: Message): boolean {
   return message.kind === "appendRequest" && message.entries.length === 0;
 }

@@ -1,8 +1,6 @@
 /**
- * A leader hands its office over: on demand, and before it stops, so that a planned restart costs writes a few
- * milliseconds and not an election timeout.
- *
- * The core decides whether and to whom; here its answer is waited for, and then the successor.
+ * Transfers leadership on request, by priority, and before shutdown. A planned restart then delays writes by
+ * a few milliseconds instead of an election timeout.
  */
 import { configurationOf, type MemberId, nodeIdOf, type RaftState } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
@@ -13,13 +11,13 @@ import type { NodeEvent, Succession, TransferOptions } from "./raftNode.ts";
 import type { Waiters } from "./waiters.ts";
 
 export interface HandoverPorts {
-  /** Or why the node takes no requests. */
+  /** Returns the driver, or an error if the node is not accepting requests. */
   driver(): CoreDriver<unknown> | QuorateError;
   readonly waiters: Waiters<unknown>;
   readonly clock: Clock;
   readonly electionTimeoutMaxMs: number;
   readonly priority: number;
-  /** What a linked peer has shown; undefined where no link stands. */
+  /** Returns the peer's priority, or undefined if it is not connected. */
   priorityOf(peer: MemberId): number | undefined;
   observe(listener: (event: NodeEvent) => void): () => void;
 }
@@ -54,13 +52,13 @@ export class Handover {
     return this.#successor(driver.state);
   }
 
-  /** Once for all who ask. Resolves also where nobody took over. */
+  /** Gives up leadership before shutdown. Idempotent. Resolves even if no node takes over. */
   retire(): Promise<void> {
     this.#retiring ??= this.#retire();
     return this.#retiring;
   }
 
-  /** Tries as often as there are voters, within one election timeout in all. */
+  /** Makes at most one attempt per voter, within one election timeout in total. */
   async #retire(): Promise<void> {
     const { clock, electionTimeoutMaxMs } = this.#ports;
     const driver = this.#ports.driver();
@@ -74,7 +72,7 @@ export class Handover {
         await this.transfer({ signal: limit.signal });
         await this.#served(driver, limit.signal);
       } catch (error) {
-        // Nobody could be told, or nobody answered: the others will elect one of them when we are gone.
+        // If no transfer succeeds, the others elect a leader after this node stops.
         if (!(error instanceof QuorateError)) throw error;
       }
     }
@@ -82,8 +80,8 @@ export class Handover {
   }
 
   /**
-   * The successor has committed something of its own, as its answer to a read tells. Until then this node counts for
-   * its majority and sends clients there: to go at once would cost just the writes that the transfer is to spare.
+   * Waits until the new leader has committed an entry, which a successful read proves. Until then this node
+   * may be needed for the quorum and to redirect clients.
    */
   async #served(driver: CoreDriver<unknown>, signal: AbortSignal): Promise<void> {
     await this.#ports.waiters.read(signal, (id) => driver.push({ kind: "readRequested", id }));
@@ -94,7 +92,7 @@ export class Handover {
     return configurationOf(log).voters.some(({ id }) => this.#ports.priorityOf(id) !== undefined);
   }
 
-  /** The office is given up; the one who has it now makes itself known within milliseconds. */
+  /** Waits until the new leader is known, which normally takes milliseconds. */
   #successor(state: RaftState): Promise<Succession> {
     const { clock, electionTimeoutMaxMs, observe } = this.#ports;
     return new Promise((resolve, reject) => {
@@ -113,7 +111,7 @@ export class Handover {
       });
       const cancel = clock.after(electionTimeoutMaxMs, () => {
         end();
-        const sentence = "This node gave leadership up, and no successor has made itself known yet.";
+        const sentence = "This node stepped down, but the new leader is not known yet.";
         // Not retryable: a second request would take leadership away from the successor.
         reject(new QuorateError("TRANSFER_FAILED", sentence, { outcome: "unknown" }));
       });
@@ -122,8 +120,8 @@ export class Handover {
   }
 
   /**
-   * Writes that waited for a transfer are told when there is a leader to be named, or the candidate that has our vote,
-   * with which they wait for its election; or after an election timeout.
+   * Rejects the writes that waited for a transfer once they can be redirected: to the new leader, or to the
+   * candidate that this node voted for. They wait for at most one election timeout.
    */
   roleChanged(leader: MemberId | undefined): void {
     const { clock, electionTimeoutMaxMs, waiters } = this.#ports;
@@ -144,7 +142,6 @@ export class Handover {
     this.#preference.look();
   }
 
-  /** The node ends. */
   stop(): void {
     this.#preference.stop();
   }
@@ -155,5 +152,5 @@ function voterNamed(state: RaftState, target: string): MemberId {
   const found = voters.find(({ id }) => nodeIdOf(id) === target);
   if (found !== undefined) return found.id;
   const names = voters.map(({ id }) => nodeIdOf(id)).join(", ");
-  throw new QuorateError("INVALID_ARGUMENT", `${target} is no voter of this cluster; voters are ${names}.`);
+  throw new QuorateError("INVALID_ARGUMENT", `${target} is not a voter of this cluster. The voters are ${names}.`);
 }

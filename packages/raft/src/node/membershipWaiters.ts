@@ -1,7 +1,3 @@
-/**
- * The promises of those who change the membership. A change is over when a configuration that has it is committed and
- * no joint one is in force; a member that is still to be promoted comes later, and is not waited for.
- */
 import type { MembershipOutcome, MembershipRefusal } from "../core/contract.ts";
 import { type LogState, newestConfiguration, termAt } from "../core/log.ts";
 import { isJoint } from "../core/quorum.ts";
@@ -11,7 +7,7 @@ import { type Waiter, waiting } from "./waiters.ts";
 
 interface Begun {
   readonly index: Index;
-  /** Of the entry at `index`: another leader's may have taken its place. */
+  /** Used to detect that another leader overwrote the entry at `index`. */
   readonly term: Term;
   readonly waiter: Waiter<ConfigurationAt>;
 }
@@ -37,7 +33,10 @@ export class MembershipWaiters {
     else this.#begun = [...this.#begun, { index: outcome.index, term: outcome.term, waiter }];
   }
 
-  /** Called after each turn: cheap while nobody waits. */
+  /**
+   * Called after each turn. Resolves the changes that are committed, once the configuration is no longer
+   * joint. It does not wait for learners to be promoted.
+   */
   progressed(log: LogState, commitIndex: Index): void {
     if (this.#begun.length === 0) return;
     const inForce = newestConfiguration(log);
@@ -48,7 +47,7 @@ export class MembershipWaiters {
     for (const { waiter } of over) waiter.resolve(inForce);
   }
 
-  /** The change may go on under the next leader, or be overwritten by it. */
+  /** The next leader may either complete or overwrite a pending change. */
   leadershipLost(): void {
     const begun = this.#begun;
     this.#begun = [];
@@ -56,15 +55,14 @@ export class MembershipWaiters {
       waiter.reject(
         new QuorateError(
           "PROPOSAL_LOST",
-          "This node lost leadership while the change of membership was under way; the next leader goes on with it, " +
-            "or it is gone. List the members to see.",
+          "This node lost leadership during the membership change. " + "List the members to check whether the change took effect.",
           { retryable: true, outcome: "unknown" },
         ),
       );
     }
   }
 
-  /** The node ends. */
+  /** Rejects all waiters when the node stops. */
   end(error: (outcome: "none" | "unknown") => QuorateError): void {
     const waiters = [...this.#asked.values(), ...this.#begun.map(({ waiter }) => waiter)];
     this.#asked.clear();
@@ -74,25 +72,24 @@ export class MembershipWaiters {
 }
 
 const reasons: Readonly<Record<Exclude<MembershipRefusal, "notLeader">, string>> = {
-  notReady: "The leader is new and has not committed anything yet. Try again in a moment.",
-  changing: "Another change of membership is under way. Try again when it is over.",
-  superseded: "The membership changed meanwhile: list the members, and decide again.",
+  notReady: "The new leader has not committed an entry yet. Try again shortly.",
+  changing: "Another membership change is in progress. Try again when it has finished.",
+  superseded: "The membership changed concurrently; list the members and try again.",
   quorumSilent:
-    "Of the voters that would be left, too few answer this leader to be a quorum: nothing could be committed any more. " +
-    "Bring back those that are gone, or remove them first.",
-  isMember: "It is a member already.",
-  nameTaken: "A member of this name is there already: replace it, or remove it first.",
+    "The leader cannot reach a quorum of the remaining voters, so the cluster would become unavailable. " + "Restart or remove the unreachable members first.",
+  isMember: "The node is already a member.",
+  nameTaken: "A member with this node id already exists. Replace it, or remove it first.",
   unknownMember: "There is no such member.",
-  unchanged: "It is already as asked for.",
-  noVoterLeft: "That would leave the cluster without a voter.",
-  tooManyMembers: "That would be more members than a cluster may have: 7 that vote and 8 learners.",
+  unchanged: "The membership change would have no effect.",
+  noVoterLeft: "The change would leave the cluster without a voter.",
+  tooManyMembers: "A cluster can have at most 7 voters and 8 learners.",
 };
 
 function refusal(reason: MembershipRefusal): QuorateError {
   if (reason === "notLeader") {
     return new QuorateError(
       "NOT_LEADER",
-      "This node does not lead; only the leader changes the membership.",
+      "This node is not the leader. Only the leader can change the membership.",
       {
         retryable: true,
       },

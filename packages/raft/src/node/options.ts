@@ -1,59 +1,58 @@
-/**
- * A node's options, resolved once into a full, frozen object. Contradictory ones are refused here, with the numbers
- * in the message, and nowhere else.
- */
 import type { CoreOptions } from "../core/contract.ts";
 import { QuorateError } from "../errors.ts";
 import { refuseUnknownOptions } from "../optionNames.ts";
 
-/** Durations in milliseconds, sizes in bytes. Every member may be left out. */
+/** Tuning options of a node. Durations are in milliseconds and sizes in bytes. */
 export interface RaftOptions {
-  /** How often a leader is heard when nothing happens. Default 50. */
+  /** Interval between the leader's heartbeats. Default: 50. */
   readonly heartbeatMs?: number;
-  /** Election timeouts are drawn from [min, max). Defaults 150 and 300, as in the Raft paper. */
+  /** Election timeouts are chosen at random from [min, max). Defaults: 150 and 300, as in the Raft paper. */
   readonly electionTimeoutMinMs?: number;
   readonly electionTimeoutMaxMs?: number;
-  /** Appends under way to one peer. Defaults 256 and 8 MiB. */
+  /** Limits on unacknowledged appends per peer. Defaults: 256 and 8 MiB. */
   readonly maxInflightAppends?: number;
   readonly maxInflightBytes?: number;
-  /** Entry bytes in one append. Default 1 MiB; a single larger entry goes alone. */
+  /** Maximum entry data per append. A larger entry is sent on its own. Default: 1 MiB. */
   readonly maxAppendBytes?: number;
-  /** Entries that a leader has appended and not yet committed. Defaults 16,384 and 64 MiB. */
+  /** Limits on the leader's uncommitted entries. Defaults: 16,384 and 64 MiB. */
   readonly maxUncommittedEntries?: number;
   readonly maxUncommittedBytes?: number;
-  /** Reads that wait for a read index. Default 65,536. */
+  /** Maximum number of reads waiting for a read index. Default: 65,536. */
   readonly maxPendingReads?: number;
-  /** Memory for applied entries that followers which lag may need, 160 bytes an entry included. Default 16 MiB. */
+  /** Size of the cache of applied entries for slow followers, including 160 bytes per entry. Default: 16 MiB. */
   readonly maxCachedBytes?: number;
   /**
-   * A snapshot is taken once this many entries, or bytes of them, were applied since the last one. Defaults 100,000 and
-   * 64 MiB.
+   * A snapshot is taken after this many entries or bytes have been applied since the last one. Defaults:
+   * 100,000 and 64 MiB.
    */
   readonly snapshotEntries?: number;
   readonly snapshotBytes?: number;
   /**
-   * But not before those bytes are this part of the last snapshot's size, in percent, so that a large state is not
-   * written over and over. Default 50; 0: at once. Of several voters each waits for another part more, below twice as
-   * much in all.
+   * Delays a snapshot until the bytes applied since the last one reach this percentage of its size, so that a
+   * large state is not rewritten too often. Each voter multiplies the value by a different factor between 1
+   * and 2. Use 0 to disable the delay. Default: 50.
    */
   readonly snapshotGrowthPercent?: number;
   /**
-   * Entries before the newest snapshot that stay in the log for slow followers. Defaults 10,000, and 16 MiB, counted
-   * as for `maxCachedBytes`, or what that allows.
+   * Entries before the newest snapshot that are kept for slow followers. Bytes are counted as for
+   * `maxCachedBytes`. Defaults: 10,000 entries, and the smaller of 16 MiB and `maxCachedBytes`.
    */
   readonly compactionTailEntries?: number;
   readonly compactionTailBytes?: number;
-  /** Content in one message of a snapshot that is sent. Default 256 KiB. */
+  /** Snapshot bytes per message. Default: 256 KiB. */
   readonly snapshotChunkBytes?: number;
-  /** What sending a snapshot to one peer takes of the link at most. Default 64 MiB a second. */
+  /** Rate limit for sending a snapshot to one peer. Default: 64 MiB per second. */
   readonly maxSnapshotBytesPerSecond?: number;
-  /** A leader whose own disk takes longer for a write hands over to a voter that keeps more. Default 2,000. */
+  /**
+   * If a disk write takes longer than this, the leader transfers leadership to a voter with more durable
+   * entries. Default: 2,000.
+   */
   readonly diskStallMs?: number;
-  /** The largest command that `propose` takes. Default 2 MiB. */
+  /** Maximum size of a command for `propose`. Default: 2 MiB. */
   readonly maxCommandBytes?: number;
   /**
-   * 1 to 100, default 1: a leader hands over to a voter of higher priority that is there and keeps up. Who is elected
-   * does not hang on it.
+   * Leader priority, from 1 to 100. A leader transfers leadership to a reachable, up-to-date voter with a
+   * higher priority. Elections ignore priorities. Default: 1.
    */
   readonly priority?: number;
 }
@@ -87,7 +86,7 @@ const defaults: ResolvedRaftOptions = {
   priority: 1,
 };
 
-/** Rejects with `INVALID_OPTIONS`, naming the option and the numbers. */
+/** Applies the defaults and returns a frozen object. Throws `INVALID_OPTIONS` for invalid or conflicting values. */
 export function resolveRaftOptions(options: RaftOptions = {}): ResolvedRaftOptions {
   refuseUnknownOptions(options, { call: "a Raft node", names: defaults });
   const given = withoutUndefined(options);
@@ -98,7 +97,7 @@ export function resolveRaftOptions(options: RaftOptions = {}): ResolvedRaftOptio
   for (const [name, value] of Object.entries(resolved)) {
     const least = mayBeZero.has(name) ? 0 : 1;
     if (!Number.isSafeInteger(value) || value < least) {
-      throw invalid(`${name} is ${String(value)}, but must be a whole number of at least ${least}`);
+      throw invalid(`${name} is ${String(value)}, but must be an integer of at least ${least}`);
     }
   }
   refuseContradictions(resolved);
@@ -113,11 +112,10 @@ const mayBeZero: ReadonlySet<string> = new Set<keyof RaftOptions>([
 
 function refuseContradictions(resolved: ResolvedRaftOptions): void {
   const { heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs, priority } = resolved;
-  if (priority > maxPriority) throw invalid(`priority is ${priority}, and goes from 1 to ${maxPriority}`);
+  if (priority > maxPriority) throw invalid(`priority is ${priority}, but must be between 1 and ${maxPriority}`);
   if (electionTimeoutMinMs >= electionTimeoutMaxMs) {
     throw invalid(
-      `electionTimeoutMinMs (${electionTimeoutMinMs}) must be below electionTimeoutMaxMs (${electionTimeoutMaxMs}): ` +
-        "timeouts are drawn between the two, and equal ones make elections tie",
+      `electionTimeoutMinMs (${electionTimeoutMinMs}) must be below electionTimeoutMaxMs (${electionTimeoutMaxMs}), ` + "because identical timeouts cause split votes",
     );
   }
   if (heartbeatMs * 2 > electionTimeoutMinMs) {
@@ -129,13 +127,12 @@ function refuseContradictions(resolved: ResolvedRaftOptions): void {
   const { compactionTailBytes, maxCachedBytes, snapshotChunkBytes } = resolved;
   if (compactionTailBytes > maxCachedBytes) {
     throw invalid(
-      `compactionTailBytes (${compactionTailBytes}) must be at most maxCachedBytes (${maxCachedBytes}): ` +
-        "the bytes of entries are known only as long as they are in memory",
+      `compactionTailBytes (${compactionTailBytes}) must be at most maxCachedBytes (${maxCachedBytes}), ` + "because only the sizes of cached entries are known",
     );
   }
   if (snapshotChunkBytes > MiB) {
     throw invalid(
-      `snapshotChunkBytes (${snapshotChunkBytes}) must be at most ${MiB}: a longer message holds up all others`,
+      `snapshotChunkBytes (${snapshotChunkBytes}) must be at most ${MiB}, because larger chunks delay other messages`,
     );
   }
 }

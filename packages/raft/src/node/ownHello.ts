@@ -1,11 +1,10 @@
-/** What a node shows of itself when a link is made: as it is at that moment. */
 import type { MemberId } from "../core/index.ts";
 import type { LogStore, PeerHello } from "../ports/index.ts";
 
 export interface OwnHello {
   readonly self: MemberId;
   readonly log: LogStore;
-  /** Drawn at the start of the process. */
+  /** Generated at random when the node starts. */
   readonly start: string;
   readonly address: string;
   readonly priority: number;

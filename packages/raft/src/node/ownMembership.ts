@@ -1,8 +1,10 @@
 /**
- * Whether this node was removed, as far as its own log goes: a committed configuration named it, and a later one, which
- * is committed too, does not. A log that only lacks the node may be one on whose way the entry that adds it still is;
- * and what is not committed may be overwritten. A node that was away when it was removed learns nothing of it here, and
- * one that was taken in again since may still be on its way to the entry that does so: the others must be asked.
+ * Detects from the local log that this node was removed: one committed configuration includes it and a later
+ * committed one does not. Absence alone is not enough, because the entry that adds the node may not have
+ * arrived yet.
+ *
+ * The result is only a hint, and callers must confirm it with other members. A node that was offline misses
+ * its removal, and a node that was added again may not have that entry yet.
  */
 import { isMember } from "../core/quorum.ts";
 import type { RaftState } from "../core/state.ts";
@@ -23,12 +25,12 @@ export class OwnMembership {
     this.#removed = removed;
   }
 
-  /** The committed entry whose configuration names it no longer. */
+  /** Index of the committed configuration that no longer includes this node. */
   get removedAt(): Index | undefined {
     return this.#removedAt;
   }
 
-  /** After each change of the configurations in the log, and of which of them are committed. */
+  /** Call whenever a configuration is appended, truncated or committed. */
   follow({ log, commitIndex }: Pick<RaftState, "log" | "commitIndex">): void {
     const committed = log.configurations.filter(({ index }) => index <= commitIndex);
     const { standing } = this.#log;
@@ -46,10 +48,9 @@ export class OwnMembership {
   }
 }
 
-/** What has happened, and the way back; `of` says what tells it. */
+/** Returns the error message for a removed node. `evidence` describes how the removal was detected. */
 export function removalSentence(member: MemberId, clusterId: string, of: string): string {
   return (
-    `${member} was removed from cluster ${clusterId}: ${of}. With this data directory it cannot come back. To take it ` +
-    "in again, empty the directory and start it with --join (in join(): via) and the address of a member."
+    `${member} was removed from cluster ${clusterId}: ${of}. It cannot rejoin with this data directory. ` + "To add it again, empty the directory and start it with the address of a member in the seeds option."
   );
 }

@@ -1,8 +1,7 @@
 /**
- * What a node knows of its peers beside Raft: who may speak to it, what they have shown, where they are.
+ * Tracks the hellos, connections and addresses of peers, and decides which peers may connect.
  *
- * The judgement (`judge`) is made on a hello, before anything of the peer is decoded, and changes nothing when it
- * refuses.
+ * `validate` checks a hello before any frame from the peer is decoded. It has no side effects.
  */
 import type { MembershipView } from "../core/contract.ts";
 import { isMember, membersOf } from "../core/quorum.ts";
@@ -32,7 +31,7 @@ export class PeerRegistry {
   readonly #hellos = new Map<MemberId, PeerHello>();
   readonly #linked = new Set<MemberId>();
 
-  /** The configuration in force, and with whom to keep links; undefined before the core runs. */
+  /** Undefined until the core runs. */
   #view: MembershipView | undefined;
   /** Peers that have sent nothing since a connection ended. They are dialled only while they are members. */
   readonly #away = new Set<MemberId>();
@@ -53,14 +52,17 @@ export class PeerRegistry {
     this.#view = view;
   }
 
-  /** It belongs to this cluster and greeted this node, but is no member by its log: it left, or came in later. */
+  /**
+   * Returns true for a peer of this cluster that is not in the local configuration: it was removed or joined
+   * recently.
+   */
   isStranger(member: MemberId): boolean {
     const { standing } = this.#log;
     if (standing.kind !== "born" || this.isMember(member)) return false;
     return this.#hellos.get(member)?.clusterId === standing.birth.clusterId;
   }
 
-  /** Whether the configuration in force names it. */
+  /** Returns true if the member is in the effective configuration. */
   isMember(member: MemberId): boolean {
     return this.#configuration !== undefined && isMember(this.#configuration, member);
   }
@@ -74,9 +76,9 @@ export class PeerRegistry {
   judge(peer: PeerHello): Refusal | undefined {
     const name = nodeIdOf(peer.member);
     if (peer.member === this.#self)
-      return refuse("self", `this is ${name} itself; its own address is listed for a peer`);
+      return refuse("self", `${name} connected to itself, because its own address is listed for a peer`);
     if (name === nodeIdOf(this.#self)) {
-      return refuse("sameName", `this node is called ${name} too; two nodes of a cluster need two ids`);
+      return refuse("sameName", `both nodes have the id ${name}. Node ids must be unique within a cluster`);
     }
     return this.#judgeCluster(peer, name) ?? this.#judgeAge(peer, name) ?? this.#judgeMachine(peer, name);
   }
@@ -87,8 +89,9 @@ export class PeerRegistry {
   }
 
   /**
-   * It was admitted, and by now entries are of a newer version than it knows: it is sent nothing, and what it says is
-   * not heard. So it is with one that has not greeted this node yet, of which nothing can be said: it may just be away.
+   * Returns true if no messages may be exchanged with the peer, because it lacks the required state machine
+   * version. A peer that has not sent a hello is also blocked, but causes no warning, because it may just be
+   * offline.
    */
   isOutdated(peer: MemberId): boolean {
     const required = this.#gate.required();
@@ -100,7 +103,7 @@ export class PeerRegistry {
     return true;
   }
 
-  /** The newest version of the machine that it has shown; undefined where it never greeted this node. */
+  /** Returns the peer's highest supported state machine version, or undefined if it has not sent a hello. */
   machineOf(peer: MemberId): number | undefined {
     return this.#hellos.get(peer)?.machine;
   }
@@ -113,8 +116,7 @@ export class PeerRegistry {
       if (peer.clusterId === clusterId) return undefined;
       return refuse(
         "otherCluster",
-        `${name} belongs to cluster ${peer.clusterId}, this node to cluster ${clusterId}; ` +
-          "check the addresses in --peers and the data directory",
+        `${name} belongs to cluster ${peer.clusterId}, but this node belongs to cluster ${clusterId}. ` + "Check the peer addresses and the data directory",
       );
     }
     if (this.isMember(peer.member)) return undefined;
@@ -122,15 +124,12 @@ export class PeerRegistry {
     if (known === undefined) {
       return refuse(
         "notMember",
-        `${name} is not a member of cluster ${clusterId}; start it with --join and the address of a member to add it`,
+        `${name} is not a member of cluster ${clusterId}. To add it, start it with the address of a member in the seeds option`,
       );
     }
     return refuse(
       "otherIncarnation",
-      `${name} is a member with the data directory of incarnation ${incarnationOf(known.id)}, and this one, of ` +
-        `incarnation ${incarnationOf(peer.member)}, is new or was wiped: what ${name} had promised is not in it, ` +
-        "so it stays out. Put the old directory back if it still exists, or start it with --join and the address of " +
-        "another member, to take its own place as a new member; the others go on without it",
+      `the data directory of ${name} is new or was wiped (incarnation ${incarnationOf(peer.member)}, expected ` + `${incarnationOf(known.id)}), so it lacks the member's votes and log entries. Restore the original directory, ` + "or replace the member by starting it with the address of another member in the seeds option",
     );
   }
 
@@ -140,19 +139,16 @@ export class PeerRegistry {
 
   #judgeAge(peer: PeerHello, name: NodeId): Refusal | undefined {
     const seen = this.#log.seen.get(peer.member);
-    // Hellos of one start may overtake each other; another start opened the directory anew, which raised both.
+    // Hellos of one run may be reordered. A new run reopened the directory, which increases both counters.
     if (seen === undefined || seen.start === peer.start) return undefined;
     if (peer.boot > seen.boot && peer.sequence > seen.sequence) return undefined;
     return refuse(
       "rolledBack",
-      `${name} shows boot ${peer.boot} and write ${peer.sequence} at a new start, but boot ${seen.boot} and write ` +
-        `${seen.sequence} were seen of an earlier one, and each start shows more: its data directory is an older copy ` +
-        "and lacks what was promised later, so it stays out. Give it the newest directory, and not this copy again; " +
-        "the other members go on without it",
+      `the data directory of ${name} is an older copy and may lack votes and log entries. It restarted with boot count ` + `${peer.boot} and write ${peer.sequence}, but an earlier run reached boot count ${seen.boot} and write ` + `${seen.sequence}. Start it with its most recent data directory, and do not use this copy again`,
     );
   }
 
-  /** After it was admitted. */
+  /** Records the hello of an admitted peer. */
   greeted(peer: PeerHello): void {
     this.#away.delete(peer.member);
     this.#hellos.set(peer.member, peer);
@@ -167,14 +163,14 @@ export class PeerRegistry {
     this.#linked.delete(peer);
   }
 
-  /** A connection with it ended, in either direction. True where the targets are others now. */
+  /** Records that an incoming or outgoing connection closed. Returns true if `targets` changed. */
   lost(peer: MemberId): boolean {
     if (!this.isMember(this.#self)) return false;
     this.#away.add(peer);
     return this.isStranger(peer);
   }
 
-  /** It said something. True where the targets are others now. */
+  /** Records a message from the peer. Returns true if `targets` may have changed. */
   heard(peer: MemberId): boolean {
     return this.#away.size > 0 && this.#away.delete(peer);
   }
@@ -183,12 +179,12 @@ export class PeerRegistry {
     return this.#linked.has(peer);
   }
 
-  /** Undefined where no link to it stands. */
+  /** Returns undefined if the peer is not connected. */
   priorityOf(peer: MemberId): number | undefined {
     return this.#linked.has(peer) ? this.#hellos.get(peer)?.priority : undefined;
   }
 
-  /** A link made before either side was born does not outlive the founding of two clusters. */
+  /** Two nodes may connect before bootstrap and then end up in different clusters. */
   isOfOtherCluster(peer: MemberId): boolean {
     const { standing } = this.#log;
     const theirs = this.#hellos.get(peer)?.clusterId;
@@ -201,7 +197,7 @@ export class PeerRegistry {
     return this.#hellos.get(member)?.address ?? (known && this.#addressesOf(known)[0]?.address);
   }
 
-  /** What this node was told at its start and the log says otherwise. */
+  /** Returns the entries of the `peers` option that differ from the configuration in the log. */
   differences(): readonly { readonly peer: NodeId; readonly given: string; readonly inLog: string }[] {
     return this.#configured.flatMap(({ nodeId, address }) => {
       const inLog = this.#members.find(({ id }) => nodeIdOf(id) === nodeId)?.address ?? "not a member";
@@ -209,7 +205,10 @@ export class PeerRegistry {
     });
   }
 
-  /** The nodes to keep links to, and where each may be. Who they are comes from the log as soon as there is a birth. */
+  /**
+   * Returns the nodes to stay connected to. After bootstrap, the log determines them instead of the `peers`
+   * option.
+   */
   targets(): readonly PeerTarget[] {
     const own = nodeIdOf(this.#self);
     const addresses = new Map<NodeId, string[]>();
@@ -239,8 +238,8 @@ export class PeerRegistry {
   }
 
   /**
-   * And strangers, as long as they are there: one may have come in, and lead or stand for election by now, while this
-   * node was away, and can only be answered over a link.
+   * Includes unknown peers while they are connected. Such a peer may have joined and become leader or
+   * candidate while this node was offline, and responding to it requires an outgoing connection.
    */
   #linkedMembers(): readonly Member[] | undefined {
     const { standing } = this.#log;
@@ -257,8 +256,7 @@ export class PeerRegistry {
 
 function outdatedSentence(name: NodeId, known: number, required: number): string {
   return (
-    `${name} runs a release that knows version ${known} of the state machine, and this cluster's entries are of ` +
-    `version ${required}: it would misread them, so it stays out. Upgrade it; its directory is as it should be`
+    `${name} supports only version ${known} of the state machine, but this cluster requires ` + `version ${required}. Upgrade the node and keep its data directory`
   );
 }
 

@@ -1,8 +1,8 @@
 /**
- * Preferred nodes: a leader gives its office to a voter of higher priority that is there and keeps up.
+ * Leader priorities: a leader transfers leadership to a reachable, up-to-date voter with a higher priority.
  *
- * It only chooses the target of a transfer. Elections know nothing of priorities, so whoever is up leads, and a
- * preferred node that is missing delays nobody. One that cannot hold the office is offered it ever more seldom.
+ * Elections ignore priorities, so a preferred node that is down causes no delay. If it keeps losing
+ * leadership, transfers to it back off.
  */
 import { configurationOf, isVoter, type MemberId, type RaftState } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
@@ -10,21 +10,21 @@ import type { Cancel, Clock } from "../ports/index.ts";
 
 export interface PreferencePorts {
   readonly clock: Clock;
-  /** This node's own. */
+  /** This node's priority. */
   readonly priority: number;
-  /** What a linked peer has shown; undefined where no link stands. */
+  /** Returns the peer's priority, or undefined if it is not connected. */
   priorityOf(peer: MemberId): number | undefined;
-  /** Undefined before the node is born, and after its end. */
+  /** Returns undefined unless the core is running. */
   state(): RaftState | undefined;
   transfer(target: MemberId): Promise<unknown>;
 }
 
-/** A leader settles first, and a node that has just come back reads its clients' requests first. */
+/** Gives a new leader time to settle, and a restarted node time to read its clients' requests. */
 const firstWaitMs = 2_000;
 const longestWaitMs = 300_000;
-/** After so long without a handover of this kind, the next one waits no longer than the first. */
+/** The back-off resets after this long without a priority transfer. */
 const forgottenAfterMs = 900_000;
-/** A target that is this far behind would hold writes up while it catches up. */
+/** Maximum lag of a target in entries, because writes are blocked while it catches up. */
 const maxLag = 1_024;
 
 export class Preference {
@@ -78,7 +78,7 @@ export class Preference {
       try {
         await this.#ports.transfer(target);
       } catch (error) {
-        // It did not take the office, or not in time: it is asked again after the longer wait.
+        // A failed transfer is retried after the back-off.
         if (!(error instanceof QuorateError)) throw error;
       }
     }
@@ -89,12 +89,12 @@ export class Preference {
     return this.#ports.state()?.role === "leader";
   }
 
-  /** Nobody of higher priority is linked: no timer runs until that changes. */
+  /** Returns true if no connected voter has a higher priority, in which case no timer is needed. */
   #isMostPreferred(): boolean {
     return this.#preferred().length === 0;
   }
 
-  /** The voters of higher priority that are linked, the highest first; of equal ones in the configuration's order. */
+  /** Returns the connected voters with a higher priority, highest first. Ties keep the configuration's order. */
   #preferred(): readonly MemberId[] {
     const state = this.#ports.state();
     if (state === undefined) return [];

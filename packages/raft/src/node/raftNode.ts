@@ -1,6 +1,4 @@
-/**
- * What a running node offers to the code above it. `startNode` (start.ts) makes one from the ports.
- */
+/** The public interface of a node, as returned by `startNode`. */
 import type { Role } from "../core/contract.ts";
 import type { MemberChange } from "../core/memberChange.ts";
 import type { Progress } from "../core/progress.ts";
@@ -9,21 +7,21 @@ import type { Scheduler } from "./scheduler.ts";
 import type { SnapshotEvent } from "./snapshotEvents.ts";
 
 export interface WaitOptions {
-  /** Ends the waiting with `ABORTED`; of a proposal, the outcome is then unknown. */
+  /** Aborting rejects the call with `ABORTED`. The outcome of a proposal is then unknown. */
   readonly signal?: AbortSignal;
 }
 
 export interface ChangeOptions extends WaitOptions {
-  /** Only if the configuration in force is the one of this index; otherwise `CHANGE_REFUSED`. */
+  /** Rejects with `MEMBERSHIP_CHANGE_REJECTED` unless this is the index of the effective configuration. */
   readonly ifIndex?: Index;
 }
 
 export interface TransferOptions extends WaitOptions {
-  /** The node that is to lead. Default: the voter that is best caught up. */
+  /** Node id of the new leader. Default: the most up-to-date voter. */
   readonly target?: string;
 }
 
-/** Who leads now, in which term. */
+/** The leader and term after a leadership transfer. */
 export interface Succession {
   readonly leader: NodeId;
   readonly term: Term;
@@ -37,50 +35,50 @@ export interface Applied<Result> {
 }
 
 export interface ReadPoint {
-  /** Everything up to here was applied when the promise resolved. */
+  /** All entries up to this index have been applied. */
   readonly index: Index;
   readonly term: Term;
-  /** Confirmed by this node itself as the leader of `term`; otherwise the leader was asked. */
+  /** True if this node confirmed the index as the leader of `term`, and false if it asked the leader. */
   readonly asLeader: boolean;
 }
 
 export interface PeerStatus {
   readonly member: MemberId;
   readonly address: string;
-  /** Whether our link to it stands. */
+  /** Whether the outgoing connection to the peer is open. */
   readonly linked: boolean;
-  /** The newest version of the machine that it has shown to this node; undefined: it has not greeted it yet. */
+  /** The peer's highest supported state machine version. Undefined until it has sent a hello. */
   readonly machine: number | undefined;
   /** Known to the leader only. */
   readonly matchIndex: Index | undefined;
-  /** How the leader replicates to it: `snapshot` while it is sent one. */
+  /** The replication mode. Known to the leader only. */
   readonly mode: Progress["mode"] | undefined;
-  /** Of the snapshot that it is sent. */
+  /** Progress of the snapshot that is being sent to the peer. */
   readonly snapshot:
     | { readonly index: Index; readonly sentBytes: number; readonly bytes: number }
     | undefined;
 }
 
-/** The newest snapshot of a node, and where its log begins. */
+/** The last included index and the size of a snapshot. */
 export interface SnapshotStatus {
   readonly index: Index;
   readonly bytes: number;
 }
 
-/** Plain data: what a node knows of itself. */
+/** A node's local status, as plain data. */
 export interface NodeStatus {
   readonly member: MemberId;
-  /** `unborn`: waits for its cluster to be founded; `lost`: waits to be told its cluster again. */
+  /** `uninitialized`: waiting for bootstrap. `metadataLost`: waiting for a member to resend the bootstrap record. */
   readonly standing: "unborn" | "lost" | "born" | "closed";
-  /** A sentence: why it takes no requests at all yet. It waits for others, or restores its state from a snapshot. */
+  /** Explains why the node does not accept requests yet: it is waiting for peers or restoring a snapshot. */
   readonly waitsFor: string | undefined;
   readonly clusterId: string | undefined;
   readonly role: Role;
   readonly term: Term;
   readonly leader: MemberId | undefined;
-  /** Where the leader says that it can be reached. */
+  /** The leader's advertised address. */
   readonly leaderAddress: string | undefined;
-  /** While no leader is known: where the candidate can be reached that has this node's vote in this term. */
+  /** Address of the candidate that this node voted for in this term. Set only while no leader is known. */
   readonly candidateAddress: string | undefined;
   readonly commitIndex: Index;
   readonly appliedIndex: Index;
@@ -88,24 +86,24 @@ export interface NodeStatus {
   readonly durableIndex: Index;
   /** The log begins after this entry. */
   readonly compactedIndex: Index;
-  /** Undefined where none was taken yet. */
+  /** The newest snapshot, if any. */
   readonly snapshot: SnapshotStatus | undefined;
-  /** A snapshot of a peer brings this node up to date: it does not serve reads meanwhile. */
+  /** True while the node catches up from the leader's snapshot and cannot serve reads. */
   readonly isBehind: boolean;
   readonly configuration: Configuration | undefined;
-  /** Of the entry that set the configuration; 0: it is the one of birth. */
+  /** Index of the entry that set the configuration, or 0 for the bootstrap configuration. */
   readonly configurationIndex: Index;
-  /** Of the committed entry that removed this node, as far as its own log goes: it may be a member again since. */
+  /** Index of the committed entry that removed this node. It may have been added again in an entry that it lacks. */
   readonly removedAt: Index | undefined;
-  /** Set while the node is mute. */
+  /** Set while the node is recovering from data loss and cannot vote. */
   readonly floor: Floor | undefined;
   readonly boot: number;
   readonly peers: readonly PeerStatus[];
-  /** Sentences about what keeps this node from taking part, newest last; empty on a healthy node. */
+  /** Problems that prevent this node from participating, newest last. Empty on a healthy node. */
   readonly complaints: readonly string[];
 }
 
-/** Typed events, for observation only. */
+/** The events that `RaftNode.observe` reports. */
 export type NodeEvent =
   | { readonly kind: "born"; readonly clusterId: string }
   | {
@@ -114,13 +112,13 @@ export type NodeEvent =
       readonly term: Term;
       readonly leader: MemberId | undefined;
     }
-  /** `configuration` is in force on this node: the newest in its log, committed or not. */
+  /** `configuration` is the newest one in this node's log, committed or not. */
   | {
       readonly kind: "membershipChanged";
       readonly index: Index;
       readonly configuration: Configuration;
     }
-  /** By this node's own log its removal is committed, by the entry of this index. */
+  /** The committed entry at `index` removed this node. */
   | { readonly kind: "removed"; readonly index: Index }
   | SnapshotEvent
   | { readonly kind: "peerLinked"; readonly peer: NodeId }
@@ -131,39 +129,45 @@ export interface RaftNode<Result> {
   /** Runs work within this node's time budget per event-loop turn, so that the work cannot cause an election. */
   readonly scheduler: Scheduler;
   /**
-   * Replicates `data` as a command and resolves with what the state machine made of it.
+   * Replicates `data` as a command and resolves with the state machine's result. Do not modify `data`
+   * afterwards.
    *
-   * Rejects `NOT_LEADER`, `OVERLOADED` or `UNAVAILABLE` (not born, mute, closing) with outcome none; `PROPOSAL_LOST`
-   * with outcome none when another entry took its place, with outcome unknown when leadership went while it was
-   * under way; `CLOSED` or `ABORTED` with outcome unknown. `data` must not be written to afterwards.
+   * Rejects with outcome `none` and `NOT_LEADER`, `OVERLOADED` or `UNAVAILABLE` if the command was not
+   * accepted, or `PROPOSAL_DROPPED` if its entry was overwritten. Rejects with outcome `unknown` and
+   * `PROPOSAL_DROPPED` (leadership lost), `CLOSED` or `ABORTED` if the command was in flight.
    */
   propose(data: Uint8Array, options?: WaitOptions): Promise<Applied<Result>>;
   /**
-   * Resolves once this node has applied everything that was committed when it was called: what is read from the
-   * state machine in the same turn is linearizable. Rejects `NOT_LEADER` (no leader known or leadership lost),
-   * `OVERLOADED`, `UNAVAILABLE`, `CLOSED` or `ABORTED`. The same promise for all who ask, without a signal, before the
-   * node's next turn.
+   * Resolves once this node has applied all entries that were committed before the call. Reading the state
+   * machine at that point is linearizable. Calls without a signal share one promise until the node's next
+   * turn.
+   *
+   * Rejects with `NOT_LEADER` (no leader known or leadership lost), `OVERLOADED`, `UNAVAILABLE`, `CLOSED` or
+   * `ABORTED`.
    */
   readIndex(options?: WaitOptions): Promise<ReadPoint>;
   /**
-   * Changes who belongs to the cluster, all `changes` in one step, and resolves with the configuration that is then in
-   * force and committed. Who is added as a voter comes in as a learner and is promoted later, when it has caught up.
+   * Applies all `changes` atomically and resolves with the committed configuration. A new voter starts as a
+   * learner and is promoted later, once it has caught up.
    *
-   * Rejects `CHANGE_REFUSED` with the reason, and nothing happened; `NOT_LEADER`, `UNAVAILABLE` or `OVERLOADED`
-   * likewise; `PROPOSAL_LOST`, `CLOSED` or `ABORTED` with outcome unknown: list the members to see.
+   * Rejects with `MEMBERSHIP_CHANGE_REJECTED`, `NOT_LEADER`, `UNAVAILABLE` or `OVERLOADED` if nothing
+   * changed. After `PROPOSAL_DROPPED`, `CLOSED` or `ABORTED` the outcome is unknown, so list the members to
+   * check.
    */
   changeMembers(changes: readonly MemberChange[], options?: ChangeOptions): Promise<ConfigurationAt>;
   /**
-   * Hands leadership to another voter; resolves when one leads. Writes wait meanwhile, and go on here or there.
+   * Transfers leadership to another voter and resolves when the new leader is known (Dissertation §3.10).
+   * Writes wait during the transfer.
    *
-   * Rejects `NOT_LEADER`, `INVALID_ARGUMENT` (the target is no voter), `TRANSFER_FAILED` (nobody else has a vote, or
-   * nobody took over within an election timeout), `UNAVAILABLE`, `CLOSED` or `ABORTED`. Source: Dissertation §3.10.
+   * Rejects with `NOT_LEADER`, `INVALID_ARGUMENT` (the target is not a voter), `TRANSFER_FAILED` (there is no
+   * other voter, or none took over within an election timeout), `UNAVAILABLE`, `CLOSED` or `ABORTED`.
    */
   transferLeadership(options?: TransferOptions): Promise<Succession>;
   /**
-   * Hands leadership over if this node has it and somebody can take it, and waits until the successor serves, all
-   * within one election timeout. Never rejects.
-   * `close` begins with it; called before, this node can still tell its clients who leads now.
+   * If this node is the leader, transfers leadership and waits until the new leader serves requests. Takes at
+   * most one election timeout and never rejects.
+   *
+   * `close` calls this automatically. Call it earlier to redirect clients to the new leader before closing.
    */
   retire(): Promise<void>;
   status(): NodeStatus;
@@ -172,8 +176,8 @@ export interface RaftNode<Result> {
    * node stops and `closed` rejects, because state that is derived from the events can no longer be trusted.
    */
   observe(listener: (event: NodeEvent) => void): () => void;
-  /** Resolves when the node was closed by `close`; rejects with why when it had to stop by itself. */
+  /** Resolves after `close`. Rejects with the cause if the node stops because of a failure. */
   readonly closed: Promise<void>;
-  /** Hands leadership over, ends every waiter, closes links and log. Idempotent. */
+  /** Transfers leadership, rejects pending requests, and closes the transport and the log. Idempotent. */
   close(): Promise<void>;
 }

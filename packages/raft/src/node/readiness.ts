@@ -1,17 +1,16 @@
-/** Whether a node takes a request at all; what becomes of it is the core's business. */
 import { QuorateError } from "../errors.ts";
 import type { Standing } from "../ports/index.ts";
 
 const maxBacklog = 65_536;
 
-/** Of a node whose core does not run. */
+/** Why the core is not running yet, for each lifecycle state. */
 export const waitsFor: Readonly<Record<Standing["kind"], string>> = {
-  unborn: "This node does not belong to a cluster yet: it waits for all its peers.",
-  lost: "This node has lost the record of its cluster, and waits for a member that tells it.",
-  born: "This node is starting: it restores its state from its newest snapshot. Try again in a moment.",
+  unborn: "This node does not belong to a cluster yet. It is waiting for all its peers.",
+  lost: "This node lost its cluster metadata and is waiting for a member to send it.",
+  born: "This node is starting and is restoring its newest snapshot. Try again shortly.",
 };
 
-/** Why not, or undefined. `driver` is undefined before the core runs. */
+/** Returns an error if the node cannot accept a request. `driver` is undefined until the core runs. */
 export function whyNotReady(
   driver: { readonly backlog: number } | undefined,
   standing: Standing["kind"],
@@ -22,6 +21,6 @@ export function whyNotReady(
     return new QuorateError("UNAVAILABLE", waitsFor[standing], { retryable: true });
   }
   if (driver.backlog <= maxBacklog) return undefined;
-  const sentence = "This node has as many requests waiting as it takes. Try again.";
+  const sentence = "This node has too many queued requests. Try again later.";
   return new QuorateError("OVERLOADED", sentence, { retryable: true });
 }

@@ -1,15 +1,17 @@
-/** Builds the machine's state anew from a snapshot on this node's disk, with a turn of the node between its pieces. */
 import type { SnapshotHeader } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
 import { type Clock, isSnapshotting, type SnapshotStore, type StateMachine } from "../ports/index.ts";
 import { yieldTurn } from "./workPace.ts";
 
-/** Read at once: a file is opened for each. */
+/** Bytes per read. Large, because each read opens the file. */
 const readBytes = 1_048_576;
-/** Given to the machine at once. */
+/** Bytes passed to the state machine per turn. */
 const pieceBytes = 65_536;
 
-/** Rejects where the content cannot be read or means nothing to the machine, whose state is then as it was. */
+/**
+ * Restores the state machine from a local snapshot, yielding between chunks. If the snapshot is unreadable or
+ * malformed, rejects and leaves the state unchanged.
+ */
 export async function restoreMachine(
   machine: StateMachine<unknown>,
   snapshots: SnapshotStore,
@@ -18,7 +20,7 @@ export async function restoreMachine(
 ): Promise<void> {
   if (!isSnapshotting(machine)) {
     const { index } = header.boundary;
-    throw new Error(`there is a snapshot of entry ${index}, and this machine restores none`);
+    throw new Error(`cannot restore the snapshot of entry ${index}, because the state machine does not support snapshots`);
   }
   const restoration = machine.restore();
   let next = readAhead(snapshots, header, 0);
@@ -40,7 +42,10 @@ export async function restoreMachine(
   restoration.finish();
 }
 
-/** Of the next piece, while the machine takes the one before, which it may refuse: then nobody waits for this. */
+/**
+ * Starts the next read. Its rejection is marked as handled, because it is never awaited if the current chunk
+ * fails.
+ */
 function readAhead(
   snapshots: SnapshotStore,
   header: SnapshotHeader,

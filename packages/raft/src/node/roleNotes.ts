@@ -1,16 +1,14 @@
-/**
- * What the process's log says of roles. A node that finds no leader, since it is cut off or was removed, asks for votes
- * again at each election timeout for as long as that lasts: of such rounds in one term, the first alone stands there
- * above `debug`, or they would fill a disk.
- */
 import type { Role, RoleChange } from "../core/contract.ts";
 import type { Logger } from "../ports/index.ts";
 
 export class RoleNotes {
   readonly #logger: Logger;
-  /** In which the node has been without a leader. */
+  /** The term of the last role change. */
   #term: number | undefined;
-  /** What was told of it meanwhile. */
+  /**
+   * Roles logged in this term since the node lost its leader. An isolated or removed node starts a pre-vote
+   * after every election timeout, so repeats are logged at `debug` level to avoid filling the disk.
+   */
   readonly #told = new Set<Role>();
 
   constructor(logger: Logger) {

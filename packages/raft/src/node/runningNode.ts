@@ -1,8 +1,6 @@
 /**
- * A node between its start and its end: unborn, then driven by the core, then closed.
- *
- * What comes from peers is sorted here (birth, Raft, or nobody's business) and what callers ask is handed on. Nothing
- * here decides anything about Raft.
+ * Starts a node and manages its lifecycle: bootstrap, running the core, and shutdown. It routes peer messages
+ * and API calls, and contains no Raft logic.
  */
 import {
   type ConfigurationAt,
@@ -95,7 +93,7 @@ export class RunningNode<Result> implements RaftNode<Result> {
     this.closed = new Promise((resolve, reject) => {
       this.#settleClosed = { resolve, reject };
     });
-    // Whoever cares awaits `closed`; for whoever does not, a stopped node is not an unhandled rejection.
+    // Avoid an unhandled rejection if the application does not await `closed`.
     this.closed.catch(() => {});
     this.#roles = new RoleNotes(options.logger);
     this.#complaints = new Complaints((sentence) => options.logger.warn({ member: this.member }, sentence));
@@ -144,7 +142,7 @@ export class RunningNode<Result> implements RaftNode<Result> {
   propose(data: Uint8Array, { signal }: WaitOptions = {}): Promise<Applied<Result>> {
     const { maxCommandBytes } = this.#options.resolved;
     if (data.byteLength > maxCommandBytes) {
-      const sentence = `The command has ${data.byteLength} bytes; at most ${maxCommandBytes} fit.`;
+      const sentence = `The command has ${data.byteLength} bytes, but the limit is ${maxCommandBytes}.`;
       return Promise.reject(new QuorateError("TOO_LARGE", sentence));
     }
     const driver = this.#readyDriver();
@@ -285,11 +283,11 @@ export class RunningNode<Result> implements RaftNode<Result> {
 
   #refusedBy(node: string, refusal: Refusal): void {
     if (isPassing(refusal)) return;
-    this.#complaints.add(`${node} refuses this node: ${refusal.reason}`, node);
+    this.#complaints.add(`${node} refused this node: ${refusal.reason}`, node);
     if (refusal.code !== "rolledBack") return;
     const { log } = this.#options;
-    log.quarantine(`${node} said: ${refusal.reason}`).then(
-      () => this.#fail(new QuorateError("DATA_LOST", `${node} said: ${refusal.reason}`)),
+    log.quarantine(`${node} reported: ${refusal.reason}`).then(
+      () => this.#fail(new QuorateError("DATA_LOST", `${node} reported: ${refusal.reason}`)),
       (error: unknown) => this.#fail(error),
     );
   }
@@ -300,11 +298,11 @@ export class RunningNode<Result> implements RaftNode<Result> {
     this.#emit({ kind: "born", clusterId: birth.clusterId });
   }
 
-  /** What is in its snapshot comes into the machine before the node takes part. */
+  /** Restores the snapshot, if there is one, and then starts the core. */
   #run(): void {
     const { clock, log, machine } = this.#options;
     const { standing } = log;
-    invariant(standing.kind === "born", "a node that runs is born", { member: this.member });
+    invariant(standing.kind === "born", "a running node is initialized", { member: this.member });
     const { snapshot } = standing.restored;
     if (snapshot === undefined) this.#drive(standing.restored);
     else {
@@ -337,7 +335,7 @@ export class RunningNode<Result> implements RaftNode<Result> {
     this.#peers.membershipChanged(this.#driver.state.outbox.toldMembership);
     this.#own.follow(this.#driver.state);
     for (const difference of this.#peers.differences()) {
-      logger.info(difference, "The peers option differs from the log, whose members count.");
+      logger.info(difference, "The peers option differs from the log. Using the members in the log.");
     }
     transport.setPeers(this.#peers.targets());
     this.#complaints.add(complaintOf(log.standing));
@@ -352,8 +350,8 @@ export class RunningNode<Result> implements RaftNode<Result> {
 
   #snapshotEvent(event: SnapshotEvent): void {
     const { kind, ...facts } = event;
-    if (kind === "snapshotFailed") this.#options.logger.warn(facts, "A snapshot failed; it is tried again.");
-    else this.#options.logger.debug({ kind, ...facts }, "Of snapshots.");
+    if (kind === "snapshotFailed") this.#options.logger.warn(facts, "A snapshot operation failed and will be retried.");
+    else this.#options.logger.debug({ kind, ...facts }, "Snapshot event.");
     this.#emit(event);
   }
 
@@ -380,7 +378,7 @@ export class RunningNode<Result> implements RaftNode<Result> {
     const reason = asStopReason(error);
     this.#options.logger.error(
       { code: reason.code, ...(reason.cause === undefined ? {} : { cause: String(reason.cause) }) },
-      `The node stops: ${reason.message}`,
+      `Stopping the node: ${reason.message}`,
     );
     void this.#end(reason);
   }
@@ -400,7 +398,7 @@ export class RunningNode<Result> implements RaftNode<Result> {
       new QuorateError("CLOSED", why, { retryable: true, outcome, cause: reason });
     this.#waiters.end(closed);
     this.#memberships.end(closed);
-    // Links and log end whatever happens to the other; only a fault of the log itself is worth telling.
+    // Close both even if one fails. Only a failure of the log is reported.
     const [, logClosed] = await Promise.allSettled([transport.close(), log.close()]);
     if (reason !== undefined) this.#settleClosed.reject(reason);
     else if (logClosed.status === "rejected") this.#settleClosed.reject(asStopReason(logClosed.reason));

@@ -1,27 +1,26 @@
-/** What a node tells of snapshots, for observation only. */
 import type { SnapshotProgress } from "../core/contract.ts";
 import type { Index, MemberId } from "../core/types.ts";
 
 export type SnapshotEvent =
-  /** This node's own state after entry `index`, durable. */
+  /** A local snapshot of the state after entry `index` is durable. */
   | {
       readonly kind: "snapshotTaken";
       readonly index: Index;
       readonly bytes: number;
       readonly durationMs: number;
     }
-  /** The log begins after entry `index` now. */
+  /** The entries up to `index` were deleted. */
   | { readonly kind: "compacted"; readonly index: Index }
-  /** Of a snapshot that this leader sends. */
+  /** Progress of a snapshot that this leader is sending. */
   | {
       readonly kind: "snapshotTransfer";
       readonly peer: MemberId;
       readonly index: Index;
       readonly progress: SnapshotProgress["kind"];
     }
-  /** A peer's snapshot is what this node's log and machine begin at now. */
+  /** This node installed a snapshot from the leader. */
   | { readonly kind: "snapshotInstalled"; readonly index: Index; readonly bytes: number }
-  /** It is tried again later. `reason` is a sentence. */
+  /** The operation is retried later. `reason` is the error message. */
   | {
       readonly kind: "snapshotFailed";
       readonly what: "take" | "receive" | "send";

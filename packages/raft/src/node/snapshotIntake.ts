@@ -1,8 +1,9 @@
 /**
- * Puts the chunks of a snapshot that a peer sends into its file, and says how much is there. Chunks go straight there;
- * what does not continue the file is not taken, and the answer tells the peer where to go on.
+ * File I/O for snapshot transfers.
  *
- * A chunk that cannot be stored is not answered: the peer asks again, less often each time.
+ * The follower writes each chunk straight to the file and responds with the next offset that it needs.
+ * Out-of-order chunks are ignored. If a chunk cannot be stored, there is no response, and the leader retries
+ * with back-off.
  */
 import type { Event, ReceivedChunk, SnapshotHeader } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
@@ -14,13 +15,13 @@ export interface IntakePorts {
   failed(error: unknown): void;
 }
 
-/** One is under way, and what the network repeats comes on top. */
+/** Only one chunk is in flight, but the network may duplicate it. */
 const maxWaiting = 4;
 
 export class SnapshotIntake {
   readonly #ports: IntakePorts;
   #receiver: SnapshotReceiver | undefined;
-  /** Whole and verified, and not installed yet. */
+  /** A complete, verified snapshot that is not installed yet. */
   #whole: SnapshotHeader | undefined;
   #waiting: ReceivedChunk[] = [];
   #isBusy = false;
@@ -36,7 +37,7 @@ export class SnapshotIntake {
     if (!this.#isBusy) void this.#work();
   }
 
-  /** It is in use, or of no use any more. */
+  /** Called when the snapshot is being installed or is no longer needed. */
   forget(): void {
     this.#whole = undefined;
     this.#receiver = undefined;
@@ -65,7 +66,7 @@ export class SnapshotIntake {
     this.#isBusy = false;
   }
 
-  /** Resolves with how much is there then. */
+  /** Resolves with the number of bytes stored so far. */
   async #store({ message }: ReceivedChunk): Promise<number> {
     const { header, offset, data } = message;
     if (this.#whole !== undefined && isSame(this.#whole, header)) {

@@ -1,6 +1,3 @@
-/**
- * Reads the chunks that are sent to peers, and keeps each snapshot that is being sent until it need not be any more.
- */
 import type { ChunkLoad, Event, MemberId, SnapshotProgress } from "../core/index.ts";
 import type { SnapshotStore } from "../ports/index.ts";
 
@@ -24,7 +21,7 @@ export class SnapshotSource {
     else this.#retained.delete(peer);
   }
 
-  /** What cannot be read is not there for the peer: another snapshot has to do. */
+  /** Reads a chunk for a peer. If the read fails, the core requests a new snapshot. */
   load(load: ChunkLoad): void {
     const { header, offset, bytes } = load;
     this.#ports.snapshots.read(header, offset, bytes).then(

@@ -1,9 +1,9 @@
 /**
- * Takes snapshots of the machine in the background: when the log has grown enough, one at a time, piece by piece, with
- * a turn of the node between any two pieces, and half of its time at most.
+ * Takes a snapshot in the background whenever the log has grown enough. It yields between chunks and uses at
+ * most half of the node's time.
  *
- * The view is of one moment, and stays as it is while the machine goes on. A snapshot that cannot be written harms
- * nothing but the disk's space: it is tried again later.
+ * The snapshot is written from a point-in-time view while the state machine keeps applying entries. A failure
+ * only delays compaction, so the snapshot is retried later.
  */
 import {
   configurationAt,
@@ -33,7 +33,7 @@ const longestRetryMs = 300_000;
 export class SnapshotTaker {
   readonly #ports: TakerPorts;
   #takenIndex: number;
-  /** Of entries that were applied since the newest snapshot. */
+  /** Bytes applied since the newest snapshot. */
   #bytes = 0;
   #isWanted = false;
   #taking: Promise<void> | undefined;
@@ -51,12 +51,12 @@ export class SnapshotTaker {
     this.#bytes += bytes;
   }
 
-  /** The newest one is of no use to others. */
+  /** Requests a new snapshot, because the newest one cannot be sent to followers. */
   want(): void {
     this.#isWanted = true;
   }
 
-  /** After each turn. */
+  /** Called after each turn. */
   progressed(appliedIndex: Index): void {
     if (this.#taking !== undefined) this.#awaitDurable?.();
     else if (this.#cancelRetry === undefined && this.#isDue(appliedIndex)) this.#begin(appliedIndex);
@@ -73,8 +73,8 @@ export class SnapshotTaker {
   }
 
   /**
-   * From 0 to 1, another one of each voter. All apply the same entries, and would save a large state at the same
-   * time: then commits wait for all of them, and on one machine they for each other.
+   * Returns a different value in [0, 1) for each voter. Otherwise all voters would write a large snapshot at
+   * the same time, which slows down commits and overloads a shared host.
    */
   #stagger(): number {
     const { state } = this.#ports;
@@ -133,7 +133,7 @@ export class SnapshotTaker {
   async #writeAll(view: StateView, writer: { write(chunk: Uint8Array): Promise<void> }): Promise<boolean> {
     const pace = new WorkPace(this.#ports.clock);
     for (const chunk of view.chunks()) {
-      const written = writer.write(chunk); // adds it up, which is work as well
+      const written = writer.write(chunk); // Computing the checksum also counts as work.
       pace.end();
       await written;
       await pace.rest();
@@ -143,7 +143,7 @@ export class SnapshotTaker {
     return true;
   }
 
-  /** A follower may apply what it has not written yet, and a snapshot must never be ahead of its log. */
+  /** A follower may apply entries before they are durable, but a snapshot must never be ahead of the durable log. */
   async #untilDurable(index: Index): Promise<void> {
     const { disk } = this.#ports.state;
     while (disk.durableIndex < index && !this.#isCancelled) {
@@ -161,14 +161,14 @@ export class SnapshotTaker {
     this.#retryMs = Math.min(2 * this.#retryMs, longestRetryMs);
   }
 
-  /** A snapshot of a peer takes the place of the state: one of the state before is of no use. */
+  /** Resets the counters after a snapshot from the leader was installed. */
   installed(header: SnapshotHeader): void {
     this.#takenIndex = header.boundary.index;
     this.#bytes = 0;
     this.#isWanted = false;
   }
 
-  /** Resolves when nothing is under way any more. */
+  /** Cancels the current snapshot and resolves when it has stopped. */
   async cancel(): Promise<void> {
     this.#isCancelled = true;
     this.#awaitDurable?.();

@@ -1,10 +1,10 @@
 /**
- * Carries out what the core decides about snapshots, and takes the node's own ones: the only place in the runtime where
- * log store, machine and applier meet over them.
+ * Performs the core's snapshot effects and takes local snapshots.
  *
- *   effects: chunkLoads ──▶ read     chunks ──▶ store     install ──▶ log, then machine, then the core     compactTo
+ *   chunkLoads ──▶ read     chunks ──▶ store     install ──▶ log, state machine, core     compactTo ──▶ log
  *
- * What fails over a snapshot is told and tried again. What fails once the log begins at one stops the node.
+ * A failure to take, send or receive a snapshot is reported and retried. A failed installation or compaction
+ * stops the node.
  */
 import type { Effects, Event, Index, RaftState, SnapshotHeader } from "../core/index.ts";
 import type { Clock, LogStore, Snapshotting, StateMachine } from "../ports/index.ts";
@@ -22,9 +22,9 @@ export interface SnapshotPorts {
   readonly options: ResolvedRaftOptions;
   readonly state: RaftState;
   push(event: Event): void;
-  /** Nothing is applied from here until `resume`. */
+  /** Stops applying entries until `resume` is called. */
   hold(): void;
-  /** The machine has the state of the snapshot. */
+  /** Called after the state machine was restored from the snapshot. */
   resume(header: SnapshotHeader): void;
   emit(event: SnapshotEvent): void;
   /** The node must stop. */
@@ -38,7 +38,7 @@ export class SnapshotWork {
   readonly #taker: SnapshotTaker;
   readonly #intake: SnapshotIntake;
   readonly #source: SnapshotSource;
-  /** Reads of the log that are under way: none of them is to find its entries gone. */
+  /** Number of log reads in flight. Compaction waits for them. */
   #reading = 0;
   #compactDue: Index | undefined;
   #isCompacting = false;
@@ -86,7 +86,7 @@ export class SnapshotWork {
     this.#taker.progressed(appliedIndex);
   }
 
-  /** A read of the log is under way until the promise settles. */
+  /** Delays compaction until the log read has settled. */
   async reading<T>(read: Promise<T>): Promise<T> {
     this.#reading += 1;
     try {
@@ -113,7 +113,7 @@ export class SnapshotWork {
     emit({ kind: "snapshotTaken", index: boundary.index, bytes, durationMs });
   }
 
-  /** The core counts these entries as gone already: nobody asks for them any more. */
+  /** The core already treats these entries as compacted, so it starts no new read of them. */
   #compact(): void {
     const upTo = this.#compactDue;
     if (upTo === undefined || this.#reading > 0 || this.#isCompacting || this.#isStopped) return;

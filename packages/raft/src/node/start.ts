@@ -1,9 +1,3 @@
-/**
- * Starts a node: wires the ports, waits to be born, then lets the core run.
- *
- * The node stops by itself, loudly, when its log store, its state machine or an invariant fails. It never exits the
- * process: `closed` says why.
- */
 import { isNodeId, maxVoters, memberId, type NodeId } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
 import type { PeerAddress } from "../ports/birthMessages.ts";
@@ -16,18 +10,18 @@ import { RunningNode } from "./runningNode.ts";
 
 export interface StartOptions<Result> {
   readonly nodeId: string;
-  /** Every node of the cluster and its address, this one included. Only a first start needs all of them. */
+  /** The address of every node, including this one. The list must be complete only for the first start. */
   readonly peers: Readonly<Record<string, string>>;
   /**
-   * The id of the cluster that this node, unborn, was added to: it waits for a member to tell it, and founds nothing.
-   * `peers` then lists this node alone. Means nothing to a node that is born.
+   * Id of the existing cluster that this node was added to. The node waits for a member to contact it instead
+   * of bootstrapping, and `peers` lists only this node. Ignored if the node is already initialized.
    */
   readonly joins?: string;
-  /** Where this node says that it can be reached. */
+  /** The address that this node advertises. */
   readonly address: string;
-  /** Opened for `nodeId`; closed by the node. */
+  /** An open log store for `nodeId`. The node closes it. */
   readonly log: LogStore;
-  /** Not started; closed by the node. */
+  /** The node starts and closes the transport. */
   readonly transport: Transport;
   readonly machine: StateMachine<Result>;
   readonly clock: Clock;
@@ -39,7 +33,12 @@ export interface StartOptions<Result> {
   readonly observer?: CoreObserver;
 }
 
-/** Throws `INVALID_OPTIONS` or `WRONG_DIRECTORY`; everything later is told by the node. */
+/**
+ * Starts a node. Throws `INVALID_OPTIONS` or `WRONG_DIRECTORY`.
+ *
+ * If the log store, the state machine or an invariant fails later, the node stops and `closed` rejects. It
+ * never exits the process.
+ */
 export function startNode<Result>(options: StartOptions<Result>): RaftNode<Result> {
   const resolved = resolveRaftOptions(options.options);
   const peers = resolvePeers(options);
@@ -74,15 +73,14 @@ function resolvePeers(options: {
     if (!isNodeId(name)) {
       throw new QuorateError(
         "INVALID_OPTIONS",
-        `${JSON.stringify(name)} is no node id: use 1 to 63 letters, digits, - and _, ` +
-          "beginning with a letter or digit.",
+        `${JSON.stringify(name)} is not a valid node id. Use 1 to 63 letters, digits, - and _, ` + "starting with a letter or digit.",
       );
     }
   }
   if (!names.includes(nodeId)) {
     throw new QuorateError(
       "INVALID_OPTIONS",
-      `peers lists ${names.join(", ") || "nobody"}, but not this node, ${nodeId}. List every node, this one included.`,
+      `peers must include this node (${nodeId}), but lists ${names.join(", ") || "no nodes"}.`,
     );
   }
   if (names.length > maxVoters) {

@@ -1,4 +1,4 @@
-/** A node's status, gathered from its parts as plain data. */
+/** A node's status, readiness, warnings and role logging. */
 import {
   asIndex,
   asTerm,
@@ -30,7 +30,7 @@ export interface StatusSources<Result> {
 }
 
 const notNamed =
-  "The members that this node knows of do not include it: it was removed, or the log that adds it is on its way.";
+  "This node is not in its latest configuration. It was removed, or has not yet received the entry that adds it.";
 
 export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
   const { member, log, driver, own, complaints, closed } = sources;
@@ -95,11 +95,11 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
   };
 }
 
-/** No advice: the log may still bring the entry that took it in again. */
+/** Suggests no remedy, because an entry that adds the node again may still arrive. */
 function whyNotNamed<Result>({ own }: StatusSources<Result>): string {
   return own.removedAt === undefined
     ? notNamed
-    : `Entry ${own.removedAt} of its log removes this node, and nothing that it knows of takes it in again.`;
+    : `Log entry ${own.removedAt} removed this node from the cluster.`;
 }
 
 function candidateAddress<Result>(

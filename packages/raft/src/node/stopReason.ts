@@ -1,11 +1,10 @@
-/** Why a node stopped by itself, as the error that its owner is told. */
 import { InvariantError } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
 
 export function asStopReason(error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
   if (error instanceof InvariantError) {
-    return new QuorateError("INVARIANT_BROKEN", `${error.message}. Please report it with the node's log.`, {
+    return new QuorateError("INVARIANT_BROKEN", `${error.message}. Please report this bug and include the node's log.`, {
       cause: error,
     });
   }

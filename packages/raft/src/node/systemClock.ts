@@ -1,27 +1,25 @@
 /**
- * The real clock: performance.now() for order, and for leases a time that also passes while the machine
- * sleeps.
+ * The system clock and random number generator.
  *
- * Linux stops its monotonic time during suspend (nodejs/node#47724), the machine's uptime goes on. `bootMs`
- * therefore is max(monotonic, uptime − granularity): what uptime is ahead by, once it is more than its
- * granularity, was a suspend and is added for good. Must never read the wall clock: an operator or NTP may
- * set that back.
+ * Linux stops the monotonic clock during suspend (nodejs/node#47724), but uptime keeps counting. If uptime
+ * gets ahead by more than its granularity, `bootMs` permanently adds the difference. The wall clock is never
+ * used, because an operator or NTP can set it back.
  */
 import { existsSync } from "node:fs";
 import { uptime } from "node:os";
 import type { Cancel, Clock } from "../ports/clock.ts";
 
-/** What a system clock is read from; tests give their own. */
+/** The time sources of a system clock. Tests can replace them. */
 export interface TimeSources {
-  /** Milliseconds that never fall and may stop during suspend. */
+  /** Milliseconds that never decrease but may stop during suspend. */
   monotonicMs(): number;
-  /** Milliseconds since the machine started, suspends included; undefined where no such source is known. */
+  /** Milliseconds since boot, including suspend. Undefined if the platform has no such source. */
   uptimeMs(): number | undefined;
-  /** How far `uptimeMs` may be off, as a source of coarse steps. */
+  /** The resolution of `uptimeMs`. */
   readonly uptimeGranularityMs: number;
 }
 
-/** `/proc/uptime` counts in 10 ms; where it cannot be read, libuv falls back to whole seconds. */
+/** `/proc/uptime` has a resolution of 10 ms. If it is unreadable, libuv falls back to whole seconds. */
 function systemSources(): TimeSources {
   const isLinux = process.platform === "linux";
   return {
@@ -32,8 +30,8 @@ function systemSources(): TimeSources {
 }
 
 /**
- * A reader of `bootMs`: never falls, never behind `monotonicMs`, and behind real time by the granularity at
- * most.
+ * Returns a `bootMs` function. Its value never decreases, is at least `monotonicMs`, and lags real time by at
+ * most the uptime granularity.
  */
 export function bootTime(sources: TimeSources): () => number {
   const startMs = sources.monotonicMs();
@@ -53,7 +51,7 @@ export function bootTime(sources: TimeSources): () => number {
 
 const maxTimeoutMs = 0x7fff_ffff;
 
-/** The clock of this process. Its timers do not keep the process alive. */
+/** Returns the system clock. Its timers do not keep the process alive. */
 export function systemClock(sources: TimeSources = systemSources()): Clock {
   return {
     nowMs: () => sources.monotonicMs(),
@@ -62,8 +60,8 @@ export function systemClock(sources: TimeSources = systemSources()): Clock {
     after(delayMs, fn): Cancel {
       const dueMs = sources.monotonicMs() + delayMs;
       let timer = arm(delayMs);
-      // Node.js counts from the beginning of a loop's turn, so it may be early by what the turn has taken: 1 ms more
-      // spares most timers a second wake-up. It knows no delay above 2^31 ms.
+      // Node.js measures delays from the start of the event-loop turn, so a timer can fire early. An extra 1
+      // ms avoids most second wake-ups. Delays are limited to 2^31 - 1 ms.
       function fire(): void {
         const leftMs = dueMs - sources.monotonicMs();
         if (leftMs > 0) timer = arm(leftMs);

@@ -1,8 +1,3 @@
-/**
- * The real chance: the operating system's generator, drawn in blocks.
- *
- * Identities and seeds come from here, so it is never a generator that could repeat itself after a restart.
- */
 import { randomFillSync } from "node:crypto";
 import type { Random } from "../ports/random.ts";
 

@@ -1,8 +1,4 @@
-/**
- * The promises of a node's callers. Each one ends: with a result, a refusal, or when leadership or the node goes.
- *
- * Nothing here decides anything about Raft; it only remembers who asked.
- */
+/** Tracks the pending requests of a node's callers. Every request settles, at the latest when the node stops. */
 import type {
   ProposalOutcome,
   ReadOutcome,
@@ -14,7 +10,7 @@ import type { Index, Term } from "../core/types.ts";
 import { QuorateError } from "../errors.ts";
 import type { Applied, ReadPoint } from "./raftNode.ts";
 
-/** A promise that is settled once, from outside, and that an `AbortSignal` can end. */
+/** Settles the promise of one request. */
 export interface Waiter<T> {
   resolve(value: T): void;
   reject(error: QuorateError): void;
@@ -30,32 +26,32 @@ interface PendingRead {
   readonly waiter: Waiter<ReadPoint>;
 }
 
-/** Writes that wait for a successor's name; what is more is refused at once. */
+/** Maximum number of writes that wait for a new leader. Further writes are rejected immediately. */
 const maxHandedOver = 65_536;
 
 export class Waiters<Result> {
   #nextId = 1;
-  /** Proposed in this turn and not yet answered by the core. */
+  /** Proposals for which the core has not reported an outcome. */
   readonly #proposed = new Map<number, Waiter<Applied<Result>>>();
   /** In the log, not yet applied; keyed by index. */
   readonly #appended = new Map<Index, Appended<Result>>();
   /** Waiting for a read index. */
   readonly #reading = new Map<number, Waiter<ReadPoint>>();
-  /** From the moment at which this node handed its office over until there is a leader to be named again. */
+  /** True from the end of a leadership transfer until the new leader is known. */
   #awaitsSuccessor = false;
-  /** Not appended meanwhile: told as soon as there is a successor to be named. */
+  /** Proposals to reject as soon as they can be redirected to the new leader. */
   #handedOver: Waiter<Applied<Result>>[] = [];
   readonly #transferring = new Map<number, Waiter<void>>();
-  /** Has a read index, waits until it is applied. In no order: there are few. */
+  /** Reads that wait for their read index to be applied. Unsorted, because there are few. */
   #confirmed: PendingRead[] = [];
 
-  /** How many callers wait. */
+  /** Number of pending requests. */
   get size(): number {
     const proposals = this.#proposed.size + this.#appended.size + this.#handedOver.length;
     return proposals + this.#reading.size + this.#confirmed.length + this.#transferring.size;
   }
 
-  /** How many callers the core has not answered yet. */
+  /** Number of proposals and reads for which the core has not reported an outcome. */
   get unanswered(): number {
     return this.#proposed.size + this.#reading.size;
   }
@@ -94,13 +90,13 @@ export class Waiters<Result> {
     else waiter.reject(refusal(outcome.reason));
   }
 
-  /** What comes too late for the office that was handed over waits like what came in time. */
+  /** Proposals that arrive just after a transfer also wait for the new leader. */
   #mayWaitForSuccessor(reason: RefusalReason): boolean {
     if (reason === "handedOver") this.#awaitsSuccessor = true;
     return this.#awaitsSuccessor && isNotLeader(reason) && this.#handedOver.length < maxHandedOver;
   }
 
-  /** `isLeading`: as for a transfer to this node itself. */
+  /** `isLeading` is true if this node is still the leader, as after a transfer to itself. */
   transferAnswered(outcome: TransferOutcome, isLeading: boolean): void {
     const waiter = this.#transferring.get(outcome.id);
     if (waiter === undefined) return;
@@ -115,7 +111,7 @@ export class Waiters<Result> {
     return this.#awaitsSuccessor;
   }
 
-  /** There is a leader to be named, or it took too long. */
+  /** Called when the new leader is known or the wait has timed out. */
   successorKnown(): void {
     this.#awaitsSuccessor = false;
     const waiters = this.#handedOver;
@@ -153,14 +149,17 @@ export class Waiters<Result> {
     for (const read of ready) read.waiter.resolve(read.point);
   }
 
-  /** A snapshot is on its way, and what waits to be applied comes with it: others can be asked sooner (RATIS-2511). */
+  /**
+   * Rejects reads that would have to wait for a snapshot, because another node can serve them sooner
+   * (RATIS-2511).
+   */
   readElsewhere(): void {
     const reads = this.#confirmed;
     this.#confirmed = [];
     for (const { waiter } of reads) waiter.reject(refusal("elsewhere"));
   }
 
-  /** A snapshot took the place of these entries: what came of them cannot be told any more. */
+  /** Rejects the proposals that an installed snapshot covers, because their results are unknown. */
   swallowed(upTo: Index): void {
     for (const [index, { waiter }] of [...this.#appended]) {
       if (index > upTo) continue;
@@ -168,8 +167,7 @@ export class Waiters<Result> {
       waiter.reject(
         new QuorateError(
           "PROPOSAL_LOST",
-          "A snapshot took the place of the write's entry before it was applied here; it may have been kept. " +
-            "Read the key to see, or write through a session, which retries safely.",
+          "This node installed a snapshot before it applied the write, so the outcome is unknown. " + "Read the key to check, or use a session, which retries safely.",
           { retryable: true, outcome: "unknown" },
         ),
       );
@@ -177,8 +175,8 @@ export class Waiters<Result> {
   }
 
   /**
-   * Leadership went: what was appended after `commitIndex` may still commit under the next leader, or not. The rest
-   * is kept, and its results come when it is applied.
+   * Rejects the proposals after `commitIndex`, which the next leader may or may not commit. Committed
+   * proposals keep waiting for their results.
    */
   leadershipLost(commitIndex: Index): void {
     // Shared, because capturing thousands of stack traces would delay the election.
@@ -188,15 +186,14 @@ export class Waiters<Result> {
       this.#appended.delete(index);
       error ??= new QuorateError(
         "PROPOSAL_LOST",
-        "This node lost leadership while the write was under way; it may have been kept. " +
-          "Read the key to see, or write through a session, which retries safely.",
+        "This node lost leadership while the write was in flight, so the outcome is unknown. " + "Read the key to check, or use a session, which retries safely.",
         { retryable: true, outcome: "unknown" },
       );
       waiter.reject(error);
     }
   }
 
-  /** The node ends. */
+  /** Rejects all waiters when the node stops. */
   end(error: (outcome: "none" | "unknown") => QuorateError): void {
     const reads = [...this.#reading.values(), ...this.#confirmed.map((read) => read.waiter)];
     const notAppended = [...this.#handedOver];
@@ -226,7 +223,8 @@ export function waiting<T>(
       reject(aborted("none", signal));
       return;
     }
-    // An aborted waiter stays registered until the core answers it: that is bounded, and settling twice is harmless.
+    // An aborted waiter stays registered until its outcome arrives. That is bounded, and settling twice is
+    // harmless.
     const abort = (): void => reject(aborted(outcomeOfAbort, signal));
     signal?.addEventListener("abort", abort, { once: true });
     register({
@@ -243,7 +241,7 @@ export function waiting<T>(
 }
 
 function aborted(outcome: "none" | "unknown", signal: AbortSignal | undefined): QuorateError {
-  return new QuorateError("ABORTED", "The caller's signal ended the waiting.", {
+  return new QuorateError("ABORTED", "The operation was aborted.", {
     outcome,
     cause: signal?.reason,
   });
@@ -252,7 +250,7 @@ function aborted(outcome: "none" | "unknown", signal: AbortSignal | undefined): 
 function lost(): QuorateError {
   return new QuorateError(
     "PROPOSAL_LOST",
-    "Another leader's entry took the write's place; it had no effect.",
+    "The write had no effect, because a new leader overwrote its log entry.",
     {
       retryable: true,
     },
@@ -268,15 +266,15 @@ function transferError(outcome: Exclude<TransferOutcome, { kind: "handedOver" }>
     case "nobodyElse":
       return new QuorateError(
         "TRANSFER_FAILED",
-        "No other node has a vote: there is nobody to lead instead.",
+        "There is no other voter to transfer leadership to.",
       );
     case "notVoter":
       return new QuorateError(
         "TRANSFER_FAILED",
-        "The target has no vote in this cluster, so it cannot lead.",
+        "The target cannot become leader, because it is not a voter.",
       );
     default:
-      return new QuorateError("TRANSFER_FAILED", `${abortSentences[reason]} Writes go on.`, {
+      return new QuorateError("TRANSFER_FAILED", `${abortSentences[reason]} Writes have resumed.`, {
         // The target may have been told to campaign already, and can still win.
         outcome: "unknown",
         retryable: true,
@@ -285,11 +283,11 @@ function transferError(outcome: Exclude<TransferOutcome, { kind: "handedOver" }>
 }
 
 const abortSentences: Readonly<Record<TransferAbort, string>> = {
-  timedOut: "The target did not take over within an election timeout, so this node leads on.",
-  superseded: "Another transfer was asked for, and replaced this one.",
-  targetLost: "The target's process ended, so this node leads on.",
-  targetRemoved: "The target lost its vote meanwhile, so this node leads on.",
-  leadershipLost: "This node lost leadership before it could hand it over.",
+  timedOut: "The target did not take over within an election timeout, so this node is still the leader.",
+  superseded: "A newer leadership transfer replaced this one.",
+  targetLost: "The target disconnected, so this node is still the leader.",
+  targetRemoved: "The target is no longer a voter, so this node is still the leader.",
+  leadershipLost: "This node lost leadership before the transfer completed.",
 };
 
 function isNotLeader(reason: RefusalReason): boolean {
@@ -300,19 +298,19 @@ function refusal(reason: RefusalReason): QuorateError {
   switch (reason) {
     case "notLeader":
     case "handedOver":
-      return new QuorateError("NOT_LEADER", "This node does not lead, or cannot reach the leader now.", {
+      return new QuorateError("NOT_LEADER", "This node is not the leader, or cannot reach the leader.", {
         retryable: true,
       });
     case "elsewhere":
       return new QuorateError(
         "UNAVAILABLE",
-        "This node is being brought up to date by a snapshot. Read from another one.",
+        "This node is catching up from a snapshot. Read from another node.",
         { retryable: true },
       );
     case "overloaded":
       return new QuorateError(
         "OVERLOADED",
-        "This node has as many requests under way as it takes. Try again.",
+        "This node has too many requests in flight. Try again later.",
         {
           retryable: true,
         },

@@ -1,15 +1,14 @@
 /**
- * Keeps work in the background to half of the node's time: after each few milliseconds of it the node has as long for
- * everything else. Work is what the clock says between `begin` and `end`, so that a machine that is slow, or
- * has other things to do, is given more time too.
+ * Throttling limits background work to half of the node's time. Work is measured as the elapsed time between
+ * `begin` and `end`, so a slow or busy host also gets longer pauses.
  */
 import type { Clock } from "../ports/index.ts";
 
-/** Rested for so many times as long as was worked: a snapshot that takes longer keeps more of the state before. */
+/** Ratio of pause to work. A higher ratio would keep the snapshot's old state in memory for longer. */
 const restPerWork = 1;
-/** Work that is done before it is rested; until then there is a turn of the node between any two pieces. */
+/** Milliseconds of work between pauses. Below this, the work only yields to the event loop. */
 const workMsAtOnce = 2;
-/** A node that stood still in the middle of a piece has not worked for as long. */
+/** Limits the pause, because a very long step means that the process was suspended. */
 const longestRestMs = 10;
 
 export class WorkPace {
@@ -17,7 +16,7 @@ export class WorkPace {
   #beganMs: number;
   #workedMs = 0;
 
-  /** The first piece begins. */
+  /** Starts timing the first step. */
   constructor(clock: Clock) {
     this.#clock = clock;
     this.#beganMs = clock.nowMs();
@@ -31,7 +30,7 @@ export class WorkPace {
     this.#workedMs += this.#clock.nowMs() - this.#beganMs;
   }
 
-  /** Resolves when the next piece may begin, in a later turn. */
+  /** Resolves in a later turn, when the next step may start. */
   async rest(): Promise<void> {
     if (this.#workedMs < workMsAtOnce) {
       await yieldTurn(this.#clock);
@@ -45,7 +44,7 @@ export class WorkPace {
   }
 }
 
-/** Lets what has arrived be handled first. */
+/** Yields to the event loop, so that pending I/O is handled first. */
 export function yieldTurn(clock: Clock): Promise<void> {
   return new Promise((resolve) => clock.defer(resolve));
 }

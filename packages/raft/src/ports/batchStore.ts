@@ -1,28 +1,26 @@
-/**
- * The two small stores below the log store. The simulator implements them with disks that misbehave; LevelDB and a
- * plain file implement them for real.
- */
 
 export type BatchOperation =
   | { readonly kind: "put"; readonly key: Uint8Array; readonly value: Uint8Array }
   | { readonly kind: "delete"; readonly key: Uint8Array };
 
 /**
- * Ordered keys and values. A batch is atomic and durable when `write` resolves, and batches are durable in order.
+ * An ordered key-value store beneath the log store, implemented by LevelDB or by the simulator. A batch is
+ * atomic and is durable when `write` resolves. Batches become durable in order.
  *
- * What it does not promise: a damaged store may have lost **any** batches in silence when it is opened again, not only
- * the last ones, and may return a wrong value without an error. Whoever reads it verifies.
+ * A corrupt store may silently lose any batch, not only the last ones, and may return wrong values. Callers
+ * must verify what they read.
  */
 export interface BatchStore {
   /**
-   * Takes the operations one after the other, once; of a large batch in portions, with turns of the process between.
-   * Their bytes are its own business from then on: nobody changes them. Rejects where an operation cannot be had.
+   * Iterates over the operations once, and may yield to the event loop during a large batch. The caller must
+   * not modify their bytes afterwards. Rejects if the iterator throws.
    *
-   * Rejects for ever after the first failure: the failed batch may be there after the next opening.
+   * After one failure, all later writes reject. The failed batch may still be present when the store is
+   * reopened.
    */
   write(operations: Iterable<BatchOperation>): Promise<void>;
   get(key: Uint8Array): Promise<Uint8Array | undefined>;
-  /** The pairs with `from` ≤ key < `to` in byte order; stops after `limit` pairs. */
+  /** Returns up to `limit` pairs with `from` ≤ key < `to`, in byte order. */
   range(
     from: Uint8Array,
     to: Uint8Array,
@@ -31,9 +29,12 @@ export interface BatchStore {
   close(): Promise<void>;
 }
 
-/** Two blocks of 4,096 bytes that are written alternately, so that a torn write never hits the newest good one. */
+/**
+ * Two blocks of 4,096 bytes that are written alternately, so that a torn write never damages the newest valid
+ * one.
+ */
 export interface SlotFile {
-  /** The content of both slots as they are on disk, or undefined where the file does not exist. */
+  /** Returns the raw content of both slots, or undefined if the file does not exist. */
   read(): Promise<readonly [Uint8Array, Uint8Array] | undefined>;
   /** Overwrites one slot and syncs. `content` is at most 4,096 bytes; the rest of the slot is zeros. */
   write(slot: 0 | 1, content: Uint8Array): Promise<void>;

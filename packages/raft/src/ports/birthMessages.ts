@@ -1,8 +1,7 @@
-/** What unborn nodes say to each other, and members to the unborn, so that a cluster comes into being once. */
 import type { MemberId, NodeId } from "../core/types.ts";
 import type { Birth } from "./logStore.ts";
 
-/** The would-be founder asks: may I found a cluster of these nodes? */
+/** The coordinator's proposal to bootstrap a cluster of these nodes. */
 export interface BirthQuery {
   readonly kind: "birthQuery";
   /** Every listed node's id and address, sorted by id. */
@@ -14,26 +13,26 @@ export interface PeerAddress {
   readonly address: string;
 }
 
-/** "Unborn, and promised to you", with the peer's own list; durable before it is sent. */
+/** An uninitialized node's promise to accept only this coordinator. It is durable before it is sent. */
 export interface BirthPromise {
   readonly kind: "birthPromise";
   readonly founder: MemberId;
   readonly peers: readonly PeerAddress[];
 }
 
-/** Why a node does not promise itself; `reason` is a sentence. */
+/** Rejects a bootstrap proposal, with a human-readable reason. */
 export interface BirthRefusal {
   readonly kind: "birthRefusal";
   readonly reason: string;
 }
 
-/** From the founder, and then from any member, to a node that the configuration names. */
+/** Delivers the bootstrap record to a member. The coordinator or any initialized member can send it. */
 export interface BirthNotice {
   readonly kind: "birthNotice";
   readonly birth: Birth;
 }
 
-/** "I am a member of it": ends the telling. */
+/** Confirms that the sender is initialized, which stops the retries. */
 export interface BirthAck {
   readonly kind: "birthAck";
   readonly clusterId: string;
@@ -49,7 +48,7 @@ const birthKinds: ReadonlySet<string> = new Set<BirthMessage["kind"]>([
   "birthAck",
 ]);
 
-/** By its kind, of all that peers send each other. */
+/** Returns true if a peer message belongs to the bootstrap protocol. */
 export function isBirthMessage(message: { readonly kind: string }): message is BirthMessage {
   return birthKinds.has(message.kind);
 }

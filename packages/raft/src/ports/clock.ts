@@ -1,20 +1,17 @@
-/** Time and its passing. Everything that waits, waits through this port, so that a simulator can own time. */
+/** Ports for time, randomness and logging. All timers use `Clock`, so that a simulator can control time. */
 
-/** Cancels what was scheduled; harmless when it ran or was cancelled already. */
+/** Cancels a timer. Does nothing if it has already fired or been cancelled. */
 export type Cancel = () => void;
 
 export interface Clock {
-  /** Monotonic milliseconds from an arbitrary origin. Never falls. May stop while the machine is suspended. */
+  /** Monotonic milliseconds from an arbitrary origin. May stop while the machine is suspended. */
   nowMs(): number;
-  /** Milliseconds that also pass during suspend, from an arbitrary origin. For leases and sessions. */
+  /** Like `nowMs`, but keeps counting during suspend. Used for leases and sessions. */
   bootMs(): number;
-  /** How far `bootMs` may be behind the time that has really passed. Default: 0. */
+  /** How far `bootMs` may lag real time. Default: 0. */
   readonly bootLagMs?: number;
-  /** Runs `fn` once, not before `delayMs` have passed. Does not keep a process alive by itself. */
+  /** Runs `fn` once, after at least `delayMs`. Does not keep the process alive. */
   after(delayMs: number, fn: () => void): Cancel;
-  /**
-   * Runs `fn` once, after what has already arrived from the outside has been delivered (after the event loop's poll
-   * phase). Gathers a turn's events into one batch.
-   */
+  /** Runs `fn` once, after pending I/O was delivered (after the event loop's poll phase). Used to batch events. */
   defer(fn: () => void): void;
 }

@@ -1,4 +1,4 @@
-/** What a node needs from the world, a file a port. */
+/** The interfaces through which a node performs I/O. */
 export type { BatchOperation, BatchStore, SlotFile } from "./batchStore.ts";
 export type {
   BirthAck,

@@ -1,8 +1,8 @@
 /**
- * The durable half of a node: its identity, its birth, its hard state and its log.
+ * Ports for a node's persistent state: its identity, bootstrap record, hard state, log and snapshots.
  *
- * Every method that writes resolves only when the write is durable and witnessed. One that rejects leaves the store
- * failed: what it was to write may or may not be there, every later call rejects, and the node must stop.
+ * A `LogStore` write resolves only when both the batch and the superblock are durable. If it rejects, its
+ * outcome is unknown, every later call rejects, and the node must stop.
  */
 import type { Persist, RestoredState } from "../core/contract.ts";
 import type { Configuration, Entry, Floor, Index, MemberId, NodeId, SnapshotHeader } from "../core/types.ts";
@@ -10,11 +10,11 @@ import type { SnapshotStore } from "./snapshotStore.ts";
 
 export interface Identity {
   readonly nodeId: NodeId;
-  /** 16 random hexadecimal digits, drawn when the directory was made. */
+  /** 16 random hexadecimal digits, generated when the directory is created. */
   readonly incarnation: string;
 }
 
-/** What makes an unborn directory a member: the same on every member of the cluster. */
+/** The id and initial configuration of a cluster. Identical on every member. */
 export interface Birth {
   /** 32 random hexadecimal digits. */
   readonly clusterId: string;
@@ -22,18 +22,18 @@ export interface Birth {
 }
 
 export type Standing =
-  /** Never was a member. `promisedTo` is the only founder whose birth it may still take. */
+  /** The node was never a member. If `promisedTo` is set, it accepts only that coordinator. */
   | { readonly kind: "unborn"; readonly promisedTo: MemberId | undefined }
-  /** Was a member of this cluster and lost the record of it. Takes its birth again from a member; founds nothing. */
+  /** The node lost its bootstrap record. It must get the record from a member and never bootstraps a new cluster. */
   | { readonly kind: "lost"; readonly clusterId: string; readonly floor: Floor }
   | { readonly kind: "born"; readonly birth: Birth; readonly restored: RestoredState };
 
 /**
- * The most that a peer has shown. Boot and sequence only rise, and each start of a process shows more of both than the
- * one before: a start that does not has lost what was seen.
+ * The highest counters that a peer has reported. Every restart increases both, so a new run that reports no
+ * increase has a rolled-back data directory.
  */
 export interface Seen {
-  /** Which start of its process showed it: 16 random hexadecimal digits. */
+  /** The run that reported the counters: 16 random hexadecimal digits. */
   readonly start: string;
   readonly boot: number;
   readonly sequence: number;
@@ -41,41 +41,43 @@ export interface Seen {
 
 export interface LogStore {
   readonly identity: Identity;
-  /** How often the directory was opened, this time included. */
+  /** Number of times the directory was opened, including this time. */
   readonly boot: number;
-  /** The sequence k of the last **witnessed** write. */
+  /** Sequence number of the last write that is recorded in the superblock. */
   readonly sequence: number;
   readonly standing: Standing;
-  /** What peers have shown, as it was when the directory was opened, and as `remember` has raised it since. */
+  /** The stored watermarks, including updates from `recordPeer`. */
   readonly seen: ReadonlyMap<MemberId, Seen>;
   readonly snapshots: SnapshotStore;
 
-  /** Promises an unborn directory to a founder. Rejects `REFUSED` when it is promised to another. */
+  /**
+   * Persists a promise to a bootstrap coordinator. Rejects with `REFUSED` if another coordinator has the
+   * promise.
+   */
   promise(founder: MemberId): Promise<void>;
-  /** Makes the directory a member; from then on `standing` is born. Idempotent for an equal birth. */
+  /** Persists the bootstrap record, which makes the lifecycle `initialized`. Idempotent for an equal record. */
   bear(birth: Birth): Promise<RestoredState>;
-  /** Writes atomically and durably. The caller has one write outstanding at most. */
+  /** Writes atomically and durably. The caller must have at most one write outstanding. */
   write(persist: Persist): Promise<void>;
   /**
-   * Entries `from`..`to` (inclusive), verified, at most `maxBytes` of data but at least one. None where `from` is no
-   * longer after the boundary: they were compacted.
+   * Reads and verifies entries `from`..`to` (inclusive): up to `maxBytes` of data, but at least one entry.
+   * Returns an empty array if `from` was compacted.
    */
   read(from: Index, to: Index, maxBytes: number): Promise<readonly Entry[]>;
   /**
-   * Moves the boundary up to this entry and deletes what is no longer after it, in bounded batches between which other
-   * writes go on. Does nothing where it is there already. `upTo`: at most `snapshots.compactableTo`.
+   * Deletes the entries up to `upTo` in bounded batches, so that other writes can run in between. Idempotent.
+   * `upTo` must not exceed `snapshots.compactableTo`.
    */
   compact(upTo: Index): Promise<void>;
   /**
-   * Puts a snapshot that was received in the place of the log up to its boundary, in one write: after a crash either
-   * all of it happened or nothing. What follows the boundary is kept only where the log has the snapshot's own entry
-   * there. The machine is restored from the snapshot afterwards.
+   * Atomically replaces the log up to `header.lastIncluded` with a received snapshot. Later entries are kept
+   * only if the log matches the snapshot at that index. The caller then restores the state machine.
    */
   install(header: SnapshotHeader): Promise<RestoredState>;
-  /** Raises what was seen of a peer: in memory, and durably when its boot or its start is new. */
+  /** Raises a peer's watermark. It is persisted only if the boot count or run id changed. */
   remember(peer: MemberId, seen: Seen): Promise<void>;
-  /** Marks the directory as one that must never speak again, and why. Opening it says so. */
+  /** Permanently marks the directory as unusable. Opening it again fails with `reason`. */
   quarantine(reason: string): Promise<void>;
-  /** Waits for the write under way. Idempotent. */
+  /** Waits for the write in flight and closes the store. Idempotent. */
   close(): Promise<void>;
 }

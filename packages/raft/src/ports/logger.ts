@@ -1,4 +1,3 @@
-/** Where a node says what it does, for people. The library is silent unless it is given one; pino fits. */
 
 export type LogFields = Readonly<Record<string, unknown>>;
 

@@ -1,21 +1,22 @@
 /**
- * Connections that carry frames. Peers and clients use the same port; who speaks is said in the hello, which each
- * side shows **before** any frame is decoded.
+ * Connections that carry frames, for both peers and clients. Each side identifies itself with a hello before
+ * any frame is decoded.
  */
 
 import { QuorateError } from "../errors.ts";
 
-/** Short ASCII facts that a side shows when a connection is made; keys are lower case. */
+/** Short ASCII fields that are exchanged in the handshake. Keys are lower case. */
 export type Hello = Readonly<Record<string, string>>;
 
 /**
- * Why a connection ended: we closed it; the other side did, by a goodbye, a FIN or a RST, as the system of a process
- * that dies does for it; or it failed or went silent, which says nothing of the other process.
+ * Why a connection closed. `local`: this side closed it. `remote`: the other side sent a close frame, FIN or
+ * RST, which also happens when its process dies. `failed`: an error or timeout, so the state of the other
+ * process is unknown.
  */
 export type CloseCause = "local" | "remote" | "failed";
 
 export interface ChannelHandlers {
-  /** One whole frame. The bytes may alias a receive buffer: copy what outlives the call. */
+  /** Receives one complete frame. The bytes may alias a receive buffer, so copy them to keep them. */
   frame(bytes: Uint8Array): void;
   /**
    * Optional flow control. A channel over a socket calls this if input is available, and parses nothing until `read`
@@ -23,25 +24,25 @@ export interface ChannelHandlers {
    * frame the channel holds. Other channels deliver frames without calling this.
    */
   readable?(read: () => number): void;
-  /** Called exactly once, last. */
+  /** Called exactly once, after all frames. */
   closed(cause: CloseCause, reason: string): void;
 }
 
-/** A connection: frames in order, each at most once, until it is closed. */
+/** A connection that delivers frames in order and at most once. */
 export interface Channel {
-  /** Starts delivery; nothing is delivered before. Called once, by the channel's owner. */
+  /** Starts delivering frames. The channel's owner calls this once. */
   open(handlers: ChannelHandlers): void;
-  /** Never throws, never blocks; on a closed channel it does nothing. `frame` is not written to afterwards. */
+  /** Never throws or blocks, and does nothing on a closed channel. Do not modify `frame` afterwards. */
   send(frame: Uint8Array): void;
-  /** Bytes handed to `send` and not yet to the operating system. */
+  /** Bytes passed to `send` that have not reached the operating system yet. */
   readonly bufferedBytes: number;
-  /** Says `reason` (at most 120 bytes) to the other side. Idempotent. */
+  /** Closes the channel and sends `reason` (at most 120 bytes) to the other side. Idempotent. */
   close(reason: string): void;
   /** After `close`: discards unsent frames at once instead of waiting for the other side to read them. */
   abort?(): void;
 }
 
-/** `code` is for programs and decides how soon to try again; `reason` is a sentence. */
+/** A rejected handshake. `code` determines the retry delay, and `reason` is a human-readable message. */
 export interface Refusal {
   readonly kind: "refuse";
   readonly code: string;
@@ -53,7 +54,7 @@ export type Answer =
   | Refusal;
 
 export interface Listener {
-  /** The address that it really listens at (a port of 0 was replaced by the system's choice). */
+  /** The bound address, with the actual port if port 0 was requested. */
   readonly address: string;
   /** Stops listening and closes the channels that it accepted. */
   close(): Promise<void>;
@@ -66,8 +67,8 @@ export interface DialOptions {
 
 export interface Network {
   /**
-   * Rejects with `ConnectionRefusedError` when the other side answered with a refusal, and with a `QuorateError` of
-   * code `CONNECTION_FAILED` when it could not be reached.
+   * Rejects with `ConnectionRefusedError` if the other side refuses the handshake, or with
+   * `CONNECTION_FAILED` if it is unreachable.
    */
   dial(
     address: string,
@@ -78,7 +79,7 @@ export interface Network {
   listen(address: string, accept: (hello: Hello) => Answer): Promise<Listener>;
 }
 
-/** The other side answered, and refused us. `refusal.code` is for programs. */
+/** Thrown if the other side refuses the handshake. `refusal.code` identifies the reason. */
 export class ConnectionRefusedError extends QuorateError {
   readonly refusal: Refusal;
 

@@ -1,11 +1,10 @@
-/** Chance. The core never draws from it: it only seeds the core's own generator and makes identities. */
 
 export interface Random {
-  /** A uniformly drawn integer in [0, 2^32). */
+  /** Returns a uniformly distributed integer in [0, 2^32). */
   uint32(): number;
 }
 
-/** `digits` hexadecimal digits. */
+/** Returns a random hexadecimal string of the given length. */
 export function randomHex(random: Random, digits: number): string {
   let text = "";
   while (text.length < digits) text += random.uint32().toString(16).padStart(8, "0");

@@ -1,33 +1,26 @@
-/**
- * The files below the snapshot store. The simulator implements them with disks that misbehave; a directory implements
- * them for real.
- *
- * What a disk may do to them: bytes that were not synced, and names that were not, may be lost, whole or in part, when
- * the process or the machine dies; what is at rest may rot. Whoever reads them verifies.
- */
 
 export interface SnapshotFile {
-  /** `[A-Za-z0-9._-]`, at most 100 of them. */
+  /** At most 100 characters from `[A-Za-z0-9._-]`. */
   readonly name: string;
   readonly bytes: number;
 }
 
 export interface SnapshotFiles {
-  /** What is there now, in any order. */
+  /** Lists the files in any order. */
   list(): Promise<readonly SnapshotFile[]>;
-  /** Makes an empty file of this name, in the place of one that may be there. */
+  /** Creates an empty file, replacing any existing one. */
   create(name: string): Promise<void>;
-  /** Adds to the end of a file that `create` made. One at a time for each file; durable after `sync`. */
+  /** Appends to a file from `create`. Calls for one file must not overlap. The data is durable after `sync`. */
   append(name: string, bytes: Uint8Array): Promise<void>;
-  /** Resolves when all that was appended is durable, the name excepted. */
+  /** Makes the file's content durable, but not its name. */
   sync(name: string): Promise<void>;
-  /** Replaces what has the name `to`, atomically; durable after `syncNames`. */
+  /** Renames atomically, replacing any existing file. Durable after `syncNames`. */
   rename(from: string, to: string): Promise<void>;
-  /** Does nothing where there is no such file; durable after `syncNames`. */
+  /** Removes the file if it exists. Durable after `syncNames`. */
   remove(name: string): Promise<void>;
-  /** Resolves when every file made, renamed or removed before has its name, or has it no longer, durably. */
+  /** Makes all earlier calls of `create`, `rename` and `remove` durable. */
   syncNames(): Promise<void>;
-  /** At most `maxBytes` from `offset` on: fewer only where the file ends. Rejects where there is no such file. */
+  /** Reads `maxBytes` starting at `offset`, or fewer at the end of the file. Rejects if the file does not exist. */
   read(name: string, offset: number, maxBytes: number): Promise<Uint8Array>;
   close(): Promise<void>;
 }

@@ -1,54 +1,60 @@
-/** What a log is replicated for. */
 import type { Entry } from "../core/types.ts";
 
-/** The whole state as of one entry. It stays as it is while the machine goes on. */
+/** A point-in-time view of the whole state. Applying later entries does not change it. */
 export interface StateView {
   /**
-   * The content of a snapshot, made as it is pulled: pieces of about 64 KiB, none of which takes more than a few
-   * milliseconds. Equal states need not give equal pieces. Asked for once: a view need not keep what was pulled.
+   * Lazily produces the snapshot in chunks of about 64 KiB, each within a few milliseconds. Equal states need
+   * not produce equal chunks. Called only once, so the view may release data as it goes.
    */
   chunks(): Iterable<Uint8Array>;
 }
 
-/** A state that is built beside the machine's own. */
+/** Builds a new state from a snapshot without affecting the current state. */
 export interface StateRestoration {
-  /** The next piece, cut anywhere; it may alias a buffer that is used again. Throws where it is malformed. */
+  /**
+   * Adds the next chunk, which may be split at any byte and may alias a reused buffer. Throws if it is
+   * malformed.
+   */
   add(chunk: Uint8Array): void;
-  /** Puts the new state in the place of the old one. Throws where the content is not whole: then nothing changed. */
+  /** Replaces the current state. If the snapshot is incomplete, throws and changes nothing. */
   finish(): void;
 }
 
-/** What a machine needs for its log to be compacted. */
+/** The methods that a state machine must implement to allow log compaction. */
 export interface Snapshotting {
-  /** As of the last entry that was applied, in O(1): copy-on-write. */
+  /** Returns a view as of the last applied entry. Must take O(1) time, for example by using copy-on-write. */
   view(): StateView;
   restore(): StateRestoration;
 }
 
 /**
- * What entries a machine understands, as a number that rises with each release that adds kinds of them. A log is of the
- * version that its entries have said (in words of the machine's own), and whoever knows less would misread it.
+ * Versions for rolling upgrades. The version increases with each release that adds kinds of entries. The
+ * state machine records the cluster's version in its own entries. A release with a lower version would
+ * misread the log.
  */
 export interface MachineVersions {
-  /** The newest that this release knows, from 1: shown to the other members. */
+  /** The highest version that this release supports, starting at 1. It is advertised to peers. */
   readonly known: number;
-  /** That entries may be of by now, or are about to be: who knows less is not spoken with. Rises while a node runs. */
+  /** The version that entries use or are about to use. Peers below it are refused. It can increase at run time. */
   readonly required: number;
 }
 
-/** A machine that is not `Snapshotting` keeps its whole log, and is given all of it again at each start. */
+/**
+ * The state machine that applies committed entries. Without `Snapshotting`, the log is never compacted and is
+ * replayed in full at every start.
+ */
 export interface StateMachine<Result> extends Partial<Snapshotting> {
-  /** A machine without has version 1 for ever. */
+  /** If omitted, the version is always 1. */
   readonly versions?: MachineVersions;
   /**
-   * Called once for every committed entry of any kind, in order, and again after a restart: from the entry after the
-   * snapshot that was restored, or from the first. Deterministic: it reads the entry and its own state, nothing else.
-   * An exception stops the node.
+   * Called in order for every committed entry of any kind. After a restart, the entries that the restored
+   * snapshot does not cover are applied again. The result must depend only on the entry and the state. An
+   * exception stops the node.
    */
   apply(entry: Entry): Result;
 }
 
-/** Whether the log of this machine can be compacted. */
+/** Returns true if the state machine supports snapshots. */
 export function isSnapshotting<Result>(
   machine: StateMachine<Result>,
 ): machine is StateMachine<Result> & Snapshotting {

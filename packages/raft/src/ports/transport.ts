@@ -1,31 +1,40 @@
-/** Messages between members. Loss, delay, repetition and reordering are allowed; corruption and forgery are not. */
+/**
+ * Delivers messages between members. It may lose, delay, duplicate or reorder them, but never corrupt or
+ * forge them.
+ */
 
 import type { Message } from "../core/messages.ts";
 import type { MemberId, NodeId } from "../core/types.ts";
 import type { BirthMessage } from "./birthMessages.ts";
 import type { CloseCause, Refusal } from "./network.ts";
 
-/** Raft's messages, and those by which a cluster is born. */
+/** A Raft message or a bootstrap message. */
 export type PeerMessage = Message | BirthMessage;
 
-/** What a peer shows of itself when a link is made (rule 32). */
+/** The information that a peer sends in the handshake. */
 export interface PeerHello {
   readonly member: MemberId;
-  /** Undefined while it is unborn. */
+  /** Undefined until the peer is initialized. */
   readonly clusterId: string | undefined;
-  /** 16 random hexadecimal digits, drawn at each start of the process: tells a late hello from a rolled-back node. */
+  /**
+   * 16 random hexadecimal digits, generated at each start. Distinguishes a delayed hello from a rolled-back
+   * node.
+   */
   readonly start: string;
   readonly boot: number;
   readonly sequence: number;
-  /** Where it says that it can be reached. */
+  /** The peer's advertised address. */
   readonly address: string;
-  /** How much it is preferred as the leader; see `RaftOptions.priority`. */
+  /** See `RaftOptions.priority`. */
   readonly priority: number;
-  /** The newest version of the machine that it knows; see `MachineVersions`. */
+  /** The peer's highest supported state machine version. See `MachineVersions`. */
   readonly machine: number;
 }
 
-/** A node to keep a link to, and where it may be found; an address is tried only as long as the right node answers. */
+/**
+ * A node to stay connected to, and its possible addresses. An address is used only while the expected node
+ * responds.
+ */
 export interface PeerTarget {
   readonly nodeId: NodeId;
   readonly addresses: readonly string[];
@@ -37,30 +46,30 @@ export interface PeerTarget {
 }
 
 export interface TransportHandlers {
-  /** What this node shows now. */
+  /** Returns this node's current hello. */
   hello(): PeerHello;
-  /** The sequence in it, by itself: every frame carries it. */
+  /** Returns the hello's `sequence`, which is also sent with every frame. */
   sequence(): number;
-  /** Judges a peer before anything of it is decoded, on either side of a link. */
+  /** Validates a peer before any of its frames is decoded, for incoming and outgoing connections. */
   admit(peer: PeerHello): Refusal | undefined;
-  /** A link **to** this peer stands: what is sent to it now has a way. */
+  /** Called when the outgoing connection to the peer opens. */
   linked(peer: PeerHello): void;
-  /** The link to this peer stands no longer; `lost` follows. */
+  /** Called when the outgoing connection to the peer closes, before `lost`. */
   unlinked(peer: MemberId): void;
-  /** `sequence` is the sender's last witnessed write at the time of sending. */
+  /** `sequence` identifies the sender's last durable write at the time of sending. */
   received(from: MemberId, sequence: number, messages: readonly PeerMessage[]): void;
-  /** A connection with this peer, in either direction, ended. `remote`: its process closed it, or died. */
+  /** Called when an incoming or outgoing connection closes. `remote` means that the peer closed it or died. */
   lost(peer: MemberId, cause: CloseCause): void;
-  /** A peer refused us. */
+  /** Called when a peer refuses this node's handshake. */
   refusedBy(node: NodeId, refusal: Refusal): void;
 }
 
 export interface Transport {
   /** Called once, before anything else. */
   start(handlers: TransportHandlers): void;
-  /** Replaces the set of nodes to keep links to. */
+  /** Replaces the set of nodes to stay connected to. */
   setPeers(peers: readonly PeerTarget[]): void;
-  /** One frame. Drops it where no link stands or too much is buffered: Raft sends again what matters. */
+  /** Sends one frame. Drops it if the peer is disconnected or the buffer is full, because Raft retries. */
   send(to: MemberId, messages: readonly PeerMessage[]): void;
   close(): Promise<void>;
 }

@@ -1,11 +1,9 @@
 /**
- * The configurations (which operations are placed, and the state that they led to) that a search has seen:
- * those that failed, and those that it stands in. Lowe's improvement of the Wing–Gong search: no
- * configuration is searched twice.
+ * The configurations (placed operations and resulting state) that a search has visited. This is Lowe's
+ * improvement of the Wing–Gong search: no configuration is searched twice.
  *
- * Exact: whole keys are compared, the hash only finds them. A collision that counted as "seen" would prune
- * the one good order of a history. Open addressing over one arena of 32-bit words, since millions of objects
- * would not fit.
+ * Lookups compare whole keys, because a hash collision could prune the only legal order. The table uses open
+ * addressing over one arena of 32-bit words, because millions of objects would not fit in memory.
  */
 import type { MemoryBudget } from "./memoryBudget.ts";
 
@@ -15,7 +13,7 @@ const firstWords = 256;
 
 export class ConfigurationCache {
   private readonly budget: MemoryBudget;
-  /** Where a key starts in the arena, plus 1; 0 is a free slot. */
+  /** The key's offset in the arena plus 1, or 0 for a free slot. */
   private slots: Int32Array;
   private arena: Int32Array;
   private used = 0;
@@ -27,10 +25,7 @@ export class ConfigurationCache {
     this.arena = new Int32Array(firstWords);
   }
 
-  /**
-   * `key[0]` is the key's hash, and `length` follows from its first words. `full`: over budget, not
-   * remembered.
-   */
+  /** Adds a key. `key[0]` is its hash, and its header determines `length`. Returns `full` if over budget. */
   add(key: Int32Array, length: number): "new" | "seen" | "full" {
     const hash = key[0] as number;
     let slot = hash & (this.slots.length - 1);
@@ -50,7 +45,7 @@ export class ConfigurationCache {
     return "new";
   }
 
-  /** Forgets all, and gives its memory back. */
+  /** Clears the cache and returns its memory to the budget. */
   release(): void {
     const first = firstSlots + firstWords;
     this.budget.give((this.slots.length + this.arena.length - first) * bytesPerWord);

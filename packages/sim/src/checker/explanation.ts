@@ -1,9 +1,3 @@
-/**
- * A verdict in words, for the one who has to find the bug: how far a legal order went, and what cannot
- * follow.
- *
- * Long histories are cut to their end, which is where the trouble is.
- */
 import { inspect } from "node:util";
 import type { Model } from "./model.ts";
 import type { Operation } from "./operation.ts";
@@ -11,7 +5,10 @@ import type { IllegalVerdict, Verdict } from "./verdict.ts";
 
 const shownOperations = 12;
 
-/** Several lines, without a line break at the end. */
+/**
+ * Formats a verdict as several lines, without a trailing newline. For an illegal history, shows the end of
+ * the longest legal order and the operations that cannot follow it.
+ */
 export function explain<S, I, O>(model: Model<S, I, O>, verdict: Verdict<S, I, O>): string {
   const { operations, parts, steps } = verdict.effort;
   const effort = `${operations} operations on ${parts} object(s), ${steps} steps`;
@@ -20,11 +17,7 @@ export function explain<S, I, O>(model: Model<S, I, O>, verdict: Verdict<S, I, O
       return `Linearizable: every ${model.name} has a legal order (${effort}).`;
     case "unknown":
       return (
-        `Not decided whether this history of a ${model.name} is linearizable: the bound on ` +
-        `${verdict.reason} was met (${effort}), with ${objectsInWords(verdict.objects)} open. That is no pass. ` +
-        "Record shorter histories or fewer concurrent clients for each object, write values that differ, " +
-        "avoid unknown outcomes, or raise " +
-        `${verdict.reason === "memory" ? "maxMemoryBytes" : "maxSteps"}.`
+        `Could not decide whether this history of a ${model.name} is linearizable: the limit on ` + `${verdict.reason} was reached (${effort}). Undecided: ${objectsInWords(verdict.objects)}. This is not a pass. ` + "Record shorter histories, use fewer concurrent clients per object, write unique values, " + "avoid unknown outcomes, or raise " + `${verdict.reason === "memory" ? "maxMemoryBytes" : "maxSteps"}.`
       );
     case "illegal":
       return illegalInWords(model, verdict, effort);
@@ -44,8 +37,7 @@ function illegalInWords<S, I, O>(
     `Not linearizable: no order of the operations on this ${model.name}${where} is legal (${effort}).`,
     `The longest legal order has ${placed.length} operations${cut > 0 ? `; its last ${shownOperations}` : ""}:`,
     ...placed.slice(cut).map((operation) => `  ${inWords(operation)}`),
-    `and leads to the state ${oneLine(state)}. Before the next return, that of client ${blocked.client}, ` +
-      "one of these would have to follow, and no way on from any of them fits:",
+    `It leads to the state ${oneLine(state)}. One of these operations must come next, before client ` + `${blocked.client} returns, but none leads to a legal order:`,
     ...candidates.slice(0, shownOperations).map((operation) => `  ${inWords(operation)}`),
     ...(candidates.length > shownOperations ? [`  and ${candidates.length - shownOperations} more`] : []),
   ].join("\n");
@@ -58,7 +50,7 @@ function inWords<I, O>({ calledAt, client, end, input }: Operation<I, O>): strin
 }
 
 function objectsInWords(objects: readonly string[]): string {
-  if (objects.length === 1 && objects[0] === "") return "all of it";
+  if (objects.length === 1 && objects[0] === "") return "the whole history";
   const named = objects.slice(0, 3).map((name) => inspect(name));
   return `${objects.length} object(s) (${named.join(", ")}${objects.length > 3 ? ", …" : ""})`;
 }

@@ -1,10 +1,9 @@
 /**
- * Is there one legal order of all operations of a history that keeps the order of real time?
+ * Checks whether a history has a legal sequential order that respects real time.
  *
- * Each object is searched on its own, all of them in turns of doubling length, and the first one that has no
- * order ends the check: a hopeless search of one object never keeps the short proof of another from being
- * found (Horn and Kroening, Faster Linearizability Checking via P-Compositionality, 2015). Memory and steps
- * are bounded; where a bound is met the verdict is `unknown`, which is no pass.
+ * Each object is searched separately, in turns of doubling length, and the first object without a legal order
+ * ends the check. An intractable object therefore cannot hide a violation in another (Horn and Kroening,
+ * Faster Linearizability Checking via P-Compositionality, 2015).
  */
 import { QuorateError } from "@quorate/raft";
 import { explain } from "./explanation.ts";
@@ -16,12 +15,9 @@ import { Search, type SearchState } from "./search.ts";
 import type { CheckEffort, IllegalVerdict, LegalOrder, Verdict } from "./verdict.ts";
 
 export interface CheckOptions {
-  /**
-   * For configurations and states that the search remembers, in bytes; default 256 MiB. Half as much again at
-   * peaks.
-   */
+  /** Memory limit for cached configurations and states. Peak usage can be 50% higher. Default: 256 MiB. */
   readonly maxMemoryBytes?: number;
-  /** Attempts to place an operation; default 50 million, which takes some ten seconds. */
+  /** Maximum number of attempts to place an operation. Default: 50 million, or about ten seconds. */
   readonly maxSteps?: number;
 }
 
@@ -30,8 +26,8 @@ const defaultSteps = 50_000_000;
 const firstTurnSteps = 2_000;
 
 /**
- * Decides whether `operations`, in any order, are linearizable with respect to `model`. Runs to its end, or a
- * bound.
+ * Checks whether `operations`, listed in any order, are linearizable with respect to `model`. If the search
+ * reaches a limit, the verdict is `unknown`, which is not a pass.
  */
 export function checkLinearizability<S, I, O>(
   model: Model<S, I, O>,
@@ -81,10 +77,7 @@ export function checkLinearizability<S, I, O>(
   return { kind: "linearizable", orders, effort: effort() };
 }
 
-/**
- * Throws unless the history is linearizable: with the longest legal order, or, where unknown, with what to
- * do.
- */
+/** Throws `INVARIANT_VIOLATED` if the history is not linearizable, or `TOO_LARGE` if the search reaches a limit. */
 export function assertLinearizable<S, I, O>(
   model: Model<S, I, O>,
   operations: readonly Operation<I, O>[],
@@ -96,7 +89,7 @@ export function assertLinearizable<S, I, O>(
   throw new QuorateError(code, explain(model, verdict));
 }
 
-/** Made only when their first turn comes: most objects are decided in it. */
+/** Creates searches lazily, because most objects are decided in their first turn. */
 function* searches<S, I, O>(
   model: Model<S, I, O>,
   parts: readonly PreparedPart<I, O>[],

@@ -1,9 +1,6 @@
 /**
- * How many bytes a check may still take for what it remembers. Whoever takes asks before, and gives back when
- * done.
- *
- * It counts what grows with the search: configurations and states. What grows with the history alone is not
- * counted.
+ * Limits the memory that grows with the search: configurations and states. Memory that depends only on the
+ * length of the history is not counted.
  */
 export class MemoryBudget {
   private readonly limit: number;
@@ -14,7 +11,7 @@ export class MemoryBudget {
     this.limit = limitBytes;
   }
 
-  /** False, and nothing taken, if that were above the limit. */
+  /** Reserves `bytes`, or returns false if that would exceed the limit. */
   take(bytes: number): boolean {
     if (this.taken + bytes > this.limit) return false;
     this.taken += bytes;
@@ -26,7 +23,6 @@ export class MemoryBudget {
     this.taken -= bytes;
   }
 
-  /** The most that was ever taken at one time. */
   get peakBytes(): number {
     return this.highest;
   }

@@ -1,45 +1,38 @@
-/**
- * What a sequential object does: the specification that a concurrent history is held against.
- *
- * A model is pure: `step` never changes the state that it is given, and knows no clock and no chance.
- */
 
-/** Stands in for the output of an operation whose outcome is unknown. */
+/** The output passed to a model for an operation with an unknown outcome. */
 export const unanswered: unique symbol = Symbol("unanswered");
 export type Unanswered = typeof unanswered;
 
 /**
- * A sequential object with states `S`, inputs `I` and outputs `O`. Inputs and outputs are plain data.
+ * The specification of a sequential object with states `S`, inputs `I` and outputs `O`. Inputs and outputs
+ * are plain data. A model must be pure: it must not mutate a state, read a clock or use randomness.
  *
- * `step` must be **total** for `unanswered`: apply the operation if the state allows it, else leave the state
- * as it is. Nobody knows what such an operation answered, so nothing about it can be wrong; "it never
- * happened" is covered, since it can be placed after everything else. A model that refuses there declares
- * good histories bad; the checker throws.
+ * `step` must always accept `noResponse`: apply the operation if the state allows it, and otherwise return
+ * the state unchanged. This also covers an operation that never ran, because the checker can place it last. A
+ * model that rejects `noResponse` would fail valid histories, so the checker throws.
  */
 export interface Model<S, I, O> {
-  /** For messages. */
+  /** The name used in error messages. */
   readonly name: string;
   readonly initial: S;
-  /**
-   * The state after `input` was answered with `output`; `undefined` if it cannot have been, in this state.
-   */
+  /** Returns the next state, or `undefined` if `input` cannot produce `output` in `state`. */
   step(state: S, input: I, output: O | Unanswered): S | undefined;
-  /** Equal for equal states, and only for those. */
+  /** Returns a key that is equal for two states if and only if the states are equal. */
   key(state: S): string | number;
-  /** Does this input leave **every** state as it is? Such operations are placed without search. */
+  /** Returns true if `input` never changes any state. Such operations are placed without backtracking. */
   isRead?(input: I): boolean;
   /**
-   * The one independent object that `input` concerns: a history is linearizable if and only if that of each
-   * object is (Herlihy and Wing, Linearizability, 1990, theorem 1), so each is searched on its own.
-   * `undefined`: it concerns several, and then the whole history is searched as one.
+   * Returns the independent object that `input` accesses. Each object is searched separately, because
+   * linearizability is compositional (Herlihy and Wing, Linearizability, 1990, theorem 1). Return `undefined`
+   * if the input accesses several objects. The whole history is then searched as one.
    */
   objectOf?(input: I): string | undefined;
 }
 
-/** Many independent objects of one model, told apart by `key` in the input. */
+/** Returns a model with one independent instance of `model` for each `input.key`. */
 export function perKey<S, I, O>(model: Model<S, I, O>): Model<S, I & { readonly key: string }, O> {
   return {
-    name: `${model.name} of each key`,
+    name: `${model.name} per key`,
     initial: model.initial,
     step: (state, input, output) => model.step(state, input, output),
     key: (state) => model.key(state),

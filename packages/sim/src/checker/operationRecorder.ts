@@ -1,22 +1,20 @@
 /**
- * Writes down operations as they happen, in the order of their events, with no clock: the n-th event has the
- * time n.
- *
- * It holds everything that it was told until it is dropped; an operation that nobody ended is unknown.
+ * Records operations with logical timestamps: the nth event has time n. The recorder keeps all operations in
+ * memory. An operation that never ends has an unknown outcome.
  */
 import { QuorateError } from "@quorate/raft";
 import type { Operation, OperationEnd } from "./operation.ts";
 import { type KnownEffect, settledOperations } from "./settledOperations.ts";
 
-/** An operation under way. It ends once. */
+/** An operation in flight. It can end only once. */
 export interface OpenOperation<O> {
-  /** Answered, now. */
+  /** Records a successful response. */
   ok(output: O): void;
-  /** It certainly had no effect. */
+  /** Records that the operation had no effect. */
   failed(): void;
-  /** It may have taken effect, or may still. */
+  /** Records that the operation may take effect, or may already have. */
   unknown(): void;
-  /** Its effect was seen in the log, now, whatever its client was told or will be. The first time counts. */
+  /** Records that the operation appeared in the log, regardless of the response. Only the first call counts. */
   tookEffect(output: O): void;
 }
 
@@ -25,7 +23,7 @@ export class OperationRecorder<I, O> {
   private readonly effects: (KnownEffect<O> | undefined)[] = [];
   private events = 0;
 
-  /** `client` calls, now. */
+  /** Records the start of an operation. */
   call(client: string, input: I): OpenOperation<O> {
     const operation = { client, input, calledAt: this.tick(), end: { kind: "unknown" } as OperationEnd<O> };
     const position = this.recorded.push(operation) - 1;
@@ -45,14 +43,14 @@ export class OperationRecorder<I, O> {
     };
   }
 
-  /** All so far, in the order of their calls. */
+  /** Returns the recorded operations in call order. */
   operations(): readonly Operation<I, O>[] {
     return this.recorded.map((operation) => ({ ...operation }));
   }
 
   /**
-   * As `operations`, with no outcome left unknown: for who calls `tookEffect` for every entry that changes anything,
-   * and asks when nothing is applied any more.
+   * Returns the operations with all unknown outcomes resolved. The caller must have called `tookEffect` for
+   * every entry that changed the state, and no more entries may be applied.
    */
   settled(): readonly Operation<I, O>[] {
     return settledOperations(this.operations(), (_operation, position) => this.effects[position]);

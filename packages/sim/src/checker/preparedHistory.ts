@@ -1,22 +1,21 @@
 /**
- * A history as the search wants it: without what constrains nothing, split by object, in the order of its
- * events.
+ * Prepares a history for the search: splits it by object and sorts its events.
  *
- * Dropped are definite failures, which never happened, and reads without an answer, which leave no trace. An
- * operation with an unknown outcome returns at no time: it overlaps with everything after its call.
+ * Definite failures and reads without a response are dropped, because they constrain nothing. An operation
+ * with an unknown outcome never returns, so it overlaps everything after its call.
  */
 import { serialize } from "node:v8";
 import { QuorateError } from "@quorate/raft";
 import { type Model, type Unanswered, unanswered } from "./model.ts";
 import { type Operation, requireWellTimed } from "./operation.ts";
 
-/** What the search's keys have room for. */
+/** The most operations that a cache key can represent. */
 const maxOperations = 1_000_000;
 
 /**
- * Operations of one object. First the `answered` ones, then the others, both in the order of their calls: an
- * operation is known by its index in `operations`. Positions number calls and returns together, in the order
- * of time.
+ * The operations on one object, identified by their index in `operations`. Completed operations come first,
+ * then those with an unknown outcome, each group in call order. Positions number all calls and returns in
+ * time order.
  */
 export interface PreparedPart<I, O> {
   readonly name: string;
@@ -25,9 +24,9 @@ export interface PreparedPart<I, O> {
   readonly outputs: readonly (O | Unanswered)[];
   readonly isRead: readonly boolean[];
   readonly callPosition: Int32Array;
-  /** Of the answered ones. */
+  /** For completed operations only. */
   readonly returnPosition: Int32Array;
-  /** Equal for operations with equal input and output, which no model can tell apart. */
+  /** Equal for operations with equal input and output, which a model cannot distinguish. */
   readonly sort: Int32Array;
 }
 
@@ -39,7 +38,7 @@ export function prepare<S, I, O>(
   if (operations.length > maxOperations) {
     throw new QuorateError(
       "TOO_LARGE",
-      `A history of ${operations.length} operations, at most ${maxOperations}: check each object on its own.`,
+      `The history has ${operations.length} operations, but the limit is ${maxOperations}. Check each object separately.`,
     );
   }
   const relevant = operations.filter(
@@ -48,7 +47,7 @@ export function prepare<S, I, O>(
   return [...split(model, relevant)].map(([name, part]) => preparePart(model, name, part));
 }
 
-/** Also of one object is a history in which some operation concerns several. */
+/** Groups operations by object. If any operation accesses several objects, returns a single group. */
 function split<S, I, O>(
   model: Model<S, I, O>,
   operations: readonly Operation<I, O>[],
@@ -109,7 +108,7 @@ function positions(
   return { callPosition, returnPosition };
 }
 
-/** Unlike a difference, also right for infinite times. */
+/** Unlike subtraction, this also works for infinite times. */
 function compareTimes(left: number, right: number): number {
   return left === right ? 0 : left < right ? -1 : 1;
 }
@@ -124,10 +123,7 @@ function sortsOf(operations: readonly Operation<unknown, unknown>[]): Int32Array
   });
 }
 
-/**
- * Equal only for equal plain data; `undefined` for what is not data, and then the operation is of its own
- * sort.
- */
+/** Serializes plain data for comparison. Returns `undefined` for other values, which are treated as unique. */
 function plainText(value: unknown): string | undefined {
   try {
     return serialize(value).toString("latin1");

@@ -1,16 +1,16 @@
 /**
- * The search for one legal order of the operations of one object, in steps that can be handed out bit by bit.
+ * A resumable search for a legal order of the operations on one object.
  *
- * Wing and Gong, Testing and Verifying Concurrent Objects (1993): of the operations that were called before
- * the first return, try each as the next one; where none fits, take the last one back. Lowe, Testing for
- * Linearizability (2017): configurations that were seen are not tried again. Beyond both, where nothing can
- * be lost by it:
- *  - a read that fits is placed at once and for good, since it changes nothing for the others;
- *  - operations without an answer are tried last, never where they change nothing, and of equal ones only the
- *    oldest: they need not be placed at all, and equal ones can change places;
- *  - nor is anything placed behind one of them that would do the same without it: of the orders that are left
- *    out, none has the fewest such operations, and if there is an order, there is one with the fewest;
- *  - the search is done when every answered operation is placed.
+ * The search tries each operation that was called before the first return, and backtracks if none fits (Wing
+ * and Gong, Testing and Verifying Concurrent Objects, 1993). It skips visited configurations (Lowe, Testing
+ * for Linearizability, 2017). These further rules never discard the only legal order:
+ * - A read that fits is placed immediately and never reconsidered, because it does not affect other
+ *   operations.
+ * - Operations with an unknown outcome are optional. They are tried last, and only if they change the state.
+ *   Equal ones are interchangeable, so only the oldest is tried.
+ * - An operation is not placed after an optional one if it reaches the same state without it. If a legal
+ *   order exists, one with the fewest optional operations exists, and this rule keeps that order.
+ * - The search ends when all completed operations are placed.
  */
 import { ConfigurationCache } from "./configurationCache.ts";
 import type { MemoryBudget } from "./memoryBudget.ts";
@@ -20,7 +20,7 @@ import { illegalStep, noMemory, Transitions } from "./transitions.ts";
 
 export type SearchState = "running" | "linearizable" | "illegal" | "out of memory";
 
-/** The longest legal order that was found, the state after it, and the return that nothing could pass. */
+/** The longest legal order found, its final state, and the operation whose return blocked it. */
 export interface Farthest {
   readonly placed: readonly number[];
   readonly state: number;
@@ -36,20 +36,18 @@ export class Search<S, I, O> {
   readonly transitions: Transitions<S, I, O>;
   private readonly cache: ConfigurationCache;
   /**
-   * Events of answered operations, doubly linked, in order: 2i + 1 is the call of i, 2i + 2 its return, 0
-   * both ends.
+   * A doubly linked list of the events of completed operations: 2i + 1 is the call of operation i, 2i + 2 is
+   * its return, and 0 is the sentinel.
    */
   private readonly next: Int32Array;
   private readonly previous: Int32Array;
-  /** Whether an operation is placed; unanswered ones have words of their own after `answeredWords`. */
+  /** One bit per placed operation. Operations with an unknown outcome start at word `completedWords`. */
   private readonly placedBits: Int32Array;
   private readonly answeredWords: number;
-  /** The closest older unanswered operation of the same sort. */
+  /** For each operation with an unknown outcome, the closest older one that is equal to it. */
   private readonly olderTwin: Int32Array;
   private readonly key: Int32Array;
-  /**
-   * What is placed, in order; and from where: the state and hash before, the highest indexes placed after.
-   */
+  /** The placed operations in order. The parallel arrays below hold the data needed to undo each placement. */
   private readonly stack: Int32Array;
   private readonly stateBefore: Int32Array;
   private readonly hashBefore: Int32Array;
@@ -59,7 +57,7 @@ export class Search<S, I, O> {
   private state = 0;
   private hash = 0;
   private unplaced: number;
-  /** The event that is looked at, or, if `unansweredAt` is one, that operation. */
+  /** The current event. If `unknownAt` is set, the search tries that operation instead. */
   private cursor: number;
   private unansweredAt: number = none;
   private best: Farthest = { placed: [], state: 0, blocked: none };
@@ -87,7 +85,7 @@ export class Search<S, I, O> {
     this.cursor = this.next[0] as number;
   }
 
-  /** At most `steps` more attempts to place an operation; `taken` tells how many there were. */
+  /** Makes at most `steps` attempts to place an operation. `taken` is the number of attempts made. */
   run(steps: number): { readonly state: SearchState; readonly taken: number } {
     let outcome: SearchState = "running";
     let taken = 0;
@@ -111,7 +109,7 @@ export class Search<S, I, O> {
     return this.best;
   }
 
-  /** Gives back all memory of the search; `order` and `farthest` stay. */
+  /** Frees the search's memory. `order` and `farthest` remain valid. */
   release(): void {
     this.cache.release();
     this.transitions.release();
@@ -126,17 +124,14 @@ export class Search<S, I, O> {
       if (added === "full") return "out of memory";
       if (added === "new") return this.fromTheFront();
       this.takeBack();
-      // What must come next was tried before, and failed.
+      // This read must come next, but the resulting configuration has already failed.
       if (this.part.isRead[operation]) return this.deadEnd();
     }
     this.cursor = this.next[2 * operation + 1] as number;
     return "running";
   }
 
-  /**
-   * Nothing answered fits before the return of `operation`: now those without an answer that were called
-   * before it.
-   */
+  /** No completed operation fits before the return of `operation`, so try those with an unknown outcome. */
   private atReturn(operation: number): SearchState {
     if (this.depth > this.best.placed.length || this.best.blocked === none) {
       this.best = { placed: this.order, state: this.state, blocked: operation };
@@ -160,10 +155,7 @@ export class Search<S, I, O> {
     return this.seekUnanswered(operation + 1) ? "running" : this.deadEnd();
   }
 
-  /**
-   * Goes to the first unanswered operation from `from` on that is not placed and was called before the return
-   * at hand.
-   */
+  /** Moves to the next unplaced operation with an unknown outcome that was called before the current return. */
   private seekUnanswered(from: number): boolean {
     const { callPosition, operations, returnPosition } = this.part;
     const limit = returnPosition[(this.cursor - 2) >>> 1] as number;
@@ -174,9 +166,7 @@ export class Search<S, I, O> {
     return true;
   }
 
-  /**
-   * Was an operation without an answer placed last, and `operation` would lead to `next` without it as well?
-   */
+  /** Returns true if the last placed operation is optional and `operation` also reaches `next` without it. */
   private makesLastNeedless(operation: number, next: number): boolean {
     const before = this.depth - 1;
     if (before < 0 || (this.stack[before] as number) < this.part.answered) return false;
@@ -189,7 +179,7 @@ export class Search<S, I, O> {
     return "running";
   }
 
-  /** Takes back what was placed last, with every read on the way, to go on behind it. */
+  /** Backtracks past the last placed write, and continues with the next candidate. */
   private deadEnd(): SearchState {
     this.unansweredAt = none;
     while (this.depth > 0) {
@@ -249,8 +239,8 @@ export class Search<S, I, O> {
   }
 
   /**
-   * The configuration as a key: its hash, the state, and the words of placed bits without those that are full
-   * at the front and empty at the back, which is most of them: operations that overlap lie side by side.
+   * Adds the current configuration to the cache. The key omits leading full words and trailing empty words of
+   * the bit set. That removes most words, because overlapping operations have nearby indexes.
    */
   private remember(): "new" | "seen" | "full" {
     if (this.unplaced === 0) return "new";
@@ -330,7 +320,7 @@ function olderTwins(part: PreparedPart<unknown, unknown>): Int32Array {
   return twins;
 }
 
-/** A fixed random-looking number of an integer (the finaliser of MurmurHash3). */
+/** Hashes an integer with the MurmurHash3 finalizer. */
 function mixed(value: number): number {
   let hash = Math.imul(value + 1, 0x9e3779b1);
   hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);

@@ -1,19 +1,18 @@
-/**
- * Unknown outcomes made known by the log, where there is one to ask: what took effect without a word to its client
- * ended there at the latest, and what is in no log never happened (patch_history.go of etcd's robustness tests).
- *
- * It must never hide a violation, and cannot: an order that is legal with the later bound, or without the operation, is
- * one for the history as it was told. What was answered or has failed stays as it is.
- */
 import type { Operation } from "./operation.ts";
 
-/** What an operation came to, and a time by which it had. */
+/** The output of an operation, and a time by which it had taken effect. */
 export interface KnownEffect<O> {
   readonly output: O;
   readonly at: number;
 }
 
-/** `effectOf` knows the log to its end: undefined is that an operation is not in it. */
+/**
+ * Resolves unknown outcomes from the log, like patch_history.go in etcd's robustness tests. `effectOf` must
+ * know the complete log, and returns undefined for an operation that is not in it. Other outcomes are
+ * unchanged.
+ *
+ * This cannot hide a violation: any legal order of the resolved history is also legal for the original.
+ */
 export function settledOperations<I, O>(
   operations: readonly Operation<I, O>[],
   effectOf: (operation: Operation<I, O>, at: number) => KnownEffect<O> | undefined,

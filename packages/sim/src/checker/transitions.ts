@@ -1,8 +1,6 @@
 /**
- * The model, with states as small integers: each state is kept once, and steps taken lately are remembered.
- *
- * Whether two states are equal is then one comparison, and a search that walks the same few states millions
- * of times does not call the model each time.
+ * Interns a model's states as small integers and caches recent steps. The search can then compare states
+ * cheaply and revisit them without calling the model.
  */
 import { inspect } from "node:util";
 import { QuorateError } from "@quorate/raft";
@@ -10,9 +8,9 @@ import type { MemoryBudget } from "./memoryBudget.ts";
 import { type Model, unanswered } from "./model.ts";
 import type { PreparedPart } from "./preparedHistory.ts";
 
-/** In the place of a state: the operation cannot have had its output. */
+/** Returned instead of a state if the operation cannot have produced its output. */
 export const illegalStep = -1;
-/** In the place of a state: there is no memory for another one. */
+/** Returned instead of a state if the memory budget is exhausted. */
 export const noMemory = -2;
 
 const bytesPerState = 160;
@@ -26,7 +24,7 @@ export class Transitions<S, I, O> {
   private readonly states: S[] = [];
   private readonly idByKey = new Map<string | number, number>();
   private takenBytes = 0;
-  /** Of the last step with this hash: state × sorts + sort, and what it led to. */
+  /** A direct-mapped cache from a step (state and operation class) to the resulting state. */
   private readonly rememberedSteps: Float64Array;
   private readonly rememberedStates: Int32Array;
 
@@ -71,12 +69,12 @@ export class Transitions<S, I, O> {
     const output = part.outputs[operation] as O | typeof unanswered;
     const after = model.step(this.stateOf(state), input, output);
     if (after === undefined) {
-      if (output === unanswered) throw this.wrongModel(input, "refuses an unanswered operation: be total");
+      if (output === unanswered) throw this.wrongModel(input, "rejected an operation without a response, which step() must always accept");
       return illegalStep;
     }
     const next = this.idOf(after);
     if (part.isRead[operation] && next !== state && next !== noMemory) {
-      throw this.wrongModel(input, "calls this a read and changes the state by it");
+      throw this.wrongModel(input, "changed the state for an input that isRead() reports as a read");
     }
     return next;
   }
@@ -96,7 +94,7 @@ export class Transitions<S, I, O> {
   private wrongModel(input: I, complaint: string): QuorateError {
     return new QuorateError(
       "INVALID_ARGUMENT",
-      `The model "${this.model.name}" ${complaint}. The input: ${inspect(input)}`,
+      `The model "${this.model.name}" ${complaint}. Input: ${inspect(input)}`,
     );
   }
 }

@@ -1,56 +1,46 @@
-/**
- * What a check of a history finds, as data; in words: `explanation.ts`.
- */
 import type { Operation } from "./operation.ts";
 
-/** What the check cost. */
+/** The cost of a check. */
 export interface CheckEffort {
   readonly operations: number;
-  /** Objects that were searched on their own. */
+  /** The number of objects searched separately. */
   readonly parts: number;
   readonly steps: number;
   readonly peakMemoryBytes: number;
 }
 
-/**
- * A legal order, of some or all operations of one object; `object` is "" where the history is searched as
- * one.
- */
+/** A legal order of some or all operations on one object. `object` is "" if the history was not split. */
 export interface LegalOrder<I, O> {
   readonly object: string;
   readonly operations: readonly Operation<I, O>[];
 }
 
-/**
- * Every object has an order of all its answered operations; those unanswered ones that it needs are in it.
- */
+/** Each order contains all completed operations on its object, and any unknown ones that it needs. */
 export interface LinearizableVerdict<I, O> {
   readonly kind: "linearizable";
   readonly orders: readonly LegalOrder<I, O>[];
   readonly effort: CheckEffort;
 }
 
-/** One object has no such order. */
+/** One object has no legal order. */
 export interface IllegalVerdict<S, I, O> {
   readonly kind: "illegal";
-  /** As far as any legal order went. */
+  /** The longest legal order found. */
   readonly longest: LegalOrder<I, O>;
-  /** The model's state at its end. */
+  /** The model's state after `longest`. */
   readonly state: S;
-  /**
-   * Called before the next return and not yet placed: none of them can come next so that the rest still fits.
-   */
+  /** The unplaced operations called before the next return. None of them leads to a legal order. */
   readonly candidates: readonly Operation<I, O>[];
-  /** One of the candidates, the one that returned first. */
+  /** The candidate that returned first. */
   readonly blocked: Operation<I, O>;
   readonly effort: CheckEffort;
 }
 
-/** A bound was met, and nothing was found to be wrong by then. To be treated as a failure. */
+/** The search reached a limit without finding a violation. Treat this as a failure. */
 export interface UnknownVerdict {
   readonly kind: "unknown";
   readonly reason: "memory" | "steps";
-  /** Those that were not decided. */
+  /** The undecided objects. */
   readonly objects: readonly string[];
   readonly effort: CheckEffort;
 }

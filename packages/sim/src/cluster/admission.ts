@@ -1,19 +1,16 @@
-/**
- * How a node without a cluster is taken in where nothing above Raft would ask for it: its operator asks whoever leads,
- * again and again, as the whole node does by itself.
- */
 import { admission, type Member, type MemberChange, membersOf, nodeIdOf, QuorateError } from "@quorate/raft";
 import type { JoinPlan } from "../faults/faultyCluster.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { SimulatedCluster } from "./cluster.ts";
 
 const askedAgainMs = 100;
-/** After which nobody waits for the answer of a leader that may be dead. */
+/** How long to wait for a leader, which may have crashed. */
 const patienceMs = 2_000;
 
 /**
- * Resolves with the cluster that has the member now, rejects where it is refused for good; never ends where its process
- * dies first.
+ * Acts as an operator who asks the leader to add a member, for nodes that cannot ask by themselves. Retries
+ * until it can resolve with the cluster id, or rejects with a permanent error. Never settles if the process
+ * dies.
  */
 export async function admit(
   cluster: SimulatedCluster,
@@ -39,7 +36,7 @@ async function ask(
   const { configuration, clusterId } = status ?? {};
   if (raft === undefined || status === undefined || configuration === undefined) return undefined;
   const admitting = admission(configuration, member, plan.votes);
-  // What is not committed yet may be overwritten, and who waits for it would wait for ever.
+  // An uncommitted configuration may be overwritten, which would leave the node waiting forever.
   if (admitting === undefined) return status.configurationIndex <= status.commitIndex ? clusterId : undefined;
   const replaced =
     admitting.kind === "add" && membersOf(configuration).find(({ id }) => nodeIdOf(id) === plan.replaces);

@@ -1,9 +1,6 @@
 /**
- * What runs in a node's process: the shipped runtime, log store and links over simulated ports, with the whole store
- * on top (`storeAssembly`), with nothing but a list of serials (`raftAssembly`) or with a machine of the user's
- * (`machineAssembly`).
- *
- * The log store and the machine are looked at by the checks on their way; nothing else is put between.
+ * Factories that start the production node, log store and transport on simulated ports. The only additions
+ * are wrappers that report to the invariant checks.
  */
 import { type AssembledNode, assembleNode } from "@quorate/kv/internal";
 import { hashState } from "@quorate/kv/machine";
@@ -31,13 +28,12 @@ import type { SimulatedCluster, SimulatedHost } from "./cluster.ts";
 import { type Listed, type ListMachine, listMachine } from "./listMachine.ts";
 
 export interface RunningNode {
-  /** As the node's own `closed`. */
   readonly closed: Promise<void>;
   readonly raft: RaftNode<unknown>;
-  /** Equal on nodes whose machines are equal. */
+  /** Returns a digest of the state machine. */
   digest(): string;
   close(): Promise<void>;
-  /** Set by `raftAssembly`, `machineAssembly` and `storeAssembly`, respectively. */
+  /** Set by `raftNodeFactory`, `machineNodeFactory` and `storeNodeFactory`, respectively. */
   readonly list?: { readonly raft: RaftNode<Listed>; readonly machine: ListMachine };
   readonly replica?: Replica;
   readonly store?: AssembledNode;
@@ -57,7 +53,7 @@ interface Ports {
   readonly logger: Logger;
 }
 
-/** Where the node is told how to come in, and has no cluster yet: what it takes to be taken in. */
+/** Requests admission if the node has a join plan and is not yet a member. */
 function joinOf(
   cluster: SimulatedCluster,
   host: SimulatedHost,
@@ -95,7 +91,7 @@ async function openPorts(
   };
 }
 
-/** A node with nothing above Raft but this machine. */
+/** Starts a Raft node with a state machine but no client server. */
 async function startBare<Result>(
   cluster: SimulatedCluster,
   host: SimulatedHost,
@@ -125,7 +121,7 @@ async function startBare<Result>(
   const listener = await network.listen(host.address, (hello) =>
     hello.role === "peer"
       ? transport.accept(hello)
-      : { kind: "refuse", code: "ROLE", reason: "Only peers are spoken to here." },
+      : { kind: "refuse", code: "ROLE", reason: "This node accepts only peer connections." },
   );
   return {
     raft,
@@ -174,7 +170,7 @@ export function storeAssembly(options: RaftOptions): Assembly {
       const opened = await openPorts(cluster, host, process);
       const { member, ...ports } = opened;
       const { checks } = cluster;
-      // The node itself asks to be taken in, but not in the place of another.
+      // A node can request to join by itself, but only an operator can make it replace another node.
       if (host.joins?.replaces !== undefined) await joinOf(cluster, host, process, opened);
       const store = await assembleNode(
         {
@@ -223,7 +219,7 @@ function viaOf(
   return { endpoints: hosts.filter((other) => other !== host).map(({ address }) => address), votes };
 }
 
-/** What a process says, as lines of the trace. */
+/** Returns a logger that writes to the trace. */
 export function traceLogger(world: World, name: string): Logger {
   const note = (_fields: Readonly<Record<string, unknown>>, message: string): void => {
     world.trace.note(name, `“${message}”`);

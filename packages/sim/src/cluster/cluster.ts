@@ -1,8 +1,6 @@
 /**
- * A simulated cluster: hosts with a disk, an address and, while they run, a process with the shipped node in it.
- *
- * Here is what can be done to it: crash, restart, pause, resume, wipe, roll back. What runs in a process is decided by
- * an `Assembly` (assembly.ts). A node that stops by itself without a fault that explains it is a violation.
+ * A cluster of simulated hosts. Each host has a disk, an address and, while it is up, a process started by a
+ * `NodeFactory`. An exit that no injected fault explains is a violation.
  */
 import {
   type LogStore,
@@ -27,33 +25,31 @@ import type { Assembly, RunningNode } from "./assembly.ts";
 import { ExitChecker } from "./exitChecker.ts";
 import { sentenceOf } from "./sentenceOf.ts";
 
-/** After which a node starts again that gave up joining. */
+/** The delay before restarting a node that failed to join. */
 const startedAgainMs = 500;
 
 export class SimulatedHost implements FaultyHost {
   readonly name: NodeId;
   readonly address: string;
-  /** Its own one, but while it has that of another node. */
+  /** The host's own directory, except during a `foreignDisk` fault. */
   directory: SimulatedDirectory;
   readonly temper: DiskTemper = calmTemper(0.5);
   clockRate = 1;
   timeouts: RaftOptions = {};
   doomOfNextStart: FaultyHost["doomOfNextStart"];
   process: SimulatedProcess | undefined;
-  /** Set once its process has come up. */
   running: RunningNode | undefined;
   member: MemberHistory | undefined;
   starts = 0;
   damage: Damage = "none";
-  /** Why it stopped by itself, the last time. */
   stopReason: string | undefined;
   isCopyStarted = false;
   isSpare: boolean;
-  /** How it comes in where its directory knows of no cluster; undefined: it founds one with the others. */
+  /** How the node joins if its directory is uninitialized. If undefined, it bootstraps a cluster with its peers. */
   joins: JoinPlan | undefined;
   /** If true, its list of peers is as long as allowed, so that wiped nodes cannot bootstrap a second cluster. */
   listsAllHosts = false;
-  /** Of this start, once it is open. */
+  /** The log of the current process, once open. */
   log: LogStore | undefined;
   private readonly ownDirectory: SimulatedDirectory;
 
@@ -105,7 +101,7 @@ export class SimulatedCluster implements FaultyCluster {
 
   private readonly founders: readonly SimulatedHost[];
 
-  /** `count` nodes that found the cluster, and so many `spares` that may join it later; by default named a, b, … */
+  /** Creates `count` initial members and `spares` hosts that may join later. The default names are a, b, c, … */
   constructor(
     world: World,
     checks: Checks,
@@ -125,7 +121,7 @@ export class SimulatedCluster implements FaultyCluster {
     this.founders = this.hosts.slice(0, count);
   }
 
-  /** What this host is told at its start: the nodes that found the cluster with it, or itself alone where it joins. */
+  /** Returns the host's `peers` option: the initial members, or only the host itself if it is joining. */
   peersOf(host: SimulatedHost): Readonly<Record<string, string>> {
     const peers = host.listsAllHosts
       ? [...new Set([host, ...this.hosts])].slice(0, maxVoters)
@@ -138,7 +134,7 @@ export class SimulatedCluster implements FaultyCluster {
     return hostNamed(this.hosts, name);
   }
 
-  /** Those whose process runs, paused ones too. */
+  /** Returns the hosts that are running or paused. */
   up(): readonly SimulatedHost[] {
     return this.hosts.filter((host) => host.isUp);
   }
@@ -153,7 +149,8 @@ export class SimulatedCluster implements FaultyCluster {
 
   start(host: SimulatedHost): void {
     if (host.isSpare) return;
-    // An older copy is started once: each start makes it look newer, and only what others have seen tells its age.
+    // Start a rolled-back directory only once. Each start raises its boot count, which peers use to detect
+    // the rollback.
     if (host.isUp || (host.damage === "rolledBack" && host.isCopyStarted && host.stopReason === undefined))
       return;
     host.isCopyStarted = host.damage === "rolledBack";
@@ -166,7 +163,7 @@ export class SimulatedCluster implements FaultyCluster {
     process.clock.setRate(host.clockRate);
     host.process = process;
     host.log = undefined;
-    this.world.trace.note(host.name, `process starts for the ${host.starts}. time`);
+    this.world.trace.note(host.name, `process starts (start ${host.starts})`);
     process.atDeath(() => this.ended(host));
     const doom = host.doomOfNextStart;
     host.doomOfNextStart = undefined;
@@ -186,13 +183,13 @@ export class SimulatedCluster implements FaultyCluster {
     });
   }
 
-  /** The member speaks as of now: called by the assembly when the log is open. */
+  /** Called by the node factory when the log is open. */
   opened(host: SimulatedHost, log: LogStore): MemberHistory {
     const member = `${log.identity.nodeId}.${log.identity.incarnation}` as MemberHistory["member"];
     if (host.isForeign)
       this.checks.history.fail("identity", `${host.name} opened the directory of ${member}`);
     host.log = log;
-    // Who joins is a new member, of whom nothing was lost.
+    // A joining node is a new member, so it has lost no data.
     const isNew = host.joins !== undefined && log.standing.kind === "unborn";
     if (isNew && host.damage === "wiped") host.damage = "none";
     host.member = this.checks.opened(log.standing, member, host.damage);
@@ -200,7 +197,6 @@ export class SimulatedCluster implements FaultyCluster {
     return host.member;
   }
 
-  /** SIGKILL; `isSilent`: the whole machine lost power, and nobody hears a goodbye. */
   crash(host: SimulatedHost, isSilent: boolean): void {
     const { process } = host;
     if (process === undefined || !process.isAlive) return;
@@ -220,7 +216,7 @@ export class SimulatedCluster implements FaultyCluster {
     resumeHost(this, host, timersFirst);
   }
 
-  /** What is wiped is its own directory, also where it has another's at the moment. */
+  /** Wipes the host's own directory, even during a `foreignDisk` fault. */
   wipe(host: SimulatedHost, joins: JoinPlan | "bootstrap" | undefined = host.joins): void {
     this.giveBack(host);
     this.crash(host, false);
@@ -232,7 +228,7 @@ export class SimulatedCluster implements FaultyCluster {
     host.listsAllHosts ||= joins === "bootstrap";
   }
 
-  /** One that runs and belongs to nobody is started anew for it: how to come in is told at a start. */
+  /** Restarts a running non-member, because a node reads its join plan only at startup. */
   join(host: SimulatedHost, plan: JoinPlan): void {
     if (host.isUp && host.member?.isBorn === true) return;
     if (host.isUp && !host.isJoining) this.crash(host, false);
@@ -289,15 +285,14 @@ export class SimulatedCluster implements FaultyCluster {
 
   rollBack(host: SimulatedHost, copy: DirectoryCopy): void {
     this.crash(host, false);
-    this.world.trace.note(host.name, "an older copy of the directory is put back");
+    this.world.trace.note(host.name, "directory rolled back to an older copy");
     host.damage = "rolledBack";
     host.directory.restore(copy);
   }
 
-  /** A damaged database: batches `from`..`to` are gone when it is next opened. */
   rot(host: SimulatedHost, from: number, to: number): void {
     this.crash(host, false);
-    this.world.trace.note(host.name, `batches ${from} to ${to} of ${host.directory.batchCount} rot away`);
+    this.world.trace.note(host.name, `batches ${from} to ${to} of ${host.directory.batchCount} are lost`);
     host.damage = "rot";
     host.directory.rot(from, to);
   }
@@ -325,7 +320,7 @@ export class SimulatedCluster implements FaultyCluster {
     this.world.trace.observer?.began("down", host.name);
   }
 
-  /** One that is refused for good goes back to the spares. */
+  /** A host whose join is permanently rejected becomes a spare again. */
   private startFailed(host: SimulatedHost, process: SimulatedProcess, error: unknown): void {
     const isRefused = error instanceof QuorateError && error.code === "CHANGE_REFUSED" && !error.retryable;
     const isSpareAgain = isRefused && host.isJoining;
@@ -339,7 +334,7 @@ export class SimulatedCluster implements FaultyCluster {
     host.stopReason = reason;
     if (host.damage === "rolledBack") this.checks.history.mark("older directory refused");
     if (!this.exits.isExpected(host, reason)) {
-      this.checks.history.fail("no unexpected stop", `${host.name} stopped by itself: ${reason}`);
+      this.checks.history.fail("no unexpected stop", `${host.name} exited unexpectedly: ${reason}`);
     } else if (host.isJoining) {
       // A fault prevented the join, so a supervisor tries again.
       this.world.timeline.schedule(startedAgainMs, undefined, () => this.start(host));

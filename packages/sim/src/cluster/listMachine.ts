@@ -1,15 +1,13 @@
 /**
- * The smallest state machine worth replicating: a list of the serial numbers that it was given.
- *
- * Each write carries a serial of its own, so that a lost, repeated or invented write shows. Its snapshots are that
- * list, four bytes each, after the index of the last entry.
+ * A minimal state machine: a list of serial numbers. Each write has a unique serial, which exposes lost,
+ * duplicated and phantom writes. A snapshot is the applied index followed by the serials, four bytes each.
  */
 import type { Entry, Snapshotting, StateMachine, StateRestoration, StateView } from "@quorate/raft";
 import { mixNumber } from "../world/mix.ts";
 
 export interface Listed {
   readonly serial: number;
-  /** How many serials were listed before. */
+  /** The serial's position in the list. */
   readonly position: number;
 }
 
@@ -17,15 +15,14 @@ export type ListMachine = StateMachine<Listed> &
   Snapshotting & {
     readonly serials: readonly number[];
     readonly appliedIndex: number;
-    /** All that its snapshot holds. */
+    /** Returns the snapshot content. */
     content(): Uint8Array;
-    /** Equal for equal lists. */
     digest(): string;
   };
 
 const bytesASerial = 4;
 
-/** Small, so that a snapshot has several pieces to die between. */
+/** Small, so that a process can crash between the pieces of a snapshot. */
 const bytesAPiece = 16 * bytesASerial;
 
 export function encodeSerial(serial: number): Uint8Array {
@@ -34,7 +31,7 @@ export function encodeSerial(serial: number): Uint8Array {
   return bytes;
 }
 
-/** Big-endian, as all numbers here. */
+/** Writes a big-endian uint32. */
 function put(bytes: Uint8Array, at: number, number: number): void {
   bytes[at] = number >>> 24;
   bytes[at + 1] = number >>> 16;
@@ -76,7 +73,7 @@ export function listMachine(): ListMachine {
   };
 }
 
-/** The list only grows, so its first `length` serials stay what they are. */
+/** No copy is needed, because the list is append-only. */
 function viewOf(appliedIndex: number, serials: readonly number[], length: number): StateView {
   return {
     *chunks() {
@@ -111,7 +108,7 @@ function restoration(finish: (content: Uint8Array) => void): StateRestoration {
     finish() {
       const content = Buffer.concat(chunks);
       if (content.length === 0 || content.length % bytesASerial !== 0) {
-        throw new Error(`${content.length} bytes are no index and list of serials`);
+        throw new Error(`Invalid list snapshot length: ${content.length} bytes`);
       }
       finish(content);
     },

@@ -1,4 +1,4 @@
-/** An error in a sentence, without its call stack: that names places in the code, on which no trace may depend. */
+/** Formats an error without its stack, because a trace must not depend on source locations. */
 export function sentenceOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
   const code = "code" in error ? `${String(error.code)}: ` : "";

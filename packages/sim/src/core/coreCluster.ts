@@ -1,8 +1,6 @@
 /**
- * A cluster of bare cores: hosts with a disk, an end of the wire and, while they run, a process with a core in it.
- *
- * What can be done to it is what can be done to whole nodes (faults/faultyCluster.ts), as far as it is there in a core.
- * A core that stops by itself without a fault that explains it is a violation.
+ * A cluster that runs only the pure Raft cores, on a simplified disk and network. It supports the faults that
+ * affect a core. An exit that no injected fault explains is a violation.
  */
 import {
   type Configuration,
@@ -75,7 +73,7 @@ export class CoreHost implements FaultyHost, WireEnd {
     else this.running?.peerLost(peer);
   }
 
-  /** Apart, since a function that holds a closure makes room for it each time that it is called. */
+  /** A separate method, so that `receive` does not allocate a closure context on every call. */
   private receiveWhenResumed(from: MemberId, messages: readonly Message[]): void {
     this.whenResumed((running) => running.receive(from, messages));
   }
@@ -131,7 +129,7 @@ export class CoreCluster implements FaultyCluster {
     this.world.trace.observer?.ended("down", host.name);
     const process = this.world.process(host.name);
     host.process = process;
-    this.world.trace.note(host.name, `process starts for the ${host.starts}. time`);
+    this.world.trace.note(host.name, `process starts (start ${host.starts})`);
     process.atDeath(() => this.ended(host));
     this.world.timeline.schedule(0, process, () => this.open(host, process));
   }
@@ -158,7 +156,7 @@ export class CoreCluster implements FaultyCluster {
     this.crash(host, false);
     this.world.trace.note(
       host.name,
-      `the log rots away from entry ${from + 1} of ${host.directory.batchCount} on`,
+      `the log is lost from entry ${from + 1} of ${host.directory.batchCount}`,
     );
     host.damage = "rot";
     host.directory.rot(from);
@@ -170,17 +168,17 @@ export class CoreCluster implements FaultyCluster {
   }
 
   wipe(host: CoreHost): void {
-    throw new Error(`${host.name} has no directory to wipe: birth is no part of the core`);
+    throw new Error(`Cannot wipe ${host.name}: the core layer does not simulate bootstrap`);
   }
 
   lend(host: CoreHost): void {
-    throw new Error(`${host.name} has no directory to lend: identity is no part of the core`);
+    throw new Error(`Cannot swap the directory of ${host.name}: the core layer does not simulate directory identity`);
   }
 
   giveBack(): void {}
 
   keepCopy(host: CoreHost): () => void {
-    throw new Error(`${host.name} has no directory to copy: identity is no part of the core`);
+    throw new Error(`Cannot copy the directory of ${host.name}: the core layer does not simulate directory identity`);
   }
 
   isKnownToAll(): boolean {
@@ -188,11 +186,11 @@ export class CoreCluster implements FaultyCluster {
   }
 
   join(host: CoreHost): void {
-    throw new Error(`${host.name} cannot join: birth is no part of the core`);
+    throw new Error(`${host.name} cannot join: the core layer has a fixed membership`);
   }
 
   changeMembers(host: CoreHost): void {
-    throw new Error(`${host.name} cannot be asked for another membership: birth is no part of the core`);
+    throw new Error(`${host.name} cannot change members: the core layer has a fixed membership`);
   }
 
   transfer(host: CoreHost, target: string | undefined): void {
@@ -231,7 +229,7 @@ export class CoreCluster implements FaultyCluster {
     this.world.trace.note(host.name, `process exits: ${reason}`);
     host.stopReason = reason;
     if (!(error instanceof DiskError)) {
-      this.checks.history.fail("no unexpected stop", `${host.name} stopped by itself: ${reason}`);
+      this.checks.history.fail("no unexpected stop", `${host.name} exited unexpectedly: ${reason}`);
     }
     process.kill();
     this.wire.closed(host);

@@ -1,9 +1,8 @@
 /**
- * What one core has on its disk, and what a crash or decay does to that: the contract of `LogStore`, without bytes.
+ * The durable state of one core: the `LogStore` contract without serialization.
  *
- * It outlives processes. A write is atomic and becomes durable when `finish` says so; of one under way a crash leaves
- * all or nothing. It must never lose what it once reported durable, except by `rot`, which leaves a floor, as the log
- * store's witness does.
+ * The directory outlives processes. A write is atomic and becomes durable at `finish`. Only `rot` loses
+ * durable data, and it leaves a recovery target, as the real superblock does.
  */
 import {
   asIndex,
@@ -42,7 +41,7 @@ export class CoreDirectory {
   private vote: MemberId | undefined;
   private floor: Floor | undefined;
   private boundary: Boundary = origin;
-  /** The entry at index i is at i - 1 - boundary. */
+  /** Entry i is at position i - 1 - lastIncluded.index. */
   private entries: Entry[] = [];
   private writing: Persist | undefined;
   private installing: SnapshotHeader | undefined;
@@ -56,7 +55,6 @@ export class CoreDirectory {
     return this.writing !== undefined || this.installing !== undefined;
   }
 
-  /** What `rot` counts: a batch holds one entry here. */
   get isEmpty(): boolean {
     return this.batchCount === 0;
   }
@@ -70,7 +68,7 @@ export class CoreDirectory {
     this.onWrite?.();
   }
 
-  /** The write under way is durable now. */
+  /** Makes the write in flight durable. */
   finish(): void {
     const { writing } = this;
     if (writing === undefined) return;
@@ -83,7 +81,7 @@ export class CoreDirectory {
     this.onWrite?.();
   }
 
-  /** The log begins at what was received. What follows is kept where it follows that. */
+  /** Starts the log at the received snapshot. Keeps later entries if the log matches the snapshot. */
   finishInstall(): void {
     const { installing } = this;
     if (installing === undefined) return;
@@ -103,7 +101,7 @@ export class CoreDirectory {
     this.boundary = { index: upTo, term: last.term };
   }
 
-  /** The write under way is found at the next opening, or is not. */
+  /** Randomly keeps or loses the write in flight. */
   crash(): void {
     this.snapshots.crash(this.chance);
     if (!this.hasWriteInFlight) return;
@@ -116,7 +114,7 @@ export class CoreDirectory {
     }
   }
 
-  /** The log from batch `from` on is gone, what comes after the gap included; the witness remembers what there was. */
+  /** Loses all entries from position `from`, and records the former end of the log as the recovery target. */
   rot(from: number): void {
     const last = this.entries[this.entries.length - 1];
     if (last === undefined || from >= this.entries.length) return;
@@ -127,7 +125,7 @@ export class CoreDirectory {
     this.entries.length = from;
   }
 
-  /** Opens it, once more. A log that ends before the newest snapshot is that snapshot and nothing else. */
+  /** Opens the directory. Discards a log that ends before the newest snapshot. */
   open(): RestoredState {
     this.boot += 1;
     this.snapshots.open();
@@ -155,7 +153,7 @@ export class CoreDirectory {
     return this.boundary.index;
   }
 
-  /** Entries `from`..`to` (inclusive), at most `maxBytes` of data but at least one. */
+  /** Returns entries `from` to `to` inclusive, up to `maxBytes` of data but at least one entry. */
   read(from: Index, to: Index, maxBytes: number): readonly Entry[] {
     const found: Entry[] = [];
     let bytes = 0;
@@ -186,7 +184,7 @@ export class CoreDirectory {
     this.floor = floor;
   }
 
-  /** From the one in force at the snapshot's boundary, or at birth, on. */
+  /** Returns the configuration of the snapshot (or the initial one), followed by all later ones. */
   private configurations(snapshot: SnapshotHeader | undefined): readonly ConfigurationAt[] {
     const first = snapshot?.configuration ?? { index: origin.index, configuration: this.birth };
     const after = this.entries.filter(({ index }) => index > (snapshot?.boundary.index ?? origin.index));
@@ -210,7 +208,7 @@ function configurations(entries: readonly Entry[]): readonly ConfigurationAt[] {
   for (const { kind, index, data } of entries) {
     if (kind !== "configuration") continue;
     const configuration = decodeConfiguration(data);
-    if (configuration === undefined) throw new Error(`entry ${index} holds no configuration`);
+    if (configuration === undefined) throw new Error(`Entry ${index} is not a valid configuration`);
     found.push({ index, configuration });
   }
   return found;

@@ -1,4 +1,4 @@
-/** Which kinds of faults there are for bare cores. A kind that is not listed does not compile. */
+/** The fault kinds that the core layer supports. */
 import type { FaultKind } from "../faults/fault.ts";
 import type { Profile } from "../faults/profile.ts";
 
@@ -6,7 +6,7 @@ const strikes: Readonly<Record<FaultKind, boolean>> = {
   clog: true,
   swizzleClog: true,
   flapping: true,
-  // Clients speak to a core without a wire between.
+  // Clients call a core directly, without a network.
   clientCut: false,
   crash: true,
   crashAll: true,
@@ -19,7 +19,7 @@ const strikes: Readonly<Record<FaultKind, boolean>> = {
   diskError: true,
   rot: true,
   rotSnapshot: true,
-  // Ports, options, clocks and identities of processes are those of whole nodes.
+  // Only full nodes have ports, per-host options, clock faults and directory identities.
   crashAtCall: false,
   crashAtSnapshot: false,
   starvation: false,
@@ -31,9 +31,9 @@ const strikes: Readonly<Record<FaultKind, boolean>> = {
   slowReads: false,
   foreignDisk: false,
   olderDisk: false,
-  // Who comes back without a directory has to be born again, and birth is no part of the core.
+  // A wiped node needs the bootstrap protocol, which is outside the core.
   wipe: false,
-  // Nor is it told to whom else it belongs: a bare core has no birth, and joins nothing.
+  // A joining node also needs the bootstrap protocol.
   member: false,
 };
 
@@ -41,7 +41,7 @@ export function strikesCores(kind: FaultKind): boolean {
   return strikes[kind];
 }
 
-/** Without the faults that a bare core cannot suffer. */
+/** Removes the faults that the core layer does not support. */
 export function coreProfile(profile: Profile): Profile {
   const faults = Object.fromEntries(
     Object.entries(profile.faults).filter(([kind]) => strikesCores(kind as FaultKind)),

@@ -1,11 +1,10 @@
 /**
- * One start of one core: takes in what arrives, carries out the effects, feeds the state machine. The node's driver,
- * applier and waiters in one, without a promise.
+ * Drives one Raft core for the life of a process. This is a synchronous version of the real node's driver,
+ * applier and waiters, and contains no Raft logic.
  *
- *   arrival, timer, disk, client ──▶ step ──▶ turn: takeEffects ──▶ wire, directory, machine, requests
+ *   message, timer, disk, client ──▶ step ──▶ turn: takeEffects ──▶ network, directory, machine, requests
  *
- * A core on a busy process (`slackMs`) ends its turns later and applies later, so that several events share a turn. It
- * decides nothing about Raft.
+ * A busy process (`slackMs`) ends turns and applies entries late, so that several events share a turn.
  */
 import {
   asIndex,
@@ -48,11 +47,11 @@ export interface CoreNodePorts {
   readonly directory: CoreDirectory;
   readonly temper: DiskTemper;
   readonly member: MemberHistory;
-  /** Of the disk and the process of this start. */
+  /** Generates the disk and scheduling delays of this process. */
   readonly chance: Chance;
-  /** Entries from one snapshot to the next. */
+  /** The number of entries between snapshots. */
   readonly snapshotEntries: number;
-  /** The disk failed or an invariant of the core was broken: the process must end. */
+  /** Ends the process after a disk error or a failed assertion in the core. */
   failed(error: unknown): void;
 }
 
@@ -66,7 +65,7 @@ type Performed =
   | "transfers"
   | "roleChange"
   | "nextDeadlineMs"
-  // Nobody asks for a change of membership here, and the wire reaches every host whoever is a member.
+  // The core layer never changes membership, and its network reaches every host.
   | "memberships"
   | "membership"
   | "chunkLoads"
@@ -76,7 +75,7 @@ type Performed =
   | "snapshots"
   | "snapshotWanted";
 
-/** Entries that the machine takes in one go. */
+/** The most entries applied in one batch. */
 const portionEntries = 64;
 const portionBytes = 65_536;
 
@@ -131,7 +130,7 @@ export class CoreNode {
     });
   }
 
-  /** The machine is as the snapshot says before anything else happens. */
+  /** Restores the state machine from the newest snapshot, before the first turn. */
   private restore(): void {
     const { directory, checks, member } = this.ports;
     const { newest } = this.state.snapshots;
@@ -140,7 +139,7 @@ export class CoreNode {
     checks.snapshots.restored(member, newest, this.machine.digest());
   }
 
-  /** Its first turn. */
+  /** Runs the first turn. */
   begin(): void {
     this.observer.started?.(this.state);
     this.guarded(() => {
@@ -162,7 +161,7 @@ export class CoreNode {
     }
   }
 
-  /** Asks it to hand leadership over, if it leads; marks what came of it. */
+  /** Requests a leadership transfer. A probe records the result. */
   transfer(target: MemberId | undefined): void {
     this.lastTransfer += 1;
     this.take({ kind: "transferRequested", id: this.lastTransfer, target });
@@ -268,7 +267,7 @@ export class CoreNode {
     });
   }
 
-  /** What was compacted meanwhile is not asked for any more. */
+  /** Ignores the request if the entries are compacted before the read completes. */
   private load(load: Load): void {
     this.later(this.diskDelayMs(), () => {
       if (load.from <= this.ports.directory.boundaryIndex) return;
@@ -319,7 +318,8 @@ export class CoreNode {
     const from = asIndex(this.appliedIndex + 1);
     const to = asIndex(Math.min(state.commitIndex, this.appliedIndex + portionEntries));
     const cached = cachedEntries(state, from, to, portionBytes);
-    // What left the memory is durable; beyond the durable index the directory may hold what another leader once sent.
+    // Entries evicted from the cache are durable. Past the durable index, the disk may hold another leader's
+    // entries.
     return (
       cached ?? this.ports.directory.read(from, asIndex(Math.min(to, state.disk.durableIndex)), portionBytes)
     );
@@ -328,7 +328,7 @@ export class CoreNode {
   // --- time
 
   private armTimer(deadlineMs: number): void {
-    // One that is due earlier than needed fires once for nothing, which is cheaper than arming anew each turn.
+    // Letting an early timer fire needlessly is cheaper than resetting it on every turn.
     if (deadlineMs < this.timerAtMs) this.armAnew(deadlineMs);
   }
 

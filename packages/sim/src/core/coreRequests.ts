@@ -1,15 +1,13 @@
 /**
- * Who waits for a write or a read of one core, and what each is told: the node's `Waiters` without promises.
- *
- * Each request ends once: by the core's answer, by what is applied, or when leadership goes. What a process that dies
- * owed is never told.
+ * The pending writes and reads of one core: a callback-based version of the node's waiters. Each request
+ * completes at most once. The requests of a crashed process never complete.
  */
 import type { Entry, Index, ProposalOutcome, ReadOutcome, RefusalReason, Term } from "@quorate/raft";
 import type { Listed } from "../cluster/listMachine.ts";
 
 export type WriteEnd =
   | { readonly kind: "applied"; readonly index: Index; readonly result: Listed }
-  /** It certainly had no effect. */
+  /** The write had no effect. */
   | { readonly kind: "none"; readonly reason: RefusalReason | "another leader's entry took its place" }
   | { readonly kind: "unknown"; readonly reason: "leadership was lost" | "a snapshot took its place" };
 
@@ -36,7 +34,7 @@ export class CoreRequests {
   private readonly reading = new Map<number, Tell<ReadEnd>>();
   private confirmed: ConfirmedRead[] = [];
 
-  /** The id to propose it under. */
+  /** Registers a write and returns its proposal id. */
   write(tell: Tell<WriteEnd>): number {
     this.lastId += 1;
     this.proposed.set(this.lastId, tell);
@@ -87,14 +85,14 @@ export class CoreRequests {
     for (const { end, tell } of ready) tell(end);
   }
 
-  /** A snapshot is on its way: what waits to be applied comes with it. */
+  /** Redirects the reads that would otherwise have to wait for an incoming snapshot. */
   readElsewhere(): void {
     const reads = this.confirmed;
     this.confirmed = [];
     for (const { tell } of reads) tell({ kind: "refused", reason: "elsewhere" });
   }
 
-  /** A snapshot took the place of these entries. */
+  /** Ends the writes whose entries were replaced by a snapshot. */
   swallowed(upTo: Index): void {
     for (const [index, { tell }] of [...this.appended]) {
       if (index > upTo) continue;
@@ -103,7 +101,7 @@ export class CoreRequests {
     }
   }
 
-  /** What was appended may still commit under the next leader, or not. */
+  /** Appended entries may still commit under the next leader, so their outcome is unknown. */
   leadershipLost(): void {
     const lost = [...this.appended.values()];
     this.appended.clear();

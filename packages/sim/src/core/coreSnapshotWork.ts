@@ -1,6 +1,6 @@
 /**
- * What a bare core does about snapshots: takes its own ones, reads and stores chunks, installs, compacts. The node's
- * `SnapshotWork` without promises: each step takes the disk's time, and the process may die before any of them.
+ * A callback-based version of the node's snapshot coordinator. Each step waits for the simulated disk, so the
+ * process can crash between any two steps.
  */
 import {
   type ChunkLoad,
@@ -26,19 +26,19 @@ export interface CoreSnapshotPorts {
   readonly directory: CoreDirectory;
   readonly checks: Checks;
   readonly member: MemberHistory;
-  /** A snapshot is taken when so many entries were applied since the last one. */
+  /** The number of applied entries between snapshots. */
   readonly everyEntries: number;
-  /** After the time that the disk takes; never where it fails. */
+  /** Calls `run` after the disk latency, unless the process has ended. */
   whenDiskDone(run: () => void): void;
   take(event: Event): void;
-  /** Nothing is applied until `resume`. */
+  /** Stops applying entries until `resume`. */
   hold(): void;
   resume(header: SnapshotHeader): void;
 }
 
 type Performed = "chunkLoads" | "chunks" | "install" | "compactTo" | "snapshots" | "snapshotWanted";
 
-/** As of a node: one is under way, and what the network repeats comes on top. */
+/** The same limit as in a real node. Only one chunk is in flight, but the network can duplicate it. */
 const maxWaiting = 4;
 
 export class CoreSnapshotWork {
@@ -46,7 +46,7 @@ export class CoreSnapshotWork {
   private takenIndex: number;
   private isTaking = false;
   private isWanted = false;
-  /** Received, and not on the disk yet. */
+  /** Received chunks that are not yet on disk. */
   private readonly chunks: ReceivedChunk[] = [];
   private isStoring = false;
 
@@ -77,7 +77,7 @@ export class CoreSnapshotWork {
     whenDiskDone(() => directory.compact(upTo));
   }
 
-  /** One after the other, however slow the disk is: a chunk of an older snapshot never comes over a newer one. */
+  /** Stores chunks sequentially, so that a chunk of an older snapshot never overwrites a newer one. */
   private store(chunk: ReceivedChunk): void {
     if (this.chunks.length >= maxWaiting) return;
     this.chunks.push(chunk);
@@ -108,7 +108,7 @@ export class CoreSnapshotWork {
     }
   }
 
-  /** Log, then machine, then the core. */
+  /** Installs the snapshot in the log, the state machine and the core, in that order. */
   private install(header: SnapshotHeader): void {
     const { directory, checks, member, machine, whenDiskDone, take, hold, resume } = this.ports;
     hold();
@@ -127,7 +127,6 @@ export class CoreSnapshotWork {
     });
   }
 
-  /** After each turn. */
   turnEnded(appliedIndex: Index): void {
     const entries = appliedIndex - this.takenIndex;
     const isDue = entries >= this.ports.everyEntries || (this.isWanted && entries > 0);
@@ -148,7 +147,10 @@ export class CoreSnapshotWork {
     whenDiskDone(() => this.finish(header, content));
   }
 
-  /** A follower may apply what it has not written yet, and a snapshot must never be ahead of its log. */
+  /**
+   * Waits for the log: a follower can apply entries before they are durable, but a snapshot must not be ahead
+   * of the log.
+   */
   private finish(header: SnapshotHeader, content: Uint8Array): void {
     const { state, directory, checks, member, take, whenDiskDone } = this.ports;
     const { index } = header.boundary;
@@ -169,7 +171,7 @@ export class CoreSnapshotWork {
 
 export function restoreFrom(machine: ListMachine, directory: CoreDirectory, header: SnapshotHeader): void {
   const content = directory.snapshots.read(header, 0, header.bytes);
-  if (content === undefined) throw new Error(`the snapshot of entry ${header.boundary.index} is gone`);
+  if (content === undefined) throw new Error(`The snapshot at index ${header.boundary.index} no longer exists`);
   const restoration = machine.restore();
   restoration.add(content);
   restoration.finish();

@@ -1,8 +1,6 @@
 /**
- * The snapshots on one core's disk: the contract of `SnapshotStore` without promises, and what a crash or decay does to
- * them.
- *
- * One that was finished is there for good; of one that was being received, a crash may leave any part.
+ * A synchronous version of `SnapshotStore`. A finished snapshot survives crashes, but a partly received one
+ * may be truncated.
  */
 import type { SnapshotHeader } from "@quorate/raft";
 import type { Chance } from "../world/chance.ts";
@@ -16,7 +14,7 @@ export interface KeptSnapshot {
 interface Incoming {
   readonly header: SnapshotHeader;
   content: Uint8Array;
-  /** Verified, and durable. */
+  /** True once the snapshot is verified and durable. */
   isWhole: boolean;
 }
 
@@ -38,12 +36,12 @@ export class CoreSnapshots {
   kept: readonly KeptSnapshot[] = [];
   private incoming: Incoming | undefined;
 
-  /** Nothing after it may be compacted. */
+  /** The highest index up to which the log may be compacted. */
   get compactableTo(): SnapshotHeader["boundary"]["index"] | undefined {
     return this.kept[1]?.header.boundary.index;
   }
 
-  /** What is damaged is not used. */
+  /** Discards corrupt snapshots. */
   open(): void {
     this.kept = this.kept.filter(isGood);
   }
@@ -53,18 +51,18 @@ export class CoreSnapshots {
     this.kept = older === undefined ? [snapshot] : [snapshot, older];
   }
 
-  /** The log no longer reaches back to any other. */
+  /** Discards all other snapshots, because the log no longer reaches back to them. */
   keepOnly(header: SnapshotHeader): void {
     this.kept = this.kept.filter((one) => one.header === header);
   }
 
-  /** Undefined where it is kept no longer. */
+  /** Returns undefined if the snapshot was discarded. */
   read(header: SnapshotHeader, offset: number, bytes: number): Uint8Array | undefined {
     const found = this.kept.find((one) => isSameSnapshot(one.header, header));
     return found?.content.slice(offset, offset + bytes);
   }
 
-  /** Takes the chunk where it fits; the bytes of this snapshot that are here then. */
+  /** Appends the chunk if its offset matches, and returns the number of bytes received so far. */
   receive(header: SnapshotHeader, offset: number, data: Uint8Array): number {
     if (this.incoming === undefined || !isSameSnapshot(this.incoming.header, header)) {
       this.incoming = { header, content: new Uint8Array(0), isWhole: false };
@@ -79,7 +77,7 @@ export class CoreSnapshots {
     return incoming.content.length;
   }
 
-  /** All is here, and it is what it should be. Otherwise it has to come again. */
+  /** Returns true if the snapshot is complete and valid. Discards a corrupt one, so that it is sent again. */
   isWhole(header: SnapshotHeader): boolean {
     const { incoming } = this;
     if (incoming === undefined || incoming.content.length < header.bytes) return false;
@@ -88,10 +86,10 @@ export class CoreSnapshots {
     return incoming.isWhole;
   }
 
-  /** What was received is the only one now: the log begins at it. */
+  /** Replaces all snapshots with the received one. */
   install(): SnapshotHeader {
     const { incoming } = this;
-    if (!incoming?.isWhole) throw new Error("nothing was received that could be installed");
+    if (!incoming?.isWhole) throw new Error("There is no received snapshot to install");
     this.incoming = undefined;
     this.kept = [incoming];
     return incoming.header;

@@ -1,19 +1,19 @@
 /**
- * The network between cores: frames of messages as plain objects, which are lost, repeated, held up, overtaken and
- * replayed late, by the paths' temper (network/paths.ts).
+ * The network of the core layer. It carries messages as plain objects, and loses, duplicates, delays and
+ * reorders them according to the link profile.
  *
- * What is on its way outlives the processes at both of its ends, which Raft must stand. On a wire that reorders each
- * message travels by itself. A cut is silent; of connections there is only their end, which fast failover listens to.
+ * Frames in flight outlive both processes, which Raft must tolerate. If reordering is enabled, each message
+ * has its own frame. Cuts are silent. The only connection event is a close, which triggers fast failover.
  */
 import type { Envelope, MemberId, Message } from "@quorate/raft";
 import type { World } from "../world/world.ts";
 
-/** An end of the wire; `at` is its place among all. */
+/** A network endpoint. `at` is its index among all endpoints. */
 export interface WireEnd {
   readonly name: string;
   readonly memberId: MemberId;
   readonly at: number;
-  /** Called at the arrival; a host that is down drops it. */
+  /** Called when messages arrive. A host that is down drops them. */
   receive(from: MemberId, messages: readonly Message[]): void;
   /** The peer closed its connection, or its process died. */
   peerLost(peer: MemberId): void;
@@ -30,20 +30,20 @@ function frameTo(frames: readonly Frame[], to: WireEnd | undefined): Frame | und
   return undefined;
 }
 
-/** Of frames that wait for a cut path to heal, the newest so many are kept, as a full socket buffer would. */
+/** The most frames buffered on a cut path. Older frames are dropped, to model a full socket buffer. */
 const maxStuckFrames = 1_024;
 
-/** How long a frame that is to be overtaken waits for another one. */
+/** How long a held frame waits for another frame to overtake it. */
 const swapWithinMs = 20;
 
 export class CoreWire {
   private readonly world: World;
   private readonly ends: readonly WireEnd[];
   private readonly byMember: ReadonlyMap<MemberId, WireEnd>;
-  /** When the last frame in order arrives, by path. */
+  /** By path: the arrival time of the last in-order frame. */
   private readonly lastArrivalMs: number[];
   private readonly stuck = new Map<number, Frame[]>();
-  /** Kept back until the next frame of its path has been sent. */
+  /** By path: a frame that is held until the next one has been sent. */
   private readonly swapped = new Map<number, Frame>();
 
   constructor(world: World, ends: readonly WireEnd[]) {
@@ -54,7 +54,7 @@ export class CoreWire {
     world.paths.atHeal((from, to) => this.healed(from, to));
   }
 
-  /** Everything that one turn sends. */
+  /** Sends all messages of one turn. */
   send(from: WireEnd, envelopes: readonly Envelope[]): void {
     if (envelopes.length === 1 || this.world.paths.temper.reordering > 0) {
       for (const { to, message } of envelopes) this.sendTo(from, to, message);
@@ -70,7 +70,7 @@ export class CoreWire {
     for (const frame of frames) this.post(frame);
   }
 
-  /** A process ended, and its machine did not: it says goodbye to all that it can reach. */
+  /** Notifies all reachable peers that a process has exited, as its operating system would. */
   closed(from: WireEnd): void {
     for (const to of this.ends) if (to !== from) this.sayGoodbye(from, to, this.world.paths.delayMs());
   }
@@ -101,7 +101,7 @@ export class CoreWire {
       return;
     }
     if (paths.damages()) {
-      // Its checksum shows it, and it is not handed on.
+      // The checksum would detect the corruption, so the frame is dropped.
       trace.note(from.name, `frame to ${to.name} damaged`);
       return;
     }
@@ -117,7 +117,7 @@ export class CoreWire {
     if (kept !== undefined) this.release(path, kept);
   }
 
-  /** For the next frame of the path to overtake it; alone it goes where none comes in time. */
+  /** Holds a frame until the next one overtakes it, or until a timeout. */
   private keepBack(path: number, frame: Frame): void {
     this.swapped.set(path, frame);
     this.world.timeline.schedule(swapWithinMs, undefined, () => this.release(path, frame));
@@ -141,7 +141,7 @@ export class CoreWire {
     timeline.place(atMs - timeline.nowMs, undefined, () => this.comeOut(frame));
   }
 
-  /** At the far end of the path: what was on its way when it was cut has not passed it. */
+  /** Handles a frame at the end of its path. A cut also blocks frames that were already in flight. */
   private comeOut(frame: Frame): void {
     const { paths, timeline } = this.world;
     const { from, to } = frame;

@@ -1,7 +1,6 @@
 /**
- * Clients of the bare cores: unique writes and linearizable reads through nodes chosen by chance, held to the same
- * oracle as those of the bare node (workload/serialOracle.ts). No promise is made but for `write` and `read`, which the
- * recovery waits for.
+ * Clients of the core layer: unique writes and linearizable reads on random nodes, checked by `SerialOracle`.
+ * Only `write` and `read` create promises, because the recovery phase awaits them.
  */
 import type { Outcome } from "../page/browser/recording.ts";
 import { checkRead } from "../workload/bareReads.ts";
@@ -45,12 +44,11 @@ export class CoreWorkload implements Workload {
     if (operation !== undefined) this.perform(operation);
   }
 
-  /** Only a leader takes a write. */
   takesWrites(host: CoreHost): boolean {
     return host === this.cluster.leader();
   }
 
-  /** Resolves with whether it worked, or never if the node dies first. */
+  /** Resolves with true on success. Never settles if the node dies first. */
   write(host: CoreHost, timeoutMs: number): Promise<boolean> {
     return this.promised((told) => this.beginWrite(host, timeoutMs, told));
   }
@@ -130,7 +128,7 @@ export class CoreWorkload implements Workload {
     running.read(end);
   }
 
-  /** Whichever comes first: the answer, or the end of the client's patience. */
+  /** Calls back once, with the response or a timeout. */
   private once<End>(
     host: CoreHost,
     timeoutMs: number,

@@ -1,5 +1,2 @@
-/**
- * `T`, provided that it has no fields but those named: who takes one as a parameter does not compile any more once the
- * core tells of something that is not handled there.
- */
+/** `T`, if it has only the listed fields. Adding a field to `T` then causes a compile error until it is handled. */
 export type OnlyFields<T, Known extends keyof T> = T & Record<Exclude<keyof T, Known>, never>;

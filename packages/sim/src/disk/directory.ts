@@ -1,9 +1,9 @@
 /**
- * A simulated data directory: what is durable in it, and what a crash, a power cut or decay does to that.
+ * A simulated data directory, which outlives processes.
  *
- * It outlives processes. Batches become durable in order and whole; a batch that was being written when the crash
- * came may be there or not, and a slot that was being written may be old, new or torn. It must never lose what it
- * once reported durable, except by `rot`, `wipe` and `restore`, which are faults of their own.
+ * Batches become durable atomically and in order. After a crash, a batch in flight may be present or absent,
+ * and a slot in flight may be old, new or torn. Only the faults `rot`, `wipe` and `restore` lose durable
+ * data.
  */
 import type { BatchOperation } from "@quorate/raft";
 import type { Chance } from "../world/chance.ts";
@@ -12,7 +12,7 @@ import { type FolderCopy, SimulatedFolder } from "./folder.ts";
 export type Batch = readonly BatchOperation[];
 export type Slots = readonly [Uint8Array, Uint8Array];
 
-/** A whole copy of a directory, to be put back later. */
+/** A copy of a directory that can be restored later. */
 export interface DirectoryCopy {
   readonly batches: readonly Batch[];
   readonly slots: Slots | undefined;
@@ -26,10 +26,10 @@ export interface SlotWrite {
 
 export const slotBytes = 4_096;
 
-/** Far less than a sector, so that a record of a few hundred bytes has several. */
+/** Much smaller than a sector, so that even a short record can be torn. */
 const pieceBytes = 32;
 
-/** A slot's bytes are never written to once they are there: what is whole is taken as it is. */
+/** Pads the content to a full slot. Slots are immutable, so full content needs no copy. */
 function wholeSlot(content: Uint8Array): Uint8Array {
   if (content.length === slotBytes) return content;
   const slot = new Uint8Array(slotBytes);
@@ -77,14 +77,14 @@ export class SimulatedDirectory {
     this.onWrite?.();
   }
 
-  /** The oldest batch in flight is durable now. */
+  /** Makes the oldest batch in flight durable. */
   finishBatch(): Batch {
     const batch = this.batchesInFlight.shift() as Batch;
     this.batches.push(batch);
     return batch;
   }
 
-  /** The oldest batch in flight failed: it, and all after it, may be found at the next opening, or not. */
+  /** Fails all batches in flight. Any prefix of them may still be present at the next open. */
   failBatches(): void {
     this.settleBatches();
   }
@@ -101,7 +101,7 @@ export class SimulatedDirectory {
     this.placeSlot(write.slot, wholeSlot(write.content));
   }
 
-  /** What was not synced is lost, wholly or in part. */
+  /** Loses some or all unsynced data. */
   crash(): void {
     this.settleBatches();
     this.tearSlot();
@@ -124,7 +124,7 @@ export class SimulatedDirectory {
     this.snapshots.wipe();
   }
 
-  /** Loses the batches `from`..`to` (exclusive) in silence, as a damaged LevelDB log does at its next opening. */
+  /** Silently loses the batches `from` to `to` (exclusive), as LevelDB does when it opens a corrupt log. */
   rot(from: number, to: number): void {
     this.batches.splice(from, to - from);
   }
@@ -161,7 +161,7 @@ export class SimulatedDirectory {
     this.placeSlot(write.slot, torn);
   }
 
-  /** The pieces of one write reach a disk in any order: some of them are new, some as they were. */
+  /** Mixes old and new pieces, because the pieces of one write can reach the disk in any order. */
   private mixPieces(slot: Uint8Array, whole: Uint8Array, length: number): void {
     for (let at = 0; at < length; at += pieceBytes) {
       if (this.chance.happens(0.5)) slot.set(whole.subarray(at, at + pieceBytes), at);

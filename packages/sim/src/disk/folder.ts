@@ -1,13 +1,11 @@
 /**
- * The snapshot files of a simulated directory: what a crash keeps of them, and what decay does to them.
- *
- * A file is bytes and a name. Of the bytes that were not synced a crash keeps a first part, and of the changes of names
- * that were not synced the first ones, in the order in which they were made, as file systems with a journal do.
+ * The snapshot files of a simulated directory. As on a journaling file system, a crash keeps a prefix of each
+ * file's unsynced bytes and a prefix of the unsynced directory changes.
  */
 import type { SnapshotFile } from "@quorate/raft";
 import type { Chance } from "../world/chance.ts";
 
-/** The bytes of a file, whatever it is called. Pieces never change. */
+/** The content of a file, independent of its name. Pieces are immutable. */
 interface Content {
   pieces: Uint8Array[];
   length: number;
@@ -21,13 +19,13 @@ type NameChange =
   | { readonly kind: "rename"; readonly from: string; readonly to: string }
   | { readonly kind: "remove"; readonly name: string };
 
-/** Names and bytes as they are on disk. */
+/** The durable content of each file, by name. */
 export type FolderCopy = ReadonlyMap<string, Uint8Array>;
 
 export class SimulatedFolder {
   private readonly chance: Chance;
   private names: Names = new Map();
-  /** What a crash falls back to, and what was done since. */
+  /** The directory entries as of the last sync. */
   private durableNames: Names = new Map();
   private unsynced: NameChange[] = [];
 
@@ -72,7 +70,7 @@ export class SimulatedFolder {
     this.unsynced = [];
   }
 
-  /** A copy. */
+  /** Returns a copy of the bytes. */
   read(name: string, offset: number, maxBytes: number): Uint8Array {
     return wholeOf(this.contentOf(name)).slice(offset, offset + maxBytes);
   }
@@ -109,13 +107,13 @@ export class SimulatedFolder {
     this.restore(new Map());
   }
 
-  /** Flips a bit of one file: `which` and `at` are taken modulo how many there are. */
+  /** Flips one bit. `which` selects the file and `at` the byte. Both wrap around. */
   rot(which: number, at: number): void {
     const contents = [...this.names.values()];
     flip(contents[which % Math.max(1, contents.length)], at);
   }
 
-  /** Flips a bit of the file whose name comes last: of snapshots, the newest. */
+  /** Flips one bit of the newest snapshot, whose name sorts last. */
   rotNewest(at: number): void {
     const names = [...this.names.keys()].filter((name) => !name.endsWith(".partial")).toSorted();
     flip(this.names.get(names.at(-1) ?? ""), at);
@@ -133,14 +131,14 @@ export class SimulatedFolder {
     content.syncedLength = kept;
   }
 
-  /** From 0 to `most`: nothing is drawn where there is nothing to choose. */
+  /** Returns a random integer from 0 to `most`. Consumes no randomness if `most` is 0. */
   private upTo(most: number): number {
     return most === 0 ? 0 : this.chance.below(most + 1);
   }
 
   private contentOf(name: string): Content {
     const content = this.names.get(name);
-    if (content === undefined) throw new Error(`ENOENT: there is no file ${name}`);
+    if (content === undefined) throw new Error(`ENOENT: no such file: ${name}`);
     return content;
   }
 }
@@ -165,7 +163,7 @@ function apply(names: Names, change: NameChange): void {
   }
 }
 
-/** The bytes of a file as one piece, which it is from then on. */
+/** Merges a file's pieces in place and returns the result. */
 function wholeOf(content: Content): Uint8Array {
   const [first] = content.pieces;
   if (content.pieces.length === 1 && first !== undefined) return first;

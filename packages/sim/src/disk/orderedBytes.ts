@@ -1,8 +1,8 @@
 /**
- * Keys and values in byte order, in memory: what a batch store reads from.
+ * An in-memory map in byte order, which serves the reads of a batch store.
  *
- * Keys are held as strings of one character a byte, whose `<` is byte order. Most keys come in ascending order (a log
- * grows at its end), so a sorted array does.
+ * Keys are strings with one character per byte, so `<` compares bytes. A sorted array is fast enough, because
+ * most keys are inserted in ascending order.
  */
 import type { BatchOperation } from "@quorate/raft";
 
@@ -34,7 +34,7 @@ export class OrderedBytes {
     }
   }
 
-  /** A copy: what is on disk cannot be written to through what was read. */
+  /** Returns a copy, so that the caller cannot modify the disk. */
   get(key: Uint8Array): Uint8Array | undefined {
     return this.values.get(textOf(key))?.slice();
   }
@@ -50,7 +50,7 @@ export class OrderedBytes {
     return found;
   }
 
-  /** Where `key` is, or would be. */
+  /** Returns the index of `key`, or its insertion point. */
   private position(key: string): number {
     let low = 0;
     let high = this.keys.length;

@@ -1,8 +1,6 @@
 /**
- * The snapshot files of one start of a process, over a simulated directory. Everything takes virtual time; after its
- * process died nothing is answered.
- *
- * Want of room is an answer here, and not the end of the log: who writes a snapshot gives it up and tries again.
+ * The latency and failures of snapshot files. A full disk fails only the current write, so the node can
+ * abandon the snapshot and retry.
  */
 import type { SnapshotFiles } from "@quorate/raft";
 import type { SimulatedProcess } from "../world/process.ts";
@@ -12,7 +10,7 @@ import type { SimulatedFolder } from "./folder.ts";
 export interface FileBehaviour {
   delayMs(): number;
   readMs(): number;
-  /** How this write fails, if it does. */
+  /** Returns the error for this write, if it fails. */
   failure(): Error | undefined;
 }
 
@@ -46,7 +44,7 @@ export function simulatedSnapshotFiles(
     list: () => after(0, () => folder.list()),
     create: (name) => writing(() => folder.create(name)),
     append(name, bytes) {
-      // A copy: a caller that writes to its buffer afterwards must not reach the disk.
+      // Copy the bytes, because the caller may reuse its buffer.
       const copy = new Uint8Array(bytes);
       return writing(() => folder.append(name, copy));
     },

@@ -1,8 +1,8 @@
 /**
- * The batch store, the slot file and the snapshot files of one start of a process, over a simulated directory.
+ * The storage ports of one process, backed by a simulated directory.
  *
- * Writes take virtual time and may fail, for ever after the first failure. Reads see what is durable. After its
- * process died a store answers nothing: the promises of a dead process never settle.
+ * Writes take virtual time. After one write fails, all later writes fail too. Reads return durable data. The
+ * promises of a dead process never settle.
  */
 import type { BatchOperation, BatchStore, SlotFile, SnapshotFiles } from "@quorate/raft";
 import type { Chance } from "../world/chance.ts";
@@ -13,18 +13,18 @@ import { type SimulatedDirectory, slotBytes } from "./directory.ts";
 import { OrderedBytes } from "./orderedBytes.ts";
 import { simulatedSnapshotFiles } from "./snapshotFiles.ts";
 
-/** How a disk behaves now; the nemesis changes it while the simulation runs. */
+/** The current behaviour of a disk. The nemesis changes it during a run. */
 export interface DiskTemper {
   meanLatencyMs: number;
   /** No write completes before this time. */
   hangsUntilMs: number;
-  /** The next write fails, and with it all later ones of this start. */
+  /** If true, the next write and all later writes of the process fail with EIO. */
   failsNext: boolean;
-  /** Writes fail for want of space, and with the first one all later ones of this start. */
+  /** If true, writes fail with ENOSPC. After the first failure, all later writes of the process fail too. */
   isFull: boolean;
-  /** A write of this start has failed: its node stops by that, if late, when the disk has long been well again. */
+  /** True if a write of this process has failed. The node will stop, possibly after the disk has recovered. */
   hasFailed: boolean;
-  /** Reads take this long in the mean, in place of next to nothing. */
+  /** The mean additional read latency. */
   meanReadMs: number;
 }
 
@@ -61,7 +61,7 @@ export class DiskError extends Error {
   }
 }
 
-/** Opens the directory for `process`; at the death of the process the directory loses what was not synced. */
+/** Opens the directory for `process`. Unsynced data may be lost when the process dies. */
 export function openDirectory(
   world: DiskWorld,
   process: SimulatedProcess,
@@ -90,7 +90,7 @@ export function openDirectory(
   const readMs = (): number =>
     temper.meanReadMs === 0 ? 0.125 : 0.125 + world.chance.exponential(temper.meanReadMs);
   const inOrder = (delayMs: number): number => {
-    // Batches become durable in the order of their writing, however long each takes.
+    // Batches become durable in write order, regardless of their latency.
     lastDoneMs = Math.max(lastDoneMs, world.timeline.nowMs + delayMs);
     return lastDoneMs - world.timeline.nowMs;
   };
@@ -115,16 +115,16 @@ export function openDirectory(
 interface Behaviour {
   delayMs(): number;
   readMs(): number;
-  /** How this write fails; `needsSpace`: it does not only overwrite. */
+  /** Returns the error for this write, if it fails. `needsSpace` is false for an overwrite. */
   failure(needsSpace: boolean): DiskErrorCode | undefined;
 }
 
-/** What the process of a port waits for that was killed when it called: never answered. */
+/** The result of a call during which the process was killed. */
 function never<T>(): Promise<T> {
   return new Promise(() => {});
 }
 
-/** Settles a promise of `process` as an event of its own, so that a pause or a death comes between. */
+/** Settles a promise in a separate event, so that the process can pause or crash first. */
 function settle(world: DiskWorld, process: SimulatedProcess, run: () => void): void {
   world.timeline.schedule(0, process, run);
 }
@@ -181,10 +181,7 @@ function simulatedBatches(
   };
 }
 
-/**
- * A copy: a caller that writes to its buffers afterwards must not reach the disk. (`slice` would not do: that of a
- * Buffer is a view.)
- */
+/** Copies an operation, because the caller may reuse its buffers. `slice` would not copy a Buffer. */
 function copied(operation: BatchOperation): BatchOperation {
   return operation.kind === "delete"
     ? { kind: "delete", key: new Uint8Array(operation.key) }
@@ -214,18 +211,18 @@ function simulatedSlots(
       return new Promise((resolve, reject) => {
         if (content.length > slotBytes)
           throw new Error(`a slot holds ${slotBytes} bytes, not ${content.length}`);
-        if (isWriting) throw new Error("two slot writes at once");
+        if (isWriting) throw new Error("A slot write is already in flight");
         isWriting = true;
         directory.beginSlot({ slot, content: new Uint8Array(content) });
         timeline.schedule(behaviour.delayMs(), undefined, () => {
           if (!process.isAlive) return;
-          // What is there already is overwritten in place.
+          // An existing slot is overwritten in place and needs no space.
           const code = behaviour.failure(directory.durableSlots() === undefined);
           if (code === undefined) directory.finishSlot();
           settle(world, process, () => {
             isWriting = false;
             if (code === undefined) resolve();
-            else reject(new DiskError(code, "fdatasync of the witness"));
+            else reject(new DiskError(code, "fdatasync of the superblock"));
           });
         });
         process.interacts();

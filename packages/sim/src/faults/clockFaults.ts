@@ -1,4 +1,3 @@
-/** Faults of clocks: that of one node runs at another rate, leaps, or stands still while its machine is suspended. */
 import type { ClockFault } from "./fault.ts";
 import type { Strikes } from "./strikes.ts";
 

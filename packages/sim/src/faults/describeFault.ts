@@ -1,4 +1,4 @@
-/** A fault in words, for the trace and for the page of a run. */
+/** Describes a fault for the trace and the viewer. */
 import { unreachable } from "@quorate/raft";
 import type { Fault, MemberStep, Path } from "./fault.ts";
 
@@ -15,7 +15,7 @@ function sentence(fault: Fault): string {
     case "clog":
       return `${fault.from}→${fault.to} is clogged`;
     case "swizzleClog":
-      return `clogged ${arrows(fault.stops)}, and carrying again ${arrows(fault.releases)}, one by one`;
+      return `clog ${arrows(fault.stops)}, then release ${arrows(fault.releases)}, one by one`;
     case "flapping":
       return `${arrows(fault.paths)} flapping`;
     case "clientCut":
@@ -25,47 +25,47 @@ function sentence(fault: Fault): string {
     case "crashAll":
       return `all nodes ${fault.silent ? "lose power" : "are killed"}`;
     case "pause":
-      return `${fault.node} stands still`;
+      return `${fault.node} is paused`;
     case "crashAtCall":
-      return `${fault.node} ${fate(fault.silent)} at its call ${fault.calls}, and is down`;
+      return `${fault.node} ${fate(fault.silent)} at call ${fault.calls} and stays down`;
     case "crashAtSnapshot":
-      return `whoever is next at ${fault.phase} a snapshot ${fate(fault.silent)} at call ${fault.calls} of it, and is down`;
+      return `the next node ${fault.phase} a snapshot ${fate(fault.silent)} at call ${fault.calls} and stays down`;
     case "starvation":
-      return `${fault.node} is short of processor time (${fault.eventMs} ms an event)`;
+      return `${fault.node} is starved of CPU (${fault.eventMs} ms per event)`;
     case "changedTimeouts":
-      return `${fault.node} gets timeouts of ${fault.electionTimeoutMinMs} to ${fault.electionTimeoutMaxMs} ms, and is down`;
+      return `${fault.node} gets election timeouts of ${fault.electionTimeoutMinMs} to ${fault.electionTimeoutMaxMs} ms and stays down`;
     case "clockRate":
       return `the clock of ${fault.node} runs at ${fault.rate}`;
     case "clockLeap":
-      return `the clock of ${fault.node} leaps forward`;
+      return `the clock of ${fault.node} jumps forward`;
     case "suspend":
       return `the machine of ${fault.node} is suspended`;
     case "fullDisk":
       return `the disk of ${fault.node} is full`;
     case "slowReads":
-      return `${fault.node} reads slowly (${fault.meanLatencyMs} ms in the mean)`;
+      return `${fault.node} reads slowly (mean ${fault.meanLatencyMs} ms)`;
     case "foreignDisk":
       return `${fault.node} has a copy of the directory of ${fault.from}`;
     case "olderDisk":
-      return `${fault.node} starts anew, and will find itself with its present directory after being up`;
+      return `${fault.node} restarts, and its directory is rolled back after it has run`;
     case "slowDisk":
-      return `${fault.node} writes slowly (${fault.meanLatencyMs} ms in the mean)`;
+      return `${fault.node} writes slowly (mean ${fault.meanLatencyMs} ms)`;
     case "hangingDisk":
       return `the disk of ${fault.node} hangs`;
     case "diskError":
-      return `the next write of ${fault.node} fails; it stops`;
+      return `the next write of ${fault.node} fails, and the node stops`;
     case "rot":
-      return `${fault.node} is killed, some of its batches rot, and it is down`;
+      return `${fault.node} is killed, loses some batches and stays down`;
     case "rotSnapshot":
-      return `${fault.node} is killed, its newest snapshot is damaged, and it is down`;
+      return `${fault.node} is killed, has its newest snapshot corrupted and stays down`;
     case "wipe":
-      return `${fault.node} is killed, its directory is wiped, and it is down`;
+      return `${fault.node} is killed, loses its directory and stays down`;
     case "transfer": {
-      const whom = fault.target === "" ? "whom it likes" : fault.target;
-      return `the leader is asked ${fault.times} times to hand over to ${whom}`;
+      const whom = fault.target === "" ? "any node" : fault.target;
+      return `leadership transfers to ${whom} are requested (${fault.times}×)`;
     }
     case "member": {
-      const crash = fault.crashAt === "never" ? "" : `, and its leader is killed at ${fault.crashAt}`;
+      const crash = fault.crashAt === "never" ? "" : `, and the leader is killed at ${fault.crashAt}`;
       return `the membership changes: ${fault.steps.map(stepWords).join(", ")}${crash}`;
     }
     default:

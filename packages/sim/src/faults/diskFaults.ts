@@ -1,4 +1,3 @@
-/** Faults of disks, and of what lies on them. */
 import { isPending } from "@quorate/raft";
 import type { DiskFault } from "./fault.ts";
 import type { FaultyHost } from "./faultyCluster.ts";
@@ -92,7 +91,7 @@ export const diskStrikes: Strikes<DiskFault["kind"]> = {
   },
 };
 
-/** There is a snapshot before its newest one, or its log begins at birth. */
+/** Returns true if the node can recover without its newest snapshot, from an older one or from a complete log. */
 function mayGoBack({ isUp, member }: FaultyHost): boolean {
   const state = member?.state;
   if (!isUp || member?.installing !== undefined || state === undefined) return false;

@@ -1,6 +1,6 @@
 /**
- * Which fault strikes next, drawn from the run's profile. Leaders and nodes with a write under way are preferred: that
- * is where it hurts.
+ * Generates random faults from a profile. Faults prefer leaders and writes in flight, which expose the most
+ * bugs.
  */
 import { type SnapshotPhase, snapshotPhases } from "../invariants/history.ts";
 import type { Chance } from "../world/chance.ts";
@@ -29,7 +29,7 @@ export function drawFault(cluster: FaultyCluster, profile: Profile, chance: Chan
     case "foreignDisk":
       return { kind, node, from: chance.pick(cluster.hosts).name, forMs: 100 + shortly };
     case "olderDisk":
-      // Who joins later has seen nothing of an earlier start, and cannot tell that a directory is older.
+      // A node that joins later has not seen the earlier boot, so it cannot detect the rollback.
       return profile.spares > 0 ? undefined : drawRollBack(cluster, chance, 200 + shortly);
     case "rotSnapshot":
       return { kind, node, at: chance.below(10_000), forMs: shortly };
@@ -61,7 +61,7 @@ export function drawFault(cluster: FaultyCluster, profile: Profile, chance: Chan
   }
 }
 
-/** Mostly enough to come to its end: where there is more to do, or chunks wait for the network, it dies within. */
+/** About the number of calls in each phase, so that a crash can happen at any step. */
 const mostCalls: Readonly<Record<SnapshotPhase, number>> = { taking: 20, receiving: 60, installing: 30 };
 
 function drawProcessFault(
@@ -81,7 +81,7 @@ function drawProcessFault(
     case "pause":
       return { kind, node, timersFirst: chance.happens(0.5), forMs: 10 + Math.ceil(chance.exponential(600)) };
     case "crashAtCall":
-      // Nearly always soon: a start, a write or an election has some dozens of calls.
+      // Usually soon: a start, a write or an election takes a few dozen calls.
       return { kind, node, calls: Math.ceil(chance.exponential(60)), silent, forMs };
     case "crashAtSnapshot": {
       const phase = chance.pick(snapshotPhases);
@@ -91,7 +91,7 @@ function drawProcessFault(
       return { kind, node, eventMs: chance.between(1, 80) / 8, forMs: 50 + 2 * forMs };
     case "changedTimeouts": {
       const heartbeatMs = chance.between(20, 50);
-      // At least twice the heartbeat of those who keep theirs.
+      // At least twice the heartbeat interval of the other nodes.
       const electionTimeoutMinMs = chance.between(100, 200);
       const electionTimeoutMaxMs = electionTimeoutMinMs + chance.between(50, 100);
       return { kind, node, heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs, forMs };
@@ -100,9 +100,9 @@ function drawProcessFault(
 }
 
 /**
- * Data are taken from a minority only, so that a loss of what was acknowledged is always a fault of ours: of three
- * nodes one may be damaged by rot, of five one by rot or by wiping, and the others must be a quorum by every
- * configuration that may be in force. With less there is nothing to spare.
+ * Destroys data on at most one node, so that losing an acknowledged write is always a bug. `rot` needs a
+ * quorum size of two, and `wipe` a quorum size of three. The other nodes must form a quorum in every
+ * configuration that may be in force.
  */
 function drawDamage(
   cluster: FaultyCluster,
@@ -122,7 +122,7 @@ function drawDamage(
   return { kind, node: victim.name, from, to: chance.between(from, 1_000), forMs };
 }
 
-/** As `drawDamage`: the node that is damaged already, or any. */
+/** Rolls back a random node, provided that no node is damaged yet. */
 function drawRollBack({ hosts }: FaultyCluster, chance: Chance, forMs: number): Fault | undefined {
   const victim = chance.pick(hosts);
   if (hosts.length < 3 || hosts.some(({ damage }) => damage !== "none")) return undefined;

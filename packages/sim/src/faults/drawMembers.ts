@@ -1,7 +1,3 @@
-/**
- * Which change of the membership comes next. It may be refused, or meet another one; but whoever was wiped or removed,
- * a quorum with whole data stays: a loss of what was acknowledged is always a fault of ours.
- */
 import { type Configuration, maxVoters, nodeIdOf } from "@quorate/raft";
 import { memberPhases } from "../invariants/history.ts";
 import type { Chance } from "../world/chance.ts";
@@ -12,7 +8,7 @@ import { mayLose } from "./memberFaults.ts";
 interface Names {
   readonly voters: readonly string[];
   readonly learners: readonly string[];
-  /** Neither: spares, and those that were removed. */
+  /** Spares and removed nodes. */
   readonly others: readonly string[];
 }
 
@@ -41,7 +37,7 @@ function namesIn({ hosts }: FaultyCluster, { voters, outgoing, learners }: Confi
   return { voters: voting, learners: learning, others };
 }
 
-/** The leader, who has the most to do with it, more often than others. */
+/** Generates one membership step, which the cluster may reject. Prefers the leader, which is the hardest case. */
 function drawStep(
   cluster: FaultyCluster,
   { voters, learners, others }: Names,
@@ -64,8 +60,9 @@ function drawStep(
 }
 
 /**
- * Once the steps are made, the voters that are left with whole data are a majority of those that are left. A node that
- * is wiped counts as lost until it is back; whoever comes in is whole, and has caught up before it votes.
+ * Returns true if a majority of the remaining voters have intact data after the steps. Losing an acknowledged
+ * write is then always a bug. A wiped node counts as lost. New members are safe, because they catch up before
+ * they vote.
  */
 function leavesQuorum(
   cluster: FaultyCluster,

@@ -1,4 +1,3 @@
-/** What a fault of the network is like: which paths, and for how long. `node` is the one that it is about, if any. */
 import type { Chance } from "../world/chance.ts";
 import { clientCutDirections, type NetworkFault, type Path, partitionShapes } from "./fault.ts";
 import type { FaultyCluster } from "./faultyCluster.ts";

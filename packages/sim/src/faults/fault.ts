@@ -1,6 +1,6 @@
 /**
- * Faults as plain data: what is done to whom and for how long. A list of them with times is a schedule, which can be
- * written out and replayed; nothing random is decided when one strikes.
+ * A fault as plain data. Injecting a fault involves no random choice, so a list of faults can be saved and
+ * replayed.
  */
 import type { MemberPhase, SnapshotPhase } from "../invariants/history.ts";
 
@@ -10,7 +10,7 @@ export type Fault = NetworkFault | ProcessFault | DiskFault | ClockFault | Trans
 export type Path = readonly [from: string, to: string];
 
 export type NetworkFault =
-  /** Directed paths that carry nothing. `shape` is for people. */
+  /** Cuts the directed paths in `cuts`. `shape` is only a label. */
   | {
       readonly kind: "partition";
       readonly shape: PartitionShape;
@@ -24,11 +24,11 @@ export type NetworkFault =
       readonly loss: number;
       readonly forMs: number;
     }
-  /** Nothing comes out of the path for a time, and then all of it: late, but nothing is lost. */
+  /** Holds back all frames on the path, then delivers them. No frame is lost. */
   | { readonly kind: "clog"; readonly from: string; readonly to: string; readonly forMs: number }
   /**
-   * In the first half of the time the paths of `stops` are clogged one after the other, in the second half those of
-   * `releases` carry again one after the other (FoundationDB's swizzle-clogging).
+   * FoundationDB's swizzle-clogging: clogs `stops` one by one during the first half of the time, and unclogs
+   * `releases` one by one during the second half.
    */
   | {
       readonly kind: "swizzleClog";
@@ -36,14 +36,14 @@ export type NetworkFault =
       readonly releases: readonly Path[];
       readonly forMs: number;
     }
-  /** The paths are cut at once, heal after the first of `gapsMs`, are cut again after the second, and so on. */
+  /** Cuts the paths immediately, then alternately heals and cuts them after each of `gapsMs`. */
   | {
       readonly kind: "flapping";
       readonly paths: readonly Path[];
       readonly gapsMs: readonly number[];
       readonly forMs: number;
     }
-  /** Between the node and every client; between clients and the other nodes all is well. */
+  /** Cuts the node off from all clients. Clients can still reach the other nodes. */
   | {
       readonly kind: "clientCut";
       readonly node: string;
@@ -52,7 +52,7 @@ export type NetworkFault =
     };
 
 export type ProcessFault =
-  /** SIGKILL, or a power cut (`silent`). `whenWriting`: at the next moment at which a write is under way. */
+  /** SIGKILL, or a power cut if `silent`. With `whenWriting`, the crash happens during the next disk write. */
   | {
       readonly kind: "crash";
       readonly node: string;
@@ -60,12 +60,12 @@ export type ProcessFault =
       readonly whenWriting: boolean;
       readonly forMs: number;
     }
-  /** Every node at the same instant. */
+  /** Crashes all nodes at the same instant. */
   | { readonly kind: "crashAll"; readonly silent: boolean; readonly forMs: number }
   | { readonly kind: "pause"; readonly node: string; readonly timersFirst: boolean; readonly forMs: number }
   /**
-   * Killed at the `calls`th interaction of its process with the world from now on, or from its next start on where it
-   * is down: an event that comes to it, or a call of a port. So every `await` is a place to die at.
+   * Kills the process after `calls` interactions (events or port calls), so a crash can happen at any
+   * `await`. If the node is down, counting begins at its next start.
    */
   | {
       readonly kind: "crashAtCall";
@@ -74,10 +74,7 @@ export type ProcessFault =
       readonly silent: boolean;
       readonly forMs: number;
     }
-  /**
-   * Whichever node begins this with a snapshot next is killed at the `calls`th interaction of its process from there
-   * on: so each step of taking, receiving and installing is a place to die at.
-   */
+  /** Kills the next node that enters this snapshot phase, after `calls` further interactions. */
   | {
       readonly kind: "crashAtSnapshot";
       readonly phase: SnapshotPhase;
@@ -85,9 +82,9 @@ export type ProcessFault =
       readonly silent: boolean;
       readonly forMs: number;
     }
-  /** It gets little of its processor: each event takes `eventMs`, and the next one waits for it. */
+  /** Starves the process of CPU: each event takes `eventMs` and delays the next one. */
   | { readonly kind: "starvation"; readonly node: string; readonly eventMs: number; readonly forMs: number }
-  /** Killed, and started again after `forMs` with other timeouts, which it keeps. */
+  /** Kills the node and restarts it after `forMs`. The new timeouts are permanent. */
   | {
       readonly kind: "changedTimeouts";
       readonly node: string;
@@ -98,11 +95,11 @@ export type ProcessFault =
     };
 
 export type ClockFault =
-  /** Its clock runs `rate` times as fast as true time. */
+  /** The node's clock runs `rate` times as fast as true time. */
   | { readonly kind: "clockRate"; readonly node: string; readonly rate: number; readonly forMs: number }
-  /** Its clock leaps forward by `forMs`. */
+  /** The node's clock jumps forward by `forMs`. */
   | { readonly kind: "clockLeap"; readonly node: string; readonly forMs: number }
-  /** As a pause, of the whole machine: its monotonic clock stands still too, its boot time goes on. */
+  /** Suspends the machine. The monotonic clock stops, but the boot clock keeps running. */
   | { readonly kind: "suspend"; readonly node: string; readonly forMs: number };
 
 export type DiskFault =
@@ -113,9 +110,9 @@ export type DiskFault =
       readonly forMs: number;
     }
   | { readonly kind: "hangingDisk"; readonly node: string; readonly forMs: number }
-  /** The next write of the node fails; its process, which must stop, is started again after `forMs`. */
+  /** Fails the node's next write. The process must stop, and is restarted after `forMs`. */
   | { readonly kind: "diskError"; readonly node: string; readonly forMs: number }
-  /** The node is killed and the batches `from`..`to` (thousandths of all) are gone when it starts again. */
+  /** Kills the node and deletes the batches `from` to `to`, given in thousandths of all batches. */
   | {
       readonly kind: "rot";
       readonly node: string;
@@ -123,14 +120,11 @@ export type DiskFault =
       readonly to: number;
       readonly forMs: number;
     }
-  /**
-   * The node is killed, and a bit of its newest snapshot is another one when it starts again; nothing where there is
-   * none before it that its log reaches back to.
-   */
+  /** Kills the node and flips a bit in its newest snapshot. Does nothing if the node could not recover from that. */
   | { readonly kind: "rotSnapshot"; readonly node: string; readonly at: number; readonly forMs: number }
-  /** The node is killed, and starts again with an empty directory. */
+  /** Kills the node and restarts it with an empty directory. */
   | { readonly kind: "wipe"; readonly node: string; readonly forMs: number }
-  /** Writes fail with ENOSPC until there is space again; halfway it is started in vain, and then for good. */
+  /** Writes fail with ENOSPC. The node is restarted halfway through, and again when space is available. */
   | { readonly kind: "fullDisk"; readonly node: string; readonly forMs: number }
   | {
       readonly kind: "slowReads";
@@ -138,37 +132,39 @@ export type DiskFault =
       readonly meanLatencyMs: number;
       readonly forMs: number;
     }
-  /** Killed and started with a copy of the directory of `from`; after `forMs` it gets its own one back. */
+  /** Restarts the node with a copy of the directory of `from`. Restores its own directory after `forMs`. */
   | { readonly kind: "foreignDisk"; readonly node: string; readonly from: string; readonly forMs: number }
   /**
-   * Its directory is copied, and it is started anew. After `forMs`, when all others have durably seen the new start, it
-   * is killed and started with the copy.
+   * Copies the node's directory and restarts the node. After `forMs`, restarts it from the copy, provided
+   * that all peers have durably recorded the newer boot.
    */
   | { readonly kind: "olderDisk"; readonly node: string; readonly forMs: number };
 
 export type TransferFault =
   /**
-   * Whoever leads is asked, so many times within `forMs`, to hand leadership to `target`: a node that is there, itself,
-   * one that is down or does not exist; or, where it is empty, to whom it likes.
+   * Requests `times` leadership transfers within `forMs`. `target` can be any name, including the leader, a
+   * node that is down or an unknown node. If it is empty, the leader chooses.
    */
   { readonly kind: "transfer"; readonly target: string; readonly times: number; readonly forMs: number };
 
 export interface MembershipFault {
   /**
-   * The membership changes, by one request to whoever leads: several steps at once make a joint configuration. Nodes
-   * that are new, or wiped for it, start after `forMs` and ask to be taken in themselves.
+   * Changes the membership in one request to the leader. Several steps create a joint configuration. New and
+   * wiped nodes start after `forMs` and request to join by themselves.
    */
   readonly kind: "member";
   readonly steps: readonly MemberStep[];
-  /** The leader is killed in this phase of a joint change that comes of it, and starts again after `forMs`. */
+  /** Kills the leader in this phase of the resulting joint change, and restarts it after `forMs`. */
   readonly crashAt: MemberPhase | "never";
   readonly forMs: number;
 }
 
 /**
- * `add` as a voter, `addLearner` as one that stays a learner; `replace`: `node` takes the place of `of`; `rejoin`: the
- * node is wiped and takes its own place as a new member. `rejoinAfterRefusal` is the same, but the wiped node first
- * runs with a list of peers, so that the members refuse it.
+ * One step of a membership change.
+ * - `add` adds a voter, and `addLearner` adds a permanent learner.
+ * - `replace` replaces `of` with `node`.
+ * - `rejoin` wipes the node, which then replaces itself as a new member.
+ * - `rejoinAfterRefusal` is like `rejoin`, but the wiped node first tries to bootstrap and is refused.
  */
 export type MemberStep =
   | { readonly action: SoleAction; readonly node: string }
@@ -207,7 +203,7 @@ export const partitionShapes = [
 
 export type PartitionShape = (typeof partitionShapes)[number];
 
-/** A fault and when it strikes, in virtual milliseconds from the start. */
+/** A fault and its injection time, in virtual milliseconds from the start. */
 export interface ScheduledFault {
   readonly atMs: number;
   readonly fault: Fault;

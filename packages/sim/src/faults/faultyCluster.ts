@@ -1,7 +1,6 @@
 /**
- * A cluster as faults, workloads and the recovery see it: hosts that crash, stand still and lose what they wrote.
- *
- * What runs on a host is not said here: a whole node (cluster/) or the bare core (core/). Types only.
+ * The cluster interface that faults, workloads and liveness checks use. Both full nodes and bare cores
+ * implement it.
  */
 import type { MemberChange, MemberId, NodeId, RaftOptions } from "@quorate/raft";
 import type { DiskTemper } from "../disk/stores.ts";
@@ -10,35 +9,35 @@ import type { MemberHistory } from "../invariants/history.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { World } from "../world/world.ts";
 
-/** What the simulation did to a directory that a node may, or must, refuse to go on with. */
+/** Injected damage to a directory, which can justify a node's refusal to start. */
 export type Damage = "none" | "rot" | "wiped" | "rolledBack";
 
 export interface FaultyHost {
   readonly name: NodeId;
-  /** The member that speaks for it, once its log was open. */
+  /** The history of the member on this host. Set when its log is first opened. */
   readonly member: MemberHistory | undefined;
-  /** Its process runs, or is paused. */
+  /** True if the process is running or paused. */
   readonly isUp: boolean;
   readonly isPaused: boolean;
   readonly damage: Damage;
-  /** Down and empty until a change of membership brings it in. */
+  /** A spare stays down and empty until a membership change adds it. */
   readonly isSpare: boolean;
-  /** Its process runs and asks to be taken in. */
+  /** True if the process is running and waiting to become a member. */
   readonly isJoining: boolean;
   /** The member whose bootstrap this node has agreed to and is still waiting for. */
   readonly promisedTo?: MemberId | undefined;
-  /** Why it stopped by itself, the last time. */
+  /** The reason for the last exit that the node initiated. */
   readonly stopReason: string | undefined;
   readonly temper: DiskTemper;
-  /** Its process, as it is now or was last. */
+  /** The current or most recent process. */
   readonly process: SimulatedProcess | undefined;
-  /** Of true time, for its processes. */
+  /** The clock rate of the host's processes, relative to true time. */
   clockRate: number;
-  /** Instead of those of the profile, from its next start on. */
+  /** Overrides the profile's timeouts from the next start. */
   timeouts: RaftOptions;
-  /** What happens to the process that is started next. */
+  /** A crash to inject into the next process. */
   doomOfNextStart: { readonly calls: number; readonly strike: () => void } | undefined;
-  /** It has the directory of another node. */
+  /** True if the host has a copy of another node's directory. */
   readonly isForeign: boolean;
   readonly directory: {
     readonly isEmpty: boolean;
@@ -46,14 +45,14 @@ export interface FaultyHost {
     onWrite: (() => void) | undefined;
     readonly batchCount: number;
   };
-  /** Set once its process has come up. `digest`: equal on nodes whose machines are equal. */
+  /** Set once the node has started. `digest` returns a digest of its state machine. */
   readonly running: { digest(): string } | undefined;
 }
 
-/** How a node without a cluster comes in. */
+/** How an uninitialized node joins the cluster. */
 export interface JoinPlan {
   readonly votes: boolean;
-  /** The node whose place it takes, if it is not its own. */
+  /** Another node that this node replaces. */
   readonly replaces: string | undefined;
 }
 
@@ -67,31 +66,31 @@ export interface FaultyCluster {
   /** The running leader of the newest term, if any. */
   leader(): FaultyHost | undefined;
   startAll(): void;
-  /** Nothing, where it is up. */
+  /** Starts the host, unless it is already up. */
   start(host: FaultyHost): void;
-  /** SIGKILL; `isSilent`: the whole machine lost power, and nobody hears a goodbye. */
+  /** Kills the process. If `isSilent`, the machine loses power and peers do not see its connections close. */
   crash(host: FaultyHost, isSilent: boolean): void;
-  /** `isSuspended`: so is its machine, and its monotonic clock stands still. */
+  /** Pauses the process. If `isSuspended`, its monotonic clock stops too. */
   pause(host: FaultyHost, isSuspended?: boolean): void;
   resume(host: FaultyHost, timersFirst: boolean): void;
-  /** Kills it, and the batches `from`..`to` of its directory are gone when it starts again. */
+  /** Kills the process and deletes the batches `from` to `to` of its directory. */
   rot(host: FaultyHost, from: number, to: number): void;
-  /** Kills it, and a bit of its newest snapshot, in the byte `at` modulo its length, is another one. */
+  /** Kills the process and flips a bit in its newest snapshot, at byte `at` modulo the length. */
   rotSnapshot(host: FaultyHost, at: number): void;
   /** `joins` is how the node starts from now on. With "bootstrap" it gets a list of peers, and is refused. */
   wipe(host: FaultyHost, joins?: JoinPlan | "bootstrap"): void;
-  /** Starts the node, which asks to be taken in if it is no member yet. */
+  /** Starts the node, which requests to join unless it is already a member. */
   join(host: FaultyHost, plan: JoinPlan): void;
-  /** Asks the node, which should lead, for all of this at once; marks what came of it. */
+  /** Sends the changes to the node in one request. A probe records the result. */
   changeMembers(host: FaultyHost, changes: readonly MemberChange[]): void;
-  /** Asks the node to hand leadership to `target`, or to whom it likes; marks what came of it. */
+  /** Requests a leadership transfer to `target`, or to any node. A probe records the result. */
   transfer(host: FaultyHost, target: string | undefined): void;
-  /** Kills it, and it has a copy of the directory of `other` until it is given back its own. */
+  /** Kills the process and replaces its directory with a copy of the directory of `other`. */
   lend(host: FaultyHost, other: FaultyHost): void;
-  /** Kills it, where it has another one's directory. */
+  /** If the host has a foreign directory, kills the process and restores the host's own directory. */
   giveBack(host: FaultyHost): void;
-  /** Copies its directory as it is now. What is given back kills it and puts the copy in place of the newer one. */
+  /** Copies the directory. Returns a function that kills the process and rolls the directory back to the copy. */
   keepCopy(host: FaultyHost): () => void;
-  /** All others run, and have durably seen its present start. */
+  /** Returns true if all other nodes are running and have durably recorded the host's current boot count. */
   isKnownToAll(host: FaultyHost): boolean;
 }

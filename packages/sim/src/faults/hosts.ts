@@ -1,11 +1,10 @@
-/** What is the same for the hosts of every cluster, whatever runs on them: who is there, who leads, standing still. */
 import type { FaultyCluster, FaultyHost } from "./faultyCluster.ts";
 
 type Site = Pick<FaultyCluster, "world" | "checks">;
 
 export function hostNamed<Host extends FaultyHost>(hosts: readonly Host[], name: string): Host {
   const found = hosts.find((host) => host.name === name);
-  if (found === undefined) throw new Error(`there is no node ${name}`);
+  if (found === undefined) throw new Error(`Unknown node ${name}`);
   return found;
 }
 
@@ -22,7 +21,6 @@ export function newestLeader<Host extends FaultyHost>(hosts: readonly Host[]): H
   return newest;
 }
 
-/** `isSuspended`: with its whole machine, whose monotonic clock stands still too. */
 export function pauseHost({ world, checks }: Site, host: FaultyHost, isSuspended: boolean): void {
   if (!host.isUp || host.isPaused) return;
   if (host.member?.state?.role === "leader") checks.history.mark("leader paused");

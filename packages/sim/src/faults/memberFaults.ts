@@ -1,7 +1,4 @@
-/**
- * Changes of the membership while everything else goes wrong too. What a step is about is looked up when it strikes;
- * one that does not apply any more is left out, so that a schedule can be made smaller.
- */
+/** Members are looked up at injection time. Steps that no longer apply are skipped, so that schedules can shrink. */
 import { type Member, type MemberChange, membersOf, nodeIdOf } from "@quorate/raft";
 import type { MemberPhase } from "../invariants/history.ts";
 import { addressOf } from "../network/network.ts";
@@ -23,7 +20,7 @@ export const memberStrikes: Strikes<MembershipFault["kind"]> = {
   },
 };
 
-/** What is to be asked of the leader for it; nodes without a cluster ask themselves. */
+/** Starts a step. Returns the change to send to the leader, or undefined if the node joins by itself. */
 function begin(
   { cluster, later }: Site,
   host: FaultyHost,
@@ -71,7 +68,7 @@ function begin(
   }
 }
 
-/** Without it the others are a quorum by every configuration that may be in force, and their data are whole. */
+/** Returns true if the other intact hosts form a quorum in every configuration that may be in force. */
 export function mayLose(cluster: FaultyCluster, host: FaultyHost): boolean {
   return areQuorum(cluster, (other) => other !== host && other.damage === "none");
 }
@@ -95,7 +92,7 @@ function crashLeaderAt({ cluster, later }: Site, crashAt: MemberPhase, forMs: nu
     if (phase !== crashAt || host === undefined) return;
     history.onPhase = undefined;
     history.mark(`leader killed at ${phase}`);
-    // Between what went out at once and what a reply brings.
+    // Crash after the leader has sent its messages, but before any response arrives.
     later(0, () => {
       cluster.crash(host, false);
       later(forMs, () => cluster.start(host));

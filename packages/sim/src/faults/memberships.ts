@@ -1,12 +1,9 @@
-/**
- * Who decides in a simulated cluster: the configurations that may be in force somewhere, and the hosts that speak for
- * their members. A wiped host speaks for nobody until it has come back as a new member.
- */
+/** Membership queries on a simulated cluster. A wiped host represents no member until it has rejoined. */
 import { type Configuration, isMember, type MemberId, majorityOf } from "@quorate/raft";
 import { isQuorum } from "../invariants/quorums.ts";
 import type { FaultyCluster, FaultyHost } from "./faultyCluster.ts";
 
-/** The newest committed configuration, and all that any log holds after it. Empty before anybody was born. */
+/** Returns the newest committed configuration and all later ones in any log. Empty before bootstrap. */
 export function decidingConfigurations({ checks, hosts }: FaultyCluster): readonly Configuration[] {
   const committed = checks.history.configuration;
   if (committed === undefined) return [];
@@ -16,25 +13,21 @@ export function decidingConfigurations({ checks, hosts }: FaultyCluster): readon
   return [...new Set([committed.configuration, ...after])];
 }
 
-/** The host whose directory is this member's. */
 function hostOf({ hosts }: FaultyCluster, id: MemberId): FaultyHost | undefined {
   return hosts.find((host) => host.member?.member === id);
 }
 
-/** Whether those for whom `has` is true are a quorum by every configuration that may be in force. */
+/** Returns true if the matching hosts form a quorum in every configuration that may be in force. */
 export function areQuorum(cluster: FaultyCluster, has: (host: FaultyHost) => boolean): boolean {
   return quorums(cluster, has).every((isOne) => isOne);
 }
 
-/** Whether they are a quorum by any of these configurations. */
+/** Returns true if the matching hosts form a quorum in at least one such configuration. */
 export function mayBeQuorum(cluster: FaultyCluster, has: (host: FaultyHost) => boolean): boolean {
   return quorums(cluster, has).some((isOne) => isOne);
 }
 
-/**
- * Whether they may come to be a quorum, when what is begun goes on: whoever is on its way in takes the place of a
- * voter, or one beside them.
- */
+/** Returns true if the matching hosts could form a quorum after pending joins and promotions. */
 export function mayBecomeQuorum(cluster: FaultyCluster, has: (host: FaultyHost) => boolean): boolean {
   if (mayBeQuorum(cluster, has)) return true;
   const coming = comers(cluster);
@@ -57,14 +50,14 @@ function quorums(cluster: FaultyCluster, has: (host: FaultyHost) => boolean): re
   return configurations.map((configuration) => isQuorum(configuration, hasMember));
 }
 
-/** How many voters are a majority by the newest committed configuration. */
+/** Returns the majority size of the newest committed configuration. */
 export function quorumSize({ checks, hosts }: FaultyCluster): number {
   const { configuration } = checks.history.configuration ?? {};
   if (configuration !== undefined) return majorityOf(configuration.voters);
   return (hosts.filter((host) => !host.isSpare).length >> 1) + 1;
 }
 
-/** Whether the newest committed configuration names the member that speaks for this host. */
+/** Returns true if the newest committed configuration includes the host's member. */
 export function belongs({ checks }: FaultyCluster, { member, isSpare }: FaultyHost): boolean {
   const { configuration } = checks.history.configuration ?? {};
   if (configuration === undefined) return !isSpare;
@@ -78,17 +71,16 @@ export function isRemoved(cluster: FaultyCluster, { member }: FaultyHost): boole
   return !configurations.some((configuration) => isMember(configuration, member.member));
 }
 
-/** Those that are on their way in, and count once they are there. */
+/** Returns the hosts that are joining or awaiting promotion. */
 export function comers(cluster: FaultyCluster): readonly FaultyHost[] {
   return [...new Set([...promised(cluster), ...joining(cluster)])];
 }
 
-/** Those that may come in at any time. */
 function joining({ hosts }: FaultyCluster): readonly FaultyHost[] {
   return hosts.filter((host) => host.isJoining && !host.isPaused);
 }
 
-/** Those that are to be promoted, by any configuration that may be in force. */
+/** Returns the hosts that await promotion in any configuration that may be in force. */
 function promised(cluster: FaultyCluster): readonly FaultyHost[] {
   const found = new Set<FaultyHost>();
   for (const { learners } of decidingConfigurations(cluster)) {

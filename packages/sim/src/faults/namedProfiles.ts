@@ -1,7 +1,4 @@
-/**
- * Characters of runs by name, for `quorate sim --profile`. What a profile leaves open is drawn from the seed, so that
- * seeds differ under a named profile too.
- */
+/** The profiles of `quorate sim --profile`. Settings that a profile omits are generated from the seed. */
 import { calmWire } from "../network/paths.ts";
 import { calmProfile, type Profile } from "./profile.ts";
 
@@ -30,13 +27,13 @@ export interface NamedProfile {
 
 export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
   swarm: {
-    about: "everything is drawn from the seed, and each kind of fault may be off (the default)",
+    about: "all settings come from the seed, and any fault kind may be disabled (default)",
     profile: {},
   },
-  calm: { about: "nothing goes wrong", profile: calmProfile },
+  calm: { about: "no faults", profile: calmProfile },
   network: {
     about:
-      "frames lost, repeated, reordered, replayed late and damaged; partitions, clogged and flapping paths",
+      "lost, duplicated, reordered, replayed and corrupt frames; partitions, clogged and flapping paths",
     profile: {
       wire: {
         ...calmWire,
@@ -53,12 +50,12 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
     },
   },
   partitions: {
-    about: "partitions of every shape, one after the other, on a sound network",
+    about: "partitions of every shape on an otherwise healthy network",
     profile: { wire: calmWire, faults: { partition: 1 }, meanFaultGapMs: 500 },
   },
   disks: {
     about:
-      "slow, hanging, full and failing disks, rot, directories wiped or of others, and power cuts while they write",
+      "slow, hanging, full and failing disks; data loss; wiped or foreign directories; power cuts during writes",
     profile: {
       faults: {
         slowDisk: 3,
@@ -76,23 +73,23 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
     },
   },
   crashes: {
-    about: "killed processes and power cuts, of one node and of all at once",
+    about: "process kills and power cuts, on one node or on all nodes",
     profile: { faults: { crash: 4, crashAtCall: 4, crashAll: 1, changedTimeouts: 1 }, meanFaultGapMs: 300 },
   },
   pauses: {
-    about: "processes stand still and wake again, or are short of processor time",
+    about: "paused, suspended and CPU-starved processes",
     profile: { faults: { pause: 2, suspend: 1, starvation: 1 }, meanFaultGapMs: 300 },
   },
   clocks: {
-    about: "clocks that drift by up to a half, leap forward, and stand still while a machine is suspended",
+    about: "clocks that drift by up to 50%, jump forward, or stop during a suspend",
     profile: { clockDrift: 0.5, faults: { clockRate: 2, clockLeap: 1, suspend: 1 }, meanFaultGapMs: 300 },
   },
   transfers: {
-    about: "storms of transfers of leadership, to nodes that are there, behind, down or unknown",
+    about: "bursts of leadership transfers to healthy, lagging, stopped or unknown nodes",
     profile: { faults: { transfer: 6, crash: 2, pause: 1, partition: 1 }, meanFaultGapMs: 200 },
   },
   membership: {
-    about: "members come and go, learners are promoted, wiped nodes rejoin; crashes and partitions meanwhile",
+    about: "membership changes, promotions and rejoins of wiped nodes, with crashes and partitions",
     profile: {
       faults: { member: 8, crash: 3, crashAll: 0.2, partition: 2, pause: 1, transfer: 1 },
       spares: 2,
@@ -101,7 +98,7 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
   },
   churn: {
     about:
-      "membership, transfers and snapshots of every size at once; crashes at each step of a snapshot and of a change",
+      "concurrent membership changes, transfers and snapshots, with crashes at every step",
     profile: {
       faults: {
         member: 8,
@@ -130,7 +127,7 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
   },
   leases: {
     about:
-      "clients that take leases, and wait, stand still, are cut off and die; leaders come and go meanwhile",
+      "lease clients that wait, pause, lose their connection and crash during leader changes",
     profile: {
       wire: calmWire,
       clockDrift: 0,

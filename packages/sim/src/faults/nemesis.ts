@@ -1,8 +1,4 @@
-/**
- * Carries faults out, and takes them back when their time is over.
- *
- * It decides nothing: what strikes and when comes from a schedule, or from `drawFault` (draw.ts).
- */
+/** Injects faults and reverts them when they expire. The faults come from a schedule or from `generateFault`. */
 import { clientsHost } from "../network/network.ts";
 import { clockStrikes } from "./clockFaults.ts";
 import { describeFault } from "./describeFault.ts";
@@ -24,14 +20,14 @@ const strikes: Strikes<FaultKind> = {
   ...memberStrikes,
 };
 
-/** Up to this far from true time a clock is as clocks are, and is left as it is when all else is healed. */
+/** Clock drift up to this fraction is normal, so healing does not reset it. */
 const ordinaryDrift = 0.05;
 
-/** From a failed write to the end of its process, with what it had begun. */
+/** The time that a process may take to exit after a failed write. */
 const stopWithinMs = 1_000;
 
 export class Nemesis {
-  /** All that struck, in order: a schedule that replays this run. */
+  /** The injected faults in order, for replay. */
   readonly struck: ScheduledFault[] = [];
   isOver = false;
   private readonly site: Site;
@@ -55,7 +51,7 @@ export class Nemesis {
     strike(this.site, fault);
   }
 
-  /** Heals every path and disk, resumes what is paused and starts what is down. No fault strikes any more. */
+  /** Stops injecting faults, heals all paths and disks, and resumes or restarts all nodes. */
   end(): void {
     const { cluster } = this.site;
     cluster.world.paths.healAll();
@@ -63,8 +59,8 @@ export class Nemesis {
   }
 
   /**
-   * No fault strikes any more, and none is taken back by itself. All is well on `hosts`, between them and to the
-   * clients; every other node and path stays for ever as it is now.
+   * Stops injecting and reverting faults. Heals `hosts`, the paths between them and their paths to clients.
+   * All other nodes and paths keep their current faults.
    */
   freeze(hosts: readonly FaultyHost[]): void {
     this.isOver = true;
@@ -87,7 +83,7 @@ export class Nemesis {
 
   private makeWell(host: FaultyHost): void {
     const { cluster, calmLatencyMs } = this.site;
-    // Writes that hang for ever end with their process alone.
+    // Only killing the process ends a write that hangs forever.
     if (host.temper.hangsUntilMs === Number.POSITIVE_INFINITY) cluster.crash(host, false);
     calmDisk(host, calmLatencyMs);
     cluster.giveBack(host);
@@ -100,7 +96,7 @@ export class Nemesis {
     const owesStop = host.isUp && host.temper.hasFailed;
     cluster.resume(host, true);
     cluster.start(host);
-    // A write that was made to fail may come to light only now, and stop the node once more.
+    // The node may notice an earlier write failure only now, and stop again.
     if (owesStop) cluster.world.timeline.schedule(stopWithinMs, undefined, () => cluster.start(host));
   }
 }

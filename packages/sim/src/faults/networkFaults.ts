@@ -1,4 +1,4 @@
-/** Faults of the network: paths that are cut, clogged, lossy or flapping. A cut or a clog is silent: nobody is told. */
+/** Cuts and clogs are silent: neither end is notified. */
 import { clientsHost } from "../network/network.ts";
 import type { FaultOf, NetworkFault, Path } from "./fault.ts";
 import type { Site, Strikes } from "./strikes.ts";
@@ -54,7 +54,7 @@ export const networkStrikes: Strikes<NetworkFault["kind"]> = {
   },
 };
 
-/** Cut after an even number of gaps, whole after an odd one, and whole at the end. */
+/** Cuts the paths after an even number of gaps. Heals them after an odd number, and at the end. */
 function flap(site: Site, fault: FaultOf<"flapping">, passed: number, untilMs: number): void {
   const { network, timeline } = site.cluster.world;
   const gapMs = fault.gapsMs[passed];

@@ -1,8 +1,7 @@
-/** The shapes of partitions, as the directed paths that they cut. */
 import type { Chance } from "../world/chance.ts";
 import type { PartitionShape, Path } from "./fault.ts";
 
-/** `focus` is the node that the shapes with one are about: the leader, where there is one. */
+/** Returns the paths to cut for a partition shape. Shapes that single out one node use `focus`. */
 export function cutsOf(
   shape: PartitionShape,
   nodes: readonly string[],
@@ -41,7 +40,7 @@ export function cutsOf(
   }
 }
 
-/** Both directions of every path between nodes of different groups: a partition into these groups. */
+/** Returns all paths between nodes in different groups, in both directions. */
 export function cutsBetween(...groups: readonly (readonly string[])[]): readonly Path[] {
   return groups.flatMap((these, at) => both(between(these, groups.slice(at + 1).flat())));
 }
@@ -61,7 +60,7 @@ export function both(cuts: readonly Path[]): readonly Path[] {
   ]);
 }
 
-/** Cuts every path but those between positions that are neighbours. */
+/** Returns all paths except those for which `isKept` is true. */
 function keepOnly(
   nodes: readonly string[],
   isKept: (one: number, other: number) => boolean,

@@ -1,4 +1,3 @@
-/** Faults of processes: killed, without power, standing still, short of time, or started with other options. */
 import type { SnapshotPhase } from "../invariants/history.ts";
 import type { FaultOf, ProcessFault } from "./fault.ts";
 import type { FaultyHost } from "./faultyCluster.ts";
@@ -66,7 +65,7 @@ function crash({ cluster, later }: Site, host: FaultyHost, { silent, forMs }: Cr
   later(forMs, () => cluster.start(host));
 }
 
-/** Where in its work with a snapshot a node is. */
+/** Describes the node's current snapshot step, for a probe name. */
 function placeOf({ member }: FaultyHost, phase: SnapshotPhase): string {
   if (member?.installing !== undefined) return "while it installs a snapshot";
   if (member?.restoring !== undefined) return "while its machine is restored from a snapshot";
@@ -88,7 +87,7 @@ interface Crash {
 function crashWhenWriting(site: Site, host: FaultyHost, fault: FaultOf<"crash">): void {
   host.directory.onWrite = () => {
     host.directory.onWrite = undefined;
-    // Somewhere within the write: before it, between batch and witness, or just after.
+    // Crash before the write, between the batch and the superblock, or just after the write.
     site.later((fault.forMs % 8) / 8, () => crash(site, host, fault));
   };
 }

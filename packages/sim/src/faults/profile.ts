@@ -1,6 +1,6 @@
 /**
- * The character of one run: every parameter is drawn from the seed, and each class of faults may be off altogether, so
- * that runs differ as swarms do. A test may fix any of them.
+ * The parameters of one run. By default they are generated from the seed, and any fault kind may be disabled
+ * (swarm testing). A test can override any of them.
  */
 import type { RaftOptions } from "@quorate/raft";
 import { calmWire, type HealMode, type WireTemper } from "../network/paths.ts";
@@ -11,27 +11,27 @@ import { type ReplacementKind, replacementKinds } from "./kinds.ts";
 export interface Profile {
   readonly wire: WireTemper;
   readonly meanDiskLatencyMs: number;
-  /** How far the rate of a node's clock is from that of true time, at most, as a fraction. Left out: 0. */
+  /** The maximum deviation of a node's clock rate from true time, as a fraction. Default: 0. */
   readonly clockDrift?: number;
-  /** Relative frequency of each kind of fault; absent: never. */
+  /** The relative frequency of each fault kind. Omitted kinds never occur. */
   readonly faults: Partial<Record<FaultKind, number>>;
-  /** Hosts beside the founding nodes, 0 to 2: for changes of membership to bring in. */
+  /** The number of spare hosts for membership changes, 0 to 2. */
   readonly spares: number;
-  /** Clients of the store that take leases, 0 to 3. Left out: 0. */
+  /** The number of clients that acquire leases, 0 to 3. Default: 0. */
   readonly leaseClients?: number;
   /** Whole-cluster faults, injected in this order after the liveness phase. Store layer only. Default: none. */
   readonly replacements?: readonly ReplacementKind[];
   readonly meanFaultGapMs: number;
-  /** Faults strike from the beginning, the founding of the cluster included. */
+  /** If true, faults begin before the cluster has bootstrapped. */
   readonly faultsAtBirth: boolean;
   readonly meanOperationGapMs: number;
   readonly readShare: number;
-  /** Share of the runs that take no snapshots, where `options` say nothing of it. Left out: a third. */
+  /** The fraction of runs without snapshots, unless `options` configures them. Default: 1/3. */
   readonly snapshotless?: number;
   readonly options: RaftOptions;
 }
 
-/** Every kind, as often as a run has it that has all of them. */
+/** The default weight of every fault kind. */
 export const everyFault: Readonly<Record<FaultKind, number>> = {
   crash: 8,
   crashAll: 0.6,
@@ -63,7 +63,7 @@ export const everyFault: Readonly<Record<FaultKind, number>> = {
   member: 3,
 };
 
-/** Nothing goes wrong. */
+/** A profile without faults. */
 export const calmProfile: Profile = {
   wire: calmWire,
   meanDiskLatencyMs: 0.5,
@@ -78,7 +78,7 @@ export const calmProfile: Profile = {
   options: {},
 };
 
-/** Not drawn with the others: they came later, and a run is otherwise what it was before them. */
+/** These kinds were added later. They are left out of the main loop so that existing seeds keep their runs. */
 const drawnApart: ReadonlySet<string> = new Set(["member", "rotSnapshot", "crashAtSnapshot"]);
 
 export function drawProfile(chance: Chance): Profile {
@@ -104,10 +104,10 @@ export function drawProfile(chance: Chance): Profile {
     readShare: chance.pick([0.2, 0.5, 0.8]),
     options,
   };
-  // Every other run keeps its members.
+  // Half of all runs have no membership changes.
   if (chance.happens(0.5)) faults.member = everyFault.member;
   const spares = chance.between(1, 2);
-  // Drawn last, so that the rest is as it was before there were snapshots.
+  // Generated last, so that it does not affect the other settings of existing seeds.
   if (chance.happens(0.75)) faults.rotSnapshot = everyFault.rotSnapshot;
   return { ...drawn, faults, spares };
 }
@@ -118,14 +118,14 @@ export function generateReplacements(random: Chance): readonly ReplacementKind[]
   return random.happens(0.2) ? [random.pick(kinds), random.pick(kinds)] : [];
 }
 
-/** In every second run nobody takes leases. Drawn apart, so that the other half is what it would be without them. */
+/** Returns 0 for half of all runs. Uses a separate random stream, so those runs are unaffected. */
 export function drawLeaseClients(chance: Chance): number {
   return chance.happens(0.5) ? 0 : chance.between(2, 3);
 }
 
 /**
- * How often snapshots are taken and how little of the log is left behind them, from after each entry and nothing on.
- * Drawn apart, so that a run is otherwise what it would be without them.
+ * Generates snapshot and compaction options, down to a snapshot after every entry and no trailing log. Uses a
+ * separate random stream, so the rest of the profile is unaffected.
  */
 export function drawSnapshots(
   chance: Chance,

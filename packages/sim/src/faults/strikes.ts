@@ -1,16 +1,11 @@
-/**
- * What it takes to carry a fault out, by its kind. Each class of faults has a table of its own (networkFaults.ts,
- * processFaults.ts, diskFaults.ts); the compiler sees that no kind is missing. Types only.
- */
 import type { FaultKind, FaultOf } from "./fault.ts";
 import type { FaultyCluster } from "./faultyCluster.ts";
 
-/** Where faults strike. */
 export interface Site {
   readonly cluster: FaultyCluster;
-  /** What disks take when nothing ails them. */
+  /** The mean latency of a healthy disk. */
   readonly calmLatencyMs: number;
-  /** Runs `run` in `delayMs`, unless all has been healed by then. */
+  /** Calls `run` after `delayMs`, unless the nemesis has stopped by then. */
   later(delayMs: number, run: () => void): void;
 }
 

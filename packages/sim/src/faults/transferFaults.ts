@@ -1,4 +1,4 @@
-/** Storms of transfers of leadership: what an impatient operator, or a broken tool, asks of whoever leads. */
+/** Sends bursts of transfer requests, as a faulty operations tool might. */
 import type { TransferFault } from "./fault.ts";
 import type { Strikes } from "./strikes.ts";
 

@@ -1,6 +1,3 @@
-/**
- * State-machine safety: every member applies the same entries, each once, in order, with the same results.
- */
 import type { Entry } from "@quorate/raft";
 import { mixBytes, mixText, mixValue } from "../world/mix.ts";
 import type { History, MemberHistory } from "./history.ts";
@@ -11,11 +8,11 @@ export interface AppliedEntry {
   readonly resultHash: number;
 }
 
-/** What was applied at each index, by whoever was first. */
+/** Checks state machine safety: every member applies the same entries once, in order, with the same results. */
 export class Application {
   private readonly applied: AppliedEntry[] = [];
   private readonly history: History;
-  /** Told of each entry once, in order, by whoever applies it first. `state`: of its machine, after it. */
+  /** Called in log order when the first member applies an entry. `state` is that member's resulting state. */
   onFirst: ((entry: Entry, result: unknown, state: unknown) => void) | undefined;
 
   constructor(history: History) {
@@ -35,8 +32,8 @@ export class Application {
     if (committed === undefined || committed.term !== entry.term) {
       history.fail(
         "state machine safety",
-        `${member.member} applies an entry ${entry.index} of term ${entry.term}, where ` +
-          (committed === undefined ? "nothing was committed" : `one of term ${committed.term} was committed`),
+        `${member.member} applies entry ${entry.index} of term ${entry.term}, but ` +
+          (committed === undefined ? "nothing was committed" : `an entry of term ${committed.term} was committed`),
       );
     }
     const dataHash = mixBytes(mixText(7, entry.kind), entry.data);
@@ -48,8 +45,7 @@ export class Application {
     } else if (first.dataHash !== dataHash || first.resultHash !== resultHash) {
       history.fail(
         "state machine safety",
-        `${member.member} applied entry ${entry.index} with another ` +
-          `${first.dataHash === dataHash ? "result" : "command"} than the member that was first`,
+        `${member.member} applied entry ${entry.index} with a different ` + `${first.dataHash === dataHash ? "result" : "command"} than the first member that applied it`,
       );
     }
   }

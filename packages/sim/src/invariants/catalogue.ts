@@ -1,69 +1,68 @@
-/** What a simulation looks for, in words: the invariants, and the marks that a long range of seeds must reach. */
+/** A description of each invariant that the simulator checks. */
 import type { ProfileName } from "../faults/namedProfiles.ts";
 import type { Layer } from "../layer.ts";
 import type { InvariantName, LivenessName } from "./history.ts";
 
 export const invariants: Readonly<Record<InvariantName, string>> = {
-  "election safety": "a term has one leader, in all of history",
-  "one vote per term": "a member votes for one candidate a term, across crashes",
-  "persisted before sent": "nothing is said that the disk does not hold",
-  "terms only rise": "a member's term never falls, across crashes",
-  "commit index only rises": "within a start, and never beyond the log",
+  "election safety": "each term has at most one leader",
+  "one vote per term": "a member votes for at most one candidate per term, even across crashes",
+  "persisted before sent": "votes and acknowledgements are durable before they are sent",
+  "terms only rise": "a member's term never decreases, even across crashes",
+  "commit index only rises": "the commit index never decreases while a process runs, and never exceeds the log",
   "leader appends only": "a leader's log only grows while it leads",
-  "log matching": "the same index and term means the same log up to there",
+  "log matching": "two logs with the same term at an index are identical up to that index",
   "commit rule": "a leader commits entries of its own term that a majority holds durably",
   membership:
-    "changes are made one at a time, from overlapping quorum to overlapping quorum; who leads was elected by voters, is one",
+    "changes happen one at a time with overlapping quorums, and only an elected voter leads",
   "commit agreement": "no two members report different entries committed at one index",
   "leader completeness": "a new leader holds every entry committed in an earlier term",
   "state machine safety": "every member applies the same commands in order, with the same results",
-  "index order": "applied ≤ committed ≤ last, and a leader's view of its followers is in order",
-  "follower commit bound": "a follower commits only what this leader's append has verified",
-  "linearizable reads": "a read sees all that was acknowledged or committed before it was asked",
-  "mute members are silent": "who has lost data neither votes nor counts",
-  identity: "who is not born says nothing of a member's, and no node speaks from the directory of another",
-  durability: "what was acknowledged is there at the end",
-  "exactly once": "no write takes effect twice, or after its client was told that it had not",
+  "index order": "applied ≤ committed ≤ last, and a leader's match and next indexes are consistent",
+  "follower commit bound": "a follower commits only entries that are known to match the leader's log",
+  "linearizable reads": "a read sees every write that was acknowledged or committed before the read began",
+  "mute members are silent": "a member that lost data does not vote or campaign until it has recovered",
+  identity: "an uninitialized node sends no Raft messages, and no node opens another node's directory",
+  durability: "every acknowledged write is present at the end",
+  "exactly once": "no write takes effect twice, and no write takes effect after a definite failure",
   "complete watches":
-    "a watch tells each write to its keys once, in order, none left out; or says what was cut away",
+    "a watch delivers every write to its keys once and in order, or reports compaction",
   "replica equality": "healed nodes end with equal logs and equal states",
   "lease exclusion":
-    "no two clients believe in one lease at once, and none ends while its holder may (clocks within the bound, no force)",
+    "a lease has at most one holder and never ends before the holder's deadline, barring clock faults and forced breaks",
   "lease terms rise": "each grant of a lease has a higher term than all before it",
   "lease deadline":
-    "nobody believes in a lease for more than its time to live after it last sent anything, nor again once it was over; " +
-    "its signal says so in time",
-  fencing: "a write under a lease's term is taken exactly as long as that term is in force",
+    "a lease is valid for at most one TTL after its holder last sent a message, never becomes valid again, " + "and aborts its signal on time",
+  fencing: "a fenced write is accepted if and only if its lease term is current",
   "snapshot equivalence":
-    "a snapshot stands for committed entries, and who is restored from it is as all were after them",
-  "no false refusal": "a node whose data nobody touched comes back as a voter",
-  "no unexpected stop": "no node stops by itself without a fault that explains it",
-  "L1 stable leader": "a healed core has a leader within 10 election timeouts and keeps it for 20",
-  "L2 service": "reads and writes go through by way of every node of the core within 20 election timeouts",
-  "L3 convergence": "the core is equal, logs and states, within 30 election timeouts",
-  "L4 no election storm": "who stays cut off in one direction deposes nobody, and its term does not run away",
-  "L7 deaf leader steps down": "a leader that no quorum can answer gives up within 2 election timeouts",
+    "a snapshot covers only committed entries, and restoring it gives the same state as applying them",
+  "no false refusal": "a node with intact data restarts as a voter",
+  "no unexpected stop": "a node exits only if an injected fault explains the exit",
+  "L1 stable leader": "the healthy set has a leader within 10 election timeouts and keeps it for 20",
+  "L2 service": "every healthy node serves reads and writes within 20 election timeouts",
+  "L3 convergence": "healthy nodes have equal logs and states within 30 election timeouts",
+  "L4 no election storm": "a node behind a one-way cut does not depose the leader or keep raising its term",
+  "L7 deaf leader steps down": "a leader that cannot reach a quorum steps down within 2 election timeouts",
   "L10 membership settles":
     "a joint configuration is left and new members are promoted within 20 election timeouts",
   "L11 quiet catch-up": "a follower that was down catches up within 20 election timeouts with no new write",
   "L13 no probing loop":
-    "while nobody writes, no follower rejects append after append, or is sent snapshot after snapshot",
-  "L14 no busy loop": "while nobody asks anything there is little more than heartbeats, and time moves on",
-  "L15 nothing left pending": "when nobody asks any more, no read, proposal or append stays under way",
-  "L16 restart of all": "all killed at once, the core serves again within 20 election timeouts, by itself",
+    "in an idle cluster, followers do not keep rejecting appends or receiving snapshots",
+  "L14 no busy loop": "an idle cluster sends little more than heartbeats, and virtual time advances",
+  "L15 nothing left pending": "in an idle cluster, no read, proposal or append stays in flight",
+  "L16 restart of all": "after all healthy nodes restart at once, they serve again within 20 election timeouts",
   "L17 leases pass on":
-    "a core passes the lease of a client that died to who waits, within its time to live, and takes none from the living",
-  liveness: "after all is healed there is a leader in time, and reads and writes go through",
-  determinism: "nothing asks for real time or real chance",
-  "machine invariant": "of a machine of yours: what you say of it holds after every command",
-  linearizability: "what clients were told has one legal order, by the checker (of the store: on samples)",
+    "a dead client's lease passes to a waiter within its TTL, and live clients keep their leases",
+  liveness: "after all faults are healed, the cluster elects a leader and serves reads and writes",
+  determinism: "a state machine uses no real time or randomness",
+  "machine invariant": "a custom state machine's invariant holds after every command",
+  linearizability: "the client history is linearizable (checked on a sample of store runs)",
 };
 
 export const livenessNames: readonly LivenessName[] = Object.keys(invariants).filter(
   (name): name is LivenessName => /^L\d/.test(name),
 );
 
-/** Those that the profile `swarm` on five whole nodes reaches within 100 seeds. */
+/** The probes that the `swarm` profile reaches within 100 seeds on five full nodes. */
 const swarmMarks: readonly string[] = [
   "acquire cancelled",
   "acquire queued",
@@ -178,7 +177,7 @@ const swarmMarks: readonly string[] = [
   "write in flight was lost",
 ];
 
-/** Those that the profile `churn` on five whole nodes reaches within 100 seeds. */
+/** The probes that the `churn` profile reaches within 100 seeds on five full nodes. */
 const churnMarks: readonly string[] = [
   "change refused",
   "conflict truncated",
@@ -232,10 +231,10 @@ const churnMarks: readonly string[] = [
   "wiped node took its place again",
 ];
 
-/** Seeds from which on a range must have reached every required mark. */
+/** A range of at least this many seeds must reach every required probe. */
 export const seedsForMarks = 300;
 
-/** By profile; those that are not here require nothing. */
+/** The required probes by profile. Other profiles require none. */
 export const requiredMarks: Readonly<Partial<Record<ProfileName, readonly string[]>>> = {
   swarm: swarmMarks,
   churn: churnMarks,
@@ -248,7 +247,7 @@ export interface SeedRange {
   readonly nodes: number;
 }
 
-/** What a range of seeds must have reached: nothing, where it is short, or of bare cores or of few nodes. */
+/** Returns the probes that a seed range must reach. Only long ranges on five or more full nodes require any. */
 export function marksRequiredOf({ seeds, profile, layer, nodes }: SeedRange): readonly string[] {
   const isWhole = layer === "store" && nodes >= 5;
   return seeds >= seedsForMarks && isWhole ? (requiredMarks[profile] ?? []) : [];

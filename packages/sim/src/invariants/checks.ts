@@ -1,10 +1,10 @@
 /**
- * Where the cluster reports what it sees, and every invariant is checked at the event that establishes it.
+ * Observes the nodes and checks each invariant at the event that could violate it.
  *
- *   core steps ─────▶ roles, commits          log store ──▶ what is durable, what came back
- *   transport ──────▶ persisted before sent   machine ────▶ state-machine safety
+ *   core steps ─────▶ roles, commits          log store ──▶ durability, recovery
+ *   transport ──────▶ persisted before sent   machine ────▶ state machine safety
  *
- * Costs are O(1) an event, amortised over entries. Must not change what it is shown.
+ * Checks take amortized constant time per event, and must not modify the state that they observe.
  */
 import {
   type Entry,
@@ -52,7 +52,7 @@ export class Checks {
     this.snapshots = new SnapshotChecks(history);
   }
 
-  /** A process of this member has opened its log. */
+  /** Called when a member's process has opened its log. */
   opened(standing: Standing, member: MemberId, damage: Damage): MemberHistory {
     const known = this.history.of(member);
     reopened(this.history, known, standing, damage);
@@ -67,7 +67,7 @@ export class Checks {
     return known;
   }
 
-  /** Its process is gone. */
+  /** Called when a member's process has ended. */
   ended(member: MemberHistory): void {
     member.state = undefined;
     member.leadsTerm = -1;
@@ -89,7 +89,7 @@ export class Checks {
         checkConfigurations(history, member, state);
         history.trace.observer?.stepped(name, state, event);
       },
-      // At the end of its turn a leader goes on with a change of membership, which may commit and append.
+      // A leader advances membership changes at the end of a turn, which can commit and append entries.
       effectsTaken: (state, { snapshots, compactTo }) => {
         for (const { kind } of snapshots) markTransfer(history, member, kind);
         if (compactTo !== undefined) history.mark("log compacted");
@@ -156,13 +156,13 @@ export class Checks {
     };
   }
 
-  /** A message leaves, whatever becomes of it. */
+  /** Called for every message sent, even if it is lost later. */
   sending(member: MemberHistory, to: MemberId, message: PeerMessage): void {
     checkSending(this.history, member, to, message);
     this.history.trace.observer?.sent(member.member, to, message);
   }
 
-  /** `digest`: equal for equal states of the machine. `state`: shown to whoever follows what is applied. */
+  /** Wraps a state machine with checks. `state` is passed to `onFirst` listeners. */
   machine<Result>(
     inner: StateMachine<Result>,
     member: MemberHistory,

@@ -1,6 +1,3 @@
-/**
- * What is committed and applied: the commit rule, agreement, order of indexes, and state-machine safety.
- */
 import {
   asIndex,
   configurationOf,
@@ -14,7 +11,7 @@ import type { ChainLink, Committed, History, MemberHistory } from "./history.ts"
 import { committedConfiguration } from "./membership.ts";
 import { isQuorum } from "./quorums.ts";
 
-/** After every step of a member. */
+/** Checks the commit rule, commit agreement and index order after each step of a member. */
 export function checkCommit(history: History, member: MemberHistory, state: RaftState, event: Event): void {
   checkOrder(history, member, state);
   if (event.kind === "received" && event.message.kind === "appendResponse") {
@@ -25,7 +22,7 @@ export function checkCommit(history: History, member: MemberHistory, state: Raft
   const after = state.commitIndex;
   if (after === before) return;
   if (after < before) {
-    history.fail("commit index only rises", `${member.member} fell from commit ${before} to ${after}`);
+    history.fail("commit index only rises", `${member.member} lowered its commit index from ${before} to ${after}`);
     return;
   }
   member.seenCommit = after;
@@ -36,17 +33,16 @@ export function checkCommit(history: History, member: MemberHistory, state: Raft
   for (let index = before + 1; index <= after; index += 1) agree(history, member, state, index);
 }
 
-/** Nothing at or below the commit index that a member knew is truncated or replaced (CCF CommittedLogAppendOnly). */
+/** A member never truncates or replaces an entry at or below its commit index (CCF CommittedLogAppendOnly). */
 function checkKept(history: History, member: MemberHistory, state: RaftState): void {
   const committed = history.committed[member.seenCommit - 1];
-  // What is compacted away is in a snapshot, which has a check of its own.
+  // The snapshot checks cover compacted entries.
   if (committed === undefined || member.seenCommit < state.log.boundary.index) return;
   const term = termAt(state.log, asIndex(member.seenCommit));
   if (term === committed.term) return;
   history.fail(
     "commit agreement",
-    `${member.member} gave up the entry at ${member.seenCommit} of term ${committed.term}, which it knew to be ` +
-      `committed; there is now ${term === undefined ? "nothing" : `one of term ${term}`}`,
+    `${member.member} replaced committed entry ${member.seenCommit} of term ${committed.term} ` + `with ${term === undefined ? "nothing" : `an entry of term ${term}`}`,
   );
 }
 
@@ -55,8 +51,7 @@ function checkOrder(history: History, member: MemberHistory, state: RaftState): 
   if (!(log.boundary.index <= appliedIndex && appliedIndex <= commitIndex && commitIndex <= log.lastIndex)) {
     history.fail(
       "index order",
-      `${member.member}: boundary ${log.boundary.index}, applied ${appliedIndex}, commit ${commitIndex}, ` +
-        `last ${log.lastIndex}`,
+      `${member.member}: compacted ${log.boundary.index}, applied ${appliedIndex}, commit ${commitIndex}, ` + `last ${log.lastIndex}`,
     );
   }
   if (leading === undefined) return;
@@ -69,7 +64,7 @@ function checkOrder(history: History, member: MemberHistory, state: RaftState): 
   }
 }
 
-/** Within one session of one term, what a leader knows of a follower never falls. */
+/** A follower's match index never decreases within one term and epoch. */
 function checkMatch(history: History, member: MemberHistory, state: RaftState, from: MemberId): void {
   const peer = state.leading?.peers.get(from);
   if (peer === undefined) return;
@@ -78,7 +73,7 @@ function checkMatch(history: History, member: MemberHistory, state: RaftState, f
   if (earlier !== undefined && earlier.session === session && earlier.match > match) {
     history.fail(
       "index order",
-      `${member.member} knew ${earlier.match} entries of ${from} to be equal, and now ${match}, in session ${session}`,
+      `${member.member} lowered the match index of ${from} from ${earlier.match} to ${match} in epoch ${session}`,
     );
   }
   if (earlier?.session !== session || earlier.match !== match) member.matches.set(from, { session, match });
@@ -91,9 +86,9 @@ function markCommit(history: History, state: RaftState, before: number): void {
 }
 
 /**
- * A leader commits only an entry of its own term, and only when a quorum of the configuration in force holds it
- * durably: a majority of each list while it is joint. A step may commit by the configuration that it begins with, and
- * by the one that it appends then; a later configuration may count otherwise.
+ * A leader commits an entry only if it is from the current term and durable on a quorum. A step that appends
+ * a configuration may use the quorum of either the old or the new one. The check runs immediately, because
+ * later configurations have different quorums.
  */
 function checkCommitRule(history: History, member: MemberHistory, state: RaftState, index: number): void {
   const leader = state.options.self;
@@ -101,7 +96,7 @@ function checkCommitRule(history: History, member: MemberHistory, state: RaftSta
   if (term !== state.currentTerm) {
     history.fail(
       "commit rule",
-      `${leader} of term ${state.currentTerm} commits entry ${index} of term ${term} by counting`,
+      `${leader} of term ${state.currentTerm} commits entry ${index} of term ${term} by counting replicas`,
     );
     return;
   }
@@ -118,7 +113,7 @@ function checkCommitRule(history: History, member: MemberHistory, state: RaftSta
   );
 }
 
-/** A follower takes commit only from what the message in hand verified (CCF#8172). */
+/** A follower commits only entries that the current message has verified (CCF#8172). */
 function checkFollowerBound(history: History, member: MemberHistory, state: RaftState, event: Event): void {
   if (event.kind !== "received") return;
   const { message } = event;
@@ -134,15 +129,12 @@ function checkFollowerBound(history: History, member: MemberHistory, state: Raft
   );
 }
 
-/**
- * The first report that an entry is committed fixes it; every later one must name the same. Of entries that came in a
- * snapshot the last one is looked at.
- */
+/** All members must commit the same entry at an index. For a snapshot, only its last entry is compared. */
 function agree(history: History, member: MemberHistory, state: RaftState, index: number): void {
   if (index < state.log.boundary.index && history.committed[index - 1] !== undefined) return;
   const term = termAt(state.log, asIndex(index));
   const known = history.committed[index - 1];
-  if (known !== undefined && known.term === term) return; // of one index and term there is one link
+  if (known !== undefined && known.term === term) return; // index and term identify the entry
   const link: ChainLink | undefined = term === undefined ? undefined : history.link(index, term);
   if (link === undefined) {
     history.fail("commit agreement", `${member.member} commits entry ${index}, which it does not hold`);
@@ -155,8 +147,7 @@ function agree(history: History, member: MemberHistory, state: RaftState, index:
   } else if (known.hash !== link.hash) {
     history.fail(
       "commit agreement",
-      `${member.member} commits an entry of term ${link.term} at ${index}, where one of term ${known.term} was ` +
-        "committed",
+      `${member.member} commits entry ${index} of term ${link.term}, but the committed entry has term ${known.term}`,
     );
   }
 }

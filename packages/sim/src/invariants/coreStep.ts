@@ -1,11 +1,11 @@
-/** A line of the trace: what a member's core was given, and what became of its state. */
+/** Trace lines for the steps of a Raft core: the input event and the resulting state. */
 import type { Event, MemberId, RaftState, Role } from "@quorate/raft";
 import { mixName, mixNumber } from "../world/mix.ts";
 import type { TraceLine } from "../world/trace.ts";
 import { mixEvent } from "./mixEvent.ts";
 import { describeEvent, describeState } from "./words.ts";
 
-/** The numbers of a state: the state itself goes on changing. */
+/** A copy of the main fields of the mutable core state. */
 export interface StateSummary {
   readonly role: Role;
   readonly term: number;

@@ -1,9 +1,9 @@
 /**
- * What a member's disk holds, followed from the outside: log matching over what is written, and what comes back after
- * a crash.
+ * Tracks each member's durable state, and checks log matching and crash recovery.
  *
- * A write counts as durable when the log store said so. After a crash the store must give back exactly that, or that
- * and the one write that was under way. Less is lost data; a mute or lost member without damage is a false refusal.
+ * A write is durable once the log store reports it. After a crash, the store must return exactly the durable
+ * state, optionally plus the write in flight. Reporting data loss for an undamaged directory is also a
+ * violation.
  */
 import type { Persist, RestoredState, SnapshotHeader, Standing } from "@quorate/raft";
 import type { Damage } from "../faults/faultyCluster.ts";
@@ -13,7 +13,7 @@ import { isQuorum } from "./quorums.ts";
 
 export function writeStarted(history: History, member: MemberHistory, persist: Persist): void {
   if (member.writing !== undefined) {
-    history.fail("persisted before sent", `${member.member} started a write while another was under way`);
+    history.fail("persisted before sent", `${member.member} started a write while another was in flight`);
   }
   const { truncateFrom } = persist;
   if (truncateFrom !== undefined) checkTruncation(history, member, persist, truncateFrom);
@@ -33,13 +33,14 @@ export function writeStarted(history: History, member: MemberHistory, persist: P
 }
 
 /**
- * A committed entry is never cut off a disk; it may be rewritten as it was. A copy that was not counted may go: of a
- * member that has not reached the term yet in which the entry was committed, and hears a leader of an earlier one late.
+ * A committed entry must not be truncated, unless it is rewritten unchanged. The exception is a member that
+ * has not reached the commit term. Its copy was not counted, so a delayed message from an earlier leader may
+ * replace it.
  */
 function checkTruncation(history: History, member: MemberHistory, persist: Persist, from: number): void {
   history.mark("conflict truncated");
   if (member.leadsTerm !== -1) {
-    history.fail("leader appends only", `${member.member} truncates from ${from} on while it leads`);
+    history.fail("leader appends only", `${member.member} truncates its log from index ${from} while it leads`);
   }
   const cut = linkAt(member.log, from);
   const { configuration } = history.configuration ?? {};
@@ -62,12 +63,11 @@ function checkTruncation(history: History, member: MemberHistory, persist: Persi
   );
 }
 
-/** A snapshot takes the place of the log: of what comes after it only what follows its own last entry stays. */
 export function installStarted(history: History, member: MemberHistory, header: SnapshotHeader): void {
   history.require(
     member.writing === undefined && member.installing === undefined,
     "persisted before sent",
-    () => `${member.member} installs a snapshot while a write was under way`,
+    () => `${member.member} installs a snapshot while a write is in flight`,
   );
   member.installing = header;
 }
@@ -100,14 +100,17 @@ function applyPersist(history: History, member: MemberHistory, persist: Persist)
     member.log.push(link);
     history.held(member, link);
   }
-  // A vote counts from here on: one that a crash took away while it was being written was never promised.
+  // A vote counts only once it is durable. A vote lost during the write was never sent.
   checkVote(history, member, persist.term, persist.vote);
   member.term = persist.term;
   member.vote = persist.vote;
   member.floor = persist.floor;
 }
 
-/** `damage`: the simulation itself took durable data away, so less may come back, and the store must notice. */
+/**
+ * Checks the state after a restart. A damaged directory may return less data, but the store must detect the
+ * loss.
+ */
 export function reopened(history: History, member: MemberHistory, standing: Standing, damage: Damage): void {
   const isDamaged = damage !== "none";
   const { writing, installing } = member;
@@ -131,10 +134,10 @@ export function reopened(history: History, member: MemberHistory, standing: Stan
     history.require(
       isDamaged,
       "no false refusal",
-      () => `${member.member} came back mute, though nothing was lost`,
+      () => `${member.member} restarted as recovering, but no data was lost`,
     );
   }
-  // Of a damaged directory it cannot be said whether the write that was under way had come through.
+  // For a damaged directory, it is unknown whether the write in flight completed.
   if (!matches(member, restored) && writing !== undefined && !isDamaged) {
     applyPersist(history, member, writing);
     history.mark("write in flight survived the crash");
@@ -176,7 +179,7 @@ function lastTermOf({ termRuns, boundary }: RestoredState): number {
   return termRuns.at(-1)?.term ?? boundary.term;
 }
 
-/** What a snapshot stands for is committed; the machine has yet to be restored from it. */
+/** Resets a member to its snapshot. The entries are committed, but the state machine is not restored yet. */
 export function beginsAt(member: MemberHistory, snapshot: SnapshotHeader | undefined): void {
   member.seenCommit = snapshot?.boundary.index ?? 0;
   member.appliedIndex = 0;
@@ -184,7 +187,7 @@ export function beginsAt(member: MemberHistory, snapshot: SnapshotHeader | undef
   member.hasOlderSnapshot = false;
 }
 
-/** A member was born, or told again what it had lost the record of: its log is what `bear` gave back. */
+/** Called when a member has written its bootstrap record, for the first time or after losing it. */
 export function born(history: History, member: MemberHistory, restored: RestoredState): void {
   member.isBorn = true;
   beginsAt(member, restored.snapshot);
@@ -192,18 +195,18 @@ export function born(history: History, member: MemberHistory, restored: Restored
   takeOver(history, member, restored);
 }
 
-/** Of an older copy of a directory this cannot be asked: its peers are to refuse it for that. */
+/** Checks that the term and vote survived. Not used for a rolled-back directory, which the peers must refuse. */
 function checkPromises(history: History, member: MemberHistory, restored: RestoredState): void {
   if (restored.term < member.maxTermSent) {
     history.fail(
       "terms only rise",
-      `${member.member} restarts in term ${restored.term}, though it had spoken in term ${member.maxTermSent}`,
+      `${member.member} restarts in term ${restored.term}, but has sent messages in term ${member.maxTermSent}`,
     );
   }
   checkVote(history, member, restored.term, restored.vote);
 }
 
-/** From here on what the store gave back is what the member has. */
+/** Adopts the restored state as the member's durable state. */
 function takeOver(history: History, member: MemberHistory, restored: RestoredState): void {
   member.term = restored.term;
   member.vote = restored.vote;
@@ -217,7 +220,7 @@ function takeOver(history: History, member: MemberHistory, restored: RestoredSta
       if (link === undefined) {
         history.fail(
           "log matching",
-          `${member.member} opened with an entry ${index} of term ${run.term} that nobody wrote`,
+          `${member.member} opened with entry ${index} of term ${run.term}, which was never written`,
         );
         return;
       }

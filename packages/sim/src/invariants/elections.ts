@@ -1,17 +1,13 @@
-/**
- * Who leads and who votes: election safety, one vote a term, terms that only rise, leader completeness, and what a
- * leader never does to its own log.
- */
 import { asIndex, type RaftState, termAt } from "@quorate/raft";
 import type { History, MemberHistory } from "./history.ts";
 import { checkElected } from "./membership.ts";
 
-/** After every step of a member. */
+/** Checks the election and leader invariants after each step of a member. */
 export function checkRole(history: History, member: MemberHistory, state: RaftState): void {
   if (state.currentTerm < member.seenTerm) {
     history.fail(
       "terms only rise",
-      `${member.member} fell from term ${member.seenTerm} to ${state.currentTerm}`,
+      `${member.member} lowered its term from ${member.seenTerm} to ${state.currentTerm}`,
     );
   }
   member.seenTerm = state.currentTerm;
@@ -26,12 +22,12 @@ export function checkRole(history: History, member: MemberHistory, state: RaftSt
   member.leaderLastTerm = termAt(state.log, state.log.lastIndex);
 }
 
-/** Election safety: at most one leader in a term, over all of history and not only at one instant. */
+/** Election safety: each term has at most one leader over the whole run. */
 export function checkLeader(history: History, member: MemberHistory, term: number): void {
   const known = history.leaders.get(term);
   if (known === undefined) history.leaders.set(term, member.member);
   else if (known !== member.member) {
-    history.fail("election safety", `${member.member} leads term ${term}, which ${known} leads or led`);
+    history.fail("election safety", `${member.member} and ${known} are both leaders of term ${term}`);
   }
 }
 
@@ -46,7 +42,7 @@ function becameLeader(history: History, member: MemberHistory, state: RaftState)
   checkElected(history, member, state);
 }
 
-/** It asked for votes before its own was durable; nobody leads before it is. */
+/** A candidate may request votes before its own vote is durable, but must not lead until it is. */
 function checkOwnVote(history: History, member: MemberHistory, term: number): void {
   history.require(
     member.term === term && member.vote === member.member,
@@ -56,9 +52,9 @@ function checkOwnVote(history: History, member: MemberHistory, term: number): vo
 }
 
 /**
- * Leader completeness: whatever was committed **in an earlier term** is in the log of every later leader. What counts
- * is the term in which an entry was committed, not its own: a stale leader may lack an entry of an older term that was
- * committed in a newer one (the published specification that says otherwise is wrong, CCF#7968).
+ * Leader completeness: a leader has every entry that was committed in an earlier term. The term of the commit
+ * counts, not the term of the entry. A stale leader may lack an old entry that was committed in a newer term.
+ * The published specification gets this wrong (CCF#7968).
  */
 function checkCompleteness(history: History, member: MemberHistory, state: RaftState): void {
   let upTo = 0;
@@ -66,22 +62,21 @@ function checkCompleteness(history: History, member: MemberHistory, state: RaftS
     if (commitTerm < state.currentTerm) upTo = Math.max(upTo, index);
   }
   const committed = history.committed[upTo - 1];
-  // All before the boundary is committed, and in the snapshot.
+  // Compacted entries are committed and covered by the snapshot.
   if (committed === undefined || upTo < state.log.boundary.index) return;
   const term = termAt(state.log, asIndex(upTo));
   if (term === committed.term) return;
   const held = term === undefined ? "no entry" : `an entry of term ${term}`;
   history.fail(
     "leader completeness",
-    `${member.member} leads term ${state.currentTerm} with ${held} at ${upTo}, where one of term ${committed.term} ` +
-      `was committed in term ${committed.commitTerm}`,
+    `${member.member} leads term ${state.currentTerm} with ${held} at ${upTo}, but an entry of term ${committed.term} ` + `was committed there in term ${committed.commitTerm}`,
   );
 }
 
 /** A leader never overwrites or deletes an entry of its own log. */
 function checkAppendOnly(history: History, member: MemberHistory, state: RaftState): void {
   const { leaderLastIndex } = member;
-  if (leaderLastIndex < state.log.boundary.index) return; // compacted since
+  if (leaderLastIndex < state.log.boundary.index) return; // already compacted
   const isKept =
     state.log.lastIndex >= leaderLastIndex &&
     termAt(state.log, asIndex(leaderLastIndex)) === member.leaderLastTerm;
@@ -92,7 +87,7 @@ function checkAppendOnly(history: History, member: MemberHistory, state: RaftSta
   );
 }
 
-/** One vote a term, over crashes and changes of role. */
+/** A member votes at most once per term, across crashes and role changes. */
 export function checkVote(
   history: History,
   member: MemberHistory,
@@ -110,7 +105,7 @@ export function checkVote(
   } else {
     history.fail(
       "one vote per term",
-      `${member.member} voted in term ${term} for ${vote}, after ${earlier} in the same term`,
+      `${member.member} voted for both ${earlier} and ${vote} in term ${term}`,
     );
   }
 }

@@ -1,8 +1,6 @@
 /**
- * What happened in the whole cluster so far: the global history that the invariants are checked against.
- *
- * It lives outside the nodes and survives their crashes. It is never told what should be so, only what was seen: what
- * was sent, written, committed and applied. The first violation is kept, and ends the run.
+ * The global history against which invariants are checked. It records everything that nodes send, write,
+ * commit and apply, and survives their crashes. The first violation ends the run.
  */
 import {
   type Configuration,
@@ -21,7 +19,7 @@ import { mixBytes, mixName, mixNumber } from "../world/mix.ts";
 import type { Timeline } from "../world/timeline.ts";
 import type { Trace } from "../world/trace.ts";
 
-/** Names as in ARCHITECTURE.md; each is explained where it is checked. */
+/** See `invariants` for descriptions. */
 export type InvariantName =
   | "election safety"
   | "one vote per term"
@@ -57,7 +55,7 @@ export type InvariantName =
   | "machine invariant"
   | "linearizability";
 
-/** Of a core that was healed while the rest stays broken; the numbers are those of the catalogue. */
+/** Properties of the healthy set while the other nodes stay faulty. The numbers are stable identifiers. */
 export type LivenessName =
   | "L1 stable leader"
   | "L2 service"
@@ -75,81 +73,80 @@ export type LivenessName =
 export interface Violation {
   readonly invariant: InvariantName;
   readonly atMs: number;
-  /** Who, what, and the numbers. */
   readonly sentence: string;
-  /** What a user's own code threw, with its call stack. */
+  /** The error that user code threw, if any. */
   readonly cause?: unknown;
 }
 
-/** An entry as the history knows it: the chain value covers it and everything before it. */
+/** A log entry whose hash covers the entry and all earlier entries. */
 export interface ChainLink {
   readonly index: number;
   readonly term: number;
   readonly hash: number;
 }
 
-/** One that was seen, and which members ever held it durably: the bits of them. */
+/** `heldBy` is a bit set of the members that have ever stored the entry durably. */
 interface SeenLink extends ChainLink {
   heldBy: number;
 }
 
 export interface Committed extends ChainLink {
-  /** The term of the node that first reported it committed, **not** the entry's. */
+  /** The term of the first node that committed the entry. It can be higher than the entry's term. */
   readonly commitTerm: number;
 }
 
-/** What is durable of one member, and what was seen of it. */
+/** The durable and observed state of one member. */
 export interface MemberHistory {
   readonly member: MemberId;
-  /** A bit of its own, for sets of members. */
+  /** The member's bit in member sets. */
   readonly bit: number;
   term: number;
   vote: MemberId | undefined;
   floor: Floor | undefined;
-  /** The entry at index i is at i - 1. */
+  /** Entry i is at position i - 1. */
   log: ChainLink[];
   writing: Persist | undefined;
-  /** A snapshot that its log store puts in the place of the log just now. */
+  /** The snapshot that the log store is installing. */
   installing: SnapshotHeader | undefined;
-  /** What its machine is restored from next. */
+  /** The snapshot from which the state machine will be restored next. */
   restoring: SnapshotHeader | undefined;
-  /** The index of the newest one that it was known to keep. */
+  /** The index of the member's newest snapshot. */
   newestSnapshot: number;
-  /** It took that one itself in this start, over another one. */
+  /** True if the current process took the newest snapshot while an older one existed. */
   hasOlderSnapshot: boolean;
   votes: Map<number, MemberId>;
   maxTermSent: number;
-  /** Messages to peers, and rejected appends among them. */
+  /** The number of messages sent to peers. `rejections` counts the append rejections among them. */
   sent: number;
   rejections: number;
-  /** Snapshots that it began to send, as a leader. */
+  /** The number of snapshot transfers started as leader. */
   transfers: number;
-  /** The transfer of which a peer was last sent content. */
+  /** By peer: the last transfer in which snapshot content was sent. */
   chunks: Map<MemberId, string>;
-  /** Of this start; undefined while it does not run. */
+  /** The core state, or undefined if the member is not running. */
   state: RaftState | undefined;
   seenTerm: number;
-  /** Of the step before. */
+  /** The role after the previous step. */
   seenRole: Role;
-  /** As far as its log store says: an unborn node is no member yet. */
+  /** True once the log store is initialized. Until then, the node is not a member. */
   isBorn: boolean;
-  /** As a leader, what it knew of each follower. */
+  /** While the member leads: the last observed progress of each follower. */
   matches: Map<MemberId, { readonly session: number; readonly match: number }>;
   seenCommit: number;
   appliedIndex: number;
   leadsTerm: number;
   leaderLastIndex: number;
   leaderLastTerm: number | undefined;
-  /** In force on it after the step before; undefined before the first one of this start. */
+  /** The configuration in force after the previous step. Undefined until the core starts. */
   inForce: ConfigurationAt | undefined;
 }
 
-/** Where a change by way of a joint configuration stands. */
+/** The phases of a joint membership change. */
 export const memberPhases = ["jointAppended", "jointCommitted", "leaveAppended"] as const;
 
 export type MemberPhase = (typeof memberPhases)[number];
 
-/** What a member does with a snapshot, from its beginning. */
+/** The snapshot activities during which a crash can be injected. */
 export const snapshotPhases = ["taking", "receiving", "installing"] as const;
 
 export type SnapshotPhase = (typeof snapshotPhases)[number];
@@ -159,17 +156,17 @@ export class History {
   readonly marks: Map<string, number> = new Map();
   readonly members: Map<MemberId, MemberHistory> = new Map();
   readonly leaders: Map<number, MemberId> = new Map();
-  /** The entry at index i is at i - 1. */
+  /** Entry i is at position i - 1. */
   readonly committed: Committed[] = [];
-  /** The highest index committed by a node of this term, by commit term. */
+  /** The highest index committed in each term. */
   readonly committedIn: Map<number, number> = new Map();
-  /** The newest committed configuration; undefined before anybody was born. */
+  /** The newest committed configuration, or undefined before bootstrap. */
   configuration: ConfigurationAt | undefined;
-  /** The committed ones, in order. */
+  /** The committed configurations, in order. */
   private readonly settled: ConfigurationAt[] = [];
-  /** Told of each phase of a joint change, and of the member at which it was seen first. */
+  /** Called at each phase of a joint change, with the first member to reach it. */
   onPhase: ((phase: MemberPhase, member: MemberId) => void) | undefined;
-  /** Told when a member begins this with a snapshot. */
+  /** Called when a member enters a snapshot phase. */
   onSnapshot: ((phase: SnapshotPhase, member: MemberId) => void) | undefined;
   private readonly configurations = new Map<ChainLink, Configuration>();
   private readonly chain = new Map<number, SeenLink>();
@@ -195,7 +192,7 @@ export class History {
     if (!condition) this.fail(invariant, sentence());
   }
 
-  /** Something interesting was reached. */
+  /** Counts a hit of a coverage probe. */
   mark(name: string): void {
     this.marks.set(name, (this.marks.get(name) ?? 0) + 1);
   }
@@ -244,8 +241,8 @@ export class History {
   }
 
   /**
-   * Log matching: an entry is known by its index and term, and so is everything before it. The first sight of one
-   * fixes its chain value; every later one must agree.
+   * Log matching: index and term identify an entry and all earlier entries. Records the chain hash on first
+   * observation, and checks it on later ones.
    */
   saw(before: ChainLink, entry: SeenEntry, who: MemberId, deed: string): ChainLink {
     const position = mixNumber(mixNumber(before.hash, before.term), entry.term);
@@ -261,20 +258,19 @@ export class History {
     if (known.hash !== hash) {
       this.fail(
         "log matching",
-        `${who} ${deed}: the entry at ${entry.index} of term ${entry.term}, or one before it, differs from the one ` +
-          "that was seen under that index and term before",
+        `${who} ${deed}: the log up to entry ${entry.index} of term ${entry.term} differs from another log ` + "with the same index and term",
       );
     }
     return known;
   }
 
-  /** It is committed, and all before it are. */
+  /** Records the next committed configuration. */
   settle(configuration: ConfigurationAt): void {
     this.configuration = configuration;
     this.settled.push(configuration);
   }
 
-  /** Committed at or before `index`, the newest. */
+  /** Returns the newest configuration committed at or before `index`. */
   configurationAt(index: number): ConfigurationAt | undefined {
     return this.settled.findLast((one) => one.index <= index);
   }
@@ -284,7 +280,7 @@ export class History {
     if (configuration !== undefined) this.configurations.set(link, configuration);
   }
 
-  /** Those after entry `index` in the member's log, durable or not. */
+  /** Returns the configurations after `index` in the member's log, whether durable or not. */
   configurationsAfter(member: MemberHistory, index: number): readonly Configuration[] {
     const found = new Set<Configuration>();
     for (const link of member.log.slice(index)) {
@@ -302,7 +298,7 @@ export class History {
     if (seen !== undefined) seen.heldBy |= member.bit;
   }
 
-  /** Whether the member ever held the entry durably, whatever became of it later. */
+  /** Returns true if the member has ever stored the entry durably. */
   hasHeld(member: MemberHistory, index: number, term: number): boolean {
     return ((this.chain.get(entryKey(index, term))?.heldBy ?? 0) & member.bit) !== 0;
   }

@@ -1,9 +1,8 @@
 /**
- * Interesting states, marked when a member's core comes to one: a simulation that never saw them has shown nothing
- * about them. Nothing here can fail.
+ * Coverage probes for the Raft core. They show which rare states a simulation reached, and never fail a run.
  *
- * Called before the checks of a step, while the history still knows how the member was before it. What happens at each
- * step costs a comparison or two; the rest is done at the rare events alone.
+ * Probes run before the checks of a step, while the history still has the member's previous state. The common
+ * path must stay at a few comparisons.
  */
 import {
   asIndex,
@@ -49,7 +48,6 @@ const transferMarks: Readonly<Record<SnapshotProgress["kind"], string>> = {
   aborted: "snapshot transfer aborted",
 };
 
-/** Called before the step's own checks, but after the step. */
 function markChunk(
   history: History,
   state: RaftState,
@@ -63,7 +61,7 @@ function markChunk(
   } else if (isPending(state.snapshots.incoming)) history.mark("snapshot asked for while it is installed");
 }
 
-/** `seenRole` and `seenTerm` are those of before the step. */
+/** `seenRole` and `seenTerm` still hold the values from before the step. */
 function markRole(history: History, member: MemberHistory, state: RaftState, event: Event): void {
   const isSameTerm = state.currentTerm === member.seenTerm;
   const from = event.kind === "received" ? event.message.kind : event.kind;
@@ -97,7 +95,7 @@ function isRemoved({ log, commitIndex, options }: RaftState): boolean {
   return index <= commitIndex && !isVoter(configuration, options.self);
 }
 
-/** A candidate's time is over: a split vote, if others stood in its term too and nobody won. */
+/** Called when a candidate times out. The vote was split if the term had several candidates and no leader. */
 function markNoWinner(history: History, member: MemberHistory): void {
   history.mark("candidacy came to nothing");
   const term = member.seenTerm;

@@ -1,9 +1,9 @@
 /**
- * Changes of membership: one at a time, none before the leader has committed an entry of its own term, each by way of
- * quorums that overlap, and nobody leads whom the voters did not elect (Dissertation §4; the bug of 2015 in the
- * single-server change).
+ * Checks membership changes. They happen one at a time, only after the leader has committed an entry of its
+ * term, and between overlapping quorums. A leader must be elected by the voters. See the Raft dissertation
+ * §4, and the single-server change bug of 2015.
  *
- * What is committed is known from the global history; what is in force on a member is the newest in its log.
+ * The configuration in force on a member is the newest one in its log.
  */
 import {
   type Configuration,
@@ -20,20 +20,20 @@ import {
 import type { History, MemberHistory } from "./history.ts";
 import { isQuorum } from "./quorums.ts";
 
-/** A start of a member begins with what its log holds. */
+/** Records the configuration with which a member starts. */
 export function beganWith(history: History, member: MemberHistory, { log }: RaftState): void {
   member.inForce = newestConfiguration(log);
   const first = log.configurations[0];
   if (history.configuration === undefined && first?.index === 0) history.settle(first);
 }
 
-/** After every step of a member, when all else of it was looked at. */
+/** Called after each step of a member, after all other checks. */
 export function checkConfigurations(history: History, member: MemberHistory, state: RaftState): void {
   const inForce = newestConfiguration(state.log);
   const before = member.inForce;
   if (inForce === before || before === undefined) return;
   member.inForce = inForce;
-  // One that stands in a snapshot is the same again, or newer.
+  // A configuration from a snapshot is never older, so it does not count as a truncation.
   if (inForce.index <= before.index && inForce.index > state.log.boundary.index) {
     history.mark("configuration truncated");
   }
@@ -53,12 +53,12 @@ function appended(
 ): void {
   const leader = state.options.self;
   const noopIndex = state.leading?.noopIndex ?? 0;
-  if (next.index < noopIndex) return; // it was there when this one began to lead
+  if (next.index < noopIndex) return; // appended by an earlier leader
   history.require(
     previous.index <= state.commitIndex,
     "membership",
     () =>
-      `${leader} appends the configuration ${next.index} while that at ${previous.index} is not committed`,
+      `${leader} appends configuration ${next.index} before configuration ${previous.index} is committed`,
   );
   history.require(
     noopIndex <= state.commitIndex,
@@ -75,16 +75,16 @@ function appended(
   markAppended(history, state, previous, next);
 }
 
-/** What is wrong with going from one configuration straight to the other, if anything. */
+/** Returns the reason why the transition is unsafe, or undefined if it is safe. */
 function stepFault(previous: Configuration, next: Configuration): string | undefined {
   if (isJoint(previous)) {
     return isJoint(next) || differences(previous.voters, next.voters) > 0
-      ? "is not the end of the joint one before it"
+      ? "does not complete the previous joint configuration"
       : undefined;
   }
   if (isJoint(next)) {
     return differences(previous.voters, next.outgoing) > 0
-      ? "is joint with others than the voters before it"
+      ? "has outgoing voters that differ from the previous voters"
       : undefined;
   }
   const changed = differences(previous.voters, next.voters);
@@ -122,7 +122,7 @@ function markAppended(
   }
 }
 
-/** The entry at `index` was committed for the first time, on this member. */
+/** Called when `member` is the first to commit the entry at `index`. */
 export function committedConfiguration(
   history: History,
   member: MemberHistory,
@@ -139,7 +139,7 @@ export function committedConfiguration(
   }
 }
 
-/** A new leader has the durable votes of a quorum of its configuration, and is not one that knows that it left. */
+/** A new leader must have durable votes from a quorum, and must not know that its own removal is committed. */
 export function checkElected(history: History, member: MemberHistory, state: RaftState): void {
   const { log, currentTerm: term } = state;
   const inForce = configurationOf(log);
@@ -150,7 +150,7 @@ export function checkElected(history: History, member: MemberHistory, state: Raf
       `${member.member} leads term ${term} without the votes of a quorum of the configuration ` +
       `${newestConfiguration(log).index}`,
   );
-  // One whose removal it does not know to be committed may be needed to commit it (§4.2.2); it does not count itself.
+  // A removed member may have to lead in order to commit its removal (§4.2.2). Its own vote does not count.
   const known = knownCommitted(member, log.configurations);
   const may = log.configurations.some(
     ({ index, configuration }) => index >= known && isVoter(configuration, member.member),
@@ -159,12 +159,11 @@ export function checkElected(history: History, member: MemberHistory, state: Raf
     may,
     "membership",
     () =>
-      `${member.member} leads term ${term}, though it has no vote by the configuration ${known}, which it knows to be ` +
-      "committed, nor by any after it",
+      `${member.member} leads term ${term}, but is not a voter in committed configuration ${known} or any later one`,
   );
 }
 
-/** The index of the newest of these that the member knew to be committed when its last step began. */
+/** Returns the index of the newest configuration that the member knew to be committed before its last step. */
 function knownCommitted({ seenCommit }: MemberHistory, configurations: readonly ConfigurationAt[]): number {
   let newest = 0;
   for (const { index } of configurations) if (index <= seenCommit) newest = index;

@@ -1,8 +1,8 @@
 /**
- * Persisted before sent: what a member promises in a message is on its disk when the message leaves.
+ * Checks that the state that a message depends on is durable when the message is sent.
  *
- * Checked at the transport port, against what the log store reported durable (disk.ts). A leader may send appends
- * before its own sync; nobody may speak in a term that its disk does not know, but to propose one or to ask for votes.
+ * A leader may send entries before its own sync. Only pre-vote messages and vote requests may carry a term
+ * that is not durable yet.
  */
 import { asIndex, cachedEntries, type MemberId, type Message, type PeerMessage, termAt } from "@quorate/raft";
 import { checkLeader, checkVote } from "./elections.ts";
@@ -64,7 +64,7 @@ export function checkSending(
   }
 }
 
-/** The first content of a transfer is not the snapshot's first: the follower had that already. */
+/** A transfer was resumed if its first content chunk starts at a nonzero offset. */
 function markResumed(
   history: History,
   member: MemberHistory,
@@ -82,11 +82,11 @@ function checkBorn(history: History, member: MemberHistory, message: Message): v
   if (member.isBorn) return;
   history.fail(
     "identity",
-    `${member.member} sends a ${message.kind} of term ${message.term}, though it is no member yet`,
+    `${member.member} sends a ${message.kind} of term ${message.term} before it is a member`,
   );
 }
 
-/** A heartbeat tells no follower of more than this one is known to hold: it verifies nothing itself. */
+/** A heartbeat verifies no entries, so its commit index must not exceed the follower's match index. */
 function checkHeartbeat(
   history: History,
   member: MemberHistory,
@@ -97,8 +97,7 @@ function checkHeartbeat(
   if (peer === undefined || peer.session !== message.session || message.commitIndex <= peer.match) return;
   history.fail(
     "follower commit bound",
-    `${member.member} tells ${to} in a heartbeat of commit ${message.commitIndex}, but knows ${peer.match} entries ` +
-      "of it to be equal",
+    `${member.member} sends ${to} a heartbeat with commit index ${message.commitIndex}, above match index ${peer.match}`,
   );
 }
 
@@ -111,8 +110,8 @@ function checkTerm(history: History, member: MemberHistory, term: number, messag
 }
 
 /**
- * Its own vote need not be on the candidate's disk yet, and counts only when it is (elections.ts); but the log that it
- * is to be judged by is, and the vote was not given to another.
+ * A candidate's own vote need not be durable yet. Its advertised log must be durable, and it must not have
+ * voted for another node in this term.
  */
 function checkCandidacy(
   history: History,
@@ -124,20 +123,19 @@ function checkCandidacy(
     member.term <= term && (earlier === undefined || earlier === member.member),
     "one vote per term",
     () =>
-      `${member.member} asks for votes in term ${term}, its disk in term ${member.term} voted for ${earlier}`,
+      `${member.member} requests votes in term ${term}, but its disk holds term ${member.term}, vote ${earlier}`,
   );
   const claimed = linkAt(member.log, lastIndex);
   history.require(
     claimed !== undefined && claimed.term === lastTerm,
     "persisted before sent",
     () =>
-      `${member.member} asks for votes in term ${term} with a log up to ${lastIndex} of term ${lastTerm}, ` +
-      `but its disk has ${member.log.length} entries, and there term ${claimed?.term}`,
+      `${member.member} requests votes in term ${term} with last entry ${lastIndex} of term ${lastTerm}, ` + `but its disk has ${member.log.length} entries and term ${claimed?.term} at that index`,
   );
   history.require(
     member.floor === undefined || member.state?.floor === undefined,
     "mute members are silent",
-    () => `${member.member} asks for votes in term ${term} while it is mute`,
+    () => `${member.member} requests votes in term ${term} while it is recovering`,
   );
 }
 
@@ -153,16 +151,16 @@ function checkGrant(history: History, member: MemberHistory, term: number, candi
   history.require(
     member.floor === undefined || member.state?.floor === undefined,
     "mute members are silent",
-    () => `${member.member} grants its vote in term ${term} while it is mute`,
+    () => `${member.member} grants its vote in term ${term} while it is recovering`,
   );
 }
 
-/** Not so what answers an old copy: of a term that is over, or of a session. */
+/** Returns false for a response to a request from an earlier term or epoch. */
 function isOfNow({ state }: MemberHistory, to: MemberId, session: number): boolean {
   return state?.leader === to && state.following.session === session;
 }
 
-/** What a follower acknowledges is on its disk, and equals the log of the leader that it answers. */
+/** Acknowledged entries must be durable and must match the leader's log. */
 function checkAck(history: History, member: MemberHistory, term: number, match: number): void {
   const own = linkAt(member.log, match);
   if (own === undefined) {
@@ -180,12 +178,14 @@ function checkAck(history: History, member: MemberHistory, term: number, match: 
   if (theirs === own.term) return;
   history.fail(
     "log matching",
-    `${member.member} acknowledges ${match} entries in term ${term}; its last of them is of term ${own.term}, the ` +
-      `leader's of term ${theirs}`,
+    `${member.member} acknowledges entry ${match} in term ${term}, but the entry has term ${own.term} in its log ` + `and term ${theirs} in the leader's log`,
   );
 }
 
-/** An entry that a leader neither sent nor wrote yet, as the first that it tells a new member of. */
+/**
+ * Records entries that the leader has not yet sent or written. Its first append to a new member can refer to
+ * them.
+ */
 function unseen(history: History, member: MemberHistory, index: number, term: number): ChainLink | undefined {
   const { state } = member;
   if (state?.role !== "leader" || termAt(state.log, asIndex(index)) !== term) return undefined;
@@ -214,7 +214,7 @@ function checkEntries(
   if (before === undefined) {
     history.fail(
       "log matching",
-      `${member.member} sends entries after entry ${prevIndex} of term ${prevTerm}, which nobody ever held`,
+      `${member.member} sends entries after entry ${prevIndex} of term ${prevTerm}, which never existed`,
     );
     return;
   }

@@ -1,7 +1,6 @@
 /**
- * The hash of an event as the trace takes it. What comes all the time is mixed field by field, which takes a third of
- * the time that walking through plain data takes; all else is walked through. No field may be left out, which the types
- * see to.
+ * Frequent events are hashed field by field, which is three times as fast as the generic traversal. The types
+ * ensure that no field is omitted.
  */
 import type { Event, Message } from "@quorate/raft";
 import type { OnlyFields } from "../core/onlyFields.ts";

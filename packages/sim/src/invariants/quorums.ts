@@ -1,7 +1,6 @@
 /**
- * What a quorum is, worked out again: a check that asked the core would believe a core that counts wrongly.
- *
- * More than half of the voters, and while the configuration is joint more than half of the outgoing ones too.
+ * An independent quorum implementation, so that a counting bug in the core cannot fool the checks. A quorum
+ * is a majority of the voters and, in a joint configuration, also of the outgoing voters.
  */
 import type { Configuration, Member, MemberId } from "@quorate/raft";
 

@@ -1,6 +1,6 @@
 /**
- * Snapshot equivalence: a snapshot stands for committed entries and the configuration among them, a machine that was
- * restored from one is as every machine was after the same entry, and what is installed takes nothing back.
+ * Checks snapshot equivalence. A snapshot covers only committed entries and has the right configuration.
+ * Restoring it gives the same state as applying those entries, and never moves a state machine backwards.
  */
 import type {
   SnapshotHeader,
@@ -20,7 +20,7 @@ export class SnapshotChecks {
     this.history = history;
   }
 
-  /** Looks at what a node keeps of its own. */
+  /** Wraps a snapshot store with checks. */
   store(inner: SnapshotStore, member: MemberHistory): SnapshotStore {
     const { history } = this;
     const finished = (header: SnapshotHeader): void => this.taken(member, header);
@@ -44,7 +44,7 @@ export class SnapshotChecks {
     };
   }
 
-  /** Looks at what a machine gives for a snapshot, and takes from one. */
+  /** Wraps a state machine's snapshot methods with checks. */
   machine(
     inner: StateMachine<unknown> & Snapshotting,
     member: MemberHistory,
@@ -70,7 +70,7 @@ export class SnapshotChecks {
     };
   }
 
-  /** The machine's state is looked at, after the last entry that it applied. The snapshot may outlive its process. */
+  /** Records the digest when the view is created, because the snapshot can outlive a process that crashes. */
   viewed(member: MemberHistory, digest: string): void {
     const index = member.appliedIndex;
     const known = this.states.get(index);
@@ -78,12 +78,12 @@ export class SnapshotChecks {
     else if (known !== digest) {
       this.history.fail(
         "snapshot equivalence",
-        `${member.member} takes a snapshot of entry ${index} whose state is not that of others after it`,
+        `${member.member} takes a snapshot at entry ${index} that differs from another member's state at that entry`,
       );
     }
   }
 
-  /** It is durable. */
+  /** Called when a snapshot is durable. */
   taken(member: MemberHistory, header: SnapshotHeader): void {
     const { history } = this;
     const { index } = header.boundary;
@@ -94,11 +94,11 @@ export class SnapshotChecks {
     history.require(
       member.log.length >= index,
       "snapshot equivalence",
-      () => `${member.member} keeps a snapshot of entry ${index}, and its log ends at ${member.log.length}`,
+      () => `${member.member} has a snapshot at entry ${index}, but its log ends at ${member.log.length}`,
     );
   }
 
-  /** The machine has the state of the snapshot, at a start or in the place of an older state. */
+  /** Called when a state machine has been restored, at startup or after an install. */
   restored(member: MemberHistory, header: SnapshotHeader, digest: string): void {
     const { history } = this;
     const { index } = header.boundary;
@@ -107,7 +107,7 @@ export class SnapshotChecks {
     history.require(
       this.states.get(index) === digest,
       "snapshot equivalence",
-      () => `${member.member} restores a state from a snapshot of entry ${index} that nobody had after it`,
+      () => `${member.member} restores a snapshot at entry ${index} to a state that no member had at that entry`,
     );
     history.require(
       index > member.appliedIndex,
@@ -127,16 +127,15 @@ export class SnapshotChecks {
       committed?.term === boundary.term,
       "snapshot equivalence",
       () =>
-        `${member.member} has a snapshot of entry ${boundary.index} of term ${boundary.term}, where ` +
-        (committed === undefined ? "nothing was committed" : `one of term ${committed.term} was committed`),
+        `${member.member} has a snapshot at entry ${boundary.index} of term ${boundary.term}, but ` +
+        (committed === undefined ? "nothing was committed" : `an entry of term ${committed.term} was committed`),
     );
     const inForce = history.configurationAt(boundary.index);
     history.require(
       inForce === undefined || inForce.index === configuration.index,
       "snapshot equivalence",
       () =>
-        `${member.member} has a snapshot of entry ${boundary.index} with the configuration ${configuration.index}; ` +
-        `in force there is that of ${inForce?.index}`,
+        `${member.member} has a snapshot at entry ${boundary.index} with configuration ${configuration.index}, ` + `but configuration ${inForce?.index} was in force`,
     );
   }
 }

@@ -1,4 +1,3 @@
-/** Events and states in a few words, for the trace: one line an event. */
 import type { Event, Message, PeerMessage } from "@quorate/raft";
 import type { StateSummary } from "./coreStep.ts";
 
@@ -6,8 +5,7 @@ export function describeState(state: StateSummary): string {
   const { role, term, vote, isMute, appliedIndex, commitIndex, durableIndex, lastIndex } = state;
   const votes = vote === undefined ? "" : ` vote ${short(vote)}`;
   return (
-    `${role} t${term}${votes}${isMute ? " mute" : ""} applied ${appliedIndex} commit ${commitIndex} ` +
-    `durable ${durableIndex} last ${lastIndex}`
+    `${role} t${term}${votes}${isMute ? " recovering" : ""} applied ${appliedIndex} commit ${commitIndex} ` + `durable ${durableIndex} last ${lastIndex}`
   );
 }
 
@@ -38,7 +36,7 @@ export function describeMessage(message: Message | PeerMessage): string {
   switch (message.kind) {
     case "appendRequest": {
       const { term, session, prevIndex, prevTerm, entries, commitIndex } = message;
-      return `append t${term} s${session} after ${prevIndex}/t${prevTerm} +${entries.length} commit ${commitIndex}`;
+      return `append t${term} e${session} after ${prevIndex}/t${prevTerm} +${entries.length} commit ${commitIndex}`;
     }
     case "appendResponse": {
       const { term, session, result } = message;
@@ -46,12 +44,12 @@ export function describeMessage(message: Message | PeerMessage): string {
         result.kind === "matched"
           ? `matched ${result.matchIndex}`
           : `rejected ${result.rejectedIndex}, hint ${result.hintIndex}/t${result.hintTerm}`;
-      return `append answer t${term} s${session} ${words}`;
+      return `append response t${term} e${session} ${words}`;
     }
     case "heartbeat":
-      return `heartbeat t${message.term} s${message.session} commit ${message.commitIndex} token ${message.token}`;
+      return `heartbeat t${message.term} e${message.session} commit ${message.commitIndex} token ${message.token}`;
     case "heartbeatResponse":
-      return `heartbeat answer t${message.term} s${message.session} token ${message.token}`;
+      return `heartbeat response t${message.term} e${message.session} token ${message.token}`;
     case "preVoteRequest":
     case "timeoutNow":
       return `${message.kind} t${message.term} last ${message.lastIndex}/t${message.lastTerm}`;
@@ -71,7 +69,7 @@ export function describeMessage(message: Message | PeerMessage): string {
   }
 }
 
-/** `a.9f86d081884c7d65` is `a` to people. */
+/** Shortens `a.9f86d081884c7d65` to `a`. */
 function short(member: string): string {
   return member.split(".")[0] as string;
 }

@@ -1,8 +1,6 @@
 /**
- * The core of a liveness phase: the nodes that are healed, among themselves, while all else stays broken for ever.
- *
- * It holds a quorum whose data nobody touched. Faults that always heal hide livelocks: whatever a core needs from
- * outside shows only where nothing comes from there.
+ * The healthy set is the group of nodes that the liveness phase heals. It contains a quorum with intact data.
+ * All other nodes stay faulty, because healing everything would hide livelocks that depend on them.
  */
 import { nodeIdOf } from "@quorate/raft";
 import type { FaultyHost } from "../faults/faultyCluster.ts";
@@ -22,7 +20,7 @@ export function coreOf({ cluster }: FaultySimulation, names: readonly string[]):
   };
 }
 
-/** Any set with a quorum of sound nodes in it, at times all. */
+/** Chooses a random set that contains a quorum of intact nodes. It can include all nodes. */
 export function chooseCore(simulation: FaultySimulation, chance: Chance): Core {
   const { cluster, history } = simulation;
   const { hosts } = cluster;
@@ -32,9 +30,9 @@ export function chooseCore(simulation: FaultySimulation, chance: Chance): Core {
     if (areQuorum(cluster, (one) => chosen.has(one) && one.damage === "none")) break;
     if (host.damage === "none") chosen.add(host);
   }
-  // Its leader goes on with what was begun, and then counts on whom it promotes.
+  // The leader will finish pending membership changes, and then needs the promoted nodes for its quorum.
   for (const host of comers(cluster)) chosen.add(host);
-  // Only all together can found a cluster; with something committed, a quorum has been told of its birth.
+  // Bootstrap needs all nodes. Once an entry is committed, a quorum is known to be initialized.
   if (history.commitIndex === 0) for (const host of hosts) chosen.add(host);
   drawIn(simulation, chosen);
   return coreOf(
@@ -44,8 +42,9 @@ export function chooseCore(simulation: FaultySimulation, chance: Chance): Core {
 }
 
 /**
- * A node that can lead a quorum but does not reach all of the core would keep those that it does not reach waiting:
- * nobody whom it reaches votes against a leader that it hears. That is how Raft is; such a node belongs to the core.
+ * Adds every node that could lead a quorum without reaching the whole set. Such a leader would starve the
+ * nodes that it cannot reach, because its followers refuse to vote for them. That is inherent in Raft, not a
+ * bug.
  */
 function drawIn(simulation: FaultySimulation, chosen: Set<FaultyHost>): void {
   const { hosts } = simulation.cluster;
@@ -84,17 +83,17 @@ export function runs(host: FaultyHost): boolean {
   return host.isUp && !host.isPaused;
 }
 
-/** No write of it will end well: a leader hands over when its first one has hung for long enough, or stops with it. */
+/** Returns true if no write can succeed. A leader with such a disk will transfer leadership or stop. */
 export function isDiskBroken({ world }: FaultySimulation, { temper }: FaultyHost): boolean {
   return temper.hangsUntilMs > world.timeline.nowMs || temper.isFull || temper.hasFailed;
 }
 
-/** Whether the rest of the core is a quorum with whole data without this one. */
+/** Returns true if the set still has a quorum of intact nodes without `missed`. */
 export function mayMiss({ cluster }: FaultySimulation, { hosts }: Core, missed: FaultyHost): boolean {
   return areQuorum(cluster, (host) => host !== missed && hosts.includes(host) && host.damage === "none");
 }
 
-/** Leaders outside that no quorum can answer: they must notice. */
+/** Returns the leaders outside the set that cannot reach a quorum, and so must step down. */
 export function deafLeaders(simulation: FaultySimulation, core: Core): readonly FaultyHost[] {
   const inside = new Set(core.hosts);
   return core.outside.filter(
@@ -103,8 +102,8 @@ export function deafLeaders(simulation: FaultySimulation, core: Core): readonly 
 }
 
 /**
- * Before a stuck core is called a bug: does it lack a quorum for a reason? A node that lost data may refuse to come
- * back, or be mute until it has regained them. Undefined: it has no excuse.
+ * Returns a legitimate reason why the set has no quorum, or undefined if a lack of progress is a bug. A node
+ * that lost data may refuse to start, or may be unable to vote until it has recovered.
  */
 export function excuseOf(simulation: FaultySimulation, core: Core): string | undefined {
   const { cluster, history } = simulation;
@@ -113,17 +112,17 @@ export function excuseOf(simulation: FaultySimulation, core: Core): string | und
     return host.damage !== "none" && (state === undefined || state.floor !== undefined);
   });
   const names = excused.map(({ name, damage }) => `${name} (${damage})`).join(", ") || "nobody";
-  // The others have promised themselves to the directory that is gone, and cannot know that it founded nothing.
+  // The other nodes promised to follow the wiped coordinator, and cannot know that its bootstrap never
+  // completed.
   const awaitsLostDirectory = ({ promisedTo }: FaultyHost): boolean =>
     promisedTo !== undefined && excused.some(({ name }) => name === nodeIdOf(promisedTo));
   const isBootstrapped =
     history.commitIndex > 0 || core.hosts.some(({ member }) => member?.state !== undefined);
   if (!isBootstrapped && core.hosts.some(awaitsLostDirectory))
-    return `it takes all nodes to found a cluster; the data of ${names} were taken`;
+    return `bootstrap needs all nodes; data was lost on ${names}`;
   const left = core.hosts.filter((host) => !excused.includes(host));
   if (areQuorum(cluster, (host) => left.includes(host))) return undefined;
   return (
-    `it takes ${quorumSize(cluster)} voters, and the core has no quorum by every configuration that may be in force; ` +
-    `the data of ${names} were taken`
+    `the healthy set lacks a quorum (${quorumSize(cluster)} voters) in a configuration that may be in force; ` + `data was lost on ${names}`
   );
 }

@@ -1,6 +1,6 @@
 /**
- * L1 to L4, L7 and L13 to L15 on a core: it finds a leader and keeps it, serves by way of every node, becomes equal,
- * and is quiet afterwards, whatever those outside of it do.
+ * Checks L1 to L4, L7, L10 and L13 to L15. The healthy set must elect and keep a leader, serve requests on
+ * every node, converge and become idle, regardless of the other nodes.
  */
 import { type Member, newestConfiguration } from "@quorate/raft";
 import type { FaultyHost } from "../faults/faultyCluster.ts";
@@ -12,25 +12,25 @@ import { areLed, describe, haveConverged, isSettled, odd, serve, sound } from ".
 import { checkQuiet } from "./quiet.ts";
 
 const operationsEach = 10;
-/** Of a leader, with the heartbeats, answers and writes that come meanwhile. */
+/** The leader's events per operation, including concurrent heartbeats, responses and disk writes. */
 const eventsOfAnOperation = 60;
 const quietForMs = 1_000;
 
-/** Heals nothing itself: the core has been healed, and what is outside stays as it is. */
+/** Checks the liveness of a set that the caller has already healed. */
 export async function checkCore(simulation: FaultySimulation, core: Core): Promise<void> {
   const { history, world } = simulation;
   await checkDeafLeaders(simulation, core);
   if (history.violations.length > 0) return;
-  // Connections that healing resets, and a leader that was just cut off, still cost an election.
+  // Connections reset by healing, or a leader that was just cut off, can still cause one election.
   await runFor(simulation, timeoutsMs(simulation, 1));
   const leaderWithinMs = boundMs(simulation, 10);
   const isLed = (): boolean => areLed(simulation, sound(simulation, core.hosts));
   if (!(await runFor(simulation, leaderWithinMs, isLed))) {
-    stuck(simulation, core, "L1 stable leader", `has no leader that all follow after ${leaderWithinMs} ms`);
+    stuck(simulation, core, "L1 stable leader", `has no common leader after ${leaderWithinMs} ms`);
     return;
   }
   if (!(await checkSettled(simulation, core))) return;
-  // A leader that was removed has gone meanwhile, and a new member may just have heard of the one that is there.
+  // The membership change may have removed the leader, or added a member that does not follow it yet.
   if (!(await runFor(simulation, leaderWithinMs, isLed))) {
     stuck(
       simulation,
@@ -55,8 +55,8 @@ export async function checkCore(simulation: FaultySimulation, core: Core): Promi
 }
 
 /**
- * A leader outside of the core that is short of processor time, and stays so, leads on: it is heard often enough. All
- * operations go by way of it, reads and writes of each node and its own, some tens of its events each.
+ * Returns the extra time allowed if the leader is outside the set and starved of CPU. Such a leader can keep
+ * its leadership, and every operation then waits for it.
  */
 function starvedMs(simulation: FaultySimulation, core: Core): number {
   const eventMs = leaderOutside(simulation, core)?.process?.eventMs ?? 0;
@@ -67,18 +67,18 @@ function leaderOutside({ cluster }: FaultySimulation, { outside }: Core): Faulty
   return outside.find((host) => host === cluster.leader());
 }
 
-/** Whoever missed entries is sent them: until then it cannot be asked to answer within a bound. */
+/** Waits for lagging nodes to catch up, because their response time is unbounded until then. */
 async function checkCaughtUp(simulation: FaultySimulation, core: Core): Promise<boolean> {
   const upTo = simulation.cluster.leader()?.member?.state?.log.lastIndex ?? 0;
   const hasAll = ({ member }: FaultyHost): boolean => (member?.state?.commitIndex ?? 0) >= upTo;
   const withinMs = boundMs(simulation, 20);
   const areThere = (): boolean => sound(simulation, core.hosts).every(hasAll);
   if (await unlessStill(simulation, core, withinMs, areThere)) return true;
-  stuck(simulation, core, "L3 convergence", `is sent nothing more for ${withinMs} ms, and lacks entries`);
+  stuck(simulation, core, "L3 convergence", `is missing entries and received none for ${withinMs} ms`);
   return false;
 }
 
-/** A log of any length may have to be sent, one entry at a time: as long as there is more, that is no standstill. */
+/** Extends the deadline while logs keep growing, because a long log may be sent one entry at a time. */
 async function unlessStill(
   simulation: FaultySimulation,
   core: Core,
@@ -95,7 +95,7 @@ async function unlessStill(
   return false;
 }
 
-/** What a change of membership left half done comes to its end: nothing joint, nothing open, nobody left to promote. */
+/** Checks that pending membership changes and promotions complete. */
 async function checkSettled(simulation: FaultySimulation, core: Core): Promise<boolean> {
   const withinMs = boundMs(simulation, 20);
   if (await unlessStill(simulation, core, withinMs, () => isSettled(simulation, core))) return true;
@@ -103,15 +103,15 @@ async function checkSettled(simulation: FaultySimulation, core: Core): Promise<b
     simulation,
     core,
     "L10 membership settles",
-    `has a change of membership under way ${withinMs} ms after it had a leader (${membershipWords(simulation)})`,
+    `still has a pending membership change ${withinMs} ms after electing a leader (${membershipWords(simulation)})`,
   );
   return false;
 }
 
-/** As the leader has it. */
+/** Describes the leader's newest configuration. */
 function membershipWords({ cluster }: FaultySimulation): string {
   const state = cluster.leader()?.member?.state;
-  if (state === undefined) return "nobody leads";
+  if (state === undefined) return "no leader";
   const { index, configuration } = newestConfiguration(state.log);
   const { voters, outgoing, learners } = configuration;
   const names = (members: readonly Member[]): string => members.map(({ id }) => id).join(" ");
@@ -121,7 +121,7 @@ function membershipWords({ cluster }: FaultySimulation): string {
   return `entry ${index}: voters ${names(voters)}, outgoing ${names(outgoing)}, learners ${coming.join(" ")}`;
 }
 
-/** All of the core become equal within so many election timeouts. */
+/** Checks that the healthy nodes converge within `timeouts` election timeouts. */
 export async function checkConvergence(
   simulation: FaultySimulation,
   core: Core,
@@ -131,7 +131,7 @@ export async function checkConvergence(
   const hosts = sound(simulation, core.hosts);
   const withinMs = boundMs(simulation, timeouts);
   if (!(await runFor(simulation, withinMs, () => haveConverged(simulation, hosts)))) {
-    stuck(simulation, core, invariant, `is not equal after ${withinMs} ms`);
+    stuck(simulation, core, invariant, `has not converged after ${withinMs} ms`);
     return false;
   }
   const other = odd(hosts);
@@ -143,7 +143,7 @@ export async function checkConvergence(
   return other === undefined;
 }
 
-/** A leader that no quorum can answer is none any more, once it has not been answered for long enough. */
+/** Checks that leaders without a quorum step down. */
 async function checkDeafLeaders(simulation: FaultySimulation, core: Core): Promise<void> {
   const deaf = deafLeaders(simulation, core);
   if (deaf.length === 0) return;
@@ -156,18 +156,18 @@ async function checkDeafLeaders(simulation: FaultySimulation, core: Core): Promi
   const names = deaf.map(({ name }) => name).join(", ");
   simulation.history.fail(
     "L7 deaf leader steps down",
-    `${names} still leads ${withinMs} ms after it lost its quorum for good: ${describe(simulation)}`,
+    `${names} still leads ${withinMs} ms after it lost its quorum: ${describe(simulation)}`,
   );
 }
 
-/** Says so unless something else was violated, or the core has an excuse. */
+/** Reports a lack of progress, unless there is an earlier violation or an exemption applies. */
 export function stuck(
   simulation: FaultySimulation,
   core: Core,
   invariant: InvariantName,
   sentence: string,
 ): void {
-  failUnlessExcused(simulation, core, invariant, `the core ${namesOf(core)} ${sentence}`);
+  failUnlessExcused(simulation, core, invariant, `the healthy set ${namesOf(core)} ${sentence}`);
 }
 
 export function failUnlessExcused(
@@ -184,7 +184,7 @@ export function failUnlessExcused(
     return;
   }
   history.mark("core without a quorum");
-  world.trace.note("##", `${sentence}, and there is an excuse: ${excuse}`);
+  world.trace.note("##", `${sentence}, but an exemption applies: ${excuse}`);
 }
 
 export function namesOf({ hosts }: Core): string {
@@ -192,10 +192,8 @@ export function namesOf({ hosts }: Core): string {
 }
 
 /**
- * From a leader's first standing on: nobody else may be elected, and no term may run away. One that leads from outside
- * of the core on a disk that stays broken has to go at its first write, and one that stays short of processor time may
- * be heard too seldom: that is one election more, and its successor is to stay. No other has such an excuse, wherever
- * it is.
+ * Checks that no further leader is elected and that no term keeps rising. One extra election is allowed if
+ * the leader is outside the healthy set, and has a broken disk or is starved enough to miss heartbeats.
  */
 export class Watch {
   private readonly simulation: FaultySimulation;
@@ -234,7 +232,7 @@ export class Watch {
       more <= 0,
       "L1 stable leader",
       () =>
-        `${more} more elections were won within ${timeoutsMs(this.simulation, 20)} ms after the core had a leader: ` +
+        `${more} more elections were won within ${timeoutsMs(this.simulation, 20)} ms after the healthy set had a leader: ` +
         describe(this.simulation),
     );
     for (const [name, before] of this.termsOutside) {
@@ -242,7 +240,7 @@ export class Watch {
       history.require(
         now <= before + 2,
         "L4 no election storm",
-        () => `${name}, outside of the core, went from term ${before} to ${now}, which is more than 2`,
+        () => `${name}, outside the healthy set, raised its term by more than 2, from ${before} to ${now}`,
       );
     }
   }

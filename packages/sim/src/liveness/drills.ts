@@ -1,6 +1,4 @@
-/**
- * L11 and L16: what a healed core must survive on its own, one drill a run at most, chosen by the seed.
- */
+/** L11 and L16: restarts that the healthy set must survive. The seed selects at most one per run. */
 import type { FaultyHost } from "../faults/faultyCluster.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
 import type { Chance } from "../world/chance.ts";
@@ -10,7 +8,7 @@ import { checkConvergence, stuck } from "./coreChecks.ts";
 import { areLed, serve, sound } from "./progress.ts";
 
 const writesMissed = 5;
-/** Long enough that the leader has given up on whoever is down. */
+/** Long enough for the leader to consider the follower unreachable. */
 const downForMs = 1_000;
 
 export async function drill(simulation: FaultySimulation, core: Core, chance: Chance): Promise<void> {
@@ -21,12 +19,12 @@ export async function drill(simulation: FaultySimulation, core: Core, chance: Ch
   else if (choice === 1 && hasSpare) await restartOne(simulation, core, chance, isSilent);
 }
 
-/** Every node of the core dies at one instant; with its disks as they are it serves again, without anybody's help. */
+/** Restarts all healthy nodes at once, and checks that they serve again without intervention. */
 export async function restartAll(simulation: FaultySimulation, core: Core, isSilent: boolean): Promise<void> {
   const { cluster, history, world } = simulation;
   const hosts = sound(simulation, core.hosts);
   history.mark("core restarted at once");
-  world.trace.note("##", "every node of the core is killed and started again");
+  world.trace.note("##", "all healthy nodes are killed and restarted");
   for (const host of hosts) cluster.crash(host, isSilent);
   for (const host of hosts) cluster.start(host);
   const withinMs = boundMs(simulation, 20);
@@ -38,17 +36,17 @@ export async function restartAll(simulation: FaultySimulation, core: Core, isSil
     simulation,
     core,
     "L16 restart of all",
-    `${unserved.sentence} within ${withinMs} ms after all of it was started again`,
+    `${unserved.sentence} within ${withinMs} ms after a full restart`,
   );
 }
 
-/** Followers without whom the others of the core are still a quorum. */
+/** Returns the followers that the set can lose without losing its quorum. */
 function missed(simulation: FaultySimulation, core: Core): readonly FaultyHost[] {
   const hosts = sound(simulation, core.hosts).filter((host) => host !== simulation.cluster.leader());
   return hosts.filter((host) => mayMiss(simulation, core, host));
 }
 
-/** A follower misses writes while it is down, and catches up though nobody writes any more (braft#292). */
+/** Checks that a restarted follower catches up even if there are no new writes (braft#292). */
 export async function restartOne(
   simulation: FaultySimulation,
   core: Core,
@@ -64,7 +62,7 @@ export async function restartOne(
   const untilMs = world.timeline.nowMs + boundMs(simulation, 20);
   const unserved = await serve(simulation, others.slice(0, 1), writesMissed, untilMs);
   if (unserved !== undefined) {
-    stuck(simulation, core, "L2 service", `${unserved.sentence} while ${follower.name} of it is down`);
+    stuck(simulation, core, "L2 service", `${unserved.sentence} while ${follower.name} is down`);
     return;
   }
   await runFor(simulation, downForMs);

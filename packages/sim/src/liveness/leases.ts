@@ -1,8 +1,6 @@
 /**
- * L17: leases go on in a healed core, whatever those outside of it do. What a client held that is gone passes to who
- * waits, within its time to live; and a client that lives loses nothing.
- *
- * Three new clients: one holds and stays, one holds and dies, one waits for what that one has.
+ * L17: in the healthy set, a dead client's lease passes to a waiter within its TTL, and a live client keeps
+ * its lease. The check uses three new clients: a live holder, a holder that dies, and a waiter.
  */
 import type { FaultyHost } from "../faults/faultyCluster.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
@@ -15,7 +13,7 @@ import { stuck } from "./coreChecks.ts";
 import { areLed, sound } from "./progress.ts";
 
 const invariant = "L17 leases pass on";
-/** The leader's clock may be slower by as much as a healed one's is, and the client's by what leases allow for. */
+/** Allows for the drift of a healed leader's clock (5%) and the drift that leases tolerate (2%). */
 const slowerClocks = 1.07;
 
 export async function checkLeases(simulation: FaultySimulation, core: Core, chance: Chance): Promise<void> {
@@ -23,7 +21,8 @@ export async function checkLeases(simulation: FaultySimulation, core: Core, chan
   const { leases } = workload;
   if (leases?.areWanted !== true) return;
   const hosts = sound(simulation, core.hosts);
-  // Without a leader it has an excuse, which was found before; and where it was begun anew it may still look for one.
+  // A restarted set may still be electing. If it finds no leader, an earlier check has already found an
+  // exemption.
   if (!(await runFor(simulation, boundMs(simulation, 10), () => areLed(simulation, hosts)))) return;
   if (!(await checkLeftOvers(simulation, core, hosts, leases))) return;
   await checkPassingOn(simulation, core, leases, chance);
@@ -71,7 +70,7 @@ async function checkShortTerms(
   );
 }
 
-/** Of those who went in the safety phase. */
+/** Checks that the leases of clients that left during the safety phase are freed. */
 async function checkLeftOvers(
   simulation: FaultySimulation,
   core: Core,
@@ -81,7 +80,7 @@ async function checkLeftOvers(
   const withinMs = slowerClocks * leases.longestTtlMs + timeoutsMs(simulation, 10);
   const isDone = (): boolean => areLed(simulation, hosts) && leases.leftOver() === undefined;
   if (await runFor(simulation, withinMs, isDone)) return true;
-  stuck(simulation, core, invariant, `has had a leader for ${withinMs} ms, and ${leases.leftOver()}`);
+  stuck(simulation, core, invariant, `has had a leader for ${withinMs} ms, but ${leases.leftOver()}`);
   return false;
 }
 
@@ -96,19 +95,19 @@ async function checkPassingOn(
   const patienceMs = boundMs(simulation, 20);
   const isAnswered = async (sentence: string, isSo: () => boolean): Promise<boolean> => {
     if (await runFor(simulation, patienceMs, isSo)) return true;
-    stuck(simulation, core, invariant, `${sentence} for ${patienceMs} ms`);
+    stuck(simulation, core, invariant, `${sentence} within ${patienceMs} ms`);
     return false;
   };
   living.ask("kept", patienceMs);
   dying.ask("passed on", patienceMs);
   const areHeld = (): boolean => living.isHolder && dying.isHolder;
-  if (!(await isAnswered("grants no lease that is free", areHeld))) return;
+  if (!(await isAnswered("did not grant a free lease", areHeld))) return;
   waiting.ask("passed on", 3 * patienceMs);
-  if (!(await isAnswered("takes nobody into a queue", () => waiting.isQueued("passed on")))) return;
+  if (!(await isAnswered("did not queue a waiter", () => waiting.isQueued("passed on")))) return;
   const elections = history.leaders.size;
   const diedMs = world.timeline.nowMs;
   dying.vanish(chance.happens(0.5));
-  // Each new leader gives it its time once more, less what of its silence is logged.
+  // Each new leader restarts the TTL, minus the idle time that was checkpointed.
   const boundNowMs = (): number =>
     (1 + history.leaders.size - elections) * (slowerClocks * dying.ttlMs + timeoutsMs(simulation, 3));
   const elapsedMs = (): number => world.timeline.nowMs - diedMs;
@@ -118,7 +117,7 @@ async function checkPassingOn(
     if (history.violations.length > 0) return;
   }
   const passedMs = elapsedMs();
-  // Long enough that it would have been taken from the one who lives, if its renewals did not count.
+  // Wait long enough for the live holder's lease to expire if its renewals were ignored.
   await runFor(simulation, slowerClocks * living.ttlMs);
   judge(simulation, core, { living, waiting }, passedMs);
 }
@@ -139,7 +138,7 @@ function judge(
     );
   }
   if (living.loss !== undefined) {
-    stuck(simulation, core, invariant, `took a lease from ${living.name}, which lives: ${living.loss}`);
+    stuck(simulation, core, invariant, `took a lease from live client ${living.name}: ${living.loss}`);
   }
   living.leave();
   waiting.leave();

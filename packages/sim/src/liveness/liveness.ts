@@ -1,6 +1,6 @@
 /**
- * The liveness phase: no new fault strikes, a core is healed among itself, all else stays as it is for ever, and the
- * core has to work within the bounds; only then is the rest healed too (recovery.ts).
+ * Runs the liveness phase. Stops new faults, heals a subset of the nodes and checks that it makes progress.
+ * Then heals the remaining nodes and checks recovery.
  */
 import { calmWire } from "../network/paths.ts";
 import type { FaultySimulation } from "../simulation.ts";
@@ -21,13 +21,13 @@ export async function checkLiveness(simulation: FaultySimulation): Promise<void>
   if (history.violations.length === 0) await checkRecovery(simulation);
 }
 
-/** Heals, resumes and starts what is in the core; frames are lost nowhere any more, cut paths carry nothing. */
+/** Heals, resumes and starts the nodes in the set. Random frame loss stops everywhere, but other cuts remain. */
 export function healCore(simulation: FaultySimulation, core: Core): void {
   const { nemesis, world } = simulation;
   nemesis.freeze(core.hosts);
   world.paths.temper = calmWire;
   const { outside } = core;
-  world.trace.note("##", `the core ${namesOf(core)} is healed; the rest stays as it is`);
+  world.trace.note("##", `the healthy set ${namesOf(core)} is healed; other faults remain`);
   markOutside(simulation, core);
   if (outside.length === 0) simulation.history.mark("core of all nodes");
 }

@@ -1,7 +1,4 @@
-/**
- * What "it works" means for some of the nodes: they are led, they serve, they are equal. Used for the core that is
- * healed while the rest stays broken, and for all nodes at the end.
- */
+/** Progress conditions, used for the healthy set and for the whole cluster at the end of a run. */
 import { isJoint, isVoter, newestConfiguration } from "@quorate/raft";
 import type { FaultyHost } from "../faults/faultyCluster.ts";
 import { belongs } from "../faults/memberships.ts";
@@ -9,17 +6,17 @@ import { type FaultySimulation, runFor } from "../simulation.ts";
 
 type Hosts = readonly FaultyHost[];
 
-/** Those that must work: members by the newest committed configuration, from whom the simulation took no data. */
+/** Returns the hosts that must work: current members whose data is intact. */
 export function sound({ cluster }: FaultySimulation, hosts: Hosts): Hosts {
   return hosts.filter((host) => host.damage === "none" && belongs(cluster, host));
 }
 
-/** One leader, of these or another, that has committed in its term, is not about to go, and that all these follow. */
+/** Returns true if all hosts follow one leader that has committed in its term and is not stepping down. */
 export function areLed({ cluster }: FaultySimulation, hosts: Hosts): boolean {
   const state = cluster.leader()?.member?.state;
   if (state?.leading === undefined || state.commitIndex < state.leading.noopIndex) return false;
   if (state.leading.transfer !== undefined) return false;
-  // A write that hangs since before the healing makes it hand over within its diskStallMs.
+  // A write that has been hanging since before the healing triggers a transfer within diskStallMs.
   if (state.disk.durableIndex < state.commitIndex) return false;
   return hosts.every((host) => {
     const member = host.member?.state;
@@ -27,7 +24,7 @@ export function areLed({ cluster }: FaultySimulation, hosts: Hosts): boolean {
   });
 }
 
-/** The leader stays, has no change open, and of these hosts nobody waits to be taken in or promoted. */
+/** Returns true if the leader is a voter with no pending change, and no host awaits admission or promotion. */
 export function isSettled({ cluster }: FaultySimulation, { hosts }: { readonly hosts: Hosts }): boolean {
   const state = cluster.leader()?.member?.state;
   if (state === undefined || hosts.some((host) => host.isJoining)) return false;
@@ -41,11 +38,10 @@ export function isSettled({ cluster }: FaultySimulation, { hosts }: { readonly h
 }
 
 export interface Unserved {
-  /** Whoever did not serve, and what it did not do. */
   readonly sentence: string;
 }
 
-/** So many reads and writes by way of each; undefined: all went through before `untilMs`. */
+/** Performs `each` reads and writes through every host. Returns undefined if all succeed before `untilMs`. */
 export async function serve(
   simulation: FaultySimulation,
   hosts: Hosts,
@@ -53,19 +49,19 @@ export async function serve(
   untilMs: number,
 ): Promise<Unserved | undefined> {
   const { workload } = simulation;
-  // A leader outside is as good a way as any; clients that write nothing of themselves have none.
+  // Include the leader even if it is outside the set. A custom state machine's workload has no writers.
   const writers = new Set([...hosts, ...leaders(simulation)].filter((host) => workload.takesWrites(host)));
   for (const host of hosts) {
     for (let done = 0; done < each; done += 1) {
       if (!(await eventually(simulation, untilMs, () => workload.read(host, 1_000)))) {
-        return { sentence: `${host.name} answers no read` };
+        return { sentence: `served no read on ${host.name}` };
       }
     }
   }
   for (const host of writers) {
     for (let done = 0; done < each; done += 1) {
       if (!(await eventually(simulation, untilMs, () => writeAt(simulation, host)))) {
-        return { sentence: `no write goes through by way of ${host.name}` };
+        return { sentence: `served no write on ${host.name}` };
       }
     }
   }
@@ -83,7 +79,7 @@ function writeAt({ cluster, workload }: FaultySimulation, host: FaultyHost): Pro
   return writer === undefined ? Promise.resolve(false) : workload.write(writer, 1_000);
 }
 
-/** Tries again until it works, or until `untilMs`. */
+/** Retries until the attempt succeeds or `untilMs` is reached. */
 async function eventually(
   simulation: FaultySimulation,
   untilMs: number,
@@ -102,7 +98,7 @@ async function eventually(
   return false;
 }
 
-/** All of these have committed and applied all that the leader has. */
+/** Returns true if all hosts have committed and applied the leader's whole log. */
 export function haveConverged({ cluster }: FaultySimulation, hosts: Hosts): boolean {
   const leader = cluster.leader()?.member?.state;
   if (leader === undefined || leader.commitIndex !== leader.log.lastIndex) return false;
@@ -117,22 +113,22 @@ export function haveConverged({ cluster }: FaultySimulation, hosts: Hosts): bool
   });
 }
 
-/** Of hosts that have applied the same entries: one whose state differs from the first one's, if any. */
+/** Returns a host whose state differs from the first host's. All hosts must have applied the same entries. */
 export function odd(hosts: Hosts): FaultyHost | undefined {
   const digest = hosts[0]?.running?.digest();
   return hosts.find((host) => host.running?.digest() !== digest);
 }
 
-/** Every node in a few words, for a violation. */
+/** Summarizes every node for a violation message. */
 export function describe({ cluster }: FaultySimulation): string {
   return cluster.hosts
     .map((host) => {
       const state = host.member?.state;
       if (!host.isUp) return `${host.name} down (${host.stopReason ?? "killed"})`;
       const paused = host.isPaused ? " paused" : "";
-      if (state === undefined) return `${host.name} not born${paused}`;
+      if (state === undefined) return `${host.name} uninitialized${paused}`;
       const { role, currentTerm, commitIndex, log, floor } = state;
-      const mute = floor === undefined ? "" : " mute";
+      const mute = floor === undefined ? "" : " recovering";
       return `${host.name} ${role}${mute}${paused} t${currentTerm} commit ${commitIndex}/${log.lastIndex}`;
     })
     .join(", ");

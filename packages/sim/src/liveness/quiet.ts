@@ -1,6 +1,6 @@
 /**
- * L13 to L15: a core that nobody asks anything is quiet. It probes nobody over and over, sends little more than
- * heartbeats, and nothing is left under way.
+ * L13 to L15: an idle healthy set has no probing loop, sends little more than heartbeats, and has no work in
+ * flight.
  */
 import type { RaftState } from "@quorate/raft";
 import { type FaultySimulation, runFor } from "../simulation.ts";
@@ -8,7 +8,7 @@ import { boundMs, heartbeatMs } from "./bounds.ts";
 import type { Core } from "./core.ts";
 import { sound } from "./progress.ts";
 
-/** Sessions are kept alive through the log, and nodes outside ask for votes: messages a node and second. */
+/** The allowance per node for session maintenance and for vote requests from outside the set. */
 const otherMessagesPerS = 100;
 const maxRejections = 3;
 
@@ -22,17 +22,17 @@ export async function checkQuiet(simulation: FaultySimulation, core: Core, forMs
   const untilMs = world.timeline.nowMs + withinMs;
   for (const host of sound(simulation, core.hosts)) {
     const left = (): string | undefined =>
-      host.member?.state === undefined ? "nothing known of it" : leftOver(host.member.state);
+      host.member?.state === undefined ? "no known state" : leftOver(host.member.state);
     if (await runFor(simulation, untilMs - world.timeline.nowMs, () => left() === undefined)) continue;
     if (history.violations.length > 0) return;
     history.fail(
       "L15 nothing left pending",
-      `${host.name} still has ${left()} after it was asked nothing for ${forMs + withinMs} ms`,
+      `${host.name} still has ${left()} after being idle for ${forMs + withinMs} ms`,
     );
   }
 }
 
-/** To one follower: it may need one, and a new leader begins it anew. */
+/** Per follower. It may need one snapshot, and each new leader restarts the transfer. */
 const maxTransfers = 3;
 
 interface Count {
@@ -76,7 +76,7 @@ function checkTraffic(simulation: FaultySimulation, core: Core, before: Traffic)
     history.require(
       begun <= maxTransfers * (nodes - 1),
       "L13 no probing loop",
-      () => `${name} began to send ${begun} snapshots in ${seconds} s in which nobody wrote`,
+      () => `${name} started ${begun} snapshot transfers in ${seconds} s without writes`,
     );
     sent += sentNow - earlier.sent;
     const more = rejections - earlier.rejections;
@@ -84,19 +84,18 @@ function checkTraffic(simulation: FaultySimulation, core: Core, before: Traffic)
       more <= maxRejections,
       "L13 no probing loop",
       () =>
-        `${name} rejected ${more} appends in ${seconds} s in which nobody wrote, and more than ${maxRejections} ` +
-        "make a loop",
+        `${name} rejected ${more} appends in ${seconds} s without writes; the limit is ${maxRejections}`,
     );
   }
   history.require(
     sent <= bound * seconds,
     "L14 no busy loop",
     () =>
-      `the core sends ${Math.round(sent / seconds)} messages a second while nobody asks anything; ${bound} are enough`,
+      `the healthy set sends ${Math.round(sent / seconds)} messages per second while idle; the limit is ${bound}`,
   );
 }
 
-/** What is under way in a core, in words; undefined: nothing. */
+/** Describes the work in flight in a Raft core. Returns undefined if the core is idle. */
 export function leftOver(state: RaftState): string | undefined {
   const { leading, forwarding, outbox, log, commitIndex, disk } = state;
   const forwarded = forwarding.waiting.length + forwarding.rounds.length;

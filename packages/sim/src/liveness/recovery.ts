@@ -1,8 +1,6 @@
 /**
- * The end of a run: everything is healed, and within fixed bounds of virtual time a leader stands, every node answers
- * reads, writes go through, and all logs and machines become equal.
- *
- * A node whose data the simulation itself destroyed may stay out; every other one must come back by itself.
+ * The recovery phase heals all faults. Within fixed deadlines, the cluster must elect a leader, serve reads
+ * and writes on every node, and converge. Only nodes whose data was destroyed may stay out.
  */
 import { configurationOf, isMember } from "@quorate/raft";
 import type { FaultyHost } from "../faults/faultyCluster.ts";
@@ -25,7 +23,7 @@ export async function checkRecovery(simulation: FaultySimulation): Promise<void>
     isSettled(simulation, all) && areLed(simulation, sound(simulation, cluster.hosts));
   const leaderWithinMs = boundMs(simulation, 10);
   if (!(await runFor(simulation, leaderWithinMs, isReady))) {
-    fail(simulation, `no leader that all follow ${leaderWithinMs} ms after everything was healed`);
+    fail(simulation, `the cluster has no common leader ${leaderWithinMs} ms after everything was healed`);
     return;
   }
   const hosts = sound(simulation, cluster.hosts);
@@ -33,14 +31,14 @@ export async function checkRecovery(simulation: FaultySimulation): Promise<void>
   const answersWithinMs = boundMs(simulation, 20);
   const unserved = await serve(simulation, hosts, operationsEach, world.timeline.nowMs + answersWithinMs);
   if (unserved !== undefined) {
-    fail(simulation, `${unserved.sentence} within ${answersWithinMs} ms after everything was healed`);
+    fail(simulation, `the cluster ${unserved.sentence} within ${answersWithinMs} ms after everything was healed`);
     return;
   }
   if (history.violations.length > 0) return;
   const convergesWithinMs = boundMs(simulation, 30);
   if (!(await runFor(simulation, convergesWithinMs, () => haveConverged(simulation, hosts)))) {
     if (history.violations.length > 0) return;
-    history.fail("replica equality", `not all equal after ${convergesWithinMs} ms: ${describe(simulation)}`);
+    history.fail("replica equality", `the cluster has not converged after ${convergesWithinMs} ms: ${describe(simulation)}`);
     return;
   }
   checkEquality(simulation, hosts);
@@ -70,14 +68,14 @@ async function checkRemovedNodesStop(
   history.fail("liveness", `${running.name} was removed but is still running after ${withinMs} ms`);
 }
 
-/** A watch whose node was lost finds another one, and goes on where it was. */
+/** Checks that every watch reconnects and catches up. */
 async function checkWatches(simulation: FaultySimulation): Promise<void> {
   const { history, workload } = simulation;
   if (history.violations.length > 0 || workload.untold === undefined) return;
   const withinMs = boundMs(simulation, 40);
   if (await runFor(simulation, withinMs, () => workload.untold?.() === undefined)) return;
   if (history.violations.length > 0) return;
-  const sentence = `${withinMs} ms after all was equal these lack something: ${workload.untold?.()}`;
+  const sentence = `watches are missing events ${withinMs} ms after convergence: ${workload.untold?.()}`;
   history.fail("complete watches", sentence);
 }
 
@@ -85,11 +83,11 @@ function checkPresence({ history }: FaultySimulation, host: FaultyHost): void {
   history.require(
     host.isUp && host.member?.state?.floor === undefined,
     "no false refusal",
-    () => `${host.name} did not come back as a voter: ${host.stopReason ?? "it is mute"}`,
+    () => `${host.name} did not come back as a voter: ${host.stopReason ?? "it is recovering"}`,
   );
 }
 
-/** Whoever was wiped is a new member; where so many were that no quorum is left, nobody can take them in again. */
+/** An exemption applies if too many nodes were wiped, because they cannot rejoin without a quorum. */
 function fail(simulation: FaultySimulation, sentence: string): void {
   failUnlessExcused(simulation, { hosts: simulation.cluster.hosts, outside: [] }, "liveness", sentence);
 }

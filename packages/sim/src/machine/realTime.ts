@@ -1,9 +1,9 @@
 /**
- * Notices when a state machine asks for real time, for chance or for more time: what comes of that differs between
- * replicas, and between a first run and its replay.
+ * Detects a state machine's use of real time, timers or randomness, which would make replicas and replays
+ * diverge.
  *
- * What stands in the way of a call is there for one synchronous call only, and gone when it ends. What a module took
- * for itself before, such as `randomBytes` of `node:crypto`, is not seen.
+ * The traps are installed for one synchronous call. They miss functions that a module captured earlier, such
+ * as `randomBytes` from `node:crypto`.
  */
 interface Trapped {
   readonly name: string;
@@ -25,7 +25,7 @@ const trapped: readonly Trapped[] = [
 
 type Callable = new (...given: unknown[]) => object;
 
-/** Runs it, and tells what of real time and chance it asked for. */
+/** Calls `run` and reports each nondeterministic function that it uses. */
 export function withRealTimeNoticed<T>(run: () => T, noticed: (name: string) => void): T {
   const real = trapped.map(({ owner, key }) => Object.getOwnPropertyDescriptor(owner, key));
   for (const { name, owner, key } of trapped) {
@@ -35,7 +35,7 @@ export function withRealTimeNoticed<T>(run: () => T, noticed: (name: string) => 
         return Reflect.apply(target as unknown as () => unknown, self, given);
       },
       construct(target, given, newTarget): object {
-        // A date of a given time is as good as any other value.
+        // A Date constructed from arguments is deterministic.
         if (given.length === 0) noticed(name);
         return Reflect.construct(target, given, newTarget);
       },

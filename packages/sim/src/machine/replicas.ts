@@ -1,6 +1,6 @@
 /**
- * The replicas of a user's machine in one run, each held against what was seen first: the same entry gives the same
- * result and leaves the same state, on every node and in every replay, and the user's own invariant holds.
+ * Checks the replicas of a custom state machine. Each entry must produce the same result and state on every
+ * node and in every replay, and the user's invariant must hold.
  */
 import { inspect } from "node:util";
 import { type Entry, QuorateError, type StateMachine } from "@quorate/raft";
@@ -9,13 +9,13 @@ import type { History } from "../invariants/history.ts";
 import { type AnyMachineUnderTest, encodeAsJson } from "./machineUnderTest.ts";
 import { withRealTimeNoticed } from "./realTime.ts";
 
-/** What one entry came to, as whoever applied it first had it. */
+/** The outcome of an entry on the first node that applied it. */
 interface FirstSight {
   readonly by: string;
   readonly atMs: number;
   readonly result: string;
   readonly state: string;
-  /** The bytes, as a key; undefined: it was no command. */
+  /** The command's bytes as a map key, or undefined for other entry kinds. */
   readonly command: string | undefined;
 }
 
@@ -30,10 +30,10 @@ export class Replicas {
   private readonly subject: AnyMachineUnderTest;
   private readonly history: History;
   private readonly disks = new Map<string, Map<string, unknown>>();
-  /** By their bytes: what was sent, as its client had it. */
+  /** The original commands, by their encoded bytes. */
   private readonly sent = new Map<string, unknown>();
   private readonly seen: FirstSight[] = [];
-  /** Of a machine to which nothing was applied. */
+  /** The state before any entry is applied. */
   private initial: Pick<FirstSight, "by" | "state"> | undefined;
 
   constructor(subject: AnyMachineUnderTest, history: History) {
@@ -46,7 +46,7 @@ export class Replicas {
     this.history = history;
   }
 
-  /** The machine of a process that starts now. `isFresh`: its directory is empty. */
+  /** Creates the replica for a new process. `isFresh` is true if the node's directory is empty. */
   start(node: string, start: number, isFresh: boolean): Replica {
     if (isFresh) this.disks.delete(node);
     const disk = this.disks.get(node) ?? new Map<string, unknown>();
@@ -64,17 +64,17 @@ export class Replicas {
     return bytes;
   }
 
-  /** The command of these bytes, as its client had it. */
+  /** Returns the original command for these bytes. */
   sentAs(bytes: Uint8Array): unknown {
     return this.sent.get(keyOf(bytes));
   }
 
-  /** Whether the entry at `index` is this command, as applied by whoever was first. */
+  /** Returns true if this command was applied at `index`. */
   isAppliedAt(index: number, bytes: Uint8Array): boolean {
     return this.seen[index - 1]?.command === keyOf(bytes);
   }
 
-  /** The entries that hold these bytes and were applied by now. */
+  /** Returns the applied entries that contain these bytes. */
   entriesOf(bytes: Uint8Array): readonly AppliedAt[] {
     const key = keyOf(bytes);
     return this.seen.flatMap(({ atMs, by, command }, at) =>
@@ -82,7 +82,7 @@ export class Replicas {
     );
   }
 
-  /** Gives back the result as it is compared. */
+  /** Returns the result, formatted for comparison. */
   apply(replica: Replica, entry: Entry): string {
     const { node, savedIndex } = replica;
     const value = this.applied(replica, entry);
@@ -92,7 +92,7 @@ export class Replicas {
     if (isPromise(value)) {
       this.history.fail(
         "determinism",
-        `${node} returns a promise from apply: what waits for anything is no result`,
+        `${node} returns a promise from apply, which must be synchronous`,
       );
     }
     const result = shown(value);
@@ -101,7 +101,7 @@ export class Replicas {
     return result;
   }
 
-  /** As it is told apart, see `MachineUnderTest.state`. */
+  /** Returns the state, formatted for comparison. */
   stateOf(replica: Replica): string {
     return shown(this.subject.state(replica.machine));
   }
@@ -111,7 +111,7 @@ export class Replicas {
       return withRealTimeNoticed(
         () => machine.apply(entry),
         (name) =>
-          this.history.fail("determinism", `${node} asks for ${name} while it applies entry ${entry.index}`),
+          this.history.fail("determinism", `${node} calls ${name} while it applies entry ${entry.index}`),
       );
     } catch (error) {
       const kind =
@@ -125,14 +125,14 @@ export class Replicas {
     }
   }
 
-  /** A start is in the state after the entry that it says it has saved, and there is such an entry. */
+  /** Checks that the replica's saved index exists, and that its initial state matches that index. */
   private compareStart(replica: Replica): void {
     const { history, seen } = this;
     const { node, savedIndex } = replica;
     if (!Number.isInteger(savedIndex) || savedIndex < 0 || savedIndex > seen.length) {
       history.fail(
         "replica equality",
-        `${node} starts with the appliedIndex ${savedIndex}, and ${seen.length} entries have been applied by now`,
+        `${node} starts with appliedIndex ${savedIndex}, but only ${seen.length} entries have been applied`,
       );
       return;
     }
@@ -141,14 +141,15 @@ export class Replicas {
     const first = savedIndex === 0 ? this.initial : seen[savedIndex - 1];
     history.require(first === undefined || first.state === state, "replica equality", () =>
       savedIndex === 0
-        ? `${node} starts with the state ${state}, and ${first?.by} started with ${first?.state}: the log is applied ` +
-          "from its first entry on; start from nothing, or skip what is saved and say up to where in appliedIndex"
-        : `${node} starts with the state ${state}, saved up to entry ${savedIndex}, after which it was ` +
-          `${first?.state} on ${first?.by}`,
+        ? `${node} starts with the state ${state}, but ${first?.by} started with ${first?.state}. The log is replayed ` + "from the first entry, so either start empty, or skip saved entries and implement appliedIndex"
+        : `${node} starts with the state ${state}, saved up to entry ${savedIndex}, but the state at that entry was ` + `${first?.state} on ${first?.by}`,
     );
   }
 
-  /** The entry is in the saved state: nothing may change, and the result is nobody's, since who waited is gone. */
+  /**
+   * Checks that replaying a saved entry changes nothing. The result is ignored, because no client is waiting
+   * for it.
+   */
   private skipped(replica: Replica, entry: Entry): string {
     const { node, savedIndex } = replica;
     const state = this.stateOf(replica);
@@ -157,8 +158,7 @@ export class Replicas {
       state === saved?.state,
       "replica equality",
       () =>
-        `entry ${entry.index} (${this.described(entry)}) makes the state ${state} on ${node}, which started with ` +
-        `${saved?.state}, saved up to entry ${savedIndex}`,
+        `entry ${entry.index} (${this.described(entry)}) changes the state to ${state} on ${node}, which started with ` + `${saved?.state}, saved up to entry ${savedIndex}`,
     );
     return this.seen[entry.index - 1]?.result ?? "";
   }
@@ -178,12 +178,12 @@ export class Replicas {
     history.require(
       first.state === state,
       "replica equality",
-      () => `after ${where} the state is ${state} on ${node}, and was ${first.state} on ${again}`,
+      () => `after ${where} the state is ${state} on ${node}, but was ${first.state} on ${again}`,
     );
     history.require(
       first.result === result,
       "state machine safety",
-      () => `${where} gives ${result} on ${node}, and gave ${first.result} on ${again}`,
+      () => `${where} returns ${result} on ${node}, but returned ${first.result} on ${again}`,
     );
   }
 
@@ -211,16 +211,16 @@ export class Replicas {
   }
 }
 
-/** One node's machine, from a start of its process to the end of it. */
+/** The state machine instance of one process. */
 export class Replica implements StateMachine<string> {
   readonly machine: StateMachine<unknown>;
   readonly node: string;
   /** The last entry that the machine had saved when it started. */
   readonly savedIndex: number;
-  /** Given to it by now, in order. */
+  /** The commands received so far, in order. */
   readonly commands: unknown[] = [];
   appliedIndex = 0;
-  /** Of the entry applied last. */
+  /** The result of the last applied entry. */
   result: unknown;
   private readonly replicas: Replicas;
 
@@ -231,7 +231,7 @@ export class Replica implements StateMachine<string> {
     this.savedIndex = savedIndex;
   }
 
-  /** Gives back the result as it is compared. */
+  /** Returns the result, formatted for comparison. */
   apply(entry: Entry): string {
     const result = this.replicas.apply(this, entry);
     this.appliedIndex = entry.index;
@@ -243,7 +243,7 @@ export class Replica implements StateMachine<string> {
   }
 }
 
-/** On one line, in full: two values are the same if this is. */
+/** Formats a value on one line without truncation, so that values can be compared as strings. */
 export function shown(value: unknown): string {
   return inspect(value, {
     depth: Number.POSITIVE_INFINITY,
@@ -254,18 +254,18 @@ export function shown(value: unknown): string {
   });
 }
 
-/** As a literal, whatever its prototype: records of fast-check have none. */
+/** Formats a command without the null-prototype marker that fast-check records have. */
 export function shownCommand(command: unknown): string {
   return shown(command).replaceAll("[Object: null prototype] ", "");
 }
 
-const noDataOfYours = "no data of yours: apply gets entries of every kind";
+const noDataOfYours = "not a command: apply receives entries of every kind";
 
 function requireFunction(name: string, value: unknown): void {
   if (typeof value === "function") return;
   throw new QuorateError(
     "INVALID_OPTIONS",
-    `machine.${name} must be a function, but is ${inspect(value)}: see MachineUnderTest for what it is given.`,
+    `machine.${name} must be a function, but is ${inspect(value)}. See MachineUnderTest.`,
   );
 }
 

@@ -1,9 +1,9 @@
 /**
- * One simulated connection: two channel ends, and what happens to the frames between them.
+ * A simulated connection with two channel ends.
  *
- * Between a client and a node it is like TCP: frames in order, each once. Between nodes it may be worse than TCP, a
- * datagram path that loses, repeats and reorders, since Raft must stand that. A received buffer is scribbled over
- * after its handler returned, so that code which keeps an alias to it is found out.
+ * Client connections behave like TCP. Peer connections can also lose, duplicate and reorder frames, which
+ * Raft must tolerate. A received buffer is overwritten after its handler returns, to expose code that keeps a
+ * reference to it.
  */
 import type { Channel, ChannelHandlers, CloseCause } from "@quorate/raft";
 import { seal, unseal } from "@quorate/transport/links";
@@ -22,34 +22,33 @@ type Parcel =
   | { readonly kind: "frame"; readonly bytes: Uint8Array; readonly place: number }
   | { readonly kind: "end"; readonly cause: CloseCause; readonly reason: string; readonly place: number };
 
-/** How long a frame that is to be overtaken waits for another one. */
+/** How long a held frame waits for another frame to overtake it. */
 const swapWithinMs = 20;
 
-/** Bytes that a receiver finds where a frame was, once its handler has returned. */
+/** The byte that overwrites a frame after its handler returns. */
 const scribble = 0xa5;
 
 export class ChannelEnd implements Channel {
   readonly process: SimulatedProcess;
   readonly host: string;
-  /** Nothing is sent or taken any more. */
   isClosed = false;
   /** Set when the connection is made. */
   peer!: ChannelEnd;
-  /** The listener that this end was accepted by; undefined on the dialling side. */
+  /** The listener that accepted this end, or undefined on the dialling side. */
   acceptedBy: unknown;
   private readonly wire: Wire;
   private readonly isDatagram: boolean;
   private handlers: ChannelHandlers | undefined;
   private waiting: Parcel[] = [];
-  /** Sent into a cut path and kept there, as TCP does. */
+  /** Packets buffered while the path is cut, as TCP would buffer them. */
   private stuck: Parcel[] = [];
   private stuckBytes = 0;
   private lastArrivalMs = 0;
-  /** Parcels posted so far; the next one's place in the stream. */
+  /** The sequence number of the next packet. */
   private posted = 0;
-  /** Kept back until the next frame has been sent. */
+  /** A packet that is held until the next one has been sent. */
   private swapped: Parcel | undefined;
-  /** Of a stream: the place of what comes next, and what has come before its turn. */
+  /** The next expected sequence number on an ordered connection. `early` holds packets that arrived out of order. */
   private expected = 0;
   private readonly early = new Map<number, Parcel>();
   private isClosedHere = false;
@@ -71,7 +70,7 @@ export class ChannelEnd implements Channel {
   }
 
   open(handlers: ChannelHandlers): void {
-    if (this.handlers !== undefined) throw new Error("a channel is opened once");
+    if (this.handlers !== undefined) throw new Error("The channel is already open");
     this.handlers = handlers;
     for (let left = this.waiting.length; left > 0; left -= 1) this.handOverSoon();
   }
@@ -91,7 +90,7 @@ export class ChannelEnd implements Channel {
     this.post({ kind: "end", cause: "remote", reason, place: this.nextPlace() });
   }
 
-  /** The process behind this end died. `isSilent`: so did its machine, and nothing tells the other side. */
+  /** Called when the process dies. If `isSilent`, the other end is not notified. */
   die(isSilent: boolean): void {
     if (this.isClosed) return;
     this.isClosed = true;
@@ -99,7 +98,10 @@ export class ChannelEnd implements Channel {
     this.post({ kind: "end", cause: "remote", reason: "the process ended", place: this.nextPlace() });
   }
 
-  /** Breaks this end, without a word to the other one. `cause`: a reset (RST) came, or nothing did for too long. */
+  /**
+   * Closes this end without notifying the other. `cause` is `remote` for a reset and `failed` for a timeout
+   * or error.
+   */
   break(cause: "remote" | "failed", reason: string): void {
     if (this.isClosed) return;
     this.isClosed = true;
@@ -124,7 +126,7 @@ export class ChannelEnd implements Channel {
     }
   }
 
-  /** A stream does not go on with something missing. */
+  /** An ordered connection cannot skip data, so it is reset instead. */
   private healMode(stuck: readonly Parcel[]): HealMode {
     const { healMode } = this.wire.paths.temper;
     return healMode === "drop" && !this.isDatagram && stuck.length > 0 ? "reset" : healMode;
@@ -161,7 +163,7 @@ export class ChannelEnd implements Channel {
     this.releaseSwapped();
   }
 
-  /** For the next frame to overtake it; alone it goes where none comes in time. */
+  /** Holds a packet until the next one overtakes it, or until a timeout. */
   private keepBack(parcel: Parcel): void {
     this.swapped = parcel;
     this.wire.timeline.schedule(swapWithinMs, undefined, () => {
@@ -191,11 +193,11 @@ export class ChannelEnd implements Channel {
     timeline.schedule(atMs - timeline.nowMs, this.peer.process, () => this.comeOut(parcel));
   }
 
-  /** At the far end of the path. */
+  /** Handles a packet at the end of its path. */
   private comeOut(parcel: Parcel): void {
     const { timeline, paths } = this.wire;
     const to = this.peer;
-    // What was on its way when the path was cut has not passed it.
+    // A cut also blocks packets that were already in flight.
     if (paths.isCut(this.host, to.host)) this.stick(parcel);
     else if (paths.isClogged(this.host, to.host)) {
       paths.whenUnclogged(this.host, to.host, () => {
@@ -267,7 +269,7 @@ export class ChannelEnd implements Channel {
     bytes.fill(scribble);
   }
 
-  /** A copy of the frame, through the seal of the shipped channel where it was damaged; undefined: it shows. */
+  /** Returns a copy of the frame, or undefined if it was corrupted and the production checksum detected that. */
   private unsealed(frame: Uint8Array): Uint8Array | undefined {
     const damaged = this.wire.paths.damaged(() => seal(frame));
     if (damaged === undefined) return new Uint8Array(frame);
@@ -275,10 +277,10 @@ export class ChannelEnd implements Channel {
     return found === undefined ? undefined : new Uint8Array(found);
   }
 
-  /** As the shipped channel does: what was damaged is not handed on, and its connection ends. */
+  /** Drops a corrupt frame and closes the connection, as the production channel does. */
   private refuseDamaged(): void {
     if (this.isClosed) return;
-    const reason = "a frame was damaged on its way here";
+    const reason = "received a corrupt frame";
     this.break("failed", reason);
     this.post({ kind: "end", cause: "remote", reason, place: this.nextPlace() });
   }

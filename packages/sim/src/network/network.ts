@@ -1,8 +1,6 @@
 /**
- * The simulated network: who listens where, how connections are made, and which there are.
- *
- * Each process has its own view of it, which implements the `Network` port. The death of a process closes its
- * listeners and connections; after the death of its machine the others find out by silence.
+ * Simulates listeners and connections. Each process has its own `Network` port. When a process dies, its
+ * listeners and connections close. When a machine loses power, its peers notice only by timeout.
  */
 import {
   type Answer,
@@ -43,7 +41,7 @@ export class SimulatedNetwork {
     wire.paths.atUnclog((from, to) => wire.trace.observer?.ended("clogged", from, to));
   }
 
-  /** Open ends; for checks that nothing is left over. */
+  /** Returns the number of open channel ends, for leak checks. */
   openEnds(): number {
     this.prune();
     return this.ends.length;
@@ -61,7 +59,7 @@ export class SimulatedNetwork {
     this.wire.paths.heal(from, to);
   }
 
-  /** Nothing comes out of the path until `unclog`, and then all of it. */
+  /** Holds back all frames on the path until `unclog`. */
   clog(from: string, to: string): void {
     const { paths, trace } = this.wire;
     if (paths.isClogged(from, to)) return;
@@ -73,7 +71,7 @@ export class SimulatedNetwork {
     this.wire.paths.unclog(from, to);
   }
 
-  /** Called when a process ends. `isSilent`: its machine lost power. */
+  /** Called when a process ends. `isSilent` is true if its machine lost power. */
   processEnded(process: SimulatedProcess, isSilent: boolean): void {
     for (const [address, listening] of this.listeners) {
       if (listening.process === process) this.listeners.delete(address);
@@ -90,7 +88,7 @@ export class SimulatedNetwork {
     this.prune();
   }
 
-  /** The network as `process` on `host` sees it. */
+  /** Returns the network port of `process` on `host`. */
   portOf(process: SimulatedProcess, host: string): Network {
     return {
       dial: (address, hello, options) => this.dial(process, host, address, hello, options),
@@ -150,7 +148,7 @@ export class SimulatedNetwork {
       const aborted = (): void =>
         settle(() => reject(new QuorateError("ABORTED", `dialling ${address} was aborted`)));
       const cancelTimer = process.clock.after(options.timeoutMs, () =>
-        fail(`no answer in ${options.timeoutMs} ms`),
+        fail(`no response within ${options.timeoutMs} ms`),
       );
       if (options.signal.aborted) {
         aborted();
@@ -171,7 +169,7 @@ export class SimulatedNetwork {
     const { paths } = this.wire;
     const target = this.listeners.get(attempt.address);
     const from = attempt.host;
-    // The address names the host, also while nobody listens there.
+    // The address identifies the host even if it has no listener.
     const to = target?.host ?? hostOf(attempt.address);
     if (paths.isCut(from, to)) return;
     const back = (run: () => void): void => {
@@ -204,12 +202,12 @@ export class SimulatedNetwork {
       else
         back(() => {
           if (outcome.isWanted()) outcome.connected(near, answer.hello);
-          else near.close("no longer wanted");
+          else near.close("the dial was cancelled");
         });
     });
   }
 
-  /** What is said while a connection is made. */
+  /** Delivers one handshake message. */
   private carry(from: string, to: string, process: SimulatedProcess | undefined, run: () => void): void {
     const { timeline, paths } = this.wire;
     timeline.schedule(paths.delayMs(), process, () => {
@@ -249,7 +247,7 @@ interface DialOutcome {
   failed(why: string): void;
 }
 
-/** All clients are on one machine, beside those of the nodes. */
+/** The host that all key-value clients share. */
 export const clientsHost = "clients";
 
 /** `ws://a:7101` is on the host `a`. */

@@ -1,30 +1,32 @@
 /**
- * The directed paths between hosts: which are cut, and how each delays, loses, repeats and reorders what it carries.
- *
- * Only the state of the wire; connections (connection.ts) ask it. A cut is silent: nobody is told.
+ * The state of the directed paths between hosts: cuts, clogs, delay, loss, duplication and reordering. Cuts
+ * are silent.
  */
 import type { Chance } from "../world/chance.ts";
 import { quantised } from "../world/timeline.ts";
 
-/** What heals with a path: what was on its way arrives late, is gone, or the connections break. */
+/** Whether healing a path delivers its buffered frames, drops them or resets its connections. */
 export type HealMode = "keep" | "drop" | "reset";
 
-/** How frames between nodes fare. Between clients and nodes only the delays hold: TCP hides the rest. */
+/**
+ * The fault rates of links between nodes. Client connections see only delay and corruption, because TCP hides
+ * the rest.
+ */
 export interface WireTemper {
   readonly minDelayMs: number;
   readonly meanDelayMs: number;
   readonly loss: number;
   readonly duplication: number;
-  /** Chance that a frame is not held behind the one before it. 0: connections are first in, first out. */
+  /** The probability that a frame may overtake earlier frames. */
   readonly reordering: number;
-  /** Chance that a repeated frame comes 1 to 30 s later. */
+  /** The probability that a copy of a frame arrives 1 to 30 s later. */
   readonly lateReplay: number;
-  /** Chance that a frame is kept back until the next one of its path has been sent, and comes right after that. */
+  /** The probability that a frame swaps places with the next frame on its path. */
   readonly swapping: number;
-  /** Chance that bytes of a frame are flipped on the way, between clients and nodes too. */
+  /** The probability that a frame is corrupted in transit. */
   readonly corruption: number;
   readonly healMode: HealMode;
-  /** A connection whose path has been cut for this long is found dead by both of its ends. */
+  /** Both ends close a connection after its path has been cut for this long. */
   readonly silenceMs: number;
 }
 
@@ -51,7 +53,7 @@ export class Paths {
   temper: WireTemper = calmWire;
   private readonly cuts = new Map<string, number>();
   private readonly extraLoss = new Map<string, number>();
-  /** What waits at the end of each clogged path, in order. */
+  /** The pending deliveries of each clogged path, in order. */
   private readonly clogs = new Map<string, (() => void)[]>();
   private readonly chance: Chance;
   private readonly healWatchers: ((from: string, to: string) => void)[] = [];
@@ -65,7 +67,7 @@ export class Paths {
     return this.cuts.size > 0 && this.cuts.has(pathKey(from, to));
   }
 
-  /** Since when the connection between two hosts has had a cut direction; undefined: it is whole. */
+  /** Returns the time of the oldest cut between two hosts in either direction, or undefined if there is none. */
   cutSinceMs(one: string, other: string): number | undefined {
     const there = this.cuts.get(pathKey(one, other));
     const back = this.cuts.get(pathKey(other, one));
@@ -106,7 +108,7 @@ export class Paths {
     }
   }
 
-  /** Neither cut nor clogged, nor worse than the others. */
+  /** Returns true if the path is not cut, clogged or unusually lossy. */
   isWhole(from: string, to: string): boolean {
     const key = pathKey(from, to);
     return !this.cuts.has(key) && !this.extraLoss.has(key) && !this.clogs.has(key);
@@ -120,13 +122,13 @@ export class Paths {
     this.healWatchers.push(watcher);
   }
 
-  /** From now on nothing comes out of the path, and nothing of it is lost. */
+  /** Holds back all deliveries on the path. */
   clog(from: string, to: string): void {
     const key = pathKey(from, to);
     if (from !== to && !this.clogs.has(key)) this.clogs.set(key, []);
   }
 
-  /** All that waited comes out, in order. */
+  /** Runs the pending deliveries in order. */
   unclog(from: string, to: string): void {
     const key = pathKey(from, to);
     const waiting = this.clogs.get(key);
@@ -140,7 +142,7 @@ export class Paths {
     return this.clogs.size > 0 && this.clogs.has(pathKey(from, to));
   }
 
-  /** Runs `run` when the path, which is clogged, carries again. */
+  /** Calls `run` when the clogged path is released. */
   whenUnclogged(from: string, to: string, run: () => void): void {
     this.clogs.get(pathKey(from, to))?.push(run);
   }
@@ -149,7 +151,7 @@ export class Paths {
     this.unclogWatchers.push(watcher);
   }
 
-  /** One path that is worse than the others; 0 takes it back. */
+  /** Sets the loss rate of one path. 0 restores the default. */
   setExtraLoss(from: string, to: string, loss: number): void {
     if (loss === 0) this.extraLoss.delete(pathKey(from, to));
     else this.extraLoss.set(pathKey(from, to), loss);
@@ -169,12 +171,12 @@ export class Paths {
     return this.temper.swapping > 0 && this.chance.happens(this.temper.swapping);
   }
 
-  /** Whether this frame is damaged on the way, where no bytes of it are simulated. */
+  /** Decides whether a frame is corrupted, for the core layer, which has no bytes. */
   damages(): boolean {
     return this.temper.corruption > 0 && this.chance.happens(this.temper.corruption);
   }
 
-  /** The frame as it comes out, where it is damaged on the way; undefined: as it went in. */
+  /** Returns a corrupted frame, or undefined if the frame arrives intact. */
   damaged(sealed: () => Uint8Array): Uint8Array | undefined {
     const { corruption } = this.temper;
     if (corruption === 0 || !this.chance.happens(corruption)) return undefined;
@@ -185,7 +187,7 @@ export class Paths {
     return bytes;
   }
 
-  /** How long a frame takes, once for each time that it arrives; empty: it is lost. */
+  /** Returns one delay for each copy of a frame that arrives. The list is empty if the frame is lost. */
   delaysMs(from: string, to: string): readonly number[] {
     const { loss, duplication, lateReplay } = this.temper;
     const extra = this.extraLoss.size === 0 ? 0 : (this.extraLoss.get(pathKey(from, to)) ?? 0);

@@ -1,4 +1,4 @@
-/** The body of the page around its canvases. What comes from a run is escaped here, or set as text by the script. */
+/** Text from a run must be escaped with this function, or set as text by the script. */
 import { eventCount, type RunRecording } from "./browser/recording.ts";
 
 export function escapeHtml(text: string): string {
@@ -39,7 +39,7 @@ function headerOf(recording: RunRecording): string {
   const notice =
     cutBeforeMs === undefined
       ? ""
-      : `<p class="notice">The run was longer than a page holds: what was before ${number(cutBeforeMs)} ms is left out.</p>`;
+      : `<p class="notice">The run exceeded the size limit. Events before ${number(cutBeforeMs)} ms are omitted.</p>`;
   return `<header><h1>Run of seed ${number(seed).replaceAll(",", "")}</h1>
 <span class="fact"><b>${nodes.length}</b> nodes</span>
 <span class="fact"><b>${number(endMs / 1_000)} s</b> of virtual time</span>

@@ -1,15 +1,13 @@
 /**
- * A recording as one HTML file that needs nothing else: no network, no other file, no server.
- *
- * The page's script is what lies in browser/, compiled; it is read from the built package, whether this file runs from
- * the sources or from dist. Its policy forbids the page to load anything at all.
+ * Renders a recording as a self-contained HTML file. The compiled browser script is inlined from the built
+ * package. The content security policy blocks all external resources.
  */
 import { readFileSync } from "node:fs";
 import type { RunRecording } from "./browser/recording.ts";
 import { bodyOf } from "./markup.ts";
 import { style } from "./style.ts";
 
-/** In the order in which they must be defined: what a file imports comes before it. */
+/** The browser modules in dependency order. */
 const scriptFiles = [
   "recording",
   "timeScale",
@@ -29,12 +27,12 @@ const scriptFiles = [
   "main",
 ] as const;
 
-/** From `src/page` and from `dist/page` alike. */
+/** Resolves from both the source tree and the build output. */
 const builtScripts = new URL("../../dist/page/browser/", import.meta.url);
 
 const policy = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:";
 
-/** The page of a run: write it to a file and open it. Throws if the package was not built. */
+/** Returns an HTML page that shows the run. Throws if the package has not been built. */
 export function renderPage(recording: RunRecording): string {
   return `<!doctype html>
 <html lang="en">
@@ -55,12 +53,12 @@ ${bodyOf(recording)}
 `;
 }
 
-/** No text of a run can end the element that it stands in. */
+/** Escapes `<`, so that text from a run cannot close the script element. */
 function asInlineJson(recording: RunRecording): string {
   return JSON.stringify(recording).replaceAll("<", "\\u003c");
 }
 
-/** The modules as one: they name everything they export differently, so that one scope holds them all. */
+/** Concatenates the modules into one scope. Their top-level names must be unique. */
 function script(): string {
   return scriptFiles
     .map((name) => withoutModule(readFileSync(new URL(`${name}.js`, builtScripts), "utf8")))

@@ -1,4 +1,4 @@
-/** The page's style sheet: one set of variables for light, one for dark. The canvases read their colours from here. */
+/** The viewer's style sheet, with light and dark themes. The canvases read their colours from its variables. */
 export const style = `
 :root {
   color-scheme: light dark;

@@ -1,8 +1,7 @@
 /**
- * Clusters, faults, workloads and schedules as fast-check draws them. Everything shrinks to nothing: lists to empty
- * ones, clusters to the fewest nodes on a calm wire.
- *
- * Times and the seed do not shrink: a smaller number is no simpler run, and each attempt costs one.
+ * fast-check arbitraries for clusters, faults, workloads and schedules. Lists shrink to empty, and clusters
+ * shrink to the fewest nodes on a healthy network. Times and seeds do not shrink, because a smaller number
+ * does not make a run simpler.
  */
 import fc, { type Arbitrary } from "fast-check";
 import type { Fault, FaultKind, ScheduledFault } from "../faults/fault.ts";
@@ -14,18 +13,18 @@ import { withFewerNodes } from "../schedule/smaller.ts";
 import type { ClientOperation, ScheduledOperation } from "../workload/operation.ts";
 
 export interface ClusterConstraints {
-  /** How many, or one of these, fewest first: 1 to 7. Default 3. */
+  /** The number of nodes (1 to 7), or an ascending list of choices. Default: 3. */
   readonly nodes?: number | readonly number[];
-  /** Whether frames are lost, delayed, repeated, reordered and replayed late in some of them. Default true. */
+  /** Whether some runs lose, delay, duplicate, reorder and replay frames. Default: true. */
   readonly badWire?: boolean;
 }
 
 export interface FaultConstraints {
-  /** Faults strike within this virtual time. Default 2,000. */
+  /** Faults are injected within this virtual time. Default: 2,000. */
   readonly durationMs?: number;
   /** Default 6. */
   readonly maxFaults?: number;
-  /** Default: all that are listed in `ListedFaultKind`. */
+  /** Default: every `ListedFaultKind`. */
   readonly kinds?: readonly ListedFaultKind[];
 }
 
@@ -41,16 +40,13 @@ export interface ScheduleConstraints
     Omit<FaultConstraints, "kinds">,
     WorkloadConstraints {
   readonly faults?: readonly ListedFaultKind[];
-  /** Commands for a machine of yours; otherwise the clients of the layer do what the run's seed decides. */
+  /** Commands for a custom state machine. If omitted, the workload is generated from the run's seed. */
   readonly commands?: Arbitrary<unknown>;
   /** Default `raft` with `commands`, otherwise `store`. */
   readonly layer?: Schedule["layer"];
 }
 
-/**
- * Those after which all that was acknowledged must still be there, on however many nodes they strike, and that are no
- * sequence of others.
- */
+/** The basic faults that must never lose an acknowledged write, even if they affect every node. */
 export type ListedFaultKind = Extract<
   FaultKind,
   | "crash"
@@ -65,7 +61,7 @@ export type ListedFaultKind = Extract<
   | "diskError"
 >;
 
-/** Within these bounds, in steps of 10 ms. */
+/** Generates times in the range, in steps of 10 ms. */
 function timesMs(from: number, to: number): Arbitrary<number> {
   return fc
     .noShrink(fc.integer({ min: Math.ceil(from / 10), max: Math.floor(to / 10) }))
@@ -89,7 +85,7 @@ const roughWires: Arbitrary<WireTemper> = fc.record({
   silenceMs: fc.constantFrom(5_000, 500),
 });
 
-/** How many nodes there are, and the character of their run. */
+/** Generates a cluster size and a profile. */
 export function clusters(
   constraints: ClusterConstraints = {},
 ): Arbitrary<{ readonly nodes: number; readonly profile: Profile }> {
@@ -108,7 +104,7 @@ export function clusters(
     .map(({ place, wire }) => ({ nodes: counts[place] as number, profile: { ...calmProfile, wire } }));
 }
 
-/** What is done to a cluster of so many nodes, and when. */
+/** Generates scheduled faults for a cluster of the given size. */
 export function faultLists(nodes: number, constraints: FaultConstraints = {}): Arbitrary<ScheduledFault[]> {
   const { durationMs = 2_000, maxFaults = 6 } = constraints;
   const arbitraries = faultArbitraries(nodes);
@@ -122,7 +118,7 @@ export function faultLists(nodes: number, constraints: FaultConstraints = {}): A
     .map(inOrder);
 }
 
-/** Commands for a machine of yours, when each is sent, and by which of three clients. */
+/** Generates scheduled commands from three clients, for a custom state machine. */
 export function commandWorkloads(
   commands: Arbitrary<unknown>,
   constraints: WorkloadConstraints = {},
@@ -139,7 +135,7 @@ export function commandWorkloads(
     .map(inOrder);
 }
 
-/** Whole runs, for `simulate({ schedule })`. */
+/** Generates complete schedules for `simulate({ schedule })`. */
 export function schedules(constraints: ScheduleConstraints = {}): Arbitrary<Schedule> {
   const { commands, durationMs = 2_000, nodes = 3 } = constraints;
   const { faults: kinds, layer = commands === undefined ? "store" : "raft", ...rest } = constraints;
@@ -180,7 +176,7 @@ function faultArbitraries(nodes: number): Readonly<Record<ListedFaultKind, Arbit
   const node = fc.constantFrom(...names);
   const forMs = timesMs(10, 1_500);
   const constant = fc.constant;
-  // A bit a node, so that it shrinks to the first node alone.
+  // One bit per node, so that a partition shrinks to isolating the first node.
   const sides = fc.integer({ min: 1, max: Math.max(1, 2 ** nodes - 2) });
   return {
     crash: fc.record({

@@ -1,10 +1,9 @@
 /**
- * A property test of a user's state machine: drawn schedules of faults and commands are run in the simulated cluster,
- * with every invariant of Raft and those of the machine checked at each event; a run that violates one is shrunk.
+ * Property testing for a custom state machine.
  *
- * One seed decides all of it. fast-check shrinks first, which knows how the commands were drawn; `minimize` then
- * leaves out what it could not, with other seeds of the run too. Both keep the invariant that was violated first, and
- * are bounded in runs, not in time, so that they come to the same case everywhere.
+ * A failing schedule is shrunk twice: first by fast-check, which knows how the commands were generated, then
+ * by `minimize`, which also tries other seeds. Both preserve the violated invariant. Both are limited by runs
+ * instead of time, so a seed gives the same counterexample on every machine.
  */
 import { QuorateError, type StateMachine } from "@quorate/raft";
 import fc, { type Arbitrary, type RunDetails } from "fast-check";
@@ -18,17 +17,19 @@ import { schedules } from "./arbitraries.ts";
 import { CounterexampleError } from "./counterexample.ts";
 import { type ResolvedSafetyOptions, resolveSafetyOptions, type SafetyOptions } from "./safetyOptions.ts";
 
-/** What was done, where nothing was violated. */
+/** Statistics of a successful check. */
 export interface SafetyReport {
   readonly runs: number;
   readonly events: number;
-  /** Commands whose client got a result. */
+  /** The number of commands that returned a result. */
   readonly acknowledged: number;
 }
 
 /**
- * Throws `CounterexampleError` with the smallest case found; `INVALID_OPTIONS` for options that cannot be, and if no
- * command ever came through; and whatever `encode` or `model` throw.
+ * Runs a state machine under random faults and commands, and checks all invariants after each event.
+ *
+ * Throws `CounterexampleError` with the smallest failing case. Throws `INVALID_OPTIONS` if an option is
+ * invalid or no command ever succeeded. Errors from `encode` and `model` are rethrown.
  */
 export async function checkSafety<Command, M extends StateMachine<unknown>>(
   options: SafetyOptions<Command, M>,
@@ -65,7 +66,7 @@ export async function checkSafety<Command, M extends StateMachine<unknown>>(
 
 type Shrunk = RunDetails<[Schedule]>;
 
-/** fast-check's part: draws the runs and shrinks the first that goes wrong, or goes to the one of the path. */
+/** Lets fast-check generate runs and shrink the first failure, or replay `path`. */
 async function shrunk(
   drawn: Arbitrary<Schedule>,
   search: Search,
@@ -76,7 +77,7 @@ async function shrunk(
   const lost = (cause?: unknown): QuorateError =>
     new QuorateError(
       "INVALID_OPTIONS",
-      `The path ${path} leads to no run: it is good for the seed and the options that it was printed with.`,
+      `The path ${path} matches no run. Use it with the seed and options that produced it.`,
       { cause },
     );
   let details: Shrunk;
@@ -89,11 +90,11 @@ async function shrunk(
   return details;
 }
 
-/** The shrinking has tried most of it under the seed of the case. */
+/** Few seeds are needed, because fast-check has already tried most reductions with the original seed. */
 const seedsForEach = 3;
 
 class Search {
-  /** By the user's code, and not caught by the simulation: no violation, and nothing to make smaller. */
+  /** An error from user code outside the simulation's checks. It is not a violation, so it is not shrunk. */
   thrown: { readonly error: unknown } | undefined;
   found: { readonly schedule: Schedule; readonly violation: Violation } | undefined;
   runsUntilFound = 0;
@@ -115,7 +116,7 @@ class Search {
     this.signal = options.signal;
   }
 
-  /** The property. Once stopped it holds for whatever is asked, and the search comes to its end by itself. */
+  /** The property. After a stop it always returns true, which lets fast-check finish. */
   async goesWell(schedule: Schedule): Promise<boolean> {
     if (this.thrown !== undefined) return true;
     if (this.signal?.aborted === true || (this.found !== undefined && this.attempts >= this.maxAttempts)) {
@@ -136,7 +137,7 @@ class Search {
     return false;
   }
 
-  /** Leaves out of the case what the shrinking could not, with the attempts that are left. */
+  /** Shrinks the counterexample further with the remaining attempts. */
   async minimize(): Promise<void> {
     const left = this.maxAttempts - this.attempts;
     if (this.found === undefined || this.thrown !== undefined || this.wasStopped || left < 2) return;
@@ -155,7 +156,7 @@ class Search {
       maxSeeds: seedsForEach,
       ...(this.signal === undefined ? {} : { signal: this.signal }),
     });
-    // Undefined: it went well this time, which is told of it.
+    // Undefined means that the failure did not reproduce, which the error message reports.
     this.attempts += small?.runs ?? 1;
     if (small === undefined) return;
     this.found = { schedule: small.schedule, violation: small.violation };
@@ -178,8 +179,7 @@ class Search {
     if (acknowledged === 0 && runsUntilFound > 1) {
       throw new QuorateError(
         "INVALID_OPTIONS",
-        `No command came through in ${runsUntilFound} runs, so nothing was tested: allow for commands (maxCommands), ` +
-          "for more time (durationMs) or for fewer faults (maxFaults).",
+        `No command succeeded in ${runsUntilFound} runs, so nothing was tested. ` + "Raise maxCommands or durationMs, or lower maxFaults.",
       );
     }
     return { runs: runsUntilFound, events, acknowledged };

@@ -1,4 +1,4 @@
-/** The smallest case in which a machine breaks, and how it is told. */
+/** The smallest failing case that was found. */
 import { QuorateError } from "@quorate/raft";
 import { describeFault } from "../faults/describeFault.ts";
 import type { Violation } from "../invariants/history.ts";
@@ -8,26 +8,26 @@ import { type Schedule, sizeOf } from "../schedule/schedule.ts";
 import type { Happening } from "../workload/workload.ts";
 
 export interface Counterexample {
-  /** What was done to the cluster, and nothing after the violation. */
+  /** The faults and commands up to the violation. */
   readonly schedule: Schedule;
   readonly violation: Violation;
-  /** What clients sent more than once in it, and where each copy was applied. */
+  /** The commands that clients resent, and where each copy was applied. */
   readonly repetitions: readonly Happening[];
-  /** Of the property test, and where in it the case stands: `checkSafety({ ...options, seed, path })` runs it again. */
+  /** To replay the case, call `checkSafety({ ...options, seed, path })`. */
   readonly seed: number;
   readonly path: string;
-  /** It was not looked for: its path was given. */
+  /** True if the case was replayed from a given path. */
   readonly isReplay: boolean;
-  /** Runs until it was found, and further ones to make it smaller. */
+  /** The number of runs until the first failure. `attempts` counts the runs spent shrinking. */
   readonly runs: number;
   readonly attempts: number;
-  /** False: the bound on attempts, or the signal, came first, and there may be a smaller one. */
+  /** False if `maxAttempts` or the signal stopped the shrinking early. */
   readonly isSmallest: boolean;
-  /** False: the very same case went well when it was run again. */
+  /** False if the same case passed when it was run again. */
   readonly isRepeatable: boolean;
 }
 
-/** `INVARIANT_BROKEN`: its message tells the case, its fields hold it as data. */
+/** Thrown by `checkSafety` with the code `INVARIANT_VIOLATED`. The message describes the counterexample. */
 export class CounterexampleError extends QuorateError {
   readonly counterexample: Counterexample;
 
@@ -38,7 +38,7 @@ export class CounterexampleError extends QuorateError {
     this.counterexample = counterexample;
   }
 
-  /** For `simulate({ schedule, machine })`, which tells all of it, and for `writeSchedule`. */
+  /** Pass this to `simulate({ schedule, machine })` for a full trace, or to `writeSchedule`. */
   get schedule(): Schedule {
     return this.counterexample.schedule;
   }
@@ -59,24 +59,23 @@ function inWords(counterexample: Counterexample): string {
     ...wireLines(schedule),
     "",
     ...(isRepeatable ? [] : [unrepeatable, ""]),
-    "The same case again:",
+    "To replay this case:",
     `  await checkSafety({ ...options, seed: ${seed}, path: ${JSON.stringify(path)} });`,
-    "Its trace, with `error.schedule`:",
+    "To print its trace:",
     "  await simulate({ schedule: error.schedule, machine: options, onLine: console.log });",
   ].join("\n");
 }
 
 function originOf({ attempts, isReplay, isSmallest, runs }: Counterexample): string {
-  if (isReplay) return "The case of this path";
-  const which = isSmallest ? "The smallest case found" : "A case, perhaps not the smallest";
-  return `${which} (in run ${runs}, and ${attempts} more to make it smaller)`;
+  if (isReplay) return "Replayed case";
+  const which = isSmallest ? "The smallest case found" : "Failing case, possibly not the smallest";
+  return `${which} (run ${runs}, ${attempts} shrink attempts)`;
 }
 
 const unrepeatable =
-  "Run once more, the very same case went well: the machine keeps something outside of itself from run to run, or asks " +
-  "for time or chance. What it is to keep belongs into `disk`, which each run has afresh.";
+  "The same case passed when it was run again: the machine shares state between runs, or uses real time or " + "randomness. Keep persistent state in `disk`, which is reset for each run.";
 
-/** Faults, commands and what became of those sent again, by time, one a line. */
+/** Lists faults, commands and retries in time order. */
 function eventLines({ repetitions, schedule, violation }: Counterexample): readonly string[] {
   const { faults, operations = [] } = schedule;
   const events = [
@@ -102,9 +101,7 @@ function wireLines({ profile, seed }: Schedule): readonly string[] {
   );
   const words = rough.map(([name, value]) => `${name} ${value}`).join(", ");
   return [
-    `What is not listed, such as the delay of a frame, is drawn from seed ${seed}${
-      words === "" ? "" : ` on a wire with ${words}`
-    }.`,
+    `Other details, such as frame delays, come from seed ${seed}${words === "" ? "" : ` on a network with ${words}`}.`,
   ];
 }
 

@@ -1,6 +1,6 @@
 /**
- * @quorate/sim/property: property tests with fast-check, which this entry needs and no other one does. `checkSafety`
- * for a state machine of your own; arbitraries of clusters, faults, workloads and whole schedules.
+ * Property testing: `checkSafety` for custom state machines, and arbitraries for clusters, faults, workloads
+ * and schedules. This is the only entry point that requires fast-check.
  */
 export type { AppliedCommand, MachineStart, MachineUnderTest } from "../machine/machineUnderTest.ts";
 export {

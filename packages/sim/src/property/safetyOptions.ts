@@ -1,4 +1,4 @@
-/** What `checkSafety` takes, and what it refuses: options are checked once, before anything runs. */
+/** The options of `checkSafety`. */
 import type { StateMachine } from "@quorate/raft";
 import type { Arbitrary } from "fast-check";
 import type { MachineUnderTest } from "../machine/machineUnderTest.ts";
@@ -7,27 +7,30 @@ import { type ListedFaultKind, listedFaultKinds, type ScheduleConstraints } from
 
 export interface SafetyOptions<Command, M extends StateMachine<unknown>>
   extends MachineUnderTest<Command, M> {
-  /** What clients send. Plain data, unless `encode` is given. */
+  /** Generates the commands that clients send. They must be plain data unless `encode` is set. */
   readonly commands: Arbitrary<Command>;
-  /** How many nodes, or one of these: 1 to 7. Default 3. */
+  /** The number of nodes (1 to 7), or a list of choices. Default: 3. */
   readonly nodes?: number | readonly number[];
   /** Default 100. */
   readonly runs?: number;
-  /** Decides every run. Default 1: give another one for other runs. */
+  /** The seed that determines all runs. Default: 1. */
   readonly seed?: number;
-  /** Of a case that was found: only that one is run. */
+  /** The path of a counterexample. If set, only that case is run. */
   readonly path?: string;
-  /** Virtual time within which faults strike and commands are sent. Default 2,000. */
+  /** The virtual time during which faults and commands occur. Default: 2,000. */
   readonly durationMs?: number;
-  /** A run has at most so many. Default 20. */
+  /** The maximum number of commands per run. Default: 20. */
   readonly maxCommands?: number;
-  /** A run has at most so many. Default 6. */
+  /** The maximum number of faults per run. Default: 6. */
   readonly maxFaults?: number;
-  /** Default: all of them. */
+  /** The fault kinds to inject. Default: all. */
   readonly faults?: readonly ListedFaultKind[];
-  /** Runs, at most, to make a case smaller. Default 500. */
+  /** The maximum number of runs spent shrinking. Default: 500. */
   readonly maxAttempts?: number;
-  /** Ends it with `ABORTED` after the run under way, or, while a case is made smaller, with the smallest so far. */
+  /**
+   * Stops after the current run. The check rejects with the smallest counterexample so far, or else with
+   * `ABORTED`.
+   */
   readonly signal?: AbortSignal;
 }
 
@@ -58,7 +61,7 @@ const optionNames: Readonly<Record<keyof SafetyOptions<unknown, StateMachine<unk
   signal: true,
 };
 
-/** Throws `INVALID_OPTIONS` with the name and the value of what cannot be. */
+/** Applies defaults. Throws `INVALID_OPTIONS` if an option is invalid. */
 export function resolveSafetyOptions<Command, M extends StateMachine<unknown>>(
   options: SafetyOptions<Command, M>,
 ): ResolvedSafetyOptions {
@@ -69,21 +72,21 @@ export function resolveSafetyOptions<Command, M extends StateMachine<unknown>>(
     path === undefined || /^\d+(:\d+)*$/.test(path),
     "path",
     path,
-    'numbers with colons between, as "8:1:2", from the message of a counterexample',
+    'colon-separated numbers from a counterexample, such as "8:1:2"',
   );
   refuseUnless(
     typeof options.machine === "function",
     "machine",
     options.machine,
-    "a function that makes one",
+    "a function that creates a state machine",
   );
-  refuseUnless(typeof options.state === "function", "state", options.state, "a function of the machine");
-  refuseUnless(isArbitrary(commands), "commands", commands, "an arbitrary of fast-check");
+  refuseUnless(typeof options.state === "function", "state", options.state, "a function that returns the machine's state");
+  refuseUnless(isArbitrary(commands), "commands", commands, "a fast-check arbitrary");
   const counts = typeof nodes === "number" ? [nodes] : nodes;
-  refuseUnless(counts.length > 0, "nodes", nodes, "a number, or several");
+  refuseUnless(counts.length > 0, "nodes", nodes, "a number or a non-empty list of numbers");
   for (const count of counts) requireInteger("nodes", count, 1, 7);
   for (const kind of faults) {
-    refuseUnless(listedFaultKinds.includes(kind), "faults", kind, `some of ${listedFaultKinds.join(", ")}`);
+    refuseUnless(listedFaultKinds.includes(kind), "faults", kind, `a subset of ${listedFaultKinds.join(", ")}`);
   }
   requireInteger("seed", seed, 0, 0xffff_ffff);
   requireInteger("runs", runs, 1, 1_000_000);

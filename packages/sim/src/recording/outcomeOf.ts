@@ -1,4 +1,4 @@
-/** How an operation that threw ended, by what its error says of it. */
+/** Classifies an error as a definite failure or an unknown outcome. */
 import type { Outcome } from "../page/browser/recording.ts";
 
 export function outcomeOf(error: unknown): Outcome {

@@ -1,8 +1,7 @@
 /**
- * Which sent message an arriving one is. The wire carries bytes, so they are matched by what they say: the oldest one
- * of the same words on the same path that has not arrived; failing that, a repetition of the last.
- *
- * Bounded: of a path and words that were sent over and over, only the newest are waited for.
+ * Arriving messages are matched to sent ones by path and description, because the network carries only bytes.
+ * The oldest pending match wins. Without one, the message is a duplicate. Only the newest messages are
+ * tracked.
  */
 const maxWaitingPerWords = 64;
 const maxWords = 50_000;
@@ -27,7 +26,7 @@ export class PendingMessages {
     known.newest = row;
   }
 
-  /** The row that has arrived, or of which this is one more arrival. Undefined: it was never seen leaving. */
+  /** Returns the row of the matching sent message, or undefined if there is none. */
   arrived(words: string): { readonly row: number; readonly isRepeated: boolean } | undefined {
     const known = this.waiting.get(words);
     if (known === undefined) return undefined;

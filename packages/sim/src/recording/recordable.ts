@@ -1,4 +1,4 @@
-/** What of a simulation in progress a recorder needs: `Simulation` has it all. Types only, so that it ties no knots. */
+/** The parts of a `Simulation` that a recorder needs. */
 import type { FaultyCluster } from "../faults/faultyCluster.ts";
 import type { Nemesis } from "../faults/nemesis.ts";
 import type { History } from "../invariants/history.ts";

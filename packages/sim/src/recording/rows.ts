@@ -1,8 +1,4 @@
-/**
- * A table under construction: columns of numbers that grow at the end and are cut off at the front.
- *
- * Rows keep their identity when earlier ones are dropped. Must never reorder rows.
- */
+/** A table of numeric columns. Rows are appended at the end and dropped from the front. Row ids are stable. */
 export class Rows<Column extends string> {
   private readonly names: readonly Column[];
   private columns: Record<Column, number[]>;
@@ -18,19 +14,19 @@ export class Rows<Column extends string> {
     return this.columns[this.names[0] as Column].length;
   }
 
-  /** Gives the row's identity. */
+  /** Appends a row and returns its id. */
   add(row: Readonly<Record<Column, number>>): number {
     for (const name of this.names) this.columns[name].push(row[name]);
     return this.dropped + this.length - 1;
   }
 
-  /** A row that was dropped stays dropped. */
+  /** Does nothing if the row was dropped. */
   set(row: number, column: Column, value: number): void {
     const at = row - this.dropped;
     if (at >= 0) this.columns[column][at] = value;
   }
 
-  /** The rows before the first whose `column` is at least `value`, which must be ascending. */
+  /** Returns the rows in which `column` is below `value`. The column must be ascending. */
   rowsBefore(column: Column, value: number): Record<Column, number>[] {
     const found: Record<Column, number>[] = [];
     for (let at = 0; at < this.length && (this.columns[column][at] as number) < value; at += 1) {
@@ -39,7 +35,7 @@ export class Rows<Column extends string> {
     return found;
   }
 
-  /** Drops the rows before the first whose `column` is at least `value`; the column must be ascending. */
+  /** Drops the rows in which `column` is below `value`. The column must be ascending. */
   dropBefore(column: Column, value: number): void {
     const found = this.columns[column].findIndex((one) => one >= value);
     const count = found < 0 ? this.length : found;
@@ -54,7 +50,7 @@ export class Rows<Column extends string> {
     >;
   }
 
-  /** The rows so far, as a copy. */
+  /** Returns a copy of the columns. */
   table(): Record<Column, number[]> {
     return Object.fromEntries(this.names.map((name) => [name, [...this.columns[name]]])) as unknown as Record<
       Column,

@@ -1,12 +1,11 @@
 /**
- * Records a run while it happens, as the plain data that a page is made of.
+ * Records a run for the viewer, without changing its trace hash.
  *
  *   const recorder = new RunRecorder();
  *   await simulate({ seed, nodes, recorder });
  *   await writeFile("run.html", renderPage(recorder.recording()));
  *
- * It looks and never acts: the trace hash of a recorded run is that of the run. Bounded: past `maxEvents` the older
- * half is forgotten, since a violation is at the end, and the recording says so.
+ * Above `maxEvents`, the older half of the recording is dropped, because a violation is always at the end.
  */
 import type { Event, PeerMessage, RaftState } from "@quorate/raft";
 import { describeFault } from "../faults/describeFault.ts";
@@ -34,7 +33,7 @@ import { Rows } from "./rows.ts";
 import type { RunObserver } from "./runObserver.ts";
 import { Strings } from "./strings.ts";
 
-/** Rows of a recording, unless told otherwise: about 10 MB of page. */
+/** About 10 MB of HTML. */
 export const defaultMaxEvents = 200_000;
 
 export interface RecorderOptions {
@@ -59,7 +58,7 @@ export class RunRecorder implements RunObserver {
   /** Rows of the intervals that have not ended. */
   private readonly open = new Map<string, number>();
   private cutBeforeMs: number | undefined;
-  /** What each node was when the part that is kept begins. */
+  /** Each node's state at the start of the retained range. */
   private readonly atCut = new Map<number, StateRow>();
 
   constructor({ maxEvents = defaultMaxEvents }: RecorderOptions = {}) {
@@ -68,9 +67,9 @@ export class RunRecorder implements RunObserver {
     this.strings = new Strings(maxEvents);
   }
 
-  /** Before anything has happened, and once. */
+  /** Attaches the recorder to a run. Call it once, before the first event. */
   attach(run: Recordable): void {
-    if (this.run !== undefined) throw new Error("a recorder records one run");
+    if (this.run !== undefined) throw new Error("A recorder can record only one run");
     this.run = run;
     this.nodes = run.cluster.hosts.map((host) => host.name);
     run.world.trace.observer = this;
@@ -153,10 +152,10 @@ export class RunRecorder implements RunObserver {
     };
   }
 
-  /** The run so far. */
+  /** Returns the recording so far. */
   recording(): RunRecording {
     const { run } = this;
-    if (run === undefined) throw new Error("nothing was recorded: give the recorder to a run first");
+    if (run === undefined) throw new Error("Nothing was recorded. Pass the recorder to a run first.");
     return {
       version: 1,
       seed: run.world.seed,
@@ -189,7 +188,7 @@ export class RunRecorder implements RunObserver {
       return;
     }
     if (kindOf(message) < 0) return;
-    // Rows are ordered by sending: one more arrival gets a row of its own that starts where it was noticed.
+    // Rows must stay ordered by send time, so a duplicate uses its arrival time as its send time.
     this.messages.add({
       sentMs: this.nowMs,
       arrivedMs: this.nowMs,
@@ -213,7 +212,7 @@ export class RunRecorder implements RunObserver {
     return this.nodes.indexOf(nodeOf(member));
   }
 
-  /** Forgets the older half of the time that is kept, when there is too much of it. */
+  /** Drops the older half of the retained time range if there are too many rows. */
   private bound(): void {
     const { states, messages, operations } = this;
     if (states.length + messages.length + operations.length <= this.maxEvents) return;
@@ -227,7 +226,7 @@ export class RunRecorder implements RunObserver {
   }
 }
 
-/** Records a run that is driven by hand. Call it before anything has happened. */
+/** Records a scripted scenario. Call it before the first event. */
 export function recordRun(run: Recordable, options?: RecorderOptions): RunRecorder {
   const recorder = new RunRecorder(options);
   recorder.attach(run);
@@ -238,7 +237,7 @@ function kindOf(message: PeerMessage): number {
   return (messageKinds as readonly string[]).indexOf(message.kind);
 }
 
-/** `a` of `a.9f86d081884c7d65`. */
+/** Shortens `a.9f86d081884c7d65` to `a`. */
 function nodeOf(member: string): string {
   return member.split(".", 1)[0] as string;
 }

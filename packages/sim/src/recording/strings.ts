@@ -1,4 +1,4 @@
-/** A table of strings, each once, for columns that point into it. Bounded: when it is full, new ones are `…`. */
+/** Interns strings. When the table is full, new strings map to `…`. */
 export class Strings {
   readonly values: string[] = ["…"];
   private readonly places = new Map<string, number>();

@@ -1,10 +1,9 @@
 /**
- * From a schedule that breaks something to a small one that still breaks the same invariant.
+ * Shrinks a failing schedule while it still violates the same invariant.
  *
- * In turn: what comes after the violation goes, then whole classes of faults and the wire's misbehaviour, then single
- * faults and single operations by delta debugging, nodes, and time; again from the start while that helped. Each step
- * is kept only if a run of the smaller schedule fails in the same way. Bounded in runs and in time; what has been
- * reached by then is given back.
+ * Each round removes the events after the violation, whole fault kinds, link faults, single faults and
+ * operations (by delta debugging), nodes and fault durations. Rounds repeat until nothing changes or a limit
+ * is reached.
  */
 import { isDeepStrictEqual } from "node:util";
 import type { InvariantName, Violation } from "../invariants/history.ts";
@@ -13,31 +12,34 @@ import { simulate } from "../simulate.ts";
 import { type Schedule, sizeOf } from "./schedule.ts";
 import { cutAfter, simplerProfiles, withFewerNodes, withoutKind, withShorterFaults } from "./smaller.ts";
 
-/** What a run of the schedule violates first, if anything. */
+/** Runs a schedule and returns its first violation, if any. */
 export type Fails = (schedule: Schedule) => Promise<Violation | undefined>;
 
 export interface MinimizeOptions {
-  /** Runs, at most. Default 1,000. */
+  /** The maximum number of runs. Default: 1,000. */
   readonly maxRuns?: number;
-  /** Real time, at most, but for the run under way. Default 120,000. */
+  /** The limit in real time. The current run is allowed to finish. Default: 120,000. */
   readonly maxMs?: number;
-  /** Under how many seeds of the run a step that gains much is tried, at most. Default 16. */
+  /** The maximum number of seeds tried for one large reduction. Default: 16. */
   readonly maxSeeds?: number;
   readonly signal?: AbortSignal;
-  /** After each step that was kept. */
+  /** Called after each successful reduction. */
   readonly onStep?: (schedule: Schedule, runs: number) => void;
 }
 
 export interface Minimized {
   readonly schedule: Schedule;
-  /** Of the same invariant as at the beginning. */
+  /** A violation of the same invariant as in the original schedule. */
   readonly violation: Violation;
   readonly runs: number;
-  /** False: stopped by a bound or by the signal, and there may be a smaller one. */
+  /** False if a limit or the signal stopped the search early. */
   readonly isComplete: boolean;
 }
 
-/** Undefined: the schedule breaks nothing. The signal ends it early with what it has, and with no error. */
+/**
+ * Shrinks a failing schedule. Returns undefined if the schedule passes. On abort, returns the best result so
+ * far.
+ */
 export async function minimize(
   schedule: Schedule,
   fails: Fails = (candidate) => firstViolation(candidate),
@@ -50,7 +52,7 @@ export async function minimize(
   return search.result();
 }
 
-/** `machine`: yours, for a schedule with commands for it. */
+/** Runs a schedule and returns its first violation. Pass `machine` if the schedule contains custom commands. */
 export async function firstViolation(
   schedule: Schedule,
   machine?: AnyMachineUnderTest,
@@ -60,10 +62,7 @@ export async function firstViolation(
 }
 
 const rounds = 4;
-/**
- * A smaller schedule is another run, in which all that is left to chance falls differently: where much is gained it is
- * tried under a few more seeds before it is given up.
- */
+/** Any change to a schedule alters all later random choices, so large reductions are tried with several seeds. */
 const seedsForMuch = 16;
 const seedsForSome = 6;
 
@@ -156,7 +155,7 @@ class Search {
     }
   }
 
-  /** Delta debugging: ever smaller pieces are left out. */
+  /** Delta debugging: removes chunks of decreasing size. */
   private async list(name: "faults" | "operations"): Promise<void> {
     let size = Math.ceil((this.best[name]?.length ?? 0) / 2);
     while (size >= 1 && !this.isSpent()) {

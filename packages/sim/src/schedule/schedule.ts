@@ -1,8 +1,6 @@
 /**
- * A run as data: with it a run can be replayed, changed by hand and made smaller (minimize.ts).
- *
- * The seed decides what nobody decides on purpose, such as the delay of a frame; all that is done to the cluster from
- * outside is listed.
+ * A schedule describes a run as data, so that it can be replayed, edited and shrunk. It lists the faults and
+ * client operations. The seed determines everything else, such as frame delays.
  */
 import type { ScheduledFault } from "../faults/fault.ts";
 import type { Profile } from "../faults/profile.ts";
@@ -15,21 +13,21 @@ export interface Schedule {
   readonly version: typeof scheduleVersion;
   /** An unsigned 32-bit integer. */
   readonly seed: number;
-  /** 1 to 7; their names are a, b, c … */
+  /** The number of nodes, 1 to 7. They are named a, b, c, … */
   readonly nodes: number;
   readonly layer: Layer;
-  /** What is left out is drawn from the seed. */
+  /** Omitted settings are generated from the seed. */
   readonly profile: Partial<Profile>;
   /** Virtual time of the safety phase, from the start of the nodes. */
   readonly durationMs: number;
-  /** Whether everything is healed then, and the cluster has to come back. Default true. */
+  /** Whether the liveness and recovery phases follow. Default: true. */
   readonly recovers?: boolean;
   readonly faults: readonly ScheduledFault[];
-  /** Left out: drawn from the seed, at the profile's pace. */
+  /** If omitted, operations are generated from the seed at the profile's rate. */
   readonly operations?: readonly ScheduledOperation[];
 }
 
-/** How many decisions it holds: faults, and operations of clients. */
+/** Returns the number of faults and client operations. */
 export function sizeOf(schedule: Schedule): number {
   return schedule.faults.length + (schedule.operations?.length ?? 0);
 }

@@ -1,7 +1,4 @@
-/**
- * What the fields of faults, operations and profiles must be, as data. The types say the same to the compiler: a fault
- * without its fields here does not compile.
- */
+/** Validators for the fields of a schedule. A fault or operation kind without validators does not compile. */
 import { clientCutDirections, type FaultKind, partitionShapes, soleActions } from "../faults/fault.ts";
 import { replacementKinds } from "../faults/kinds.ts";
 import type { Profile } from "../faults/profile.ts";
@@ -10,14 +7,14 @@ import { memberPhases, snapshotPhases } from "../invariants/history.ts";
 import { leaseNames } from "../workload/leaseOracle.ts";
 import { type ClientOperation, cutDirections, type LeaseOperation } from "../workload/operation.ts";
 
-/** What the value must be, if it is not. */
+/** Returns a description of the expected value, or undefined if `value` is valid. */
 export type Check = (value: unknown) => string | undefined;
 
 const lengthMs: Check = between(0, 86_400_000);
 const probability: Check = between(0, 1);
 const switched: Check = (value) => (typeof value === "boolean" ? undefined : "true or false");
 const given: Check = (value) => (value === undefined ? "given" : undefined);
-const text: Check = (value) => (typeof value === "string" ? undefined : "a text");
+const text: Check = (value) => (typeof value === "string" ? undefined : "a string");
 
 function between(from: number, to: number): Check {
   return (value) =>
@@ -34,7 +31,7 @@ function oneOf(values: readonly string[]): Check {
 }
 
 function numbers(names: readonly string[] | undefined): Check {
-  const what = names === undefined ? "an object of numbers" : `numbers for some of ${names.join(", ")}`;
+  const what = names === undefined ? "an object of numbers" : `an object of numbers with keys from ${names.join(", ")}`;
   return (value) => {
     if (typeof value !== "object" || value === null || Array.isArray(value)) return what;
     const fits = Object.entries(value).every(
@@ -132,7 +129,7 @@ const leaseName: Check = oneOf(leaseNames);
 const leaseNameList: Check = (value) =>
   Array.isArray(value) && value.length > 0 && value.every((name) => leaseName(name) === undefined)
     ? undefined
-    : `a list of some of ${leaseNames.join(", ")}`;
+    : `a non-empty list of names from ${leaseNames.join(", ")}`;
 
 function leaseChecks(
   client: Check,

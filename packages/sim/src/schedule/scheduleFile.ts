@@ -1,6 +1,6 @@
 /**
- * Schedules as JSON text, one event a line. What is read is checked field by field, and a wrong one is named, for
- * people edit these files. Must import nothing that touches a disk: the text is all there is here.
+ * Converts schedules to and from JSON, with one event per line. People edit these files, so errors name the
+ * invalid field. This module does no file I/O.
  */
 import { QuorateError } from "@quorate/raft";
 import { strikesCores } from "../core/coreFaults.ts";
@@ -25,19 +25,19 @@ function listText(events: readonly unknown[]): string {
   return `[\n${events.map((event) => `    ${JSON.stringify(event)}`).join(",\n")}\n  ]`;
 }
 
-/** `where` names the file in errors, which are `INVALID_ARGUMENT`. */
+/** Parses and validates a schedule. Throws `INVALID_ARGUMENT`, with `where` as the name of the source. */
 export function readSchedule(text: string, where: string = "the schedule"): Schedule {
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch (error) {
-    throw refusal(where, `is no JSON (${(error as Error).message})`);
+    throw refusal(where, `is not valid JSON (${(error as Error).message})`);
   }
   if (!isRecord(value)) throw refusal(where, "must be an object");
   if (value.version !== scheduleVersion) {
     throw refusal(
       where,
-      `must have "version": ${scheduleVersion}, but has ${JSON.stringify(value.version)}: other versions write others`,
+      `must have "version": ${scheduleVersion}, but has ${JSON.stringify(value.version)}`,
     );
   }
   const bounded = checkNumber(value, where);
@@ -109,7 +109,7 @@ function checkEvents(
     const fields = typeof kind === "string" && Object.hasOwn(kinds, kind) ? kinds[kind] : undefined;
     if (fields === undefined) {
       const known = Object.keys(kinds).join(", ");
-      throw refusal(place, `: ${name} must have a kind of ${known}, but has ${JSON.stringify(kind)}`);
+      throw refusal(place, `: ${name} kind must be one of ${known}, but is ${JSON.stringify(kind)}`);
     }
     checkFields(what, fields, {}, `${place}: ${name}`, ["kind"]);
   }
@@ -134,7 +134,7 @@ function checkFields(
 
 function checkNames(value: Record<string, unknown>, known: readonly string[], where: string): void {
   const strange = Object.keys(value).find((name) => !known.includes(name));
-  if (strange !== undefined) throw refusal(where, `has no field "${strange}": it has ${known.join(", ")}`);
+  if (strange !== undefined) throw refusal(where, `has an unknown field "${strange}". Known fields: ${known.join(", ")}`);
 }
 
 function isRecord(value: unknown): value is Record<string, unknown> {

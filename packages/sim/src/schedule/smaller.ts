@@ -1,4 +1,4 @@
-/** Schedules that are a little less than another one: the steps that `minimize` tries. Pure. */
+/** The reductions that `minimize` tries. */
 import type { Fault, FaultKind, Path, ScheduledFault } from "../faults/fault.ts";
 import { calmProfile, type Profile } from "../faults/profile.ts";
 import { livenessNames } from "../invariants/catalogue.ts";
@@ -6,7 +6,7 @@ import type { InvariantName, Violation } from "../invariants/history.ts";
 import type { ScheduledOperation } from "../workload/operation.ts";
 import type { Schedule } from "./schedule.ts";
 
-/** What is found by the recovery, which a schedule without it would not show. */
+/** Violations that may need the liveness or recovery phase to appear. */
 const foundAtTheEnd: ReadonlySet<InvariantName> = new Set([
   ...livenessNames,
   "liveness",
@@ -17,7 +17,7 @@ const foundAtTheEnd: ReadonlySet<InvariantName> = new Set([
   "linearizability",
 ]);
 
-/** Nothing comes after the violation, where that is one of the safety phase. */
+/** Ends the schedule at the violation, if it occurred in the safety phase. */
 export function cutAfter(schedule: Schedule, { atMs, invariant }: Violation): Schedule {
   if (atMs > schedule.durationMs || (atMs === schedule.durationMs && foundAtTheEnd.has(invariant))) {
     return schedule;
@@ -56,7 +56,7 @@ function calmerWire(name: keyof Profile["wire"]): Simpler {
   };
 }
 
-/** From all at once to one by one; each gives back the profile itself where it changes nothing. */
+/** Profile reductions, largest first. Each returns the same object if it changes nothing. */
 export const simplerProfiles: readonly Simpler[] = [
   calmer("wire"),
   calmer("meanDiskLatencyMs"),
@@ -66,7 +66,7 @@ export const simplerProfiles: readonly Simpler[] = [
   ...(Object.keys(calmProfile.wire) as (keyof Profile["wire"])[]).map(calmerWire),
 ];
 
-/** Without the last nodes, and without what was done to them. */
+/** Removes the last nodes, with their faults and operations. */
 export function withFewerNodes(schedule: Schedule, nodes: number): Schedule {
   // Bare cores have no spare nodes.
   const { spares = 0 } = schedule.layer === "core" ? {} : schedule.profile;
@@ -119,7 +119,7 @@ function faultAmong(scheduled: ScheduledFault, isLeft: (name: string) => boolean
   }
 }
 
-/** The fault at this place lasts half as long. */
+/** Halves the duration of the fault at index `at`. */
 export function withShorterFaults(schedule: Schedule, at: number): Schedule {
   const faults = schedule.faults.map(({ atMs, fault }, place) =>
     place === at ? { atMs, fault: { ...fault, forMs: Math.floor(fault.forMs / 2) } } : { atMs, fault },

@@ -1,4 +1,4 @@
-/** What is waited for in a run, so that one that does not end can tell it. Changes nothing in what is called. */
+/** A pending call, listed in the error if a run times out. */
 
 export interface Waiting {
   readonly who: string;
@@ -24,7 +24,7 @@ export class PendingCalls {
     }
   }
 
-  /** `object` as it is, with every call of it that gives a promise followed, and those of the objects in it. */
+  /** Returns a transparent proxy that tracks the asynchronous calls of `object` and its nested objects. */
   watched<T extends object>(who: string, object: T, path: string = ""): T {
     const members = new Map<PropertyKey, unknown>();
     return new Proxy(object, {
@@ -50,15 +50,15 @@ export class PendingCalls {
   }
 }
 
-/** They give objects whose calls are waited for in their turn. */
+/** These methods return objects whose calls are also tracked. */
 const recipes: ReadonlySet<string> = new Set(["election", "lock"]);
 
-/** A plain object of functions, such as `cluster.kv`. A clock keeps its own identity. */
+/** Returns true for a plain object such as `cluster.kv`. Class instances, such as the clock, are not proxied. */
 function isGroup(value: unknown): value is object {
   return typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 }
 
-/** The first argument is the key, or the name: enough to find the call. */
+/** Formats the first argument. It is a key or a name, which is enough to identify the call. */
 function wordOf(argument: unknown): string {
   if (typeof argument === "string") return JSON.stringify(argument);
   if (Array.isArray(argument)) return `[${argument.map(wordOf).join(", ")}]`;

@@ -1,9 +1,9 @@
 /**
- * Finds real timers in code that runs in virtual time: virtual time does not wait for them, so what comes of it would
- * differ from run to run.
+ * Rejects real timers inside a run. Virtual time does not wait for them, so they would make the run
+ * nondeterministic.
  *
- * What stands in their place lets everybody else through: only calls that come from within a run are refused. What a
- * module has taken for itself before a run, and whatever waits for files or sockets, is not seen.
+ * Calls from outside a run are unaffected. The traps miss timer functions captured before the run, and file
+ * or socket I/O.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
 import { syncBuiltinESMExports } from "node:module";
@@ -26,14 +26,14 @@ const trapped: readonly Trapped[] = [
   { name: "AbortSignal.timeout", owner: AbortSignal, key: "timeout" },
 ];
 
-/** Told of the error that a caller within a run gets. */
+/** Receives the error that is thrown at the caller of a real timer. */
 type Noticed = (error: QuorateError) => void;
 
 const running = new AsyncLocalStorage<Noticed | undefined>();
 let runs = 0;
 let real: readonly (PropertyDescriptor | undefined)[] = [];
 
-/** Runs `body`; a real timer that it, or what it begins, asks for is refused, and `noticed`. */
+/** Runs `body`. Any real timer in its asynchronous context throws and is reported. */
 export async function refusingRealTime<T>(noticed: Noticed, body: () => Promise<T>): Promise<T> {
   runs += 1;
   if (runs === 1) setTraps();
@@ -45,7 +45,7 @@ export async function refusingRealTime<T>(noticed: Noticed, body: () => Promise<
   }
 }
 
-/** What `fn` and what it begins do may be real. */
+/** Runs `fn` in an asynchronous context that allows real timers. */
 export function inRealTime<T>(fn: () => T): T {
   return running.run(undefined, fn);
 }
@@ -59,9 +59,7 @@ function setTraps(): void {
         if (noticed === undefined) return Reflect.apply(target, self, given);
         const error = new QuorateError(
           "INVALID_OPTIONS",
-          `${name} was called in virtual time, which does not wait for real time. Wait with world.sleep(ms) in a ` +
-            "test, with cluster.clock.after(ms, fn) in the code under test, and do what has to be real within " +
-            "world.outside(fn).",
+          `${name} was called in virtual time, which does not wait for real time. Use world.sleep(ms) in a ` + "test, cluster.clock.after(ms, fn) in the code under test, or world.outside(fn) for real I/O.",
         );
         noticed(error);
         throw error;

@@ -1,9 +1,6 @@
 /**
- * A cluster in virtual time for the tests of a user's own code: `virtualCluster(options, async (world) => …)`.
- *
- * The shipped nodes and the shipped client, on a simulated network, disks and clocks. Between two events all promises
- * are followed to their end, those of the callback too, and everything stops when the callback has settled. Must never
- * wait for real time, but where the callback says so.
+ * Runs application tests against the production nodes and client in virtual time. All promise callbacks run
+ * between two events. The run waits for real time only inside `world.outside`.
  */
 import { QuorateError } from "@quorate/raft";
 import { storeAssembly } from "../cluster/assembly.ts";
@@ -21,24 +18,24 @@ import { refusingRealTime } from "./realTime.ts";
 import { VirtualWorld } from "./virtualWorld.ts";
 
 export interface VirtualClusterOptions {
-  /** 1 to 7. Default 3. */
+  /** The number of nodes, 1 to 7. Default: 3. */
   readonly nodes?: number;
-  /** An unsigned 32-bit integer that decides all that is left to chance. Default 1. */
+  /** An unsigned 32-bit integer that determines all random choices. Default: 1. */
   readonly seed?: number;
   /** The virtual time that the callback may take. Default 120,000 ms. */
   readonly withinMs?: number;
-  /** How the network is, if not calm: delays, and between nodes also loss, repetition and reordering. */
+  /** Network delays and, between nodes, loss, duplication and reordering. Default: a healthy network. */
   readonly wire?: Partial<WireTemper>;
-  /** Gets every line of the trace. */
+  /** Called with every line of the trace. */
   readonly onLine?: (line: string) => void;
 }
 
 export interface VirtualRun<T> {
-  /** What the callback gave. */
+  /** The callback's return value. */
   readonly value: T;
-  /** Covers every event: equal for equal seeds, options and callbacks. */
+  /** A hash of all events. The same seed, options and callback give the same hash. */
   readonly traceHash: string;
-  /** True time from the start of the nodes to the end of the callback. */
+  /** The virtual time from the start of the nodes to the end of the callback. */
   readonly virtualMs: number;
   readonly events: number;
 }
@@ -46,12 +43,13 @@ export interface VirtualRun<T> {
 const startWithinMs = 20_000;
 
 /**
- * Starts the nodes, and once they serve calls `main`, whose world gives clients and does to all of them what can go
- * wrong. Resolves when `main` does; whatever still runs then stands still for ever, as in a process that is killed.
+ * Starts a cluster and calls `main` once it is ready. Use the `world` argument to connect clients and inject
+ * faults. When `main` settles, all simulated processes stop.
  *
- * Rejects with what `main` throws; with `TIMED_OUT` where it has not ended after `withinMs`, and tells what is waited
- * for; with `INVALID_OPTIONS` where it asks for a real timer; with `INVARIANT_BROKEN` if Quorate breaks a promise, or
- * what `world.always` was told does not hold.
+ * Rejects with the error from `main`, or with one of these codes:
+ * - `TIMED_OUT` if `main` takes longer than `withinMs`. The message lists the pending calls.
+ * - `INVALID_OPTIONS` if `main` uses a real timer.
+ * - `INVARIANT_VIOLATED` if a Quorate invariant or a `world.always` condition fails.
  */
 export async function virtualCluster<T>(
   options: VirtualClusterOptions,
@@ -99,7 +97,7 @@ function openStage(options: VirtualClusterOptions, failed: (error: unknown) => v
   const { nodes = 3, seed = 1, withinMs = defaultWithinMs, wire, onLine } = options;
   requireInteger("nodes", nodes, 1, 7);
   requireInteger("seed", seed, 0, 0xffff_ffff);
-  refuseUnless(withinMs > 0 && withinMs <= 1e9, "withinMs", withinMs, "over 0 and at most 10^9 ms");
+  refuseUnless(withinMs > 0 && withinMs <= 1e9, "withinMs", withinMs, "greater than 0 and at most 10^9 ms");
   const world = new World(seed, { keptLines: 200, ...(onLine === undefined ? {} : { onLine }) });
   world.paths.temper = { ...calmWire, ...wire };
   const history = new History(world.timeline, world.trace);
@@ -110,7 +108,7 @@ function openStage(options: VirtualClusterOptions, failed: (error: unknown) => v
   return { world, history, cluster, calls, virtual: new VirtualWorld(cluster, calls, failed) };
 }
 
-/** Lets time pass, but for what the callback does outside of it. */
+/** Advances virtual time, pausing while a `world.outside` call is pending. */
 async function advance(stage: VirtualStage, forMs: number, isDone: () => boolean): Promise<void> {
   const { history, virtual, world } = stage;
   const untilMs = world.timeline.nowMs + forMs;
@@ -135,9 +133,8 @@ function stillWaiting({ calls, virtual, world }: VirtualStage, withinMs: number)
   );
   const what =
     lines.length > 0
-      ? `What is waited for:\n${lines.slice(0, shownCalls).join("\n")}`
-      : "No call of it is under way: it may wait for something real, which belongs into world.outside(fn), or for a " +
-        "process that was killed or stands still.";
+      ? `Pending calls:\n${lines.slice(0, shownCalls).join("\n")}`
+      : "No cluster call is pending. The callback may be waiting for a killed or paused process, or for real I/O, " + "which belongs in world.outside(fn).";
   return new QuorateError(
     "TIMED_OUT",
     `The callback has not ended after ${withinMs} ms of virtual time (withinMs). ${what}`,

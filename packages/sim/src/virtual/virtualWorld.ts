@@ -1,8 +1,7 @@
 /**
- * A cluster in virtual time as a test drives it: its nodes and clients by their names, what befalls them, and time.
- *
- * Each client is a process of its own, on a host and with a clock of its own. What is done here is done at once; only
- * what waits gives a promise, and every wait is in virtual time.
+ * The API with which a test controls the nodes, clients and time of a virtual cluster. Each client is a
+ * separate process with its own host and clock. Faults take effect immediately, and all waits use virtual
+ * time.
  */
 
 import type { Cluster } from "@quorate/client";
@@ -18,7 +17,7 @@ import type { SimulatedProcess } from "../world/process.ts";
 import type { PendingCalls } from "./pendingCalls.ts";
 import { inRealTime } from "./realTime.ts";
 
-/** As for `connect()`; the endpoints are those of all nodes, unless others are given. */
+/** The options of `connect()`. `endpoints` defaults to all nodes. */
 export type VirtualClientOptions = Partial<ClientOptions>;
 
 interface Client {
@@ -36,7 +35,7 @@ interface Condition {
 export class VirtualWorld {
   /** The names of the nodes: n1, n2, … */
   readonly nodes: readonly string[];
-  /** True time, which no fault touches. */
+  /** The reference clock, which faults do not affect. */
   readonly clock: Clock;
   readonly #cluster: SimulatedCluster;
   readonly #clients: Map<string, Client> = new Map();
@@ -65,24 +64,24 @@ export class VirtualWorld {
     };
   }
 
-  /** True time since the nodes were started. */
+  /** The virtual time since the nodes were started. */
   get nowMs(): number {
     return this.#cluster.world.timeline.nowMs;
   }
 
-  /** The node that leads, in the newest term; undefined while none does. */
+  /** The name of the leader with the highest term, or undefined if there is no leader. */
   get leader(): string | undefined {
     return this.#cluster.leader()?.name;
   }
 
   /**
-   * What `connect()` gives in a process of this name, which is started if it does not run; in one that runs it is one
-   * connection more. Throws `INVALID_OPTIONS`.
+   * Connects a new client in the process `name`, and starts that process if necessary. Throws
+   * `INVALID_OPTIONS` for an invalid name or option.
    */
   connect(name: string, options: VirtualClientOptions = {}): Cluster {
     this.#requireOpen();
     refuseUnless(/^[\w.-]{1,64}$/.test(name), "the name of a client", name, "1 to 64 letters, digits or -._");
-    refuseUnless(!this.nodes.includes(name), "the name of a client", name, "none of a node");
+    refuseUnless(!this.nodes.includes(name), "the name of a client", name, "different from all node names");
     requireNames(options, ["endpoints", "requestTimeoutMs", "sessionTtlMs", "session"]);
     const { world, hosts } = this.#cluster;
     const client = this.#startedClient(name);
@@ -101,7 +100,7 @@ export class VirtualWorld {
     return this.#calls.watched<Cluster>(name, made);
   }
 
-  /** What `join()` gave in the process of this node. Throws `INVALID_OPTIONS` while it is down. */
+  /** Returns the node's embedded client, as `join()` would. Throws `INVALID_OPTIONS` if the node is down. */
   node(name: string): NodeCluster {
     this.#requireOpen();
     const store = this.#host(name).running?.store;
@@ -109,7 +108,7 @@ export class VirtualWorld {
     return this.#calls.watched<NodeCluster>(name, store);
   }
 
-  /** Resolves after `ms` of true time. */
+  /** Resolves after `ms` of virtual time. */
   sleep(ms: number): Promise<void> {
     this.#requireOpen();
     const { timeline } = this.#cluster.world;
@@ -119,7 +118,7 @@ export class VirtualWorld {
     return this.#calls.follow("world", `sleep(${ms})`, passed);
   }
 
-  /** Resolves right after the event that makes `condition` true; at once, where it is. It is asked after each event. */
+  /** Resolves as soon as `condition` is true. The condition is evaluated after each event. */
   until(condition: () => boolean): Promise<void> {
     this.#requireOpen();
     const met = new Promise<void>((resolve, reject) => {
@@ -130,15 +129,15 @@ export class VirtualWorld {
   }
 
   /**
-   * What has to hold after every event from now on, said in a sentence: the run rejects with `INVARIANT_BROKEN` at the
-   * first at which `condition` is false, or with what it throws.
+   * Checks `condition` after every later event. If it returns false, the run rejects with
+   * `INVARIANT_VIOLATED` and this message. If it throws, the run rejects with that error.
    */
   always(sentence: string, condition: () => boolean): void {
     this.#requireOpen();
     this.#laws.set(sentence, condition);
   }
 
-  /** Runs `fn` in real time, and lets no virtual time pass until it has settled: for a database, a file, a socket. */
+  /** Runs `fn` in real time, for example to use a database. Virtual time stops until `fn` settles. */
   outside<T>(fn: () => T | Promise<T>): Promise<T> {
     this.#requireOpen();
     const result = inRealTime(async () => fn());
@@ -152,22 +151,22 @@ export class VirtualWorld {
     return this.#calls.follow("world", "outside(…)", result);
   }
 
-  /** For `forMs`, or until `resume`, the process is not scheduled, or its event loop is blocked. */
+  /** Pauses a process for `forMs` or until `resume`, as if its event loop were blocked. */
   pause(name: string, forMs?: number): void {
     this.#standStill(name, false, forMs);
   }
 
-  /** Its whole machine is suspended: as `pause`, and `nowMs` of its clock stands still too, but not `bootMs`. */
+  /** Like `pause`, but suspends the whole machine. The clock's `nowMs` stops, while `bootMs` keeps running. */
   suspend(name: string, forMs?: number): void {
     this.#standStill(name, true, forMs);
   }
 
-  /** It finds all that has arrived meanwhile. Nothing, where it does not stand still. */
+  /** Resumes a paused process and delivers its pending events. Does nothing if the process is not paused. */
   resume(name: string): void {
     const host = this.#hostOrUndefined(name);
     const process = this.#process(name);
     if (!process.isPaused) return;
-    // An event loop may see to its timers first, or to what has arrived.
+    // An event loop may run either timers or I/O first.
     const timersFirst = this.#wakings.happens(0.5);
     if (host !== undefined) this.#cluster.resume(host, timersFirst);
     else {
@@ -176,7 +175,7 @@ export class VirtualWorld {
     }
   }
 
-  /** Kills the process. `silent`: its machine lost power, and the others find out by silence. */
+  /** Kills a process. With `silent`, its machine loses power, and peers notice only by timeout. */
   crash(name: string, { silent = false }: { readonly silent?: boolean } = {}): void {
     const process = this.#process(name);
     const host = this.#hostOrUndefined(name);
@@ -192,13 +191,13 @@ export class VirtualWorld {
   start(name: string): void {
     this.#requireOpen();
     const host = this.#host(name);
-    if (host.isUp) throw invalid(`${name} runs already.`);
+    if (host.isUp) throw invalid(`${name} is already running.`);
     this.#cluster.start(host);
   }
 
   /**
-   * Cuts every path between different groups, silently, until `heal`. One group alone is cut off from all others that
-   * there are by now.
+   * Silently cuts all paths between different groups until `heal`. A single group is cut off from all other
+   * existing nodes and clients.
    */
   partition(...groups: readonly (readonly string[])[]): void {
     const [only = []] = groups;
@@ -226,9 +225,9 @@ export class VirtualWorld {
     this.#cluster.world.paths.healAll();
   }
 
-  /** From now on its clock, and its timers with it, runs `rate` times as fast as true time. */
+  /** Makes a process's clock and timers run `rate` times as fast as the reference clock. */
   setClockRate(name: string, rate: number): void {
-    refuseUnless(rate > 0 && rate <= 100, "the rate of a clock", rate, "over 0 and at most 100");
+    refuseUnless(rate > 0 && rate <= 100, "the rate of a clock", rate, "greater than 0 and at most 100");
     const process = this.#process(name);
     const host = this.#hostOrUndefined(name);
     if (host !== undefined) host.clockRate = rate;
@@ -236,33 +235,33 @@ export class VirtualWorld {
     process.clock.setRate(rate);
   }
 
-  /** Its clock leaps forward, and what becomes due by that is due at once. */
+  /** Moves a process's clock forward. Timers that become due fire immediately. */
   leapClock(name: string, byMs: number): void {
-    refuseUnless(byMs >= 0 && byMs <= 1e9, "the leap of a clock", byMs, "from 0 to 10^9 ms");
+    refuseUnless(byMs >= 0 && byMs <= 1e9, "byMs", byMs, "from 0 to 10^9 ms");
     const process = this.#process(name);
-    this.#note(name, `clock leaps by ${byMs}`);
+    this.#note(name, `clock jumps by ${byMs}`);
     process.clock.leap(byMs);
   }
 
-  /** A line of yours in the trace, which is then part of its hash. */
+  /** Adds a line to the trace. The line affects the trace hash. */
   note(text: string): void {
     this.#note("test", text);
   }
 
-  /** After an event: asks for what has to hold. @internal */
+  /** Checks the `always` conditions after an event. @internal */
   look(): void {
     for (const [sentence, condition] of this.#laws) {
       try {
         if (condition()) continue;
         const where = `at ${this.nowMs} ms of virtual time`;
-        this.#fail(new QuorateError("INVARIANT_BROKEN", `It does not hold ${where}: ${sentence}.`));
+        this.#fail(new QuorateError("INVARIANT_BROKEN", `Invariant violated ${where}: ${sentence}.`));
       } catch (error) {
         this.#fail(error);
       }
     }
   }
 
-  /** Whether time has to stand still: for what is outside, or for who waited for a condition, who is told. @internal */
+  /** Resolves satisfied `until` calls. Returns true if time must stop for one of them or for `outside`. @internal */
   mustStop(): boolean {
     let isAnyMet = false;
     for (const condition of this.#conditions) {
@@ -278,17 +277,17 @@ export class VirtualWorld {
     return isAnyMet || this.#outsideCount > 0;
   }
 
-  /** Resolves when nothing outside is waited for any more. @internal */
+  /** Resolves when no `outside` call is pending. @internal */
   async settled(): Promise<void> {
     while (this.#outsideCount > 0) await this.#outside;
   }
 
-  /** What keeps it from doing anything, in words; nothing where it runs. @internal */
+  /** Returns a suffix that says why a process cannot run, or "" if it is running. @internal */
   plightOf(name: string): string {
     const process = this.#hostOrUndefined(name)?.process ?? this.#clients.get(name)?.process;
     if (process === undefined) return "";
     if (!process.isAlive) return " (killed)";
-    return process.isPaused ? " (stands still)" : "";
+    return process.isPaused ? " (paused)" : "";
   }
 
   /** @internal */
@@ -310,7 +309,7 @@ export class VirtualWorld {
   #standStill(name: string, isSuspended: boolean, forMs: number | undefined): void {
     const process = this.#process(name);
     const host = this.#hostOrUndefined(name);
-    if (process.isPaused) throw invalid(`${name} stands still already.`);
+    if (process.isPaused) throw invalid(`${name} is already paused.`);
     if (host !== undefined) this.#cluster.pause(host, isSuspended);
     else {
       this.#note(name, isSuspended ? "suspended" : "paused");
@@ -323,7 +322,7 @@ export class VirtualWorld {
     });
   }
 
-  /** The process of that name, which runs or stands still. */
+  /** Returns the named process. Throws if it is down. */
   #process(name: string): SimulatedProcess {
     this.#requireOpen();
     this.#requireName(name);
@@ -338,18 +337,18 @@ export class VirtualWorld {
 
   #host(name: string): SimulatedHost {
     const host = this.#hostOrUndefined(name);
-    if (host === undefined) throw invalid(`There is no node ${name}: they are ${this.nodes.join(", ")}.`);
+    if (host === undefined) throw invalid(`Unknown node ${name}. Nodes: ${this.nodes.join(", ")}.`);
     return host;
   }
 
   #requireName(name: string): void {
     if (this.nodes.includes(name) || this.#clients.has(name)) return;
     const names = [...this.nodes, ...this.#clients.keys()];
-    throw invalid(`Nobody is called ${name}: there are ${names.join(", ")}.`);
+    throw invalid(`Unknown node or client ${name}. Known names: ${names.join(", ")}.`);
   }
 
   #requireOpen(): void {
-    if (this.#isOver) throw new QuorateError("CLOSED", "This virtual cluster ended with its callback.");
+    if (this.#isOver) throw new QuorateError("CLOSED", "The virtual cluster is closed because its callback has ended.");
   }
 
   #note(who: string, text: string): void {

@@ -1,7 +1,3 @@
-/**
- * Linearizable reads of a node with nothing above Raft, and what they are held to: all that was committed, or
- * acknowledged to anybody, before the read was asked has been applied when it is answered.
- */
 import { QuorateError } from "@quorate/raft";
 import type { SimulatedCluster, SimulatedHost } from "../cluster/cluster.ts";
 import type { FaultyHost } from "../faults/faultyCluster.ts";
@@ -9,7 +5,7 @@ import type { History } from "../invariants/history.ts";
 import { outcomeOf } from "../recording/outcomeOf.ts";
 import type { WorkloadStats } from "./workload.ts";
 
-/** Resolves, with whether it worked, or never if the node dies first. */
+/** Performs and checks a linearizable read. Resolves with true on success. Never settles if the node dies first. */
 export async function readAt(
   cluster: SimulatedCluster,
   host: SimulatedHost,
@@ -39,13 +35,13 @@ export async function readAt(
   }
 }
 
-/** What was so, in the whole cluster, when a read was asked: it must see no less. */
+/** The highest committed and acknowledged indexes when a read began. The read must see both. */
 export interface ReadFloor {
   readonly committed: number;
   readonly acknowledged: number;
 }
 
-/** A read was answered at `index`, when `seen` was applied. */
+/** Checks a read that was confirmed at `index` and served with applied index `seen`. */
 export function checkRead(
   history: History,
   host: FaultyHost,
@@ -57,12 +53,11 @@ export function checkRead(
     index >= committed && seen >= index && seen >= acknowledged,
     "linearizable reads",
     () =>
-      `${host.name} answers a read at index ${index} with ${seen} applied, though ${committed} were ` +
-      `committed and ${acknowledged} acknowledged before it was asked`,
+      `${host.name} serves a read at index ${index} with ${seen} applied, but ${committed} were ` + `committed and ${acknowledged} acknowledged before the read began`,
   );
 }
 
-/** A signal that the node's own process fires. */
+/** Returns a signal that aborts on a timer in the node's process. */
 export function abortAfter(
   cluster: SimulatedCluster,
   host: SimulatedHost,

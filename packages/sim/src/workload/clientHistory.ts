@@ -1,9 +1,8 @@
 /**
- * What the clients of a run did, in the form in which the checker of linearizability reads it, and its verdict at the
- * end: a second opinion on what the oracle (oracle.ts) judges at once.
+ * Records client operations for the linearizability checker, which cross-checks the store oracle.
  *
- * Values are never written twice, so a condition on a revision is one on the value that made it, and the log tells of
- * every write whether it took effect, so that none is left unknown: a run with hundreds of those would not be decided.
+ * Values are unique, so a condition on a revision can be modelled as a compare-and-set on its value. Unknown
+ * outcomes are resolved from the log, because hundreds of them would make the search intractable.
  */
 import { explain } from "../checker/explanation.ts";
 import { checkLinearizability } from "../checker/linearizability.ts";
@@ -11,7 +10,7 @@ import { type KeyValueInput, type KeyValueOutput, keyValueModel } from "../check
 import { type OpenOperation, OperationRecorder } from "../checker/operationRecorder.ts";
 import type { History } from "../invariants/history.ts";
 
-/** Some hundred times what a run needs; one that needs more is a violation, never a pass. */
+/** Several hundred times the usual need. Exceeding it counts as a violation. */
 const maxSteps = 2_000_000;
 const maxMemoryBytes = 128 * 1024 * 1024;
 
@@ -29,17 +28,17 @@ export class ClientHistory {
     return this.write(client, { kind: "put", key, value });
   }
 
-  /** A put on the condition that the key holds `expected`, the value of the write that made its revision. */
+  /** Records a conditional put. `expected` is the value at the required revision. */
   replace(client: string, key: string, expected: number | undefined, value: number): ClientCall {
     return this.write(client, { kind: "cas", key, expected, value });
   }
 
-  /** The write of `value` was applied for the first time, by whichever node, and changed the store. */
+  /** Called when the first node applies the write of `value` and the store changes. */
   tookEffect(value: number): void {
     this.writes.get(value)?.tookEffect({ kind: "done" });
   }
 
-  /** How many operations there were. Unknown is no pass. */
+  /** Checks the history and returns the number of operations. An unknown verdict is a violation. */
   check(history: History): number {
     const operations = this.recorder.settled();
     const model = keyValueModel();

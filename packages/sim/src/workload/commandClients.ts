@@ -1,8 +1,7 @@
 /**
- * Clients of a user's own machine: each sends its commands to whom it takes for the leader, again while it is sure that
- * they had no effect, and, if the machine is made for that, again when it cannot know.
- *
- * Every answer is taken at its word: the entry that it names is this command, with the result that the machine gave.
+ * Clients of a custom state machine. They send commands to the presumed leader and retry definite failures.
+ * Unknown outcomes are retried up to `retries` times. Each acknowledgement is checked against the applied
+ * entry.
  */
 import { QuorateError } from "@quorate/raft";
 import { explain } from "../checker/explanation.ts";
@@ -18,13 +17,12 @@ import { emptyStats, type Happening, type Workload, type WorkloadStats } from ".
 
 type Command = Extract<ClientOperation, { kind: "command" }>;
 
-/** What a client got for a command. */
 export type Answer =
   | { readonly kind: "ok"; readonly result: unknown }
-  /** It certainly had no effect, or nobody knows. */
+  /** `failed` means that the command had no effect. */
   | { readonly kind: "failed" | "unknown"; readonly reason: string };
 
-/** One time that a command was sent. `isRepetition`: nobody knows what became of the copy before. */
+/** One attempt to send a command. `isRetry` is true if an earlier attempt had an unknown outcome. */
 interface Copy {
   readonly atMs: number;
   readonly node: string;
@@ -40,7 +38,7 @@ export class CommandWorkload implements Workload {
   private readonly subject: AnyMachineUnderTest;
   private readonly replicas: Replicas;
   private readonly recorder = new OperationRecorder<unknown, unknown>();
-  /** What was sent more than once with an unknown outcome between. */
+  /** The commands that were resent after an unknown outcome. */
   private readonly repeated: {
     readonly client: number;
     readonly data: Uint8Array;
@@ -55,7 +53,7 @@ export class CommandWorkload implements Workload {
     this.replicas = replicas;
   }
 
-  /** Only its user knows the machine's commands. */
+  /** Custom commands come only from a schedule or from `send`. */
   draw(): undefined {
     return undefined;
   }
@@ -63,7 +61,7 @@ export class CommandWorkload implements Workload {
   operate(): void {}
 
   perform(operation: ClientOperation): void {
-    // What a user's encoding throws is thrown from here, and ends the run.
+    // An error from the user's `encode` is thrown here and ends the run.
     if (operation.kind === "command") void this.send(operation);
     if (operation.kind !== "read") return;
     const host = this.cluster.hosts.find(({ name }) => name === operation.node);
@@ -78,7 +76,7 @@ export class CommandWorkload implements Workload {
     return Promise.reject(
       new QuorateError(
         "INVALID_OPTIONS",
-        "workload.write has nothing to write to a machine of yours: send it a command, send(simulation, command).",
+        "workload.write does not support a custom state machine. Use send(simulation, command).",
       ),
     );
   }
@@ -94,7 +92,7 @@ export class CommandWorkload implements Workload {
     if (verdict.kind !== "linearizable") this.history.fail("linearizability", explain(model, verdict));
   }
 
-  /** Resolves with what came of it in the end; throws what `encode` throws. */
+  /** Resolves with the final outcome. Throws if `encode` throws. */
   send(operation: Command): Promise<Answer> {
     return this.deliver(operation, this.replicas.encode(operation.command));
   }
@@ -111,7 +109,7 @@ export class CommandWorkload implements Workload {
         ...copies.map(({ atMs, isRepetition, node }) => ({
           atMs,
           sentence: isRepetition
-            ? `client ${client} sends ${command} again, to ${node}: it does not know what became of it`
+            ? `client ${client} resends ${command} to ${node} after an unknown outcome`
             : `${command} goes to ${node}`,
         })),
         ...entries.map(({ atMs, by, index }) => ({
@@ -145,7 +143,7 @@ export class CommandWorkload implements Workload {
         return answer;
       }
       trace.note(`c${client}`, `${shownCommand(command)} ${answer.kind}: ${answer.reason}`);
-      // What certainly had no effect is no copy that could do harm.
+      // A definite failure cannot cause a duplicate, so it is not reported.
       if (answer.kind === "failed") copies.pop();
       if (answer.kind === "unknown") {
         uncertain = answer;
@@ -162,7 +160,7 @@ export class CommandWorkload implements Workload {
     return uncertain ?? answer;
   }
 
-  /** Once, of one node. Ends when the node answers or dies, or with the client's patience. */
+  /** Makes one attempt, which ends when the node responds, dies or times out. */
   private ask(
     host: SimulatedHost | undefined,
     client: number,
@@ -171,12 +169,12 @@ export class CommandWorkload implements Workload {
     timeoutMs: number,
   ): Promise<Answer> {
     const { timeline, trace } = this.cluster.world;
-    if (host?.running === undefined) return Promise.resolve({ kind: "failed", reason: "no node is there" });
+    if (host?.running === undefined) return Promise.resolve({ kind: "failed", reason: "no node is running" });
     const { raft } = host.running;
     trace.note(`c${client}`, `asks ${host.name} to apply ${shownCommand(command)}`);
     return new Promise((resolve, reject) => {
       const gaveUp = (reason: string) => (): void => resolve({ kind: "unknown", reason });
-      const forget = timeline.schedule(timeoutMs, undefined, gaveUp("no answer in time"));
+      const forget = timeline.schedule(timeoutMs, undefined, gaveUp("timed out"));
       host.process?.atDeath(gaveUp(`${host.name} died`));
       const abort = abortAfter(this.cluster, host, timeoutMs);
       raft
@@ -199,7 +197,7 @@ export class CommandWorkload implements Workload {
     });
   }
 
-  /** Of several that believe to lead, different clients know different ones. */
+  /** If several nodes claim leadership, different clients choose different ones. */
   private believedLeader(client: number): SimulatedHost | undefined {
     const there = this.cluster.up().filter((host) => host.running !== undefined);
     const leaders = there.filter((host) => host.member?.state?.role === "leader");
@@ -213,7 +211,7 @@ export class CommandWorkload implements Workload {
       this.history.commitIndex >= index && this.replicas.isAppliedAt(index, data),
       "durability",
       () =>
-        `${host.name} acknowledges ${shownCommand(command)} at ${index}, where something else was applied`,
+        `${host.name} acknowledges ${shownCommand(command)} at index ${index}, but a different entry was applied`,
     );
   }
 

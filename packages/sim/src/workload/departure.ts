@@ -1,4 +1,3 @@
-/** How a simulated client goes: it closes, or its process ends in the middle of whatever it does. */
 import type { Cluster } from "@quorate/client";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
 import type { SimulatedProcess } from "../world/process.ts";
@@ -9,7 +8,10 @@ export interface Departing {
   readonly cluster: Cluster;
 }
 
-/** `kind` begins the coverage mark. `isSilent`: the others see no connection close. */
+/**
+ * Closes or kills a client. `kind` prefixes the probe name. If `isSilent`, nodes do not see its connections
+ * close.
+ */
 export function depart(
   { world, checks }: SimulatedCluster,
   { name, process, cluster }: Departing,
@@ -23,7 +25,7 @@ export function depart(
     void cluster.close();
     return;
   }
-  // What it had under way is never told to anybody: unknown.
+  // Operations in flight keep an unknown outcome.
   process.kill();
   world.network.processEnded(process, isSilent);
 }

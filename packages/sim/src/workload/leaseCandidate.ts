@@ -1,7 +1,4 @@
-/**
- * One client that wants one lease, for the liveness phase: the shipped client, in a process of its own. It asks once,
- * waits, holds until it is told to go, and knows whether it lost what it had.
- */
+/** A client for the liveness phase, in its own process. It acquires one lease and holds it until it is stopped. */
 import type { Cluster, Lease } from "@quorate/client";
 import { QuorateError } from "@quorate/raft";
 import type { SimulatedCluster } from "../cluster/cluster.ts";
@@ -21,7 +18,7 @@ export class LeaseCandidate {
   private readonly client: ConnectedClient;
   private readonly site: SimulatedCluster;
   private lease: Lease | undefined;
-  /** Why its acquire came to nothing. */
+  /** The error code if the acquire failed. */
   private refusal: string | undefined;
 
   constructor(site: SimulatedCluster, client: ConnectedClient) {
@@ -35,19 +32,19 @@ export class LeaseCandidate {
     return this.lease !== undefined && this.lease.remainingMs() > 0;
   }
 
-  /** What became of it, in words: undefined as long as it waits or holds. */
+  /** Describes how the lease was refused or lost. Undefined while the client waits for or holds it. */
   get loss(): string | undefined {
     if (this.refusal !== undefined) return this.refusal;
     if (this.lease === undefined || this.isHolder) return undefined;
     return `${this.lease.status}, under term ${this.lease.term}`;
   }
 
-  /** Asks for `lease`, and waits for as long as `timeoutMs`. */
+  /** Starts acquiring `lease` in the background. */
   ask(lease: string, timeoutMs: number, ttlMs: number = this.ttlMs): void {
     void this.acquire(lease, timeoutMs, ttlMs);
   }
 
-  /** As the leader's store has it: it waits for `lease` behind another. */
+  /** Returns true if the leader's store has this client in the queue of `lease`. */
   isQueued(lease: string): boolean {
     const leader = this.site.leader();
     const { queue } = leader?.running?.store?.host.store.leases.get(lease) ?? {};
@@ -60,7 +57,7 @@ export class LeaseCandidate {
     return state !== undefined && state.grant?.holder !== this.name;
   }
 
-  /** Its process dies; `isSilent`: nobody sees its connections close. */
+  /** Kills the client. If `isSilent`, nodes do not see its connections close. */
   vanish(isSilent: boolean): void {
     depart(this.site, this.client, "lease client", false, isSilent);
   }

@@ -1,8 +1,7 @@
 /**
- * Clients that take leases of the store: the shipped client, each in a process and on a host of its own.
- *
- * They acquire, wait, hold, write under the fence, release, ask for handovers and break; and they stand still, are cut
- * off, have clocks that go wrong, and die. What they are given goes to the oracle (leaseOracle.ts).
+ * Runs production clients that use leases, each on its own host. They acquire, release and break leases, make
+ * fenced writes and request handovers. They also suffer pauses, partitions, clock faults and crashes.
+ * `LeaseOracle` checks every grant.
  */
 import type { Cluster, Lease } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
@@ -26,17 +25,17 @@ interface LeaseClient {
   readonly process: SimulatedProcess;
   readonly cluster: Cluster;
   readonly sessionTtlMs: number;
-  /** Releases a lease that another wants, or that was broken; or goes on until it is lost. */
+  /** If true, the client releases a lease on a handover request or a break. Otherwise it ignores both. */
   readonly heedsHandover: boolean;
-  /** Of its clock, as long as nothing is done to it: within the bound. */
+  /** The normal clock rate, which is within the drift that leases tolerate. */
   readonly rate: number;
   sentMs: number;
   underWay: number;
-  /** The one that it was given last. */
+  /** The most recently acquired lease. */
   last: Lease | undefined;
 }
 
-/** What is done to a client; all else is asked by it. */
+/** The operations that are faults rather than requests. */
 type Done = OperationOf<"leaseLeave" | "leaseStall" | "leaseCut" | "leaseClock">;
 type OperationOf<Kind extends LeaseOperation["kind"]> = Extract<LeaseOperation, { kind: Kind }>;
 
@@ -51,7 +50,7 @@ export class LeaseClients implements LeaseLiveness {
   private readonly clients: (LeaseClient | undefined)[] = [];
   private made = 0;
 
-  /** `begun` is told of each write before it is sent, and gives it a serial. */
+  /** `beginWrite` is called before each write and returns its serial. */
   constructor(cluster: SimulatedCluster, places: number, begun: (key: string) => number) {
     this.begun = begun;
     const { checks, world } = cluster;
@@ -62,7 +61,7 @@ export class LeaseClients implements LeaseLiveness {
     this.oracle = new LeaseOracle(checks.history, world.clockBound);
   }
 
-  /** Any has ever been: before, there is nothing to look at. */
+  /** True once any client has been created. */
   get areThere(): boolean {
     return this.made > 0;
   }
@@ -112,7 +111,7 @@ export class LeaseClients implements LeaseLiveness {
         this.changeClock(client, operation);
         return;
       default:
-        // One that stands still asks when it goes on.
+        // A paused client sends the request when it resumes.
         client.process.clock.defer(() => this.ask(client, operation));
     }
   }
@@ -142,13 +141,13 @@ export class LeaseClients implements LeaseLiveness {
 
   leftOver(): string | undefined {
     const leases = this.cluster.leader()?.running?.store?.host.store.leases;
-    if (leases === undefined) return "nobody knows of its leases";
+    if (leases === undefined) return "no leader's store is available";
     for (const name of leaseNames) {
       const { grant, queue } = leases.get(name) ?? { grant: undefined, queue: [] };
       if (grant === undefined && queue.length > 0)
-        return `nobody has ${name}, for which ${queue.length} wait`;
+        return `${name} has ${queue.length} waiters and no holder`;
       if (grant !== undefined && !this.isThere(grant.holder)) {
-        return `${grant.holder}, which is gone, still has ${name}`;
+        return `departed client ${grant.holder} still holds ${name}`;
       }
     }
     return undefined;
@@ -234,11 +233,11 @@ export class LeaseClients implements LeaseLiveness {
   private given(client: LeaseClient, lease: Lease, ttlMs: number): void {
     const { checks, world } = this.cluster;
     const { name, process } = client;
-    world.trace.note(name, `is given ${lease.names.join(" and ")} under term ${lease.term}`);
+    world.trace.note(name, `acquired ${lease.names.join(" and ")} with term ${lease.term}`);
     client.last = lease;
     const marked = (): void => {
       const { reason } = lease.signal.reason as { readonly reason: string };
-      world.trace.note(name, `has ${lease.names.join(" and ")} of term ${lease.term} no more: ${reason}`);
+      world.trace.note(name, `no longer holds ${lease.names.join(" and ")} with term ${lease.term}: ${reason}`);
       checks.history.mark(`lease lost: ${reason}`);
     };
     if (lease.signal.aborted) marked();
@@ -255,13 +254,13 @@ export class LeaseClients implements LeaseLiveness {
     await this.asked(client, () => client.cluster.kv.put(key, serial, { fence: last }));
   }
 
-  /** What becomes of it is seen in the log. */
+  /** Errors are only traced, because the oracle reads outcomes from the log. */
   private async asked(client: LeaseClient, ask: () => Promise<unknown>): Promise<void> {
     try {
       await ask();
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      this.cluster.world.trace.note(client.name, `was answered ${error.code}`);
+      this.cluster.world.trace.note(client.name, `request failed with ${error.code}`);
     }
   }
 

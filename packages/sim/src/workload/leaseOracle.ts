@@ -1,9 +1,9 @@
 /**
- * What clients believe to hold, held against what the log says of their leases, and against each other.
+ * Checks the leases that clients consider valid against the log and against each other.
  *
- * The log's order is the truth about grants; a client's belief is its own clock's. At no instant of true time do two
- * believe in one lease, and none ends in the log while its holder still may: but after a break by force, and while some
- * clock is further off than leases allow for. Then only fencing protects, which is checked always.
+ * Two clients must never hold a lease at once, and a grant must not end in the log before its holder's
+ * deadline. Forced breaks and excessive clock drift are exempt from these two rules. Fencing is always
+ * checked.
  */
 import type { Lease } from "@quorate/client";
 import { type Command, type CommandResult, decodeProposal, type LeaseAt } from "@quorate/client/protocol";
@@ -13,31 +13,31 @@ import type { History } from "../invariants/history.ts";
 import type { ClockBound } from "../world/clockBound.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 
-/** A lease that a client was given, and who has it. */
+/** An acquired lease and its holder. */
 export interface Held {
   readonly name: string;
   readonly process: SimulatedProcess;
   readonly lease: Lease;
   readonly ttlMs: number;
-  /** When anything was last sent by the process, on its own clock. */
+  /** Returns the time of the process's last send, on its own clock. */
   readonly sentMs: () => number;
 }
 
-/** What was seen of a belief when it was looked at last, by its holder's clock. */
+/** The last observed state of a held lease, on the holder's clock. */
 interface Belief extends Held {
   deadlineMs: number;
-  /** `bootMs` less `nowMs`: it grows while the machine sleeps, and its timers with it. */
+  /** `bootMs` minus `nowMs`. It grows while the machine and its timers are suspended. */
   readonly sleptMs: number;
-  /** Since when the time is over and the signal silent, though the process runs. */
+  /** When the running process was first seen past its deadline with the signal not yet aborted. */
   silentSinceMs: number | undefined;
 }
 
-/** After its deadline, of a process that runs: what wakes up may take its events in any order. */
+/** How late the signal may abort, because a resumed process can handle its events in any order. */
 const signalWithinMs = 5;
 
 export const leaseNames = ["x", "y"] as const;
 
-/** Why something became free, by the command that ended it. */
+/** Probe names, by the command that freed the lease. */
 const passedOn: Partial<Record<Command["kind"], string>> = {
   releaseLease: "lease passed on by a release",
   loseLease: "lease passed on by a holder that lost it",
@@ -51,7 +51,7 @@ const passedOn: Partial<Record<Command["kind"], string>> = {
 export class LeaseOracle {
   private readonly history: History;
   private readonly bound: ClockBound;
-  /** Each lease as of the entry before. */
+  /** The state of each lease after the previous entry. */
   private readonly known = new Map<string, LeaseState>();
   private readonly forced = new Set<number>();
   private readonly fencedOnce = new Set<string>();
@@ -62,7 +62,7 @@ export class LeaseOracle {
     this.bound = bound;
   }
 
-  /** An entry was applied for the first time. False: it is a write of a key, which is the store's oracle's too. */
+  /** Called when an entry is first applied. Returns false for a put, which the store oracle must also check. */
   applied(entry: Entry, result: CommandResult, state: StoreState): boolean {
     if (entry.kind !== "command") return true;
     const decoded = decodeProposal(entry.data);
@@ -84,7 +84,7 @@ export class LeaseOracle {
     return true;
   }
 
-  /** A client has it in hand from now on. */
+  /** Called when a client's acquire resolves. */
   given(held: Held): void {
     const { lease, process } = held;
     const { clock } = process;
@@ -98,18 +98,18 @@ export class LeaseOracle {
     this.look();
   }
 
-  /** Its holder asks before it writes, as each should. */
+  /** Verifies `lease.check()`, which a holder should call before each write. */
   asked(lease: Lease): void {
     const leftMs = lease.remainingMs();
     const remainingMs = passes(lease);
     this.history.require(
       remainingMs <= leftMs,
       "lease deadline",
-      () => `check() passes for ${remainingMs} ms, ${leftMs} of which are left`,
+      () => `check() reports ${remainingMs} ms remaining, but only ${leftMs} ms remain`,
     );
   }
 
-  /** After an event: belief can only begin with one. */
+  /** Called after each event. That is sufficient, because a lease becomes valid only during an event. */
   look(): void {
     if (this.believed.length === 0) return;
     this.believed = this.believed.filter(
@@ -132,7 +132,7 @@ export class LeaseOracle {
       nowMs + remainingMs <= belief.sentMs() + belief.ttlMs,
       "lease deadline",
       () =>
-        `${wordsOf(belief)} for ${remainingMs} ms more, which is beyond a TTL after it last sent anything`,
+        `${wordsOf(belief)} for another ${remainingMs} ms, which is more than one TTL after its last message`,
     );
     this.history.require(
       nowMs <= belief.deadlineMs,
@@ -142,7 +142,7 @@ export class LeaseOracle {
     belief.deadlineMs = nowMs + remainingMs;
   }
 
-  /** Timers of a machine that slept are late by that: then only `check()` knows. */
+  /** Checks that the signal aborts on time. After a suspend, timers are late and only `check()` is reliable. */
   private lookAtSignal(belief: Belief): void {
     const { process } = belief;
     const { clock } = process;
@@ -155,7 +155,7 @@ export class LeaseOracle {
     this.history.require(
       nowMs - belief.silentSinceMs <= signalWithinMs,
       "lease deadline",
-      () => `${wordsOf(belief)} by its signal, after its deadline`,
+      () => `${wordsOf(belief)} past its deadline, but its signal has not aborted`,
     );
   }
 
@@ -169,7 +169,7 @@ export class LeaseOracle {
       return;
     }
     const ttlMs = Math.max(...believers.map((held) => held.ttlMs));
-    this.failWithinBound(ttlMs, () => `${believers.map(wordsOf).join(", and ")}, at once`);
+    this.failWithinBound(ttlMs, () => `${believers.map(wordsOf).join(", and ")} at the same time`);
   }
 
   private changed(name: string, before: LeaseState | undefined, now: LeaseState, command: Command): void {
@@ -205,10 +205,13 @@ export class LeaseOracle {
   private endedUnder(held: Held, name: string, how: string): void {
     const { lease, process, ttlMs } = held;
     if (!process.isAlive || lease.remainingMs() === 0 || this.forced.has(lease.term)) return;
-    this.failWithinBound(ttlMs, () => `${wordsOf(held)}, though of ${name} ${how}`);
+    this.failWithinBound(ttlMs, () => `${wordsOf(held)}, but the grant of ${name} is over: ${how}`);
   }
 
-  /** What a clock that was wrong has brought about shows within a TTL. */
+  /**
+   * Reports a violation, unless a clock was out of bounds recently. A clock fault shows its effects within a
+   * TTL.
+   */
   private failWithinBound(ttlMs: number, sentence: () => string): void {
     if (this.bound.holdsSince(this.history.timeline.nowMs - 2 * ttlMs)) {
       this.history.fail("lease exclusion", sentence());
@@ -216,7 +219,7 @@ export class LeaseOracle {
   }
 
   private wroteFenced(fence: LeaseAt, result: CommandResult, id: string): void {
-    // The answer to a repetition tells what was so the first time.
+    // A retry returns the result of the first attempt.
     if (this.fencedOnce.has(id)) return;
     this.fencedOnce.add(id);
     const grant = this.known.get(fence.name)?.grant;
@@ -227,13 +230,12 @@ export class LeaseOracle {
       result.kind === "put" ? inForce === fence.term : result.kind !== "staleFence" || inForce !== fence.term,
       "fencing",
       () =>
-        `a write under term ${fence.term} of ${fence.name} was answered ${result.kind}, ` +
-        `though ${inForce === undefined ? "nobody held it" : `term ${inForce} was in force`}`,
+        `a write fenced by term ${fence.term} of ${fence.name} returned ${result.kind}, ` + `but ${inForce === undefined ? "the lease was free" : `term ${inForce} was in force`}`,
     );
   }
 }
 
-/** How long `check()` lets its holder go on; 0: it throws. */
+/** Returns the remaining time that `check()` reports, or 0 if the lease is lost. */
 function passes(lease: Lease): number {
   try {
     return lease.check().remainingMs;
@@ -255,5 +257,5 @@ function markCommand(history: History, command: Command, result: CommandResult):
 }
 
 function wordsOf({ lease, name }: Held): string {
-  return `${name} believes in ${lease.names.join(" and ")} under term ${lease.term}`;
+  return `${name} holds ${lease.names.join(" and ")} with term ${lease.term}`;
 }

@@ -1,35 +1,42 @@
 /**
- * What clients do, as plain data: nothing random is decided when one is performed, so that a run can be written out,
- * replayed and made smaller operation by operation.
+ * A client operation as plain data, so that a run can be saved, replayed and shrunk.
  *
- * `write` and `read` are of the bare node (layer `raft`), `command` and `read` of one with a machine of the user's, the
- * others of the whole store: `put`, `get` and `leave` of clients that write keys, `LeaseOperation` of those that hold
- * leases, with what befalls these. Whoever is not there when an operation comes up is passed over: that happens once a
- * schedule is changed.
+ * The `raft` and `core` layers use `write` and `read`. A custom state machine uses `command` and `read`. The
+ * store uses the other kinds. An operation is skipped if its node or client is unavailable, which can happen
+ * in an edited schedule.
  */
 export type ClientOperation =
   | { readonly kind: "write"; readonly node: string; readonly timeoutMs: number }
   | { readonly kind: "read"; readonly node: string; readonly timeoutMs: number }
-  /** To whom `client`, 0 to 2, takes for the leader. `command` is plain data, unless the machine encodes it. */
+  /** `client` (0 to 2) sends the command to its presumed leader. It must be plain data unless `encode` is set. */
   | {
       readonly kind: "command";
       readonly client: number;
       readonly command: unknown;
       readonly timeoutMs: number;
     }
-  /** `client` is a place, 0 to 2: who left it is followed by another. `conditional`: on the revision last seen. */
+  /**
+   * `client` is a slot (0 to 2) that is refilled when a client leaves. A `conditional` put requires the last
+   * seen revision.
+   */
   | { readonly kind: "put"; readonly client: number; readonly key: string; readonly conditional: boolean }
   | { readonly kind: "get"; readonly client: number; readonly key: string }
-  /** Not `polite`: its process is killed; `silent`: nobody hears of that. */
+  /**
+   * The client closes if `graceful`, and is killed otherwise. If `silent`, nodes do not see its connections
+   * close.
+   */
   | { readonly kind: "leave"; readonly client: number; readonly polite: boolean; readonly silent: boolean }
   | LeaseOperation;
 
-/** How a client with leases loses what it sends, what it is sent, or both. */
+/** The traffic that a lease client loses during a cut. */
 export const cutDirections = ["requests", "replies", "both"] as const;
 
-/** `client` is a place, 0 to 2, of those with leases. Times are in milliseconds. */
+/** `client` is a lease client slot, 0 to 2. */
 export type LeaseOperation =
-  /** Waits for `patienceMs` at most (0: not at all), holds for `holdMs`. `ttlMs` 0: in the client's own session. */
+  /**
+   * Waits up to `timeoutMs` (0 tries once), then holds for `holdMs`. A `ttlMs` of 0 uses the client's own
+   * session.
+   */
   | {
       readonly kind: "acquire";
       readonly client: number;
@@ -40,7 +47,7 @@ export type LeaseOperation =
       readonly priority: number;
       readonly lockDelayMs: number;
     }
-  /** A write under the lease that the client was given last, be it lost or not. */
+  /** A write fenced by the client's most recent lease, even if that lease is lost. */
   | { readonly kind: "fencedPut"; readonly client: number }
   | {
       readonly kind: "breakLease";

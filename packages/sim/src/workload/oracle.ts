@@ -1,15 +1,15 @@
 /**
- * What the clients of the store were told, held against the order of the log.
+ * Checks the responses that clients receive against the order of the log.
  *
- * Every write carries a serial of its own. The log's order is the truth: an acknowledged write took effect once, at
- * the revision that its client was told; a definite failure and a conflict never did; an unknown one at most once,
- * however often it was sent. A read sees whatever was acknowledged or seen, by anyone, before it was asked.
+ * Every write has a unique serial. An acknowledged write takes effect once, at the reported revision. A
+ * failed write never takes effect, and an unknown one takes effect at most once. A read sees everything that
+ * any client observed before the read began.
  */
 import { type CommandResult, type Condition, decodeProposal } from "@quorate/client/protocol";
 import type { Entry } from "@quorate/raft";
 import type { History } from "../invariants/history.ts";
 
-/** A floor under what a later read of a key may show. */
+/** The lowest revision that a read of a key may return. */
 export interface ReadFloor {
   readonly revision: number;
 }
@@ -21,18 +21,18 @@ interface Effect {
 
 export class StoreOracle {
   private readonly history: History;
-  /** The key of every write that a client ever began, by serial. */
+  /** The key of every started write, by serial. */
   private readonly begun = new Map<number, string>();
-  /** Of every write that changed the store, by serial. */
+  /** The writes that changed the store, by serial. */
   private readonly effects = new Map<number, Effect>();
   private readonly serialAt = new Map<number, number>();
   private readonly acknowledged = new Map<number, number>();
   private readonly failed = new Set<number>();
   private readonly floors = new Map<string, number>();
-  /** The newest revision of each key, as the store spells it, in the order of the log. */
+  /** The newest revision of each key according to the log. */
   private readonly newest = new Map<string, number>();
   private storeRevision = 0;
-  /** The highest revision that any client was told. */
+  /** The highest revision that any client has observed. */
   private toldRevision = 0;
 
   constructor(history: History) {
@@ -44,10 +44,7 @@ export class StoreOracle {
     this.begun.set(serial, key);
   }
 
-  /**
-   * An entry was applied for the first time, by whichever node: is the order of the log a legal one? Gives back the
-   * serial of a write that took effect by that.
-   */
+  /** Checks an entry when it is first applied. Returns the serial if a write took effect. */
   applied(entry: Entry, result: unknown): number | undefined {
     if (entry.kind !== "command") return undefined;
     const answer = result as CommandResult;
@@ -67,7 +64,7 @@ export class StoreOracle {
     return undefined;
   }
 
-  /** After an entry that wrote none of these keys: the store's revision, which a grant or another write has raised. */
+  /** Records the store's revision after an entry that is not a put, such as a lease grant. */
   revisionIs(revision: number): void {
     if (revision === this.storeRevision) return;
     this.history.require(
@@ -96,7 +93,7 @@ export class StoreOracle {
     history.require(
       this.begun.has(serial),
       "exactly once",
-      () => `write ${serial} took effect at ${revision}, and no client ever began it`,
+      () => `write ${serial} took effect at ${revision}, but no client sent it`,
     );
     history.require(
       revision === this.storeRevision + 1,
@@ -114,7 +111,7 @@ export class StoreOracle {
     this.serialAt.set(revision, serial);
   }
 
-  /** The answer to a repetition is the first one's: it changes nothing. */
+  /** A retry must return the result of the first attempt and change nothing. */
   private repeated(serial: number, revision: number): void {
     this.history.mark("repetition answered from the session");
     const first = this.effects.get(serial)?.revision;
@@ -122,13 +119,13 @@ export class StoreOracle {
       first === revision,
       "exactly once",
       () =>
-        `a repetition of write ${serial} was answered with revision ${revision}, the first time it was ${first}`,
+        `a retry of write ${serial} returned revision ${revision}, but the first attempt returned ${first}`,
     );
   }
 
   private refused(serial: number, newest: number, told: number, condition: Condition): void {
     this.history.mark("conditional write refused");
-    // The answer to a repetition tells what was so the first time.
+    // A retry returns the result of the first attempt.
     const isCurrent = told === newest && !isMet(condition, newest);
     const isOlder = told < newest && !isMet(condition, told);
     this.history.require(
@@ -140,7 +137,7 @@ export class StoreOracle {
     );
   }
 
-  /** What must be visible to an operation on `key` that begins now. */
+  /** Returns the lowest revision of `key` that an operation starting now may see. */
   floor(key: string): ReadFloor {
     return { revision: this.floors.get(key) ?? 0 };
   }
@@ -149,12 +146,12 @@ export class StoreOracle {
     return this.toldRevision;
   }
 
-  /** The write that made a revision, as far as one was applied. */
+  /** Returns the serial of the write at a revision, if any. */
   serialOf(revision: number): number | undefined {
     return this.serialAt.get(revision);
   }
 
-  /** The store's revision, as of what was applied anywhere. */
+  /** The highest revision applied on any node. */
   get revision(): number {
     return this.storeRevision;
   }
@@ -165,7 +162,7 @@ export class StoreOracle {
     return serial === undefined || key === undefined ? undefined : { serial, key };
   }
 
-  /** A read of the past: the newest write to the key up to `revision`, whichever node was asked. */
+  /** A historical read must return the newest write to the key at or before `revision`. */
   readPast(client: string, key: string, revision: number, serial: unknown): void {
     let at = revision;
     while (at > 0 && this.writeAt(at)?.key !== key) at -= 1;
@@ -185,13 +182,12 @@ export class StoreOracle {
       this.serialAt.get(revision) === serial,
       "durability",
       () =>
-        `${client} was told that write ${serial} is revision ${revision}, ` +
-        `which is write ${this.serialAt.get(revision)}`,
+        `${client} received revision ${revision} for write ${serial}, ` + `but that revision is write ${this.serialAt.get(revision)}`,
     );
     this.history.require(
       revision > toldBefore,
       "linearizable reads",
-      () => `${client} wrote revision ${revision}, though ${toldBefore} was known before it began`,
+      () => `${client} wrote revision ${revision}, but revision ${toldBefore} was observed before the write began`,
     );
     this.saw(key, revision);
   }
@@ -200,19 +196,19 @@ export class StoreOracle {
     this.failed.add(serial);
   }
 
-  /** `revision` is the key's modRevision, 0 where it was absent; `serial` its value, undefined in a conflict. */
+  /** `revision` is the key's modRevision, or 0 if absent. `serial` is its value, or undefined for a conflict. */
   read(client: string, key: string, floor: ReadFloor, revision: number, serial: number | undefined): void {
     this.history.require(
       revision >= floor.revision,
       "linearizable reads",
       () =>
-        `${client} read ${key} at revision ${revision}, though ${floor.revision} was known before it asked`,
+        `${client} read ${key} at revision ${revision}, but revision ${floor.revision} was observed before the read began`,
     );
     if (revision !== 0) this.isReal(client, key, revision, serial);
     this.saw(key, revision);
   }
 
-  /** No phantom: the value is of a write to this very key, and stands where the log has it. */
+  /** Checks that the value was written to this key at this revision. */
   private isReal(client: string, key: string, revision: number, serial: number | undefined): void {
     const written = this.serialAt.get(revision);
     const home = written === undefined ? undefined : this.begun.get(written);
@@ -220,12 +216,11 @@ export class StoreOracle {
       written !== undefined && (serial === undefined || serial === written) && home === key,
       "linearizable reads",
       () =>
-        `${client} read ${serial === undefined ? "" : `write ${serial} in `}${key} at revision ${revision}, ` +
-        `where ${written === undefined ? "nothing" : `write ${written} to ${home}`} is`,
+        `${client} read ${serial === undefined ? "" : `write ${serial} in `}${key} at revision ${revision}, ` + `but that revision has ${written === undefined ? "no write" : `write ${written} to ${home}`}`,
     );
   }
 
-  /** `state`: the pairs of a converged node, the revision of each key. */
+  /** `state` maps each key to its revision on a converged node. */
   checkFinally(state?: ReadonlyMap<string, number>): void {
     for (const [serial, revision] of this.acknowledged) {
       const effect = this.effects.get(serial);
@@ -239,7 +234,7 @@ export class StoreOracle {
       this.history.require(
         !this.effects.has(serial),
         "exactly once",
-        () => `write ${serial} took effect, though its client was told that it did not`,
+        () => `write ${serial} took effect, but its client received a definite failure`,
       );
     }
     if (state === undefined) return;
@@ -248,7 +243,7 @@ export class StoreOracle {
         state.get(key) === revision,
         "durability",
         () =>
-          `${key} is at revision ${state.get(key) ?? 0} in the end, and ${revision} was written to it last`,
+          `${key} ends at revision ${state.get(key) ?? 0}, but its last write was at revision ${revision}`,
       );
     }
   }

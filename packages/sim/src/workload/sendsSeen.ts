@@ -1,4 +1,4 @@
-/** A network port that tells when anything is sent through it. */
+/** Wraps a network port to call `sent` before each frame. */
 import type { Channel, Network } from "@quorate/raft";
 
 export function sendsSeen(network: Network, sent: () => void): Network {

@@ -1,8 +1,6 @@
 /**
- * What clients of the list of serials hold the cluster to, whoever carries their operations.
- *
- * Every outcome is taken at its word: an acknowledged write is there for ever, a definite failure never is, an unknown
- * one at most once.
+ * Checks writes to the list machine. An acknowledged write is in the log exactly once, a failed write never,
+ * and an unknown write at most once.
  */
 import type { Listed } from "../cluster/listMachine.ts";
 import type { FaultyCluster, FaultyHost } from "../faults/faultyCluster.ts";
@@ -13,9 +11,9 @@ import type { ClientOperation } from "./operation.ts";
 export class SerialOracle {
   /** The index of each acknowledged write, by serial. */
   readonly acknowledged: Map<number, number> = new Map();
-  /** Writes that certainly did not happen. */
+  /** Writes that definitely failed. */
   readonly failed: Set<number> = new Set();
-  /** The highest index whose write was acknowledged to anybody. */
+  /** The highest index of an acknowledged write. */
   acknowledgedIndex = 0;
   private lastSerial = 0;
   private readonly history: History;
@@ -24,7 +22,7 @@ export class SerialOracle {
     this.history = history;
   }
 
-  /** The serial of a write that begins. */
+  /** Returns the serial for a new write. */
   begins(): number {
     this.lastSerial += 1;
     return this.lastSerial;
@@ -44,7 +42,7 @@ export class SerialOracle {
     this.failed.add(serial);
   }
 
-  /** At the end, on a converged log: what was acknowledged is there, once; what failed is not. */
+  /** Checks the converged log at the end of a run. */
   checkFinally(serials: readonly number[]): void {
     const counts = new Map<number, number>();
     for (const serial of serials) counts.set(serial, (counts.get(serial) ?? 0) + 1);
@@ -53,16 +51,16 @@ export class SerialOracle {
       this.history.require(
         serial <= this.lastSerial && !this.failed.has(serial),
         "exactly once",
-        () => `write ${serial} is in the log, though its client was told that it did not happen`,
+        () => `write ${serial} is in the log, but its client received a definite failure`,
       );
     }
     for (const serial of this.acknowledged.keys()) {
-      this.history.require(counts.has(serial), "durability", () => `acknowledged write ${serial} is gone`);
+      this.history.require(counts.has(serial), "durability", () => `acknowledged write ${serial} was lost`);
     }
   }
 }
 
-/** Mostly through a node that believes to lead, as clients do, at times through any. */
+/** Generates a read on any node, or a write that usually goes to a leader. */
 export function drawSerialOperation(
   cluster: FaultyCluster,
   chance: Chance,

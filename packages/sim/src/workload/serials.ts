@@ -1,7 +1,4 @@
-/**
- * Clients of the bare node: unique writes and linearizable reads through nodes chosen by chance. What they are told
- * goes to the oracle (serialOracle.ts, bareReads.ts).
- */
+/** Clients of the `raft` layer: unique writes and linearizable reads on random nodes, checked by `SerialOracle`. */
 import { QuorateError } from "@quorate/raft";
 import type { SimulatedCluster, SimulatedHost } from "../cluster/cluster.ts";
 import { encodeSerial } from "../cluster/listMachine.ts";
@@ -42,12 +39,11 @@ export class SerialWorkload implements Workload {
     if (operation !== undefined) this.perform(operation);
   }
 
-  /** Only a leader takes a write of the bare node. */
   takesWrites(host: SimulatedHost): boolean {
     return host === this.cluster.leader();
   }
 
-  /** Writes or reads through `host`; resolves, with whether it worked, or never if the node dies first. */
+  /** Resolves with true on success. Never settles if the node dies first. */
   async write(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
     const list = host.running?.list;
     if (list === undefined) return false;

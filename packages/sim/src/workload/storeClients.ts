@@ -1,8 +1,7 @@
 /**
- * Clients of the whole store: the shipped client, each in a process of its own, all on one host.
- *
- * They put unique values, conditionally at times, and read, a few operations at once; now and then one leaves, politely
- * or not, and another comes. All they are told goes to the oracle.
+ * Runs production clients against the store, in separate processes on one host. They write unique values,
+ * read and watch concurrently. Occasionally a client closes or crashes and is replaced. `StoreOracle` checks
+ * every response.
  */
 import type { Cluster, CompactedError, ConflictError } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
@@ -26,7 +25,7 @@ import { emptyStats, type Workload, type WorkloadStats } from "./workload.ts";
 const keys = ["k/a", "k/b", "k/c", "k/d"] as const;
 const clientsAtOnce = 3;
 const maxUnderWay = 4;
-/** Of the reads, one in so many is of the past. */
+/** One in this many reads is historical. */
 const pastOneIn = 8;
 const watchPatienceMs = 60_000;
 
@@ -41,7 +40,7 @@ interface StoreClient {
 interface Asked {
   readonly key: string;
   readonly timeoutMs?: number;
-  /** Whose hands it keeps busy. */
+  /** The client whose in-flight count includes this request. */
   readonly client?: StoreClient;
 }
 
@@ -49,12 +48,12 @@ export class StoreWorkload implements Workload {
   readonly stats: WorkloadStats = emptyStats();
   readonly oracle: StoreOracle;
   private readonly cluster: SimulatedCluster;
-  /** Which operations there are; read by `draw` alone, so that a replay needs none of it. */
+  /** Used only by `generate`, so that a replay does not depend on it. */
   private readonly drawing: Chance;
-  /** What clients are like, and operations that nobody drew. */
+  /** Generates client settings and the operations of the liveness checks. */
   private readonly chance: Chance;
   private readonly readShare: number;
-  /** What clients watch, and how much history there is for it. */
+  /** Generates watched keys and history limits. */
   private readonly watching: Chance;
   private getsBegun = 0;
   private readonly clients: (StoreClient | undefined)[] = [];
@@ -64,7 +63,7 @@ export class StoreWorkload implements Workload {
   private readonly recorded: ClientHistory | undefined;
   readonly leases: LeaseClients;
 
-  /** `recorded` gets all that the clients do, for the checker of linearizability. */
+  /** If set, `recorded` receives all operations for the linearizability checker. */
   constructor(
     cluster: SimulatedCluster,
     readShare: number,
@@ -160,7 +159,7 @@ export class StoreWorkload implements Workload {
     return this.recorded?.check(this.cluster.checks.history) ?? 0;
   }
 
-  /** Ends every client, waits for none. */
+  /** Closes all clients without waiting. */
   closeAll(): void {
     for (const client of this.clients.splice(0)) void client?.cluster.close();
   }
@@ -202,13 +201,13 @@ export class StoreWorkload implements Workload {
     depart(this.cluster, client, "client", isPolite, isSilent);
   }
 
-  /** The watches that lack something, in words: undefined where all that are open have been told everything. */
+  /** Describes the open watches that are missing events, or returns undefined if there are none. */
   untold(): string | undefined {
     const lacking = this.clients.filter((client) => client !== undefined && !client.witness.isComplete);
     return lacking.length === 0 ? undefined : lacking.map((client) => client?.witness.words).join(", ");
   }
 
-  /** For as long as its client is there; begun anew where history was cut away. */
+  /** Watches until the client closes, and starts again after a compaction. */
   private async watch(cluster: Cluster, witness: WatchWitness): Promise<void> {
     for (;;) {
       const toldBefore = this.oracle.told;
@@ -232,7 +231,7 @@ export class StoreWorkload implements Workload {
     }
   }
 
-  /** Of a write to `key` that is about to be sent. */
+  /** Registers a write to `key` and returns its serial. */
   private begunSerial(key: string): number {
     this.lastSerial += 1;
     this.oracle.begins(key, this.lastSerial);
@@ -271,7 +270,7 @@ export class StoreWorkload implements Workload {
     }
   }
 
-  /** `onRevision`: the condition, 0 for an absent key; undefined: none. */
+  /** `onRevision` is the required revision, 0 for an absent key, or undefined for an unconditional put. */
   private recordPut(
     name: string,
     key: string,
@@ -319,7 +318,7 @@ export class StoreWorkload implements Workload {
     }
   }
 
-  /** So little that reads of the past and watches meet its end. */
+  /** Sets a low history limit, so that historical reads and watches run into compaction. */
   private async limitHistory(cluster: Cluster, historyRevisions: number): Promise<void> {
     try {
       await cluster.kv.limit({ historyRevisions });
@@ -328,7 +327,7 @@ export class StoreWorkload implements Workload {
     }
   }
 
-  /** Of a revision that was told: every node gives the same, or says that it was cut away. */
+  /** Reads at an observed revision. Every node must return the same value or report compaction. */
   private async getPast(name: string, cluster: Cluster, { key, timeoutMs }: Asked): Promise<boolean> {
     const { told } = this.oracle;
     const revision = 1 + ((this.getsBegun * 7_919) % told);
@@ -345,7 +344,7 @@ export class StoreWorkload implements Workload {
         history.require(
           error.floor > revision && error.floor <= this.oracle.revision,
           "linearizable reads",
-          () => `${name} was refused revision ${revision} by the floor ${error.floor}`,
+          () => `${name} received COMPACTED for revision ${revision}, with oldest revision ${error.floor}`,
         );
         return true;
       }
@@ -355,7 +354,6 @@ export class StoreWorkload implements Workload {
   }
 }
 
-/** By its code, as `isConflict`. */
 function isCompacted(error: QuorateError): error is CompactedError {
   return error.code === "COMPACTED";
 }
@@ -364,14 +362,14 @@ function conditionOn(revision: number): { readonly ifRevision: number } | { read
   return revision === 0 ? { ifAbsent: true } : { ifRevision: revision };
 }
 
-/** A conflict is an answer; of the others, only those that are certain had no effect. */
+/** A conflict counts as a response. Other errors are classified by their `outcome`. */
 function endFailed(call: ClientCall | undefined, error: unknown): void {
   if (isConflict(error)) call?.ok({ kind: "refused" });
   else if (error instanceof QuorateError && error.outcome === "none") call?.failed();
   else call?.unknown();
 }
 
-/** By its code: the class itself comes with sockets, which a simulation does not load. */
+/** Checks the code, because importing the class would load the socket modules. */
 function isConflict(error: unknown): error is ConflictError {
   return error instanceof QuorateError && error.code === "CONFLICT";
 }

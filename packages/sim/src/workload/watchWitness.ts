@@ -1,6 +1,6 @@
 /**
- * What one watch was told, held against the order of the log: every write to its keys after the revision at which it
- * began, each once, in order; or an error that says what is missing.
+ * Checks one watch against the log. It must deliver every later write to its keys once and in order, or
+ * report compaction.
  */
 import type { History } from "../invariants/history.ts";
 import type { StoreOracle } from "./oracle.ts";
@@ -9,9 +9,9 @@ export class WatchWitness {
   private readonly history: History;
   private readonly oracle: StoreOracle;
   readonly client: string;
-  /** The one key that is watched; undefined: all of them. */
+  /** The watched key, or undefined for all keys. */
   readonly key: string | undefined;
-  /** It has been told all up to this revision; undefined until it has begun. */
+  /** The revision up to which all events were delivered. Undefined until the watch starts. */
   private last: number | undefined;
 
   constructor(history: History, oracle: StoreOracle, client: string, key: string | undefined) {
@@ -21,11 +21,14 @@ export class WatchWitness {
     this.key = key;
   }
 
-  /** It gives what comes after `revision`; `toldBefore` was known before it was asked for. */
+  /**
+   * Called when the watch starts after `revision`. `observedBefore` is the highest revision seen before the
+   * request.
+   */
   began(revision: number, toldBefore: number): void {
     this.require(
       revision >= toldBefore && revision <= this.oracle.revision,
-      () => `begins after revision ${revision}, though ${toldBefore} was known before it was asked for`,
+      () => `starts after revision ${revision}, but revision ${toldBefore} was observed before the request`,
     );
     this.last = revision;
   }
@@ -35,11 +38,10 @@ export class WatchWitness {
     this.require(
       written?.key === key && written.serial === serial,
       () =>
-        `tells of write ${String(serial)} to ${key} at ${revision}, where ` +
-        `${written === undefined ? "nothing" : `write ${written.serial} to ${written.key}`} is`,
+        `delivers write ${String(serial)} to ${key} at revision ${revision}, but that revision has ` + `${written === undefined ? "no write" : `write ${written.serial} to ${written.key}`}`,
     );
     const { last = revision } = this;
-    this.require(revision > last, () => `tells of revision ${revision} after ${last}`);
+    this.require(revision > last, () => `delivers revision ${revision} after ${last}`);
     this.requireNothingBetween(last, revision - 1);
     this.last = revision;
   }
@@ -48,36 +50,36 @@ export class WatchWitness {
     const { last = revision } = this;
     this.require(
       revision >= last && revision <= this.oracle.revision,
-      () => `says that it has told everything up to ${revision}, after ${last}`,
+      () => `reports progress to revision ${revision} after ${last}`,
     );
     this.requireNothingBetween(last, revision);
     this.last = revision;
   }
 
-  /** It ended since history was cut away; another one begins anew. */
+  /** Called when the watch ends because of compaction. */
   compacted(floor: number): void {
     const { last = floor } = this;
     this.history.mark("watch told that history was cut away");
     this.require(
       floor > last && floor <= this.oracle.revision,
-      () => `says that history before ${floor} was cut away, though it had been told up to ${last}`,
+      () => `reports compaction before revision ${floor}, but had delivered up to ${last}`,
     );
     this.last = undefined;
   }
 
   get words(): string {
-    const upTo = this.last === undefined ? "it has not begun" : `told up to ${this.last}`;
-    return `${this.client}'s watch of ${this.key ?? "all keys"} (${upTo}, of ${this.oracle.revision})`;
+    const upTo = this.last === undefined ? "not started" : `at revision ${this.last}`;
+    return `${this.client}'s watch of ${this.key ?? "all keys"} (${upTo}, store at ${this.oracle.revision})`;
   }
 
-  /** It has begun, and nothing that was written is missing. */
+  /** True if the watch has started and has delivered every write. */
   get isComplete(): boolean {
     return this.last !== undefined && this.firstBetween(this.last, this.oracle.revision) === undefined;
   }
 
   private requireNothingBetween(after: number, upTo: number): void {
     const missing = this.firstBetween(after, upTo);
-    this.require(missing === undefined, () => `leaves out revision ${missing}, after ${after}`);
+    this.require(missing === undefined, () => `skips revision ${missing} after ${after}`);
   }
 
   private firstBetween(after: number, upTo: number): number | undefined {

@@ -1,11 +1,10 @@
-/** What clients do to a simulated cluster, and what they hold it to. */
 import type { FaultyHost } from "../faults/faultyCluster.ts";
 import type { LeaseCandidate } from "./leaseCandidate.ts";
 import type { ClientOperation } from "./operation.ts";
 
 export interface WorkloadStats {
   acknowledged: number;
-  /** With a definite outcome: certainly not done. */
+  /** Writes that definitely had no effect. */
   failed: number;
   unknown: number;
   reads: number;
@@ -16,48 +15,48 @@ export function emptyStats(): WorkloadStats {
   return { acknowledged: 0, failed: 0, unknown: 0, reads: 0, readsFailed: 0 };
 }
 
-/** Something worth telling, and when it happened, in virtual milliseconds from the start. */
+/** A notable event and its time, in virtual milliseconds from the start. */
 export interface Happening {
   readonly atMs: number;
   readonly sentence: string;
 }
 
-/** Clients with leases, as the liveness phase needs them. */
+/** The lease workload as the liveness phase uses it. */
 export interface LeaseLiveness {
-  /** Clients take leases in this run. */
+  /** True if this run has lease clients. */
   readonly areWanted: boolean;
-  /** Of a session of theirs. */
+  /** The longest session TTL of any lease client. */
   readonly longestTtlMs: number;
-  /** What a client still has that is gone, or nobody has though somebody waits, in words; as the leader has it. */
+  /** Describes a lease on the leader that has a departed holder, or has waiters but no holder. */
   leftOver(): string | undefined;
-  /** A new client, which has asked for nothing yet. */
+  /** Creates an idle client. */
   candidate(): LeaseCandidate;
 }
 
 export interface Workload {
   readonly stats: WorkloadStats;
-  /** One more operation, chosen by chance; undefined: nobody has a hand free. */
+  /** Generates a random operation. Returns undefined if the chosen client is busy or no node is available. */
   draw(): ClientOperation | undefined;
   perform(operation: ClientOperation): void;
-  /** As `draw`, of the clients with leases, which have a pace of their own. */
+  /** Generates a lease operation. These are scheduled at a separate rate. */
   drawLease?(): ClientOperation | undefined;
-  /** Left out where nobody takes leases. */
+  /** Omitted if the layer has no leases. */
   readonly leases?: LeaseLiveness;
   /** Called after each event. */
   look?(): void;
-  /** Draws one and performs it. */
+  /** Generates and performs one operation. */
   operate(): void;
-  /** One write, or linearizable read, through `host`; resolves with whether it worked. */
+  /** Performs one write through `host`, and resolves with true on success. `read` does the same for a read. */
   write(host: FaultyHost, timeoutMs: number): Promise<boolean>;
   read(host: FaultyHost, timeoutMs: number): Promise<boolean>;
-  /** Whether a write through this node can work at all. */
+  /** Returns true if this node accepts writes. */
   takesWrites(host: FaultyHost): boolean;
-  /** When all nodes are equal: what was acknowledged is there, what failed is not. `host` is one of them. */
+  /** Checks on a converged node that all acknowledged writes are present and all failed writes are absent. */
   checkFinally(host: FaultyHost): void;
-  /** The open watches that lack something, in words; left out where there are none. */
+  /** Describes the open watches that are missing events, if any. */
   untold?(): string | undefined;
-  /** Holds all that clients were told against the checker; gives back how many operations, 0 if none was recorded. */
+  /** Checks the recorded history for linearizability and returns the number of operations. */
   checkHistory?(): number;
-  /** What clients sent more than once, not knowing what became of it, and where each copy was applied. */
+  /** Returns the commands that were resent after an unknown outcome, and where each copy was applied. */
   repetitions?(): readonly Happening[];
 }

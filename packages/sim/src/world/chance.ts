@@ -1,14 +1,13 @@
 /**
- * Seeded chance: a small generator of our own (sfc32), and independent streams drawn from one seed.
- *
- * A stream is made from the seed and a name, so that one more draw in one part of the simulation moves nothing in
- * another. Only integer arithmetic and + − × ÷ are used: the same seed gives the same run on every machine.
+ * A seeded random generator (sfc32) with independent named streams. Using one stream does not affect the
+ * others. It uses only integer and basic floating-point arithmetic, so a seed gives the same run on every
+ * machine.
  */
 import type { Random } from "@quorate/raft";
 import { mixNumber, mixText } from "./mix.ts";
 
 export interface Chance extends Random {
-  /** In [0, 1), a multiple of 2^-32. */
+  /** A multiple of 2^-32 in [0, 1). */
   fraction(): number;
   /** An integer in [0, count). */
   below(count: number): number;
@@ -16,13 +15,13 @@ export interface Chance extends Random {
   between(from: number, to: number): number;
   happens(probability: number): boolean;
   pick<T>(list: readonly T[]): T;
-  /** A new array. */
+  /** Returns a shuffled copy. */
   shuffled<T>(list: readonly T[]): T[];
-  /** Exponentially distributed with this mean, cut at 20 times the mean. */
+  /** An exponentially distributed value, capped at 20 times the mean. */
   exponential(mean: number): number;
 }
 
-/** Natural logarithm of `value` in (0, 1], by halving and a series: Math.log may differ between engines. */
+/** Computes the natural logarithm on (0, 1] with a series, because Math.log can differ between engines. */
 function naturalLog(value: number): number {
   let mantissa = value;
   let halvings = 0;

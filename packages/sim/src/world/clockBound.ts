@@ -1,10 +1,10 @@
 /**
- * How far clocks may be apart for what leases promise: whether any was further off, and when last. Beyond the bound
- * only fencing protects, and nothing else is held against a run.
+ * Tracks when a clock last exceeded the drift that leases tolerate. Beyond that drift, only fencing is
+ * guaranteed.
  */
 import type { Timeline } from "./timeline.ts";
 
-/** Two clocks within this of true time are within the 2 % of each other that leases allow for. */
+/** Two clocks within this fraction of true time differ by at most the 2% that leases tolerate. */
 const allowedDrift = 0.0099;
 
 export class ClockBound {
@@ -16,7 +16,7 @@ export class ClockBound {
     this.timeline = timeline;
   }
 
-  /** This clock runs at another rate from now on. */
+  /** Records a change of a clock's rate. */
   runsAt(clock: object, rate: number): void {
     if (Math.abs(rate - 1) > allowedDrift) this.off.add(clock);
     else this.forget(clock);
@@ -26,12 +26,12 @@ export class ClockBound {
     this.lastOffMs = this.timeline.nowMs;
   }
 
-  /** Its process is gone. */
+  /** Called when a clock is within bounds again or its process has ended. */
   forget(clock: object): void {
     if (this.off.delete(clock)) this.lastOffMs = this.timeline.nowMs;
   }
 
-  /** Whether all have been within the bound since then, in true time. */
+  /** Returns true if all clocks have been within bounds since `trueMs`. */
   holdsSince(trueMs: number): boolean {
     return this.off.size === 0 && this.lastOffMs < trueMs;
   }

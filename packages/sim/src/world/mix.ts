@@ -1,8 +1,6 @@
 /**
- * Rolling hashes of 32 bits, for traces and for telling contents apart: each function mixes one value into a hash.
- *
- * They are fast and the same on every machine. They withstand chance, not malice. Hashes are signed: of these the
- * engine makes no object, as it does of half of the unsigned ones.
+ * Fast, portable, non-cryptographic 32-bit rolling hashes. Each function mixes one value into a hash. Results
+ * are signed, because V8 boxes unsigned values above 2^31.
  */
 
 /** FNV-1a over UTF-16 code units. */
@@ -29,7 +27,7 @@ export function mixBytes(hash: number, bytes: Uint8Array): number {
 const remembered = new Map<string, number>();
 const maxRemembered = 4_096;
 
-/** For names, which are few and come again and again: of each the hash is taken once. */
+/** Hashes a frequently repeated string, with a cache. */
 export function mixName(hash: number, name: string): number {
   let own = remembered.get(name);
   if (own === undefined) {
@@ -39,7 +37,7 @@ export function mixName(hash: number, name: string): number {
   return mixNumber(hash, own);
 }
 
-/** Plain data, by structure. */
+/** Hashes plain data recursively. */
 export function mixValue(hash: number, value: unknown): number {
   switch (typeof value) {
     case "string":

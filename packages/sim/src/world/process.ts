@@ -1,8 +1,6 @@
 /**
- * One simulated operating-system process: what can be killed, paused, starved and resumed, and how it sees time.
- *
- * Killing it drops every timer, frame and disk completion that was on its way to it; pausing holds them back, starving
- * lets one through now and then. A new start of the same node is a new process with another origin of its clock.
+ * A simulated operating system process. Killing it drops its pending events, pausing it holds them, and
+ * starving it delays them. A restarted node is a new process with a different clock origin.
  */
 import type { ClockBound } from "./clockBound.ts";
 import { ProcessClock } from "./processClock.ts";
@@ -16,16 +14,16 @@ export class SimulatedProcess {
   private readonly timeline: Timeline;
   private readonly deathWatchers = new Set<() => void>();
   private held: Occurrence[] = [];
-  /** Its machine sleeps since then, and its monotonic clock stands still. */
+  /** When the machine was suspended, or undefined if it is awake. */
   suspendedSinceMs: number | undefined;
-  /** What one event takes; 0: nothing, as long as it is not starved. */
+  /** The time that each event takes. It is 0 unless the process is starved. */
   eventMs = 0;
   /** The longest time that an event has waited since the last call of `starve`. */
   longestDelayMs = 0;
   private freeAtMs = 0;
   private backlog: Occurrence[] = [];
   private isWaking = false;
-  /** The one whose turn it is. */
+  /** The backlog task that runs next. */
   private released: Occurrence | undefined;
   private doom: { left: number; readonly strike: () => void } | undefined;
 
@@ -36,7 +34,7 @@ export class SimulatedProcess {
     if (bound !== undefined) this.atDeath(() => bound.forget(this.clock));
   }
 
-  /** Called once, when the process dies: sockets close, files lose what was not synced. */
+  /** Registers a callback that runs once, when the process dies. */
   atDeath(watcher: () => void): void {
     this.deathWatchers.add(watcher);
   }
@@ -54,14 +52,14 @@ export class SimulatedProcess {
     this.isPaused = true;
   }
 
-  /** As a pause of the whole machine: the monotonic clock stands still with it. */
+  /** Pauses the process and stops its monotonic clock. */
   suspend(): void {
     if (this.isPaused) return;
     this.isPaused = true;
     this.suspendedSinceMs = this.timeline.nowMs;
   }
 
-  /** `timersFirst`: whether due timers run before what has arrived; an event loop may do either. */
+  /** If `timersFirst`, due timers run before pending I/O. An event loop may use either order. */
   resume(timersFirst: boolean): void {
     if (!this.isPaused) return;
     this.isPaused = false;
@@ -79,12 +77,12 @@ export class SimulatedProcess {
     this.timeline.reschedule(held.filter((one) => !one.isTimer));
   }
 
-  /** Keeps what has come to a paused process. */
+  /** Holds a task until the process resumes. */
   hold(occurrence: Occurrence): void {
     this.held.push(occurrence);
   }
 
-  /** From now on each of its events takes `eventMs`, and the next one waits for it. 0: it has time enough again. */
+  /** Makes each event take `eventMs` and delay the next one. 0 ends the starvation. */
   starve(eventMs: number): void {
     this.eventMs = eventMs;
     this.longestDelayMs = 0;
@@ -95,7 +93,7 @@ export class SimulatedProcess {
     this.timeline.reschedule(backlog);
   }
 
-  /** `strike` is called at its `count`th interaction with the world: an event that comes, or a call of a port. */
+  /** Calls `inject` after `count` interactions. An interaction is an event or a port call. */
   doomAt(count: number, strike: () => void): void {
     this.doom = { left: count, strike };
   }
@@ -104,7 +102,7 @@ export class SimulatedProcess {
     this.doom = undefined;
   }
 
-  /** Called by each port before it does what it was asked; the process may be dead afterwards. */
+  /** Counts an interaction, which may kill the process. Ports call this before they do any work. */
   interacts(): void {
     const { doom } = this;
     if (doom === undefined) return;
@@ -114,7 +112,7 @@ export class SimulatedProcess {
     doom.strike();
   }
 
-  /** Whether the occurrence, whose time has come, happens now. If not it is kept, or the process is dead. */
+  /** Returns true if a due task may run now. Otherwise the process keeps the task for later, or has died. */
   takes(occurrence: Occurrence): boolean {
     if (this.isPaused) {
       if (occurrence === this.released) this.released = undefined;

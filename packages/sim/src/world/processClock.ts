@@ -1,8 +1,7 @@
 /**
- * The clock of one process: it has an origin of its own, may run faster or slower than true time, leap forward, and
- * stand still while its machine is suspended, which only the boot time notices.
- *
- * Timers are due by this clock. All it tells is a multiple of 1/8 ms and never falls. Only + − × ÷ are used.
+ * The clock and timers of one process. The clock has its own origin and rate, and can jump forward. During a
+ * suspend, only `bootMs` advances. Readings are monotonic multiples of 1/8 ms, computed with basic arithmetic
+ * for portability.
  */
 import type { Cancel, Clock } from "@quorate/raft";
 import type { ClockBound } from "./clockBound.ts";
@@ -14,7 +13,7 @@ export class ProcessClock implements Clock {
   private readonly process: SimulatedProcess;
   private readonly bound: ClockBound | undefined;
   private rate = 1;
-  /** At the true time `sinceMs` it showed `atMs`. */
+  /** The clock read `atMs` at true time `sinceMs`. */
   private sinceMs: number;
   private atMs: number;
   private suspendedMs = 0;
@@ -47,7 +46,7 @@ export class ProcessClock implements Clock {
     this.timeline.schedule(0, this.process, fn);
   }
 
-  /** From now on it runs `rate` times as fast as true time. */
+  /** Makes the clock run `rate` times as fast as true time. */
   setRate(rate: number): void {
     if (rate === this.rate) return;
     this.bound?.runsAt(this, rate);
@@ -58,7 +57,7 @@ export class ProcessClock implements Clock {
     });
   }
 
-  /** Leaps forward; what has become due by that is due at once. */
+  /** Moves the clock forward. Timers that become due fire immediately. */
   leap(byMs: number): void {
     this.bound?.leapt();
     this.change(() => {
@@ -66,13 +65,13 @@ export class ProcessClock implements Clock {
     });
   }
 
-  /** It has stood still for this long of true time: timers have as long to go as before. */
+  /** Accounts for a suspend of `forMs` in true time. Timers keep their remaining delay. */
   stoodStill(forMs: number): void {
     this.sinceMs += forMs;
     this.suspendedMs += quantised(forMs * this.rate);
   }
 
-  /** True time up to which it has run: until now, unless its machine sleeps. */
+  /** The current true time, or the start of the suspend if the machine is suspended. */
   private get runsUntilMs(): number {
     return this.process.suspendedSinceMs ?? this.timeline.nowMs;
   }
@@ -86,7 +85,7 @@ export class ProcessClock implements Clock {
     return this.atMs + (this.rate === 1 ? passedMs : Math.floor(passedMs * this.rate * 8) / 8);
   }
 
-  /** How long it takes until the clock shows `dueMs`. */
+  /** Returns the true time until the clock reads `dueMs`. */
   private trueWaitMs(dueMs: number): number {
     const { runsUntilMs } = this;
     let waitMs = quantised(Math.max(0, dueMs - this.nowMs()) / this.rate);
@@ -94,7 +93,7 @@ export class ProcessClock implements Clock {
     return waitMs;
   }
 
-  /** Timers keep the time of this clock that they were set for. */
+  /** Changes the clock, and reschedules timers so that they keep their local deadlines. */
   private change(run: () => void): void {
     const dueMs = new Map<number, number>();
     this.timeline.retime(this.process, (trueMs) => {

@@ -1,9 +1,9 @@
 /**
- * Virtual time: a heap of what is to happen, ordered by (time, order of scheduling).
+ * The event queue that defines virtual time: a heap ordered by time, then by scheduling order. It never reads
+ * a real clock.
  *
- * All times are multiples of 1/8 ms, so that sums of them are exact and a timer never fires early by rounding. What
- * belongs to a dead process never happens; what belongs to a paused one waits for its resumption. Must never read a
- * real clock.
+ * All times are multiples of 1/8 ms, so sums are exact and rounding never fires a timer early. The tasks of a
+ * dead process are dropped, and those of a paused process wait.
  */
 import type { Cancel } from "@quorate/raft";
 import type { SimulatedProcess } from "./process.ts";
@@ -11,16 +11,16 @@ import type { SimulatedProcess } from "./process.ts";
 export interface Occurrence {
   atMs: number;
   readonly order: number;
-  /** Whose event it is; undefined: the world's own. */
+  /** The process that runs the task, or undefined for a task of the simulator itself. */
   readonly owner: SimulatedProcess | undefined;
-  /** After a pause, timers may run before what has arrived, or after. */
+  /** Timers can be ordered before other tasks when a process resumes. */
   readonly isTimer: boolean;
   run: (() => void) | undefined;
 }
 
 /**
- * Of what is scripted, by rank; what is scheduled begins at 0. All of them are small integers, of which the engine
- * makes no objects.
+ * The first order number for scripted tasks of each rank. Other tasks start at 0. All fit in V8's unboxed
+ * integers.
  */
 const firstOrders = [-(2 ** 31), -(2 ** 30)] as const;
 
@@ -42,7 +42,7 @@ export class Timeline {
     return this.heap.length;
   }
 
-  /** Lets `run` happen `delayMs` from now, after all that is already scheduled for that time. */
+  /** Schedules `run` after `delayMs`, behind all tasks already scheduled for that time. */
   schedule(
     delayMs: number,
     owner: SimulatedProcess | undefined,
@@ -55,7 +55,7 @@ export class Timeline {
     };
   }
 
-  /** As `schedule`, of what nobody takes back: a closure less for each of the most frequent events. */
+  /** Like `schedule`, but without a cancel function, which saves a closure on hot paths. */
   place(
     delayMs: number,
     owner: SimulatedProcess | undefined,
@@ -70,8 +70,8 @@ export class Timeline {
   }
 
   /**
-   * What is done to the world from outside: before all else at that time, so that it makes no difference whether it
-   * was decided long ago or just now. Of one time, those of rank 0 come before those of rank 1.
+   * Schedules a fault or client operation ahead of all other tasks at that time, so that generated and
+   * replayed runs have the same order. Rank 0 runs before rank 1.
    */
   script(rank: 0 | 1, delayMs: number, run: () => void): void {
     this.scripted += 1;
@@ -80,7 +80,7 @@ export class Timeline {
     this.push({ atMs, order, owner: undefined, isTimer: false, run });
   }
 
-  /** Moves the timers of `owner`: `timeOf` gives the new time of one that was to fire at the given time. */
+  /** Reschedules the timers of `owner`. `timeOf` maps each old time to a new one. */
   retime(owner: SimulatedProcess, timeOf: (atMs: number) => number): void {
     for (const occurrence of this.heap.splice(0)) {
       if (occurrence.owner === owner && occurrence.isTimer) {
@@ -90,13 +90,13 @@ export class Timeline {
     }
   }
 
-  /** Puts back what was held, in the given order, for now or for later. Gives what stands for it. */
+  /** Requeues held tasks in order at `atMs`, and returns their replacements. */
   reschedule(held: readonly Occurrence[], atMs: number = this.nowMs): readonly Occurrence[] {
     const placed: Occurrence[] = [];
     for (const occurrence of held) {
       if (occurrence.run === undefined) continue;
       this.scheduled += 1;
-      // The same object is not reused in the heap: its canceller must still reach the one that will run.
+      // Delegate to the original task, so that its cancel function still works.
       const again: Occurrence = {
         atMs,
         order: this.scheduled,
@@ -110,7 +110,7 @@ export class Timeline {
     return placed;
   }
 
-  /** Advances to the next occurrence that may happen, at `untilMs` at the latest; undefined: nothing until then. */
+  /** Advances to the next runnable task and returns it. Returns undefined if there is none until `untilMs`. */
   next(untilMs: number): (() => void) | undefined {
     for (;;) {
       const first = this.heap[0];

@@ -1,8 +1,6 @@
 /**
- * What happened, one line an event: all of it in a rolling hash, the last lines for people.
- *
- * Two runs of one seed must give the same hash. The words of a line are made when somebody reads them, which is hardly
- * ever: making them for every event would take longer than the events. Nothing reads lines back.
+ * The trace hashes every event and keeps the last lines for failure reports. Two runs of one seed must give
+ * the same hash. Lines are formatted lazily, because formatting costs more than the events themselves.
  */
 import type { RunObserver } from "../recording/runObserver.ts";
 import { mixBytes, mixName, mixNumber, mixText } from "./mix.ts";
@@ -14,20 +12,19 @@ interface Noted {
   what: string | TraceLine;
 }
 
-/** A line that is kept as data, which must not change any more. */
+/** An immutable line that is formatted on demand. */
 export interface TraceLine {
-  /** Mixes in everything that the words tell. */
+  /** Mixes all data that the formatted line shows into the hash. */
   mix(hash: number): number;
   words(): string;
 }
 
 export class Trace {
-  /** Lines noted so far. */
+  /** The number of lines so far. */
   count = 0;
-  /** Whoever records the run; it is shown what happens, and changes none of it. */
   observer: RunObserver | undefined;
   private hash = 0x811c9dc5;
-  /** The last lines, oldest first from `count % kept` on. Its places are used again: most lines nobody ever reads. */
+  /** A ring buffer whose oldest line is at `count % kept`. Its objects are reused to avoid allocation. */
   private readonly ring: Noted[] = [];
   private readonly kept: number;
   private readonly timeline: Timeline;
@@ -39,7 +36,7 @@ export class Trace {
     this.listener = listener;
   }
 
-  /** `who` is a node, a client or a part of the world. */
+  /** Adds a line. `who` names a node, a client or a part of the simulator. */
   note(who: string, what: string | TraceLine): void {
     const atMs = this.timeline.nowMs;
     const before = mixName(mixNumber(this.hash, atMs * 8), who);
@@ -59,7 +56,7 @@ export class Trace {
     }
   }
 
-  /** Bytes count for the hash without a line of their own. */
+  /** Adds bytes to the hash without adding a line. */
   absorb(bytes: Uint8Array): void {
     this.hash = mixBytes(this.hash, bytes);
   }

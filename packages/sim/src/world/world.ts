@@ -1,8 +1,6 @@
 /**
- * The world of one simulation: time, chance, wires, and the trace of all that happens in it.
- *
- * One event at a time: it runs, then every promise that it settled is followed to its end, then the next one. Chance
- * comes from streams of their own, so that one more draw in one part moves nothing in another.
+ * The environment of one simulation: time, randomness, network and trace. Events run one at a time, and all
+ * promise callbacks finish before the next event.
  */
 import { SimulatedNetwork } from "../network/network.ts";
 import { Paths } from "../network/paths.ts";
@@ -12,11 +10,11 @@ import { SimulatedProcess } from "./process.ts";
 import { Timeline } from "./timeline.ts";
 import { Trace } from "./trace.ts";
 
-/** Taken before anything can replace them: the real things that a simulation waits for. */
+/** Captured at load time, before fake timers or traps can replace them. */
 const nextMacrotask = setImmediate;
 const nextTick = process.nextTick;
 
-/** So often the process may see to what else it has: signals, other threads, a progress line. */
+/** Yields to the real event loop this often, for signals, worker messages and progress output. */
 const eventsBetweenMacrotasks = 256;
 
 export class World {
@@ -28,11 +26,11 @@ export class World {
   readonly network: SimulatedNetwork;
   /** The processes that are alive. */
   readonly processes: Set<SimulatedProcess> = new Set();
-  /** Events that have happened. */
+  /** The number of events so far. */
   events = 0;
   /**
-   * Whether any event may settle promises, which are then followed before the next one. Off where nothing makes any
-   * (bare cores): there only an event that says so by `settlesPromises`.
+   * Whether to drain promise callbacks after every event. The core layer disables this, and sets
+   * `settlesPromises` for the few events that need it.
    */
   readonly followsPromises: boolean;
   settlesPromises = false;
@@ -58,7 +56,7 @@ export class World {
     return chanceFrom(this.seed, stream);
   }
 
-  /** A process whose clock starts anywhere: nothing may compare the times of two. */
+  /** Creates a process with a random clock origin, to expose code that compares times across processes. */
   process(name: string): SimulatedProcess {
     const created = new SimulatedProcess(name, this.timeline, this.origins.below(1_000_000), this.clockBound);
     this.processes.add(created);
@@ -66,7 +64,7 @@ export class World {
     return created;
   }
 
-  /** Lets things happen until `untilMs`, or until `isDone` after an event. */
+  /** Runs events until `untilMs`, or until `isDone` returns true. */
   run(untilMs: number, isDone: () => boolean = () => false): Promise<void> {
     return new Promise((resolve, reject) => {
       const next = (): void => {
@@ -87,12 +85,12 @@ export class World {
           reject(error);
         }
       };
-      // What the caller has begun belongs to this moment, not to that of the next event.
+      // Let the caller's pending promise callbacks run at the current virtual time.
       nextMacrotask(next);
     });
   }
 
-  /** Whether the next event may follow without a look at promises. */
+  /** Returns true if the next event can run without draining promise callbacks. */
   private isAtOnce(): boolean {
     return !this.followsPromises && !this.settlesPromises && !this.isMacrotaskDue();
   }
@@ -105,10 +103,8 @@ export class World {
 const settled = Promise.resolve();
 
 /**
- * Calls `next` when no promise is left to follow.
- *
- * That is so when the event loop comes to its check phase, and also at a tick that was asked for while promises were
- * being followed. The tick comes without a round through the event loop, which costs more than most events.
+ * Calls `next` when the microtask queue is empty. A tick requested from a microtask guarantees that, and is
+ * much cheaper than a full turn of the event loop.
  */
 function afterPromises(isMacrotask: boolean, next: () => void): void {
   if (isMacrotask) nextMacrotask(next);

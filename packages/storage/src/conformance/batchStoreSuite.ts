@@ -1,15 +1,14 @@
-/** What every batch store must do, whatever it is made of. Each case gets a fresh one from the caller. */
 import type { BatchOperation, BatchStore } from "@quorate/raft";
 import { equalBytes } from "../log/bytes.ts";
 import { bytes, type ConformanceCase, check, checkRejects } from "./check.ts";
 
-/** A store that is empty at first. `reopen` closes it, and gives what is there after a restart. */
+/** An empty store. `reopen` closes it and opens it again, as a restart would. */
 export interface BatchStoreUnderTest {
   readonly store: BatchStore;
   reopen(): Promise<BatchStore>;
 }
 
-/** Gets an empty store; the one that it returns is closed at the end. */
+/** Receives an empty store. The suite closes the store that it returns. */
 type Body = (store: BatchStore, test: BatchStoreUnderTest) => Promise<BatchStore>;
 
 export function batchStoreSuite(make: () => Promise<BatchStoreUnderTest>): readonly ConformanceCase[] {
@@ -25,7 +24,7 @@ export function batchStoreSuite(make: () => Promise<BatchStoreUnderTest>): reado
 
 const cases: readonly (readonly [name: string, body: Body])[] = [
   [
-    "gives back what was put, and undefined for what was not",
+    "returns stored values, and undefined for a missing key",
     async (store) => {
       await store.write([put([1], [10, 11]), put([2], [])]);
       await expectValue(store, [1], [10, 11]);
@@ -44,7 +43,7 @@ const cases: readonly (readonly [name: string, body: Body])[] = [
     },
   ],
   [
-    "deletes what is there, and does not mind what is not",
+    "deletes a key, and ignores a missing key",
     async (store) => {
       await store.write([put([1], [1])]);
       await store.write([remove([1]), remove([9])]);
@@ -53,7 +52,7 @@ const cases: readonly (readonly [name: string, body: Body])[] = [
     },
   ],
   [
-    "lists a range in byte order, its start included and its end not",
+    "lists a range in byte order, including its start and excluding its end",
     async (store) => {
       await store.write([[2], [1, 255], [1], [255], [1, 0], [128]].map((key) => put(key, key)));
       await expectKeys(store, [1], [128], 100, [[1], [1, 0], [1, 255], [2]]);
@@ -63,7 +62,7 @@ const cases: readonly (readonly [name: string, body: Body])[] = [
     },
   ],
   [
-    "stops a range at its limit, and not before",
+    "returns as many pairs as the limit allows",
     async (store) => {
       const keys = Array.from({ length: 3000 }, (_, at) => [at >>> 8, at & 255]);
       await store.write(keys.map((key) => put(key, Array(100).fill(7))));
@@ -73,7 +72,7 @@ const cases: readonly (readonly [name: string, body: Body])[] = [
     },
   ],
   [
-    "keeps every batch over a restart",
+    "keeps every batch across a restart",
     async (store, { reopen }) => {
       for (let at = 0; at < 20; at += 1) await store.write([put([at], [at]), put([200], [at])]);
       const again = await reopen();
@@ -83,7 +82,7 @@ const cases: readonly (readonly [name: string, body: Body])[] = [
     },
   ],
   [
-    "keeps its own copy of what it was given",
+    "copies the values that it stores",
     async (store) => {
       const value = bytes(1, 2, 3);
       await store.write([{ kind: "put", key: bytes(1), value }]);
@@ -93,13 +92,13 @@ const cases: readonly (readonly [name: string, body: Body])[] = [
     },
   ],
   [
-    "takes operations as they are made, each once, and none of a batch of which one cannot be made",
+    "iterates over a batch once, and writes nothing if the iterator throws",
     async (store) => {
       const broken = function* (): Generator<BatchOperation, void> {
         yield put([1], [1]);
-        throw new Error("there is no second one");
+        throw new Error("the iterator failed");
       };
-      await checkRejects(store.write(broken()), "a batch that is not whole is not written");
+      await checkRejects(store.write(broken()), "an incomplete batch is rejected");
       await expectValue(store, [1], undefined);
       const many = function* (): Generator<BatchOperation, void> {
         for (let at = 0; at < 3_000; at += 1) yield put([at >>> 8, at & 255], [at & 255]);
@@ -111,21 +110,21 @@ const cases: readonly (readonly [name: string, body: Body])[] = [
     },
   ],
   [
-    "takes values of a megabyte",
+    "stores a 1 MiB value",
     async (store) => {
       const value = new Uint8Array(1024 * 1024).fill(5);
       await store.write([{ kind: "put", key: bytes(1), value }]);
       const found = await store.get(bytes(1));
-      check(found !== undefined && equalBytes(found, value), "a megabyte comes back as it was");
+      check(found !== undefined && equalBytes(found, value), "a 1 MiB value is read back unchanged");
       return store;
     },
   ],
   [
-    "rejects everything once it is closed, and closes again without harm",
+    "rejects calls after close, and can be closed twice",
     async (store) => {
       await store.close();
-      await checkRejects(store.write([put([1], [1])]), "a closed store writes nothing");
-      await checkRejects(store.get(bytes(1)), "a closed store reads nothing");
+      await checkRejects(store.write([put([1], [1])]), "a closed store rejects writes");
+      await checkRejects(store.get(bytes(1)), "a closed store rejects reads");
       return store;
     },
   ],
@@ -147,7 +146,7 @@ async function expectValue(
   const found = await store.get(bytes(...key));
   const same =
     value === undefined ? found === undefined : found !== undefined && equalBytes(found, bytes(...value));
-  check(same, `key ${key} holds ${value}, not ${found}`);
+  check(same, `key ${key} has the value ${value} (found ${found})`);
 }
 
 async function expectKeys(
@@ -161,6 +160,6 @@ async function expectKeys(
   const listed = found.map(([key]) => key.join(" ")).join("; ");
   check(
     listed === keys.map((key) => key.join(" ")).join("; "),
-    `from ${from} to ${to} lie ${keys.length} keys`,
+    `the range from ${from} to ${to} has ${keys.length} keys`,
   );
 }

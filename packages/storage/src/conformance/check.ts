@@ -1,14 +1,16 @@
-/** What a conformance suite is made of: plain data, so that any test runner can run it. */
+/**
+ * Conformance suites for the storage ports. Cases are plain data, so any test runner can run them. Each case
+ * calls `make` to get a new store.
+ */
 
 export interface ConformanceCase {
-  /** A sentence. */
   readonly name: string;
-  /** Rejects when the store does not conform. */
+  /** Rejects if the store does not conform. */
   run(): Promise<void>;
 }
 
 export function check(condition: boolean, sentence: string): void {
-  if (!condition) throw new Error(`Does not conform: ${sentence}`);
+  if (!condition) throw new Error(`Conformance check failed: ${sentence}`);
 }
 
 export async function checkRejects(promise: Promise<unknown>, sentence: string): Promise<void> {

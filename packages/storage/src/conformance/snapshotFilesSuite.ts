@@ -1,15 +1,14 @@
-/** What snapshot files must do, whatever they are made of. Each case gets fresh ones from the caller. */
 import type { SnapshotFiles } from "@quorate/raft";
 import { equalBytes } from "../log/bytes.ts";
 import { bytes, type ConformanceCase, check, checkRejects } from "./check.ts";
 
-/** No files at first. `reopen` closes them, and gives what is there after a restart. */
+/** An empty set of files. `reopen` closes it and opens it again, as a restart would. */
 export interface SnapshotFilesUnderTest {
   readonly files: SnapshotFiles;
   reopen(): Promise<SnapshotFiles>;
 }
 
-/** Gets no files; those that it returns are closed at the end. */
+/** Receives an empty set of files. The suite closes the set that it returns. */
 type Body = (files: SnapshotFiles, test: SnapshotFilesUnderTest) => Promise<SnapshotFiles>;
 
 export function snapshotFilesSuite(make: () => Promise<SnapshotFilesUnderTest>): readonly ConformanceCase[] {
@@ -25,15 +24,15 @@ export function snapshotFilesSuite(make: () => Promise<SnapshotFilesUnderTest>):
 
 const cases: readonly (readonly [name: string, body: Body])[] = [
   [
-    "has no files at first, and none to read",
+    "starts empty",
     async (files) => {
       await expectFiles(files, {});
-      await checkRejects(files.read("a", 0, 10), "a file that is not there is not read");
+      await checkRejects(files.read("a", 0, 10), "reading a missing file is rejected");
       return files;
     },
   ],
   [
-    "keeps what was appended and synced over a restart, each file its own",
+    "keeps the synced content of each file across a restart",
     async (files, { reopen }) => {
       await files.create("a.partial");
       await files.create("b.partial");
@@ -48,7 +47,7 @@ const cases: readonly (readonly [name: string, body: Body])[] = [
     },
   ],
   [
-    "reads a part, and no more than there is",
+    "reads a range, and stops at the end of the file",
     async (files) => {
       await files.create("a");
       await files.append("a", bytes(0, 1, 2, 3, 4));
@@ -60,7 +59,7 @@ const cases: readonly (readonly [name: string, body: Body])[] = [
     },
   ],
   [
-    "empties a file that is made again",
+    "truncates a file that is created again",
     async (files) => {
       await files.create("a");
       await files.append("a", bytes(1));
@@ -71,7 +70,7 @@ const cases: readonly (readonly [name: string, body: Body])[] = [
     },
   ],
   [
-    "gives a file its name in the place of another",
+    "replaces the target of a rename",
     async (files, { reopen }) => {
       for (const [name, content] of Object.entries({ old: [1], new: [2, 2] })) {
         await files.create(name);
@@ -87,7 +86,7 @@ const cases: readonly (readonly [name: string, body: Body])[] = [
     },
   ],
   [
-    "removes a file, and does not mind one that is not there",
+    "removes a file, and ignores a missing file",
     async (files, { reopen }) => {
       await files.create("a");
       await files.append("a", bytes(1));
@@ -101,7 +100,7 @@ const cases: readonly (readonly [name: string, body: Body])[] = [
     },
   ],
   [
-    "keeps its own copy of what it was given, and takes megabytes",
+    "copies appended chunks of 1 MiB",
     async (files) => {
       const piece = new Uint8Array(1_048_576).fill(5);
       await files.create("a");
@@ -109,7 +108,7 @@ const cases: readonly (readonly [name: string, body: Body])[] = [
       piece.fill(6);
       await files.append("a", piece);
       const read = await files.read("a", 1_048_575, 2);
-      check(equalBytes(read, bytes(5, 6)), "each piece as it was when it was appended");
+      check(equalBytes(read, bytes(5, 6)), "changing a buffer after an append does not change the file");
       return files;
     },
   ],
@@ -119,11 +118,11 @@ async function expectFiles(files: SnapshotFiles, wanted: Readonly<Record<string,
   const found = await files.list();
   const sizes = Object.fromEntries(found.map(({ name, bytes: length }) => [name, length]));
   const names = Object.keys(wanted);
-  check(found.length === names.length, `the files are ${names.join(", ")}, and not ${Object.keys(sizes)}`);
+  check(found.length === names.length, `the files are ${names.join(", ")} (found ${Object.keys(sizes)})`);
   for (const name of names) {
     const content = bytes(...wanted[name]!);
     check(sizes[name] === content.length, `${name} has ${content.length} bytes`);
-    check(equalBytes(await files.read(name, 0, 100), content), `${name} holds what was appended`);
+    check(equalBytes(await files.read(name, 0, 100), content), `${name} contains the appended bytes`);
   }
 }
 
@@ -134,5 +133,5 @@ async function expectPart(
   wanted: number[],
 ): Promise<void> {
   const part = await files.read("a", offset, maxBytes);
-  check(equalBytes(part, bytes(...wanted)), `at most ${maxBytes} bytes from ${offset} on are ${wanted}`);
+  check(equalBytes(part, bytes(...wanted)), `reading ${maxBytes} bytes at offset ${offset} returns ${wanted}`);
 }

@@ -68,7 +68,7 @@ export async function inUse(layout: Layout): Promise<QuorateError> {
     "DIRECTORY_IN_USE",
     holder === process.pid
       ? `This process already has ${layout.directory} open. Close that node first, or choose another data directory.`
-      : `Another process${pid} has ${layout.directory} open; stop it or choose another --data-dir.`,
+      : `Another process${pid} has ${layout.directory} open. Stop it, or choose another data directory.`,
   );
 }
 
@@ -80,7 +80,7 @@ export async function removeLockFile({ lock }: Layout): Promise<void> {
   await unlink(lock).catch(ignoreMissing);
 }
 
-/** The process that has the directory open, as far as can be told from outside. */
+/** Returns the id of the process that appears to have the directory open. */
 export async function holderOf(layout: Layout): Promise<number | undefined> {
   const text = (await readIfPresent(layout.lock))?.toString("latin1").trim();
   if (text === undefined || !/^[1-9][0-9]{0,9}$/.test(text)) return undefined;
@@ -97,7 +97,7 @@ function isAlive(pid: number): boolean {
   }
 }
 
-/** A process id may have been given to another program since: where /proc tells, it is asked. */
+/** Process ids are reused, so this checks in /proc that the process has the database open. */
 async function mayHold(pid: number, { log }: Layout): Promise<boolean> {
   const descriptors = `/proc/${pid}/fd`;
   const wanted = await realpath(join(log, "LOCK")).catch(ignoreMissing);
@@ -106,7 +106,7 @@ async function mayHold(pid: number, { log }: Layout): Promise<boolean> {
   try {
     names = await readdir(descriptors);
   } catch {
-    return true; // no /proc, or another user's process: the file's word stands
+    return true; // No /proc, or another user's process. Trust the lock file.
   }
   for (const name of names) {
     const target = await readlink(join(descriptors, name)).catch(() => undefined);

@@ -1,10 +1,3 @@
-/**
- * The witness on a real disk: one file of 8,192 bytes, allocated once, whose two blocks are overwritten in
- * place.
- *
- * Each slot lies in a block of its own, so a write that a power cut tears never touches the other slot. A
- * failed sync is never tried again: the log above it stops for good.
- */
 import { constants } from "node:fs";
 import type { FileHandle } from "node:fs/promises";
 import type { SlotFile } from "@quorate/raft";
@@ -14,12 +7,16 @@ import { codeOf, createDurably, openFile, readIfPresent } from "./durableFiles.t
 export const slotFileBytes: number = 2 * slotBytes;
 
 /**
- * Linux syncs within the write itself where the file was opened so: each write of the log spares one way to another
- * thread and back. Elsewhere that flag is missing, or means less than a sync does (macOS).
+ * On Linux, `O_DSYNC` syncs within the write call, which saves a round trip to the thread pool. On other
+ * systems the flag is missing or weaker than a sync (macOS).
  */
 const writesAreSynced = process.platform === "linux";
 const openFlags: string | number = writesAreSynced ? constants.O_RDWR | constants.O_DSYNC : "r+";
 
+/**
+ * The superblock file: 8,192 bytes, allocated once and overwritten in place. Each slot has its own disk
+ * block, so a torn write cannot affect the other slot. A failed sync is never retried; the log store stops.
+ */
 export class DiskSlotFile implements SlotFile {
   private readonly path: string;
   private handle: FileHandle | undefined;
@@ -35,7 +32,7 @@ export class DiskSlotFile implements SlotFile {
 
   async write(slot: 0 | 1, content: Uint8Array): Promise<void> {
     if (content.length > slotBytes)
-      throw new RangeError(`A slot holds ${slotBytes} bytes, not ${content.length}.`);
+      throw new RangeError(`Cannot write ${content.length} bytes to a slot of ${slotBytes} bytes.`);
     this.handle ??= await openSlotFile(this.path);
     const block = Buffer.alloc(slotBytes);
     block.set(content);
@@ -52,14 +49,13 @@ export class DiskSlotFile implements SlotFile {
   }
 }
 
-/** A file that was cut short has zeros in the place of what is missing, which verify as nothing. */
+/** Splits a file into its slots. A truncated file is padded with zeros, which do not decode as a record. */
 export function slotsOf(content: Uint8Array): readonly [Uint8Array, Uint8Array] {
   const whole = Buffer.alloc(slotFileBytes);
   whole.set(content.subarray(0, slotFileBytes));
   return [whole.subarray(0, slotBytes), whole.subarray(slotBytes)];
 }
 
-/** The two slots as the content of a new file. */
 export function slotFileContent(zero: Uint8Array, one: Uint8Array): Uint8Array {
   const content = Buffer.alloc(slotFileBytes);
   content.set(zero, 0);

@@ -1,8 +1,3 @@
-/**
- * Snapshot files on a real disk: one folder, which is made when the first snapshot is.
- *
- * A file that is being written is held open, so that a sync is one of everything that was appended to it.
- */
 import { type FileHandle, rename, stat, unlink } from "node:fs/promises";
 import { join } from "node:path";
 import { QuorateError, type SnapshotFile, type SnapshotFiles } from "@quorate/raft";
@@ -10,6 +5,10 @@ import { retryTransient } from "../transientErrors.ts";
 import { createDirectory, ignoreMissing, openFile, syncDirectory } from "./durableFiles.ts";
 import { filesIn } from "./layout.ts";
 
+/**
+ * Snapshot files in one folder, which is created with the first file. A file stays open while it is written,
+ * so a sync covers all of its appends.
+ */
 export class DiskSnapshotFiles implements SnapshotFiles {
   private readonly folder: string;
   private readonly handles: Map<string, FileHandle> = new Map();
@@ -90,7 +89,7 @@ export class DiskSnapshotFiles implements SnapshotFiles {
 
   private handleOf(name: string): FileHandle {
     const handle = this.handles.get(name);
-    if (handle === undefined) throw new Error(`${this.path(name)} is not being written.`);
+    if (handle === undefined) throw new Error(`${this.path(name)} is not open for writing.`);
     return handle;
   }
 

@@ -1,7 +1,4 @@
-/**
- * Files that are there whole, or not at all, after a power cut: written under another name, synced, then
- * given their name, and the directory synced.
- */
+/** Durable file operations, and the disk adapters of the `SlotFile` and `SnapshotFiles` ports. */
 import { type FileHandle, link, mkdir, open, readFile, rename, unlink } from "node:fs/promises";
 import { dirname } from "node:path";
 import { retryTransient } from "../transientErrors.ts";
@@ -29,14 +26,14 @@ export async function syncDirectory(path: string): Promise<void> {
   }
 }
 
-/** Replaces `path`. */
+/** Atomically replaces `path`. After a power failure, the file has either the old or the new content. */
 export async function writeDurably(path: string, content: Uint8Array): Promise<void> {
   const temporary = await writeTemporary(path, content);
   await retryTransient(() => rename(temporary, path));
   await syncDirectory(dirname(path));
 }
 
-/** Makes `path`, or leaves alone what another process has put there first. */
+/** Atomically creates `path`. Does nothing if another process created it first. */
 export async function createDurably(path: string, content: Uint8Array): Promise<void> {
   const temporary = await writeTemporary(path, content);
   try {
@@ -52,7 +49,7 @@ export async function createDurably(path: string, content: Uint8Array): Promise<
   await syncDirectory(dirname(path));
 }
 
-/** Undefined where there is no such file. */
+/** Returns undefined if the file does not exist. */
 export async function readIfPresent(path: string): Promise<Buffer | undefined> {
   return retryTransient(() => readFile(path)).catch(ignoreMissing);
 }

@@ -1,10 +1,3 @@
-/**
- * Reads a data directory without changing it, and says what is in it and what a start would do.
- *
- * Opening a LevelDB database writes into it, so a copy is opened, in the system's temporary directory,
- * which must have room for it. A directory that a running node has open can be examined too: the witness is
- * copied first, so that the database is never older than it.
- */
 import { copyFile, mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
@@ -23,11 +16,18 @@ import { filesIn, type Layout, layoutOf } from "./layout.ts";
 import { type Report, refusalReport, reportOf, type SnapshotReport } from "./report.ts";
 import { assertNoPartialRestore, hasStagedData, isData } from "./staging.ts";
 
-/** How often a database that changes while it is copied is tried. */
+/** A running node may change the database during the copy, so the copy is retried. */
 const copyAttempts = 5;
 
 /**
- * Rejects `STORAGE_FAILED` when `directory` cannot be read, `WRONG_DIRECTORY` when it is of a newer format.
+ * Reports the contents of a data directory and predicts how a node would start on it. Changes nothing.
+ *
+ * LevelDB writes to a database when it opens it, so this opens a copy in the system's temporary directory,
+ * which must have enough space. The node may be running: the superblock is copied first, so the copy of the
+ * database is never older than the copy of the superblock.
+ *
+ * Rejects with `INVALID_ARGUMENT` if the directory is empty or missing, and with `WRONG_DIRECTORY` if its
+ * format is unsupported or a restore was interrupted.
  */
 export async function examine(directory: string): Promise<Report> {
   const layout = layoutOf(resolve(directory));
@@ -42,7 +42,7 @@ export async function examine(directory: string): Promise<Report> {
   if (!names.some(isData)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `${layout.directory} is empty, or there is no such directory.`,
+      `${layout.directory} is empty or does not exist.`,
     );
   }
   const pid = await holderOf(layout);
@@ -88,7 +88,7 @@ async function examineCopy(
   }
 }
 
-/** All of them are read: the older one is what a node falls back to. */
+/** Verifies the older snapshot too, because it is the node's fallback. */
 async function snapshotReports(
   files: SnapshotFiles,
   recovery: Recovery | undefined,
@@ -110,7 +110,7 @@ async function copyInto(from: Layout, to: Layout): Promise<void> {
   }
 }
 
-/** Whose directory it is, by whatever can still be read. */
+/** Returns the directory's node id from the first source that is still readable. */
 function nameOf(identity: Identity | undefined, { database, slots }: Evidence): NodeId {
   const record = slots?.[0] ?? slots?.[1] ?? database;
   return identity?.nodeId ?? (record === undefined ? ("unknown" as NodeId) : nodeIdOf(record.member));

@@ -1,17 +1,17 @@
-/**
- * `identity.json`: a directory's node id and incarnation, in words that a person can read.
- *
- * It is looked at before anything else, so that a wrong directory or a newer format is refused untouched.
- * The witness holds the same and decides: a damaged or missing identity file is written again from it.
- */
 import { type Identity, isIncarnation, isNodeId } from "@quorate/raft";
 import { newerFormat } from "../log/stateRecord.ts";
 import { readIfPresent, writeDurably } from "./durableFiles.ts";
 
-/** Of this file alone: the database's records have one of their own. */
+/** The format version of the identity file. Database records have their own version. */
 const identityFormat = 1;
 
-/** Undefined where it is missing or unreadable. Throws for a newer format. */
+/**
+ * Reads the identity file. Returns undefined if it is missing or malformed. Throws if its format is
+ * unsupported.
+ *
+ * The file is read first, so that a wrong directory is rejected before anything changes. The superblock holds
+ * the authoritative copy, from which a corrupt or missing identity file is rewritten.
+ */
 export async function readIdentity(path: string): Promise<Identity | undefined> {
   const content = await readIfPresent(path);
   if (content === undefined) return undefined;

@@ -1,11 +1,11 @@
 /**
- * What lies in a data directory, and in which order it is made.
+ * The contents of a data directory:
  *
- *   identity.json   who it is, for people and for a first check; the witness repeats it
- *   witness         two slots: what was promised last
+ *   identity.json   the node id and incarnation in readable form
+ *   superblock      two slots with copies of the latest state records
  *   log/            LevelDB
- *   snapshots/      the last two snapshots, once there is one
- *   lock            the process that has it open, for the message only: see directoryLock.ts
+ *   snapshots/      the last two snapshots; created with the first snapshot
+ *   lock            the id of the owning process, used only in messages
  */
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
@@ -32,7 +32,7 @@ export function layoutOf(directory: string): Layout {
   };
 }
 
-/** Empty where there is no such directory. */
+/** Lists a directory. Returns an empty array if it does not exist. */
 export async function filesIn(path: string): Promise<readonly string[]> {
   return (await retryTransient(() => readdir(path)).catch(ignoreMissing)) ?? [];
 }

@@ -1,9 +1,9 @@
 /**
- * Opens a node's data directory: looks before it touches, locks before it writes, makes what is not there
- * in an order that a crash at any instant leaves recoverable (identity, witness, directory synced, then
- * LevelDB).
+ * Opens a node's data directory. The directory is locked and validated before anything is written, so a
+ * rejected directory is left unchanged.
  *
- * It refuses rather than guesses, and a refusal changes nothing.
+ * A new directory is created in an order that survives a crash at any point: identity file, superblock,
+ * directory sync, LevelDB.
  */
 import { realpath, rm } from "node:fs/promises";
 import { join, resolve } from "node:path";
@@ -46,18 +46,19 @@ const closeTimeoutMs = 10_000;
 
 export interface DirectoryOptions {
   readonly nodeId: NodeId;
-  /** Draws the incarnation of a directory that is made. */
+  /** Generates the incarnation of a new directory. */
   readonly random: Random;
-  /** Is told what an opening found; silent by default. */
+  /** Receives the findings of crash recovery. Default: no logging. */
   readonly logger?: Logger;
 }
 
 /**
- * Opens, or makes, the data directory of node `nodeId`.
+ * Opens the data directory of node `nodeId`, and creates it if necessary. Rejects with:
  *
- * Rejects `DIRECTORY_IN_USE` when it is open already, `WRONG_DIRECTORY` when it is another node's
- * or of a newer format, `DATA_LOST` when hard state may be gone or it is quarantined, `STORAGE_FAILED` when
- * the disk fails.
+ * - `DIRECTORY_IN_USE` if it is already open.
+ * - `WRONG_DIRECTORY` if it belongs to another node or has an unsupported format.
+ * - `DATA_LOST` if the term or vote may have been lost, or the directory is quarantined.
+ * - `STORAGE_FAILED` if the disk fails.
  */
 export async function openDirectory(directory: string, options: DirectoryOptions): Promise<LogStore> {
   return lockAndRun(directory, (layout, unlock) => openLocked(layout, unlock, options));
@@ -183,8 +184,10 @@ function withCloseTimeout({ directory }: Layout, closing: Promise<void>): Promis
 }
 
 /**
- * Making ends with a whole witness; before that, nothing was promised. Throws where the witness is of a newer format:
- * LevelDB writes into its files when they are opened, and these are left alone.
+ * Returns true if the superblock exists. A node acknowledges nothing before that point.
+ *
+ * Throws if the superblock's format is unsupported. This check must precede opening LevelDB, which changes
+ * its files.
  */
 async function isMade(layout: Layout): Promise<boolean> {
   const witness = await readIfPresent(layout.witness);
@@ -195,15 +198,11 @@ async function isMade(layout: Layout): Promise<boolean> {
   if ((await filesIn(layout.log)).length === 0) return false;
   throw new QuorateError(
     "DATA_LOST",
-    `${layout.directory}: its witness file is gone, so nobody can tell what this node promised. ` +
-      "It must not speak again, since it could vote twice in one term: it stays out, and the others go on without it.",
+    `${layout.directory}: the superblock file is missing, so the node's last vote is unknown. ` + "The node cannot start, because it could vote twice in one term. The cluster continues without it.",
   );
 }
 
-/**
- * What an unfinished making left is made anew, as another incarnation: nothing of it was ever shown to
- * anybody.
- */
+/** Overwrites the remains of an interrupted creation. That is safe, because no peer saw the old incarnation. */
 async function make(layout: Layout, identity: Identity): Promise<void> {
   await writeIdentity(layout.identity, identity);
   const [zero, one] = newbornSlots(identity.nodeId, identity.incarnation);
@@ -227,7 +226,8 @@ async function openDatabase(layout: Layout): Promise<BatchStore> {
 }
 
 /**
- * Both slots are good and of no write: a database that is damaged now was damaged while it was being made.
+ * Returns true if both slots are valid and record no write. A corrupt database then comes from an interrupted
+ * creation.
  */
 async function promisedNothing(layout: Layout): Promise<boolean> {
   const content = await readIfPresent(layout.witness);
@@ -260,21 +260,17 @@ async function repairIdentity(layout: Layout, identity: Identity): Promise<void>
 function anotherNodes({ directory }: Layout, found: Identity, wanted: NodeId): QuorateError {
   return new QuorateError(
     "WRONG_DIRECTORY",
-    `${directory} holds the data of node "${found.nodeId}", and this is node "${wanted}". Start it with the ` +
-      `directory of "${wanted}", or as "${found.nodeId}". Nothing was changed.`,
+    `${directory} belongs to node "${found.nodeId}", but this is node "${wanted}". Use the data ` + `directory of "${wanted}", or start the node as "${found.nodeId}". Nothing was changed.`,
   );
 }
 
 function failed(directory: string, cause: Error): QuorateError {
   const advice =
-    "Find the cause (a full or failing disk, missing rights?), remove it, and start the node again.";
+    "Check for a full or failing disk and for missing permissions, then restart the node.";
   return new QuorateError("STORAGE_FAILED", `${directory}: ${cause.message}. ${advice}`, { cause });
 }
 
-/**
- * LevelDB itself finds its files damaged: it would fail again at its next compaction, so nothing is written
- * to it.
- */
+/** A database that LevelDB reports as corrupt is never written to, because its next compaction would fail. */
 function corrupt({ directory, log }: Layout, cause: Error): QuorateError {
   return new QuorateError("DATA_LOST", `${directory}: ${corruptionSentence(log, cause)}`, { cause });
 }

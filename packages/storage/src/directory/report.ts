@@ -1,4 +1,4 @@
-/** What `quorate doctor` says of a data directory: plain data, and sentences made of it. */
+/** The offline check of a data directory, which `quorate doctor` prints. */
 import type { Floor, Identity, MemberId } from "@quorate/raft";
 import type { Evidence } from "../log/evidence.ts";
 import type { Finding } from "../log/finding.ts";
@@ -6,21 +6,18 @@ import type { Judgement } from "../log/judgement.ts";
 import { outcomeSentence, type Recovery } from "../log/recovery.ts";
 import type { StateRecord } from "../log/stateRecord.ts";
 
-/** What a start would do. */
+/** The state in which a node would start. `refused` means that it would not start. */
 export type Prognosis = "voter" | "mute" | "lost" | "unborn" | "new" | "refused";
 
 export interface Report {
   readonly directory: string;
-  /** The process that has it open, if one has. */
+  /** The process that has the directory open, if any. */
   readonly pid: number | undefined;
   readonly identity: Identity | undefined;
   readonly clusterId: string | undefined;
-  /** How often it was opened. */
+  /** The number of times that the directory has been opened. */
   readonly boot: number | undefined;
-  /**
-   * The newest write in the database and in either slot of the witness; undefined where it is missing or
-   * damaged.
-   */
+  /** The latest write in the database and in each superblock slot. Undefined if the record is missing or corrupt. */
   readonly sequence: {
     readonly database: number | undefined;
     readonly slots: readonly [number | undefined, number | undefined] | undefined;
@@ -29,34 +26,34 @@ export interface Report {
   readonly vote: MemberId | undefined;
   readonly floor: Floor | undefined;
   readonly log: LogReport | undefined;
-  /** Those that a start would keep, newest first. */
+  /** The snapshots that the node would keep, newest first. */
   readonly snapshots: readonly SnapshotReport[];
   readonly prognosis: Prognosis;
-  /** What a start would do, as a sentence. */
+  /** A description of the startup outcome. */
   readonly verdict: string;
-  /** Everything worth knowing that is not as after a clean stop, as sentences. */
+  /** A description of each difference from a clean shutdown. */
   readonly findings: readonly string[];
 }
 
 export interface SnapshotReport {
-  /** The last entry that it stands for. */
+  /** The index of the last entry that the snapshot includes. */
   readonly index: number;
   readonly term: number;
-  /** Of its content. */
+  /** The size of the content. */
   readonly bytes: number;
-  /** Its content has the checksum that its header says. */
+  /** True if the content matches its checksum. */
   readonly intact: boolean;
 }
 
 export interface LogReport {
   readonly firstIndex: number;
-  /** Where it should end. */
+  /** The last index according to the state record. */
   readonly lastIndex: number;
-  /** Every entry up to here has the right checksum and continues the one before. */
+  /** Every entry up to this index has a valid checksum and chains to its predecessor. */
   readonly verifiedTo: number;
-  /** The term of the entry there: of several nodes' logs the one that ends in the highest term is the newest. */
+  /** The term at `verifiedTo`. Among several logs, the one with the highest last term is the most recent. */
   readonly verifiedTerm: number;
-  /** The first thing that is wrong with it, as a clause. */
+  /** The first problem found in the log, such as "entry 7 is missing". */
   readonly fault: string | undefined;
 }
 
@@ -92,7 +89,7 @@ export function reportOf(inspection: Inspection): Report {
   };
 }
 
-/** A report for a directory that could not be judged, and why. */
+/** Returns the report for a directory whose database cannot be read. */
 export function refusalReport(
   directory: string,
   pid: number | undefined,
@@ -132,9 +129,9 @@ function prognosisOf(judgement: Judgement, recovery: Recovery | undefined): Prog
 }
 
 function verdictOf(judgement: Judgement, recovery: Recovery | undefined): string {
-  if (judgement.kind === "refuse") return `A start would refuse. ${judgement.reason}`;
+  if (judgement.kind === "refuse") return `The node would refuse to start. ${judgement.reason}`;
   if (recovery === undefined)
-    return "It holds nothing; a start makes it anew, as a node that no cluster knows yet.";
+    return "The directory has no data. The node starts as a new node that belongs to no cluster.";
   return outcomeSentence(recovery);
 }
 

@@ -1,16 +1,15 @@
 /**
  * A batch store on LevelDB. Every write is synced before it resolves.
  *
- * It never repairs a database and never hides an error. LevelDB itself may lose records in silence (see the
- * log's checks above this); what it does report, and which opening errors mean what, is told here in the
- * project's words.
+ * This adapter never repairs a database or hides an error. LevelDB can lose records silently, so the log
+ * store has its own integrity checks.
  */
 import { setImmediate as nextTurn } from "node:timers/promises";
 import type { BatchOperation, BatchStore } from "@quorate/raft";
 import type { Level } from "level";
 import { retryTransient } from "../transientErrors.ts";
 
-/** Why a database did not open. `corrupt`: LevelDB itself says that its files are damaged. */
+/** The reason why a database did not open. `corrupt` means that LevelDB itself detected corruption. */
 export type OpenFailure = "locked" | "corrupt" | "failed";
 
 export class LevelOpenError extends Error {
@@ -25,23 +24,23 @@ export class LevelOpenError extends Error {
 
 type Database = Level<Uint8Array, Uint8Array>;
 
-/** Operations that are taken in one turn of the process: a millisecond or two. */
+/** Adding this many operations to a batch blocks the event loop for 1 to 2 ms. */
 const portionOperations = 512;
 
-/** Bytes that one hop to the native side may bring back. */
+/** The maximum number of bytes that one native iterator call returns. */
 const hopBytes = 1024 * 1024;
 
-/** A batch that had more bytes is not used again: it keeps the room for them. */
+/** A larger batch is not reused, because it would keep its memory allocated. */
 const keptBatchBytes = 4 * 1024 * 1024;
 
 type Batch = ReturnType<Database["batch"]>;
 
-/** What every implementation of abstract-level has, and does for `write`, which closes the batch besides. */
+/** Part of every abstract-level batch. Unlike the public `write`, it does not close the batch. */
 interface Writable {
   _write(options: { readonly sync: boolean }): Promise<void>;
 }
 
-/** Opens or makes the database. Rejects `LevelOpenError`. LevelDB is loaded here, not before. */
+/** Loads LevelDB on first use, and opens or creates the database. Rejects with `LevelOpenError`. */
 export async function openLevelBatchStore(path: string): Promise<LevelBatchStore> {
   const { Level } = await import("level");
   const database: Database = new Level(path, { keyEncoding: "view", valueEncoding: "view" });
@@ -55,7 +54,7 @@ export async function openLevelBatchStore(path: string): Promise<LevelBatchStore
 
 export class LevelBatchStore implements BatchStore {
   private readonly database: Database;
-  /** Empty, and not in use. */
+  /** An empty batch for the next write. */
   private idleBatch: Batch | undefined;
 
   constructor(database: Database) {
@@ -63,10 +62,10 @@ export class LevelBatchStore implements BatchStore {
   }
 
   /**
-   * A chained batch: several times faster than an array of operations, and it copies each as it takes it.
+   * Uses a chained batch, which is several times faster than an array and copies each operation immediately.
    *
-   * What it copied is native memory that goes with the garbage, of which V8 does not know how much that is: under load
-   * a hundred megabytes. So one batch is used for all writes.
+   * The copies are native memory that only garbage collection frees. V8 does not account for that memory, so
+   * under load it grows to 100 MB. Reusing one batch avoids this.
    */
   async write(operations: Iterable<BatchOperation>): Promise<void> {
     const batch = this.idleBatch ?? this.database.batch();
@@ -87,7 +86,7 @@ export class LevelBatchStore implements BatchStore {
       await batch.close();
       throw error;
     }
-    // What was written is so even where the database was closed meanwhile, and the batch with it.
+    // The write succeeded even if the database, and with it the batch, was closed in the meantime.
     if (this.idleBatch === undefined && bytes <= keptBatchBytes && this.database.status === "open") {
       this.idleBatch = batch.clear();
     } else await batch.close();
@@ -120,7 +119,7 @@ export class LevelBatchStore implements BatchStore {
         for (const pair of hop) pairs.push(pair);
         if (hop.length === 0 || pairs.length >= limit) break;
       }
-      // What a hop brought stays in native memory until the next one, or goes with the garbage much later.
+      // The last result stays in native memory until the next read or garbage collection. Release it now.
       await iterator.nextv(1);
       return pairs;
     } finally {
@@ -133,18 +132,16 @@ export class LevelBatchStore implements BatchStore {
   }
 }
 
-/** LevelDB says that its own files are damaged; it does not always notice. */
+/** Returns true if LevelDB reported corruption. LevelDB does not detect all corruption. */
 export function isCorruption(error: unknown): error is Error {
   if (!(error instanceof Error)) return false;
   return error instanceof LevelOpenError ? error.failure === "corrupt" : codeOf(error) === "LEVEL_CORRUPTION";
 }
 
-/** What a damaged database means for its node, and what to do. `path` is the database's. */
+/** Explains how to recover from the corrupt database at `path`. */
 export function corruptionSentence(path: string, error: Error): string {
   return (
-    `The database is damaged (${error.message}). The node stays out, and the others go on without it. ` +
-    `What it promised is in the witness file, beside the database: move ${path} away and start the node again, ` +
-    "and it comes back without votes until its peers have given it back its log."
+    `The database is corrupt (${error.message}). The node cannot start. Its term and vote are ` + `preserved in the superblock file, so you can move ${path} away and restart the node. ` + "It will not vote until it has recovered its log from the leader."
   );
 }
 
@@ -155,13 +152,13 @@ function codeOf(error: Error): unknown {
 function openError(path: string, error: unknown): LevelOpenError {
   const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
   const detail = cause instanceof Error ? cause.message : String(cause);
-  return new LevelOpenError(failureOf(cause), `LevelDB does not open ${path}: ${detail}`, error);
+  return new LevelOpenError(failureOf(cause), `LevelDB failed to open ${path}: ${detail}`, error);
 }
 
 function failureOf(cause: unknown): OpenFailure {
   if (!(cause instanceof Error)) return "failed";
   if (codeOf(cause) === "LEVEL_LOCKED") return "locked";
-  // The directory itself was just made where it was not there: a file that CURRENT or the manifest names is missing.
+  // The directory exists at this point, so the missing file is one that CURRENT or the manifest names.
   const isMissing = /No such file/.test(cause.message);
   return codeOf(cause) === "LEVEL_CORRUPTION" || isMissing ? "corrupt" : "failed";
 }

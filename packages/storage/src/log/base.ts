@@ -1,11 +1,3 @@
-/**
- * What the log that an opening keeps stands on: its boundary, and the snapshots that go with it.
- *
- * The state record's boundary is the pointer. A snapshot beyond the log's end was never installed, and does not count;
- * one below the boundary is of no use. One within counts where its chain value is the log's. Where the log is faulty
- * above a good snapshot, the log begins anew at that: what a snapshot holds is committed. Where the log begins above 0
- * and no good one is left, everything is given back by the peers.
- */
 import { asIndex, asTerm, type Floor, type Index, QuorateError, type SnapshotFiles } from "@quorate/raft";
 import { type FoundSnapshots, isIntact, type StoredSnapshot } from "../snapshots/findSnapshots.ts";
 import { type Finding, loss } from "./finding.ts";
@@ -15,28 +7,36 @@ import { Tail } from "./tail.ts";
 
 export interface Base {
   readonly boundary: Position;
-  /** Of the log that is kept, from `boundary` on. */
+  /** The scan of the retained log, starting after `lastIncluded`. */
   readonly scan: Scan;
   /** Entries after this one are removed. */
   readonly keepTo: Index;
-  /** Newest first, at most two; the newest is intact. */
+  /** At most two snapshots, newest first. The newest has been verified. */
   readonly kept: readonly StoredSnapshot[];
-  /** The state up to the boundary is gone, and the log with it. */
+  /** True if no snapshot covers the compacted entries, which makes the whole log unusable. */
   readonly stateIsGone: boolean;
   readonly findings: readonly Finding[];
 }
 
-/** What there is to choose from. */
 export interface Remains {
   readonly record: StateRecord;
   readonly scan: Scan;
-  /** The end of the log that verifies. */
+  /** The end of the verified part of the log. */
   readonly keepTo: Index;
   readonly found: FoundSnapshots;
-  /** Undefined where the log does not hold it. */
+  /** Returns undefined if the log does not contain the entry. */
   positionAt(index: Index): Promise<Position | undefined>;
 }
 
+/**
+ * Chooses the start of the retained log, and the snapshots that go with it.
+ *
+ * - A snapshot beyond the end of the log was never installed. A snapshot before `lastIncluded` is obsolete.
+ * - A snapshot within the log is valid if its chain value matches the log.
+ * - If the log is corrupt before an intact snapshot, it restarts there. A snapshot contains only committed
+ * data.
+ * - If the log was compacted and no snapshot is intact, the node must recover everything from the leader.
+ */
 export async function chooseBase(files: SnapshotFiles, remains: Remains): Promise<Base> {
   const { record, scan, keepTo } = remains;
   const { boundary } = record;
@@ -55,20 +55,20 @@ export async function chooseBase(files: SnapshotFiles, remains: Remains): Promis
   return { boundary, scan, keepTo, kept, stateIsGone: false, findings };
 }
 
-/** A log that ends where it begins. */
+/** Returns an empty log at `start`. */
 function anew(start: Position, { fault }: Scan): Pick<Base, "boundary" | "scan" | "keepTo"> {
   const scan: Scan = { tail: new Tail(start), termRuns: [], configurations: [], fault, surplus: true };
   return { boundary: start, scan, keepTo: start.index };
 }
 
-/** The newest intact one, and the one before it. */
+/** Selects the newest intact snapshot and its predecessor. */
 async function usable(
   files: SnapshotFiles,
   remains: Remains,
 ): Promise<{ readonly kept: readonly StoredSnapshot[]; readonly findings: readonly Finding[] }> {
   const kept: StoredSnapshot[] = [];
   const findings: Finding[] = [];
-  for (const name of remains.found.unusable) findings.push(loss(`${name} is no snapshot that can be used`));
+  for (const name of remains.found.unusable) findings.push(loss(`${name} is not a usable snapshot`));
   for (const snapshot of remains.found.whole) {
     if (kept.length === 2) break;
     if (!(await fits(snapshot, remains))) continue;
@@ -88,19 +88,19 @@ async function fits({ header }: StoredSnapshot, remains: Remains): Promise<boole
   return position?.term === term && position.chain === header.chain;
 }
 
-/** As a clause; undefined where it is intact. A file that cannot be read is as good as damaged. */
+/** Describes the problem with a snapshot, or returns undefined. An unreadable file counts as corrupt. */
 async function damageOf(files: SnapshotFiles, snapshot: StoredSnapshot): Promise<string | undefined> {
   try {
-    return (await isIntact(files, snapshot)) ? undefined : "is damaged";
+    return (await isIntact(files, snapshot)) ? undefined : "is corrupt";
   } catch (error) {
-    // A node that runs may have removed it since: whoever examines its directory looks again.
+    // A running node may have removed the file. `inspectDirectory` retries on this error.
     const isGone = error instanceof Error && "code" in error && error.code === "ENOENT";
     if (error instanceof QuorateError || isGone) throw error;
     return `cannot be read (${error instanceof Error ? error.message : String(error)})`;
   }
 }
 
-/** The floor of a node whose state or log is gone: each part the larger, so that what reaches it reaches both. */
+/** Returns a recovery target that covers both the previous target and the end of the lost log. */
 export function raisedFloor(floor: Floor | undefined, { last }: StateRecord): Floor {
   if (floor === undefined) return { lastIndex: last.index, lastTerm: last.term };
   return {

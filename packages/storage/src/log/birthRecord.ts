@@ -1,9 +1,3 @@
-/**
- * A birth as it is stored: its checksum, the cluster id, the encoded configuration.
- *
- * The checksum is the chain's first value (`Membership.genesis`), so a birth is verified against the state
- * record that names it, and a log never continues the birth of another cluster.
- */
 import { crc32 } from "node:zlib";
 import { type Birth, decodeConfiguration, encodeConfiguration } from "@quorate/raft";
 import { getUint32, putUint32 } from "./bytes.ts";
@@ -16,9 +10,15 @@ export interface EncodedBirth {
   readonly genesis: number;
 }
 
+/**
+ * Encodes the bootstrap record as a checksum, the cluster id and the configuration.
+ *
+ * The checksum is also the first chain value (`Membership.genesis`). So the state record verifies the
+ * bootstrap record, and a log cannot be combined with the bootstrap record of another cluster.
+ */
 export function encodeBirth(birth: Birth): EncodedBirth {
   if (!clusterIdPattern.test(birth.clusterId)) {
-    throw new RangeError(`A cluster id has 32 hexadecimal digits, not ${JSON.stringify(birth.clusterId)}.`);
+    throw new RangeError(`A cluster id must have 32 hexadecimal digits. Received ${JSON.stringify(birth.clusterId)}.`);
   }
   const configuration = encodeConfiguration(birth.configuration);
   const bytes = Buffer.allocUnsafe(4 + clusterIdDigits + configuration.length);
@@ -29,7 +29,7 @@ export function encodeBirth(birth: Birth): EncodedBirth {
   return { bytes, genesis };
 }
 
-/** Undefined where it is damaged, or is another birth than the one expected. */
+/** Returns undefined if the record is corrupt or does not match `genesis`. */
 export function decodeBirth(bytes: Uint8Array, genesis: number): Birth | undefined {
   if (bytes.length < 4 + clusterIdDigits || getUint32(bytes, 0) !== genesis) return undefined;
   if (crc32(bytes.subarray(4)) !== genesis) return undefined;

@@ -1,8 +1,8 @@
 /**
- * Unsigned numbers in big-endian bytes, so that the byte order of keys is the order of numbers.
+ * Big-endian unsigned integers, so that keys sort in numeric order.
  *
- * Integers up to 2^53 take eight bytes. No `bigint` and no `DataView`: this runs once for every entry of a
- * log.
+ * Integers up to 2^53 use eight bytes. These functions run for every log entry, so they avoid `bigint` and
+ * `DataView`.
  */
 
 const twoTo32 = 0x1_0000_0000;
@@ -14,7 +14,7 @@ export function putUint32(bytes: Uint8Array, offset: number, value: number): voi
   bytes[offset + 3] = value;
 }
 
-/** The caller has checked that `offset + 4` bytes are there. */
+/** The caller must check that `bytes` has at least `offset + 4` bytes. */
 export function getUint32(bytes: Uint8Array, offset: number): number {
   const high = bytes[offset]! * 0x100_0000;
   return high + ((bytes[offset + 1]! << 16) | (bytes[offset + 2]! << 8) | bytes[offset + 3]!);
@@ -25,7 +25,7 @@ export function putUint53(bytes: Uint8Array, offset: number, value: number): voi
   putUint32(bytes, offset + 4, value % twoTo32);
 }
 
-/** May exceed 2^53 where the bytes are damaged: a checksum is verified first. */
+/** Verify the checksum first: corrupt bytes may decode to more than 2^53. */
 export function getUint53(bytes: Uint8Array, offset: number): number {
   return getUint32(bytes, offset) * twoTo32 + getUint32(bytes, offset + 4);
 }

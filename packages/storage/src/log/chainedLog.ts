@@ -1,9 +1,8 @@
 /**
- * The log store once it is open: each call becomes one witnessed batch, or a verified read.
+ * The open log store. Each write syncs one batch and then the superblock. Each read verifies checksums.
  *
- * Writes go one after the other. The first failure is final: whether the failed write is on the disk is
- * unknown, so nothing more is written, read or promised, and every later call rejects with that first
- * cause.
+ * Writes run one at a time. The first failure is permanent, because the failed write may or may not be on
+ * disk. Every later call rejects with the same error.
  */
 import {
   asIndex,
@@ -41,12 +40,12 @@ import type { Membership, Position, StateRecord } from "./stateRecord.ts";
 import type { Tail } from "./tail.ts";
 import { type Stores, writeWitnessed } from "./witness.ts";
 
-/** What the opening found, and where it is. */
+/** The stores and their state after crash recovery. */
 export interface Opened {
   readonly stores: Stores;
-  /** For sentences: the directory's path. */
+  /** The directory's path, for messages. */
   readonly location: string;
-  /** As the opening wrote and witnessed it. */
+  /** The durable state record that recovery wrote. */
   readonly record: StateRecord;
   readonly tail: Tail;
   readonly standing: Standing;
@@ -56,10 +55,10 @@ export interface Opened {
   readonly logger: Logger;
 }
 
-/** Longest quarantine reason that is kept; with it a state record still fits into a slot. */
+/** Longer quarantine reasons are truncated, so that the state record fits in a slot. */
 const maxReasonLength = 150;
 
-/** Entries that one batch deletes: other writes go on between two. */
+/** Entries are deleted in batches, so that other writes can run in between. */
 const deletedAtOnce = 512;
 
 export class ChainedLog implements LogStore {
@@ -113,7 +112,7 @@ export class ChainedLog implements LogStore {
   promise(founder: MemberId): Promise<void> {
     return this.inTurn(async () => {
       const { currentStanding: standing } = this;
-      if (standing.kind !== "unborn") throw this.refused(`it is ${standing.kind} and takes no other founder`);
+      if (standing.kind !== "unborn") throw this.refused(`it already belongs to a cluster (${standing.kind})`);
       if (standing.promisedTo === founder) return;
       if (standing.promisedTo !== undefined) throw this.refused(promisedElsewhere(standing.promisedTo));
       await this.commit([], { promisedTo: founder });
@@ -131,7 +130,7 @@ export class ChainedLog implements LogStore {
         throw this.refused(`it is already a member of cluster ${standing.birth.clusterId}`);
       }
       if (membership !== undefined && membership.genesis !== genesis) {
-        throw this.refused(`it was a member of cluster ${membership.clusterId}, born with other words`);
+        throw this.refused(`it was a member of cluster ${membership.clusterId}, which has a different bootstrap record`);
       }
       const put: BatchOperation = { kind: "put", key: birthKey, value: bytes };
       const start: Position = { ...record.boundary, chain: genesis };
@@ -146,7 +145,7 @@ export class ChainedLog implements LogStore {
 
   write(persist: Persist): Promise<void> {
     return this.inTurn(async () => {
-      invariant(this.currentStanding.kind === "born", "only a member's log is written to");
+      invariant(this.currentStanding.kind === "born", "the log is initialized before it is written to");
       const { term, vote, floor, truncateFrom, entries } = persist;
       const doomed: BatchOperation[] = [];
       let kept = this.tail.last;
@@ -165,7 +164,7 @@ export class ChainedLog implements LogStore {
     this.assertUsable();
     const early = await this.readNow(from, to, maxBytes);
     if (early.kind === "entries") return early.entries;
-    // A truncation may have run beside it: only what is wrong between two writes is a fault.
+    // A concurrent truncation looks like corruption, so read again while no write is in flight.
     return this.inTurn(async () => {
       const settled = await this.readNow(from, to, maxBytes);
       if (settled.kind === "entries") return settled.entries;
@@ -178,7 +177,7 @@ export class ChainedLog implements LogStore {
       const { index } = this.record.boundary;
       if (upTo <= index) return upTo;
       const compactableTo = this.snapshots.compactableTo ?? index;
-      invariant(upTo <= compactableTo, "the log reaches back to two snapshots", { upTo, compactableTo });
+      invariant(upTo <= compactableTo, "compaction stops at the older of two snapshots", { upTo, compactableTo });
       await this.commit([], { boundary: await this.positionOf(upTo) });
       return index;
     });
@@ -190,9 +189,9 @@ export class ChainedLog implements LogStore {
     const { index } = header.boundary;
     const [from, restored] = await this.inTurn(async () => {
       const { currentStanding: standing } = this;
-      invariant(standing.kind === "born", "only a member installs a snapshot");
+      invariant(standing.kind === "born", "the log is initialized before a snapshot is installed");
       const { boundary } = this.record;
-      invariant(index > boundary.index, "a snapshot before the log's boundary is not installed", { index });
+      invariant(index > boundary.index, "an installed snapshot is newer than the compacted entries", { index });
       await this.begin(header);
       this.snapshots.installed(snapshot);
       const state = await this.restore(standing.birth);
@@ -243,14 +242,14 @@ export class ChainedLog implements LogStore {
     return this.closing;
   }
 
-  /** One batch: the boundary is the snapshot's, and what is not known to follow it is gone. */
+  /** Atomically moves the start of the log to the snapshot. Keeps later entries only if they chain to it. */
   private async begin({ boundary, chain }: SnapshotHeader): Promise<void> {
     const { record } = this;
     const start: Position = { ...boundary, chain };
     const before = record.last.index < start.index ? undefined : await this.positionOf(start.index);
     const follows = before?.term === start.term;
     if (follows && before.chain !== chain) {
-      throw this.checksumFault(`entry ${start.index} is not the one that a snapshot was taken after`);
+      throw this.checksumFault(`entry ${start.index} does not match the snapshot's last entry`);
     }
     const doomed = follows ? [] : deletions(start.index + 1, record.last.index);
     const risen = start.term > record.term;
@@ -263,7 +262,7 @@ export class ChainedLog implements LogStore {
     if (!follows) this.tail.restart(start);
   }
 
-  /** Those after `from` up to `to`, all of them behind the boundary. */
+  /** Deletes the compacted entries in (`from`, `to`]. */
   private async deleteEntries(from: Index, to: Index): Promise<void> {
     for (let first = from + 1; first <= to; first += deletedAtOnce) {
       const last = Math.min(to, first + deletedAtOnce - 1);
@@ -276,7 +275,7 @@ export class ChainedLog implements LogStore {
 
   private async chainAt({ index, term }: Boundary): Promise<number> {
     const position = await this.inTurn(() => this.positionOf(index));
-    invariant(position.term === term, "a snapshot is of an entry that the log holds", { index, term });
+    invariant(position.term === term, "the snapshot's last entry is in the log", { index, term });
     return position.chain;
   }
 
@@ -299,17 +298,17 @@ export class ChainedLog implements LogStore {
     return restoredState(this.record, birth, scan, this.snapshots.kept[0]);
   }
 
-  /** Of an entry from the boundary to the log's end. */
+  /** `index` must be between `lastIncluded` and the end of the log, inclusive. */
   private async positionOf(index: Index): Promise<Position> {
     const { boundary, last } = this.record;
-    invariant(index >= boundary.index && index <= last.index, "the log holds the entry", { index, boundary });
+    invariant(index >= boundary.index && index <= last.index, "the entry is in the log", { index, boundary });
     if (index === boundary.index) return boundary;
     const position = await this.reading(positionAt(this.stores.batches, this.tail, index));
     if (position !== undefined) return position;
-    throw this.checksumFault(`entry ${index} is missing or damaged`);
+    throw this.checksumFault(`entry ${index} is missing or corrupt`);
   }
 
-  /** A store that cannot be read has failed as much as one that cannot be written. */
+  /** A failed read is as permanent as a failed write. */
   private async reading<T>(result: Promise<T>): Promise<T> {
     try {
       return await result;
@@ -318,7 +317,7 @@ export class ChainedLog implements LogStore {
     }
   }
 
-  /** `change` may hang on the operations: it is asked for when they were taken. */
+  /** If `change` is a function, it is called after `operations` has been consumed and may depend on that. */
   private async commit(
     operations: Iterable<BatchOperation>,
     change: Partial<StateRecord> | (() => Partial<StateRecord>),
@@ -338,8 +337,7 @@ export class ChainedLog implements LogStore {
       return await result;
     } catch (cause) {
       throw this.fail(
-        `${what} ${this.location} failed (${messageOf(cause)}); whether it is on the disk ` +
-          "is unknown, and nothing was promised on it.",
+        `${what} ${this.location} failed (${messageOf(cause)}). The write was not ` + "acknowledged, but it may have reached the disk.",
         cause,
       );
     }
@@ -347,7 +345,7 @@ export class ChainedLog implements LogStore {
 
   private fail(sentence: string, cause: unknown): QuorateError {
     const advice =
-      "The node stops; find the cause (a full or failing disk?), remove it, and start the node again.";
+      "The node is stopping. Check for a full or failing disk, then restart the node.";
     this.failure ??= new QuorateError("STORAGE_FAILED", `${sentence} ${advice}`, {
       outcome: "unknown",
       cause,
@@ -356,11 +354,11 @@ export class ChainedLog implements LogStore {
   }
 
   private checksumFault(fault: string): QuorateError {
-    return this.fail(`Checksum fault in ${this.location}: ${fault}.`, undefined);
+    return this.fail(`Checksum failure in ${this.location}: ${fault}.`, undefined);
   }
 
   private refused(why: string): QuorateError {
-    return new QuorateError("REFUSED", `Node ${this.identity.nodeId} refuses a birth: ${why}.`);
+    return new QuorateError("REFUSED", `Node ${this.identity.nodeId} rejected the bootstrap: ${why}.`);
   }
 
   private assertUsable(): void {
@@ -369,7 +367,7 @@ export class ChainedLog implements LogStore {
       throw new QuorateError("CLOSED", `The log in ${this.location} is closed.`);
   }
 
-  /** One step at a time, in the order of the calls; none after a failure. */
+  /** Runs steps one at a time in call order. No step runs after a failure. */
   private inTurn<T>(step: () => Promise<T>): Promise<T> {
     const result = this.lastStep.then(() => {
       if (this.failure !== undefined) throw this.failure;
@@ -377,7 +375,7 @@ export class ChainedLog implements LogStore {
     });
     this.lastStep = result.then(
       () => undefined,
-      () => undefined, // the caller has the rejection; what must stay is in `failure`
+      () => undefined, // The caller gets the rejection. `failure` keeps permanent errors.
     );
     return result;
   }
@@ -389,7 +387,7 @@ function* chained<T>(first: Iterable<T>, then: Iterable<T>): Generator<T, void> 
 }
 
 function promisedElsewhere(founder: MemberId): string {
-  return `it is promised to the founder ${founder}; wipe the directory to free it, for it holds nothing yet`;
+  return `it has already promised to join coordinator ${founder}. Its directory has no data yet, so you can delete it to reset the node`;
 }
 
 function messageOf(cause: unknown): string {

@@ -1,17 +1,3 @@
-/**
- * An entry as it is stored: a fixed header, then the raw payload.
- *
- *   0  checksum   CRC-32 of everything after it; this entry's chain value
- *   4  previous   the predecessor's chain value
- *   8  length     of the payload
- *  12  kind       1 byte, then 3 zero bytes
- *  16  term       8 bytes
- *  24  index      8 bytes
- *  32  payload
- *
- * Because each checksum covers the one before it, equal chain values at one index mean equal logs up to
- * there. Nothing that comes from a store is used before `decodeEntry` has verified it.
- */
 import { crc32 } from "node:zlib";
 import { asIndex, asTerm, type Entry, type EntryKind, unreachable } from "@quorate/raft";
 import { getUint32, getUint53, putUint32, putUint53 } from "./bytes.ts";
@@ -20,7 +6,7 @@ export const entryHeaderBytes = 32;
 
 export interface StoredEntry {
   readonly entry: Entry;
-  /** Chain value of the predecessor, as this entry's checksum covers it. */
+  /** The predecessor's chain value, which this entry's checksum covers. */
   readonly previous: number;
   readonly chain: number;
 }
@@ -30,6 +16,20 @@ export interface EncodedEntry {
   readonly chain: number;
 }
 
+/**
+ * Encodes an entry as a fixed header followed by the payload:
+ *
+ *   0  checksum   CRC-32 of the remaining bytes; the entry's chain value
+ *   4  previous   the predecessor's chain value
+ *   8  length     of the payload
+ *  12  kind       1 byte, then 3 zero bytes
+ *  16  term       8 bytes
+ *  24  index      8 bytes
+ *  32  payload
+ *
+ * Each checksum covers the previous one, so equal chain values at an index imply equal logs up to that index.
+ * Stored bytes must pass `decodeEntry` before they are used.
+ */
 export function encodeEntry(entry: Entry, previous: number): EncodedEntry {
   const { data } = entry;
   const bytes = Buffer.allocUnsafe(entryHeaderBytes + data.length);
@@ -44,7 +44,7 @@ export function encodeEntry(entry: Entry, previous: number): EncodedEntry {
   return { bytes, chain };
 }
 
-/** Undefined unless length, checksum and kind are all right. The data aliases `bytes`. */
+/** Returns undefined if the length, checksum or kind is invalid. The entry's data aliases `bytes`. */
 export function decodeEntry(bytes: Uint8Array): StoredEntry | undefined {
   if (bytes.length < entryHeaderBytes) return undefined;
   if (getUint32(bytes, 8) !== bytes.length - entryHeaderBytes) return undefined;

@@ -1,14 +1,11 @@
-/**
- * Entries that follow a position, encoded one by one as the batch that they go into takes them: a batch of megabytes
- * is neither made at once nor held besides its entries.
- */
 import { type BatchOperation, type Entry, invariant } from "@quorate/raft";
 import { encodeEntry } from "./entryRecord.ts";
 import { entryKey } from "./keys.ts";
 import type { Position } from "./stateRecord.ts";
 
+/** Encodes entries as the batch consumes them, so a large batch is neither built at once nor held twice. */
 export class EntryRun {
-  /** Of the entries that were taken so far. */
+  /** The positions of the entries encoded so far. */
   readonly positions: Position[] = [];
   private readonly entries: readonly Entry[];
   private end: Position;
@@ -23,12 +20,12 @@ export class EntryRun {
     this.entries = entries;
   }
 
-  /** Of the last entry that was taken. */
+  /** The position of the last encoded entry. */
   get last(): Position {
     return this.end;
   }
 
-  /** Once. */
+  /** Call this only once. */
   *operations(): Generator<BatchOperation, void> {
     for (const entry of this.entries) {
       const { index, term } = entry;

@@ -1,20 +1,18 @@
-/**
- * What lies in the two stores when a directory is opened, gathered without a judgement and without a change.
- */
 import { asIndex, type BatchStore, type SlotFile } from "@quorate/raft";
 import { birthKey, entriesEnd, entryKey, firstKey, lastKey, recordKey, seenKey } from "./keys.ts";
 import { decodeSlots, type Slots } from "./slot.ts";
 import { decodeStateRecord, type StateRecord } from "./stateRecord.ts";
 
+/** The contents of the database and the superblock before recovery. */
 export interface Evidence {
-  /** Undefined where there is no witness file; within it, undefined for a slot that does not verify. */
+  /** Undefined if there is no superblock file. A corrupt slot is undefined too. */
   readonly slots: Slots | undefined;
-  /** The database's own record; undefined where it is missing or damaged. */
+  /** The database's state record. Undefined if it is missing or corrupt. */
   readonly database: StateRecord | undefined;
-  /** The database holds nothing at all. */
+  /** True if the database has no keys. */
   readonly empty: boolean;
   readonly holdsEntries: boolean;
-  /** As stored; not yet verified. */
+  /** The raw bytes, not yet verified. */
   readonly birth: Uint8Array | undefined;
   readonly seen: Uint8Array | undefined;
 }

@@ -1,9 +1,9 @@
-/** What an opening found that is not as after a clean stop. */
+/** A difference from the state after a clean shutdown. */
 
 export interface Finding {
-  /** `loss`: something acknowledged is gone. `note`: a crash left it so, and nothing is gone. */
+  /** `loss`: acknowledged data is missing. `note`: a harmless result of a crash. */
   readonly kind: "loss" | "note";
-  /** A clause: no full stop. */
+  /** A lowercase clause without a final period. */
   readonly text: string;
 }
 

@@ -1,21 +1,22 @@
 /**
- * The rule of opening, pure: which record holds, and whether this node may speak at all.
+ * The first stage of crash recovery: decides which state record is authoritative, and whether the node may
+ * start.
  *
- *        batch k durable  ──▶  witness k durable  ──▶  promises of k leave
+ *        batch k durable  ──▶  superblock k durable  ──▶  votes and acknowledgements of k are sent
  *
- * So each promise that left is in the newest good slot. Numbers are consecutive and opening first witnesses
- * a batch that a crash left without, hence the two slots hold k and k − 1, and the database k or k + 1.
- * From that follows:
+ * The newest slot therefore covers everything that the node acknowledged. Sequence numbers are consecutive,
+ * and recovery first completes an interrupted superblock write. So the slots hold k and k − 1, and the
+ * database holds k or k + 1. There are three cases:
  *
- * - both slots good: the newest of them has every promise. A database that is behind it has lost batches;
- *   the hard state is the slot's;
- * - one slot bad, the other good at g: the bad one held g − 1 or g + 1. A database above g has every
- *   promise (a crash tears a slot only after its batch is durable). A database at g or below proves
- *   nothing: a vote may be gone;
- * - both bad, or no witness beside a database that holds something: nothing tells what was promised.
+ * - Both slots are valid. If the database is behind the newer slot, it has lost batches, and the term and
+ *   vote come from that slot.
+ * - One slot is corrupt and the other holds g. The corrupt slot held g − 1 or g + 1. A database above g has
+ *   the latest vote, because a crash can tear a slot only after its batch is durable. If the database is at g
+ *   or below, a vote may have been lost.
+ * - Both slots are corrupt, or the superblock is missing and the database is not empty. The last vote is
+ *   unknown.
  *
- * Comparing sequences alone finds no hole in the middle: whether the log ends exactly where the record
- * says, and chains up to there, is `scanLog`'s to find.
+ * Sequence numbers cannot reveal a hole in the middle of the log. `scanLog` checks for that.
  */
 import { type NodeId, nodeIdOf } from "@quorate/raft";
 import { equalBytes } from "./bytes.ts";
@@ -23,28 +24,24 @@ import type { Evidence } from "./evidence.ts";
 import { encodeStateRecord, type StateRecord } from "./stateRecord.ts";
 
 export type Judgement =
-  /** Holds nothing: an unfinished creation, or nothing at all. */
+  /** The stores are empty, or their creation was interrupted. */
   | { readonly kind: "create" }
-  /** `reason` is a sentence. Nothing is changed. */
+  /** The node must not start. `reason` is the error message. */
   | { readonly kind: "refuse"; readonly code: "DATA_LOST" | "WRONG_DIRECTORY"; readonly reason: string }
   | {
       readonly kind: "open";
-      /** The highest record: hard state, membership, and where the log ends. */
+      /** The latest state record. */
       readonly record: StateRecord;
-      /** The database is behind the witness: it lost this many batches. */
+      /** The number of batches by which the database is behind the superblock. */
       readonly lostBatches: number;
-      /** The record is in the database alone: a crash came before its witness. */
+      /** True if the node crashed after writing the batch and before writing the superblock. */
       readonly unwitnessed: boolean;
     };
 
 const staysOut =
-  "It must not speak again, since it could vote twice in one term: it stays out, and the others go on without it. " +
-  "Keep the directory if you want to look into it (`quorate doctor`).";
+  "The node cannot start, because it could vote twice in one term. The cluster continues without it. " + "Keep the directory if you want to inspect it with `quorate doctor`.";
 
-/**
- * `mayCreate`: false where a directory is made whole before it is opened, so that nothing means something
- * lost.
- */
+/** A pure function. If `mayCreate` is false, the stores were already created, so empty stores mean data loss. */
 export function judge(evidence: Evidence, nodeId: NodeId, mayCreate: boolean): Judgement {
   const { slots, database, empty } = evidence;
   const records = [database, slots?.[0], slots?.[1]].filter((record) => record !== undefined);
@@ -55,10 +52,10 @@ export function judge(evidence: Evidence, nodeId: NodeId, mayCreate: boolean): J
     return lost(`it was quarantined: ${quarantined.quarantine?.replace(/[.\s]+$/, "")}.`);
   if (new Set(records.map((record) => record.member)).size > 1) return lost(mixed);
   if (mayCreate && empty && (slots === undefined || unfinished(slots))) return { kind: "create" };
-  if (slots === undefined) return lost("its witness file is gone, so nobody can tell what it promised.");
+  if (slots === undefined) return lost("the superblock file is missing, so the node's last vote is unknown.");
   const [zero, one] = slots;
   const witness = newest(zero, one);
-  if (witness === undefined) return lost("both slots of its witness file are damaged.");
+  if (witness === undefined) return lost("both superblock slots are corrupt.");
   const oneBad = zero === undefined || one === undefined;
   if (oneBad && (database === undefined || database.k <= witness.k))
     return lost(oneSlotLeft(witness, database));
@@ -74,7 +71,7 @@ function compare(witness: StateRecord, database: StateRecord | undefined): Judge
   return { kind: "open", record: witness, lostBatches: witness.k - database.k, unwitnessed: false };
 }
 
-/** The two cannot both come from this directory's one history. */
+/** Returns true if the two records cannot come from the same directory. */
 function contradict(witness: StateRecord, database: StateRecord): boolean {
   if (database.k === witness.k) return !equalBytes(encodeStateRecord(database), encodeStateRecord(witness));
   const [older, newer] = database.k > witness.k ? [witness, database] : [database, witness];
@@ -82,10 +79,7 @@ function contradict(witness: StateRecord, database: StateRecord): boolean {
   return older.membership !== undefined && older.membership.genesis !== newer.membership?.genesis;
 }
 
-/**
- * Slots are written before the database is made: with nothing in it and no promise witnessed, none was
- * made.
- */
+/** Returns true if creation stopped before both slots were written. The database is created after them. */
 function unfinished(slots: readonly [StateRecord | undefined, StateRecord | undefined]): boolean {
   const [zero, one] = slots;
   if (zero !== undefined && one !== undefined) return false;
@@ -98,13 +92,12 @@ function newest(zero: StateRecord | undefined, one: StateRecord | undefined): St
 }
 
 const mixed =
-  "its database and its witness file are not of one history: files of another directory or time were put in.";
+  "the database and the superblock do not match. One of them comes from another directory or a backup.";
 
 function oneSlotLeft(witness: StateRecord, database: StateRecord | undefined): string {
-  const held = database === undefined ? "holds no record at all" : `ends at write ${database.k}`;
+  const held = database === undefined ? "has no state record" : `ends at write ${database.k}`;
   return (
-    `one slot of its witness file is damaged, the other is of write ${witness.k}, and the ` +
-    `database ${held}: the last vote may be gone.`
+    `one superblock slot is corrupt, the other is at write ${witness.k}, and the ` + `database ${held}. The last vote may have been lost.`
   );
 }
 
@@ -118,7 +111,6 @@ function lost(what: string): Judgement {
 
 function anotherNode(found: NodeId, wanted: NodeId): Judgement {
   const reason =
-    `The data are those of node "${found}", and this is node "${wanted}". Start it with the directory of ` +
-    `"${wanted}", or as "${found}". Nothing was changed.`;
+    `The data belongs to node "${found}", but this is node "${wanted}". Use the data directory of ` + `"${wanted}", or start the node as "${found}". Nothing was changed.`;
   return { kind: "refuse", code: "WRONG_DIRECTORY", reason };
 }

@@ -1,10 +1,10 @@
 /**
- * Where things lie in the batch store. Entries sort by index; the few other keys come after them.
+ * The keys and records in the batch store. Entries sort by index, before all other keys.
  *
- *   e<index, 8 bytes>   one entry
- *   m/birth             the birth, once the directory is a member's
- *   m/record            the state record; every batch writes it
- *   m/seen              what peers have shown
+ *   e<index, 8 bytes>   a log entry
+ *   m/bootstrap         the bootstrap record, once the node is a member
+ *   m/peers             the peer watermarks
+ *   m/record            the state record, written with every batch
  */
 import { asIndex, type BatchOperation, type Index } from "@quorate/raft";
 import { getUint53, putUint53 } from "./bytes.ts";
@@ -22,14 +22,14 @@ export function entryKey(index: Index): Uint8Array {
   return key;
 }
 
-/** After every entry's key, before every other key. */
+/** Sorts after all entry keys and before all other keys. */
 export const entriesEnd: Uint8Array = Uint8Array.of(entryPrefix + 1);
 
-/** Before and after every key. */
+/** `firstKey` and `lastKey` enclose all keys. */
 export const firstKey: Uint8Array = Uint8Array.of(0);
 export const lastKey: Uint8Array = Uint8Array.of(0xff);
 
-/** Undefined where the key has another shape, as a damaged store may show. */
+/** Returns undefined for a malformed key, which a corrupt store may return. */
 export function indexOfKey(key: Uint8Array): Index | undefined {
   return key.length === 9 && key[0] === entryPrefix ? asIndex(getUint53(key, 1)) : undefined;
 }

@@ -1,13 +1,13 @@
 /**
- * Opens a log over the two small stores: gathers the evidence, judges it, repairs what may be repaired, and
- * ends with one witnessed batch (boot + 1) before anything can be promised.
+ * Opens a log store and runs crash recovery. Recovery ends with a durable write that increments the boot
+ * count, before the node can acknowledge anything.
  *
- *   evidence ──▶ judge ──▶ create
- *                    ├──▶ refuse
- *                    └──▶ open ──▶ plan ──▶ witness what a crash left without ──▶ opening batch
+ *   read stored state ──▶ decide ──▶ create
+ *                               ├──▶ refuse
+ *                               └──▶ open ──▶ plan ──▶ complete the superblock ──▶ first write
  *
- * It never guesses: a refusal changes nothing, and entries that were acknowledged and are gone set a floor,
- * below which the node stays mute until its peers have given them back.
+ * A refusal changes nothing. If acknowledged entries are missing, recovery sets a recovery target. The node
+ * does not vote until the leader has replicated the log up to that target.
  */
 import {
   asIndex,
@@ -44,24 +44,23 @@ export interface LogOptions {
   readonly slots: SlotFile;
   readonly snapshots: SnapshotFiles;
   readonly nodeId: NodeId;
-  /** Draws the incarnation of a directory that is made. */
+  /** Generates the incarnation of a new log. */
   readonly random: Random;
-  /** Is told what an opening found; silent by default. */
+  /** Receives the findings of crash recovery. Default: no logging. */
   readonly logger?: Logger;
-  /** How sentences name the place; default "the log". */
+  /** The name of the log in messages. Default: "the log". */
   readonly location?: string;
-  /**
-   * Default true. False where creation is the caller's and was finished before: then nothing means
-   * something lost.
-   */
+  /** Set to false if the stores were already created, so that empty stores count as data loss. Default: true. */
   readonly mayCreate?: boolean;
 }
 
 /**
- * Takes over the three stores: closing the log closes them, and so does a rejection.
+ * Opens the log and takes ownership of the three stores. They are closed with the log, or if opening fails.
+ * Rejects with:
  *
- * Rejects `DATA_LOST` when hard state may be gone or the directory is quarantined, `WRONG_DIRECTORY` when
- * the data are another node's or of a newer format, `STORAGE_FAILED` when reading or writing fails.
+ * - `DATA_LOST` if the term or vote may have been lost, or the directory is quarantined.
+ * - `WRONG_DIRECTORY` if the data belongs to another node or has an unsupported format.
+ * - `STORAGE_FAILED` if a read or write fails.
  */
 export async function openLog(options: LogOptions): Promise<LogStore> {
   const { batches, slots, snapshots } = options;
@@ -88,14 +87,14 @@ async function open(options: LogOptions): Promise<ChainedLog> {
     judgement = judge(evidence, nodeId, false);
   }
   if (judgement.kind === "refuse") throw new QuorateError(judgement.code, `${location}: ${judgement.reason}`);
-  invariant(judgement.kind === "open", "what was just created opens");
+  invariant(judgement.kind === "open", "a newly created log can be opened");
   const recovery = await planRecovery({ batches, snapshots }, evidence, judgement);
   report(logger, location, recovery);
   if (judgement.unwitnessed) await writeWitness(stores, judgement.record);
   return recover({ stores, snapshots, location, logger }, evidence, recovery);
 }
 
-/** A creation that did not finish promised nothing: it is made anew, as a new incarnation. */
+/** Creates a new incarnation. An interrupted creation acknowledged nothing, so it is safe to overwrite. */
 async function create({ nodeId, random }: LogOptions, { batches, slots }: Stores): Promise<Evidence> {
   const [zero, one] = newbornSlots(nodeId, randomHex(random, 16));
   await slots.write(0, zero);
@@ -103,7 +102,7 @@ async function create({ nodeId, random }: LogOptions, { batches, slots }: Stores
   return gatherEvidence(batches, slots);
 }
 
-/** What both slots hold before a directory's first opening. */
+/** Returns the content of both slots in a new directory. */
 export function newbornSlots(nodeId: NodeId, incarnation: string): readonly [Uint8Array, Uint8Array] {
   const content = encodeSlot(encodeStateRecord(newbornRecord(memberId(nodeId, incarnation))));
   return [content, content];
@@ -128,11 +127,11 @@ async function recover(place: Place, evidence: Evidence, recovery: Recovery): Pr
     operations.push({ kind: "delete", key: birthKey });
   }
   await writeWitnessed(stores, operations, () => record);
-  // What a crash left of a compaction or an installation: they move the boundary first.
+  // Compaction and snapshot installation move `lastIncluded` first, so a crash can leave entries before it.
   await removeEntries(stores.batches, asIndex(0), entryKey(asIndex(record.boundary.index + 1)));
   for (const name of recovery.leftovers) await snapshots.remove(name);
   const standing = standingOf(record, recovery);
-  invariant(standing.kind !== "born" || birth !== undefined, "a born node has its birth");
+  invariant(standing.kind !== "born" || birth !== undefined, "an initialized node has a bootstrap record");
   return new ChainedLog({ ...place, record, tail: scan.tail, standing, seen, kept: recovery.snapshots });
 }
 
@@ -169,13 +168,13 @@ async function keptPosition(batches: BatchStore, { scan, keepTo, boundary }: Rec
   if (position !== undefined) return position;
   throw new QuorateError(
     "STORAGE_FAILED",
-    `Entry ${keepTo} was there a moment ago and cannot be read again.`,
+    `Entry ${keepTo} passed verification, but reading it again failed.`,
   );
 }
 
 /**
- * In small batches that change nothing about the judgement: until the opening batch is written, a crash
- * among them leaves a log that is found faulty in the same way, or one that begins where it did.
+ * Deletes entries in small batches. A crash between two batches does not change the outcome of the next
+ * recovery, which finds the same fault or the same start of the log.
  */
 async function removeEntries(batches: BatchStore, first: Index, end: Uint8Array): Promise<void> {
   let from = entryKey(first);
@@ -183,7 +182,7 @@ async function removeEntries(batches: BatchStore, first: Index, end: Uint8Array)
     const doomed = await batches.range(from, end, 512);
     if (doomed.length === 0) return;
     await batches.write(doomed.map(([key]) => ({ kind: "delete", key })));
-    from = doomed.at(-1)![0]; // not from the start again: LevelDB would step over every deleted key
+    from = doomed.at(-1)![0]; // Resume here, or LevelDB would scan all deleted keys again.
   }
 }
 
@@ -198,6 +197,6 @@ function report(logger: Logger, location: string, recovery: Recovery): void {
 function failedToOpen(cause: unknown, location: string): QuorateError {
   const detail = cause instanceof Error ? cause.message : String(cause);
   const advice =
-    "Find the cause (a full or failing disk, missing rights?), remove it, and start the node again.";
+    "Check for a full or failing disk and for missing permissions, then restart the node.";
   return new QuorateError("STORAGE_FAILED", `Opening ${location} failed: ${detail}. ${advice}`, { cause });
 }

@@ -1,8 +1,6 @@
 /**
- * Reads entries back from the store and verifies each: its own checksum, its index, and its link to the one
- * before.
- *
- * A fault is an answer here, not an exception: whoever asked decides what it means.
+ * Reads entries and verifies the checksum, index and chain link of each. Corruption is returned as a result
+ * instead of thrown, because its meaning depends on the caller.
  */
 import { asIndex, type BatchStore, type Entry, type Index } from "@quorate/raft";
 import { decodeEntry } from "./entryRecord.ts";
@@ -14,10 +12,10 @@ const chunkPairs = 64;
 
 export type ReadResult =
   | { readonly kind: "entries"; readonly entries: readonly Entry[] }
-  /** What is wrong, as a clause. */
+  /** `fault` describes the problem, such as "entry 7 is missing". */
   | { readonly kind: "fault"; readonly fault: string };
 
-/** Entries `from`..`to` (inclusive), at most `maxBytes` of data but at least one. */
+/** Reads entries `from`..`to` (inclusive), up to `maxBytes` of data. Always includes the first entry. */
 export async function readEntries(
   batches: BatchStore,
   tail: Tail,
@@ -49,7 +47,7 @@ export async function readEntries(
   return known === undefined || known === previous ? { kind: "entries", entries } : unchained(to);
 }
 
-/** The position of an entry that the tail no longer holds. */
+/** Returns an entry's position from the tail or the store, or undefined if the entry is missing or corrupt. */
 export async function positionAt(
   batches: BatchStore,
   tail: Tail,
@@ -68,7 +66,7 @@ function missing(index: Index): ReadResult {
 }
 
 function damaged(index: Index): ReadResult {
-  return { kind: "fault", fault: `entry ${index} is damaged` };
+  return { kind: "fault", fault: `entry ${index} is corrupt` };
 }
 
 function unchained(index: Index): ReadResult {

@@ -1,7 +1,6 @@
 /**
- * What an opening will do about what it found: which entries stay, which floor is set, and in which
- * standing the node comes up. It reads and decides; it changes nothing, so that `quorate doctor` can say
- * the same words.
+ * The second stage of crash recovery: plans which entries and snapshots to keep, the recovery target, and the
+ * state in which the node starts. Planning only reads, so `inspectDirectory` uses it too.
  */
 import {
   type BatchStore,
@@ -28,27 +27,26 @@ import type { Position, StateRecord } from "./stateRecord.ts";
 export type OpenJudgement = Extract<Judgement, { kind: "open" }>;
 
 export interface Recovery {
-  /** As it comes up: `mute` is born with a floor that the kept log does not reach. */
+  /** `recovering` means that the node is initialized, but its log ends before the recovery target. */
   readonly outcome: "unborn" | "lost" | "mute" | "voter";
   readonly record: StateRecord;
   readonly birth: Birth | undefined;
-  /** Where the kept log begins: the record's boundary, or where it begins anew. */
+  /** The position before the first retained entry. */
   readonly boundary: Position;
   readonly scan: Scan;
   /** Entries after this one are removed. */
   readonly keepTo: Index;
   readonly floor: Floor | undefined;
-  /** Anything lies in the store that does not belong to the kept log. */
+  /** True if the store contains data that is not part of the retained log. */
   readonly cleanUp: boolean;
-  /** Newest first, at most two. */
+  /** At most two snapshots, newest first. */
   readonly snapshots: readonly StoredSnapshot[];
-  /** Names of snapshot files that are none of them. */
+  /** The names of the snapshot files to delete. */
   readonly leftovers: readonly string[];
   readonly seen: Map<MemberId, Seen>;
   readonly findings: readonly Finding[];
 }
 
-/** What an opening reads from. */
 export interface Sources {
   readonly batches: BatchStore;
   readonly snapshots: SnapshotFiles;
@@ -94,8 +92,8 @@ export async function planRecovery(
       ...batchFindings(evidence, judgement),
       ...logFindings(scan, record, base),
       ...base.findings,
-      ...(lost ? [loss("the record of its birth is gone")] : []),
-      ...(seen === undefined ? [loss("what it had seen of its peers is gone, and is learnt anew")] : []),
+      ...(lost ? [loss("the bootstrap record is missing or corrupt")] : []),
+      ...(seen === undefined ? [loss("the peer watermarks were lost and will be collected again")] : []),
     ],
   };
 }
@@ -113,15 +111,15 @@ function batchFindings(evidence: Evidence, { record, lostBatches, unwitnessed }:
   const findings: Finding[] = [];
   const torn = evidence.slots?.indexOf(undefined) ?? -1;
   if (torn >= 0) {
-    findings.push(note(`slot ${torn} of the witness was torn; write ${record.k} is whole in the database`));
+    findings.push(note(`slot ${torn} of the superblock was torn; write ${record.k} is complete in the database`));
   } else if (unwitnessed) {
-    findings.push(note(`write ${record.k} was not yet witnessed when the node stopped; it is kept`));
+    findings.push(note(`the node stopped before write ${record.k} reached the superblock; the write is kept`));
   }
   if (lostBatches > 0 && evidence.database === undefined) {
-    findings.push(loss(`the database holds no state record, though write ${record.k} was witnessed`));
+    findings.push(loss(`the database has no state record, but the superblock is at write ${record.k}`));
   } else if (lostBatches > 0) {
     findings.push(
-      loss(`the database lost its last writes (${lostBatches}); write ${record.k} was witnessed`),
+      loss(`the database lost its last writes (${lostBatches}); the superblock is at write ${record.k}`),
     );
   }
   return findings;
@@ -132,31 +130,29 @@ function logFindings({ fault, surplus }: Scan, { boundary, last }: StateRecord, 
     const first = boundary.index + 1;
     return [
       base.keepTo > base.boundary.index || base.boundary.index === boundary.index
-        ? loss(`${fault}; of entries ${first} to ${last.index}, those after ${base.keepTo} cannot be trusted`)
-        : loss(`${fault}; the log begins anew after entry ${base.boundary.index}, whose snapshot is intact`),
+        ? loss(`${fault}; the log had entries ${first} to ${last.index}, and those after ${base.keepTo} cannot be trusted`)
+        : loss(`${fault}; the log restarts from the intact snapshot at entry ${base.boundary.index}`),
     ];
   }
-  if (surplus) return [loss("entries that had been replaced have reappeared beyond the log's end")];
+  if (surplus) return [loss("truncated entries have reappeared after the end of the log")];
   return [];
 }
 
-/** What the node will do, as a sentence. */
+/** Describes how the node starts. */
 export function outcomeSentence(recovery: Recovery): string {
   const { outcome, floor, record } = recovery;
   switch (outcome) {
     case "voter":
-      return "It starts as a voter with everything that it acknowledged.";
+      return "The node starts as a voter with all acknowledged data.";
     case "unborn":
-      return "It is not yet a member of any cluster, and starts as such.";
+      return "The node starts uninitialized, because it has not joined a cluster yet.";
     case "lost":
       return (
-        `It was a member of cluster ${record.membership?.clusterId}; it stays mute (no votes) until its peers ` +
-        "have given it back its birth and its log, which they do by themselves. Nothing is to be done."
+        `The node is a member of cluster ${record.membership?.clusterId}. It cannot vote until it has ` + "recovered its bootstrap record and log from its peers. No action is needed."
       );
     case "mute":
       return (
-        `It stays mute (no votes) until its peers have given it back its log up to entry ` +
-        `${floor?.lastIndex}, which they do by themselves. Nothing is to be done.`
+        `The node cannot vote until it has recovered its log up to entry ` + `${floor?.lastIndex} from the leader. No action is needed.`
       );
   }
 }

@@ -1,7 +1,3 @@
-/**
- * What the core starts from, put together from the state record, the birth, the newest snapshot and a verified scan of
- * the log.
- */
 import {
   asIndex,
   type Birth,
@@ -16,6 +12,7 @@ import {
 import type { Scan } from "./scan.ts";
 import type { StateRecord } from "./stateRecord.ts";
 
+/** Builds the Raft core's initial state from the stored records, the newest snapshot and a verified scan. */
 export function restoredState(
   record: StateRecord,
   birth: Birth,
@@ -51,6 +48,6 @@ function configurationOf(entry: Entry): ConfigurationAt {
 function unreadableConfiguration(index: Index): QuorateError {
   return new QuorateError(
     "WRONG_DIRECTORY",
-    `Entry ${index} holds a configuration that this version cannot read. Use the version that wrote it.`,
+    `Entry ${index} contains a configuration that this version cannot read. Use the version that wrote it.`,
   );
 }

@@ -1,30 +1,22 @@
-/**
- * Reads the whole log and verifies every link of its chain, from the boundary to the place where a state
- * record says that it ends.
- *
- * LevelDB may have lost any batches in silence, so nothing is taken for granted: an entry may be missing,
- * damaged, an older one that a lost batch had overwritten, or one that a lost batch had deleted. Reading
- * changes nothing.
- */
 import { asIndex, type BatchStore, type Entry, type Index, type Term, type TermRun } from "@quorate/raft";
 import { decodeEntry } from "./entryRecord.ts";
 import { entriesEnd, entryKey, indexOfKey } from "./keys.ts";
 import type { Position } from "./stateRecord.ts";
 import { Tail } from "./tail.ts";
 
-/** Pairs asked for at once: fewer where entries are large, so that a chunk stays near `chunkBytes`. */
+/** The most pairs that a scan reads at once. It reads fewer large entries, to stay near `chunkBytes`. */
 const maxChunkPairs = 512;
 const chunkBytes = 4 * 1024 * 1024;
 
 export interface Scan {
-  /** Recent positions, up to the last entry that verified. */
+  /** Recent positions, up to the last verified entry. */
   readonly tail: Tail;
   readonly termRuns: readonly TermRun[];
   /** The entries of kind `configuration`. */
   readonly configurations: readonly Entry[];
-  /** The first thing that is wrong, as a clause; undefined when the log ends exactly where it should. */
+  /** The first problem found. Undefined if the log is intact up to the expected end. */
   readonly fault: string | undefined;
-  /** Something lies beyond the place where the log ends. */
+  /** True if the store has entries after the expected end. */
   readonly surplus: boolean;
 }
 
@@ -34,6 +26,12 @@ interface Progress {
   readonly configurations: Entry[];
 }
 
+/**
+ * Verifies the whole chain up to `last`, without changing the store.
+ *
+ * LevelDB may have lost any batch silently. So an entry may be missing or corrupt, or an overwritten or
+ * deleted entry may have reappeared.
+ */
 export async function scanLog(batches: BatchStore, boundary: Position, last: Position): Promise<Scan> {
   const progress: Progress = { tail: new Tail(boundary), termRuns: [], configurations: [] };
   const fault = (await verifyUpTo(batches, progress, last)) ?? endFault(progress.tail, last);
@@ -70,8 +68,8 @@ function take(progress: Progress, key: Uint8Array, value: Uint8Array): string | 
   const index = asIndex(previousIndex + 1);
   if (indexOfKey(key) !== index) return `entry ${index} is missing`;
   const stored = decodeEntry(value);
-  if (stored === undefined || stored.entry.index !== index) return `entry ${index} is damaged`;
-  if (stored.previous !== previous) return `entry ${index} does not continue entry ${previousIndex}`;
+  if (stored === undefined || stored.entry.index !== index) return `entry ${index} is corrupt`;
+  if (stored.previous !== previous) return `entry ${index} does not chain to entry ${previousIndex}`;
   const { term, kind } = stored.entry;
   if (termRuns.at(-1)?.term !== term) termRuns.push({ firstIndex: index, term });
   if (kind === "configuration") configurations.push(copyOf(stored.entry));
@@ -79,7 +77,7 @@ function take(progress: Progress, key: Uint8Array, value: Uint8Array): string | 
   return undefined;
 }
 
-/** Its data may alias a chunk of megabytes. */
+/** Copies the data, which may otherwise keep a chunk of several megabytes alive. */
 function copyOf(entry: Entry): Entry {
   return { ...entry, data: Uint8Array.from(entry.data) };
 }
@@ -91,9 +89,10 @@ function endFault(tail: Tail, last: Position): string | undefined {
 }
 
 /**
- * How much of a faulty log is kept: a verified prefix that does not itself reach the floor. What verifies
- * may still be an old entry whose replacement was lost, and only a leader's append may carry a mute node
- * over its floor.
+ * Returns the last index to keep of a corrupt log: a verified prefix that ends before the recovery target.
+ *
+ * A verified entry may still be stale, if the batch that replaced it was lost. So only an append from the
+ * leader may bring the log up to the target.
  */
 export function keptEnd(scan: Scan, floorIndex: Index, floorTerm: Term, boundary: Position): Index {
   let index = Math.min(scan.tail.last.index, floorIndex - 1);

@@ -1,14 +1,7 @@
-/**
- * What peers have shown of themselves, as it is stored: JSON of [member, start, boot, sequence], the
- * longest unchanged first.
- *
- * The state record holds its checksum. It is a second line of defence (a peer that shows less than before
- * was wiped or rolled back), so where it is damaged the node forgets it, says so, and goes on.
- */
 import { crc32 } from "node:zlib";
 import { isMemberId, type MemberId, type Seen } from "@quorate/raft";
 
-/** Members that ever spoke to us; past it, the one unchanged for longest is forgotten. */
+/** Above this limit, the least recently updated watermark is dropped. */
 export const maxSeenMembers = 256;
 
 export interface EncodedSeen {
@@ -16,13 +9,20 @@ export interface EncodedSeen {
   readonly checksum: number;
 }
 
+/**
+ * Encodes the watermarks as JSON rows of [member, runId, bootCount, sequence], least recently updated first.
+ * The state record holds the checksum.
+ *
+ * A peer whose counters decrease was wiped or rolled back. This is only a second line of defense, so a node
+ * with a corrupt record logs a warning and continues without it.
+ */
 export function encodeSeen(seen: ReadonlyMap<MemberId, Seen>): EncodedSeen {
   const rows = [...seen].map(([member, { start, boot, sequence }]) => [member, start, boot, sequence]);
   const bytes = Buffer.from(JSON.stringify(rows), "latin1");
   return { bytes, checksum: crc32(bytes) };
 }
 
-/** Undefined where it is not what `checksum` says. A checksum of 0 stands for nothing seen. */
+/** Returns undefined if the bytes do not match `checksum`. A checksum of 0 means no watermarks. */
 export function decodeSeen(bytes: Uint8Array | undefined, checksum: number): Map<MemberId, Seen> | undefined {
   if (checksum === 0) return new Map();
   if (bytes === undefined || crc32(bytes) !== checksum) return undefined;

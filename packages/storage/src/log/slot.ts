@@ -1,9 +1,3 @@
-/**
- * A state record in a slot of the witness: twice, in either half.
- *
- * A byte that flips then costs one copy and not the slot, and with it the node's voice. A write that was
- * torn between the copies leaves one of them new: its batch was durable before, so what it says is true.
- */
 import { decodeStateRecord, type StateRecord } from "./stateRecord.ts";
 
 export const slotBytes = 4096;
@@ -11,22 +5,26 @@ const copyBytes = slotBytes / 2;
 
 export type Slots = readonly [StateRecord | undefined, StateRecord | undefined];
 
-/** Which slot the witness of batch `k` goes to. */
+/** Returns the slot for the write with this sequence number. */
 export function slotOf(k: number): 0 | 1 {
   return k % 2 === 0 ? 0 : 1;
 }
 
-/** `bytes`: a state record, encoded. */
+/**
+ * Puts a copy of an encoded state record in each half of a slot, so that one flipped byte does not destroy
+ * the slot and stop the node. A torn write may update only one copy. That copy is valid, because its batch is
+ * already durable.
+ */
 export function encodeSlot(bytes: Uint8Array): Uint8Array {
   if (bytes.length > copyBytes)
-    throw new RangeError(`A state record of ${bytes.length} bytes fits in no slot.`);
+    throw new RangeError(`A state record of ${bytes.length} bytes does not fit in a slot.`);
   const slot = Buffer.alloc(slotBytes);
   slot.set(bytes, 0);
   slot.set(bytes, copyBytes);
   return slot;
 }
 
-/** Within, undefined for a slot that does not verify. */
+/** Decodes both slots. A corrupt slot is undefined. */
 export function decodeSlots(content: readonly [Uint8Array, Uint8Array] | undefined): Slots | undefined {
   return content && [decodeSlot(content[0], 0), decodeSlot(content[1], 1)];
 }
@@ -41,9 +39,7 @@ function decodeSlot(content: Uint8Array, slot: 0 | 1): StateRecord | undefined {
   return one.k > other.k ? one : other;
 }
 
-/**
- * A record in the other slot than its own was misdirected, and does not count; at k = 0 both hold the same.
- */
+/** A record in the wrong slot comes from a misdirected write. Sequence 0 is valid in both slots. */
 function inPlace(record: StateRecord | undefined, slot: 0 | 1): boolean {
   return record !== undefined && (record.k === 0 || slotOf(record.k) === slot);
 }

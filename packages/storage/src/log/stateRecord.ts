@@ -1,10 +1,9 @@
 /**
- * The record that every batch writes, and that the witness repeats after it: what this directory has
- * promised.
+ * The state record, which is written with every batch and then copied to the superblock.
  *
- * A checksum and a length, then JSON in UTF-8, so that a person with an editor can read it. It names
- * everything that a lost batch could take away: hard state, the log's end, birth, promise, quarantine. It
- * fits into one slot.
+ * It covers everything that a lost batch could erase: term, vote, end of the log, cluster membership,
+ * bootstrap promise and quarantine. The encoding is a checksum, a length and UTF-8 JSON, so an operator can
+ * read it in an editor. It always fits in a superblock slot.
  */
 import { crc32 } from "node:zlib";
 import {
@@ -36,35 +35,35 @@ export function assertFormat(record: Fields, supported: number): void {
   if (record.format !== supported) throw newerFormat(record.format, supported);
 }
 
-/** A place in the log and the chain value there. */
+/** A log position and its chain value. */
 export interface Position {
   readonly index: Index;
   readonly term: Term;
   readonly chain: number;
 }
 
-/** Which cluster a born directory belongs to. */
+/** Identifies the cluster of an initialized directory. */
 export interface Membership {
   readonly clusterId: string;
-  /** Checksum of the birth, and the chain value of index 0: logs of two clusters never chain. */
+  /** The checksum of the bootstrap record. It starts the chain, so logs of different clusters never match. */
   readonly genesis: number;
 }
 
 export interface StateRecord {
   readonly member: MemberId;
-  /** Rises by one with each batch. */
+  /** Increases by one with each batch. */
   readonly k: number;
   readonly boot: number;
   readonly term: Term;
   readonly vote: MemberId | undefined;
   readonly floor: Floor | undefined;
-  /** The log lies between these two, the first exclusive and the last inclusive. */
+  /** The log contains the entries after `lastIncluded`, up to and including `last`. */
   readonly boundary: Position;
   readonly last: Position;
-  /** Undefined while it is unborn. */
+  /** Undefined while the node is uninitialized. */
   readonly membership: Membership | undefined;
   readonly promisedTo: MemberId | undefined;
-  /** Checksum of what is stored of peers. */
+  /** The checksum of the stored peer watermarks. */
   readonly seen: number;
   readonly quarantine: string | undefined;
 }
@@ -79,7 +78,7 @@ export function encodeStateRecord(record: StateRecord): Uint8Array {
   return bytes;
 }
 
-/** Undefined where the bytes are damaged; zeros after the record are ignored. Throws for a newer format. */
+/** Returns undefined if the bytes are corrupt. Ignores trailing padding. Throws if the format is unsupported. */
 export function decodeStateRecord(bytes: Uint8Array): StateRecord | undefined {
   if (bytes.length < 8) return undefined;
   const end = 8 + getUint32(bytes, 4);
@@ -90,12 +89,11 @@ export function decodeStateRecord(bytes: Uint8Array): StateRecord | undefined {
   return validated(value);
 }
 
-/** This directory was written by a later version: refused before anything is changed. */
+/** Returns the error for data that a later version wrote. */
 export function newerFormat(format: unknown, known: number): QuorateError {
   return new QuorateError(
     "WRONG_DIRECTORY",
-    `The data are in format ${String(format)}; this version reads up to format ${known}. ` +
-      "Use the version that wrote them. Nothing was changed.",
+    `The data has format ${String(format)}; this version reads up to format ${known}. ` + "Use the version that wrote it. Nothing was changed.",
   );
 }
 
@@ -133,7 +131,7 @@ export function isMembership(value: unknown): value is Membership {
   return isObject(value) && typeof value.clusterId === "string" && isCount(value.genesis);
 }
 
-/** A checksum only proves that the bytes are those once written: the shape is checked all the same. */
+/** Validates the shape. A checksum proves only that the bytes are unchanged. */
 function validated(value: Fields): StateRecord | undefined {
   const { member, k, boot, term, vote, floor, boundary, last, membership, promisedTo, seen, quarantine } =
     value;
@@ -163,7 +161,7 @@ function validated(value: Fields): StateRecord | undefined {
 
 export const origin: Position = { index: asIndex(0), term: asTerm(0), chain: 0 };
 
-/** What a directory that was just made has promised: nothing. */
+/** Returns the state record of a new directory. */
 export function newbornRecord(member: MemberId): StateRecord {
   return {
     member,

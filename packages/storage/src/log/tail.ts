@@ -1,8 +1,8 @@
 /**
- * The positions (index, term, chain value) of the log's most recent entries, in memory.
+ * Caches the positions (index, term, chain value) of the most recent entries.
  *
- * An append needs the last one; a truncation the one before it, which is nearly always recent. Older ones
- * are read back from the store, so memory does not grow with the log.
+ * An append needs the last position. A truncation needs the position before the cut, which is almost always
+ * recent. Older positions are read from the store, so memory use does not grow with the log.
  */
 import { asIndex, asTerm, type Index, invariant } from "@quorate/raft";
 import type { Position } from "./stateRecord.ts";
@@ -10,7 +10,7 @@ import type { Position } from "./stateRecord.ts";
 const keptPositions = 8192;
 
 export class Tail {
-  /** Positions of `first`, `first` + 1, … : two parallel arrays of plain numbers. */
+  /** The log index of element 0 in the parallel arrays `terms` and `chains`. */
   private first: number;
   private terms: number[];
   private chains: number[];
@@ -26,7 +26,7 @@ export class Tail {
     return { index: asIndex(this.first + at), term: asTerm(this.terms[at]!), chain: this.chains[at]! };
   }
 
-  /** Undefined where the position is no longer, or not yet, held. */
+  /** Returns undefined if the position is not cached. */
   at(index: Index): Position | undefined {
     const at = index - this.first;
     if (at < 0 || at >= this.terms.length) return undefined;
@@ -41,14 +41,14 @@ export class Tail {
     if (this.terms.length > 2 * keptPositions) this.forget(this.terms.length - keptPositions);
   }
 
-  /** The log begins and ends at `position`, whatever was before. */
+  /** Replaces the whole cache with `position`. */
   restart(position: Position): void {
     this.first = position.index;
     this.terms = [position.term];
     this.chains = [position.chain];
   }
 
-  /** Ends the log at `position`, held or not. */
+  /** Makes `position` the last position. It need not be cached. */
   cutTo(position: Position): void {
     const before = position.index - this.first;
     if (before < 0 || before > this.terms.length) {

@@ -1,9 +1,9 @@
 /**
- * One write: the batch, then its witness, one after the other.
+ * The superblock: a redundant copy of the state record outside the database, which reveals lost batches.
  *
- * Written side by side, the witness would be ahead of the batch at times, and a power cut then would make a
- * healthy node refuse. A witness goes to the slot that does not hold the newest good record, so tearing it
- * loses nothing.
+ * A write syncs the batch first and the superblock second. If they ran in parallel, a power failure could
+ * leave the superblock ahead, and a healthy node would appear to have lost data. Writes alternate between two
+ * slots, so a torn write never destroys the latest valid record.
  */
 import { type BatchOperation, type BatchStore, invariant, type SlotFile } from "@quorate/raft";
 import { recordKey } from "./keys.ts";
@@ -16,8 +16,8 @@ export interface Stores {
 }
 
 /**
- * Resolves with the record when it and `operations` are durable and witnessed. The record is made when all operations
- * were taken.
+ * Writes `operations` and the state record as one batch, then writes the superblock. Resolves with the record
+ * when both are durable. Calls `recordOf` after `operations` has been consumed.
  */
 export async function writeWitnessed(
   { batches, slots }: Stores,
@@ -32,12 +32,12 @@ export async function writeWitnessed(
     yield { kind: "put", key: recordKey, value: made.value };
   }
   await batches.write(all());
-  invariant(made !== undefined, "a batch store takes all operations of a batch");
+  invariant(made !== undefined, "a batch store consumes all operations of a batch");
   await slots.write(slotOf(made.record.k), encodeSlot(made.value));
   return made.record;
 }
 
-/** Makes up for a witness that a crash prevented. */
+/** Completes a superblock write that a crash interrupted. */
 export async function writeWitness({ slots }: Stores, record: StateRecord): Promise<void> {
   await slots.write(slotOf(record.k), encodeSlot(encodeStateRecord(record)));
 }

@@ -1,16 +1,15 @@
 /**
- * A batch store in memory: for users' tests, for nodes that need no disk, and for the simulator.
+ * In-memory adapters of the storage ports, for tests, diskless nodes and the simulator.
  *
- * Atomic, durable in order, and as honest as a disk without faults: what is written is copied, and what is
- * read never aliases it. `contents()` is a snapshot from which another store can be made, as after a
- * restart.
+ * They behave like a disk without faults: writes are atomic, ordered and copied. To simulate a restart, pass
+ * the result of `contents()` to a new instance.
  */
 import { type BatchOperation, type BatchStore, QuorateError } from "@quorate/raft";
 
 export type MemoryContents = readonly (readonly [Uint8Array, Uint8Array])[];
 
 export class MemoryBatchStore implements BatchStore {
-  /** Keys as strings of one character a byte, whose order is byte order; ascending. */
+  /** Sorted keys as latin1 strings, which compare in byte order. */
   private readonly keys: string[] = [];
   private readonly values: Map<string, Uint8Array> = new Map();
   private closed = false;
@@ -60,7 +59,7 @@ export class MemoryBatchStore implements BatchStore {
     if (this.values.delete(text)) this.keys.splice(this.placeOf(text), 1);
   }
 
-  /** The first place whose key is not below `key`. */
+  /** Returns the position of the first key that is not less than `key`. */
   private placeOf(key: string): number {
     let low = 0;
     let high = this.keys.length;

@@ -1,4 +1,3 @@
-/** A slot file in memory. `contents()` is a snapshot from which another can be made, as after a restart. */
 import { QuorateError, type SlotFile } from "@quorate/raft";
 import { slotBytes } from "../log/slot.ts";
 
@@ -25,7 +24,7 @@ export class MemorySlotFile implements SlotFile {
   async write(slot: 0 | 1, content: Uint8Array): Promise<void> {
     this.assertOpen();
     if (content.length > slotBytes)
-      throw new RangeError(`A slot holds ${slotBytes} bytes, not ${content.length}.`);
+      throw new RangeError(`Cannot write ${content.length} bytes to a slot of ${slotBytes} bytes.`);
     const block = new Uint8Array(slotBytes);
     block.set(content);
     const [zero, one] = this.slots ?? [new Uint8Array(slotBytes), new Uint8Array(slotBytes)];

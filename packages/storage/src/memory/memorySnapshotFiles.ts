@@ -1,10 +1,9 @@
-/** Snapshot files in memory. `contents()` is a copy from which another can be made, as after a restart. */
 import { QuorateError, type SnapshotFile, type SnapshotFiles } from "@quorate/raft";
 
 export type SnapshotContents = ReadonlyMap<string, Uint8Array>;
 
 export class MemorySnapshotFiles implements SnapshotFiles {
-  /** Each file as the pieces that were appended. Pieces never change. */
+  /** The immutable chunks of each file, by file name. */
   private readonly pieces: Map<string, Uint8Array[]> = new Map();
   private closed = false;
 
@@ -63,7 +62,7 @@ export class MemorySnapshotFiles implements SnapshotFiles {
   private piecesOf(name: string): Uint8Array[] {
     this.assertOpen();
     const pieces = this.pieces.get(name);
-    if (pieces === undefined) throw new Error(`There is no file ${name}.`);
+    if (pieces === undefined) throw new Error(`The file ${name} does not exist.`);
     return pieces;
   }
 

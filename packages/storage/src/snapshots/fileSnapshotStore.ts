@@ -1,9 +1,8 @@
 /**
- * The snapshots of an open directory: which are kept, the one that is being written, the one that is being
- * received.
+ * Manages the snapshots of an open directory: the retained ones, one being written and one being received.
  *
- * A file gets its own name only when it is whole and synced; what is no longer kept is removed when nobody reads it any
- * more. Whether a snapshot counts after a crash is not decided here: the log's state record does that (`recovery.ts`).
+ * A file gets its final name only when it is complete and synced. An obsolete file is removed after its last
+ * reader releases it. After a crash, the log's state record determines which snapshots are valid.
  */
 import {
   type Boundary,
@@ -23,22 +22,21 @@ import type { StoredSnapshot } from "./findSnapshots.ts";
 import { PartialFile } from "./partialFile.ts";
 import { preamble, sameSnapshot } from "./snapshotFile.ts";
 
-/** Most bytes of one `read`. */
 const maxReadBytes = 1_048_576;
 const maxKept = 2;
 
 const writingName = "writing.partial";
 const receivingName = "receiving.partial";
 
-/** What the store asks of the log beside it. */
+/** The parts of the log store that the snapshot store uses. */
 export interface SnapshotContext {
   readonly files: SnapshotFiles;
-  /** For sentences: the directory's path. */
+  /** The directory's path, for messages. */
   readonly location: string;
   readonly logger: Logger;
-  /** The chain value at an entry that the log holds, or at its boundary. */
+  /** Returns the chain value of an entry in the log, or of the last compacted entry. */
   chainAt(boundary: Boundary): Promise<number>;
-  /** Where the log begins. */
+  /** Returns the last compacted entry. */
   begins(): Boundary;
   membership(): Membership;
 }
@@ -53,14 +51,14 @@ export class FileSnapshotStore implements SnapshotStore {
   private stored: readonly StoredSnapshot[];
   private writing: SnapshotWriter | undefined;
   private receiving: Receiving | undefined;
-  /** Whole and durable, and not installed. */
+  /** A complete and durable snapshot that is not installed yet. */
   private received: StoredSnapshot | undefined;
-  /** How many read each file. */
+  /** The number of readers of each file. */
   private readonly readers = new Map<string, number>();
-  /** No longer kept, and still read. */
+  /** Obsolete files that still have readers. */
   private readonly doomed = new Map<string, SnapshotHeader>();
   private removals: Promise<void> = Promise.resolve();
-  /** What was begun on the files and has not ended. */
+  /** File operations that have not completed. */
   private readonly underWay = new Set<Promise<unknown>>();
   private isClosed = false;
 
@@ -102,7 +100,7 @@ export class FileSnapshotStore implements SnapshotStore {
       if (this.writing === writer) this.writing = undefined;
     };
     const open = (): PartialFile => {
-      invariant(file !== undefined && this.writing === writer, "a snapshot is written until it is ended");
+      invariant(file !== undefined && this.writing === writer, "a snapshot writer is not used after finish or abort");
       return file;
     };
     const writer = {
@@ -126,7 +124,7 @@ export class FileSnapshotStore implements SnapshotStore {
       abort: async (): Promise<void> => {
         if (this.writing !== writer) return;
         ended();
-        // Of a closed directory the next opening removes it.
+        // If the store is closed, the next start removes the file.
         const left = file;
         if (left !== undefined && !this.isClosed) await this.storing(() => left.remove());
       },
@@ -140,7 +138,7 @@ export class FileSnapshotStore implements SnapshotStore {
     const resumes =
       unfinished !== undefined && sameSnapshot(unfinished.header, header) && !unfinished.file.isBroken;
     if (resumes) {
-      // Another object: the receiver that was left behind can do nothing any more.
+      // A new object invalidates the previous receiver.
       this.receiving = { header, file: unfinished.file };
     } else {
       const file = await this.storing(() => PartialFile.begin(this.context.files, receivingName));
@@ -164,7 +162,7 @@ export class FileSnapshotStore implements SnapshotStore {
       if (this.receiving === receiving) return;
       throw new QuorateError(
         "INVALID_ARGUMENT",
-        "This receiver of a snapshot was ended, or replaced by another.",
+        "This snapshot receiver has ended or was replaced.",
       );
     };
     return {
@@ -175,16 +173,16 @@ export class FileSnapshotStore implements SnapshotStore {
       write: async (offset, chunk) => {
         assertCurrent();
         if (offset !== file.bytes) {
-          const detail = `The next chunk begins at byte ${file.bytes}, not at ${offset}.`;
+          const detail = `Expected a chunk at offset ${file.bytes}. Received offset ${offset}.`;
           throw new QuorateError("INVALID_ARGUMENT", detail);
         }
-        if (offset + chunk.length > header.bytes) await damaged("is longer than its header says");
+        if (offset + chunk.length > header.bytes) await damaged("exceeds the size in its header");
         await this.storing(() => file.append(chunk));
       },
       finish: async () => {
         assertCurrent();
         if (file.bytes !== header.bytes) await damaged(`has ${file.bytes} bytes, not ${header.bytes}`);
-        if (file.checksum !== header.checksum) await damaged("has another checksum than its header says");
+        if (file.checksum !== header.checksum) await damaged("does not match the checksum in its header");
         const name = await this.storing(() => file.seal({ header, membership: this.context.membership() }));
         this.receiving = undefined;
         this.letGo(this.received);
@@ -201,7 +199,7 @@ export class FileSnapshotStore implements SnapshotStore {
     if (piece.length === wanted) return piece;
     throw new QuorateError(
       "SNAPSHOT_DAMAGED",
-      `The snapshot at entry ${header.boundary.index} ends before its header says.`,
+      `The snapshot at entry ${header.boundary.index} is truncated.`,
     );
   }
 
@@ -219,16 +217,16 @@ export class FileSnapshotStore implements SnapshotStore {
     };
   }
 
-  /** The one that was received whole, to be installed. */
+  /** Returns the completely received snapshot with this header. Throws if there is none. */
   receivedOf(header: SnapshotHeader): StoredSnapshot {
     if (this.received !== undefined && sameSnapshot(this.received.header, header)) return this.received;
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `No snapshot at entry ${header.boundary.index} was received whole, so none can be installed.`,
+      `Cannot install the snapshot at entry ${header.boundary.index}, because it was not received completely.`,
     );
   }
 
-  /** The log begins at this one now: the others are of no use. */
+  /** Records that the log now starts at `snapshot`, and discards all other snapshots. */
   installed(snapshot: StoredSnapshot): void {
     this.received = undefined;
     const before = this.stored;
@@ -236,7 +234,7 @@ export class FileSnapshotStore implements SnapshotStore {
     for (const one of before) if (one.name !== snapshot.name) this.letGo(one);
   }
 
-  /** Waits for what is under way: nothing of this directory is touched afterwards. */
+  /** Waits for operations in flight. The store does not access the directory afterwards. */
   async close(): Promise<void> {
     this.isClosed = true;
     while (this.underWay.size > 0) await Promise.allSettled(this.underWay);
@@ -256,7 +254,7 @@ export class FileSnapshotStore implements SnapshotStore {
     else this.removeFile(snapshot.name);
   }
 
-  /** What cannot be removed now is removed at the next opening: it takes room, and harms nothing else. */
+  /** A failure only wastes space until the next start, which removes the file. */
   private removeFile(name: string): void {
     const { files, logger, location } = this.context;
     const remove = async (): Promise<void> => {
@@ -265,7 +263,7 @@ export class FileSnapshotStore implements SnapshotStore {
       } catch (error) {
         logger.warn(
           { location, name, error },
-          `${location}: ${name} could not be removed; it is at the next start.`,
+          `${location}: failed to remove ${name}. It will be removed at the next start.`,
         );
       }
     };
@@ -285,7 +283,7 @@ export class FileSnapshotStore implements SnapshotStore {
   private overtaken({ index }: Boundary): QuorateError {
     return new QuorateError(
       "UNAVAILABLE",
-      `The log begins after entry ${index} now: its snapshot is of no use.`,
+      `The snapshot at entry ${index} is obsolete, because the log now starts after it.`,
     );
   }
 
@@ -308,13 +306,13 @@ export class FileSnapshotStore implements SnapshotStore {
     const detail = cause instanceof Error ? cause.message : String(cause);
     return new QuorateError(
       "STORAGE_FAILED",
-      `${what} a snapshot in ${this.context.location} failed (${detail}). The log is not harmed.`,
+      `${what} a snapshot in ${this.context.location} failed (${detail}). The log is not affected.`,
       { cause },
     );
   }
 }
 
-/** It was received before, and is there whole. */
+/** Returns a receiver for a snapshot that has already been received completely. */
 function whole(header: SnapshotHeader): SnapshotReceiver {
   const nothing = (): Promise<void> => Promise.resolve();
   return { header, offset: header.bytes, write: nothing, finish: nothing, abort: nothing };

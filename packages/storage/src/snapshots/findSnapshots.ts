@@ -1,6 +1,3 @@
-/**
- * Looks through the snapshot files of a directory, and verifies what is in them. It changes nothing.
- */
 import { crc32 } from "node:zlib";
 import type { SnapshotFile, SnapshotFiles, SnapshotHeader } from "@quorate/raft";
 import { equalBytes, getUint32 } from "../log/bytes.ts";
@@ -14,7 +11,7 @@ import {
   preamble,
 } from "./snapshotFile.ts";
 
-/** Read at once. */
+/** The size of one read. */
 const pieceBytes = 1_048_576;
 
 export interface StoredSnapshot {
@@ -23,9 +20,9 @@ export interface StoredSnapshot {
 }
 
 export interface FoundSnapshots {
-  /** Of this cluster, with a whole trailer, newest first. The content is not yet verified. */
+  /** This cluster's snapshots with a valid trailer, newest first. Their content is not verified yet. */
   readonly whole: readonly StoredSnapshot[];
-  /** Files that have a snapshot's name and are none, or are another cluster's. */
+  /** Files that are named like a snapshot, but are malformed or belong to another cluster. */
   readonly unusable: readonly string[];
   /** Names of all files. */
   readonly names: readonly string[];
@@ -56,7 +53,7 @@ function newerFirst(one: SnapshotHeader, other: SnapshotHeader): number {
   return other.boundary.index - one.boundary.index || other.boundary.term - one.boundary.term;
 }
 
-/** What its trailer says. Undefined where it has none that verifies. Throws for a newer format. */
+/** Reads the trailer. Returns undefined if it is missing or corrupt. Throws if the format is unsupported. */
 export async function describe(
   files: SnapshotFiles,
   { name, bytes }: SnapshotFile,
@@ -71,7 +68,7 @@ export async function describe(
   return described;
 }
 
-/** Is the content what the header says? Reads all of it. */
+/** Reads the whole content, and returns true if it matches the header. */
 export async function isIntact(files: SnapshotFiles, { header, name }: StoredSnapshot): Promise<boolean> {
   if (!equalBytes(await files.read(name, 0, preamble.length), preamble)) return false;
   let sum = 0;

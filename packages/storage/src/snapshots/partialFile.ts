@@ -1,13 +1,12 @@
 /**
- * A snapshot file while it grows, under another name than it will have: content is added and added up, and
- * at the end it is sealed: trailer, sync, its own name, names synced. Before that it is nothing, and the next opening
- * removes it.
+ * A snapshot file that is being written under a temporary name. `commit` appends the trailer, syncs the file,
+ * renames it and syncs the directory. The next start removes a file that was not committed.
  */
 import { crc32 } from "node:zlib";
 import type { SnapshotFiles } from "@quorate/raft";
 import { type DescribedSnapshot, encodeTrailer, fileNameOf, preamble } from "./snapshotFile.ts";
 
-/** Synced on the way as well: one sync of everything at the end would hold up the log's for as long. */
+/** The file is synced at this interval, because one large sync at the end would delay the log's syncs. */
 const syncBytes = 4 * 1024 * 1024;
 
 export class PartialFile {
@@ -29,7 +28,7 @@ export class PartialFile {
     return new PartialFile(files, name);
   }
 
-  /** Bytes of content. */
+  /** The size of the content so far. */
   get bytes(): number {
     return this.length;
   }
@@ -39,7 +38,7 @@ export class PartialFile {
     return this.sum;
   }
 
-  /** After a failure nobody knows what is in it. */
+  /** True after a failure, which leaves the content unknown. */
   get isBroken(): boolean {
     return this.failed;
   }
@@ -56,7 +55,7 @@ export class PartialFile {
     });
   }
 
-  /** Gives it its own name, which is the answer. */
+  /** Makes the file durable under its final name, and returns that name. */
   async seal(described: DescribedSnapshot, sealed: string = fileNameOf(described.header)): Promise<string> {
     await this.trying(async () => {
       await this.files.append(this.name, encodeTrailer(described));

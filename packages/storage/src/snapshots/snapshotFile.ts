@@ -1,13 +1,12 @@
 /**
- * A snapshot as a file: 16 bytes that say what it is, the content, and a trailer, which only a whole file
- * has.
+ * The snapshot file format. Only a complete file has a trailer.
  *
- *   "quorate snapshot"            16 bytes
- *   content                       as many bytes as the trailer says
- *   checksum, length, JSON        CRC-32 of length and JSON, 4 bytes each; the JSON in UTF-8
- *   length of the three above     4 bytes
+ *   preamble   "quorate snapshot", 16 bytes
+ *   content    its size is in the trailer
+ *   trailer    CRC-32 of length and JSON (4 bytes), length (4 bytes), the header as UTF-8 JSON
+ *   footer     the size of the trailer, 4 bytes
  *
- * The header is at the end because it is known only when the content was written, and files only grow.
+ * The header comes last, because it depends on the content and files are append-only.
  */
 import { crc32 } from "node:zlib";
 import {
@@ -34,15 +33,14 @@ export const snapshotFormat = 1;
 /** The first bytes of every snapshot file. */
 export const preamble: Uint8Array = Buffer.from("quorate snapshot", "latin1");
 
-/** Bytes at the very end that say how long the rest of the trailer is. */
 export const footerBytes = 4;
 
-/** A configuration of hundreds of members, and more than enough. */
+/** Ample for a configuration with hundreds of members. */
 export const maxTrailerBytes = 1_048_576;
 
 export interface DescribedSnapshot {
   readonly header: SnapshotHeader;
-  /** Whose it is: a snapshot of another cluster is none. */
+  /** The cluster that the snapshot belongs to. A node ignores snapshots of other clusters. */
   readonly membership: Membership;
 }
 
@@ -66,7 +64,7 @@ export function encodeTrailer({ header, membership }: DescribedSnapshot): Uint8A
   return bytes;
 }
 
-/** `bytes`: the trailer without its footer. Undefined where it is damaged; throws for a newer format. */
+/** Decodes a trailer without its footer. Returns undefined if it is corrupt. Throws if the format is unsupported. */
 export function decodeTrailer(bytes: Uint8Array): DescribedSnapshot | undefined {
   if (bytes.length < 8 || getUint32(bytes, 4) !== bytes.length - 8) return undefined;
   if (crc32(bytes.subarray(4)) !== getUint32(bytes, 0)) return undefined;
@@ -98,7 +96,7 @@ function configurationOf(index: unknown, members: unknown): ConfigurationAt | un
 
 const suffix = ".snapshot";
 
-/** Sorts by index. Snapshots of one boundary whose content differs have different names. */
+/** Returns a name that sorts by index. It includes the checksum, so different contents get different names. */
 export function fileNameOf({ boundary, checksum }: SnapshotHeader): string {
   const index = String(boundary.index).padStart(16, "0");
   return `${index}-${boundary.term}-${checksum.toString(16).padStart(8, "0")}${suffix}`;

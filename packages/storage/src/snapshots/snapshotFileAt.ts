@@ -1,6 +1,6 @@
 /**
- * Snapshots as files of their own, outside of a data directory: what `quorate snapshot` saves, inspects and
- * restores. The same format as in a data directory.
+ * Backups: snapshot files outside a data directory, which `quorate snapshot` saves, inspects and restores.
+ * They have the same format as a node's own snapshots.
  */
 import { access } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
@@ -13,15 +13,12 @@ import { type DescribedSnapshot, preamble } from "./snapshotFile.ts";
 
 const pieceBytes = 1_048_576;
 
-/** What is known of a snapshot before its content is written. */
+/** The snapshot metadata that is known before the content is written. */
 export type SnapshotFacts = Omit<SnapshotHeader, "bytes" | "checksum"> & {
   readonly membership: Membership;
 };
 
-/**
- * Writes `content` to `path`, durably, whole or not at all. Rejects `INVALID_ARGUMENT` where there is a file of that
- * name already.
- */
+/** Writes `content` to `path` atomically and durably. Rejects with `INVALID_ARGUMENT` if the file exists. */
 export async function writeSnapshotFile(
   path: string,
   facts: SnapshotFacts,
@@ -29,7 +26,7 @@ export async function writeSnapshotFile(
 ): Promise<SnapshotHeader> {
   const name = basename(path);
   if (await isThere(path)) {
-    throw new QuorateError("INVALID_ARGUMENT", `${path} is there already; name a file that is not.`);
+    throw new QuorateError("INVALID_ARGUMENT", `${path} already exists. Choose another file name.`);
   }
   const files = new DiskSnapshotFiles(dirname(resolve(path)));
   const file = await PartialFile.begin(files, `${name}.${process.pid}.partial`);
@@ -47,26 +44,29 @@ export async function writeSnapshotFile(
   }
 }
 
-/** Verifies all of it. Rejects `SNAPSHOT_DAMAGED` where it is none, or not what it was. */
+/**
+ * Verifies the whole file and returns its metadata. Rejects with `INVALID_ARGUMENT` if the file does not
+ * exist, and with `SNAPSHOT_CORRUPT` if it is corrupt or not a snapshot.
+ */
 export async function inspectSnapshotFile(path: string): Promise<DescribedSnapshot> {
   const name = basename(path);
   const files = new DiskSnapshotFiles(dirname(resolve(path)));
   const file = await files.find(name);
   if (file === undefined) {
-    throw new QuorateError("INVALID_ARGUMENT", `There is no file ${join(dirname(path), name)}.`);
+    throw new QuorateError("INVALID_ARGUMENT", `The file ${join(dirname(path), name)} does not exist.`);
   }
   const described = await describe(files, file);
   if (described === undefined) {
-    throw new QuorateError("SNAPSHOT_DAMAGED", `${path} is no snapshot, or its end is missing or damaged.`);
+    throw new QuorateError("SNAPSHOT_DAMAGED", `${path} is not a snapshot, or its trailer is missing or corrupt.`);
   }
   if (await isIntact(files, { header: described.header, name })) return described;
   throw new QuorateError(
     "SNAPSHOT_DAMAGED",
-    `${path} is damaged: its content is not what its checksum says. Take another one.`,
+    `${path} is corrupt: its content does not match its checksum. Use another snapshot.`,
   );
 }
 
-/** The content of a file that was inspected. */
+/** Yields the content without verifying it. Call `inspectSnapshotFile` first. */
 export async function* contentOfSnapshotFile(
   path: string,
   { bytes }: SnapshotHeader,

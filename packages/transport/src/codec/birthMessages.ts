@@ -1,8 +1,3 @@
-/**
- * The messages by which a cluster is born, as positional arrays. Rare, so clarity comes before bytes.
- *
- * Lists are bounded and name each node once: a configuration with a voter twice would count a vote twice.
- */
 import { type Configuration, type Member, type PeerMessage, unreachable, votersOnly } from "@quorate/raft";
 import { maxListedNodes, maxReasonLength } from "../limits.ts";
 import { asText, isAddress, isClusterId, isListOf, isMember, isNode, isText, isTuple } from "./fields.ts";
@@ -83,6 +78,7 @@ function readConfiguration(value: unknown): Configuration | undefined {
   return value.length === 0 ? undefined : votersOnly(value.map(([id, address]) => ({ id, address })));
 }
 
+/** A duplicate voter would be counted twice. */
 function namesEachOnce(pairs: readonly Pair<string>[]): boolean {
   return new Set(pairs.map(([name]) => name)).size === pairs.length;
 }

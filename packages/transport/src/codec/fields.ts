@@ -1,8 +1,6 @@
 /**
- * The checks of single fields that both protocols use, the peers' and the clients'.
- *
- * Each takes whatever was decoded and answers whether it is what it should be: shape, range and length. They
- * never throw, never convert, and know nothing of any message.
+ * Type guards for decoded fields, shared by the peer and client protocols. They check shape, range and
+ * length, and never throw or convert.
  */
 import { isMemberId, isNodeId, type MemberId, type NodeId } from "@quorate/raft";
 import { maxAddressLength } from "../limits.ts";
@@ -39,7 +37,7 @@ export function isText(value: unknown, maxLength: number): value is string {
 
 const printable = /^[\x20-\x7e]*$/;
 
-/** What is left of a sentence when only what `isText` takes may go out. */
+/** Truncates `value` and replaces unprintable characters, so that it passes `isText`. */
 export function asText(value: string, maxLength: number): string {
   return value.slice(0, maxLength).replace(/[^\x20-\x7e]/g, "?");
 }
@@ -73,7 +71,7 @@ export function isClusterId(value: unknown): value is string {
 
 const clusterId = /^[0-9a-f]{32}$/;
 
-/** Printable ASCII without spaces. Whether anything can be reached there, the network finds out. */
+/** Printable ASCII without spaces. The network validates the syntax when it dials. */
 export function isAddress(value: unknown): value is string {
   return typeof value === "string" && value.length <= maxAddressLength && address.test(value);
 }

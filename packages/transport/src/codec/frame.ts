@@ -1,10 +1,11 @@
 /**
- * A frame between members: the sender's last witnessed write and all its messages of one turn,
+ * A peer frame carries the sequence number of the sender's last durable write, and its messages from one
+ * turn:
  *
  *     [sequence, [tag, field, field, …], [tag, …], …]
  *
- * Decoding checks every field and then copies the entries' data once, so that nothing refers to the receive
- * buffer afterwards. It never throws and never gives out a message of another shape than `PeerMessage` says.
+ * Decoding validates every field and never throws. It copies entry data once, so the result does not refer to
+ * the receive buffer.
  */
 import type { PeerMessage } from "@quorate/raft";
 import { isCount } from "./fields.ts";
@@ -22,7 +23,7 @@ export function encodeFrame(sequence: number, messages: readonly PeerMessage[]):
   return pack(fields);
 }
 
-/** Undefined for anything but a whole, well-formed frame. */
+/** Returns undefined unless `bytes` is exactly one well-formed frame. */
 export function decodeFrame(bytes: Uint8Array): Frame | undefined {
   const fields = unpack(bytes);
   if (!Array.isArray(fields)) return undefined;
@@ -38,9 +39,7 @@ export function decodeFrame(bytes: Uint8Array): Frame | undefined {
   return { sequence, messages };
 }
 
-/**
- * Copies byte strings of one frame, one after the other, into one buffer that is made for the first of them.
- */
+/** Returns a function that copies the byte strings of a frame into one buffer, allocated on first use. */
 function copier(frameBytes: number): Keep {
   let buffer: Uint8Array | undefined;
   let used = 0;

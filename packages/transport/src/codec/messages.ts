@@ -1,7 +1,6 @@
 /**
- * Each message as a positional array: a tag and its fields, in the order in which they stand here.
- *
- * A tag is never used for another shape: a change of a message takes a new tag, or a new protocol version.
+ * Encodes each peer message as an array: a tag followed by the fields. A change to a message's fields
+ * requires a new tag or a new protocol version.
  */
 import {
   asIndex,
@@ -72,7 +71,7 @@ export function writeMessage(message: PeerMessage): unknown[] {
   }
 }
 
-/** The entries follow the fixed fields, three fields each; their indexes follow from `prevIndex`. */
+/** Each entry adds three fields after the fixed fields. Entry indexes are derived from `prevIndex`. */
 function writeAppend(message: Of<"appendRequest">): unknown[] {
   const { term, session, prevIndex, prevTerm, commitIndex } = message;
   const fields: unknown[] = [tags.appendRequest, term, session, prevIndex, prevTerm, commitIndex];
@@ -134,12 +133,14 @@ export function readMessage(fields: unknown, keep: Keep): PeerMessage | undefine
 
 type Fields = readonly unknown[];
 
-/** As many of them as were asked for. */
+/** Only the first `length` items that `counts` checked are present. */
 type Counts = readonly [number, number, number, number, number, number];
 
 /**
- * The tag and `length - 1` counts, or undefined. Fields are taken from it by position, not by iterating: this runs for
- * each heartbeat, in code that an idle node never gets compiled.
+ * Returns `fields` if it consists of exactly `length` non-negative integers, including the tag.
+ *
+ * Callers read the result by index instead of iterating. This code runs for every heartbeat, and V8 does not
+ * optimize it on an idle node.
  */
 function counts(fields: Fields, length: number): Counts | undefined {
   if (!isTuple(fields, length)) return undefined;
@@ -152,7 +153,7 @@ function readVoteRequest(fields: Fields, transfer: boolean): Of<"voteRequest"> |
   return end === undefined ? undefined : { ...end, transfer };
 }
 
-/** A term, and the last entry of the sender's log. */
+/** Reads a term and the position of the sender's last entry. */
 function readLogEnd<Kind extends "preVoteRequest" | "voteRequest" | "timeoutNow">(
   kind: Kind,
   fields: Fields,
@@ -187,7 +188,7 @@ function readAppend(fields: Fields, keep: Keep): Of<"appendRequest"> | undefined
     const kindNumber = fields[at + 1];
     const kind = isCount(kindNumber) ? entryKinds[kindNumber] : undefined;
     const data = fields[at + 2];
-    // Terms never fall along a log, and a leader has no entry of a later term than its own.
+    // Terms never decrease along a log, and never exceed the leader's term.
     if (!isWithin(entryTerm, Math.max(before, 1), term) || !isCount(index)) return undefined;
     if (kind === undefined || !isBytes(data, maxFrameBytes)) return undefined;
     entries.push({ term: asTerm(entryTerm), index: asIndex(index), kind, data: keep(data) });

@@ -1,11 +1,9 @@
 /**
- * Positional values as MessagePack: null, booleans, numbers, strings, bytes and arrays of these. Nothing
- * else.
+ * A subset of MessagePack, called positional values: null, booleans, numbers, strings, bytes and arrays.
  *
- * msgpackr also understands maps, record definitions, references and extension types, whatever its options
- * say, and a hostile frame may carry them. So a scan comes first: it walks over the bytes, builds nothing,
- * and lets through only what is of those six kinds, whole, bounded, and not deeper than it may be. The
- * decoder never sees anything else.
+ * Regardless of its options, msgpackr also decodes maps, record definitions, references and extension types,
+ * which a hostile frame may contain. So the bytes are scanned first, without building any values. The decoder
+ * receives only complete values of the six types, within the size and depth limits.
  */
 
 import { Packr, Unpackr } from "msgpackr/index-no-eval";
@@ -13,26 +11,26 @@ import { maxFrameBytes, maxFrameDepth, maxFrameValues } from "../limits.ts";
 
 export type Positional = null | boolean | number | string | Uint8Array | readonly Positional[];
 
-// 64-bit integers from other encoders become numbers; field checks refuse those that are not safe.
+// 64-bit integers from other encoders become numbers. Field validation rejects unsafe integers.
 const options = { useRecords: false, mapsAsObjects: true, int64AsType: "number" } as const;
 const packr = new Packr(options);
 const unpackr = new Unpackr(options);
 
 /**
- * The bytes of a positional value. They lie in a slab that is never written there again (RATIS-2114), so that
- * a socket may hold them as long as it likes; a copy is only needed to let go of the rest of the slab.
+ * Encodes a positional value. The result is a view of a shared slab and is never overwritten (RATIS-2114), so
+ * a socket may hold it indefinitely. Copy it only to avoid retaining the rest of the slab.
  */
 export function pack(value: unknown): Uint8Array {
   return packr.pack(value);
 }
 
-/** The value that the bytes hold, or undefined. Byte strings alias `bytes`. Never throws. */
+/** Decodes a value, or returns undefined if it is malformed. Byte strings alias `bytes`. Never throws. */
 export function unpack(bytes: Uint8Array): Positional | undefined {
   if (!isPositional(bytes)) return undefined;
   try {
     return unpackr.unpack(bytes) as Positional;
   } catch {
-    // Nothing that passes the scan is known to get here; if something does, it is a bad frame like any other.
+    // No known input passes the scan and fails here. Treat such input as a malformed frame.
     return undefined;
   }
 }
@@ -72,7 +70,7 @@ export function* unpackBatches(
 /** Returns where the value at `from` ends, or -1 if it is not a positional value within the bounds. */
 function endOfValue(bytes: Uint8Array, from: number, maxValues: number): number {
   const end = bytes.length;
-  const pending: number[] = [1]; // items still to come, for each array that is open
+  const pending: number[] = [1]; // The remaining items of each open array.
   let at = from;
   let values = 0;
   while (pending.length > 0) {
@@ -90,7 +88,7 @@ function endOfValue(bytes: Uint8Array, from: number, maxValues: number): number 
     const items = arrayLength(bytes, token, at);
     if (items >= 0) {
       at += arrayHeaderBytes(token);
-      // Each item takes at least a byte, and memory for it would be taken before it is read.
+      // The decoder allocates an array before reading it. Each item needs at least one byte of input.
       if (items > end - at || depth + 1 > maxFrameDepth) return -1;
       pending.push(items);
       continue;
@@ -102,10 +100,7 @@ function endOfValue(bytes: Uint8Array, from: number, maxValues: number): number 
   return at;
 }
 
-/**
- * The number of items if the token opens an array, else -1. A header that is cut off counts as more than
- * there is.
- */
+/** Returns the item count, or -1 if `token` does not start an array. A truncated header gives an oversized count. */
 function arrayLength(bytes: Uint8Array, token: number, at: number): number {
   if (token >= 0x90 && token <= 0x9f) return token & 0x0f;
   if (token === 0xdc) return unsigned(bytes, at, 2);
@@ -118,7 +113,7 @@ function arrayHeaderBytes(token: number): number {
   return token === 0xdd ? 4 : 0;
 }
 
-/** Where the value that `token` opens ends, or -1 if it is of a kind that is not taken. */
+/** Returns the end of the scalar that starts with `token`, or -1 if its type is not allowed. */
 function skipScalar(bytes: Uint8Array, token: number, at: number): number {
   if (token <= 0x7f || token >= 0xe0) return at; // small integers
   if (token >= 0xa0 && token <= 0xbf) return at + (token & 0x1f); // short strings
@@ -144,18 +139,18 @@ function skipScalar(bytes: Uint8Array, token: number, at: number): number {
       return at + 2;
     case 0xce:
     case 0xd2:
-    case 0xca: // a number of 32 bits
+    case 0xca: // float 32
       return at + 4;
     case 0xcf:
     case 0xd3:
-    case 0xcb: // a number of 64 bits
+    case 0xcb: // float 64
       return at + 8;
     default:
-      return -1; // maps, extensions, and the token that is never used
+      return -1; // maps, extensions and the reserved token
   }
 }
 
-/** A big-endian unsigned integer; more than any frame holds if the bytes end before it does. */
+/** Reads a big-endian unsigned integer. If it is truncated, returns a value larger than any frame. */
 function unsigned(bytes: Uint8Array, at: number, width: number): number {
   if (at + width > bytes.length) return maxFrameBytes + 1;
   let value = 0;

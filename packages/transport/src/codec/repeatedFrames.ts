@@ -1,23 +1,21 @@
-/**
- * Encoding and decoding for one link, which remember the last frame: a link without news carries the same few bytes
- * twenty times a second, and neither side needs to make the same thing of them again.
- *
- * Only the messages of an idle cluster are remembered, so nothing large is kept and nothing is compared under load.
- */
 import type { PeerMessage } from "@quorate/raft";
 import { decodeFrame, encodeFrame, type Frame } from "./frame.ts";
 
-/** A frame with one heartbeat has at most 48: five numbers of nine bytes, and what frames them. */
+/** A frame with one heartbeat has at most 48 bytes: five numbers of nine bytes, plus framing. */
 const maxRememberedBytes = 64;
 
 type IdleTalk = Extract<PeerMessage, { kind: "heartbeat" | "heartbeatResponse" }>;
 
+/**
+ * Encodes the frames of one link, and caches the last heartbeat frame, which an idle link repeats twenty
+ * times per second. Other frames bypass the cache, so it stays small and costs nothing under load.
+ */
 export class FrameEncoder {
   #sequence = -1;
   #message: IdleTalk | undefined;
   #bytes: Uint8Array | undefined;
 
-  /** The bytes are read alone: they may go out again. */
+  /** The caller must not modify the result, because it may be sent again. */
   encode(sequence: number, messages: readonly PeerMessage[]): Uint8Array {
     const message = messages.length === 1 ? messages[0] : undefined;
     if (message === undefined || !isIdleTalk(message)) return encodeFrame(sequence, messages);
@@ -34,14 +32,14 @@ export class FrameDecoder {
   #bytes: Uint8Array | undefined;
   #frame: Frame | undefined;
 
-  /** As `decodeFrame`; the same bytes as last time give the same frame. */
+  /** Like `decodeFrame`, but returns the cached frame for a repeated heartbeat. */
   decode(bytes: Uint8Array): Frame | undefined {
     if (bytes.length > maxRememberedBytes) return decodeFrame(bytes);
     if (this.#bytes !== undefined && areEqual(bytes, this.#bytes)) return this.#frame;
     const frame = decodeFrame(bytes);
     const message = frame?.messages.length === 1 ? frame.messages[0] : undefined;
     if (message !== undefined && isIdleTalk(message)) {
-      this.#bytes = new Uint8Array(bytes); // a Buffer's `slice` is no copy
+      this.#bytes = new Uint8Array(bytes); // `Buffer.slice` would not copy.
       this.#frame = frame;
     }
     return frame;

@@ -1,8 +1,3 @@
-/**
- * The messages of a snapshot on its way, as positional arrays.
- *
- * Each chunk names its whole snapshot, so that the receiver needs no memory of those before it. The content is opaque.
- */
 import {
   asIndex,
   asTerm,
@@ -19,6 +14,7 @@ type Of<Kind extends PeerMessage["kind"]> = Extract<PeerMessage, { kind: Kind }>
 
 const maxChecksum = 0xffff_ffff;
 
+/** Each chunk repeats the snapshot header, so the receiver needs no state from earlier chunks. */
 export function writeSnapshotChunk({ term, session, header, offset, data }: Of<"snapshotChunk">): unknown[] {
   const { boundary, chain, configuration, bytes, checksum } = header;
   const members = encodeConfiguration(configuration.configuration);
@@ -68,7 +64,7 @@ function readHeader(fields: unknown): SnapshotHeader | undefined {
   };
 }
 
-/** `all`: the tag and five counts. */
+/** `all` contains the tag and five integers. */
 export function readSnapshotResponse(
   all: readonly [number, number, number, number, number, number] | undefined,
 ): Of<"snapshotResponse"> | undefined {

@@ -1,4 +1,4 @@
-/** The first field of every message between members. Numbers are never given to another shape. */
+/** The first field of every peer message. A number is never reused for another layout. */
 export const tags = {
   preVoteRequest: 1,
   preVoteResponse: 2,
@@ -12,7 +12,7 @@ export const tags = {
   readIndexRequest: 10,
   readIndexResponse: 11,
   timeoutNow: 12,
-  /** A vote request whose sender was told by the leader to campaign. */
+  /** A vote request from the target of a leadership transfer. */
   transferVoteRequest: 13,
   snapshotChunk: 14,
   snapshotResponse: 15,

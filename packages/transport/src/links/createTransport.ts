@@ -1,12 +1,12 @@
 /**
- * Links between members over any network: each node dials every peer and sends over that connection, and
- * receives over the connections that it accepts.
+ * The peer transport, over any network. A node sends on the connections that it dials, and receives on the
+ * connections that it accepts.
  *
- *            ┌── dials ──▶ b     a sends to b here
+ *            ┌── dials ──▶ b     a sends to b
  *     node a │
- *            └◀─ accepts ─ b     and receives from b here
+ *            └◀─ accepts ─ b     a receives from b
  *
- * It decides nothing about Raft: who may connect is asked of the node, what arrives is handed to it.
+ * The transport has no Raft logic. The node decides which peers may connect and handles all messages.
  */
 import {
   type Answer,
@@ -37,22 +37,22 @@ export interface TransportOptions {
   readonly network: Network;
   readonly clock: Clock;
   readonly random: Random;
-  /** Silent by default. */
+  /** Default: no logging. */
   readonly logger?: Logger;
   readonly pace?: Partial<Pace>;
-  /** Of the protocol. Default: all that this release speaks; fewer hold a node back as if it were older. */
+  /** The protocol versions to offer. A narrower range imitates an older release. Default: all supported versions. */
   readonly versions?: VersionRange;
 }
 
 /**
- * A transport, and its half of the node's port. Peers and clients share one port, so whoever assembles the
- * node listens, and hands each hello with role `peer` to `accept`:
+ * A transport that does not listen itself, because peers and clients share one port. The caller listens, and
+ * passes each hello with the role `peer` to `accept`:
  *
  *     network.listen(address, (hello) =>
  *       hello.role === peerRole ? transport.accept(hello) : clients.accept(hello))
  */
 export interface PeerTransport extends Transport {
-  /** The answer to the hello of a member: judged by the node's `admit`, before anything is decoded. */
+  /** Accepts or refuses a peer's hello with the node's `admit` handler, before any frame is decoded. */
   accept(hello: Hello): Answer;
 }
 
@@ -98,7 +98,7 @@ class Links implements PeerTransport {
   accept(hello: Hello): Answer {
     if (this.#isClosing) return { kind: "refuse", code: "CLOSING", reason: "This node is closing." };
     if (this.#incoming === undefined) {
-      return { kind: "refuse", code: "STARTING", reason: "This node is starting: try again in a moment." };
+      return { kind: "refuse", code: "STARTING", reason: "This node is starting. Try again shortly." };
     }
     return this.#incoming.accept(hello);
   }
@@ -112,7 +112,7 @@ class Links implements PeerTransport {
     for (const [node, link] of [...this.#outgoing]) {
       if (wanted.has(node)) continue;
       this.#outgoing.delete(node);
-      link.close("you are not among the nodes that this one keeps links to");
+      link.close("removed from the peer list");
     }
     for (const [node, target] of wanted) {
       const link = this.#outgoing.get(node);
@@ -148,7 +148,7 @@ class Links implements PeerTransport {
     cancel();
   }
 
-  /** The node hears nothing more once it has asked to close. */
+  /** Suppresses events after the node has called `close`. */
   #whileOpen(handlers: TransportHandlers): TransportHandlers {
     const isOpen = (): boolean => !this.#isClosing;
     return {
@@ -164,10 +164,7 @@ class Links implements PeerTransport {
   }
 }
 
-/**
- * One part, but for a turn with a lot of entries: a frame should neither near the limit nor block others for
- * long.
- */
+/** Splits a large turn into several frames, so that no frame approaches the limit or blocks the link for long. */
 function frameParts(messages: readonly PeerMessage[]): readonly (readonly PeerMessage[])[] {
   if (messages.length === 1) return [messages];
   const parts: PeerMessage[][] = [];

@@ -1,10 +1,3 @@
-/**
- * The connections that other members dialled to us, and over which we receive from them. Nothing is sent
- * here.
- *
- * Who may connect is decided on its hello alone. After that a frame that cannot be read closes its
- * connection, with a line in the log and nothing more: neither this node nor any other peer notices.
- */
 import {
   type Answer,
   type Channel,
@@ -25,10 +18,14 @@ import { negotiate } from "./versions.ts";
 interface Incoming {
   readonly channel: Channel;
   readonly peer: PeerHello;
-  /** Rises with each hello that was accepted: of two connections of a member the later one stays. */
+  /** The order of acceptance. If a member has two connections, the later one is kept. */
   readonly order: number;
 }
 
+/**
+ * The receive-only connections from other members. A peer is admitted on its hello alone. A malformed frame
+ * is logged and closes only its own connection.
+ */
 export class IncomingLinks {
   readonly #world: LinkWorld;
   readonly #appeared: (peer: PeerHello) => void;
@@ -36,7 +33,7 @@ export class IncomingLinks {
   #accepted = 0;
   #isClosed = false;
 
-  /** `appeared` is called for each peer whose connection was opened. */
+  /** The callback runs whenever a peer opens a connection. */
   constructor(world: LinkWorld, appeared: (peer: PeerHello) => void) {
     this.#world = world;
     this.#appeared = appeared;
@@ -69,19 +66,19 @@ export class IncomingLinks {
 
   #judge(hello: Hello): PeerHello | Refusal {
     if (this.#isClosed) return refuse("CLOSING", "This node is closing.");
-    // Versions first: a later protocol may have another hello.
+    // Check versions first, because a later protocol may use different hello fields.
     const agreed = negotiate(this.#world.versions, hello.protocol);
     if (agreed.kind === "refuse") return agreed;
     const peer = readPeerHello(hello);
     if (typeof peer === "string") return refuse("HELLO", peer);
     const self = nodeIdOf(this.#world.handlers.hello().member);
     if (hello.to !== self) {
-      return refuse("WRONG_NODE", `You look for node ${hello.to ?? "(none)"}, and this is node ${self}.`);
+      return refuse("WRONG_NODE", `Expected node ${hello.to ?? "(none)"}, but this is node ${self}.`);
     }
     const refusal = this.#world.handlers.admit(peer);
     if (refusal !== undefined) return refusal;
     if (this.#current.size >= maxIncomingPeers && !this.#current.has(peer.member)) {
-      return refuse("BUSY", `This node holds ${maxIncomingPeers} connections of members, and takes no more.`);
+      return refuse("BUSY", `This node has reached its limit of ${maxIncomingPeers} peer connections.`);
     }
     return peer;
   }
@@ -89,11 +86,11 @@ export class IncomingLinks {
   #opened(channel: Channel, peer: PeerHello, order: number): void {
     const older = this.#current.get(peer.member);
     if (this.#isClosed || (older !== undefined && older.order > order)) {
-      channel.close(this.#isClosed ? "this node is closing" : "there is a newer connection of yours");
+      channel.close(this.#isClosed ? "this node is closing" : "replaced by a newer connection");
       return;
     }
     this.#current.set(peer.member, { channel, peer, order });
-    older?.channel.close("there is a newer connection of yours");
+    older?.channel.close("replaced by a newer connection");
     const decoder = new FrameDecoder();
     this.#world.channels.open(channel, {
       frame: (bytes) => this.#received(channel, peer.member, decoder, bytes),
@@ -109,9 +106,9 @@ export class IncomingLinks {
       const fields = { peer: member, bytes: bytes.length };
       this.#world.logger.warn(
         fields,
-        `Closing the connection of ${member}: it sent a frame that cannot be read.`,
+        `Closing the connection from ${member}: it sent a malformed frame.`,
       );
-      channel.close("a frame of yours could not be read");
+      channel.close("malformed frame");
       return;
     }
     this.#world.handlers.received(member, frame.sequence, frame.messages);
@@ -119,7 +116,7 @@ export class IncomingLinks {
 
   #ended(channel: Channel, member: MemberId, cause: CloseCause, reason: string): void {
     if (this.#current.get(member)?.channel === channel) this.#current.delete(member);
-    this.#world.logger.debug({ peer: member, cause, reason }, `The connection of ${member} ended.`);
+    this.#world.logger.debug({ peer: member, cause, reason }, `The connection from ${member} closed.`);
     this.#world.handlers.lost(member, cause);
   }
 }

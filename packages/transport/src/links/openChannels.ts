@@ -1,11 +1,11 @@
-/** The channels that are open now, so that closing can wait until the last of them has ended. */
 import type { Channel, ChannelHandlers } from "@quorate/raft";
 
+/** Tracks open channels, so that the transport can wait for all of them to close. */
 export class OpenChannels {
   readonly #open = new Set<Channel>();
   #whenNone: (() => void) | undefined;
 
-  /** Opens the channel and keeps it until it has ended. */
+  /** Opens the channel and tracks it until it closes. */
   open(channel: Channel, handlers: ChannelHandlers): void {
     this.#open.add(channel);
     channel.open({

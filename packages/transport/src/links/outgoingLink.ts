@@ -1,12 +1,11 @@
 /**
- * The link that this node dials to one peer, and over which it sends to it. It never receives: what a peer
- * says arrives over the connection that the peer dialled.
+ * The send-only connection from this node to one peer. The peer replies on the connection that it dialled.
  *
- *     waiting ──▶ dialling (each address in turn) ──▶ standing
- *        ▲              │ none worked                    │ ended
+ *     waiting ──▶ dialling (each address in turn) ──▶ connected
+ *        ▲              │ all failed                     │ closed
  *        └──────────────┴────────────────────────────────┘
  *
- * No message waits here for a link: what cannot go now is dropped, and Raft sends again what matters.
+ * Messages are never queued. A message that cannot be sent now is dropped, and Raft retransmits as needed.
  */
 import {
   type Cancel,
@@ -33,7 +32,7 @@ import { type Pace, refusedRetryMs, retryMs } from "./pace.ts";
 import { readPeerHello, writePeerHello } from "./peerHello.ts";
 import { negotiate, type VersionRange } from "./versions.ts";
 
-/** What all links of a node share. */
+/** The dependencies that all links of a node share. */
 export interface LinkWorld {
   readonly network: Network;
   readonly clock: Clock;
@@ -50,7 +49,7 @@ interface Standing {
   readonly channel: Channel;
   readonly peer: PeerHello;
   readonly sinceMs: number;
-  /** Set while too much is buffered: ends the link unless it drains. */
+  /** Set while the send buffer is over its limit. The timer closes the link unless the buffer drains. */
   jam: Cancel | undefined;
 }
 
@@ -62,7 +61,7 @@ type State =
 
 type Attempt = "linked" | "unreachable" | "refused";
 
-/** Refusals that pass by themselves: tried again as if nobody had answered. */
+/** These refusals are temporary, so they are retried as quickly as an unreachable peer. */
 const passingRefusals: ReadonlySet<string> = new Set(["BUSY", "STARTING", "CLOSING", "WRONG_NODE"]);
 
 const maxComplaints = 32;
@@ -71,15 +70,15 @@ export class OutgoingLink {
   readonly #world: LinkWorld;
   readonly #node: NodeId;
   #target: PeerTarget;
-  /** Where the peer said that it is, when it last dialled us. */
+  /** The address that the peer advertised when it last connected to this node. */
   #shownAddress: string | undefined;
   #state: State = { kind: "closed" };
   #failures = 0;
-  /** What was said already since the link stood last. */
+  /** The failure messages logged since the link was last connected. */
   readonly #complaints = new Set<string>();
   readonly #encoder = new FrameEncoder();
 
-  /** `shownAddress` is the address that the peer advertised, if it has already connected to this node. */
+  /** `advertisedAddress` is set if the peer has already connected to this node. */
   constructor(world: LinkWorld, target: PeerTarget, shownAddress: string | undefined) {
     this.#world = world;
     this.#node = target.nodeId;
@@ -88,7 +87,7 @@ export class OutgoingLink {
     this.#dial();
   }
 
-  /** The member that the link stands to. */
+  /** The connected member, if any. */
   get member(): MemberId | undefined {
     return this.#state.kind === "standing" ? this.#state.peer.member : undefined;
   }
@@ -104,20 +103,20 @@ export class OutgoingLink {
     const hasNewMember = added.length > 0 && !added.some((member) => member === this.member);
     const hasNewAddress = target.addresses.some((address) => !previous.addresses.includes(address));
     if (hasNewMember || (hasNewAddress && this.member === undefined)) {
-      this.close("the configuration has a new incarnation of your node");
+      this.close("the peer has a new incarnation");
       this.#failures = 0;
       this.#dial();
     }
   }
 
-  /** The peer has just connected to us: it is there, so dial it without waiting. */
+  /** Dials immediately, because an incoming connection shows that the peer is up. */
   peerAppeared(peer: PeerHello): void {
     this.#shownAddress = peer.address;
     const state = this.#state;
     if (state.kind !== "standing") this.#dialNow();
     else if (state.peer.member !== peer.member || state.peer.boot < peer.boot) {
-      // It has restarted and the old connection does not know yet, as after a power cut.
-      state.channel.close("you have restarted");
+      // The peer restarted without closing the old connection, for example after a power failure.
+      state.channel.close("the peer restarted");
       this.#dial();
     }
   }
@@ -136,7 +135,7 @@ export class OutgoingLink {
     }
   }
 
-  /** False when there is no way for a frame now. Asked before the frame is made. */
+  /** Returns false if the link is down or its send buffer is full. Call this before encoding a frame. */
   canSend(): boolean {
     const state = this.#state;
     if (state.kind !== "standing") return false;
@@ -150,7 +149,7 @@ export class OutgoingLink {
     return false;
   }
 
-  /** One frame. */
+  /** Sends one frame. */
   send(sequence: number, messages: readonly PeerMessage[]): void {
     if (this.#state.kind === "standing") this.#state.channel.send(this.#encoder.encode(sequence, messages));
   }
@@ -180,12 +179,12 @@ export class OutgoingLink {
     const buffered = state.channel.bufferedBytes;
     this.#log(
       "warn",
-      `Closing the link to ${this.#node}: for ${maxJamMs} ms it took less than it was sent.`,
+      `Closing the link to ${this.#node}: the send buffer has been full for ${maxJamMs} ms.`,
       {
         buffered,
       },
     );
-    state.channel.close("you take less than you are sent");
+    state.channel.close("send buffer full");
   }
 
   #dial(): void {
@@ -209,7 +208,7 @@ export class OutgoingLink {
     this.#state = { kind: "waiting", cancel: clock.after(delayMs, () => this.#dial()) };
   }
 
-  /** Every address in turn, without a delay between them. */
+  /** Tries each address in order, without a delay between attempts. */
   async #tryAll(signal: AbortSignal): Promise<Attempt> {
     let result: Attempt = "unreachable";
     const shown = this.#shownAddress === undefined ? [] : [this.#shownAddress];
@@ -231,7 +230,7 @@ export class OutgoingLink {
       return signal.aborted ? "unreachable" : this.#dialFailed(address, error);
     }
     if (signal.aborted) {
-      answer.channel.close("not needed any more");
+      answer.channel.close("dial cancelled");
       return "unreachable";
     }
     try {
@@ -254,16 +253,16 @@ export class OutgoingLink {
       return passes ? "unreachable" : "refused";
     }
     const reason = error instanceof Error ? error.message : String(error);
-    this.#complain("info", `No link to ${this.#node} at ${address}: ${reason}`, {});
+    this.#complain("info", `Cannot connect to ${this.#node} at ${address}: ${reason}`, {});
     return error instanceof QuorateError && error.code === "REFUSED" ? "refused" : "unreachable";
   }
 
-  /** The other side has accepted us; whether we accept it is decided here, before anything is sent. */
+  /** Validates the hello of a peer that accepted the connection, before anything is sent. */
   #judge(address: string, channel: Channel, hello: Hello): Attempt {
     const peer = readPeerHello(hello);
     if (typeof peer === "string") return this.#turnAway(address, channel, peer, "refused");
     if (nodeIdOf(peer.member) !== this.#node) {
-      const found = `There is ${nodeIdOf(peer.member)}, where ${this.#node} should be.`;
+      const found = `Expected node ${this.#node}, but found node ${nodeIdOf(peer.member)}.`;
       return this.#turnAway(address, channel, found, "unreachable");
     }
     const agreed = negotiate(this.#world.versions, hello.protocol);
@@ -276,7 +275,7 @@ export class OutgoingLink {
 
   #turnAway(address: string, channel: Channel, reason: string, attempt: Attempt): Attempt {
     channel.close(reason.slice(0, 120));
-    this.#complain("warn", `Will not talk to ${this.#node} at ${address}: ${reason}`, {});
+    this.#complain("warn", `Rejected peer ${this.#node} at ${address}: ${reason}`, {});
     return attempt;
   }
 
@@ -290,14 +289,14 @@ export class OutgoingLink {
       frame: () => {
         this.#log(
           "warn",
-          `Closing the link to ${peer.member}: it sent a frame over a connection that we dialled.`,
+          `Closing the link to ${peer.member}: received a frame on a send-only connection.`,
         );
-        channel.close("members send over the connection that they dialled");
+        channel.close("unexpected frame on a send-only connection");
       },
       closed: (cause, reason) => this.#ended(state, cause, reason),
     });
     if (this.#state !== state) return;
-    this.#log("info", `Linked to ${peer.member}.`, { address: peer.address });
+    this.#log("info", `Connected to ${peer.member}.`, { address: peer.address });
     handlers.linked(peer);
   }
 
@@ -308,12 +307,12 @@ export class OutgoingLink {
       if (clock.nowMs() - state.sinceMs >= pace.stoodMs) this.#failures = 0;
       this.#wait("unreachable");
     }
-    this.#log("info", `The link to ${state.peer.member} ended.`, { cause, reason });
+    this.#log("info", `Disconnected from ${state.peer.member}.`, { cause, reason });
     if (this.member !== state.peer.member) handlers.unlinked(state.peer.member);
     handlers.lost(state.peer.member, cause);
   }
 
-  /** The same complaint is for people once, and for debugging every further time. */
+  /** Logs a message at `level` the first time, and at debug level when it repeats. */
   #complain(level: "info" | "warn", message: string, fields: Record<string, unknown>): void {
     this.#log(this.#complaints.has(message) ? "debug" : level, message, fields);
     if (this.#complaints.size < maxComplaints) this.#complaints.add(message);

@@ -1,25 +1,25 @@
 /**
- * How soon a link is tried again.
+ * The settings and state that all links of a node share.
  *
- * Soon while a peer is merely not there, since a peer that comes back should be found at once; slowly where
- * it answered and refused us, since that takes an operator to change. Everything is jittered, so that nodes
- * which lost each other at the same moment do not meet in step.
+ * An unreachable peer is retried quickly, so that it is found as soon as it returns. A peer that refused the
+ * connection is retried slowly, because that usually needs an operator. All delays have jitter, so that nodes
+ * that disconnected together do not retry together.
  */
 import type { Random } from "@quorate/raft";
 
 export interface Pace {
   readonly dialTimeoutMs: number;
-  /** The first delay; each further one is twice as long. */
+  /** The first retry delay. It doubles after each failure, up to `retryMaxMs`. */
   readonly retryMinMs: number;
   readonly retryMaxMs: number;
   readonly refusedRetryMs: number;
-  /** A link that stood for less counts as one that never stood. */
+  /** A connection resets the back-off only if it stays open this long. */
   readonly stoodMs: number;
-  /** Over this many bytes that the network has not taken yet, messages are dropped … */
+  /** Messages are dropped while the send buffer is larger than this. */
   readonly maxBufferedBytes: number;
-  /** … and after this long over it the link is closed. */
+  /** The link is closed if the send buffer stays over its limit this long. */
   readonly maxJamMs: number;
-  /** How long `close` waits for the other sides' goodbyes. */
+  /** How long `close` waits for the closing handshakes. */
   readonly closeTimeoutMs: number;
 }
 
@@ -34,16 +34,13 @@ export const defaultPace: Pace = {
   closeTimeoutMs: 2_000,
 };
 
-/**
- * The delay after `failures` attempts without a link (1 after the first): doubled each time, 50 to 100 % of
- * it.
- */
+/** Returns 50 to 100 % of the exponential delay after `failures` consecutive failures (at least 1). */
 export function retryMs(pace: Pace, failures: number, random: Random): number {
   const fullMs = Math.min(pace.retryMaxMs, pace.retryMinMs * 2 ** Math.min(failures - 1, 30));
   return fullMs * (0.5 + fraction(random) / 2);
 }
 
-/** 75 to 125 % of the pace for refusals. */
+/** Returns 75 to 125 % of the configured delay after a refusal. */
 export function refusedRetryMs(pace: Pace, random: Random): number {
   return pace.refusedRetryMs * (0.75 + fraction(random) / 2);
 }

@@ -40,7 +40,7 @@ export function writePeerHello(peer: PeerHello, versions: VersionRange, to?: Nod
   };
 }
 
-/** The peer, or a sentence that says which field is wrong. */
+/** Returns the parsed hello, or an error message that names the invalid field. */
 export function readPeerHello(hello: Hello): PeerHello | string {
   const { role, cluster, node, incarnation, start, address } = hello;
   if (role !== peerRole) return fault("role", role);
@@ -73,7 +73,7 @@ export function readPeerHello(hello: Hello): PeerHello | string {
 
 function fault(field: string, value: string | undefined): string {
   const shown = value === undefined ? "is missing" : `is ${JSON.stringify(value.slice(0, 80))}`;
-  return `The field ${field} of the hello ${shown}, which no member shows.`;
+  return `Invalid peer hello: field ${field} ${shown}.`;
 }
 
 function readCount(text: string | undefined): number | undefined {

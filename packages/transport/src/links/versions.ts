@@ -1,9 +1,3 @@
-/**
- * Protocol versions: each side shows the range that it speaks, and both take the highest that is in both.
- *
- * The choice is computed on both sides from the same two ranges, so that it needs no further message; an
- * upgrade of one node at a time works as long as neighbouring releases share a version.
- */
 import type { Refusal } from "@quorate/raft";
 
 export interface VersionRange {
@@ -14,7 +8,7 @@ export interface VersionRange {
 /** The peer protocol versions that this release supports. */
 export const peerVersions: VersionRange = { min: 1, max: 1 };
 
-/** `1-3`, as it stands in a hello. */
+/** Formats a range for a hello, for example `1-3`. */
 export function formatVersions(range: VersionRange): string {
   return `${range.min}-${range.max}`;
 }
@@ -30,19 +24,23 @@ export function parseVersions(text: string | undefined): VersionRange | undefine
 
 export type Negotiated = { readonly kind: "agreed"; readonly version: number } | Refusal;
 
-/** `theirs` is the field of the other side's hello. A refusal names both ranges. */
+/**
+ * Selects the highest protocol version in both ranges. `theirs` is the field from the remote hello.
+ *
+ * Both sides compute the same result, so no further message is needed. Rolling upgrades work as long as
+ * consecutive releases share a version. A refusal names both ranges.
+ */
 export function negotiate(own: VersionRange, theirs: string | undefined): Negotiated {
   const range = parseVersions(theirs);
   if (range !== undefined) {
     const version = Math.min(own.max, range.max);
     if (version >= Math.max(own.min, range.min)) return { kind: "agreed", version };
   }
-  const shown = range === undefined ? "no version that can be read" : `versions ${formatVersions(range)}`;
+  const shown = range === undefined ? "an invalid version range" : `versions ${formatVersions(range)}`;
   return {
     kind: "refuse",
     code: "VERSION",
     reason:
-      `You show ${shown} of the protocol, and this node speaks versions ${formatVersions(own)}. ` +
-      "Upgrade the older of the two; neighbouring releases understand each other.",
+      `Protocol mismatch: received ${shown}, but this node supports versions ${formatVersions(own)}. ` + "Upgrade the older side. Consecutive releases are compatible.",
   };
 }

@@ -1,27 +1,25 @@
-/**
- * Addresses: `ws://host:port` or `wss://host:port`, nothing more. Pure: nothing is looked up here.
- */
+/** Parses and formats `ws://host:port` and `wss://host:port` addresses, without DNS lookups. */
 import { QuorateError } from "@quorate/raft";
 import { isAddress } from "../codec/fields.ts";
 
 export interface Address {
   readonly secure: boolean;
-  /** Without the brackets of an IPv6 address. */
+  /** A host name or IP address. An IPv6 address has no brackets. */
   readonly host: string;
-  /** 0, in an address to listen at: the system chooses. */
+  /** In a listen address, 0 lets the operating system choose. */
   readonly port: number;
 }
 
 const shape = /^(wss?):\/\/(\[[0-9a-fA-F:.]+\]|[A-Za-z0-9._-]+):([0-9]{1,5})\/?$/;
 
-/** Throws `INVALID_ARGUMENT` with an example for anything else than an address. */
+/** Throws `INVALID_ARGUMENT` if `address` is malformed. */
 export function parseAddress(address: string): Address {
   const match = isAddress(address) ? shape.exec(address) : null;
   const port = Number(match?.[3]);
   if (match === null || port > 65_535) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `${JSON.stringify(address)} is not an address: write it like ws://10.0.0.1:7101 or wss://host:7101.`,
+      `${JSON.stringify(address)} is not an address. Use the form ws://10.0.0.1:7101 or wss://host:7101.`,
     );
   }
   const host = match[2] as string;

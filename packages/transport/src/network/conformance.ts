@@ -1,8 +1,7 @@
 /**
- * What every network must do, as plain cases: any test runner can run them, against any adapter of the port.
+ * The conformance suite for the `Network` port. Cases are plain data, so any test runner can run them.
  *
- * A case rejects with a sentence when the adapter breaks the contract. Each makes its own connections and
- * closes them.
+ * A case rejects if the adapter violates the contract. Each case opens and closes its own connections.
  */
 import {
   type Answer,
@@ -18,21 +17,20 @@ import {
 
 export interface NetworkUnderTest {
   readonly network: Network;
-  /** An address that can be listened at, with a port of 0. */
+  /** A valid listen address with port 0. */
   readonly listenAddress: string;
-  /** An address at which nobody listens. */
+  /** An address without a listener. */
   readonly deadAddress: string;
-  /** Lets the world run until the promise ends; rejects when that takes too long. */
+  /** Advances time until the promise settles. Rejects on timeout. */
   until<T>(promise: Promise<T>): Promise<T>;
 }
 
 export interface NetworkCase {
-  /** A sentence: what the network does. */
   readonly name: string;
   run(subject: NetworkUnderTest): Promise<void>;
 }
 
-/** One side of a connection that remembers what it was given. */
+/** Records the events on one side of a connection. */
 class Side {
   readonly channel: Channel;
   readonly frames: Uint8Array[] = [];
@@ -46,7 +44,7 @@ class Side {
   open(): this {
     this.channel.open({
       frame: (bytes) => {
-        invariant(this.ends.length === 0, "no frame comes after the end");
+        invariant(this.ends.length === 0, "no frame arrives after the close event");
         this.frames.push(Uint8Array.from(bytes));
         this.#notify();
       },
@@ -138,7 +136,7 @@ function bytes(...values: number[]): Uint8Array {
 
 const meetingCases: readonly NetworkCase[] = [
   {
-    name: "Each side is shown the other's hello before any frame.",
+    name: "exchanges hellos before any frame",
     async run(subject) {
       let shown: Hello | undefined;
       const accept = (hello: Hello): Answer => {
@@ -156,13 +154,13 @@ const meetingCases: readonly NetworkCase[] = [
       await subject.until(listener.close());
       invariant(same(shown, hello), "the listener sees the dialler's hello", { shown });
       const expected = { role: "answer", "with-dash": "a b" };
-      invariant(same(answer.hello, expected), "the dialler sees the answer", { hello: answer.hello });
+      invariant(same(answer.hello, expected), "the dialler sees the listener's hello", { hello: answer.hello });
     },
   },
   {
-    name: "A refusal reaches the dialler with its code and its sentence.",
+    name: "delivers the code and reason of a refusal",
     async run(subject) {
-      const reason = "This is not the cluster that you look for: compare the cluster ids.";
+      const reason = "This node belongs to another cluster. Compare the cluster ids.";
       const accept = (): Answer => ({ kind: "refuse", code: "OTHER_CLUSTER", reason });
       const listener = await subject.until(subject.network.listen(subject.listenAddress, accept));
       const error = await subject.until(failure(subject.network.dial(listener.address, {}, dialOptions)));
@@ -171,19 +169,19 @@ const meetingCases: readonly NetworkCase[] = [
         error: String(error),
       });
       invariant(error.refusal.code === "OTHER_CLUSTER", "the code arrives", { refusal: error.refusal });
-      invariant(error.refusal.reason === reason, "the sentence arrives", { refusal: error.refusal });
+      invariant(error.refusal.reason === reason, "the reason arrives", { refusal: error.refusal });
     },
   },
   {
-    name: "Dialling where nobody listens fails with CONNECTION_FAILED.",
+    name: "rejects a dial with CONNECTION_FAILED if there is no listener",
     async run(subject) {
       const error = await subject.until(failure(subject.network.dial(subject.deadAddress, {}, dialOptions)));
       invariant(error instanceof QuorateError, "it rejects with a QuorateError", { error: String(error) });
-      invariant(error.code === "CONNECTION_FAILED", "the code tells why", { code: error.code });
+      invariant(error.code === "CONNECTION_FAILED", "the code is CONNECTION_FAILED", { code: error.code });
     },
   },
   {
-    name: "Dialling ends at once when it is aborted.",
+    name: "rejects an aborted dial",
     async run(subject) {
       const abort = new AbortController();
       const dialling = subject.network.dial(
@@ -197,18 +195,18 @@ const meetingCases: readonly NetworkCase[] = [
     },
   },
   {
-    name: "An address that is listened at is refused to a second listener.",
+    name: "rejects a second listener on the same address",
     async run(subject) {
       const accept = (): Answer => ({ kind: "refuse", code: "NO", reason: "No." });
       const listener = await subject.until(subject.network.listen(subject.listenAddress, accept));
       const error = await subject.until(failure(subject.network.listen(listener.address, accept)));
       await subject.until(listener.close());
       invariant(error instanceof QuorateError, "it rejects with a QuorateError", { error: String(error) });
-      invariant(error.code === "ADDRESS_IN_USE", "the code tells why", { code: error.code });
+      invariant(error.code === "ADDRESS_IN_USE", "the code is ADDRESS_IN_USE", { code: error.code });
     },
   },
   {
-    name: "After a listener was closed its address can be listened at again.",
+    name: "frees the address of a closed listener",
     async run(subject) {
       const accept = (): Answer => ({ kind: "refuse", code: "NO", reason: "No." });
       const first = await subject.until(subject.network.listen(subject.listenAddress, accept));
@@ -222,7 +220,7 @@ const meetingCases: readonly NetworkCase[] = [
 
 const frameCases: readonly NetworkCase[] = [
   {
-    name: "Frames of any size arrive whole, once and in order, in both directions.",
+    name: "delivers frames of any size intact, once and in order, in both directions",
     run: (subject) =>
       within(subject, async ({ dialled, accepted }) => {
         const sizes = [0, 1, 125, 126, 65_535, 65_536, 1_000_000];
@@ -238,7 +236,7 @@ const frameCases: readonly NetworkCase[] = [
       }),
   },
   {
-    name: "Nothing is delivered before a channel is opened, and nothing of it is lost.",
+    name: "buffers frames until the channel is opened",
     run: (subject) =>
       within(subject, async ({ dialled, accepted }) => {
         dialled.open();
@@ -250,12 +248,12 @@ const frameCases: readonly NetworkCase[] = [
         await subject.until(accepted.has(100));
         invariant(
           accepted.frames.every((frame, i) => frame[0] === i),
-          "all of it arrives in order",
+          "all frames arrive in order",
         );
       }),
   },
   {
-    name: "A frame that was sent does not change on its way.",
+    name: "does not modify sent frames",
     run: (subject) =>
       within(subject, async ({ dialled, accepted }) => {
         const frames = Array.from({ length: 50 }, (_, i) => new Uint8Array(1_000).fill(i));
@@ -265,11 +263,11 @@ const frameCases: readonly NetworkCase[] = [
         await subject.until(accepted.has(50));
         invariant(
           frames.every((frame, i) => frame.every((byte) => byte === i)),
-          "the sender's bytes are as they were",
+          "the sender's buffers are unchanged",
         );
         invariant(
           accepted.frames.every((frame, i) => frame.every((byte) => byte === i)),
-          "and so they arrive",
+          "the frames arrive unchanged",
         );
       }),
   },
@@ -277,7 +275,7 @@ const frameCases: readonly NetworkCase[] = [
 
 const endCases: readonly NetworkCase[] = [
   {
-    name: "What was sent before a close arrives before the end, and both sides learn who closed.",
+    name: "delivers pending frames before the close event, and reports which side closed",
     run: (subject) =>
       within(subject, async ({ dialled, accepted }) => {
         dialled.open();
@@ -288,11 +286,11 @@ const endCases: readonly NetworkCase[] = [
         const near = await subject.until(dialled.ended());
         invariant(accepted.frames.length === 1, "the frame arrives");
         invariant(far.cause === "remote" && far.reason === "that was all", "the other side closed", { far });
-        invariant(near.cause === "local", "we closed", { near });
+        invariant(near.cause === "local", "the local side closed", { near });
       }),
   },
   {
-    name: "A channel ends once, and after that sending and closing do nothing.",
+    name: "closes a channel once, and ignores later sends and closes",
     run: (subject) =>
       within(subject, async ({ dialled, accepted }) => {
         dialled.open();
@@ -310,7 +308,7 @@ const endCases: readonly NetworkCase[] = [
       }),
   },
   {
-    name: "No frame is delivered to a side that has closed.",
+    name: "delivers no frame after a local close",
     run: (subject) =>
       within(subject, async ({ dialled, accepted }) => {
         dialled.open();
@@ -319,11 +317,11 @@ const endCases: readonly NetworkCase[] = [
         dialled.channel.close("no more");
         const seen = dialled.frames.length;
         await subject.until(Promise.all([dialled.ended(), accepted.ended()]));
-        invariant(dialled.frames.length === seen, "what comes after our close is dropped");
+        invariant(dialled.frames.length === seen, "frames that arrive after a local close are dropped");
       }),
   },
   {
-    name: "A channel that was never opened can be closed, and the other side learns it.",
+    name: "notifies the remote side when an unopened channel is closed",
     run: (subject) =>
       within(subject, async ({ dialled, accepted }) => {
         dialled.open();
@@ -333,7 +331,7 @@ const endCases: readonly NetworkCase[] = [
       }),
   },
   {
-    name: "Closing a listener closes the channels that it accepted.",
+    name: "closes accepted channels with their listener",
     run: (subject) =>
       within(subject, async ({ listener, dialled, accepted }) => {
         dialled.open();
@@ -345,7 +343,7 @@ const endCases: readonly NetworkCase[] = [
           far,
         });
         const error = await subject.until(failure(subject.network.dial(listener.address, {}, dialOptions)));
-        invariant(error instanceof QuorateError, "and nobody listens there any more", {
+        invariant(error instanceof QuorateError, "dialling a closed listener fails", {
           error: String(error),
         });
       }),

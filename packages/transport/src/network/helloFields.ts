@@ -1,7 +1,6 @@
 /**
- * What a hello may look like on any network: few, short, printable fields with names that fit an HTTP header.
- *
- * Networks check it on both sides of a connection, so that a hello which passes on one network passes on all.
+ * Limits a hello to a few short, printable fields whose names are valid in HTTP headers. Every network
+ * applies this check on both sides, so a hello that works on one network works on all.
  */
 import { type Hello, QuorateError } from "@quorate/raft";
 import { isText } from "../codec/fields.ts";
@@ -9,24 +8,24 @@ import { maxHelloFields, maxHelloValueLength } from "../limits.ts";
 
 const fieldName = /^[a-z][a-z0-9-]{0,31}$/;
 
-/** A sentence that says what is wrong with it, or undefined. */
+/** Describes the problem with a hello, or returns undefined if it is valid. */
 export function helloFault(hello: Hello): string | undefined {
   const fields = Object.entries(hello);
   if (fields.length > maxHelloFields) {
-    return `a hello has at most ${maxHelloFields} fields, this one has ${fields.length}`;
+    return `a hello may have at most ${maxHelloFields} fields, but this one has ${fields.length}`;
   }
   for (const [name, value] of fields) {
-    if (!fieldName.test(name)) return `${JSON.stringify(name)} is no name of a hello field`;
+    if (!fieldName.test(name)) return `${JSON.stringify(name)} is not a valid hello field name`;
     if (!isText(value, maxHelloValueLength) || value !== value.trim()) {
-      return `hello field ${name} is not printable ASCII of at most ${maxHelloValueLength} characters`;
+      return `hello field ${name} must be printable ASCII of at most ${maxHelloValueLength} characters`;
     }
   }
   return undefined;
 }
 
-/** Throws `INVALID_ARGUMENT` for a hello of our own that no network could carry. */
+/** Throws `INVALID_ARGUMENT` if an outgoing hello is invalid. */
 export function checkHello(hello: Hello): void {
   const fault = helloFault(hello);
   if (fault !== undefined)
-    throw new QuorateError("INVALID_ARGUMENT", `This connection cannot be made: ${fault}.`);
+    throw new QuorateError("INVALID_ARGUMENT", `Invalid hello: ${fault}.`);
 }

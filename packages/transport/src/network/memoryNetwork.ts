@@ -1,9 +1,6 @@
 /**
- * A network inside one process: for users' unit tests, for examples, and to test everything above it without
- * sockets.
- *
- * It keeps the port's contract and nothing misbehaves on it; the simulator has a network of its own for that.
- * Frames are handed over without a copy, in a later turn than the one that sent them.
+ * An in-process network without sockets, for unit tests and examples. It injects no faults; the simulator has
+ * its own network for that. Frames are delivered in a later turn, without being copied.
  */
 import {
   type Answer,
@@ -29,7 +26,7 @@ type Listening = { readonly accept: (hello: Hello) => Answer; readonly channels:
 
 const firstFreePort = 49_152;
 
-/** One network; nodes that share it can reach each other at any address that one of them listens at. */
+/** Creates an isolated in-process network. Nodes that share it can listen on any address and reach each other. */
 export function memoryNetwork(options: MemoryNetworkOptions = {}): Network {
   const defer = options.defer ?? ((fn) => void setImmediate(fn));
   const listening = new Map<string, Listening>();
@@ -41,7 +38,7 @@ export function memoryNetwork(options: MemoryNetworkOptions = {}): Network {
       await turn(defer, dialOptions);
       const listener = listening.get(formatAddress(parseAddress(address)));
       if (listener === undefined) {
-        throw new QuorateError("CONNECTION_FAILED", `Nobody listens at ${address}.`, { retryable: true });
+        throw new QuorateError("CONNECTION_FAILED", `No listener at ${address}.`, { retryable: true });
       }
       const answer = listener.accept(hello);
       if (answer.kind === "refuse") throw new ConnectionRefusedError(address, answer);
@@ -73,11 +70,11 @@ export function memoryNetwork(options: MemoryNetworkOptions = {}): Network {
   };
 }
 
-/** Waits for the next turn, as a real network would at least. */
+/** Waits one turn, because a real dial never completes synchronously. */
 function turn(defer: (fn: () => void) => void, { signal }: DialOptions): Promise<void> {
   return new Promise((resolve, reject) => {
     defer(() => {
-      if (signal.aborted) reject(new QuorateError("ABORTED", "The connection was given up before it stood."));
+      if (signal.aborted) reject(new QuorateError("ABORTED", "The connection attempt was aborted."));
       else resolve();
     });
   });
@@ -97,15 +94,15 @@ type Arrival =
 
 class MemoryChannel implements Channel {
   other: MemoryChannel | undefined;
-  /** For the listener that keeps it. */
+  /** Lets the listener stop tracking this channel. */
   onEnd: () => void = () => {};
-  /** Sent by this side and not yet taken by the other. */
+  /** Bytes sent but not yet delivered. */
   bufferedBytes = 0;
   readonly #defer: (fn: () => void) => void;
   #handlers: ChannelHandlers | undefined;
   #arrivals: Arrival[] = [];
   #scheduled = false;
-  /** The end is among the arrivals, or was: nothing is sent or taken any more. */
+  /** True once the close event is queued. No more frames are sent or accepted. */
   #ending = false;
 
   constructor(defer: (fn: () => void) => void) {
@@ -125,7 +122,7 @@ class MemoryChannel implements Channel {
 
   close(reason: string): void {
     if (this.#ending) return;
-    this.#arrivals = []; // what we did not read before we closed, we never read
+    this.#arrivals = []; // A local close discards unread frames.
     this.take({ kind: "end", cause: "local", reason });
     this.other?.take({ kind: "end", cause: "remote", reason });
   }

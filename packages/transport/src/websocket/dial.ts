@@ -1,9 +1,8 @@
 /**
- * Makes one connection: the challenge if there is a secret, the upgrade with our hello, the answer with
- * theirs.
+ * Opens one connection: requests a challenge if there is a secret, then exchanges hellos in the upgrade.
  *
- * It always ends: with a channel, with the other side's refusal, or with a failure, within the time that was
- * given and at once when the signal says so. Nothing is left open after a failure.
+ * A dial settles within its timeout, or immediately when its signal aborts. A failed dial leaves no socket
+ * open.
  */
 import { Agent, type ClientRequest, request as httpRequest, type IncomingMessage } from "node:http";
 import { request as httpsRequest, Agent as SecureAgent } from "node:https";
@@ -38,7 +37,6 @@ export interface Dialled {
   readonly hello: Hello;
 }
 
-/** What one attempt to dial needs to know. */
 interface Attempt {
   readonly address: string;
   readonly hello: Hello;
@@ -46,7 +44,7 @@ interface Attempt {
   readonly liveness: Liveness;
   /** Sends the challenge request and the upgrade on one connection, so a load balancer cannot separate them. */
   readonly agent: Agent;
-  /** Aborted by the caller's signal, or by time. */
+  /** Aborted by the caller's signal or by the timeout. */
   readonly signal: AbortSignal;
 }
 
@@ -62,11 +60,11 @@ export async function dialWebSocket(
   const { signal, timeoutMs } = dialOptions;
   const abort = new AbortController();
   const giveUp = (): void => {
-    abort.abort(new QuorateError("ABORTED", `Dialling ${address} was given up before the connection stood.`));
+    abort.abort(new QuorateError("ABORTED", `The connection attempt to ${address} was aborted.`));
   };
   if (signal.aborted) giveUp();
   signal.addEventListener("abort", giveUp, { once: true });
-  const timer = setTimeout(() => abort.abort(failed(address, `no answer within ${timeoutMs} ms`)), timeoutMs);
+  const timer = setTimeout(() => abort.abort(failed(address, `no response within ${timeoutMs} ms`)), timeoutMs);
   const agent = new (secure ? SecureAgent : Agent)({ keepAlive: true, maxSockets: 1 });
   try {
     const attempt = { address, hello, options, liveness, agent, signal: abort.signal };
@@ -99,7 +97,7 @@ function upgrade(attempt: Attempt, facts: ProofFacts | undefined): Promise<Diall
     };
     const onAbort = (): void => end(signal.reason);
     signal.addEventListener("abort", onAbort, { once: true });
-    // After a failure `terminate` reports once more that nothing stood; there is nobody left to tell.
+    // This listener stays attached after a failure, because `terminate` emits another error.
     webSocket.on("error", (error) => end(failed(address, error.message, error)));
     webSocket.on("unexpected-response", (_request, response) => {
       void readBody(response).then((body) => end(notUpgraded(attempt, facts, response, body)), end);
@@ -123,7 +121,7 @@ function upgrade(attempt: Attempt, facts: ProofFacts | undefined): Promise<Diall
   });
 }
 
-/** What is wrong with an answer that accepted us. */
+/** Returns an error if the hello or proof in a successful upgrade response is invalid. */
 function answerFault(
   { address, options }: Attempt,
   facts: ProofFacts | undefined,
@@ -136,7 +134,7 @@ function answerFault(
   if (isProof(options.secret, { ...facts, answer: theirs }, proof)) return undefined;
   return new QuorateError(
     "REFUSED",
-    `${address} does not know our shared secret: it is not one of our nodes.`,
+    `${address} failed to prove that it knows the shared secret.`,
   );
 }
 
@@ -149,7 +147,7 @@ function proofHeaders(secret: string | undefined, facts: ProofFacts | undefined)
   };
 }
 
-/** A plain request whose answer is the challenge to prove ourselves against. */
+/** Fetches a challenge with a plain HTTP request. */
 async function askForChallenge(attempt: Attempt): Promise<ProofFacts> {
   const { address, hello, options, agent, signal } = attempt;
   const { secure } = parseAddress(address);
@@ -173,7 +171,7 @@ async function askForChallenge(attempt: Attempt): Promise<ProofFacts> {
     throw failed(address, `it responded with HTTP ${response.statusCode}`);
   throw new QuorateError(
     "REFUSED",
-    `${address} does not ask for a shared secret, and we have one: it is no node of ours, or runs without.`,
+    `A secret is configured, but ${address} does not use a shared secret. Check the address and the secret of that node.`,
   );
 }
 
@@ -188,7 +186,7 @@ function tlsOf(options: ResolvedOptions): Record<string, string | Uint8Array> {
 
 const maxBodyBytes = 2_048;
 
-/** The beginning of the body: refusals are short, and what else answers there may be long. */
+/** Reads only the start of the body. Refusals are short, but another kind of server may send much more. */
 async function readBody(response: IncomingMessage): Promise<string> {
   const parts: Buffer[] = [];
   let bytes = 0;
@@ -199,7 +197,7 @@ async function readBody(response: IncomingMessage): Promise<string> {
       if (bytes >= maxBodyBytes) break;
     }
   } catch {
-    // Cut off in the middle: what arrived is still the best that can be shown.
+    // The response was cut off. Report the part that arrived.
   }
   return Buffer.concat(parts).toString("utf8", 0, maxBodyBytes);
 }
@@ -214,7 +212,7 @@ function notUpgraded(
   if (refusal === undefined) {
     return failed(
       address,
-      `it answers HTTP ${response.statusCode}, as something that is no Quorate node would`,
+      `it responded with HTTP ${response.statusCode} and does not appear to be a Quorate node`,
     );
   }
   // Some refusals stop a node, so they count only if the listener knows the secret. The others are retried.

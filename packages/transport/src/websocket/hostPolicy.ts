@@ -37,7 +37,7 @@ export function hostPolicy(listen: Address, options: HostOptions): HostPolicy {
   return ({ host, origin }) => {
     // HTTP/1.0 health checks omit the header. Browsers never do.
     if (host !== undefined && !isAllowed(hostnameOf(host))) {
-      const reason = `Host "${host}" is not allowed. Add its name to allowedHosts (--allowed-hosts), or set a secret.`;
+      const reason = `Host "${host}" is not allowed. Add its name to allowedHosts, or set a secret.`;
       return { kind: "refuse", code: "HOST", reason };
     }
     if (origin === undefined || origin === `http://${host}` || origin === `https://${host}`) return undefined;

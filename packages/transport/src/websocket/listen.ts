@@ -1,10 +1,9 @@
 /**
- * One port that takes WebSocket connections: the HTTP server below, the judgement at the upgrade, and the
- * end.
+ * The WebSocket listener and its HTTP server.
  *
- * Who connects is judged on the headers of its request alone, the secret first. Until then nothing of it is
- * decoded but HTTP, whose parser is bounded in bytes and in time; whatever else arrives is answered with a
- * sentence.
+ * A connection is accepted or refused on its request headers alone, and the secret is checked before the
+ * hello. Until then only HTTP is parsed, within size and time limits. Any other input gets a short error
+ * response.
  */
 import { createServer, type IncomingMessage, type Server, type ServerOptions } from "node:http";
 import { createServer as createSecureServer } from "node:https";
@@ -118,9 +117,9 @@ class WebSocketPort implements Listener {
       });
     });
     this.#budget.open();
-    // Errors of a listening socket (such as EMFILE in accept) are not the end of the connections that stand.
+    // An error on the listening socket, such as EMFILE in accept, does not affect open connections.
     this.#server.on("error", (error) => {
-      this.#options.logger.warn({ error: error.message }, `Trouble while listening at ${this.#address}.`);
+      this.#options.logger.warn({ error: error.message }, `Error on the listening socket at ${this.#address}.`);
     });
     const real = this.#server.address() as AddressInfo;
     this.#address = formatAddress({ ...this.#wanted, port: real.port });
@@ -177,7 +176,7 @@ class WebSocketPort implements Listener {
       return refused(
         401,
         "SECRET",
-        "This node asks for a shared secret, and you did not prove that you know it.",
+        "This node requires a shared secret. The secret is missing or wrong.",
       );
     }
     if (!this.#challenges.use(challenge, performance.now())) {
@@ -192,7 +191,7 @@ class WebSocketPort implements Listener {
     return { ...judged, headers: { [proofHeader]: prove(secret, refusalFacts(facts, judged.refusal.code)) } };
   }
 
-  /** Accepts or refuses an authenticated caller. `facts` is undefined if there is no secret. */
+  /** Accepts or refuses an authenticated caller. `proofInput` is undefined if there is no secret. */
   #admit(hello: Hello, facts: ProofFacts | undefined): Judged {
     const { channels, clientChannels } = this.#budget.limits;
     const limit = hello.role === peerRole ? channels : clientChannels;
@@ -201,7 +200,7 @@ class WebSocketPort implements Listener {
       return refused(503, "BUSY", `This node has reached its limit of ${limit} connections.${advice}`);
     }
     const fault = helloFault(hello);
-    if (fault !== undefined) return refused(400, "HELLO", `This is no hello of Quorate: ${fault}.`);
+    if (fault !== undefined) return refused(400, "HELLO", `Invalid hello: ${fault}.`);
     const answer = this.#accept(hello);
     if (answer.kind === "refuse") return refused(403, answer.code, answer.reason);
     checkHello(answer.hello);
@@ -218,12 +217,12 @@ class WebSocketPort implements Listener {
   #answerGarbage(error: NodeJS.ErrnoException, socket: Duplex): void {
     const { remoteAddress: from } = socket as Socket;
     const { code = "" } = error;
-    this.#options.logger.debug({ from, code }, "Turned away a connection that does not speak HTTP.");
+    this.#options.logger.debug({ from, code }, "Closed a connection without a valid HTTP request.");
     if (code === "ERR_HTTP_REQUEST_TIMEOUT")
-      answerAndEnd(socket, 408, "You took too long to say who you are.");
+      answerAndEnd(socket, 408, "The handshake timed out.");
     else if (/^(HPE|ERR_HTTP)_/.test(code)) {
-      answerAndEnd(socket, 400, "This port of a Quorate node speaks WebSocket.");
-    } else socket.destroy(); // reset, or no TLS: no words would get through
+      answerAndEnd(socket, 400, "This is a Quorate node. Connect with WebSocket.");
+    } else socket.destroy(); // After a reset or a TLS error, no response can be delivered.
   }
 }
 
@@ -241,7 +240,7 @@ function makeServer({ secure }: Address, options: ResolvedOptions): Server {
   if (tls?.cert === undefined || tls.key === undefined) {
     throw new QuorateError(
       "INVALID_OPTIONS",
-      "To listen at a wss:// address takes a TLS certificate and its key.",
+      "Listening at a wss:// address requires a TLS certificate and key.",
     );
   }
   const mutual = tls.requireClientCertificate === true;

@@ -1,18 +1,9 @@
-/**
- * Finds connections whose other side is gone without a word: a pulled cable, a power cut, a firewall that
- * forgot.
- *
- * One timer for a whole network, which runs only while there is a connection. Nothing is done per frame: the
- * socket counts bytes anyway, and a connection over which some arrived is alive and not even asked. Silence
- * is counted in rounds, not in time, so that a process that was stopped does not give up on its peers when it
- * wakes.
- */
 import { maxSilentIntervals } from "./options.ts";
 
 export interface Living {
   readonly bytesRead: number;
   ping(): void;
-  /** Nothing arrived for as long as a connection may be silent. */
+  /** Called if nothing has arrived for `maxSilentIntervals` intervals. */
   giveUp(): void;
 }
 
@@ -24,6 +15,13 @@ interface Pulse {
 /** Each ping is a system call, and thousands in one turn would delay heartbeats. */
 const checksPerTurn = 64;
 
+/**
+ * Detects connections that died without closing, for example after a power failure or a firewall timeout.
+ *
+ * A network has one timer, which runs only while there are connections. There is no cost per frame: the check
+ * reads the byte count of each socket and pings only idle connections. It counts rounds instead of time, so a
+ * paused process does not drop its peers when it resumes.
+ */
 export class Liveness {
   readonly #intervalMs: number;
   readonly #pulses = new Map<Living, Pulse>();

@@ -1,8 +1,4 @@
-/**
- * What a WebSocket network can be told, resolved once into a full, frozen object.
- *
- * Unsafe or contradictory options are refused here, before anything listens.
- */
+/** The options of a WebSocket network. Unsafe or contradictory options are rejected before anything listens. */
 import {
   guardLogger,
   type Logger,
@@ -16,46 +12,38 @@ import { checkAllowedHosts } from "./hostPolicy.ts";
 import type { Pages } from "./pages.ts";
 import { sealBytes } from "./sealedFrame.ts";
 
-/** PEM texts. */
+/** Certificates and keys are in PEM format. */
 export interface TlsOptions {
-  /** The certificate chain that this node shows, and its key. Needed to listen at a `wss://` address. */
+  /** This node's certificate chain. `cert` and `key` are required to listen at a `wss://` address. */
   readonly cert?: string | Uint8Array;
   readonly key?: string | Uint8Array;
-  /** Who may have signed the other side's certificate. Default: the authorities that Node.js trusts. */
+  /** The trusted certificate authorities. Default: the authorities that Node.js trusts. */
   readonly ca?: string | Uint8Array;
-  /** Whether those who connect must show a certificate signed by `ca`. Default false. */
+  /** If true, incoming connections must present a certificate signed by `ca`. Default: false. */
   readonly requireClientCertificate?: boolean;
 }
 
 export interface WebSocketNetworkOptions {
   readonly tls?: TlsOptions;
-  /**
-   * At least 16 characters, the same on all nodes and clients: whoever does not know it is refused at once.
-   */
+  /** A secret of at least 16 characters that all nodes and clients share. Connections without it are refused. */
   readonly secret?: string;
   /**
    * Additional host names that a listener without credentials accepts in the `Host` header. `"*"` accepts any name.
    * Loopback names, the listen address and the names in the TLS certificate are always accepted.
    */
   readonly allowedHosts?: readonly string[];
-  /** Frames above this close the connection that carries them. At most 16 MiB, which is the default. */
+  /** A larger frame closes its connection. Default and maximum: 16 MiB. */
   readonly maxFrameBytes?: number;
   /** WebSocket connections that one listener holds at once. Default 5,000, or fewer if descriptors are scarce. */
   readonly maxConnections?: number;
-  /**
-   * How often a connection is asked for a sign of life (default 2,000 ms); it is given up after three without
-   * one.
-   */
+  /** The ping interval of an idle connection, which is closed after three silent intervals. Default: 2,000 ms. */
   readonly pingIntervalMs?: number;
-  /**
-   * How long those who connect may take to say who they are, and a goodbye may take. Defaults 5,000 and 1,000
-   * ms.
-   */
+  /** The time limits of the opening and closing handshakes. Defaults: 5,000 ms and 1,000 ms. */
   readonly handshakeTimeoutMs?: number;
   readonly closeTimeoutMs?: number;
-  /** What a listener answers to plain HTTP requests. Default: sentences alone. */
+  /** Handles plain HTTP requests. Default: no routes. */
   readonly pages?: Pages;
-  /** Silent by default. */
+  /** Default: no logging. */
   readonly logger?: Logger;
 }
 
@@ -72,10 +60,10 @@ export interface ResolvedOptions {
   readonly logger: Logger;
 }
 
-/** Ping intervals without anything arriving after which a connection counts as dead. */
+/** A connection is considered dead after this many ping intervals without input. */
 export const maxSilentIntervals = 3;
 
-/** What both ends of every WebSocket are set to. `closeTimeout` is too new for the published types of ws. */
+/** Returns the ws options for both sides of a connection. The published ws types lack `closeTimeout`. */
 export function socketSettings(options: ResolvedOptions): {
   readonly perMessageDeflate: false;
   readonly maxPayload: number;
@@ -115,9 +103,8 @@ export function resolveOptions(options: WebSocketNetworkOptions): ResolvedOption
 }
 
 /**
- * Refuses (`INVALID_OPTIONS`) an address off the loopback that strangers could speak to: it takes `wss://`
- * with a certificate, or a secret, or the word that this is meant. Also refuses `wss://` without certificate
- * and key.
+ * Throws `INVALID_OPTIONS` if a non-loopback address has no TLS, no `secret` and no `insecure` option, or if
+ * a `wss://` address has no certificate and key.
  */
 export function checkListenAddress(
   address: string,
@@ -125,24 +112,23 @@ export function checkListenAddress(
 ): void {
   const { secure, host } = parseAddress(address);
   if (secure && (options.tls?.cert === undefined || options.tls.key === undefined)) {
-    throw invalid(`To listen at ${address} takes a TLS certificate and its key.`);
+    throw invalid(`Listening at ${address} requires a TLS certificate and key.`);
   }
   if (secure || isLoopback(host) || options.secret !== undefined || options.insecure === true) return;
   throw invalid(
-    `${address} can be reached from other machines, and who reaches it could read and change the data. ` +
-      "Listen at a wss:// address with TLS, or give a shared secret, or say that it is meant to be insecure.",
+    `${address} can be reached from other machines, which could read and change the data. ` + "Use a wss:// address with TLS, set a shared secret, or set the insecure option.",
   );
 }
 
 function checkRange(name: string, value: number, min: number, max: number): void {
   if (Number.isSafeInteger(value) && value >= min && value <= max) return;
-  throw invalid(`${name} is ${value}, and must be a whole number from ${min} to ${max}.`);
+  throw invalid(`${name} is ${value}, but must be an integer from ${min} to ${max}.`);
 }
 
 function checkSecret(secret: string | undefined): void {
   if (secret === undefined || secret.length >= minSecretLength) return;
   const length = secret.length;
-  throw invalid(`The shared secret has ${length} characters, and needs at least ${minSecretLength}.`);
+  throw invalid(`The shared secret has ${length} characters, but needs at least ${minSecretLength}.`);
 }
 
 const tlsNames: OptionNames<TlsOptions> = { cert: true, key: true, ca: true, requireClientCertificate: true };
@@ -161,10 +147,10 @@ function copyTls(tls: TlsOptions): TlsOptions {
 function checkTls(tls: TlsOptions | undefined): void {
   if (tls === undefined) return;
   if ((tls.cert === undefined) !== (tls.key === undefined)) {
-    throw invalid("A TLS certificate and its key go together: give both or none.");
+    throw invalid("tls.cert and tls.key must be set together.");
   }
   if (tls.requireClientCertificate === true && tls.ca === undefined) {
-    throw invalid("To require certificates of clients takes the authority (ca) that signs them.");
+    throw invalid("tls.requireClientCertificate requires a certificate authority in tls.ca.");
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * What a port answers to plain HTTP requests: the pages that its owner serves, the challenge of the shared secret, and
- * a sentence for everyone else. Pages are few and small; a watcher may wait for one.
+ * The listener's plain HTTP responses: configured routes, authentication challenges, refusals and errors.
+ * Responses are small, and a route may long-poll.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { challengeHeader, headerOf } from "./helloHeaders.ts";
@@ -10,12 +10,12 @@ import { type Challenges, isEqual } from "./secret.ts";
 import type { SocketBudget } from "./socketBudget.ts";
 
 export interface PageRequest {
-  /** As in the request, without the query: `/metrics`. */
+  /** The path without the query, such as `/metrics`. */
   readonly path: string;
   readonly query: URLSearchParams;
-  /** It showed the shared secret (`authorization: Bearer …`), or none is asked for. */
+  /** True if the request has the shared secret (`authorization: Bearer …`), or no secret is required. */
   readonly isTrusted: boolean;
-  /** Aborted when nobody waits for the page any more. */
+  /** Aborted when the response closes. */
   readonly signal: AbortSignal;
   /** Closes the connection and discards what the client has not read. */
   readonly disconnect: () => void;
@@ -28,8 +28,8 @@ export interface Page {
 }
 
 /**
- * Returns undefined if there is no such page. A promise counts as a long poll; a `queued` page waits only for CPU time
- * and does not. A rejection is answered with 500 and logged.
+ * Returns undefined if no route matches. A promise counts as a long poll. A `queued` response does not,
+ * because it waits only for CPU time. A rejection is logged and causes a 500 response.
  */
 export type Pages = (
   request: PageRequest,
@@ -80,16 +80,16 @@ export class PlainAnswers {
     if (secret !== undefined && headerOf(request.headers, challengeHeader) !== undefined) {
       if (response.shouldKeepAlive) response.setHeader("connection", "keep-alive");
       response.setHeader(challengeHeader, this.#challenges.give(performance.now()));
-      return sentence(401, "Prove that you know the shared secret.");
+      return sentence(401, "Authenticate with the shared secret.");
     }
     const url = URL.parse(request.url ?? "/", "http://node");
     if (url === null) return sentence(400, "The request target is not a valid URL.");
     if (url.pathname === "/") {
       response.setHeader("upgrade", "websocket");
-      return sentence(426, "This port speaks WebSocket: it is one of a Quorate node.");
+      return sentence(426, "This is a Quorate node. Connect with WebSocket.");
     }
     if (request.method !== "GET" && request.method !== "HEAD") {
-      return sentence(405, "Pages of a Quorate node are only read: GET them.");
+      return sentence(405, "Method not allowed. Use GET or HEAD.");
     }
     const gone = new AbortController();
     response.once("close", () => gone.abort());
@@ -103,7 +103,7 @@ export class PlainAnswers {
     });
     if (page !== undefined && "queued" in page) return page.queued;
     if (page instanceof Promise && isTrusted) return this.#longPoll(request, page);
-    return page ?? sentence(404, "There is no such page at this Quorate node.");
+    return page ?? sentence(404, "Not found.");
   }
 
   /** Only requests that wait count towards the limit, so long polls cannot make a health check fail. */

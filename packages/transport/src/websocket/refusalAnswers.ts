@@ -1,6 +1,3 @@
-/**
- * The HTTP answers of a port that speaks WebSocket: refusals of an upgrade, and sentences for everyone else.
- */
 import { STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
 import type { Refusal } from "@quorate/raft";
@@ -8,7 +5,7 @@ import { asText } from "../codec/fields.ts";
 import { maxReasonLength } from "../limits.ts";
 import { refusalHeader } from "./helloHeaders.ts";
 
-/** Writes a whole answer to a socket that no HTTP parser serves any more, and ends it. */
+/** Writes a complete response to a socket that the HTTP server has released, and closes it. */
 export function answerAndEnd(
   socket: Duplex,
   status: number,
@@ -32,7 +29,7 @@ export function answerAndEnd(
   socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${head.join("")}\r\n${body}`);
 }
 
-/** A refusal that `readRefusal` of the other side understands. */
+/** Sends a refusal in the format that `readRefusal` parses. */
 export function refuse(
   socket: Duplex,
   status: number,

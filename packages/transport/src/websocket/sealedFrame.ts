@@ -1,14 +1,14 @@
-/**
- * A frame with its CRC-32 in front. TCP's own sum has 16 bits and is often left to hardware: what it lets through
- * (Stone and Partridge, "When the CRC and TCP checksum disagree", SIGCOMM 2000) would enter a log unnoticed and let two
- * nodes differ for ever. A damaged frame is never handed on; its connection ends, and what matters is sent again.
- */
 import { crc32 } from "node:zlib";
 
-/** Bytes that sealing adds. */
 export const sealBytes = 4;
 
-/** A copy, since a seal and its frame are one message; that costs less than the checksum does. */
+/**
+ * Returns a copy of the frame, prefixed with its CRC-32. The copy costs less than the checksum.
+ *
+ * The TCP checksum has only 16 bits and is often offloaded to hardware. Corruption that it misses would enter
+ * the log and make replicas diverge permanently (Stone and Partridge, "When the CRC and TCP checksum
+ * disagree", SIGCOMM 2000). A corrupt frame closes its connection, and the sender retransmits as needed.
+ */
 export function seal(frame: Uint8Array): Uint8Array {
   const sealed = Buffer.allocUnsafe(sealBytes + frame.length);
   sealed.writeUInt32BE(crc32(frame), 0);
@@ -16,7 +16,7 @@ export function seal(frame: Uint8Array): Uint8Array {
   return sealed;
 }
 
-/** The frame, which aliases `sealed`; undefined where it is not what was sent. */
+/** Returns a view of the frame without its checksum, or undefined if the checksum does not match. */
 export function unseal(sealed: Buffer): Uint8Array | undefined {
   if (sealed.length < sealBytes) return undefined;
   const frame = sealed.subarray(sealBytes);

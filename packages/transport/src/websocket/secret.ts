@@ -1,14 +1,16 @@
 /**
- * The shared secret: both sides prove that they know it, without showing it.
+ * The connection handshake. Hellos travel as `x-quorate-<field>` headers in the upgrade request and response,
+ * so both sides are identified before any frame is parsed.
  *
- *     dialler  ──▶  who are you? I choose nonce n …            (a plain request)
- *     listener ◀──  prove it against challenge c
- *     dialler  ──▶  HMAC(secret, "dial", c, n, its hello)      (the upgrade, on the same connection)
- *     listener ◀──  HMAC(secret, "answer", c, n, both hellos)
+ * If there is a shared secret, both sides prove that they know it without sending it:
  *
- * Each challenge is good for one attempt and a few seconds, so that a proof which was overheard opens
- * nothing. The secret keeps strangers out; against someone who sits on the wire between two nodes it takes
- * TLS.
+ *     dialler  ──▶  request a challenge                            (plain HTTP)
+ *     listener ──▶  challenge c
+ *     dialler  ──▶  nonce n, HMAC(secret, "dial", c, n, hello)     (the upgrade, on the same connection)
+ *     listener ──▶  HMAC(secret, "answer", c, n, both hellos)
+ *
+ * A challenge is valid for one attempt within a few seconds, so a captured proof cannot be replayed. The
+ * secret only authenticates the handshake. Protection from an attacker on the network path requires TLS.
  */
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import type { Hello } from "@quorate/raft";
@@ -17,7 +19,7 @@ export interface ProofFacts {
   readonly challenge: string;
   readonly nonce: string;
   readonly hello: Hello;
-  /** Only in the listener's proof. */
+  /** The listener's hello. Present only in the listener's proof. */
   readonly answer?: Hello;
 }
 
@@ -29,7 +31,10 @@ export function isChallenge(text: string | undefined): text is string {
   return text !== undefined && /^[0-9a-f.]{32,128}$/.test(text);
 }
 
-/** Returns the facts that authenticate a refusal. The field name is not valid in a hello, so the two cannot collide. */
+/**
+ * Returns the input that authenticates a refusal. The field name is not valid in a hello, so the two cannot
+ * collide.
+ */
 export function refusalFacts(facts: ProofFacts, code: string): ProofFacts {
   return { ...facts, answer: { "-refusal": code } };
 }
@@ -37,12 +42,12 @@ export function refusalFacts(facts: ProofFacts, code: string): ProofFacts {
 export function prove(secret: string, facts: ProofFacts): string {
   const { challenge, nonce, hello, answer } = facts;
   const side = answer === undefined ? "dial" : "answer";
-  // JSON keeps the parts apart: no two sets of facts have the same text.
+  // JSON is unambiguous, so different inputs never produce the same text.
   const text = JSON.stringify(["quorate", side, challenge, nonce, sorted(hello), sorted(answer ?? {})]);
   return createHmac("sha256", secret).update(text).digest("hex");
 }
 
-/** In constant time. */
+/** Verifies a proof in constant time. */
 export function isProof(secret: string, facts: ProofFacts, shown: string | undefined): boolean {
   return isEqual(prove(secret, facts), shown);
 }

@@ -1,8 +1,8 @@
 /**
- * A channel over one WebSocket. Frames are handed over at once, in both directions, and never kept.
+ * A channel over one WebSocket. Frames are passed on immediately in both directions, without a queue.
  *
- * It is paused until its owner opens it, so that nothing is delivered to nobody. Why it ended is told from
- * what happened first: our close, the other side's FIN or RST, or a failure.
+ * The socket is paused until the owner calls `open`, so no frame is lost. The close cause is the first of
+ * these events: a local close, a remote FIN or RST, or a failure.
  */
 import type { Socket } from "node:net";
 import type { Channel, ChannelHandlers, CloseCause, Logger } from "@quorate/raft";
@@ -11,7 +11,7 @@ import { asText } from "../codec/fields.ts";
 import type { Liveness, Living } from "./liveness.ts";
 import { seal, unseal } from "./sealedFrame.ts";
 
-/** WebSocket codes for a close (RFC 6455 §7.4.1). */
+/** WebSocket close codes (RFC 6455 §7.4.1). */
 const normalClosure = 1_000;
 const protocolError = 1_002;
 const unsupportedData = 1_003;
@@ -21,7 +21,7 @@ const maxCloseReasonBytes = 120;
 /** The header and mask of a ping or pong from a client (RFC 6455 §5.2). */
 const controlHeaderBytes = 6;
 
-/** Socket errors that say that the other side, or its machine, ended the connection. */
+/** These socket errors mean that the remote process or host closed the connection. */
 const remoteErrors: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE"]);
 
 interface End {
@@ -34,7 +34,7 @@ export class WebSocketChannel implements Channel, Living {
   readonly #socket: Socket;
   readonly #logger: Logger;
   #handlers: ChannelHandlers | undefined;
-  /** Known as soon as something begins the end; told once the WebSocket has closed. */
+  /** Set when closing starts, and reported when the WebSocket has closed. */
   #end: End | undefined;
   #isClosed = false;
   /** Bytes read since the last complete frame, if the owner controls reading. */
@@ -121,7 +121,7 @@ export class WebSocketChannel implements Channel, Living {
   giveUp(): void {
     // The other side is not silent if its input is waiting for the owner to read it.
     if (this.#handlers?.readable !== undefined && this.#socket.readableLength > 0) return;
-    this.#begin({ cause: "failed", reason: "the other side went silent" });
+    this.#begin({ cause: "failed", reason: "keep-alive timed out" });
     this.#webSocket.terminate();
   }
 
@@ -138,19 +138,19 @@ export class WebSocketChannel implements Channel, Living {
   #received(data: RawData, isBinary: boolean): void {
     if (this.#end !== undefined) return;
     if (!isBinary) {
-      this.#finish({ cause: "failed", reason: "the other side sent text" }, unsupportedData);
+      this.#finish({ cause: "failed", reason: "unexpected text frame" }, unsupportedData);
       return;
     }
     const frame = unseal(data as Buffer);
     if (frame !== undefined) this.#handlers?.frame(frame);
-    else this.#finish({ cause: "failed", reason: "a frame was damaged on its way here" }, protocolError);
+    else this.#finish({ cause: "failed", reason: "frame checksum mismatch" }, protocolError);
   }
 
   #finish(end: End, code: number): void {
     if (this.#end !== undefined) return;
     this.#end = end;
     this.#webSocket.close(code, asText(end.reason, maxCloseReasonBytes));
-    this.#webSocket.resume(); // the other side's goodbye must be read, also where nobody opened
+    this.#webSocket.resume(); // Read the remote close frame, even if the channel was never opened.
   }
 
   #begin(end: End): void {

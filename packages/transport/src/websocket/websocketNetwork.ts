@@ -1,4 +1,3 @@
-/** The network that nodes and clients really use: WebSockets over TCP or TLS. */
 import type { Network } from "@quorate/raft";
 import { dialWebSocket } from "./dial.ts";
 import { listenWebSocket } from "./listen.ts";
@@ -6,14 +5,14 @@ import { Liveness } from "./liveness.ts";
 import { resolveOptions, type WebSocketNetworkOptions } from "./options.ts";
 
 /**
- * Connections over WebSocket, `ws://host:port` or `wss://host:port`.
+ * Creates the WebSocket network, for `ws://host:port` and `wss://host:port` addresses.
  *
- * Each side shows its hello in HTTP headers, and with a `secret` proves that it knows it, before any frame is
- * decoded. A frame is one binary message of at most `maxFrameBytes` (16 MiB); a larger one, or text, closes
- * its connection and nothing else. A connection over which nothing arrives for three ping intervals (6 s) has
- * failed.
+ * Both sides exchange hellos in HTTP headers, and prove the `secret` if there is one, before any frame is
+ * decoded. A frame is one binary message of at most `maxFrameBytes` (16 MiB). A larger message or a text
+ * message closes only its own connection. A connection fails if nothing arrives for three ping intervals (6
+ * s).
  *
- * Throws `INVALID_OPTIONS` for options that contradict each other.
+ * Throws `INVALID_OPTIONS` if the options are invalid or contradictory.
  */
 export function websocketNetwork(options: WebSocketNetworkOptions = {}): Network {
   const resolved = resolveOptions(options);

@@ -1,53 +1,49 @@
-/**
- * In what the three databases differ: names, parameters, how a transaction begins, and who ends one whose holder has
- * frozen. Statements themselves stand in `guardStatements` and `rowStatements`. Must hold no connection and no state.
- */
+/** Differences between databases: identifiers, placeholders, transaction setup and idle timeouts. */
 import { QuorateError } from "@quorate/raft";
 
-/** `mysql` is MariaDB too. */
+/** Use `mysql` for MariaDB. */
 export type SqlDialect = "postgresql" | "mysql" | "sqlite";
 
 export const sqlDialects: readonly SqlDialect[] = ["postgresql", "mysql", "sqlite"];
 
-/** As every driver takes it: placeholders in `text`, their values in `params`. */
+/** A parameterized statement. `params` holds the values for the placeholders in `text`. */
 export interface SqlStatement {
   readonly text: string;
   readonly params: readonly unknown[];
 }
 
 export interface Timeouts {
-  /** How long the guard waits for another holder's transaction, ms. */
+  /** How long the guard waits for another holder's transaction. */
   readonly lockTimeoutMs: number;
-  /** How long the database lets a transaction do nothing before it ends it, ms. */
+  /** How long a transaction may be idle before the database aborts it. */
   readonly idleTimeoutMs: number;
 }
 
-/** Longer than PostgreSQL's 63 bytes is cut off there in silence, to a name that may be another's. */
+/** PostgreSQL silently truncates identifiers to 63 bytes, so longer names could collide. */
 const identifier = /^[A-Za-z_][A-Za-z0-9_]{0,62}$/;
 
-/** `what` names it in the message. A table may have its schema before it: `billing.fence`. */
+/** Validates and quotes an identifier. A table name may include a schema, as in `billing.fence`. */
 export function quotedName(dialect: SqlDialect, name: string, what: "table" | "column"): string {
   const parts = typeof name === "string" ? name.split(".") : [];
   const most = what === "table" ? 2 : 1;
   if (parts.length < 1 || parts.length > most || !parts.every((part) => identifier.test(part))) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `The ${what} ${JSON.stringify(name)} is no name: letters, digits and _, at most 63, not a digit first` +
-        `${what === "table" ? ", with its schema and a dot before it if need be" : ""}.`,
+      `Invalid ${what} name ${JSON.stringify(name)}: use at most 63 letters, digits or underscores, and do not start ` + `with a digit.${what === "table" ? " The form schema.table is also allowed." : ""}`,
     );
   }
   const mark = dialect === "mysql" ? "`" : '"';
   return parts.map((part) => `${mark}${part}${mark}`).join(".");
 }
 
-/** Counted from 1. */
+/** `position` starts at 1. */
 export function placeholder(dialect: SqlDialect, position: number): string {
   return dialect === "postgresql" ? `$${position}` : "?";
 }
 
-/** The savepoint that shows whether the guard's transaction is still the one in which the work runs. */
+/** Releasing this savepoint proves that the work did not end the guarded transaction. */
 export const savepoint = "quorate_fence";
-/** Another one: in MySQL a savepoint of the same name takes the place of the first. */
+/** A separate name, because MySQL replaces an existing savepoint that has the same name. */
 export const guardSavepoint = "quorate_guard";
 
 function plain(text: string): SqlStatement {
@@ -55,9 +51,11 @@ function plain(text: string): SqlStatement {
 }
 
 /**
- * Opens a transaction. A holder that froze in one keeps the guard row locked, so the database itself has to end it:
- * PostgreSQL after `idle_in_transaction_session_timeout`, MySQL and MariaDB after `wait_timeout`, which counts between
- * any two statements and is put back at the end. SQLite has only its one lock, and no server to take it away.
+ * Returns the statements that begin a transaction.
+ *
+ * A paused holder keeps the guard row locked, so the database must abort idle transactions. PostgreSQL uses
+ * `idle_in_transaction_session_timeout`. MySQL and MariaDB use `wait_timeout`, which applies to the whole
+ * session and is restored afterwards. SQLite has no server that could revoke its lock.
  */
 export function opening(dialect: SqlDialect, { lockTimeoutMs, idleTimeoutMs }: Timeouts): SqlStatement[] {
   const seconds = (ms: number): number => Math.ceil(ms / 1_000);
@@ -81,14 +79,14 @@ export function opening(dialect: SqlDialect, { lockTimeoutMs, idleTimeoutMs }: T
         plain("START TRANSACTION"),
       ];
     case "sqlite":
-      // Not deferred: a read before the first write would be of a snapshot that the guard has not protected.
+      // A deferred transaction could read from a snapshot taken before the guard.
       return [plain("BEGIN IMMEDIATE")];
     default:
       return unknownDialect(dialect);
   }
 }
 
-/** Puts back what `opening` set for longer than the transaction. */
+/** Returns the statements that restore the session settings after a transaction. */
 export function closing(dialect: SqlDialect): SqlStatement[] {
   if (dialect !== "mysql") return [];
   return [
@@ -99,6 +97,6 @@ export function closing(dialect: SqlDialect): SqlStatement[] {
 export function unknownDialect(dialect: never): never {
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `The dialect ${JSON.stringify(dialect)} is not known; it is one of ${sqlDialects.join(", ")}.`,
+    `Unknown dialect ${JSON.stringify(dialect)}: expected one of ${sqlDialects.join(", ")}.`,
   );
 }

@@ -1,30 +1,37 @@
 /**
- * The guard row: one row for each resource, which holds the highest term that ever acted on it. A transaction's first
- * statement raises it to its own term, or finds a newer one and is refused; either way the row stays locked to the end
- * of the transaction, so that no newer term acts between the check and the commit. Builds statements, runs none.
+ * Builds the SQL for the two kinds of fence.
+ *
+ * A guard row stores the highest term that has used a resource. A transaction first raises the row to its own
+ * term, and is rejected if the row has a newer one. The row stays locked until the transaction ends, so no
+ * newer term can write between the check and the commit.
+ *
+ * A row fence is a column that stores the term of the row's last writer. The UPDATE itself compares it, so no
+ * transaction is needed. It protects only that row: a stale holder can still write rows that no newer holder
+ * has written.
  */
 import type { FencedAct } from "../fencedAct.ts";
 import { placeholder, type SqlDialect, type SqlStatement, unknownDialect } from "./dialects.ts";
 
 export interface GuardStatements {
-  /** Raises the row to this term unless it holds a newer one, and locks it. */
+  /** Locks the row, and raises it to this term unless it has a newer one. */
   readonly claim: SqlStatement;
-  /** Asks which term the row holds, as column `term`. */
+  /** Selects the row's current term as the column `term`. */
   readonly look: SqlStatement;
   /**
-   * `claim`: it answers with the row where it was granted, and with none where it was refused.
-   * `look`: it answers with no row ever, and its affected rows tell a repeated term and a refused one alike.
+   * The statement whose result determines success. With `claim`, a returned row means success. With `lookup`,
+   * compare the selected term, because the result of `claim` cannot distinguish a repeated term from a stale
+   * one.
    */
   readonly judgedBy: "claim" | "look";
 }
 
-/** `table` is quoted already. */
+/** `table` must already be quoted. */
 export function createTable(dialect: SqlDialect, table: string): string {
   switch (dialect) {
     case "postgresql":
       return `CREATE TABLE IF NOT EXISTS ${table} (resource text PRIMARY KEY, term bigint NOT NULL CHECK (term >= 1))`;
     case "mysql":
-      // VARBINARY, for a collation would take two names for one; InnoDB, for other engines lock no row.
+      // VARBINARY prevents a collation from treating two names as equal. InnoDB provides row locks.
       return (
         `CREATE TABLE IF NOT EXISTS ${table} (resource VARBINARY(255) NOT NULL PRIMARY KEY, ` +
         "term BIGINT NOT NULL CHECK (term >= 1)) ENGINE = InnoDB"
@@ -36,15 +43,15 @@ export function createTable(dialect: SqlDialect, table: string): string {
   }
 }
 
-/** `table` is quoted already. */
+/** `table` must already be quoted. */
 export function guardStatements(dialect: SqlDialect, table: string, act: FencedAct): GuardStatements {
   return dialect === "mysql" ? mysqlGuard(table, act) : returningGuard(dialect, table, act);
 }
 
 /**
- * PostgreSQL waits for whoever has the row, tests `WHERE` on the row as it was then committed, and locks it also where
- * the test fails. At REPEATABLE READ and above it may end with a serialization failure (40001) instead of an answer,
- * which refuses as well. SQLite has one writer at a time.
+ * PostgreSQL waits for the row lock, evaluates `WHERE` on the latest committed row, and keeps the lock even
+ * if the condition is false. At REPEATABLE READ and above, it may instead reject the transaction with a
+ * serialization failure (40001). SQLite allows only one writer at a time.
  */
 function returningGuard(dialect: SqlDialect, table: string, { resource, term }: FencedAct): GuardStatements {
   const [first, second] = [placeholder(dialect, 1), placeholder(dialect, 2)];
@@ -61,9 +68,9 @@ function returningGuard(dialect: SqlDialect, table: string, { resource, term }: 
 }
 
 /**
- * MySQL has neither `RETURNING` nor a condition on its upsert, and the affected rows of one that changes nothing are 0
- * or 1 by a flag of the connection. So the upsert takes the greater term and locks the row, and a locking read tells
- * which it is: it sees what is committed now, where a plain one would see the snapshot of an earlier read.
+ * MySQL's upsert supports neither `RETURNING` nor a condition. If it changes nothing, it reports 0 or 1
+ * affected rows depending on a connection flag. So the upsert stores the greater term, and a locking read
+ * fetches it. A plain read could see an older snapshot.
  */
 function mysqlGuard(table: string, { resource, term }: FencedAct): GuardStatements {
   return {

@@ -1,6 +1,6 @@
 /**
- * @quorate/client/fencing/sql: a lease's term, checked by the database that the lease protects. Depends on no driver:
- * whatever has `query(text, params)` fits.
+ * @quorate/client/fencing/sql checks a lease's term inside the protected database. It works with any driver
+ * that has `query(text, params)`.
  */
 export type { FencedAct } from "../fencedAct.ts";
 export { StaleTermError } from "../staleTermError.ts";

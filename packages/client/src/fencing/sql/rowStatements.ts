@@ -1,28 +1,26 @@
-/**
- * The row fence: a column that holds the term of the last writer, compared in the very statement that writes. Needs no
- * transaction, and protects the row alone: an old holder may still write rows that no newer one has touched. Builds
- * statements, runs none.
- */
 import { QuorateError } from "@quorate/raft";
 import { requireTerm } from "../fencedAct.ts";
 import { placeholder, quotedName, type SqlDialect, type SqlStatement } from "./dialects.ts";
 
 export interface RowUpdate {
   readonly table: string;
-  /** The columns that say which row, a unique key, with their values; null is refused, for it equals nothing. */
+  /** The columns and values of a unique key. Null is rejected, because it never matches. */
   readonly key: Readonly<Record<string, unknown>>;
-  /** The columns to write. May be empty: then only the fence is raised. */
+  /** The columns to write. If empty, only the fence is raised. */
   readonly set: Readonly<Record<string, unknown>>;
   /** The lease's term. */
   readonly term: number;
-  /** The column of the fence, `bigint NOT NULL DEFAULT 0`. Default `fence`. */
+  /** The fence column, declared as `bigint NOT NULL DEFAULT 0`. Default: `fence`. */
   readonly fence?: string;
 }
 
 export interface RowUpdateStatements {
   /** Writes the row unless its fence is newer. */
   readonly write: SqlStatement;
-  /** Asks for the row's fence, as column `term`: no row, a newer term, or in MySQL a row that was so already. */
+  /**
+   * Selects the row's fence as the column `term`. Use it to find out why `write` changed nothing: the row is
+   * missing, has a newer term, or (in MySQL) already had these values.
+   */
   readonly look: SqlStatement;
 }
 
@@ -39,7 +37,7 @@ export function rowStatements(dialect: SqlDialect, update: RowUpdate): RowUpdate
   if (keys.some(([name]) => name === fence) || values.some(([name]) => name === fence)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `The fence ${fence} is written by its own term; leave it out.`,
+      `Do not include the fence column ${fence} in key or set. It is set from the term.`,
     );
   }
 
@@ -53,14 +51,13 @@ export function rowStatements(dialect: SqlDialect, update: RowUpdate): RowUpdate
   return { write, look: lookAt(dialect, { target, column, keys }) };
 }
 
-/** mysql2 and its like write an object into the statement as `name = value, …` and a list as several values. */
+/** Drivers such as mysql2 expand an object to `name = value, …` and an array to several values. */
 function requirePlainValue([name, value]: Column): void {
   if (typeof value !== "object" || value === null || value instanceof Date || value instanceof Uint8Array)
     return;
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `The value of the column ${JSON.stringify(name)} is an object or a list, which MySQL's drivers would write into the ` +
-      "statement as a part of it. Give JSON as text.",
+    `The value of column ${JSON.stringify(name)} is an object or an array, which MySQL drivers expand into SQL. ` + "Pass JSON as a string.",
   );
 }
 
@@ -87,7 +84,7 @@ function columns(given: unknown, what: "key" | "set", least: number): readonly C
   if (entries.length < least || entries.length > maxColumns) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `${what} names ${least} to ${maxColumns} columns, with their values.`,
+      `${what} must be an object with ${least} to ${maxColumns} columns.`,
     );
   }
   const empty = entries.find(([, value]) => value === undefined || (what === "key" && value === null));

@@ -1,6 +1,5 @@
 /**
- * The guard row and the row fence over a connection: a few round trips around your own statements. Every way that does
- * not end in a clear consent of the database ends in an error.
+ * Runs fenced SQL over a connection. It fails closed: any result other than a clear success is an error.
  *
  *   BEGIN ─▶ timeouts ─▶ SAVEPOINT ─▶ claim ─▶ your work ─▶ RELEASE ─▶ COMMIT
  *                                       │ newer term: StaleTermError, ROLLBACK
@@ -25,50 +24,61 @@ import { createTable, type GuardStatements, guardStatements } from "./guardState
 import { type RowUpdate, type RowUpdateStatements, rowStatements } from "./rowStatements.ts";
 
 export interface SqlFenceOptions {
-  /** The guard rows' table, `name` or `schema.name`. Default `quorate_fence`. */
+  /** The table of guard rows, as `name` or `schema.name`. Default: `quorate_fence`. */
   readonly table?: string;
-  /** How long the guard waits for another holder's transaction: 1 to 3,600,000 ms, default 5,000. Not in SQLite. */
+  /**
+   * How long the guard waits for another holder's transaction, from 1 to 3,600,000 ms. Ignored for SQLite.
+   * Default: 5,000.
+   */
   readonly lockTimeoutMs?: number;
   /**
-   * How long a transaction may do nothing before the database ends it: 1 to 3,600,000 ms, default 10,000. It bounds how
-   * long a frozen holder keeps its successor waiting. Not in SQLite; whole seconds, rounded up, in MySQL.
+   * How long a transaction may be idle before the database aborts it, from 1 to 3,600,000 ms. This limits how
+   * long a paused holder blocks its successor. Ignored for SQLite, and rounded up to seconds for MySQL.
+   * Default: 10,000.
    */
   readonly idleTimeoutMs?: number;
 }
 
 export interface SqlFence {
   readonly dialect: SqlDialect;
-  /** Makes the table of the guard rows where there is none. */
+  /** SQL that creates the guard table if it does not exist. */
   readonly createTable: string;
-  /** The guard's statements, for those who run them by themselves: in a transaction, before all else. */
+  /** Returns the guard statements without running them. Run them first in your transaction. */
   guardStatements(act: FencedAct): GuardStatements;
-  /** The row fence's statements. */
+  /** Returns the row fence statements without running them. */
   rowStatements(update: RowUpdate): RowUpdateStatements;
   /**
-   * Checks the term inside a transaction that you opened, and locks the guard row to its end. It has to be the
-   * transaction's first statement, or follow other guards: of several resources, always in the same order.
-   * Rejects `StaleTermError`, then roll back; and with the database's own errors.
+   * Checks the term inside your own transaction, and locks the guard row until that transaction ends. Call it
+   * before any other statement. If you guard several resources, always use the same order.
+   *
+   * Rejects with `StaleTermError` or a database error. In both cases, roll back.
    */
   guard(connection: SqlConnection, act: FencedAct): Promise<void>;
   /**
-   * Runs `work` in a transaction of its own that the guard opens, commits, and gives its result. Without `work` it
-   * is the first act of a new holder: from its commit on no older term writes, so what is read then is final.
+   * Runs `work` in a new guarded transaction, commits, and returns the result. A new holder can call it
+   * without `work` before reading: after the commit, no older term can write.
    *
-   * Rejects `StaleTermError` (nothing was written), with what `work` threw (rolled back), or with the database's own
-   * error; where `COMMIT` fails, only the database knows whether it was done.
+   * Rejects with `StaleTermError` (nothing was written), the error from `work` (after a rollback), or a
+   * database error. If `COMMIT` fails, the outcome is unknown.
    */
   transaction<Result = void>(
     connection: SqlConnection,
     act: FencedAct,
     work?: () => Result | Promise<Result>,
   ): Promise<Result>;
-  /** Writes one row under its own fence. False: there is no such row. Rejects `StaleTermError`. */
+  /**
+   * Updates one row that has a fence column. Returns false if the row does not exist. Rejects with
+   * `StaleTermError`.
+   */
   updateRow(connection: SqlConnection, update: RowUpdate): Promise<boolean>;
 }
 
 const optionNames: OptionNames<SqlFenceOptions> = { table: true, lockTimeoutMs: true, idleTimeoutMs: true };
 
-/** Throws `INVALID_ARGUMENT` where an option makes no sense, `INVALID_OPTIONS` where there is none of that name. */
+/**
+ * Creates a SQL fence. Throws `INVALID_ARGUMENT` for an invalid value and `INVALID_OPTIONS` for an unknown
+ * option.
+ */
 export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): SqlFence {
   if (!sqlDialects.includes(dialect)) return unknownDialect(dialect as never);
   refuseUnknownOptions(options, { call: "sqlFence()", names: optionNames });
@@ -93,7 +103,8 @@ export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): Sq
       requireConnection(connection);
       const statements = statementsOf(act);
       if (dialect === "sqlite") await requireTransaction(connection);
-      // Outside a transaction PostgreSQL refuses the first of these and MySQL the last: the lock would be gone by then.
+      // The savepoint detects a missing transaction, without which the lock would not last. PostgreSQL then
+      // rejects the SAVEPOINT, and MySQL rejects the RELEASE.
       await ask(connection, bare(`SAVEPOINT ${guardSavepoint}`));
       await claim(connection, act, statements);
       await ask(connection, bare(`RELEASE SAVEPOINT ${guardSavepoint}`));
@@ -122,7 +133,7 @@ function timeout(ms: number, name: string): number {
   if (Number.isInteger(ms) && ms >= 1 && ms <= 3_600_000) return ms;
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `${name} is ${ms}; it has to be an integer from 1 to 3600000 ms.`,
+    `${name} is ${ms}; it must be an integer from 1 to 3600000 ms.`,
   );
 }
 
@@ -138,24 +149,22 @@ async function claim(
   if (found !== undefined && found > term) throw new StaleTermError(resource, term, found);
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `The guard row of ${JSON.stringify(resource)} answered term ${found ?? "none"} to term ${term}. Has the table the ` +
-      "key and the types of createTable, and does query() give the rows of every statement?",
+    `Expected term ${term} in the guard row of ${JSON.stringify(resource)}, but found ${found ?? "none"}. ` + "Check that the table matches createTable and that query() returns the rows of every statement.",
   );
 }
 
-/** Those with a guarded transaction under way. */
+/** Connections with a guarded transaction in progress. */
 const atWork = new WeakSet<SqlConnection>();
 
 /**
- * A second transaction on a connection would join the first one, or end it, and what is left of either's work would be
- * written without a guard. Refused and not queued: one inside the work of another would wait for its own end.
+ * Allows one guarded transaction per connection. A second would join or end the first, leaving some writes
+ * unguarded. It is rejected, because queueing would deadlock a nested call.
  */
 async function alone<Result>(connection: SqlConnection, run: () => Promise<Result>): Promise<Result> {
   if (atWork.has(connection)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "This connection has a guarded transaction under way, and nothing was sent. Await its end first, or take another " +
-        "connection; several resources in one transaction are what guard() is for.",
+      "This connection already has a guarded transaction in progress. Nothing was sent. Wait for it or use another " + "connection. To fence several resources in one transaction, use guard().",
     );
   }
   atWork.add(connection);
@@ -166,18 +175,18 @@ async function alone<Result>(connection: SqlConnection, run: () => Promise<Resul
   }
 }
 
-/** SQLite alone opens a transaction of its own for a savepoint outside of one, and ends it with that. */
+/** SQLite needs a separate check, because SAVEPOINT implicitly starts a transaction there. */
 async function requireTransaction(connection: SqlConnection): Promise<void> {
   try {
     await ask(connection, bare("BEGIN"));
   } catch {
-    // There is one: it goes on as it was.
+    // A transaction is already open, and the failed BEGIN does not affect it.
     return;
   }
   await ask(connection, bare("ROLLBACK"));
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    "guard() was called outside of a transaction, where it protects nothing: BEGIN IMMEDIATE comes before it. Nothing was written.",
+    "guard() was called outside of a transaction. Run BEGIN IMMEDIATE first. Nothing was written.",
   );
 }
 
@@ -195,8 +204,8 @@ async function fenced<Result>(
     await ask(connection, bare("COMMIT"));
     return result;
   } catch (error) {
-    // The first error is the one that tells. Where the connection is lost, its transaction is rolled back by its end.
-    // SQLite refuses to open one within another: that other one is not ours to roll back.
+    // Report the original error. If the connection was lost, the database rolls back by itself. In SQLite,
+    // BEGIN fails inside the caller's own transaction, which must not be rolled back here.
     if (isOpen || dialect !== "sqlite") await attempt(connection, bare("ROLLBACK"));
     throw error;
   } finally {
@@ -204,15 +213,14 @@ async function fenced<Result>(
   }
 }
 
-/** Work that commits by itself, or by a statement that commits in passing, would go on without the lock. */
+/** Detects work that committed, explicitly or implicitly, and so continued without the lock. */
 async function requireSameTransaction(connection: SqlConnection): Promise<void> {
   try {
     await ask(connection, bare(`RELEASE SAVEPOINT ${savepoint}`));
   } catch (cause) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "The transaction that the guard opened is not there any more: the work ended it (in MySQL a statement on a schema " +
-        "does), kept an error of the database to itself, or the connection was lost. Find out what was written.",
+      "The guarded transaction ended early. Either the work ended it (DDL statements do so in MySQL), the work " + "ignored a database error, or the connection was lost. Check which writes were committed.",
       { outcome: "unknown", cause },
     );
   }
@@ -222,7 +230,7 @@ async function attempt(connection: SqlConnection, statement: SqlStatement): Prom
   try {
     await ask(connection, statement);
   } catch {
-    // Whoever uses the connection next is told the same by it.
+    // The next query on this connection will report the same problem.
   }
 }
 
@@ -237,6 +245,6 @@ async function updateRow(
   if (dialect === "mysql" ? affectedRows(answer) > 0 : termIn(answer) !== undefined) return true;
   const found = termIn(await ask(connection, look));
   if (found !== undefined && found > term) throw new StaleTermError(table, term, found);
-  // MySQL counts no row that was already as it should be.
+  // MySQL does not count a row that already had the new values.
   return dialect === "mysql" && found === term;
 }

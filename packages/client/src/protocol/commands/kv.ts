@@ -14,7 +14,7 @@ import {
   valueFormat,
 } from "./field.ts";
 
-/** What must be true of the key for the command to take effect. */
+/** The precondition of a write. */
 export type Condition =
   | { readonly kind: "none" }
   | { readonly kind: "absent" }

@@ -28,36 +28,36 @@ import {
   valueFormat,
 } from "./field.ts";
 
-/** What a candidate for a lease says of itself. */
+/** Optional attributes of a lease candidate. */
 export interface Candidacy {
-  /** Compared before the priority; higher ones come first. From 0. */
+  /** A non-negative rank that is compared before the priority. Higher values come first. */
   readonly preference: number;
-  /** For people, UTF-8; empty where it has none. */
+  /** A display label in UTF-8. May be empty. */
   readonly version: ByteString;
   readonly zone: ByteString;
 }
 
 export const plainCandidacy: Candidacy = { preference: 0, version: "", zone: "" };
 
-/** It says nothing. */
+/** True if all attributes have their default values. */
 export function isPlainCandidacy({ preference, version, zone }: Candidacy): boolean {
   return preference === 0 && version === "" && zone === "";
 }
 
-/** Which of the leader's timers has run out for a grant. */
+/** The action to take when a lease timer expires on the leader. */
 export type DueKind =
-  /** It was granted to a waiter, which has not claimed it in time. */
+  /** The waiter did not claim its grant in time. */
   | "passOn"
-  /** The time that a break left to its holder is over: it is ending from now on. */
+  /** The `afterMs` of a break has elapsed, so the grant is no longer renewed. */
   | "revoke"
-  /** It was ending, and its holder cannot believe in it any more. */
+  /** The holder's deadline for a revoked or preempted grant has passed. */
   | "finish"
-  /** The delay after its unclean end is over. */
+  /** The lock delay has elapsed. */
   | "endDelay"
   /** The grace period has ended, so the first waiter can get the lease. */
   | "grant";
 
-/** By their numbers on disk: only ever add at the end. */
+/** The position of each kind is its number on disk. Append only. */
 export const dueKinds: readonly DueKind[] = ["passOn", "revoke", "finish", "endDelay", "grant"];
 
 export interface LeaseDue extends LeaseAt {

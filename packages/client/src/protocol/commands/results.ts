@@ -6,71 +6,70 @@ import type { TransactionOpResult } from "./txn.ts";
 
 export type CommandResult =
   | { readonly kind: "put"; readonly revision: number }
-  /** `revision` is the store's after the delete; unchanged where there was nothing to delete. */
+  /** `revision` is the store revision afterwards. It does not change if the key was missing. */
   | { readonly kind: "deleted"; readonly revision: number; readonly existed: boolean }
-  /** The condition did not hold. `modRevision` is the key's current one, 0 where it is absent. */
+  /** The condition was not met. `modRevision` is the key's current value, or 0 if the key is missing. */
   | { readonly kind: "conflict"; readonly modRevision: number }
   | { readonly kind: "sessionOpened"; readonly session: number }
-  /** `existed` is false where the session had ended before. */
+  /** `existed` is false if the session had already ended. */
   | { readonly kind: "sessionClosed"; readonly existed: boolean }
-  /** The command's session is not alive: it was refused, and did nothing now. */
+  /** The command's session has ended, so this attempt had no effect. */
   | { readonly kind: "sessionEnded" }
-  /** The sequence is below `ackedBelow`: the client had its answer. */
+  /** The sequence number is below `ackedBelow`, so its response has been discarded. */
   | { readonly kind: "alreadyAcknowledged" }
   | { readonly kind: "beyondWindow" }
   /**
-   * The kept answers of the session take all their room: the command did nothing, and may be sent again under its
-   * sequence when the client has acknowledged some.
+   * There is no space to store another response for the session. The command had no effect. The client may
+   * resend it with the same sequence number after acknowledging earlier responses.
    */
   | { readonly kind: "answersFull" }
   | { readonly kind: "malformed"; readonly reason: string }
-  /** A limit of the store is reached, and the command did nothing. Its sequence is used up like any other's. */
+  /** A store limit was reached. The command had no effect, but consumed its sequence number. */
   | { readonly kind: "refused"; readonly reason: string }
-  /** `revision` is the store's after it: unchanged where no key was. */
+  /** `revision` is the store revision afterwards. It does not change if no key changed. */
   | {
       readonly kind: "transacted";
       readonly revision: number;
-      /** Whether the compares held: which branch ran. */
+      /** True if all compares were true and `onSuccess` ran. */
       readonly succeeded: boolean;
       readonly results: readonly TransactionOpResult[];
     }
-  /** The store would grow above its quota: nothing was done. Deletes always work. */
+  /** The command would exceed the quota and had no effect. Deletes are always allowed. */
   | { readonly kind: "quotaExceeded"; readonly neededBytes: number; readonly quotaBytes: number }
-  /** What it would read or delete at once is above a limit, which the reason names: nothing was done. */
+  /** The command would read or delete too much at once, and had no effect. `reason` names the limit. */
   | { readonly kind: "tooLarge"; readonly reason: string }
   | { readonly kind: "storeLimited"; readonly limits: StoreLimits }
-  /** The answer to an entry that is no command (a leader's no-op, a configuration), or to an expiry out of date. */
+  /** The result of a no-op entry, a configuration entry, or an outdated expiry. */
   | { readonly kind: "nothing" }
   | LeaseResult;
 
 export type LeaseResult =
   | { readonly kind: "leaseGranted"; readonly term: number }
-  /** It waits behind so many. */
+  /** `ahead` is the number of waiters ahead in the queue. */
   | { readonly kind: "leaseQueued"; readonly ahead: number }
-  /** Not granted, and not asked to wait. `at` is the first of its names that is not free. */
+  /** A non-waiting acquire failed. `at` is the index of the first unavailable name. */
   | {
       readonly kind: "leaseUnavailable";
       readonly at: number;
-      /** 0 where nobody holds it: others wait, or the delay after an unclean end runs. */
+      /** 0 if the lease has no holder, but has waiters or a running lock delay. */
       readonly term: number;
       readonly holder: ByteString;
     }
   /**
-   * The answer to `grantAtOnce`, 0 where leases were granted already. Of an acquire that was not to wait: nothing is
-   * granted yet, for the store was made of another one, whose holders may believe in their leases for up to
-   * `forMs` more.
+   * A non-waiting acquire failed, because the grace period after a restore lasts up to `forMs` longer. Also
+   * the result of `skipGracePeriod`, where 0 means that no grace period was running.
    */
   | { readonly kind: "gracePeriod"; readonly forMs: number }
-  /** Done to the grant of `term`. */
+  /** The command was applied to the grant with this term. */
   | { readonly kind: "leaseDone"; readonly term: number }
-  /** That grant is over, or was never this session's; `term` is that of the grant in force, 0 where there is none. */
+  /** The grant has ended or belongs to another session. `term` is the current term, or 0 if the lease is free. */
   | { readonly kind: "leaseNotHeld"; readonly term: number }
-  /** The answer to a cancel, and to the acquire that it has cancelled. */
+  /** The result of `cancelAcquire`, and of the acquire that it cancelled. */
   | { readonly kind: "acquireCancelled" }
-  /** A write under a fence: its grant is not in force. `term` as in `leaseNotHeld`. */
+  /** A fenced write used an outdated grant. `term` is the current term, or 0 if the lease is free. */
   | { readonly kind: "staleFence"; readonly term: number };
 
-/** Of the pairs that a transaction has read, and of sentences; other results are small. */
+/** Estimates the size of a result from the entries and messages that it contains. */
 export function answerBytes(result: CommandResult): number {
   switch (result.kind) {
     case "transacted": {

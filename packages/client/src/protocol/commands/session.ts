@@ -3,10 +3,10 @@
 import { isSessionTtl, maxSessionTtlMs, ttlFromWire, ttlToWire } from "../limits.ts";
 import { command, type Field, listOf, nonNegative, positive, proposalTerm, struct } from "./field.ts";
 
-/** Answers of a session kept at most; a sequence this far above `ackedBelow` is refused. */
+/** Maximum stored responses per session. A sequence number this far above `ackedBelow` is rejected. */
 export const sessionWindow = 1_024;
 
-/** A session, and how many of its renewals were logged when that was written: a later one makes it out of date. */
+/** A session and its number of logged renewals. A later renewal invalidates the reference. */
 export interface SessionAt {
   readonly session: number;
   readonly renewals: number;

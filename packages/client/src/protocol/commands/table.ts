@@ -42,9 +42,9 @@ export type Origin =
   | {
       readonly kind: "session";
       readonly session: number;
-      /** From 1, one more for each command of the session. */
+      /** Starts at 1 and increases with each command of the session. */
       readonly sequence: number;
-      /** The client has the answers of every sequence below this one; the server may forget them. */
+      /** The server may discard the responses to all lower sequence numbers. */
       readonly ackedBelow: number;
     };
 

@@ -1,9 +1,8 @@
 /**
- * Transactions: compares over single keys, and what is done where all of them hold, and where not.
+ * Transactions: their types, encoding, and the stateless validation that clients and nodes share.
  *
- * Reads of a transaction see the store as it was before its writes. So what it answers and whether it is refused is
- * decided before anything changes: it happens whole, in one revision, or not at all. The rules here read the command
- * alone; the client and every node apply the same ones.
+ * Reads see the store as it was before the transaction's writes. The result and any rejection are therefore
+ * known before anything changes, so a transaction is applied completely, in one revision, or not at all.
  */
 import type { ByteReader, ByteSink } from "../bytes.ts";
 import {
@@ -27,8 +26,8 @@ import { command, leaseRef, readList, valueFormat } from "./field.ts";
 export type CompareOperator = "=" | "!=" | "<" | ">";
 
 /**
- * A key that is absent has version, createRevision, modRevision and session 0, and no value: no compare of its value
- * holds. A key that is attached to no session has session 0 too.
+ * For a missing key, the numeric properties are 0 and every value compare is false. An unattached key has
+ * session 0.
  */
 export type Compare =
   | {
@@ -37,14 +36,14 @@ export type Compare =
       readonly operator: CompareOperator;
       readonly number: number;
     }
-  /** Values compare by their bytes. */
+  /** Values are compared bytewise. */
   | {
       readonly kind: "value";
       readonly key: ByteString;
       readonly operator: CompareOperator;
       readonly value: Uint8Array;
     }
-  /** That grant of the lease is in force, and its holder knows it. */
+  /** True if the grant is current and has been claimed. */
   | { readonly kind: "holds"; readonly lease: LeaseAt };
 
 export type TransactionOp =
@@ -53,7 +52,7 @@ export type TransactionOp =
       readonly key: ByteString;
       readonly value: Uint8Array;
       readonly format: Format;
-      /** Attached to the session that sends it. */
+      /** Attaches the key to the sender's session. */
       readonly attached?: true;
     }
   | { readonly kind: "delete"; readonly key: ByteString }
@@ -74,10 +73,10 @@ export interface Transaction {
   readonly onFailure: readonly TransactionOp[];
 }
 
-/** One for each op of the branch that ran, in order. */
+/** The result of one operation in the branch that ran. */
 export type TransactionOpResult =
   | { readonly kind: "put" }
-  /** How many keys there were to delete: of a single key, 0 or 1. */
+  /** `count` is the number of deleted keys. */
   | { readonly kind: "deleted"; readonly count: number }
   | { readonly kind: "got"; readonly pair: StoredPair | undefined }
   | { readonly kind: "listed"; readonly pairs: readonly StoredPair[]; readonly more: boolean };
@@ -86,7 +85,7 @@ export function isInRange(key: ByteString, { from, to }: KeyRange): boolean {
   return key >= from && (to === "" || key < to);
 }
 
-/** What is wrong with it, whatever the state; undefined where nothing is. */
+/** Returns the reason if the transaction is invalid regardless of the store's state. */
 export function transactionProblem({ compares, onSuccess, onFailure }: Transaction): string | undefined {
   if (compares.length > maxTransactionOps) return `it has more than ${maxTransactionOps} compares`;
   for (const compare of compares) {
@@ -106,7 +105,7 @@ function compareProblem(compare: Compare): string | undefined {
   }
   return Number.isSafeInteger(compare.number) && compare.number >= 0
     ? undefined
-    : `a compare's ${compare.kind} is no integer from 0`;
+    : `a compare's ${compare.kind} must be a non-negative integer`;
 }
 
 function branchProblem(ops: readonly TransactionOp[]): string | undefined {
@@ -116,7 +115,7 @@ function branchProblem(ops: readonly TransactionOp[]): string | undefined {
     if (problem !== undefined) return problem;
   }
   return isAnyWrittenTwice(ops)
-    ? "it writes a key twice, and a transaction writes each at most once"
+    ? "it writes a key twice in one branch"
     : undefined;
 }
 
@@ -134,7 +133,7 @@ function opProblem(op: TransactionOp): string | undefined {
   return undefined;
 }
 
-/** Where any two of them meet, so do two that are neighbours in byte order. */
+/** If any two ranges overlap, then two adjacent ranges overlap after sorting. */
 function isAnyWrittenTwice(ops: readonly TransactionOp[]): boolean {
   const written: KeyRange[] = [];
   for (const op of ops) {
@@ -149,12 +148,12 @@ function isAnyWrittenTwice(ops: readonly TransactionOp[]): boolean {
   });
 }
 
-/** All by their numbers on disk: only ever add at the end. */
+/** Positions in these lists are stored on disk. Append only. */
 const compareKinds = ["version", "createRevision", "modRevision", "session", "value", "holds"] as const;
 const operators: readonly CompareOperator[] = ["=", "!=", "<", ">"];
 const opKinds = ["put", "delete", "deleteRange", "get", "list", "attachedPut"] as const;
 
-/** What a list takes with it in one byte. */
+/** Flag bits of a list operation. */
 const reverseBit = 1;
 const keysOnlyBit = 2;
 

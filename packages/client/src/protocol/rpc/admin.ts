@@ -1,7 +1,4 @@
-/**
- * Members and their changes as positional arrays, for requests (requests.ts) and responses (responseCodec.ts).
- * Rare, and checked field by field like everything else.
- */
+/** Wire encoding of administrative requests and responses. */
 
 import {
   maxEndpointChars,
@@ -20,7 +17,7 @@ import type {
   SnapshotResponse,
 } from "./messages.ts";
 
-/** By their numbers on the wire: only ever add at the end. */
+/** Positions are sent on the wire. Append only. */
 const changeKinds = ["promote", "demote", "remove", "move"] as const;
 const memberRoles: readonly MemberReport["role"][] = ["voter", "learner"];
 
@@ -79,7 +76,7 @@ function memberFromWire(value: unknown): MemberReport | undefined {
   return role === undefined ? undefined : { id, member, endpoint, role, leaving, promotes, replaces };
 }
 
-/** `fields` with what comes before: three fields of every request. */
+/** `fields` includes the three header fields of the request. */
 export function snapshotRequestFromWire(
   kind: SnapshotRequest["kind"],
   fields: readonly unknown[],
@@ -96,7 +93,7 @@ export function snapshotResponseFields(body: SnapshotResponse): unknown[] {
   return [snapshot, index, term, revision, membershipToWire(membership)];
 }
 
-/** `fields` with what comes before: two fields of every response. */
+/** `fields` includes the two header fields of the response. */
 export function snapshotResponseFromWire(
   kind: SnapshotResponse["kind"],
   fields: readonly unknown[],

@@ -1,7 +1,4 @@
-/**
- * Checks of single fields of a decoded frame. Nothing that came over a network is what its type says before one of
- * these has said so.
- */
+/** Type guards and decoders for the untrusted fields of a frame. */
 
 import { isByteString, isKey, maxRangeBoundBytes, maxValueBytes } from "../limits.ts";
 import { type ByteString, formats, type StoredPair } from "../types.ts";
@@ -36,29 +33,28 @@ export function isWireKey(value: unknown): value is ByteString {
   return typeof value === "string" && isKey(value);
 }
 
-/** Bytes that travel as a string of one character each. */
 export function isByteText(value: unknown, maxBytes: number): value is ByteString {
   return isText(value, maxBytes) && isByteString(value);
 }
 
-/** A bound of a range; empty where there is none. */
+/** An empty string means unbounded. */
 export function isRangeBound(value: unknown): value is ByteString {
   return isText(value, maxRangeBoundBytes) && isByteString(value);
 }
 
-/** Integers from `min`; undefined where one is not, or where it is no array or has more than `maxLength`. */
+/** Returns `value` if it is an array of at most `maxLength` integers, each at least `min`. */
 export function integersFrom(value: unknown, min: number, maxLength: number): readonly number[] | undefined {
   if (!Array.isArray(value) || value.length > maxLength) return undefined;
   for (const each of value as readonly unknown[]) if (!isInteger(each, min)) return undefined;
   return value as readonly number[];
 }
 
-/** The word with that number, or undefined. */
+/** Returns the enum member at this position, or undefined. */
 export function wordAt<Word extends string>(words: readonly Word[], value: unknown): Word | undefined {
   return typeof value === "number" ? words[value] : undefined;
 }
 
-/** Every item decoded; undefined where one is wrong, or where it is no array or has more than `maxLength`. */
+/** Decodes an array of at most `maxLength` items. Returns undefined if the array or any item is invalid. */
 export function everyItem<Item>(
   value: unknown,
   maxLength: number,
@@ -74,7 +70,7 @@ export function everyItem<Item>(
   return items;
 }
 
-/** A plain array of its own: bytes out of a frame are a view that would keep the whole frame alive. */
+/** Copies bytes out of a frame, because a view would keep the whole frame alive. */
 export function copyOf(bytes: Uint8Array): Uint8Array {
   const copy = new Uint8Array(bytes.length);
   copy.set(bytes);

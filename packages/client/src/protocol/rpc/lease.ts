@@ -1,4 +1,4 @@
-/** Leases as they are read: by anyone, by name, and by the session that holds or waits. */
+/** The lease and session state that reads return. */
 
 import type { Candidacy } from "../commands/lease.ts";
 import {
@@ -15,111 +15,110 @@ import {
 import { type ByteString, type Format, formats } from "../types.ts";
 import { copyOf, everyItem, isBoolean, isBytes, isByteText, isInteger, isTuple, wordAt } from "./fields.ts";
 
-/** Why a grant is about to end though its holder did not release it; `none`: it is not. */
+/** Why a grant is being taken from its holder, or `none`. */
 export type LeaseEnding = "none" | "revoked" | "preempted";
 
-/** One name, as the store sees it. */
+/** The state of one lease name. */
 export interface LeaseReport {
   readonly name: ByteString;
   /**
-   * `granted`: to a waiter that has not claimed it yet. `ending`: still held, by someone who will lose it. `delayed`:
-   * lost uncleanly, and granted to nobody until its delay is over, or of a store in its grace period.
+   * `granted`: not claimed yet. `ending`: still held, but being revoked or preempted. `delayed`: unavailable
+   * during a lock delay or the grace period.
    */
   readonly state: "free" | "granted" | "held" | "ending" | "delayed";
-  /** Of the last grant; 0 where there was none. */
+  /** The term of the latest grant, or 0 if there is none. */
   readonly term: number;
-  /** Grants so far, as long as the store has known the name. */
+  /** The number of grants. Resets if the store evicts the name. */
   readonly transitions: number;
-  /** The index of the entry that changed anything of it last: never twice the same. */
+  /** The log index of the last change to the lease. */
   readonly changed: number;
-  /** Of the grant in force; 0, and empty, where there is none. */
+  /** The holder's session. Without a holder, this is 0, and `holder` and `data` are empty. */
   readonly session: number;
   readonly holder: ByteString;
   readonly data: Uint8Array;
   readonly format: Format;
-  /** Its holder was asked to hand over. */
+  /** True if a handover was requested. */
   readonly handover: boolean;
-  /** Places in its queue. */
+  /** The number of waiters. */
   readonly waiting: number;
 }
 
-/** How a grant came to its end. */
+/** How a grant ended. */
 export type GrantEnd =
-  /** Its holder gave it back. */
+  /** The holder released the lease. */
   | "released"
-  /** Its acquire was taken back by whoever had asked for it. */
+  /** The client cancelled the acquire. */
   | "cancelled"
-  /** Its session was closed by its own process. */
+  /** The client closed its session. */
   | "closed"
-  /** Its session was silent for its time to live. */
+  /** The session was not renewed within its TTL. */
   | "expired"
-  /** It was broken, and ended when its holder could not believe in it any more. */
+  /** A break ended the grant after the holder's deadline. */
   | "revoked"
-  /** A break ended it at once: with `force`, or before it was claimed. */
+  /** A break ended the grant immediately, because it was forced or the grant was unclaimed. */
   | "forced"
-  /** It was granted to a waiter that did not claim it in time, or before one came that comes first. */
+  /** The waiter did not claim the grant in time, or a higher-ranked waiter arrived first. */
   | "unclaimed"
-  /** One that comes before its holder took it, and it ended when that could not believe in it any more. */
+  /** A higher-ranked waiter ended the grant after the holder's deadline. */
   | "preempted"
-  /** Its holder lost it by its own deadline, or stood still too long, and gave it back since its session lives on. */
+  /** The holder's local deadline passed while its session was still alive. */
   | "lost";
 
-/** A grant that is over. */
+/** A grant that has ended. */
 export interface PastGrant {
-  /** The revision that it was granted at, too. */
+  /** Also the store revision of the grant. */
   readonly term: number;
   readonly session: number;
   readonly holder: ByteString;
-  /** The store's when it ended. */
+  /** The store revision at which the grant ended. */
   readonly toRevision: number;
   readonly end: GrantEnd;
 }
 
-/** One who holds a lease, or waits for it. */
+/** A session that holds or waits for a lease. */
 export interface CandidateReport extends Candidacy {
   readonly session: number;
   readonly holder: ByteString;
   readonly priority: number;
-  /** `granted`: and does not know it yet. */
+  /** `granted` means that the grant is not claimed yet. */
   readonly state: "waiting" | "granted" | "held" | "ending";
 }
 
-/** One session, as the store sees it. */
 export interface SessionReport {
   readonly session: number;
   readonly ttlMs: number;
-  /** For how long it was silent, as leaders have logged: less than its silence, and 0 as long as that is short. */
+  /** The idle time recorded in the log. It is a lower bound, and 0 for short idle times. */
   readonly silentMs: number;
-  /** Leases that it holds, and those that it waits for; of several names at once, one. */
+  /** The number of granted acquires. `waiting` counts queued ones. An acquire of several names counts once. */
   readonly held: number;
   readonly waiting: number;
-  /** Keys that are attached to it. */
+  /** The number of attached keys. */
   readonly keys: number;
-  /** Who it is, as one of its acquires says; empty where none does. */
+  /** The `holder` of one of the session's acquires, or "" if none has one. */
   readonly holder: ByteString;
 }
 
-/** What a session has by one of its acquires. */
+/** The state of one acquire of a session. */
 export interface SessionLease {
-  /** Of the acquire. */
+  /** The sequence number of the acquire command. */
   readonly sequence: number;
-  /** 0 as long as it waits. */
+  /** 0 while the acquire is queued. */
   readonly term: number;
   readonly claimed: boolean;
   readonly ending: LeaseEnding;
   readonly handover: boolean;
 }
 
-/** All that a session holds or waits for, as of its version. */
+/** All leases that a session holds or waits for. */
 export interface LeaseSet {
-  /** The index of the entry that changed the set last; 0: it has always been empty. */
+  /** The log index of the last change to the set, or 0 if it has always been empty. */
   readonly version: number;
   readonly leases: readonly SessionLease[];
 }
 
-/** By their numbers on the wire: only ever add at the end. */
+/** Positions are sent on the wire. Append only. */
 const states: readonly LeaseReport["state"][] = ["free", "granted", "held", "ending", "delayed"];
-/** In snapshots, too. */
+/** These positions are also stored in snapshots. */
 export const grantEnds: readonly GrantEnd[] = [
   "released",
   "cancelled",
@@ -208,7 +207,7 @@ export function sessionReportFromWire(value: unknown): SessionReport | undefined
   return { session, ttlMs: ttlFromWire(ttlMs), silentMs, held, waiting, keys, holder };
 }
 
-/** `null`: the asker has it already. */
+/** `null` means that the client's set is up to date. */
 export function leaseSetToWire(set: LeaseSet | undefined): unknown {
   if (set === undefined) return null;
   const leases = set.leases.map(({ sequence, term, claimed, ending, handover }) => [

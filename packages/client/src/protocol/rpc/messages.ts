@@ -1,6 +1,4 @@
-/**
- * What a client asks and what a server answers. Sent as positional arrays (requests.ts), many in one frame.
- */
+/** The request and response types of the client protocol. */
 
 import type { CommandResult } from "../commands/results.ts";
 import { pairOverheadBytes } from "../limits.ts";
@@ -10,87 +8,84 @@ import type { CandidateReport, LeaseReport, LeaseSet, PastGrant, SessionReport }
 export type Consistency = "linearizable" | "local";
 
 export type RequestBody =
-  /** `proposal` is an encoded `Proposal`. Only the leader takes it. */
+  /** Leader only. `proposal` is an encoded `Proposal`. */
   | { readonly kind: "execute"; readonly proposal: Uint8Array }
   | {
       readonly kind: "get";
       readonly key: ByteString;
       readonly consistency: Consistency;
-      /** As the store was at this revision, from 1; undefined: as it is. */
+      /** The revision to read, from 1. Default: the current state. */
       readonly revision?: number;
     }
   | {
       readonly kind: "list";
       readonly range: KeyRange;
-      /** 1 to 10,000 pairs; a page also ends when its bytes reach the frame's bound. */
+      /** 1 to 10,000 entries. A page also ends at `maxPageBytes`. */
       readonly limit: number;
       readonly reverse: boolean;
       readonly keysOnly: boolean;
       readonly consistency: Consistency;
-      /** As the store was at this revision, from 1; undefined: as it is. */
+      /** The revision to read, from 1. Default: the current state. */
       readonly revision?: number;
-      /** Also tell how many pairs the range has, on all its pages. */
+      /** Also returns the total number of keys in the range. */
       readonly count?: boolean;
     }
-  /** Only the leader answers: a linearizable read of "is this session alive?". */
+  /** Leader only. Renews the session with a linearizable check that it is alive. */
   | { readonly kind: "keepAlive"; readonly session: number }
   | { readonly kind: "status" }
-  /** Only the leader answers, once another node leads. `target` is a node id; empty: the best voter. */
+  /** Leader only. Completes when another node is leader. `target` is a node id, or "" for the best voter. */
   | { readonly kind: "transfer"; readonly target: string }
-  /** Linearizable, like all that asks for or changes the members: only the leader answers. */
+  /** Linearizable and leader only, like all membership requests. */
   | { readonly kind: "listMembers" }
   | {
       readonly kind: "changeMembers";
       readonly changes: readonly MembershipChange[];
-      /** The index of the configuration that they are meant for; -1: whichever is in force. */
+      /** The expected index of the current configuration, or -1 for any. */
       readonly ifIndex: number;
     }
-  /**
-   * Adds a node that waits to join, or lets it take the place of the member of its name. Answered as done where it is
-   * a member already, so it may be asked again.
-   */
+  /** Adds a node, or replaces the member that has the same id. Succeeds if the node is already a member. */
   | {
       readonly kind: "joinCluster";
       /** The node's id and its directory's incarnation: `d.9f86d081884c7d65`. */
       readonly member: string;
       readonly endpoint: string;
-      /** Votes when it has caught up; otherwise it stays a learner. */
+      /** If true, the node is promoted when it has caught up. Otherwise it stays a learner. */
       readonly votes: boolean;
     }
   | SnapshotRequest
   | LeaseRequest
   | WatchMessage;
 
-/** Of watches, see below. The first is answered by a stream of responses under its id; the others are not. */
+/** `watch` opens a stream of responses with its request id. The other two messages get no response. */
 export type WatchMessage =
   | WatchRequest
-  /** So many bytes of changes of that watch have been consumed, since it began. */
+  /** Reports the total bytes that the client has consumed from this stream. */
   | { readonly kind: "watchCredit"; readonly watch: number; readonly consumedBytes: number }
-  /** What is under way may still come. */
+  /** Closes the stream. Responses in flight may still arrive. */
   | { readonly kind: "unwatch"; readonly watch: number };
 
 /** A backup of the whole store, from one node. */
 export type SnapshotRequest =
-  /** Linearizable; any node answers. */
+  /** Linearizable. Any node can serve it. */
   | { readonly kind: "takeSnapshot" }
-  /** From 0, one after the other; the last one may be asked for again. */
+  /** Parts must be requested in order, from 0. The latest part may be requested again. */
   | { readonly kind: "snapshotPart"; readonly snapshot: string; readonly part: number };
 
-/** About sessions and their leases. `version` and `changed` are what the asker has seen. */
+/** Session and lease requests. `version` and `changed` are the latest values that the client has seen. */
 export type LeaseRequest =
-  /** A keep-alive that also tells the session's leases, where they are not as of `version`. Only the leader answers. */
+  /** Leader only. A keep-alive that also returns the session's leases if they differ from `version`. */
   | { readonly kind: "renew"; readonly session: number; readonly version: number }
-  /** As `renew` of each of them, 1 to 1,024, with the `version` at the same place: they share one confirmation. */
+  /** Renews 1 to 1,024 sessions with one quorum check. `versions[i]` belongs to `sessions[i]`. */
   | { readonly kind: "renewAll"; readonly sessions: readonly number[]; readonly versions: readonly number[] }
   /**
-   * Answered when the session's leases are not as of `version`, or the session has ended: at the latest when the
-   * request's time is over. Says what was so, not what is: only the leader answers, and asks nobody.
+   * Leader only. A long poll that ends when the session's leases differ from `version`, the session ends, or
+   * the request times out. There is no quorum check, so the result may be stale.
    */
   | { readonly kind: "awaitSession"; readonly session: number; readonly version: number }
   | { readonly kind: "getLease"; readonly name: ByteString; readonly consistency: Consistency }
-  /** The lease as it is, and its past grants that are remembered. */
+  /** Returns the lease and its recorded past grants. */
   | { readonly kind: "leaseHistory"; readonly name: ByteString; readonly consistency: Consistency }
-  /** Answered when anything of the lease is not as of `changed`; otherwise as `awaitSession`. */
+  /** A long poll, like `awaitSession`, that waits for a change to the lease after `changed`. */
   | { readonly kind: "awaitLease"; readonly name: ByteString; readonly changed: number }
   | {
       readonly kind: "listLeases";
@@ -98,14 +93,14 @@ export type LeaseRequest =
       readonly limit: number;
       readonly consistency: Consistency;
     }
-  /** Of one name: who holds it, then who waits, in the order in which they would be granted it. */
+  /** Returns the holder, followed by the waiters in grant order. */
   | {
       readonly kind: "listCandidates";
       readonly name: ByteString;
       readonly limit: number;
       readonly consistency: Consistency;
     }
-  /** In the order in which they were opened. `from`: the first id that is meant. */
+  /** Returns sessions, oldest first, starting at the id `from`. */
   | {
       readonly kind: "listSessions";
       readonly from: number;
@@ -113,7 +108,7 @@ export type LeaseRequest =
       readonly consistency: Consistency;
     };
 
-/** `member` is a node id, or an id with its incarnation where one id names two members. */
+/** `member` is a node id. If two members share an id, it includes the incarnation. */
 export type MembershipChange =
   | { readonly kind: "promote" | "demote" | "remove"; readonly member: string }
   | { readonly kind: "move"; readonly member: string; readonly endpoint: string };
@@ -121,7 +116,7 @@ export type MembershipChange =
 export interface Request {
   /** Chosen by the client, unique on its connection. */
   readonly id: number;
-  /** The server gives up after this long, so that nothing waits for a client that has gone. */
+  /** The server drops the request after this long, because the client is no longer waiting. */
   readonly timeoutMs: number;
   readonly body: RequestBody;
 }
@@ -133,35 +128,35 @@ export interface ReportedMember {
 
 export interface MemberReport {
   readonly id: string;
-  /** With its incarnation. */
+  /** The node id with its incarnation. */
   readonly member: string;
   readonly endpoint: string;
   readonly role: "voter" | "learner";
-  /** It voted before the change under way, and leaves with it. */
+  /** True for a voter that the current membership change is removing. */
   readonly leaving: boolean;
-  /** A learner that becomes a voter when it has caught up. */
+  /** True for a learner that will be promoted when it has caught up. */
   readonly promotes: boolean;
-  /** The member, with its incarnation, that leaves then; empty where none. */
+  /** The `member` that is removed when this learner is promoted, or "". */
   readonly replaces: string;
 }
 
-/** Who belongs to the cluster, by the configuration of the entry `index`. */
+/** The membership defined by the configuration entry at `index`. */
 export interface MembershipReport {
   readonly clusterId: string;
   readonly index: number;
   readonly members: readonly MemberReport[];
 }
 
-/** One node's own view. */
+/** A node's local view of itself and the cluster. */
 export interface ReportedStatus {
   readonly id: string;
   readonly pid: number;
   readonly standing: "unborn" | "lost" | "born" | "closed";
-  /** Empty while unborn. */
+  /** Empty while the node is uninitialized. */
   readonly clusterId: string;
   readonly role: "follower" | "preCandidate" | "candidate" | "leader";
   readonly term: number;
-  /** The leader's node id; empty where none is known. */
+  /** The leader's node id, or "" if unknown. */
   readonly leader: string;
   readonly commitIndex: number;
   readonly appliedIndex: number;
@@ -172,22 +167,22 @@ export interface ReportedStatus {
   readonly complaints: readonly string[];
 }
 
-/** An error as data: the fields of a `QuorateError`, and where the leader is, if the server knows. */
+/** The wire form of a `QuorateError`, with a leader hint. */
 export interface Failure {
   readonly code: string;
   readonly message: string;
   readonly retryable: boolean;
   readonly outcome: "none" | "unknown";
-  /** Empty where unknown. */
+  /** Empty if the leader is unknown. */
   readonly leaderEndpoint: string;
 }
 
 export type SnapshotResponse =
   | {
       readonly kind: "snapshotTaken";
-      /** To ask for its parts with, of this node. */
+      /** The handle for `snapshotPart` requests. Valid only on this node. */
       readonly snapshot: string;
-      /** The last entry that is in it, and a term that no entry in it is above. */
+      /** The index of the last included entry. `term` is at least the term of that entry. */
       readonly index: number;
       readonly term: number;
       readonly revision: number;
@@ -199,29 +194,32 @@ export type SnapshotResponse =
 export type ResponseBody =
   | SnapshotResponse
   | { readonly kind: "executed"; readonly result: CommandResult }
-  /** `revision` is the store's at which the read was made. */
+  /** `revision` is the store revision of the read. */
   | { readonly kind: "got"; readonly pair: StoredPair | undefined; readonly revision: number }
   | {
       readonly kind: "listed";
       readonly pairs: readonly StoredPair[];
-      /** There is more after the last pair. */
+      /** True if more entries follow this page. */
       readonly more: boolean;
       readonly revision: number;
-      /** Only where it was asked for. */
+      /** Present only if requested. */
       readonly count?: number;
     }
   | { readonly kind: "keptAlive"; readonly alive: boolean }
   | { readonly kind: "status"; readonly status: ReportedStatus }
   | { readonly kind: "failed"; readonly failure: Failure }
   | { readonly kind: "transferred"; readonly leader: string; readonly term: number }
-  /** Answers all that asks about the members or changes them. */
+  /** The response to every membership request. */
   | { readonly kind: "members"; readonly membership: MembershipReport }
-  /** `set` is left out where the asker has it already. */
+  /** `set` is undefined if the client's version is current. */
   | { readonly kind: "sessionState"; readonly alive: boolean; readonly set: LeaseSet | undefined }
-  /** All are alive, with leases as of the version asked with, but for those in `apart`: ask about each by itself. */
+  /**
+   * All sessions were renewed and have unchanged leases, except those in `excluded`, which must renew
+   * individually.
+   */
   | { readonly kind: "renewedAll"; readonly apart: readonly number[] }
   | { readonly kind: "lease"; readonly lease: LeaseReport; readonly revision: number }
-  /** The oldest first. */
+  /** `past` is sorted oldest first. */
   | {
       readonly kind: "leaseHistory";
       readonly lease: LeaseReport;
@@ -246,20 +244,20 @@ export type ResponseBody =
       readonly more: boolean;
       readonly revision: number;
     }
-  /** The history before `floor`, the oldest revision that can be read, has been cut away. It ends a watch. */
+  /** The requested history is older than `oldestRevision`. Ends a watch. */
   | { readonly kind: "compacted"; readonly floor: number }
-  /** A watch ends because its client reads too slowly; `revision` is the first that it was not told. */
+  /** Ends a watch whose client reads too slowly. `revision` is the first one that was not sent. */
   | { readonly kind: "overflowed"; readonly revision: number }
-  /** A watch began: it is told all that changes after `revision`. */
+  /** The watch has started, and will deliver all changes after `revision`. */
   | { readonly kind: "watching"; readonly revision: number }
-  /** All changes of `revision` that the watch is told; with `more`, further ones of it follow. */
+  /** The matching changes of one revision. If `more` is true, the revision continues in the next response. */
   | {
       readonly kind: "changed";
       readonly revision: number;
       readonly changes: readonly WatchedChange[];
       readonly more: boolean;
     }
-  /** Under the id 0: every watch of this connection that has begun has been told all up to `revision`. */
+  /** Sent with id 0. Every started watch on this connection has been sent all changes up to `revision`. */
   | { readonly kind: "watchProgress"; readonly revision: number };
 
 export interface Response {
@@ -267,42 +265,42 @@ export interface Response {
   readonly body: ResponseBody;
 }
 
-// Watches as client and server speak of them: one request opens a stream of responses under its id, which ends with
-// `compacted` or `failed`, or when the client says `unwatch`.
+// The watch protocol. One request opens a stream of responses with its id. The stream ends with `compacted`,
+// `overflowed` or `failed`, or when the client sends `unwatch`.
 //
-// A server sends no more than a window of bytes that the client has not yet consumed. So what a slow reader keeps
-// waiting is bounded at both ends, and what it has not been sent is kept nowhere but in the store's history.
+// Flow control limits unconsumed data to one window, which bounds memory at both ends. Unsent changes exist
+// only in the store's history.
 
-/** Which changes a watch is told. */
+/** Selects the changes that a watch delivers. */
 export type WatchFilter = "all" | "puts" | "deletes";
 
 export interface WatchRequest {
   readonly kind: "watch";
   readonly range: KeyRange;
-  /** The first revision wanted; 0: what comes after all that was acknowledged before this request. */
+  /** The first revision to deliver, or 0 to start after all acknowledged writes. */
   readonly from: number;
   readonly filter: WatchFilter;
-  /** With each change, the pair that it replaced or deleted. */
+  /** Includes the previous entry with each change. */
   readonly previous: boolean;
 }
 
 /** One key's change in a revision. */
 export interface WatchedChange {
   readonly key: ByteString;
-  /** As it was written; undefined: it was deleted. */
+  /** The new entry, or undefined for a delete. */
   readonly pair: StoredPair | undefined;
-  /** Only where asked for, and where there was one. */
+  /** The previous entry, if it was requested and the key existed. */
   readonly previous: StoredPair | undefined;
 }
 
-/** Bytes that a watch's client has been sent and has not consumed: above it nothing more is sent. */
+/** The flow control window. The server pauses a watch that has this many unconsumed bytes. */
 export const watchWindowBytes = 262_144;
 
-/** A revision that is larger is sent in parts. */
+/** A larger revision is split across several responses. */
 export const maxChangesBytes = 1_048_576;
 export const maxChangesInResponse = 10_240;
 
-/** What a change counts against the window, at both ends. */
+/** Returns the size that both client and server charge to the window. */
 export function changeBytes({ key, pair, previous }: WatchedChange): number {
   return pairOverheadBytes + key.length + (pair?.value.length ?? 0) + (previous?.value.length ?? 0);
 }

@@ -1,11 +1,11 @@
 /**
- * Requests as positional arrays, which the transport packs: `[id, timeoutMs, kind, ...fields]`.
+ * Encodes requests as positional arrays: `[id, timeoutMs, kind, ...fields]`. A frame is an array of requests.
  *
- * A frame is an array of requests, bounded by the frame's bytes. Nothing is trusted: each field's shape and range is
- * checked, and one wrong field refuses the whole frame, since its sender is broken or hostile.
+ * Input is untrusted. The decoder checks the type and range of every field, and one invalid field rejects the
+ * whole frame.
  *
- * Keys travel as strings of one character a byte. ASCII keys, so nearly all of them, then cost neither a conversion
- * nor an extra byte; a byte from 0x80 costs two. Byte arrays would cost an object and a conversion for every key.
+ * Keys are sent as byte strings. ASCII keys, the common case, need no conversion, while bytes from 0x80 take
+ * two bytes each. Byte arrays would cost an allocation and a conversion for every key.
  */
 
 import { FrameCopies, maxSharedBytes } from "../bytes.ts";
@@ -36,7 +36,7 @@ import {
 import type { Consistency, LeaseRequest, Request, RequestBody } from "./messages.ts";
 import { watchFromWire, watchToWire } from "./watch.ts";
 
-/** By their numbers on the wire: only ever add at the end. */
+/** Positions are sent on the wire. Append only. */
 const bodyKinds = [
   "execute",
   "get",
@@ -64,18 +64,18 @@ const bodyKinds = [
 ] as const;
 const consistencies: readonly Consistency[] = ["linearizable", "local"];
 
-/** One frame. */
+/** Encodes one frame. */
 export function requestsToWire(requests: readonly Request[]): unknown[] {
   return requests.map(requestToWire);
 }
 
-/** Undefined where anything is wrong with any of them. */
+/** Returns undefined if any response is malformed. */
 export function requestsFromWire(value: unknown): Request[] | undefined {
   const copies = new FrameCopies(smallProposalBytes(value));
   return everyItem(value, Number.MAX_SAFE_INTEGER, (item) => requestFromWire(item, copies));
 }
 
-/** Reads and what else is in a frame does not outlive it, and may be nearly all of it. */
+/** Counts only proposals, because no other part of a frame is retained. */
 function smallProposalBytes(value: unknown): number {
   let bytes = 0;
   for (const item of Array.isArray(value) ? (value as readonly unknown[]) : []) {
@@ -145,7 +145,7 @@ export function requestToWire(request: Request): unknown[] {
   }
 }
 
-/** The request holds nothing of the frame: a proposal, which outlives it in the log, is copied. */
+/** Copies the proposal, so that the log does not keep the frame's buffer alive. */
 export function requestFromWire(value: unknown, copies: FrameCopies): Request | undefined {
   if (!Array.isArray(value)) return undefined;
   const fields: readonly unknown[] = value;

@@ -1,8 +1,8 @@
 /**
- * Responses as positional arrays, which the transport packs: `[id, kind, ...fields]`.
+ * Encodes responses as positional arrays: `[id, kind, ...fields]`.
  *
- * Checked field by field like requests (requests.ts). Texts and lists that could be longer than the client takes
- * are cut by the sender, so that a long complaint never makes a whole frame unreadable.
+ * The decoder validates every field. The encoder truncates long messages and status lists, so that they
+ * cannot invalidate a whole frame.
  */
 
 import {
@@ -52,7 +52,7 @@ import type { Failure, ReportedMember, ReportedStatus, Response, ResponseBody } 
 import { resultFromWire, resultToWire } from "./results.ts";
 import { watchResponseFields, watchResponseFromWire } from "./watch.ts";
 
-/** By their numbers on the wire: only ever add at the end. */
+/** Positions are sent on the wire. Append only. */
 const bodyKinds = [
   "executed",
   "got",
@@ -81,12 +81,12 @@ const outcomes: readonly Failure["outcome"][] = ["none", "unknown"];
 const standings: readonly ReportedStatus["standing"][] = ["unborn", "lost", "born", "closed"];
 const roles: readonly ReportedStatus["role"][] = ["follower", "preCandidate", "candidate", "leader"];
 
-/** One frame. */
+/** Encodes one frame. */
 export function responsesToWire(responses: readonly Response[]): unknown[] {
   return responses.map(responseToWire);
 }
 
-/** Undefined where anything is wrong with any of them. */
+/** Returns undefined if any response is malformed. */
 export function responsesFromWire(value: unknown): Response[] | undefined {
   return everyItem(value, Number.MAX_SAFE_INTEGER, responseFromWire);
 }
@@ -133,7 +133,7 @@ export function responseToWire(response: Response): unknown[] {
   }
 }
 
-/** The response holds nothing of the frame: values are copied, since its user may keep one of them for long. */
+/** Copies values, so that a retained value does not keep the frame's buffer alive. */
 export function responseFromWire(value: unknown): Response | undefined {
   if (!Array.isArray(value)) return undefined;
   const fields: readonly unknown[] = value;
@@ -254,7 +254,7 @@ function gotFromWire(item: unknown, revision: unknown): ResponseBody | undefined
 
 type Listed = Extract<ResponseBody, { readonly kind: "listed" }>;
 
-/** The count is there only where it was asked for: who does not know of it never asked. */
+/** Includes the count only if it was requested. */
 function listedToWire(id: number, kind: number, body: Listed): unknown[] {
   const fields = [id, kind, body.pairs.map(pairToWire), body.more, body.revision];
   return body.count === undefined ? fields : [...fields, body.count];
@@ -334,21 +334,16 @@ function complaintFromWire(value: unknown): string | undefined {
   return isText(value, maxMessageChars) ? value : undefined;
 }
 
-// Errors as data: what a server sends in place of an answer.
-//
-// Made from any error that has the fields of a `QuorateError`; the client makes one of it again. Pure, so that server
-// and client agree on the words without agreeing on a class.
 
-/** The fields that every error of Quorate has. */
+/** The fields of a `QuorateError`, which this layer cannot import. */
 export interface FailureFacts {
   readonly code: string;
-  /** What happened, where, and what to do. */
   readonly message: string;
   readonly retryable: boolean;
   readonly outcome: "none" | "unknown";
 }
 
-/** `leaderEndpoint` is where to try instead; empty where unknown. */
+/** Converts an error to its wire form. `leaderEndpoint` is the redirect target, or "" if unknown. */
 export function failure(facts: FailureFacts, leaderEndpoint: string = ""): Failure {
   return {
     code: facts.code.slice(0, maxCodeChars),

@@ -1,6 +1,4 @@
-/**
- * Results of commands as positional arrays, `[kind, ...fields]`, checked field by field (requests.ts).
- */
+/** Encodes command results as positional arrays: `[kind, ...fields]`. */
 import type { CommandResult, LeaseResult } from "../commands/results.ts";
 import type { TransactionOpResult } from "../commands/txn.ts";
 import {
@@ -26,7 +24,7 @@ import {
   wordAt,
 } from "./fields.ts";
 
-/** By their numbers on the wire: only ever add at the end. */
+/** Positions are sent on the wire. Append only. */
 const resultKinds = [
   "put",
   "deleted",
@@ -126,7 +124,7 @@ export function resultFromWire(value: unknown): CommandResult | undefined {
   }
 }
 
-/** The fields after the kind. */
+/** Returns the fields that follow the kind. */
 function leaseResultFields(result: LeaseResult): unknown[] {
   switch (result.kind) {
     case "leaseGranted":
@@ -173,7 +171,7 @@ function leaseResultFromWire(kind: LeaseResult["kind"], fields: readonly unknown
   }
 }
 
-/** By their numbers on the wire: only ever add at the end. */
+/** Positions are sent on the wire. Append only. */
 const opResultKinds = ["put", "deleted", "got", "listed"] as const;
 
 type StoreResult = Extract<
@@ -196,7 +194,7 @@ function storeResultFields(result: StoreResult): unknown[] {
   }
 }
 
-/** `fields` are those of the whole result. */
+/** `fields` includes the kind. */
 function storeResultFromWire(kind: StoreResult["kind"], fields: readonly unknown[]): StoreResult | undefined {
   const [, first, second] = fields;
   switch (kind) {

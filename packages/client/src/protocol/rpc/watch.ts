@@ -1,4 +1,3 @@
-/** Requests and changes of watches as positional arrays, checked field by field (requests.ts). */
 
 import {
   everyItem,
@@ -21,15 +20,15 @@ import {
   type WatchRequest,
 } from "./messages.ts";
 
-/** By their numbers on the wire: only ever add at the end. */
+/** Positions are sent on the wire. Append only. */
 const filters: readonly WatchFilter[] = ["all", "puts", "deletes"];
 
-/** The fields after a request's kind. */
+/** Returns the fields that follow the request's kind. */
 export function watchToWire({ range, from, filter, previous }: WatchRequest): unknown[] {
   return [range.from, range.to, from, filters.indexOf(filter), previous];
 }
 
-/** `fields` are those of the whole request. */
+/** `fields` includes the request header. */
 export function watchFromWire(fields: readonly unknown[]): WatchRequest | undefined {
   if (!isTuple(fields, 8)) return undefined;
   const [, , , from, to, fromRevision, , previous] = fields;
@@ -44,7 +43,7 @@ type WatchResponse = Extract<
   { readonly kind: "compacted" | "overflowed" | "watching" | "changed" | "watchProgress" }
 >;
 
-/** The fields after a response's kind. */
+/** Returns the fields that follow the response's kind. */
 export function watchResponseFields(body: WatchResponse): unknown[] {
   if (body.kind === "compacted") return [body.floor];
   return body.kind === "changed"
@@ -52,7 +51,7 @@ export function watchResponseFields(body: WatchResponse): unknown[] {
     : [body.revision];
 }
 
-/** `fields` are those of the whole response. */
+/** `fields` includes the response header. */
 export function watchResponseFromWire(
   kind: WatchResponse["kind"],
   fields: readonly unknown[],
@@ -67,7 +66,7 @@ export function watchResponseFromWire(
   return changes === undefined || !isBoolean(more) ? undefined : { kind, revision: first, changes, more };
 }
 
-/** A put is its pair; a delete is its key, which no pair is. */
+/** A put is encoded as an entry (an array), and a delete as a key (a string). */
 function changeToWire({ key, pair, previous }: WatchedChange): unknown[] {
   return [pair === undefined ? key : pairToWire(pair), optionalPairToWire(previous)];
 }

@@ -1,13 +1,13 @@
 /**
- * Collects the items of one frame of a snapshot's content: numbers, byte strings and runs as in commands, in a buffer
- * that grows, and the values that results are made of.
+ * The building blocks of a snapshot: sections, frames and values. Integers and byte strings are encoded as in
+ * commands.
  */
 import { utf8ByteString, writeByteString } from "@quorate/client/protocol";
 
-/** The tag of its section, and in four bytes, the highest first, the length of what follows. */
+/** The section tag (1 byte) and the body length (4 bytes, big-endian). */
 export const frameHeaderBytes = 5;
 
-/** By their numbers in the content: only ever add at the end. */
+/** Snapshots store the index, so only append to this list. */
 export const valueKinds = [
   "nothing",
   "false",
@@ -26,12 +26,12 @@ export class ContentWriter {
   private bytes: Uint8Array = new Uint8Array(0x1_4000);
   private at: number = frameHeaderBytes;
 
-  /** Bytes of items in the frame so far. */
+  /** The size of the current frame's body in bytes. */
   get length(): number {
     return this.at - frameHeaderBytes;
   }
 
-  /** The frame as an array of its own; what is written next goes into another. */
+  /** Returns a copy of the current frame and starts a new one. */
   takeFrame(tag: number): Uint8Array {
     const { length } = this;
     const frame = new Uint8Array(this.at);
@@ -50,7 +50,7 @@ export class ContentWriter {
     this.at += 1;
   }
 
-  /** An integer from 0 to 2^53 - 1. */
+  /** Writes an integer from 0 to 2^53 - 1. */
   varint(value: number): void {
     this.reserve(8);
     let rest = value;
@@ -77,7 +77,7 @@ export class ContentWriter {
     this.at += value.length;
   }
 
-  /** A field of a result as it stands on the wire: nothing, a boolean, a number, text, bytes, or a list of such. */
+  /** Writes a wire value: undefined, a boolean, a number, a string, bytes, or an array of these. */
   value(value: unknown): void {
     if (value === undefined || value === null) this.kind("nothing");
     else if (typeof value === "boolean") this.kind(value ? "true" : "false");
@@ -90,7 +90,7 @@ export class ContentWriter {
       this.kind("list");
       this.varint(value.length);
       for (const each of value as readonly unknown[]) this.value(each);
-    } else throw new TypeError(`A ${typeof value} has no place in a snapshot.`);
+    } else throw new TypeError(`Cannot write a value of type ${typeof value} to a snapshot.`);
   }
 
   private kind(kind: ValueKind): void {
@@ -107,7 +107,7 @@ export class ContentWriter {
     }
   }
 
-  /** As UTF-8; as its code units where it is no Unicode text. */
+  /** Writes UTF-8, or UTF-16 code units if the string is not well-formed Unicode. */
   private text(value: string): void {
     const encoded = utf8ByteString(value);
     if (encoded !== undefined) {

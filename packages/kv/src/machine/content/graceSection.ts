@@ -15,7 +15,7 @@ export const graceSection: StateSection = {
     return {
       item: (input) => {
         const graceMs = input.varint("grace period");
-        if (graceMs < 1 || graceMs > maxSessionTtlMs) input.fail("its grace period is out of bounds");
+        if (graceMs < 1 || graceMs > maxSessionTtlMs) input.fail("the grace period is out of range");
         beginGrace(state, graceMs);
       },
       end: () => {},

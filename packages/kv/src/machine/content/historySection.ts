@@ -1,8 +1,7 @@
 /**
- * The history, newest revision first: one item for each change, with its revision, its key, and the pair before it.
- *
- * The pair after it is not written: it is the one before the next change of the key, or the present one. So the
- * history takes about as many bytes as its limit says.
+ * The history is written newest first, one item per change: revision, key, previous pair. The new pair is
+ * omitted, because it follows from the key's next change or its current value. So the section takes about
+ * `historyBytes` at most.
  */
 import { type ByteReader, isKey, maxKeyBytes, type StoredPair } from "@quorate/client/protocol";
 import { beforeAt, keyAt, revisionAt } from "../changeBlock.ts";
@@ -15,7 +14,7 @@ import type { StateSection } from "./sections.ts";
 /** One item: the oldest revision that can be read. */
 export const historyFloorSection: StateSection = {
   tag: 10,
-  name: "the history's floor",
+  name: "oldest revision",
   *write(view, out) {
     if (view.history.floor === 0) return;
     out.varint(view.history.floor);
@@ -24,7 +23,7 @@ export const historyFloorSection: StateSection = {
   restore(state) {
     return {
       item: (input) => {
-        state.history.floor = input.varint("floor");
+        state.history.floor = input.varint("oldest revision");
       },
       end: () => {},
     };
@@ -55,7 +54,7 @@ export const historySection: StateSection = {
         const found = input.varint("revision");
         const change = readChange(input);
         if (found > state.revision || found <= state.history.floor || (revision > 0 && found > revision))
-          input.fail("its history is not of kept revisions in descending order");
+          input.fail("history revisions are out of range or not in descending order");
         if (input.problem !== undefined) return;
         if (found !== revision) close();
         revision = found;
@@ -69,7 +68,7 @@ export const historySection: StateSection = {
   },
 };
 
-/** 0: it was absent; 1: a pair; 2: one that was attached, and its session. */
+/** The first byte is 0 for no pair, 1 for a pair, and 2 for a pair followed by its session. */
 function writeBefore(out: ContentWriter, before: StoredPair | undefined): void {
   out.byte(before === undefined ? 0 : before.session === undefined ? 1 : 2);
   if (before === undefined) return;
@@ -79,11 +78,11 @@ function writeBefore(out: ContentWriter, before: StoredPair | undefined): void {
 
 function readChange(input: ByteReader): ReplacedPair {
   const key = input.byteString("key", maxKeyBytes);
-  const kind = input.byte("pair before");
+  const kind = input.byte("previous pair");
   const pair = kind > 0 ? readPair(input) : undefined;
   const before = pair !== undefined && kind === 2 ? { ...pair, session: input.varint("session") } : pair;
   if (kind > 2 || !isKey(key) || (before !== undefined && before.key !== key)) {
-    input.fail("a change in its history makes no sense");
+    input.fail("a history change is invalid");
   }
   return { key, before };
 }

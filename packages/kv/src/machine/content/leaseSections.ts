@@ -1,11 +1,11 @@
 /**
- * Leases and what belongs to them, in sections of their own:
+ * The snapshot sections for leases and related session state:
  *
- *   silences      of sessions that have any: id, renewals, silentMs, version
- *   attachments   of sessions to keys: session, key
- *   leases        in the order of their names: name, term, transitions, changed, delayMs
- *   timers        of leases with recorded timer progress: name, kind, term, remainingMs
- *   acquisitions  each once: the grant or the place that it is for all of its names
+ *   idle times    session, renewals, idleMs, version (omitted if the last three are 0)
+ *   attachments   session, key
+ *   leases        name, term, transitions, changed, delayMs (sorted by name)
+ *   timers        name, kind, term, remainingMs
+ *   acquisitions  one item per grant or waiter, even if it covers several names
  */
 
 import {
@@ -34,19 +34,19 @@ import type { ContentWriter } from "./contentWriter.ts";
 import { readValue } from "./readValue.ts";
 import type { StateSection } from "./sections.ts";
 
-/** By their numbers in the content: only ever add at the end. */
+/** Snapshots store the index, so only append to these lists. */
 const formats: readonly Format[] = ["bytes", "text", "json"];
 const endings: readonly LeaseEnding[] = ["none", "revoked", "preempted"];
 
 const isClaimed = 1;
 const isHandover = 2;
 const isBroken = 4;
-/** What it says of itself comes after the rest. */
+/** Set if the candidacy fields follow the other fields. */
 const isCandidate = 8;
 
 export const silencesSection: StateSection = {
   tag: 5,
-  name: "silences",
+  name: "idle times",
   *write(view, out) {
     for (const [id, { renewals, silentMs, version }] of view.sessions.entries()) {
       if (renewals === 0 && silentMs === 0 && version === 0) continue;
@@ -59,9 +59,9 @@ export const silencesSection: StateSection = {
       item(input) {
         const session = state.sessions.get(input.varint("session"));
         const renewals = input.varint("renewals");
-        const silentMs = input.varint("silence");
+        const silentMs = input.varint("idle time");
         const version = input.varint("version");
-        if (session === undefined) input.fail("a silence is of no session");
+        if (session === undefined) input.fail("an idle time refers to an unknown session");
         else Object.assign(session, { renewals, silentMs, version });
       },
       end: () => {},
@@ -89,7 +89,7 @@ export const attachmentsSection: StateSection = {
         const pair = state.pairs.get(key);
         const session = state.sessions.get(id);
         if (pair === undefined || session === undefined) {
-          input.fail("an attachment is of no session, or of no key");
+          input.fail("an attachment refers to an unknown session or key");
           return;
         }
         const attached = { ...pair, session: id };
@@ -122,9 +122,9 @@ export const leasesSection: StateSection = {
         const changed = input.varint("changed");
         const delayMs = input.varint("delayMs");
         const lease = { name, term, transitions, changed, grant: undefined, queue: [], delayMs, past: [] };
-        if (!state.leases.set(name, lease)) input.fail("it has a lease twice");
+        if (!state.leases.set(name, lease)) input.fail("a lease appears twice");
         state.leaseBytes += bytesOfDelay(lease);
-        // Where something of it is waited for or held, that comes with the acquisitions.
+        // The acquisitions section removes the lease from this map again if it has a holder or waiters.
         if (isFree(lease)) state.idleLeases.set(idleKey(lease), name);
       },
       end: () => {},
@@ -203,7 +203,7 @@ function add(
   for (const name of acquisition.names) {
     const lease = state.leases.get(name);
     if (lease === undefined || session === undefined) {
-      input.fail("an acquisition is of no lease, or of no session");
+      input.fail("an acquisition refers to an unknown lease or session");
       return;
     }
     state.idleLeases.delete(idleKey(lease));
@@ -248,7 +248,7 @@ function readAcquisition(input: ByteReader): Acquisition {
   const lockDelayMs = input.varint("lock delay");
   const term = input.varint("term");
   const priority = readValue(input);
-  if (typeof priority !== "number") input.fail("its priority is no number");
+  if (typeof priority !== "number") input.fail("a priority is not a number");
   const count = input.varint("number of names");
   if (count < 1 || count > maxNamesAtOnce) input.fail("an acquisition has no names, or too many");
   const names: ByteString[] = [];
@@ -259,7 +259,7 @@ function readAcquisition(input: ByteReader): Acquisition {
   const data = input.run("data", maxLeaseDataBytes);
   const format = formats[input.byte("format")];
   const ending = endings[input.byte("ending")];
-  if (format === undefined || ending === undefined) input.fail("a format or an ending is unknown");
+  if (format === undefined || ending === undefined) input.fail("an acquisition has an unknown format or ending");
   const flags = input.byte("flags");
   const afterMs = input.varint("break delay");
   const candidate = (flags & isCandidate) === 0 ? plainCandidacy : readCandidacy(input);

@@ -1,4 +1,4 @@
-/** The replicated limits: one item, in the order of `storeLimitNames`. One that is not there has its default. */
+/** One item: the replicated limits, in the order of `storeLimitNames`. Without it, the defaults apply. */
 import { isStoreLimit, storeLimitNames } from "@quorate/client/protocol";
 import type { StateSection } from "./sections.ts";
 
@@ -15,7 +15,7 @@ export const limitsSection: StateSection = {
         const limits = { ...state.limits };
         for (const name of storeLimitNames) {
           limits[name] = input.varint(name);
-          if (!isStoreLimit(name, limits[name])) input.fail(`its ${name} is out of bounds`);
+          if (!isStoreLimit(name, limits[name])) input.fail(`${name} is out of range`);
         }
         state.limits = limits;
       },

@@ -1,7 +1,6 @@
 /**
- * The pairs, in the order of their keys: key, value, format, createRevision, modRevision, version.
- *
- * They are restored in runs, for a map that is filled key by key takes ten times as long.
+ * Pairs are written in key order: key, value, format, createRevision, modRevision, version. They are restored
+ * in batches, which is ten times faster than inserting them one by one.
  */
 import {
   type ByteReader,
@@ -17,7 +16,7 @@ import { bytesOfPair } from "../writes.ts";
 import type { ContentWriter } from "./contentWriter.ts";
 import type { SectionRestoration, StateSection } from "./sections.ts";
 
-/** By their numbers in the content: only ever add at the end. */
+/** Snapshots store the index, so only append to this list. */
 const formats: readonly Format[] = ["bytes", "text", "json"];
 
 const runPairs = 2_048;
@@ -53,7 +52,7 @@ function restorePairs(state: StoreState): SectionRestoration {
   return {
     item(input) {
       const pair = readPair(input);
-      if (!isKey(pair.key) || pair.key <= lastKey) input.fail("its keys are not keys in ascending order");
+      if (!isKey(pair.key) || pair.key <= lastKey) input.fail("keys are invalid or not in ascending order");
       if (input.problem !== undefined) return;
       lastKey = pair.key;
       state.bytes += bytesOfPair(pair);
@@ -65,12 +64,12 @@ function restorePairs(state: StoreState): SectionRestoration {
   };
 }
 
-/** Its value is as good as the bytes that are read. */
+/** The returned value is a view of the input buffer, not a copy. */
 export function readPair(input: ByteReader): StoredPair {
   const key = input.byteString("key", maxKeyBytes);
   const value = input.view("value", maxValueBytes);
   const format = formats[input.byte("format")];
-  if (format === undefined) input.fail("its format is unknown");
+  if (format === undefined) input.fail("a value has an unknown format");
   return {
     key,
     value,

@@ -1,4 +1,4 @@
-/** What leases remember of grants that are over, the oldest first: name, term, session, holder, toRevision, end. */
+/** The grant history of each lease, oldest first: name, term, session, holder, toRevision, end. */
 import { grantEnds, maxHolderBytes, maxLeaseNameBytes, maxPastGrantsOfName } from "@quorate/client/protocol";
 import type { StateSection } from "./sections.ts";
 
@@ -29,7 +29,7 @@ export const pastGrantsSection: StateSection = {
         const end = grantEnds[input.byte("end")];
         const lease = state.leases.get(name);
         if (lease === undefined || end === undefined || lease.past.length >= maxPastGrantsOfName) {
-          input.fail("a past grant is of no lease, has no known end, or is one too many");
+          input.fail("a past grant has an unknown lease or end reason, or exceeds the limit");
           return;
         }
         const past = [...lease.past, { term, session, holder, toRevision, end }];

@@ -1,16 +1,15 @@
-/** Reads back what `ContentWriter.value` wrote. */
 import { type ByteReader, maxRequestBytes, textOfByteString, unreachable } from "@quorate/client/protocol";
 import { type ValueKind, valueKinds } from "./contentWriter.ts";
 
-/** Lists within lists; what the machine keeps has four. */
+/** The nesting limit for arrays. Stored results use four levels. */
 const maxDepth = 8;
 const maxBytes: number = 16 * maxRequestBytes;
 
-/** What is wrong is told to `input`: then nothing that it gave is to be used. */
+/** Reads a value written by `ContentWriter.value`. If `input.problem` is set afterwards, discard the result. */
 export function readValue(input: ByteReader, depth = 0): unknown {
   const kind = valueKinds[input.byte("value")];
   if (kind === undefined || depth > maxDepth) {
-    input.fail("a value in it is of no known kind");
+    input.fail("a value has an unknown type or is nested too deeply");
     return undefined;
   }
   return readKind(input, kind, depth);
@@ -41,9 +40,9 @@ function readKind(input: ByteReader, kind: ValueKind, depth: number): unknown {
   }
 }
 
-/** Ends at the first problem, so that no made-up length keeps it busy. */
+/** Stops at the first error, so that a corrupt length cannot cause a long loop. */
 function readList<Item>(input: ByteReader, read: () => Item): Item[] {
-  const length = input.varint("list's length");
+  const length = input.varint("list length");
   const items: Item[] = [];
   while (items.length < length && input.problem === undefined) items.push(read());
   return items;

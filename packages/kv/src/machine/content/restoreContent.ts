@@ -1,20 +1,16 @@
-/**
- * Builds a state of a snapshot's content, which comes in pieces cut anywhere. It is used only when all of it was there
- * and made sense.
- */
 import { ByteReader } from "@quorate/client/protocol";
 import { createStore, type StoreState } from "../storeState.ts";
 import { frameHeaderBytes } from "./contentWriter.ts";
 import { type SectionRestoration, type StateSection, sections } from "./sections.ts";
 import { endTag, heading } from "./writeContent.ts";
 
-/** Far above the largest item: a length that is damaged must not make us wait for gigabytes. */
+/** Far above the largest item. Prevents a corrupt length from causing gigabytes to be buffered. */
 const maxFrameBytes = 67_108_864;
 
 export interface ContentRestoration {
-  /** Throws where the content is malformed; what it takes from `chunk` it copies. */
+  /** Copies the next chunk, which may end at any byte. Throws if the content is malformed. */
   add(chunk: Uint8Array): void;
-  /** The new state. Throws where the content is not whole. */
+  /** Returns the restored state. Throws if the content is incomplete. */
   finish(): StoreState;
 }
 
@@ -28,12 +24,12 @@ export function restoreContent(supportedVersion?: number): ContentRestoration {
   let stage: "heading" | "frames" | "ended" | "broken" = "heading";
 
   const take = (): boolean => {
-    if (stage === "ended") throw malformed("it goes on after its end");
+    if (stage === "ended") throw malformed("data follows the end marker");
     if (stage === "heading") {
       const found = queue.take(heading.length);
       if (found === undefined) return false;
       if (found.some((byte, at) => byte !== heading[at]))
-        throw malformed("it is none, or of a later version");
+        throw malformed("the header is invalid or has a later version");
       stage = "frames";
       return true;
     }
@@ -51,7 +47,7 @@ export function restoreContent(supportedVersion?: number): ContentRestoration {
 
   return {
     add(chunk) {
-      if (stage === "broken") throw malformed("it went wrong before");
+      if (stage === "broken") throw malformed("an earlier chunk was invalid");
       queue.add(chunk);
       try {
         while (queue.length > 0 && take()) {}
@@ -61,7 +57,7 @@ export function restoreContent(supportedVersion?: number): ContentRestoration {
       }
     },
     finish() {
-      if (stage !== "ended") throw malformed("it was cut off");
+      if (stage !== "ended") throw malformed("it is truncated");
       for (const section of opened.values()) section.end();
       return state;
     },
@@ -78,7 +74,7 @@ function takeFrame(queue: ByteQueue): Frame | undefined {
   if (header === undefined) return undefined;
   const [tag = 0, a = 0, b = 0, c = 0, d = 0] = header;
   const length = a * 0x100_0000 + b * 0x1_0000 + c * 0x100 + d;
-  if (length > maxFrameBytes) throw malformed(`a frame of it has ${length} bytes`);
+  if (length > maxFrameBytes) throw malformed(`a frame is too large (${length} bytes)`);
   const frame = queue.take(frameHeaderBytes + length);
   return frame && { tag, body: new ByteReader(frame.subarray(frameHeaderBytes)) };
 }
@@ -91,14 +87,14 @@ function sectionOf(
   const before = opened.get(tag);
   if (before !== undefined) return before;
   const section = byTag.get(tag);
-  if (section === undefined) throw malformed(`it has a section ${tag}, which only a later version knows`);
+  if (section === undefined) throw malformed(`section ${tag} is unknown and may require a later version`);
   for (const earlier of opened.values()) earlier.end();
   const restoration = section.restore(state);
   opened.set(tag, restoration);
   return restoration;
 }
 
-/** How many there were. */
+/** Returns the number of items read. */
 function readItems({ body }: Frame, section: SectionRestoration): number {
   let items = 0;
   while (!body.isAtEnd && body.problem === undefined) {
@@ -108,7 +104,6 @@ function readItems({ body }: Frame, section: SectionRestoration): number {
   return items;
 }
 
-/** Bytes that were added and not yet taken. */
 class ByteQueue {
   private bytes: Uint8Array = new Uint8Array(0);
   private from = 0;
@@ -125,7 +120,7 @@ class ByteQueue {
     this.from = 0;
   }
 
-  /** Undefined where there are fewer. */
+  /** Returns undefined if fewer than `length` bytes are buffered. */
   peek(length: number): Uint8Array | undefined {
     return length > this.length ? undefined : this.bytes.subarray(this.from, this.from + length);
   }

@@ -1,4 +1,4 @@
-/** The store's revision: one item, the number. */
+/** One item: the store revision. */
 import type { StateSection } from "./sections.ts";
 
 export const revisionSection: StateSection = {

@@ -1,9 +1,9 @@
 /**
- * What a snapshot of the store is made of: a section for each kind of state, in the order in which they are written.
+ * A snapshot has one section for each kind of state. To add one, add a field to `StoreState`, implement a
+ * `StateSection`, and list it in `sections`.
  *
- * To add a kind of state: a field in `StoreState`, a file beside this one that writes and restores it, and a line in
- * `sections`. A tag never changes its meaning; a section whose items change gets a new one, and the old one is still
- * read. A state without items writes nothing of its section, so that older snapshots restore with it empty.
+ * A tag never changes its meaning. If the item format changes, use a new tag and keep reading the old one. A
+ * section without items is omitted, so a snapshot that predates a section restores that state as empty.
  */
 import type { ByteReader } from "@quorate/client/protocol";
 import type { StoreState } from "../storeState.ts";
@@ -25,24 +25,23 @@ import { answersSection, sessionsSection } from "./sessionsSection.ts";
 import { versionSection } from "./versionSection.ts";
 
 export interface StateSection {
-  /** 1 to 255, its own. */
+  /** A unique number from 1 to 255. */
   readonly tag: number;
-  /** For messages. */
+  /** A human-readable name. */
   readonly name: string;
   /**
-   * Writes the state's items one after the other, and yields after each: a frame may end there. An item is a few
-   * megabytes at most; a list that can grow is written as many items. The view is written once, and may lose what was
-   * written.
+   * Writes the items and yields after each one, at which point a frame may end. An item must not exceed a few
+   * megabytes, so write an unbounded list as many items. May consume the view.
    */
   write(view: StoreState, out: ContentWriter): Iterable<void>;
-  /** `state` is new, and holds what the sections before have restored. */
+  /** `state` is a new state that contains the earlier sections. */
   restore(state: StoreState): SectionRestoration;
 }
 
 export interface SectionRestoration {
-  /** Reads one item and adds it. What is wrong is told to `input.fail`, or thrown. */
+  /** Reads one item into the state. Reports invalid data with `input.fail` or by throwing. */
   item(input: ByteReader): void;
-  /** After the last item. */
+  /** Called after the last item. */
   end(): void;
 }
 

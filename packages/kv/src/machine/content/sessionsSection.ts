@@ -1,6 +1,6 @@
 /**
- * The sessions, in the order of their ids: id, ttlMs, ackedBelow. And their answers, in a section of their own, so that
- * no item grows with a session: session, sequence, and the result as it stands on the wire.
+ * Sessions are written in id order: id, ttlMs, ackedBelow. Their stored responses have a separate section,
+ * which keeps items small: session, sequence, result in wire format.
  */
 import { resultFromWire, resultToWire, ttlFromWire, ttlToWire } from "@quorate/client/protocol";
 import { keepAnswer } from "../exactlyOnce.ts";
@@ -26,7 +26,7 @@ export const sessionsSection: StateSection = {
         const ttlMs = ttlFromWire(input.varint("ttlMs"));
         const ackedBelow = input.varint("ackedBelow");
         const isNew = state.sessions.set(id, { ...createSession(ttlMs, state.generation), ackedBelow });
-        if (!isNew) input.fail(`it has session ${id} twice`);
+        if (!isNew) input.fail(`session ${id} appears twice`);
       },
       end: () => {},
     };
@@ -35,7 +35,7 @@ export const sessionsSection: StateSection = {
 
 export const answersSection: StateSection = {
   tag: 4,
-  name: "answers",
+  name: "responses",
   *write(view, out) {
     for (const [id, { answers }] of view.sessions.entries()) {
       for (const [sequence, answer] of answers) {
@@ -53,7 +53,7 @@ export const answersSection: StateSection = {
         const sequence = input.varint("sequence");
         const answer = resultFromWire(readValue(input));
         if (session === undefined || answer === undefined)
-          input.fail("an answer is of no session, or is none");
+          input.fail("a stored response is invalid or refers to an unknown session");
         else keepAnswer(state, session, sequence, answer);
       },
       end: () => {},

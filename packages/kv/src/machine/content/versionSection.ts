@@ -14,7 +14,7 @@ export const versionSection: StateSection = {
     return {
       item: (input) => {
         const version = input.varint("version");
-        if (version < 2) input.fail("its version is none");
+        if (version < 2) input.fail("the version is invalid");
         if (input.problem === undefined) setVersion(state, version);
       },
       end: () => {},

@@ -1,11 +1,12 @@
 /**
- * A snapshot's content, made of a view as it is pulled: a heading, a frame at a time, and an end. It uses the view up:
- * what was written of it does not stay in memory until the end, beside what took its place in the state.
+ * Serializes and restores the state.
  *
- *   "QKV" version (1 byte)      then frames: tag (1 byte), length (4 bytes), that many bytes of whole items
- *   tag 0, length, item count   the last frame: without it the content was cut off
+ *   header      "QKV", format version (1 byte)
+ *   frames      tag (1 byte), length (4 bytes), whole items
+ *   end marker  a frame with tag 0 and the item count, which detects truncation
  *
- * No frame is the work of more than a few milliseconds, whatever the state's size.
+ * Frames are produced on demand, each within a few milliseconds. Writing consumes the view, so that data that
+ * has since been overwritten in the store can be freed early.
  */
 import type { StoreState } from "../storeState.ts";
 import { ContentWriter } from "./contentWriter.ts";
@@ -14,7 +15,7 @@ import { sections } from "./sections.ts";
 export const heading: Uint8Array = Uint8Array.of(0x51, 0x4b, 0x56, 1);
 export const endTag = 0;
 
-/** A frame ends with the item that reaches this; smaller ones are for tests. */
+/** A frame ends with the item that reaches this size. Tests use smaller frames. */
 export const frameBytes = 65_536;
 
 export function* writeContent(view: StoreState, bytesOfFrame: number = frameBytes): Iterable<Uint8Array> {

@@ -34,7 +34,7 @@ export interface Usage {
   bytes: number;
 }
 
-/** What all connections of a node share. */
+/** The capacity that all connections of a node share. */
 export interface SharedCapacity {
   readonly total: Usage;
   readonly connections: { readonly size: number };
@@ -131,12 +131,12 @@ export class ClientConnection {
     this.#channel.close(reason.slice(0, 120));
   }
 
-  /** Answers the requests for which the client no longer waits. */
+  /** Fails the requests whose deadline has passed with `TIMED_OUT`. */
   giveUpOverdue(nowMs: number): void {
     let failure: ResponseBody | undefined;
     for (const pending of this.#requests.values()) {
       if (pending.deadlineMs > nowMs) continue;
-      const message = "It has no answer within the time that the request gave it.";
+      const message = "The request timed out.";
       failure ??= this.#ports.handler.failed(
         new QuorateError("TIMED_OUT", message, { retryable: true, outcome: "unknown" }),
       );
@@ -154,7 +154,7 @@ export class ClientConnection {
   #take(request: Request): void {
     const { id, body } = request;
     if (this.#requests.has(id) || this.#waits.has(id) || this.#watches.has(id)) {
-      this.close(`request ${id} is under way already; each needs an id of its own`);
+      this.close(`request id ${id} is already in use`);
       return;
     }
     switch (body.kind) {
@@ -204,7 +204,7 @@ export class ClientConnection {
     if (kind === "keepAlive" && this.#keepAlives < reservedKeepAlives) return undefined;
     if (kind === "wait") {
       if (this.#waits.size >= maxWaitsPerConnection) {
-        return `${maxWaitsPerConnection} requests of this connection wait for changes, its limit. Send fewer.`;
+        return `This connection has reached its limit of ${maxWaitsPerConnection} requests that wait for changes. Send fewer.`;
       }
       if (!this.#exceedsShare(this.#waits.size, shared.total.waits, limits.maxWaits)) return undefined;
       return `Too many requests wait for changes on this node (limit ${limits.maxWaits}). Try again.`;

@@ -60,7 +60,7 @@ export class RequestReader {
       if (done === true) return false;
       if (value !== undefined) take(value);
       else
-        close("a frame is no list of requests of this protocol; the client is broken or of another version");
+        close("malformed request frame; the client is faulty or uses another protocol version");
       return true;
     });
     this.#releaseSlot();

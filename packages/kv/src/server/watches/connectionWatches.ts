@@ -1,6 +1,6 @@
 /**
- * The watches of one client's connection. What they are told leaves with the connection's answers; when those wait for
- * the network, the watches wait in the history.
+ * Watches share their connection's response writer. If it is full, they pause and later catch up from the
+ * history.
  */
 import type { ResponseBody, WatchRequest } from "@quorate/client/protocol";
 import { QuorateError, type Steps, type WorkQueue } from "@quorate/raft";
@@ -38,8 +38,8 @@ export class ConnectionWatches implements WatchSink {
     if (this.#watches.size >= maxWatchesPerConnection || service.size >= maxWatches) {
       const sentence =
         this.#watches.size >= maxWatchesPerConnection
-          ? `${maxWatchesPerConnection} watches of this connection are open, its limit. End some.`
-          : `${maxWatches} watches are open on this node, its limit. Try again, or ask another node.`;
+          ? `This connection has reached its limit of ${maxWatchesPerConnection} watches. Close some first.`
+          : `This node has reached its limit of ${maxWatches} watches. Try again, or use another node.`;
       this.send(id, service.failed(new QuorateError("OVERLOADED", sentence, { retryable: true })));
       return;
     }
@@ -53,18 +53,18 @@ export class ConnectionWatches implements WatchSink {
     if (watch !== undefined) this.#ports.service.remove(watch);
   }
 
-  /** Gives back why the client is broken, if it is. */
+  /** Applies a flow control credit. Returns a message if the credit violates the protocol. */
   credit(id: number, consumedBytes: number): string | undefined {
     const watch = this.#watches.get(id);
-    if (watch === undefined) return undefined; // it ended meanwhile
+    if (watch === undefined) return undefined; // The watch has already ended.
     if (!watch.consumed(consumedBytes)) {
-      return `it says that it has consumed ${consumedBytes} bytes of watch ${id}, which were not sent so`;
+      return `invalid credit of ${consumedBytes} consumed bytes for watch ${id}`;
     }
     this.#ports.service.resume(watch);
     return undefined;
   }
 
-  /** That all watches that have begun were told everything up to `revision`, if so; each revision is said once. */
+  /** Reports progress up to `revision`, unless a watch is behind or the revision was already reported. */
   sayProgress(revision: number): void {
     if (revision <= this.#progress) return;
     for (const { standing } of this.#watches.values()) if (standing === "behind") return;

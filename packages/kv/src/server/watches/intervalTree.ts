@@ -1,8 +1,8 @@
 /**
- * Ranges of keys, asked for those that hold a key: a treap by where they begin, each node with the farthest end below
- * it, so that a question costs about as much as it has answers.
+ * Finds the ranges that contain a key. The tree is a treap ordered by range start. Each node stores the
+ * largest end in its subtree, so the cost of a query is roughly proportional to its results.
  *
- * Priorities come from a count, mixed: the shape is balanced whatever the order of the ranges, and without chance.
+ * Priorities are hashes of a counter, which balances the tree deterministically for any insertion order.
  */
 import type { ByteString, KeyRange } from "@quorate/client/protocol";
 
@@ -12,7 +12,7 @@ interface Node<Item> {
   readonly items: Set<Item>;
   left: Node<Item> | undefined;
   right: Node<Item> | undefined;
-  /** The farthest end at or below this node; empty: a range without one. */
+  /** The largest range end in this subtree. An empty string means unbounded. */
   end: ByteString;
 }
 
@@ -46,7 +46,7 @@ export class IntervalTree<Item> {
     this.#root = without(this.#root, range);
   }
 
-  /** Calls `visit` for each item of each range that holds the key. It must not add or remove any. */
+  /** Calls `visit` for each item whose range contains the key. `visit` must not modify the tree. */
   visit(key: ByteString, visit: (item: Item) => void): void {
     const open: Node<Item>[] = [];
     if (this.#root !== undefined) open.push(this.#root);
@@ -64,7 +64,7 @@ function reaches(end: ByteString, key: ByteString): boolean {
   return end === "" || end > key;
 }
 
-/** By where they begin, then by where they end. */
+/** Compares by start, then by end. */
 function order(a: KeyRange, b: KeyRange): number {
   if (a.from !== b.from) return a.from < b.from ? -1 : 1;
   if (a.to !== b.to) return a.to < b.to ? -1 : 1;
@@ -83,7 +83,7 @@ function find<Item>(root: Node<Item> | undefined, range: KeyRange): Node<Item> |
 
 type Halves<Item> = [below: Node<Item> | undefined, above: Node<Item> | undefined];
 
-/** `range` itself is not in it. */
+/** The tree must not contain `range`. */
 function split<Item>(node: Node<Item> | undefined, range: KeyRange): Halves<Item> {
   if (node === undefined) return [undefined, undefined];
   if (order(node.range, range) < 0) {
@@ -96,7 +96,7 @@ function split<Item>(node: Node<Item> | undefined, range: KeyRange): Halves<Item
   return [below, measured(node)];
 }
 
-/** All of `below` lie before all of `above`. */
+/** All ranges in `below` must sort before those in `above`. */
 function merge<Item>(below: Node<Item> | undefined, above: Node<Item> | undefined): Node<Item> | undefined {
   if (below === undefined) return above;
   if (above === undefined) return below;

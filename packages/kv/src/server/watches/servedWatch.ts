@@ -1,10 +1,11 @@
 /**
- * One watch on a node: what it wants, how far it has been told, and how much of that its client has consumed.
+ * The server side of one watch: its filter, position and flow control window.
  *
- *     starting ─► live ◄─► behind          live: told each revision as it is applied
- *                  └── both ─► ended       behind: waits for room, or is being told from the history
+ *     starting ─► live ◄─► behind          live: receives each revision as it is applied
+ *                  └── both ─► ended       behind: waits for room, or catches up from the history
  *
- * Nothing is queued for it: what it has not been told is in the store's history, or was cut away, which it is told.
+ * A watch has no queue. Undelivered changes are read from the history, and the watch fails if they have been
+ * compacted.
  */
 import {
   changeBytes,
@@ -20,12 +21,12 @@ import {
 } from "@quorate/client/protocol";
 import type { PairChange } from "../../machine/index.ts";
 
-/** Where its responses go. */
+/** The connection that receives a watch's responses. */
 export interface WatchSink {
   /** Returns true if a response of `bytes` may be sent now. Otherwise the sink resumes its watches later. */
   awaitRoom(bytes: number): boolean;
   send(watch: number, body: ResponseBody): void;
-  /** The watch is over, and its last response sent. */
+  /** Called after the watch's last response. */
   ended(watch: ServedWatch): void;
 }
 
@@ -34,13 +35,13 @@ export class ServedWatch {
   readonly range: KeyRange;
   readonly sink: WatchSink;
   standing: "starting" | "live" | "behind" | "ended" = "starting";
-  /** It has been told all revisions below. Of a live one: at least. */
+  /** All lower revisions have been delivered. For a live watch, this is only a lower bound. */
   next: number;
-  /** Revisions between what was cut away and `next`, when that was looked at last: less and less is too slow. */
+  /** The distance from the oldest revision to `next` at the last check. It shrinks if the client is too slow. */
   ground = 0;
   readonly #filter: WatchFilter;
   readonly #previous: boolean;
-  /** Changes of the revision `next` that it has been told: the connection had no room for the others. */
+  /** The number of changes of revision `next` that were sent before the connection filled up. */
   #toldOfNext = 0;
   #sentBytes = 0;
   #consumedBytes = 0;
@@ -54,13 +55,16 @@ export class ServedWatch {
     this.#previous = previous;
   }
 
-  /** Nobody consumes a part of a revision: the window is for whole ones. */
+  /** A partly sent revision ignores the window, because clients consume only whole revisions. */
   get hasRoom(): boolean {
     const isOpen = this.#toldOfNext > 0 || this.#sentBytes - this.#consumedBytes < watchWindowBytes;
     return isOpen && this.sink.awaitRoom(0);
   }
 
-  /** Of all that was sent since it began; false where that is more than was sent, or less than was consumed before. */
+  /**
+   * Records the total bytes that the client has consumed. Returns false if the total decreases or exceeds the
+   * bytes sent.
+   */
   consumed(bytes: number): boolean {
     if (bytes > this.#sentBytes || bytes < this.#consumedBytes) return false;
     this.#consumedBytes = bytes;
@@ -72,8 +76,8 @@ export class ServedWatch {
   }
 
   /**
-   * What a revision changed of what it watches, in parts where it is large. False where the connection has no room for
-   * all of them: told the same revision again, it goes on where it was.
+   * Sends the changes of one revision, in several parts if necessary. Returns false if the connection is
+   * full. Another call with the same revision then resumes after the last part sent.
    */
   tell(revision: number, changes: readonly PairChange[]): boolean {
     this.next = revision;

@@ -1,11 +1,11 @@
 /**
- * Tells the watches of a node what changes, in order, each revision whole and once.
+ * Delivers changes to a node's watches: each revision in order, complete and exactly once.
  *
- * Live watches receive each revision after it is applied. Watches that start in the past or had no room are behind, and
- * share one walk through the history. So thousands that reconnect at once cost one walk. Both run on the node's
- * scheduler, one watch per step, and any watch may be added or removed between two steps.
+ * Live watches receive each revision after it is applied. Watches that start in the past or had no room are
+ * behind, and share one walk through the history. So thousands that reconnect at once cost one walk. Both run
+ * on the node's scheduler, one watch per step, and any watch may be added or removed between two steps.
  *
- * A watch is never told an older revision than before: one that begins later than this node has applied waits.
+ * A watch never goes backwards. If it starts after this node's revision, it waits for the node to catch up.
  */
 import { changeBytes, isInRange, type KeyRange, type ResponseBody } from "@quorate/client/protocol";
 import type { Scheduler, Steps, WorkQueue } from "@quorate/raft";
@@ -15,7 +15,7 @@ import { WatchIndex } from "./watchIndex.ts";
 
 export interface WatchHubPorts {
   readonly scheduler: Scheduler;
-  /** As it is now: another one after a snapshot was installed. */
+  /** Returns the current state, which changes completely when a snapshot is installed. */
   readonly store: () => StoreState;
 }
 
@@ -40,9 +40,9 @@ export class WatchHub {
   readonly #walkQueue: WorkQueue;
   readonly #live: Walk;
   readonly #behind: Walk = { watches: new WatchIndex(), at: 0 };
-  /** Have room, and wait for the next walk. */
+  /** Watches that have room and wait for the next walk. */
   readonly #waiting: Set<ServedWatch> = new Set();
-  /** Have no room. */
+  /** Watches that are blocked by flow control. */
   readonly #parked: Set<ServedWatch> = new Set();
   #appliedRevision: number;
   #bufferedBytes = 0;
@@ -59,7 +59,7 @@ export class WatchHub {
     this.deliveredRevision = revision;
   }
 
-  /** Watches that have begun and are not over. */
+  /** The number of active watches. */
   get size(): number {
     return this.#live.watches.size + this.#behind.watches.size + this.#waiting.size + this.#parked.size;
   }
@@ -91,7 +91,7 @@ export class WatchHub {
     this.#liveQueue.run(this.#catchUpLive());
   }
 
-  /** `from` as the request has it, resolved: at least 1. */
+  /** Starts a watch at `watch.next`, which must be at least 1. */
   begin(watch: ServedWatch): void {
     const { floor } = this.#ports.store().history;
     watch.ground = this.#groundOf(watch);
@@ -99,7 +99,7 @@ export class WatchHub {
     this.#goOn(watch);
   }
 
-  /** There may be room again. */
+  /** Resumes a blocked watch if it has room again. */
   resume(watch: ServedWatch): void {
     if (!this.#parked.has(watch) || !watch.hasRoom) return;
     this.#parked.delete(watch);
@@ -107,8 +107,8 @@ export class WatchHub {
   }
 
   /**
-   * A watch whose client reads more slowly than history is cut ends while it can still go on where it was. Looked at
-   * from time to time: whoever has gained ground since is only far behind.
+   * Ends the watches that compaction is about to overtake, while their clients can still resume. Called
+   * periodically. A watch that is far behind but catching up is kept.
    */
   *endSlow(): Steps {
     for (const watch of [...this.#parked]) {

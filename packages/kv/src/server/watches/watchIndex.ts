@@ -1,4 +1,4 @@
-/** Watches by what they watch, so that a change costs as much as it has watches to tell: single keys by a map. */
+/** Indexes watches by key or range, so that the cost of a change depends only on the watches that it affects. */
 import { type ByteString, type KeyRange, keyAfter } from "@quorate/client/protocol";
 import { IntervalTree } from "./intervalTree.ts";
 
@@ -48,7 +48,7 @@ export class WatchIndex<Watch extends Ranged> {
     if (others?.size === 0) this.#byKey.delete(range.from);
   }
 
-  /** Calls `visit` for each watch of the key. It must not add or remove any. */
+  /** Calls `visit` for each watch that covers the key. `visit` must not modify the index. */
   visit(key: ByteString, visit: (watch: Watch) => void): void {
     const exact = this.#byKey.get(key);
     if (exact !== undefined) for (const watch of exact) visit(watch);

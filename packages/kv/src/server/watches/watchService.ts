@@ -1,6 +1,6 @@
 /**
- * Watches as a node offers them: where each begins, what they are told from time to time, and when the node ends them
- * because it can keep no promise: without a leader it hears of nothing new, and silence would look like peace.
+ * Starts watches, sends periodic progress notifications, and ends all watches if the node has no leader for
+ * too long.
  */
 import type { ResponseBody, WatchRequest } from "@quorate/client/protocol";
 import type { Cancel, Clock, QuorateError, RaftNode, Steps, WorkQueue } from "@quorate/raft";
@@ -57,7 +57,10 @@ export class WatchService {
     this.#connections.delete(connection);
   }
 
-  /** One that begins at no revision begins with a linearizable read: after all that was acknowledged before. */
+  /**
+   * A watch without a start revision first waits for a read index, so that it starts after all acknowledged
+   * writes.
+   */
   begin(id: number, request: WatchRequest, sink: WatchSink): ServedWatch {
     const watch = new ServedWatch(id, request, sink);
     this.#armRound();
@@ -97,7 +100,7 @@ export class WatchService {
     this.hub.stop();
   }
 
-  /** Watches are told how far they have been told, and the leader is looked for. */
+  /** Schedules the next progress notification and leader check. */
   #armRound(): void {
     if (this.#isStopped) return;
     this.#cancelRound ??= this.#ports.clock.after(leaderLookMs, () => this.#queue.run(this.#round()));

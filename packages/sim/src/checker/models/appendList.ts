@@ -1,9 +1,3 @@
-/**
- * A list that only grows: append and read.
- *
- * A read shows the whole past in order, so nearly every mistake is visible at once, and the search stays
- * short (Kingsbury and Alvaro, Elle: Inferring Isolation Anomalies from Experimental Observations, 2020).
- */
 import { type Model, unanswered } from "../model.ts";
 
 export type ListValue = string | number;
@@ -13,11 +7,15 @@ export type AppendListInput =
   | { readonly kind: "read" };
 
 export type AppendListOutput =
-  /** `length` of the list after the append, where it was told. */
+  /** `length` is the length of the list after the append, if the response included it. */
   | { readonly kind: "appended"; readonly length?: number }
   | { readonly kind: "list"; readonly values: readonly ListValue[] };
 
-/** Empty at first. */
+/**
+ * An append-only list, initially empty. A read shows all earlier writes in order, so most errors are visible
+ * immediately and the search stays short (Kingsbury and Alvaro, Elle: Inferring Isolation Anomalies from
+ * Experimental Observations, 2020).
+ */
 export function appendListModel(): Model<readonly ListValue[], AppendListInput, AppendListOutput> {
   return {
     name: "append-only list",

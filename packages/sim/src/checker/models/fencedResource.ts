@@ -1,7 +1,3 @@
-/**
- * A resource that takes writes with a fencing token and refuses every token below the highest that it has
- * taken: what makes a lock safe when a holder sleeps past its lease.
- */
 import { type Model, unanswered } from "../model.ts";
 
 export type FencedValue = string | number;
@@ -20,7 +16,11 @@ export type FencedOutput =
   | { readonly kind: "rejected" }
   | { readonly kind: "value"; readonly value: FencedValue | undefined };
 
-/** Empty at first, with every token above 0 welcome. */
+/**
+ * A resource that rejects a write if its fencing token is below the highest accepted token. This keeps a lock
+ * safe when its holder pauses past the end of the lease. The resource is initially empty and accepts any
+ * positive token.
+ */
 export function fencedResourceModel(): Model<FencedState, FencedInput, FencedOutput> {
   return {
     name: "fenced resource",

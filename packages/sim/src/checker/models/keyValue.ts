@@ -1,9 +1,3 @@
-/**
- * A store of registers by key, and lists of all of them at once.
- *
- * Without a list in it, a history is searched key by key; one list makes it one object, which is far harder
- * to search: keep such histories short.
- */
 import { type Model, unanswered } from "../model.ts";
 import {
   type RegisterInput,
@@ -20,10 +14,13 @@ export type KeyValueInput = (RegisterInput & { readonly key: string }) | { reado
 
 export type KeyValueOutput =
   | RegisterOutput
-  /** Every pair that was there, in any order. */
+  /** All pairs in the store, in any order. */
   | { readonly kind: "pairs"; readonly pairs: readonly (readonly [key: string, value: RegisterValue])[] };
 
-/** Keys are absent at first. Versions are kept: see `RegisterState`. */
+/**
+ * A store of versioned registers, initially empty. A history is searched key by key unless it contains a
+ * `list`. Keep histories with a `list` short, because they are much harder to search.
+ */
 export function keyValueModel(): Model<KeyValueState, KeyValueInput, KeyValueOutput> {
   return {
     name: "key-value store",

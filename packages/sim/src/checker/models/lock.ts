@@ -1,20 +1,13 @@
-/**
- * A lock whose grants carry a rising token, with leases that run out.
- *
- * Expiry is an operation too: record `expire` with the outcome `unknown`, called at the first moment at which
- * the owner's lease may run out. A second grant without it, while the first stands, is then what it is: a
- * broken lock. How a resource uses the token is `fencedResourceModel`.
- */
 import { type Model, type Unanswered, unanswered } from "../model.ts";
 
-/** `token` is unknown while the grant's answer got lost; then it is at least `floor`. */
+/** `token` is undefined if the response to the acquire was lost. The real token is then at least `highestToken`. */
 export interface LockHolder {
   readonly owner: string;
   readonly token: number | undefined;
 }
 
 export interface LockState {
-  /** No token so far is higher than this, as far as it was told. */
+  /** The highest token known to have been granted. */
   readonly floor: number;
   readonly holder: LockHolder | undefined;
 }
@@ -23,18 +16,24 @@ export type LockInput =
   | { readonly kind: "acquire"; readonly owner: string }
   | { readonly kind: "keepAlive"; readonly owner: string; readonly token: number }
   | { readonly kind: "release"; readonly owner: string; readonly token: number }
-  /** The lease of `owner` ran out, by the clock of whoever decides that. */
+  /** The lease of `owner` expired by the lock service's clock. */
   | { readonly kind: "expire"; readonly owner: string };
 
 export type LockOutput =
   | { readonly kind: "granted"; readonly token: number }
-  /** An acquire met a holder, perhaps the same owner. */
+  /** The lock was already held, possibly by the same owner. */
   | { readonly kind: "held" }
   | { readonly kind: "done" }
-  /** A keep-alive or release came from someone who does not hold the lock with that token. */
+  /** The sender of a keep-alive or release does not hold the lock with that token. */
   | { readonly kind: "notHolder" };
 
-/** Free at first; tokens are integers above 0, and each grant's is higher than all before. */
+/**
+ * A lock with expiring leases, initially free. Tokens are positive integers that increase with each grant.
+ *
+ * Record expiry as an `expire` operation with the outcome `unknown`, called at the earliest time at which the
+ * lease can expire. A second grant without a release or expiry is then a violation. See `fencedResourceModel`
+ * for the use of the token.
+ */
 export function lockModel(): Model<LockState, LockInput, LockOutput> {
   return {
     name: "lock",

@@ -1,13 +1,9 @@
-/** A register: get, put, delete, compare-and-set by value, and by version where versions are kept. */
 import { QuorateError } from "@quorate/raft";
 import { type Model, type Unanswered, unanswered } from "../model.ts";
 
 export type RegisterValue = string | number | boolean | null;
 
-/**
- * `version` is the number of puts since the register was last absent; 0 while absent, and where none are
- * kept.
- */
+/** `version` counts the puts since the register was last absent. It is 0 if absent or if versions are disabled. */
 export interface RegisterState {
   readonly value: RegisterValue | undefined;
   readonly version: number;
@@ -15,7 +11,7 @@ export interface RegisterState {
 
 export type RegisterInput =
   | { readonly kind: "get" }
-  /** With `ifVersion`, only on top of that version; 0 means only if absent. */
+  /** With `ifVersion`, the put succeeds only at that version. Version 0 means absent. */
   | { readonly kind: "put"; readonly value: RegisterValue; readonly ifVersion?: number }
   | { readonly kind: "delete" }
   /** Sets `value` if the register holds `expected`; `undefined` means absent. */
@@ -23,21 +19,25 @@ export type RegisterInput =
 
 export type RegisterOutput =
   | { readonly kind: "value"; readonly value: RegisterValue | undefined; readonly version?: number }
-  /** A put, delete or cas took effect; `version` is the one that it made. */
+  /** A put, delete or cas took effect. `version` is the resulting version. */
   | { readonly kind: "done"; readonly version?: number }
   /** The condition of a put or cas did not hold. */
   | { readonly kind: "refused" };
 
 export interface RegisterOptions {
-  /** Default `undefined`: absent. */
+  /** The initial value. Default: absent. */
   readonly initial?: RegisterValue;
   /**
-   * Default false: versions in outputs are refused. Keeping them makes states differ, and the search longer.
+   * Whether to track versions, which makes the search longer. If false, a history with versions is an error.
+   * Default: false.
    */
   readonly versions?: boolean;
 }
 
-/** Values that are never written twice make mistakes visible; a few values only make many clients collide. */
+/**
+ * A register with get, put, delete and compare-and-set. Write unique values to make errors visible, or use a
+ * few values to make clients conflict.
+ */
 export function registerModel(
   options: RegisterOptions = {},
 ): Model<RegisterState, RegisterInput, RegisterOutput> {
@@ -100,6 +100,6 @@ function refuseVersions(input: RegisterInput, output: RegisterOutput | Unanswere
   if (!named) return;
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    "The history names versions, and the model keeps none: make it with registerModel({ versions: true }).",
+    "The history contains versions, but the model does not track them. Use registerModel({ versions: true }).",
   );
 }

@@ -1,21 +1,19 @@
-/**
- * A counter that each increment raises exactly once, however often its request was sent.
- *
- * So the last read lies between the sum of the acknowledged increments and that sum plus the unknown ones.
- */
 import { type Model, unanswered } from "../model.ts";
 
 export type CounterInput =
-  /** Default 1. */
+  /** `by` defaults to 1. */
   { readonly kind: "increment"; readonly by?: number } | { readonly kind: "read" };
 
 export type CounterOutput =
-  /** What a read saw, or what an increment made. */
+  /** The value that was read, or the value after an increment. */
   | { readonly kind: "value"; readonly value: number }
-  /** An increment took effect, and told no more. */
+  /** An increment took effect, and its response had no value. */
   | { readonly kind: "done" };
 
-/** 0 at first. */
+/**
+ * A counter that starts at 0 and applies each increment exactly once, even if the request is retried. The
+ * final value is the sum of all acknowledged increments and any subset of the unknown ones.
+ */
 export function sessionCounterModel(): Model<number, CounterInput, CounterOutput> {
   return {
     name: "session counter",

@@ -1,10 +1,10 @@
-/** The lanes of the nodes: bands of roles and terms, what was done to the node behind them, commit curves below. */
+/** Draws one lane per node, with its roles, faults and commit index. */
 import { drawTroubles } from "./drawTroubles.ts";
 import { lastAtOrBefore, type Span } from "./runIndex.ts";
 import { bandTop, type Scene, withAlpha, writeFitting } from "./scene.ts";
 import { xOf } from "./timeScale.ts";
 
-/** What lies under everything: the lanes, and the sides of a partition. */
+/** Draws the lane backgrounds and partition sides. */
 export function drawGrounds(scene: Scene): void {
   const { index, context, geometry, palette } = scene;
   const { lanesTop, laneHeight, gutter, width } = geometry;
@@ -29,7 +29,7 @@ export function drawLanes(scene: Scene): void {
   }
 }
 
-/** The nodes' names, over everything that scrolled under them. */
+/** Draws the node names on top of the scrolled content. */
 export function drawGutter(scene: Scene): void {
   const { index, context, geometry, palette, cursorMs } = scene;
   context.fillStyle = palette.ground;
@@ -115,7 +115,7 @@ function drawRole(
   writeFitting(context, texts, x + 6, top + geometry.bandHeight / 2 + 0.5, width - 10);
 }
 
-/** Commit index as a line, the log's end above it as a shade: what lies between is not committed yet. */
+/** Draws the commit index as a line, and shades the uncommitted entries above it. */
 function drawIndexes(scene: Scene, node: number): void {
   const { index, context, scale, geometry, palette } = scene;
   const rows = index.statesOf[node] ?? [];
@@ -125,7 +125,7 @@ function drawIndexes(scene: Scene, node: number): void {
   const height = Math.min(30, geometry.lanesTop + geometry.laneHeight * (node + 1) - top - 6);
   if (height < 8) return;
   const [low, high] = indexRange(scene);
-  // After a restart a node knows of no commit for a while: that stays at the bottom.
+  // Clamp the value, because the commit index is briefly low after a restart.
   const share = (value: number): number => Math.min(1, Math.max(0, (value - low) / Math.max(1, high - low)));
   const y = (value: number): number => top + height * (1 - share(value));
   const first = Math.max(0, lastAtOrBefore(rows.length, at, scale.fromMs));

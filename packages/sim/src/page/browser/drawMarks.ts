@@ -1,4 +1,4 @@
-/** What lies over or beside the lanes: faults and partitions on top, violations, the cursor, and the time below. */
+/** Draws the overlays: faults, partitions, violations, the cursor and the time axis. */
 import { type Scene, withAlpha, writeFitting } from "./scene.ts";
 import { ticksOf, tickWords, wordsOfMs, xOf } from "./timeScale.ts";
 

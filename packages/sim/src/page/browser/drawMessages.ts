@@ -1,8 +1,6 @@
 /**
- * Messages as arrows from the band of the sender to that of the receiver, and which of them lies under the mouse.
- *
- * Only what is in view is drawn, and of those that would fall on the same pixels only one: a frame costs about as much
- * for 200,000 messages as for 2,000.
+ * Draws messages as arrows from sender to receiver. Arrows that are out of view or cover the same pixels are
+ * skipped, so a frame costs about the same for 200,000 messages as for 2,000.
  */
 import { lastAtOrBefore } from "./runIndex.ts";
 import { arrowYs, type Scene } from "./scene.ts";
@@ -17,10 +15,10 @@ interface Arrow {
   readonly toY: number;
 }
 
-/** With more arrows than this, heads and dashes cannot be told apart any more and are left out. */
+/** Above this number of arrows, heads and dashes are illegible and are omitted. */
 const crowd = 1_500;
 
-/** How many arrows were drawn. */
+/** Returns the number of arrows drawn. */
 export function drawMessages(scene: Scene): number {
   const { context, palette, selected } = scene;
   const arrows = arrowsOf(scene);
@@ -118,7 +116,7 @@ function strokeArrows({ context }: Scene, arrows: readonly Arrow[], hasHeads: bo
   context.fill(heads);
 }
 
-/** Dashed, and ending in a cross on the way. */
+/** Draws lost messages as dashed lines that end in a cross. */
 function strokeLost({ context, palette }: Scene, arrows: readonly Arrow[], isDashed: boolean): void {
   if (arrows.length === 0) return;
   if (isDashed) context.setLineDash([4, 3]);

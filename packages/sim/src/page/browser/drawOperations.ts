@@ -1,4 +1,4 @@
-/** The operations of clients: a bar from asking to answer in the colour of its outcome; reads are hollow. */
+/** A client operation, drawn from request to response in the colour of its outcome. Reads are hollow. */
 import { operationKinds, outcomes } from "./recording.ts";
 import { lastAtOrBefore } from "./runIndex.ts";
 import type { Scene } from "./scene.ts";
@@ -11,7 +11,7 @@ interface Bar {
   readonly width: number;
 }
 
-/** Operations are bounded by their timeouts; older ones than this are not looked for at the left edge. */
+/** How far before the left edge to look for operations. Their timeouts bound their length. */
 const longestMs = 10_000;
 
 export function drawOperations(scene: Scene): void {
@@ -59,7 +59,7 @@ function barsOf({ index, scale, geometry }: Scene): Bar[] {
     const line = index.operationLines[row] ?? 0;
     const x = Math.max(geometry.gutter, xOf(scale, startMs[row] as number));
     const width = Math.max(2, Math.min(geometry.width, xOf(scale, until)) - x);
-    // What would lie wholly on what is drawn already is left out.
+    // Skip bars that earlier bars cover completely.
     if (x + width <= (rightmost.get(line) ?? 0)) continue;
     rightmost.set(line, x + width);
     bars.push({ row, x, y: geometry.clientsTop + line * geometry.lineHeight + 2, width });

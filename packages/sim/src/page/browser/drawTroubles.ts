@@ -1,7 +1,4 @@
-/**
- * What ails a node without taking it down, as strips at the bottom of its lane: paths from it that are clogged, clients
- * that it does not hear, a processor or a disk that is slow. Those of one time are stacked.
- */
+/** Impairments are drawn as strips at the bottom of a lane, stacked if they overlap. */
 import type { Trouble } from "./runIndex.ts";
 import { type Scene, withAlpha, writeFitting } from "./scene.ts";
 import { xOf } from "./timeScale.ts";

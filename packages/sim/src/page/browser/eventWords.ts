@@ -1,4 +1,4 @@
-/** An event of the run in words: a title, and its facts as pairs. Plain text, which is never put in as HTML. */
+/** The title and details of an event. This is plain text and must never be inserted as HTML. */
 import { intervalKinds, messageKinds, operationKinds, outcomes } from "./recording.ts";
 import type { RunEvent, RunIndex } from "./runIndex.ts";
 import { wordsOfMs } from "./timeScale.ts";
@@ -85,9 +85,9 @@ function operationWords(index: RunIndex, row: number): EventWords {
 
 const outcomeSentences = {
   ok: "done",
-  failed: "certainly not done",
+  failed: "failed without effect",
   unknown: "unknown to the client",
-  open: "never told",
+  open: "no response",
 } as const;
 
 function intervalWords(index: RunIndex, row: number): EventWords {
@@ -103,7 +103,7 @@ function intervalWords(index: RunIndex, row: number): EventWords {
     paused: `${node} is paused`,
     cut: `Path ${node} ↛ ${other} is cut`,
     clogged: `Path ${node} → ${other} is clogged`,
-    starved: `${node} is short of processor time`,
+    starved: `${node} is starved of CPU`,
     fullDisk: `The disk of ${node} is full`,
     noClients: `${node} is cut off from its clients`,
   };
@@ -118,7 +118,7 @@ function intervalWords(index: RunIndex, row: number): EventWords {
   };
 }
 
-/** `append request` of `appendRequest`. */
+/** Converts `appendRequest` to `append request`. */
 function spaced(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
 }

@@ -1,4 +1,4 @@
-/** Mouse, wheel and keys, turned into changes of the page's state. It draws nothing. */
+/** Translates mouse and keyboard input into state changes. */
 import type { PageState } from "./pageState.ts";
 import { element } from "./panel.ts";
 import type { MessageGroup } from "./runIndex.ts";
@@ -50,7 +50,7 @@ export function listenToTimeline({ state, canvas, clicked, hovered, left }: Time
   );
 }
 
-/** The strip moves what is seen to where it is pressed or dragged. */
+/** Clicking or dragging in the overview centres the view on that time. */
 export function listenToOverview(state: PageState, canvas: HTMLCanvasElement): void {
   const go = (event: PointerEvent): void => {
     if (event.buttons === 0) return;

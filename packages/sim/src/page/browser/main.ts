@@ -1,6 +1,6 @@
 /**
- * The page's beginning: reads the recording out of the document, draws it, and draws again when something changed,
- * once a frame at most. It must work from a file, without any network.
+ * The viewer's entry point. Reads the embedded recording and redraws at most once per frame. It must work
+ * from a local file, without a network.
  */
 
 import { drawGrounds, drawGutter, drawLanes } from "./drawLanes.ts";
@@ -21,7 +21,7 @@ import { msOf } from "./timeScale.ts";
 class Page {
   private readonly timeline = element("timeline") as HTMLCanvasElement;
   private readonly overview = element("overview") as HTMLCanvasElement;
-  /** The strip without its window, drawn once for a size and a theme. */
+  /** The cached overview, redrawn only when the size or theme changes. */
   private readonly strip: HTMLCanvasElement = document.createElement("canvas");
   private readonly index: RunIndex;
   private readonly state: PageState;
@@ -123,7 +123,7 @@ class Page {
     this.state.moveCursor(event?.atMs ?? msOf(this.state.scale, x), event);
   }
 
-  /** Looks once a frame, however often the mouse moves. */
+  /** Hit-tests at most once per frame. */
   private hover(x: number, y: number, clientX: number, clientY: number): void {
     const isLooking = this.hoverAt !== undefined;
     this.hoverAt = [x, y];
@@ -169,7 +169,7 @@ function ratioOf(canvas: HTMLCanvasElement): number {
   return canvas.width / Math.max(1, canvas.clientWidth);
 }
 
-/** As many pixels as the screen has. */
+/** Matches the canvas resolution to the device's pixel ratio. */
 function matchScreen(canvas: HTMLCanvasElement): void {
   canvas.width = Math.round(canvas.clientWidth * devicePixelRatio);
   canvas.height = Math.round(canvas.clientHeight * devicePixelRatio);
@@ -177,7 +177,7 @@ function matchScreen(canvas: HTMLCanvasElement): void {
 
 function contextOf(canvas: HTMLCanvasElement, ratio: number): CanvasRenderingContext2D {
   const context = canvas.getContext("2d");
-  if (context === null) throw new Error("This browser draws no canvas");
+  if (context === null) throw new Error("This browser does not support canvas");
   context.setTransform(ratio, 0, 0, ratio, 0, 0);
   return context;
 }

@@ -1,4 +1,4 @@
-/** The whole run in a narrow strip: roles, what was done to it, violations, and a window on the part that is seen. */
+/** The overview strip, which shows the whole run and highlights the visible range. */
 import type { Palette } from "./palette.ts";
 import type { RunIndex } from "./runIndex.ts";
 import type { TimeScale } from "./timeScale.ts";
@@ -11,7 +11,7 @@ export interface Strip {
   readonly palette: Palette;
 }
 
-/** The part that never changes while a page is open and its colours stay: drawn once, then copied. */
+/** Draws the static part of the overview, which the caller caches. */
 export function drawOverview({ context, width, height, index, palette }: Strip): void {
   const { recording } = index;
   const x = (ms: number): number => (ms / recording.endMs) * width;

@@ -1,8 +1,4 @@
-/**
- * What the page shows, and every way to change it. It knows the run and neither canvas nor mouse.
- *
- * `changed` is called after each change; the page then draws once, at the next frame.
- */
+/** The viewer's state, independent of the DOM. Calls `changed` after each change to schedule a redraw. */
 import { groupOfKind, type MessageGroup, type RunEvent, type RunIndex } from "./runIndex.ts";
 import { panned, type TimeScale, within, zoomed } from "./timeScale.ts";
 
@@ -36,7 +32,7 @@ export class PageState {
     }
   }
 
-  /** A little after the end, so that what ended the run is not at the very edge. */
+  /** Includes a margin, so that the last event is not at the edge. */
   get endMs(): number {
     const { endMs } = this.index.recording;
     return Math.max(1, endMs + Math.min(endMs * 0.02, 100));
@@ -80,7 +76,7 @@ export class PageState {
     this.changed();
   }
 
-  /** To the next (1) or previous (-1) event that is shown; `isTurn`: of a role, a term, a fault. */
+  /** Moves to the next (1) or previous (-1) visible event. `isTransition` skips messages and client operations. */
   step(direction: 1 | -1, isTurn: boolean): void {
     const events = isTurn ? this.steppable.filter(({ kind }) => turnKinds.has(kind)) : this.steppable;
     const current = this.selected === undefined ? -1 : events.indexOf(this.selected);

@@ -1,6 +1,6 @@
 /**
- * The colours of the canvases, read from the style sheet's variables, so that light and dark are decided in one place.
- * The hues are those of Okabe and Ito, which people with any kind of colour vision can tell apart.
+ * Canvas colours, read from CSS variables so that the themes are defined in one place. The hues come from the
+ * colour-blind-safe Okabe–Ito palette.
  */
 import type { Outcome, roles } from "./recording.ts";
 import type { MessageGroup } from "./runIndex.ts";

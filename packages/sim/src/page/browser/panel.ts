@@ -1,4 +1,4 @@
-/** The panel beside the timeline: every node at the cursor's time, and the event that is selected. */
+/** The side panel, which shows each node's state at the cursor and the selected event. */
 import { eventWords } from "./eventWords.ts";
 import type { RunEvent, RunIndex } from "./runIndex.ts";
 import { wordsOfMs } from "./timeScale.ts";

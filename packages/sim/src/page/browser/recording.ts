@@ -1,8 +1,6 @@
 /**
- * A run as plain data: what happened to whom, by virtual time. Written by recording/, read by the page in a browser.
- *
- * Tables are columns of numbers of equal length, so that 20,000 events are a few hundred kilobytes of JSON. Names stand
- * in a table of strings. Must hold nothing but data: it is what a page is made of, and travels as JSON.
+ * The JSON format that the recorder writes and the viewer reads. Tables are stored as numeric columns with a
+ * shared string table, so 20,000 events take a few hundred kilobytes.
  */
 export const roles = ["follower", "preCandidate", "candidate", "leader"] as const;
 
@@ -19,7 +17,7 @@ export const messageKinds = [
   "readIndexResponse",
 ] as const;
 
-/** Of a node, but for `cut` and `clogged`, which are of a path. */
+/** `cut` and `clogged` apply to a path. The other kinds apply to a node. */
 export const intervalKinds = [
   "down",
   "paused",
@@ -31,14 +29,14 @@ export const intervalKinds = [
 ] as const;
 export const operationKinds = ["write", "read"] as const;
 
-/** `open`: the run ended, or the client vanished, before it was told. */
+/** `open` means that the run ended or the client crashed before a response arrived. */
 export const outcomes = ["ok", "failed", "unknown", "open"] as const;
 
 export type IntervalKind = (typeof intervalKinds)[number];
 export type OperationKind = (typeof operationKinds)[number];
 export type Outcome = (typeof outcomes)[number];
 
-/** Columns by name; the values of one row are at the same place in each. */
+/** Columns of equal length, by name. */
 export type Table<Column extends string> = Readonly<Record<Column, readonly number[]>>;
 
 export const stateColumns = [
@@ -76,13 +74,13 @@ export interface RunRecording {
   readonly version: 1;
   readonly seed: number;
   readonly endMs: number;
-  /** The columns `node`, `from`, `to`, `vote` and `other` point into this; -1 is nobody. */
+  /** The columns `node`, `from`, `to`, `vote` and `other` index this list. -1 means none. */
   readonly nodes: readonly string[];
-  /** The columns `client` and `detail` point into this. */
+  /** The columns `client` and `detail` index this list. */
   readonly strings: readonly string[];
-  /** One row a change of a node, ordered by time. A node that is down has no state until its next row. */
+  /** One row per state change, ordered by time. A node that is down has no state until its next row. */
   readonly states: Table<StateColumn>;
-  /** Ordered by `sentMs`; `arrivedMs` is -1 for what never did. A repeated one has a row for each arrival. */
+  /** Ordered by `sentMs`. `arrivedMs` is -1 for a lost message. Each duplicate has its own row. */
   readonly messages: Table<MessageColumn>;
   /** Ordered by `startMs`. A cut path leads from `node` to `other`. */
   readonly intervals: Table<IntervalColumn>;
@@ -90,11 +88,11 @@ export interface RunRecording {
   readonly operations: Table<OperationColumn>;
   readonly faults: readonly RecordedFault[];
   readonly violations: readonly RecordedViolation[];
-  /** Set when the run was longer than the limit: what was before this time is left out. */
+  /** Set if the run exceeded the size limit. Events before this time were dropped. */
   readonly cutBeforeMs?: number;
 }
 
-/** Rows of all tables together: what a recording counts as its events. */
+/** Returns the total number of rows in all tables. */
 export function eventCount(recording: RunRecording): number {
   const { states, messages, intervals, operations } = recording;
   return (

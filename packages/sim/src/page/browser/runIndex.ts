@@ -1,7 +1,4 @@
-/**
- * A recording, arranged for looking things up: the state of a node at any time, the sides of a partition, and all
- * events in their order for stepping. Made once, when the page opens.
- */
+/** Indexes a recording for lookups by node and time. Built once, when the page opens. */
 import {
   type IntervalKind,
   intervalKinds,
@@ -17,7 +14,7 @@ import {
 export const groups = ["append", "vote", "preVote", "read", "heartbeat"] as const;
 export type MessageGroup = (typeof groups)[number];
 
-/** What the cursor steps over. `row` points into the table of its kind. */
+/** An event that the cursor can step to. `row` indexes the table for its kind. */
 export interface RunEvent {
   readonly atMs: number;
   readonly kind:
@@ -44,32 +41,32 @@ export interface Partition {
   readonly startMs: number;
   readonly endMs: number;
   readonly words: string;
-  /** By node: which side it is on; 0 is the largest, -1: the cut is one of directions only. */
+  /** Each node's side, with 0 for the largest. All are -1 if the cuts do not split the cluster. */
   readonly sides: readonly number[];
   readonly touched: readonly boolean[];
 }
 
-/** What ails a node without taking it down. */
+/** A fault that degrades a node without stopping it. */
 export interface Trouble extends Span {
   readonly words: string;
 }
 
 export class RunIndex {
   readonly recording: RunRecording;
-  /** By node: rows of its states, by time. */
+  /** Each node's state rows, in time order. */
   readonly statesOf: readonly (readonly number[])[];
   readonly downs: readonly (readonly Span[])[];
   readonly pauses: readonly (readonly Span[])[];
-  /** By node, ordered by their beginning. */
+  /** Each node's impairments, ordered by start time. */
   readonly troubles: readonly (readonly Trouble[])[];
   readonly partitions: readonly Partition[];
-  /** By operation: the line it is drawn in. */
+  /** The line on which each operation is drawn. */
   readonly operationLines: readonly number[];
   readonly lineCount: number;
   readonly longestFlightMs: number;
   readonly usualFlightMs: number;
   readonly events: readonly RunEvent[];
-  /** Whether the state row changes more than indexes: a role, a term or a vote. */
+  /** Whether each state row changes the role, term or vote. */
   readonly isTurn: readonly boolean[];
 
   constructor(recording: RunRecording) {
@@ -93,7 +90,7 @@ export class RunIndex {
     this.events = eventsOf(recording, this.isTurn);
   }
 
-  /** The row that holds at `ms`; undefined while the node is down or nothing is known. */
+  /** Returns the node's state row at `ms`, or undefined if the node is down or has no state yet. */
   stateAt(node: number, ms: number): number | undefined {
     const rows = this.statesOf[node] ?? [];
     const { atMs } = this.recording.states;
@@ -105,7 +102,7 @@ export class RunIndex {
     return isGone ? undefined : row;
   }
 
-  /** When the state that a node has from `fromMs` to `untilMs` really ends: its process may die before. */
+  /** Returns the time of the node's first crash in the range, or `untilMs` if there is none. */
   endsAt(node: number, fromMs: number, untilMs: number): number {
     const down = (this.downs[node] ?? []).find(({ startMs }) => startMs >= fromMs && startMs < untilMs);
     return down?.startMs ?? untilMs;
@@ -148,7 +145,7 @@ export class RunIndex {
 const troubleWords: Readonly<Record<Exclude<IntervalKind, "down" | "paused" | "cut">, string>> = {
   clogged: "clogged",
   noClients: "no clients",
-  starved: "short of time",
+  starved: "CPU starved",
   fullDisk: "disk full",
 };
 
@@ -160,7 +157,7 @@ export function groupOfKind(kind: number): MessageGroup {
   return name.startsWith("read") ? "read" : "heartbeat";
 }
 
-/** The last place whose value is at most `wanted`, or -1. Values must be ascending. */
+/** Returns the last index whose value is at most `wanted`, or -1. Values must be ascending. */
 export function lastAtOrBefore(length: number, valueAt: (at: number) => number, wanted: number): number {
   let low = 0;
   let high = length;
@@ -215,7 +212,7 @@ function partitionsOf({ intervals, endMs, nodes }: RunRecording): Partition[] {
   });
 }
 
-/** Nodes that still speak both ways, directly or by others, are on one side; sides are numbered by size. */
+/** Groups nodes that are connected in both directions, directly or indirectly. Numbers the groups by size. */
 function sidesOf(count: number, cuts: readonly (readonly [number, number])[]): number[] {
   const isCut = new Set(cuts.map(([from, to]) => from * count + to));
   const side = Array.from({ length: count }, (_, node) => node);
@@ -277,7 +274,7 @@ function turnsOf(states: Table<StateColumn>, rowsOf: readonly (readonly number[]
   return isTurn;
 }
 
-/** Of what happens at one moment, causes come before what follows from them. */
+/** The order of simultaneous events: causes come before their effects. */
 const causes: readonly RunEvent["kind"][] = [
   "fault",
   "began",

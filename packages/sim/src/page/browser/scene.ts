@@ -1,11 +1,11 @@
 /**
- * What every drawing function gets: where things are, what is shown, and in which colours. A value per frame.
+ * The layout, filters and colours that the drawing functions use for one frame.
  *
  *   faults     ▼ partition a b ∣ c d e
- *   node a     band of roles, commit curve below          ┐
- *   …          arrows between the bands                    │ lanes
- *   node e                                                ┘
- *   clients    a line per operation under way
+ *   node a     role band, commit index below   ┐
+ *   …          arrows between the bands        │ lanes
+ *   node e                                     ┘
+ *   clients    one line per operation in flight
  *   time       ticks
  */
 import type { Palette } from "./palette.ts";
@@ -64,12 +64,12 @@ export function geometryOf(width: number, height: number, nodes: number, lines: 
   };
 }
 
-/** The top of the band of roles of a node; messages leave from and arrive at its edges. */
+/** Returns the top of a node's role band. */
 export function bandTop({ lanesTop, laneHeight, bandHeight }: Geometry, node: number): number {
   return lanesTop + laneHeight * node + Math.max(6, (laneHeight - bandHeight - 24) / 2);
 }
 
-/** Where an arrow from `from` to `to` starts and ends. */
+/** Returns the y coordinates of both ends of an arrow. */
 export function arrowYs(geometry: Geometry, from: number, to: number): readonly [number, number] {
   const isDown = to > from;
   const { bandHeight } = geometry;
@@ -86,7 +86,7 @@ export function withAlpha(context: CanvasRenderingContext2D, alpha: number, draw
   context.globalAlpha = before;
 }
 
-/** Writes as much of the text as fits, or nothing. */
+/** Draws the first of `texts` that fits, if any. */
 export function writeFitting(
   context: CanvasRenderingContext2D,
   texts: readonly string[],

@@ -1,12 +1,11 @@
 /**
- * From virtual time to pixels and back, and what may be done to the part of the run that is seen.
- *
- * Pure: a scale is a value. It never leaves the run, and never shows less than a quarter of a millisecond.
+ * An immutable mapping between virtual time and pixels. The visible range stays within the run and spans at
+ * least 0.25 ms.
  */
 export interface TimeScale {
   readonly fromMs: number;
   readonly toMs: number;
-  /** Where time begins and ends on the canvas, in CSS pixels. */
+  /** The horizontal extent of the time axis, in CSS pixels. */
   readonly left: number;
   readonly right: number;
 }
@@ -27,7 +26,7 @@ export function within(scale: TimeScale, fromMs: number, toMs: number, endMs: nu
   return { ...scale, fromMs: start, toMs: start + spanMs };
 }
 
-/** `factor` below 1 comes nearer; what lies at `x` stays there. */
+/** Zooms around `x`. A `factor` below 1 zooms in. */
 export function zoomed(scale: TimeScale, x: number, factor: number, endMs: number): TimeScale {
   const around = msOf(scale, x);
   const spanMs = Math.min(Math.max((scale.toMs - scale.fromMs) * factor, minSpanMs), endMs);
@@ -40,7 +39,7 @@ export function panned(scale: TimeScale, byMs: number, endMs: number): TimeScale
   return within(scale, scale.fromMs + byMs, scale.toMs + byMs, endMs);
 }
 
-/** Round times about `gap` pixels apart. */
+/** Returns round tick times about `gap` pixels apart. */
 export function ticksOf(
   scale: TimeScale,
   gap: number,
@@ -55,12 +54,12 @@ export function ticksOf(
   return { atMs, stepMs };
 }
 
-/** `3,214.125 ms`. */
+/** Formats a time such as `3,214.125 ms`. */
 export function wordsOfMs(ms: number): string {
   return `${ms.toLocaleString("en", { maximumFractionDigits: 3 })} ms`;
 }
 
-/** As short as the step between two ticks allows. */
+/** Formats a tick with the fewest digits that the step allows. */
 export function tickWords(ms: number, stepMs: number): string {
   if (ms === 0) return "0";
   const digits = (unit: number): number => Math.max(0, Math.ceil(-Math.log10(stepMs / unit) - 1e-9));
