@@ -1,7 +1,6 @@
 /**
- * How the tests run: on the sources (condition `development`), as many files at once as there are cores. Tests of real
- * processes run the built command, which `pnpm test` builds first; they come last and one file at a time, since they
- * measure time.
+ * Tests import the sources (condition `development`) and run in parallel. Process tests use the built CLI. They run
+ * last, one file at a time, because they are sensitive to timing.
  */
 import { defineConfig } from "vitest/config";
 
@@ -13,7 +12,7 @@ const timeouts = { testTimeout: 60_000, hookTimeout: 60_000 };
 
 export default defineConfig({
   test: {
-    // One worker a core: the runner's own choice leaves one of two idle.
+    // One worker per core. Vitest's default leaves one core idle.
     maxWorkers: "100%",
     projects: [
       {

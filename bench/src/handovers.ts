@@ -15,13 +15,13 @@ type Handover = (
 ) => {
   take(): Promise<Lease>;
   wait(): Promise<Lease>;
-  giveUp(held: Lease): Promise<void>;
+  release(held: Lease): Promise<void>;
 };
 
 export const byRelease: Handover = (a, b) => ({
   take: () => a.lease.acquire("released"),
   wait: () => b.lease.acquire("released"),
-  giveUp: (held) => held.release(),
+  release: (held) => held.release(),
 });
 
 export const byResignation: Handover = (a, b) => {
@@ -29,7 +29,7 @@ export const byResignation: Handover = (a, b) => {
   return {
     take: () => leader.campaign(),
     wait: () => candidate.campaign(),
-    giveUp: () => leader.resign(),
+    release: () => leader.resign(),
   };
 };
 
@@ -48,15 +48,15 @@ export class Handovers {
   }
 
   /** Measures a handover to a client that has waited for `waitedMs`. */
-  async measure({ take, wait, giveUp }: ReturnType<Handover>, waitedMs: number): Promise<HandoverTime> {
+  async measure({ take, wait, release }: ReturnType<Handover>, waitedMs: number): Promise<HandoverTime> {
     const held = await take();
     const next = wait();
     await sleep(waitedMs);
     const before = this.#waits.map((thread) => thread.totalMs());
-    const givenUpMs = performance.now();
-    void giveUp(held);
+    const releasedMs = performance.now();
+    void release(held);
     const lease = await next;
-    const tookMs = performance.now() - givenUpMs;
+    const tookMs = performance.now() - releasedMs;
     const waits = this.#waits.map((thread, position) => thread.totalMs() - (before[position] ?? 0));
     await lease.release();
     return { tookMs, ownMs: tookMs - Math.max(...waits) };

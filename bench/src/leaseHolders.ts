@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Cluster, connect, type Lease, type LeaseLostError } from "quorate";
 
-export type Order =
+export type Instruction =
   /** Acquires `count` leases, spread over `clusters` clients. `watches` adds one key watch per lease. */
   | {
       readonly kind: "hold";
@@ -24,7 +24,7 @@ export type Order =
   /** Pauses so that all sessions renew together, reports the lease deadlines, and kills the process. */
   | { readonly kind: "dieTogether"; readonly pauseMs: number }
   /** Only requests a report. */
-  | { readonly kind: "tell" }
+  | { readonly kind: "report" }
   | { readonly kind: "close" };
 
 export type Report =
@@ -47,8 +47,8 @@ const endedMs: Record<string, number> = {};
 const lost: Record<string, number> = {};
 /** A clock that all processes on this machine share. */
 const uptimeMs = (): number => Number(process.hrtime.bigint()) / 1e6;
-const report = (told: Report): Promise<void> =>
-  new Promise((resolve) => process.send?.(told, undefined, undefined, () => resolve()));
+const report = (message: Report): Promise<void> =>
+  new Promise((resolve) => process.send?.(message, undefined, undefined, () => resolve()));
 
 function open(count: number): Cluster[] {
   // This TTL differs from the lease TTL, so each lease gets its own session.
@@ -60,62 +60,63 @@ function open(count: number): Cluster[] {
 }
 
 /** Limits concurrency, so that the setup is fast but does not overload the cluster. */
-async function each(count: number, underWay: number, act: (n: number) => Promise<unknown>): Promise<void> {
+async function each(count: number, inFlight: number, action: (n: number) => Promise<unknown>): Promise<void> {
   let next = 0;
   const worker = async (): Promise<void> => {
-    while (next < count) await act(next++);
+    while (next < count) await action(next++);
   };
-  await Promise.all(Array.from({ length: underWay }, worker));
+  await Promise.all(Array.from({ length: inFlight }, worker));
 }
 
-async function hold(order: Extract<Order, { kind: "hold" }>): Promise<void> {
-  const made = open(order.clusters);
-  await each(order.count, 1_024, async (n) => {
+async function hold(instruction: Extract<Instruction, { kind: "hold" }>): Promise<void> {
+  const made = open(instruction.clusters);
+  await each(instruction.count, 1_024, async (n) => {
     const cluster = made[n % made.length] as Cluster;
-    const lease = await cluster.lease.acquire(heldName(n), { ttlMs: order.ttlMs });
+    const lease = await cluster.lease.acquire(heldName(n), { ttlMs: instruction.ttlMs });
     lease.signal.addEventListener("abort", () => {
       const { reason } = lease.signal.reason as LeaseLostError;
       lost[reason] = (lost[reason] ?? 0) + 1;
     });
     leases.push(lease);
-    if (!order.watches) return;
+    if (!instruction.watches) return;
     const watch = cluster.kv.watch(`watched/${n}`);
     await watch.started();
   });
 }
 
-async function wait(order: Extract<Order, { kind: "wait" }>): Promise<void> {
-  const made = open(order.clusters);
-  for (let n = 0; n < order.count; n += 1) {
+async function wait(instruction: Extract<Instruction, { kind: "wait" }>): Promise<void> {
+  const made = open(instruction.clusters);
+  for (let n = 0; n < instruction.count; n += 1) {
     const cluster = made[n % made.length] as Cluster;
     cluster.lease
-      .acquire(order.name, { ttlMs: order.ttlMs })
+      .acquire(instruction.name, { ttlMs: instruction.ttlMs })
       .then((lease) => {
         leases.push(lease);
         return lease.release();
       })
       .catch((error: unknown) => {
-        if (leases.length < order.count) console.error("A waiter failed:", error);
+        if (leases.length < instruction.count) console.error("A waiter failed:", error);
       });
   }
   const [cluster] = made as [Cluster];
-  while ((await cluster.lease.get(order.name)).waiting < order.count) await sleep(50);
+  while ((await cluster.lease.get(instruction.name)).waiting < instruction.count) await sleep(50);
 }
 
-async function observe(order: Extract<Order, { kind: "observe" }>): Promise<void> {
-  const made = open(order.clusters);
-  const looked = Math.ceil(order.count / order.step);
-  const begun = Array.from({ length: looked }, async (_, n) => {
-    const name = heldName(n * order.step);
+async function observe(instruction: Extract<Instruction, { kind: "observe" }>): Promise<void> {
+  const made = open(instruction.clusters);
+  const watched = Math.ceil(instruction.count / instruction.step);
+  const begun = Array.from({ length: watched }, async (_, n) => {
+    const name = heldName(n * instruction.step);
     const seen = (made[n % made.length] as Cluster).lease.watch(name)[Symbol.asyncIterator]();
     const first = await seen.next();
-    if (first.value?.state !== "held") throw new Error(`Expected ${name} to be held, but it is ${first.value?.state}.`);
+    if (first.value?.state !== "held")
+      throw new Error(`Expected ${name} to be held, but it is ${first.value?.state}.`);
     void (async () => {
       for (;;) {
         const next = await seen.next();
         if (next.done === true || next.value.state === "held") continue;
         endedMs[name] = uptimeMs();
-        if (Object.keys(endedMs).length === looked) await report({ kind: "ended", atMs: endedMs });
+        if (Object.keys(endedMs).length === watched) await report({ kind: "ended", atMs: endedMs });
         await seen.return?.(undefined);
         return;
       }
@@ -125,32 +126,32 @@ async function observe(order: Extract<Order, { kind: "observe" }>): Promise<void
 }
 
 /** Returns the lease deadline in machine uptime. It advances with each renewal. */
-function renewedMs(lease: Lease): number {
+function deadlineMs(lease: Lease): number {
   return uptimeMs() + lease.remainingMs();
 }
 
 async function dieTogether(pauseMs: number): Promise<void> {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, pauseMs);
   // All overdue renewals are sent now. Wait until every deadline has advanced.
-  const before = leases.map(renewedMs);
-  while (leases.some((lease, n) => renewedMs(lease) - (before[n] as number) < pauseMs / 2)) await sleep(10);
-  const after = leases.map(renewedMs);
+  const before = leases.map(deadlineMs);
+  while (leases.some((lease, n) => deadlineMs(lease) - (before[n] as number) < pauseMs / 2)) await sleep(10);
+  const after = leases.map(deadlineMs);
   const untilMs = Object.fromEntries(leases.map(({ name }, n) => [name, after[n] as number]));
   await report({ kind: "renewed", untilMs });
   process.kill(process.pid, "SIGKILL");
 }
 
-async function obey(order: Order): Promise<void> {
-  switch (order.kind) {
+async function execute(instruction: Instruction): Promise<void> {
+  switch (instruction.kind) {
     case "hold":
-      return hold(order);
+      return hold(instruction);
     case "wait":
-      return wait(order);
+      return wait(instruction);
     case "observe":
-      return observe(order);
+      return observe(instruction);
     case "dieTogether":
-      return dieTogether(order.pauseMs);
-    case "tell":
+      return dieTogether(instruction.pauseMs);
+    case "report":
       return;
     case "close":
       await Promise.all(clusters.map((cluster) => cluster.close()));
@@ -160,9 +161,9 @@ async function obey(order: Order): Promise<void> {
 process.on("disconnect", () => process.exit());
 
 process.on("message", (message) => {
-  const order = message as Order;
-  void obey(order).then(async () => {
+  const instruction = message as Instruction;
+  void execute(instruction).then(async () => {
     await report({ kind: "done", lost });
-    if (order.kind === "close") process.disconnect();
+    if (instruction.kind === "close") process.disconnect();
   });
 });

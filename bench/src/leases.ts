@@ -15,7 +15,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { type Cluster, connect } from "quorate";
 import { byRelease, byResignation, Handovers, type HandoverTime } from "./handovers.ts";
-import type { Order, Report } from "./leaseHolders.ts";
+import type { Instruction, Report } from "./leaseHolders.ts";
 import { startNodes } from "./localNodes.ts";
 import { shareOfOneCore } from "./processTime.ts";
 
@@ -33,7 +33,7 @@ const crashTtlMs = 2_000;
 const windowS = 30;
 const putEveryMs = 5;
 /** Every nth lease is watched. All leases are listed one second after they are due. */
-const lookedAtStep = 20;
+const watchEvery = 20;
 
 const program = fileURLToPath(new URL("./leaseHolders.js", import.meta.url));
 const local = await startNodes();
@@ -41,9 +41,9 @@ const endpoints = [...local.endpoints];
 const uptimeMs = (): number => Number(process.hrtime.bigint()) / 1e6;
 const round = (value: number): number => Math.round(value * 10) / 10;
 const wants = (part: string): boolean => parts.length === 0 || parts.includes(part);
-const tell = (figures: Record<string, unknown>): void => console.log(JSON.stringify(figures));
+const print = (figures: Record<string, unknown>): void => console.log(JSON.stringify(figures));
 
-function shares(values: readonly number[]): { p50Ms: number; p99Ms: number; maxMs: number } {
+function percentiles(values: readonly number[]): { p50Ms: number; p99Ms: number; maxMs: number } {
   const sorted = [...values].sort((a, b) => a - b);
   const at = (share: number): number => round(sorted[Math.ceil(share * sorted.length) - 1] ?? Number.NaN);
   return { p50Ms: at(0.5), p99Ms: at(0.99), maxMs: at(1) };
@@ -53,7 +53,7 @@ function startClients(): ChildProcess {
   return fork(program, endpoints);
 }
 
-async function told<Kind extends Report["kind"]>(
+async function awaitReport<Kind extends Report["kind"]>(
   clients: ChildProcess,
   kind: Kind,
 ): Promise<Extract<Report, { kind: Kind }>> {
@@ -70,19 +70,20 @@ async function told<Kind extends Report["kind"]>(
   }
 }
 
-async function order(clients: ChildProcess, what: Order): Promise<Extract<Report, { kind: "done" }>> {
-  const done = told(clients, "done");
-  clients.send(what);
+async function send(
+  clients: ChildProcess,
+  instruction: Instruction,
+): Promise<Extract<Report, { kind: "done" }>> {
+  const done = awaitReport(clients, "done");
+  clients.send(instruction);
   return done;
 }
 
 /** On a busy machine, holders can miss their deadlines, which invalidates the measurement. */
 async function requireAllHeld(holders: ChildProcess): Promise<void> {
-  const { lost } = await order(holders, { kind: "tell" });
+  const { lost } = await send(holders, { kind: "report" });
   if (Object.keys(lost).length === 0) return;
-  throw new Error(
-    `Holders lost leases: ${JSON.stringify(lost)}. Run the benchmark on an idle machine.`,
-  );
+  throw new Error(`Holders lost leases: ${JSON.stringify(lost)}. Run the benchmark on an idle machine.`);
 }
 
 async function measureHandovers(measured: Handovers, a: Cluster, b: Cluster, of: string): Promise<void> {
@@ -95,12 +96,12 @@ async function measureHandovers(measured: Handovers, a: Cluster, b: Cluster, of:
     const [took, own] = [times.map(({ tookMs }) => tookMs), times.map(({ ownMs }) => ownMs)];
     const within = (values: readonly number[]): number => values.filter((ms) => ms <= handoverBoundMs).length;
     const within10Ms = { all: within(took), own: within(own) };
-    tell({
+    print({
       figure: `handover after ${how}`,
       of,
       count: handovers,
-      ...shares(took),
-      own: shares(own),
+      ...percentiles(took),
+      own: percentiles(own),
       within10Ms,
     });
   }
@@ -121,7 +122,7 @@ async function measureCrash(b: Cluster): Promise<void> {
   const taken: number[] = [];
   for (let n = 0; n < crashes; n += 1) {
     const clients = startClients();
-    await order(clients, {
+    await send(clients, {
       kind: "hold",
       count: 1,
       clusters: 1,
@@ -136,19 +137,24 @@ async function measureCrash(b: Cluster): Promise<void> {
     taken.push(uptimeMs() - killedMs);
     await lease.release();
   }
-  tell({ figure: "handover after a crash", ttlMs: crashTtlMs, boundMs: crashTtlMs + 150, ...shares(taken) });
+  print({
+    figure: "handover after a crash",
+    ttlMs: crashTtlMs,
+    boundMs: crashTtlMs + 150,
+    ...percentiles(taken),
+  });
 }
 
 async function measureWaiters(a: Cluster): Promise<void> {
   const clients = startClients();
   const held = await a.lease.acquire("popular");
-  await order(clients, { kind: "wait", name: "popular", count: waiters, clusters: 20, ttlMs: 60_000 });
+  await send(clients, { kind: "wait", name: "popular", count: waiters, clusters: 20, ttlMs: 60_000 });
   const beganMs = uptimeMs();
   await held.release();
   while ((await a.lease.get("popular")).state !== "free") await sleep(20);
   const perHandoverMs = (uptimeMs() - beganMs) / waiters;
-  tell({ figure: "handover among waiters", waiters, meanMs: round(perHandoverMs) });
-  await order(clients, { kind: "close" });
+  print({ figure: "handover among waiters", waiters, meanMs: round(perHandoverMs) });
+  await send(clients, { kind: "close" });
 }
 
 async function leaderPid(cluster: Cluster): Promise<number> {
@@ -160,22 +166,22 @@ async function leaderPid(cluster: Cluster): Promise<number> {
 
 async function measureKeepAlives(cluster: Cluster): Promise<void> {
   const share = await shareOfOneCore([await leaderPid(cluster)], windowS);
-  tell({ figure: "keep-alives", sessions, ttlMs, watches: sessions, leaderPercentOfOneCore: round(share) });
+  print({ figure: "keep-alives", sessions, ttlMs, watches: sessions, leaderPercentOfOneCore: round(share) });
 }
 
 /** Writes at a fixed interval, without waiting for earlier writes. */
 async function writeUntil(cluster: Cluster, isOver: () => boolean): Promise<{ atMs: number; ms: number }[]> {
   const puts: { atMs: number; ms: number }[] = [];
-  const underWay: Promise<void>[] = [];
+  const inFlight: Promise<void>[] = [];
   for (let n = 0; !isOver(); n += 1) {
     const atMs = uptimeMs();
     const put = cluster.kv.put(`written/${n % 1_000}`, n).then(() => {
       puts.push({ atMs, ms: uptimeMs() - atMs });
     });
-    underWay.push(put);
+    inFlight.push(put);
     await sleep(putEveryMs);
   }
-  await Promise.all(underWay);
+  await Promise.all(inFlight);
   return puts;
 }
 
@@ -187,12 +193,12 @@ async function heldLeases(cluster: Cluster): Promise<number> {
 
 async function measureExpiry(cluster: Cluster, holders: ChildProcess): Promise<void> {
   const observers = startClients();
-  await order(observers, { kind: "observe", count: sessions, step: lookedAtStep, clusters: 10 });
-  const ended = told(observers, "ended");
+  await send(observers, { kind: "observe", count: sessions, step: watchEvery, clusters: 10 });
+  const ended = awaitReport(observers, "ended");
   let isOver = false;
   const writing = writeUntil(cluster, () => isOver);
-  const renewed = told(holders, "renewed");
-  holders.send({ kind: "dieTogether", pauseMs: ttlMs / 4 } satisfies Order);
+  const renewed = awaitReport(holders, "renewed");
+  holders.send({ kind: "dieTogether", pauseMs: ttlMs / 4 } satisfies Instruction);
   const { untilMs } = await renewed;
   // A holder's deadline precedes the session's expiry by the clock drift allowance and a safety margin.
   const unusedMs = 0.02 * ttlMs + 0.05 * ttlMs + 10;
@@ -209,16 +215,16 @@ async function measureExpiry(cluster: Cluster, holders: ChildProcess): Promise<v
     ({ atMs: at }) => at >= firstDueMs - 100 && at <= Math.min(endedMs + 100, lastDueMs + 1_000),
   );
   const silent = puts.filter(({ atMs: at }) => at >= lastDueMs - ttlMs + 1_000 && at < firstDueMs - 100);
-  tell({
+  print({
     figure: "mass expiry",
     sessions,
     dueWithinMs: round(lastDueMs - firstDueMs),
-    looked: { count: lateMs.length, late: shares(lateMs) },
+    watched: { count: lateMs.length, late: percentiles(lateMs) },
     heldAfter1s,
-    puts: { count: during.length, ...shares(during.map(({ ms }) => ms)) },
-    putsBefore: { count: silent.length, ...shares(silent.map(({ ms }) => ms)) },
+    puts: { count: during.length, ...percentiles(during.map(({ ms }) => ms)) },
+    putsBefore: { count: silent.length, ...percentiles(silent.map(({ ms }) => ms)) },
   });
-  await order(observers, { kind: "close" });
+  await send(observers, { kind: "close" });
 }
 
 const [a, b] = [
@@ -236,14 +242,14 @@ try {
   if (wants("keepAlives") || wants("expiry")) {
     const holders = startClients();
     const beganMs = uptimeMs();
-    await order(holders, {
+    await send(holders, {
       kind: "hold",
       count: sessions,
       clusters: clusterObjects,
       ttlMs,
       watches: true,
     });
-    tell({ figure: "opening", sessions, seconds: round((uptimeMs() - beganMs) / 1_000) });
+    print({ figure: "opening", sessions, seconds: round((uptimeMs() - beganMs) / 1_000) });
     if (wants("keepAlives")) await measureKeepAlives(a);
     await requireAllHeld(holders);
     if (wants("expiry")) await measureExpiry(a, holders);

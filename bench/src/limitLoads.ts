@@ -4,19 +4,19 @@ import {
   type Command,
   type KeyRange,
   keyByteWeight,
-  maxAcquisitionsOfSession,
+  maxAcquisitionsPerSession,
   maxKeyBytes,
-  maxKeysOfSession,
+  maxKeysPerSession,
   maxLeaseDataBytes,
   maxListLimit,
-  maxNamesAtOnce,
-  maxPlacesOfName,
+  maxNamesPerAcquire,
   maxRangeDeleteBytes,
   maxRangeDeletes,
-  maxRenewalsAtOnce,
+  maxRenewalsPerRequest,
   maxSessions,
   maxTransactionOps,
   maxValueBytes,
+  maxWaitersPerName,
   type RequestBody,
   type ResponseBody,
   type TransactionOp,
@@ -52,7 +52,7 @@ const acquire = (names: string[], dataBytes = 0): Command => ({
   names,
   wait: true,
   priority: 0,
-  asksHandover: false,
+  requestHandover: false,
   holder: "bench",
   data: new Uint8Array(dataBytes),
   format: "bytes",
@@ -63,7 +63,7 @@ const acquire = (names: string[], dataBytes = 0): Command => ({
 async function prepare(client: RawClient, bodies: RequestBody[], batch = 1_000): Promise<ResponseBody[]> {
   const all: ResponseBody[] = [];
   for (let at = 0; at < bodies.length; at += batch) {
-    for (const body of await client.ask(bodies.slice(at, at + batch))) {
+    for (const body of await client.request(bodies.slice(at, at + batch))) {
       if (
         body === undefined ||
         !/^(put|transacted|sessionOpened|leaseGranted|leaseQueued)$/.test(outcomeOf(body))
@@ -107,7 +107,7 @@ async function flood(
   return async () => {
     const responses: Promise<unknown>[] = [];
     for (const client of clients) {
-      responses.push(client.ask(requests));
+      responses.push(client.request(requests));
       // Encoding everything in one turn would make this process look dead to the node.
       await turn();
     }
@@ -121,7 +121,7 @@ export const loads: Readonly<Record<string, Load>> = {
   status:
     async ({ client }) =>
     () =>
-      client.ask(
+      client.request(
         times(100_000, () => ({ kind: "status" })),
         true,
       ),
@@ -177,7 +177,7 @@ export const loads: Readonly<Record<string, Load>> = {
       from: keyOf(n * maxRangeDeletes),
       to: keyOf((n + 1) * maxRangeDeletes),
     });
-    return () => client.ask(times(3, (n) => txn([{ kind: "deleteRange", range: part(n) }])));
+    return () => client.request(times(3, (n) => txn([{ kind: "deleteRange", range: part(n) }])));
   },
   async "delete-long"({ client }) {
     const count = Math.floor(maxRangeDeleteBytes / (64 + keyByteWeight * maxKeyBytes));
@@ -185,14 +185,14 @@ export const loads: Readonly<Record<string, Load>> = {
       client,
       times(count, (n) => put(keyOf(n).padStart(maxKeyBytes, "k"), 0)),
     );
-    return () => client.ask([txn([{ kind: "deleteRange", range }])]);
+    return () => client.request([txn([{ kind: "deleteRange", range }])]);
   },
   async watches(target) {
     await fill(target.client, maxRangeDeletes, 1);
     await (await flood(target, [watch], 65_536, 2))();
     return () =>
       Promise.all([
-        target.client.ask([put(keyOf(0), 1), txn([{ kind: "deleteRange", range }])]),
+        target.client.request([put(keyOf(0), 1), txn([{ kind: "deleteRange", range }])]),
         sleep(4_000),
       ]);
   },
@@ -209,10 +209,10 @@ export const loads: Readonly<Record<string, Load>> = {
     ];
     const start = await flood(target, waits, 32_768);
     const grant = inSession(session, 0, acquire(["k"], maxLeaseDataBytes));
-    return () => Promise.all([start(), sleep(2_000).then(() => target.client.ask([grant]))]);
+    return () => Promise.all([start(), sleep(2_000).then(() => target.client.request([grant]))]);
   },
   async "lease-reads"(target) {
-    const sessions = await openSessions(target.client, maxPlacesOfName);
+    const sessions = await openSessions(target.client, maxWaitersPerName);
     await prepare(
       target.client,
       sessions.map((session) => inSession(session, 0, acquire(["k", keyOf(session)]))),
@@ -227,7 +227,7 @@ export const loads: Readonly<Record<string, Load>> = {
     ]);
   },
   async renewals(target) {
-    const sessions = await openSessions(target.client, maxRenewalsAtOnce);
+    const sessions = await openSessions(target.client, maxRenewalsPerRequest);
     return flood(
       target,
       [
@@ -252,13 +252,14 @@ export const loads: Readonly<Record<string, Load>> = {
     });
     await prepare(
       client,
-      times(maxKeysOfSession, (n) => inSession(session, n, attach(n))),
+      times(maxKeysPerSession, (n) => inSession(session, n, attach(n))),
     );
-    return () => client.ask([execute({ kind: "closeSession", session })]);
+    return () => client.request([execute({ kind: "closeSession", session })]);
   },
   async "close-leases"({ client }) {
-    const count = Math.floor(maxAcquisitionsOfSession / maxNamesAtOnce);
-    const names = (n: number): string[] => times(maxNamesAtOnce, (m) => keyOf(n * maxNamesAtOnce + m));
+    const count = Math.floor(maxAcquisitionsPerSession / maxNamesPerAcquire);
+    const names = (n: number): string[] =>
+      times(maxNamesPerAcquire, (m) => keyOf(n * maxNamesPerAcquire + m));
     const sessions = await openSessions(client, 2);
     for (const session of sessions)
       await prepare(
@@ -268,15 +269,18 @@ export const loads: Readonly<Record<string, Load>> = {
     const [session = 0] = sessions;
     // The second session never claims its grants, so the leader's timers pass them on.
     return () =>
-      Promise.all([client.ask([inSession(session, count, { kind: "closeSession", session })]), sleep(3_000)]);
+      Promise.all([
+        client.request([inSession(session, count, { kind: "closeSession", session })]),
+        sleep(3_000),
+      ]);
   },
   async backups({ client, dial }) {
     await fill(client, 50_000, 1_000);
     const backup = async (): Promise<void> => {
       const reader = await dial();
-      const [taken] = await reader.ask([{ kind: "takeSnapshot" }]);
+      const [taken] = await reader.request([{ kind: "takeSnapshot" }]);
       for (let part = 0; taken?.kind === "snapshotTaken"; part += 1) {
-        const [body] = await reader.ask([{ kind: "snapshotPart", snapshot: taken.snapshot, part }]);
+        const [body] = await reader.request([{ kind: "snapshotPart", snapshot: taken.snapshot, part }]);
         if (body?.kind !== "snapshotPart" || body.bytes.length === 0) return;
       }
     };
@@ -297,8 +301,8 @@ export const loads: Readonly<Record<string, Load>> = {
     const slow = await Promise.all(times(100, () => dial(false)));
     return async () => {
       for (const [n, reader] of slow.entries())
-        void reader.ask(times(64, () => (n % 2 === 0 ? get : { ...watch, from: 1 })));
-      for (let n = 0; n < 40; n += 1) await Promise.all([client.ask([get]), sleep(100)]);
+        void reader.request(times(64, () => (n % 2 === 0 ? get : { ...watch, from: 1 })));
+      for (let n = 0; n < 40; n += 1) await Promise.all([client.request([get]), sleep(100)]);
     };
   },
 };

@@ -56,7 +56,7 @@ async function longestGap(client: RawClient, request: RequestBody, signal: Abort
   let [longestMs, sinceMs] = [0, performance.now()];
   const aborted = once(signal, "abort").then(() => []);
   while (!signal.aborted) {
-    const [body] = await Promise.race([client.ask([request]), aborted]);
+    const [body] = await Promise.race([client.request([request]), aborted]);
     longestMs = Math.max(longestMs, performance.now() - sinceMs);
     await sleep(20);
     if (body !== undefined && body.kind !== "failed") sinceMs = performance.now();

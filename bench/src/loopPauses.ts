@@ -20,18 +20,18 @@ export class LoopPauses {
   #worst: WorstPauses = { pauseMs: 0, ownPauseMs: 0 };
 
   constructor() {
-    setInterval(() => this.#look(), everyMs);
+    setInterval(() => this.#sample(), everyMs);
   }
 
   /** Returns the longest pauses since the previous call. */
   take(): WorstPauses {
-    this.#look();
+    this.#sample();
     const worst = this.#worst;
     this.#worst = { pauseMs: 0, ownPauseMs: 0 };
     return worst;
   }
 
-  #look(): void {
+  #sample(): void {
     const nowMs = performance.now();
     const waitedMs = this.#processor.totalMs();
     const pauseMs = Math.max(0, nowMs - this.#lastMs - everyMs);

@@ -64,7 +64,7 @@ export class RawClient {
   }
 
   /** Resolves with the first response to each request, or undefined for it if the connection ends. */
-  ask(bodies: readonly RequestBody[], inOneFrame = false): Promise<(ResponseBody | undefined)[]> {
+  request(bodies: readonly RequestBody[], inOneFrame = false): Promise<(ResponseBody | undefined)[]> {
     if (this.#isClosed) return Promise.resolve(bodies.map(() => undefined));
     const requests: Request[] = bodies.map((body) => ({ id: this.#nextId++, timeoutMs, body }));
     const frames = inOneFrame ? [pack(requestsToWire(requests))] : requestFrames(requests);
@@ -77,7 +77,7 @@ export class RawClient {
   }
 
   async openSession(ttlMs = 3_600_000): Promise<number> {
-    const [body] = await this.ask([execute({ kind: "openSession", ttlMs })]);
+    const [body] = await this.request([execute({ kind: "openSession", ttlMs })]);
     if (body?.kind === "executed" && body.result.kind === "sessionOpened") return body.result.session;
     throw new Error(`Could not open a session: ${outcomeOf(body)}.`);
   }

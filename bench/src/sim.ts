@@ -29,7 +29,7 @@ async function measure(layer: Layer, seeds: number): Promise<void> {
     const result = await simulate({ seed, nodes: 5, layer });
     const [violation] = result.violations;
     if (violation !== undefined)
-      throw new Error(`Seed ${seed}: ${violation.invariant}, ${violation.sentence}`);
+      throw new Error(`Seed ${seed}: ${violation.invariant}, ${violation.message}`);
     events += result.events;
     if (seed === coldSeeds) cold = { events, cpuS: usedCpuS() };
   }
@@ -61,8 +61,8 @@ function isLayer(name: string): name is Layer {
 
 const [first, ...others] = process.argv.slice(2);
 const seeds = first !== undefined && /^\d+$/.test(first) ? Number(first) : undefined;
-const asked = seeds === undefined && first !== undefined ? [first, ...others] : others;
-const names = asked.length === 0 ? Object.keys(seedsByDefault) : asked;
+const requested = seeds === undefined && first !== undefined ? [first, ...others] : others;
+const names = requested.length === 0 ? Object.keys(seedsByDefault) : requested;
 const [only, ...more] = names;
 if (only !== undefined && more.length === 0) {
   if (!isLayer(only))

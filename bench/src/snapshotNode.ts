@@ -3,15 +3,15 @@
  * pauses and snapshots to its parent.
  */
 import { join } from "quorate";
-import { collectOnOwnThread } from "quorate/internal";
+import { tuneGarbageCollector } from "quorate/internal";
 import { LoopPauses } from "./loopPauses.ts";
 
-collectOnOwnThread();
+tuneGarbageCollector();
 
 const [id = "", dataDir = "", peersOrVia = ""] = process.argv.slice(2);
-const given = JSON.parse(peersOrVia) as { peers?: Record<string, string>; via?: string[]; listen: string };
+const given = JSON.parse(peersOrVia) as { peers?: Record<string, string>; seeds?: string[]; listen: string };
 
-const tell = (report: Record<string, unknown>): void => {
+const send = (report: Record<string, unknown>): void => {
   process.send?.({ atMs: performance.timeOrigin + performance.now(), ...report });
 };
 const ignore = (): void => {};
@@ -22,11 +22,11 @@ const node = await join({
   ...given,
   logger: {
     debug: (fields) => {
-      if (typeof fields.kind === "string") tell(fields);
+      if (typeof fields.kind === "string") send(fields);
     },
     info: ignore,
-    warn: (fields, message) => tell({ kind: "warning", message, ...fields }),
-    error: (fields, message) => tell({ kind: "error", message, ...fields }),
+    warn: (fields, message) => send({ kind: "warning", message, ...fields }),
+    error: (fields, message) => send({ kind: "error", message, ...fields }),
   },
 });
 const pauses = new LoopPauses();
@@ -34,6 +34,6 @@ setInterval(() => {
   const { role, term, appliedIndex, commitIndex, snapshot } = node.node.status();
   const rss = process.memoryUsage.rss();
   const snapshotBytes = snapshot?.bytes;
-  tell({ kind: "state", role, term, appliedIndex, commitIndex, ...pauses.take(), rss, snapshotBytes });
+  send({ kind: "state", role, term, appliedIndex, commitIndex, ...pauses.take(), rss, snapshotBytes });
 }, 100);
 process.on("disconnect", () => process.exit(0));

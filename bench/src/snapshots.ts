@@ -41,7 +41,7 @@ interface Running {
 }
 
 const valueBytes = 256;
-const underWay = 512;
+const inFlight = 512;
 /** The interval between a node's state reports. */
 const reportMs = 100;
 const keys = Number(process.argv[2] ?? 1_000_000);
@@ -54,16 +54,16 @@ const program = fileURLToPath(new URL("./snapshotNode.js", import.meta.url));
 const nowMs = (): number => performance.timeOrigin + performance.now();
 
 function start(id: string, place: Record<string, unknown>): Running {
-  const words = [id, join(directory, id), JSON.stringify(place)];
-  const child = fork(program, words, {
+  const args = [id, join(directory, id), JSON.stringify(place)];
+  const child = fork(program, args, {
     execArgv: [...nodeExecArgv(process.env.NODE_OPTIONS)],
     env: nodeEnvironment(process.env),
   });
   const reports: Report[] = [];
   child.on("message", (report) => {
-    const told = report as Report;
-    reports.push(told);
-    if (told.kind === "warning" || told.kind === "error") console.error(id, JSON.stringify(told));
+    const message = report as Report;
+    reports.push(message);
+    if (message.kind === "warning" || message.kind === "error") console.error(id, JSON.stringify(message));
   });
   return { child, reports };
 }
@@ -71,7 +71,8 @@ function start(id: string, place: Record<string, unknown>): Running {
 async function until(what: string, withinS: number, isTrue: () => boolean): Promise<number> {
   const beganMs = nowMs();
   while (!isTrue()) {
-    if (nowMs() - beganMs > withinS * 1_000) throw new Error(`Timed out after ${withinS} s waiting for the ${what}.`);
+    if (nowMs() - beganMs > withinS * 1_000)
+      throw new Error(`Timed out after ${withinS} s waiting for the ${what}.`);
     await sleep(20);
   }
   return nowMs() - beganMs;
@@ -108,7 +109,7 @@ async function saturate(isOver: (written: number) => boolean): Promise<void> {
       await put(next - 1);
     }
   };
-  await Promise.all(Array.from({ length: underWay }, worker));
+  await Promise.all(Array.from({ length: inFlight }, worker));
 }
 
 /** Writes at a fixed rate, without waiting for acknowledgements. */
@@ -195,7 +196,7 @@ try {
   await until("first write of each key", 600, () => acknowledgedMs.length >= keys);
   const leader = members.find((node) => lastState(node)?.role === "leader");
   if (leader === undefined) throw new Error("There is no leader.");
-  const d = start("d", { via: endpoints, listen: addresses.get("d") });
+  const d = start("d", { seeds: endpoints, listen: addresses.get("d") });
   nodes.set("d", d);
   const target = lastState(leader)?.commitIndex ?? 0;
   const joinMs = await until("new node to catch up", 300, () => {

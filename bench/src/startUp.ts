@@ -27,9 +27,9 @@ function environment(): NodeJS.ProcessEnv {
   return { ...Object.fromEntries(inherited), ...own };
 }
 
-async function msUntilReady(command: string, words: readonly string[]): Promise<number> {
+async function msUntilReady(command: string, args: readonly string[]): Promise<number> {
   const startMs = performance.now();
-  const child = spawn(command, words, {
+  const child = spawn(command, args, {
     cwd: clone,
     detached: true,
     stdio: ["ignore", "pipe", "inherit"],

@@ -1,5 +1,5 @@
 /** The interface between the runner and a workload. */
-import type { Chance } from "@quorate/sim";
+import type { DeterministicRandom } from "@quorate/sim";
 import type { Cluster, Json } from "quorate";
 import type { CheckResult, History } from "./history.ts";
 
@@ -22,7 +22,7 @@ export interface WorkerContext<Client = Cluster> {
   connect(): Promise<Client>;
   /** Unique within the workload, counted from 0. */
   readonly worker: number;
-  readonly random: Chance;
+  readonly random: DeterministicRandom;
   /** The address returned by `Workload.serve`, or an empty string. */
   readonly service: string;
   /** Returns the current history time. */

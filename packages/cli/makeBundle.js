@@ -1,13 +1,10 @@
-/**
- * Makes the bundle of the commands `node` and `cluster`, if it is not current: reading and linking some two hundred
- * small modules takes a node longer than all else that it does before it serves.
- */
+/** Bundles the `node` and `cluster` commands, because loading separate modules dominates a node's startup time. */
 import { fileURLToPath } from "node:url";
 import { bundleIsCurrent } from "./bin/bundle.js";
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
 
-/** Native code, what starts workers of its own, what `ws` does without, and the commands that are run as compiled. */
+/** Not bundled: native code, packages that start workers, optional dependencies of `ws`, and other commands. */
 const external = ["level", "pino", "bufferutil", "utf-8-validate", /\/(commands|demo|sim)\/\w+Command\.js$/];
 
 if (!bundleIsCurrent()) {

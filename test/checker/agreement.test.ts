@@ -7,14 +7,14 @@ import {
   checkLinearizability,
   type LegalOrder,
   type Model,
+  noResponse,
   type Operation,
-  unanswered,
 } from "@quorate/sim";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { isLinearizableJustInTime } from "./justInTime.ts";
 import { endsBefore, somePermutationIsLegal } from "./permutations.ts";
-import { bentHistories, honestHistories } from "./randomHistories.ts";
+import { mutatedHistories, validHistories } from "./randomHistories.ts";
 import {
   appendList,
   fencedResource,
@@ -27,17 +27,17 @@ import {
 } from "./subjects.ts";
 
 /** Small enough to try every permutation. */
-const few = { maxLength: 8, overlap: 6, leastGap: 0, unanswered: 15 };
+const few = { maxLength: 8, overlap: 6, leastGap: 0, incomplete: 15 };
 /** Little enough concurrency for a breadth-first search. */
-const some = { maxLength: 24, overlap: 3, leastGap: 1, unanswered: 2 };
+const some = { maxLength: 24, overlap: 3, leastGap: 1, incomplete: 2 };
 /** More operations than fit in one word of the bit set. */
-const many = { maxLength: 80, overlap: 4, leastGap: 1, unanswered: 2 };
+const many = { maxLength: 80, overlap: 4, leastGap: 1, incomplete: 2 };
 
 /** Checks that the order is legal from the initial state and respects real time. */
 function expectLegal<S, I, O>(model: Model<S, I, O>, order: LegalOrder<I, O>): void {
   let state = model.initial;
   for (const { end, input } of order.operations) {
-    const next = model.step(state, input, end.kind === "ok" ? end.output : unanswered);
+    const next = model.step(state, input, end.kind === "ok" ? end.output : noResponse);
     if (next === undefined) throw new Error("an operation of the order is not legal");
     state = next;
   }
@@ -73,13 +73,13 @@ function agreeOn<S, I, O>(name: string, subject: Subject<S, I, O>): void {
   const { model } = subject;
   describe(`on histories of a ${name}, the checker`, () => {
     it("accepts every valid history", () => {
-      fc.assert(fc.property(honestHistories(subject, many), (history) => verdictOf(model, history)));
+      fc.assert(fc.property(validHistories(subject, many), (history) => verdictOf(model, history)));
     });
 
     it("agrees with brute force", () => {
       let bad = 0;
       fc.assert(
-        fc.property(bentHistories(subject, few), (history) => {
+        fc.property(mutatedHistories(subject, few), (history) => {
           const legal = somePermutationIsLegal(model, history);
           if (!legal) bad += 1;
           expect(verdictOf(model, history)).toBe(legal);
@@ -93,7 +93,7 @@ function agreeOn<S, I, O>(name: string, subject: Subject<S, I, O>): void {
 
     it("agrees with the second algorithm", () => {
       fc.assert(
-        fc.property(bentHistories(subject, some), (history) => {
+        fc.property(mutatedHistories(subject, some), (history) => {
           expect(verdictOf(model, history)).toBe(isLinearizableJustInTime(model, history));
         }),
         { numRuns: 100 },

@@ -30,7 +30,7 @@ function get(key: string, value: number, calledAt: number, at: number): KeyedOpe
  * Overlapping writes and a read of an unwritten value. No order is legal, and there are 2^writes × writes
  * states.
  */
-function hopeless(key: string, writes: number): KeyedOperation[] {
+function intractable(key: string, writes: number): KeyedOperation[] {
   const puts = Array.from({ length: writes }, (_, value) => put(key, value, 0, 10));
   return [...puts, get(key, -1, 11, 12)];
 }
@@ -40,7 +40,7 @@ const mib = 1024 * 1024;
 describe("an intractable search", () => {
   it("stops at the memory limit and names the undecided object", () => {
     const before = process.memoryUsage().arrayBuffers;
-    const verdict = checkLinearizability(registers, hopeless("a", 40), { maxMemoryBytes: 16 * mib });
+    const verdict = checkLinearizability(registers, intractable("a", 40), { maxMemoryBytes: 16 * mib });
     const after = process.memoryUsage().arrayBuffers;
     expect(verdict).toMatchObject({ kind: "unknown", reason: "memory", objects: ["a"] });
     expect(verdict.effort.peakMemoryBytes).toBeGreaterThan(4 * mib);
@@ -49,21 +49,21 @@ describe("an intractable search", () => {
   });
 
   it("stops at the step limit", () => {
-    const verdict = checkLinearizability(registers, hopeless("a", 40), { maxSteps: 10_000 });
+    const verdict = checkLinearizability(registers, intractable("a", 40), { maxSteps: 10_000 });
     expect(verdict).toMatchObject({ kind: "unknown", reason: "steps", objects: ["a"] });
     expect(verdict.effort.steps).toBe(10_000);
   });
 
   it("does not hide a violation in another object", () => {
     const keys = Array.from({ length: 8 }, (_, index) => `intractable ${index}`);
-    const history = [...keys.flatMap((key) => hopeless(key, 40)), put("z", 1, 0, 1), get("z", 2, 2, 3)];
+    const history = [...keys.flatMap((key) => intractable(key, 40)), put("z", 1, 0, 1), get("z", 2, 2, 3)];
     const verdict = checkLinearizability(registers, history, { maxSteps: 100_000 });
     expect(verdict).toMatchObject({ kind: "illegal", longest: { object: "z" } });
   });
 
   it("does not hide a violation in another object after running out of memory", () => {
     const chain = Array.from({ length: 3_000 }, (_, index) => put("z", index, 2 * index, 2 * index + 1));
-    const history = [...hopeless("a", 40), ...chain, get("z", 5, 10_000, 10_001)];
+    const history = [...intractable("a", 40), ...chain, get("z", 5, 10_000, 10_001)];
     const verdict = checkLinearizability(registers, history, { maxMemoryBytes: mib });
     expect(verdict).toMatchObject({ kind: "illegal", longest: { object: "z" } });
   });
@@ -79,7 +79,8 @@ describe("an intractable search", () => {
   });
 
   it("makes assertLinearizable throw with advice", () => {
-    const undecided = (): void => assertLinearizable(registers, hopeless("a", 40), { maxMemoryBytes: mib });
+    const undecided = (): void =>
+      assertLinearizable(registers, intractable("a", 40), { maxMemoryBytes: mib });
     expect(undecided).toThrow(/Could not decide.*limit on memory.*'a'.*not a pass.*shorter.*maxMemoryBytes/s);
     expect(undecided).toThrow(expect.objectContaining({ code: "TOO_LARGE" }));
   });

@@ -4,7 +4,7 @@
  *
  *   {:process 9, :type :invoke, :f :append, :key "0", :value "x"}
  */
-import { type Model, type Operation, perKey, unanswered } from "@quorate/sim";
+import { type Model, noResponse, type Operation, perKey } from "@quorate/sim";
 import { pairUp } from "./pairing.ts";
 
 export type TextInput =
@@ -16,7 +16,7 @@ export const textStore: Model<string, TextInput, string | null> = perKey({
   name: "text",
   initial: "",
   step(state: string, input: TextInput, output) {
-    if (input.kind === "get") return output === unanswered || output === state ? state : undefined;
+    if (input.kind === "get") return output === noResponse || output === state ? state : undefined;
     return input.kind === "put" ? input.text : state + input.text;
   },
   key: (state: string) => state,

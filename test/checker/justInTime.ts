@@ -5,7 +5,7 @@
  *
  * It searches breadth first and the real checker searches depth first, so they are unlikely to share bugs.
  */
-import { type Model, type Operation, unanswered } from "@quorate/sim";
+import { type Model, noResponse, type Operation } from "@quorate/sim";
 
 interface Configuration<S> {
   readonly state: S;
@@ -70,7 +70,7 @@ function afterReturn<S, I, O>(
     for (const operation of pending) {
       if (inEffect.has(operation)) continue;
       const { end, input } = history[operation] as Operation<I, O>;
-      const next = model.step(state, input, end.kind === "ok" ? end.output : unanswered);
+      const next = model.step(state, input, end.kind === "ok" ? end.output : noResponse);
       if (next !== undefined) open.push({ state: next, inEffect: new Set([...inEffect, operation]) });
     }
   }

@@ -11,9 +11,10 @@ import { readJepsenLog } from "./jepsenLog.ts";
 
 const folder = join(import.meta.dirname, "..", "..", "..", "shared", "histories");
 const missing =
-  `${folder} is missing, so no third-party history was checked. ` + "It should contain Porcupine's test data in jepsen-etcd/ and kv/.";
-const isThere = existsSync(folder);
-if (!isThere) process.stderr.write(`${missing}\n`);
+  `${folder} is missing, so no third-party history was checked. ` +
+  "It should contain Porcupine's test data in jepsen-etcd/ and kv/.";
+const hasData = existsSync(folder);
+if (!hasData) process.stderr.write(`${missing}\n`);
 
 const linearizableRuns = new Set(["002", "005", "007", "018", "025", "031", "038", "045", "048", "049"]);
 
@@ -27,7 +28,7 @@ function textOf(name: string, file: string): string {
 
 describe("the checker on third-party histories", () => {
   it("agrees on every run of Jepsen's etcd test", ({ skip }) => {
-    if (!isThere) skip(missing);
+    if (!hasData) skip(missing);
     const files = filesIn("jepsen-etcd");
     expect(files.length).toBeGreaterThanOrEqual(50);
     let steps = 0;
@@ -42,7 +43,7 @@ describe("the checker on third-party histories", () => {
   });
 
   it("agrees on every key-value history", ({ skip }) => {
-    if (!isThere) skip(missing);
+    if (!hasData) skip(missing);
     const files = filesIn("kv");
     expect(files.length).toBeGreaterThanOrEqual(4);
     for (const file of files) {

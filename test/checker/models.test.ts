@@ -4,16 +4,16 @@ import {
   keyValueModel,
   lockModel,
   type Model,
+  type NoResponse,
+  noResponse,
   perKey,
   registerModel,
   sessionCounterModel,
-  type Unanswered,
-  unanswered,
 } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 
 /** Returns the final state, or `undefined` if any step is illegal. */
-function run<S, I, O>(model: Model<S, I, O>, ...steps: (readonly [I, O | Unanswered])[]): S | undefined {
+function run<S, I, O>(model: Model<S, I, O>, ...steps: (readonly [I, O | NoResponse])[]): S | undefined {
   let state: S | undefined = model.initial;
   for (const [input, output] of steps) {
     if (state === undefined) return undefined;
@@ -41,7 +41,7 @@ describe("the register", () => {
     expect(run(model, put(1), [onOne, refused])).toBeUndefined();
     expect(run(model, [onOne, refused])).toEqual(model.initial);
     expect(run(model, [onOne, done])).toBeUndefined();
-    expect(run(model, [onOne, unanswered])).toEqual(model.initial);
+    expect(run(model, [onOne, noResponse])).toEqual(model.initial);
   });
 
   it("compares and sets", () => {
@@ -82,10 +82,10 @@ describe("the lock", () => {
 
   it("is granted again after the lease expires", () => {
     expect(
-      run(model, granted("a", 1), [{ kind: "expire", owner: "a" }, unanswered], granted("b", 2)),
+      run(model, granted("a", 1), [{ kind: "expire", owner: "a" }, noResponse], granted("b", 2)),
     ).toBeDefined();
     expect(
-      run(model, granted("a", 1), [{ kind: "expire", owner: "b" }, unanswered], granted("b", 2)),
+      run(model, granted("a", 1), [{ kind: "expire", owner: "b" }, noResponse], granted("b", 2)),
     ).toBeUndefined();
   });
 
@@ -103,16 +103,16 @@ describe("the lock", () => {
   });
 
   it("learns the token of a grant whose response was lost", () => {
-    const lost = [{ kind: "acquire", owner: "a" }, unanswered] as const;
+    const lost = [{ kind: "acquire", owner: "a" }, noResponse] as const;
     expect(run(model, granted("b", 3), released("b", 3), lost)).toEqual({
-      floor: 4,
+      highestToken: 4,
       holder: { owner: "a", token: undefined },
     });
     expect(run(model, lost, [{ kind: "keepAlive", owner: "a", token: 7 }, done])).toEqual({
-      floor: 7,
+      highestToken: 7,
       holder: { owner: "a", token: 7 },
     });
-    expect(run(model, lost, [{ kind: "release", owner: "a", token: 7 }, unanswered])?.holder).toBeUndefined();
+    expect(run(model, lost, [{ kind: "release", owner: "a", token: 7 }, noResponse])?.holder).toBeUndefined();
     expect(run(model, granted("b", 3), released("b", 3), lost, released("a", 3))).toBeUndefined();
   });
 });
@@ -152,7 +152,7 @@ describe("the session counter", () => {
 
   it("counts each increment once, including those without a response", () => {
     const read = (value: number) => [{ kind: "read" }, { kind: "value", value }] as const;
-    const lost = [{ kind: "increment" }, unanswered] as const;
+    const lost = [{ kind: "increment" }, noResponse] as const;
     expect(
       run(model, [{ kind: "increment" }, done], lost, [{ kind: "increment", by: 3 }, done], read(5)),
     ).toBe(5);

@@ -2,7 +2,7 @@
  * A brute-force checker for very short histories. It shares only the model with the real checker, and does
  * not assume that models accept every operation without a response.
  */
-import { type Model, type Operation, unanswered } from "@quorate/sim";
+import { type Model, noResponse, type Operation } from "@quorate/sim";
 
 /** Returns true if all completed operations and some subset of the unknown ones have a legal real-time order. */
 export function somePermutationIsLegal<S, I, O>(
@@ -17,7 +17,7 @@ function canFinish<S, I, O>(model: Model<S, I, O>, state: S, left: readonly Oper
   if (left.every(({ end }) => end.kind === "unknown")) return true;
   return left.some((operation) => {
     if (left.some((other) => endsBefore(other, operation))) return false;
-    const output = operation.end.kind === "ok" ? operation.end.output : unanswered;
+    const output = operation.end.kind === "ok" ? operation.end.output : noResponse;
     const next = model.step(state, operation.input, output);
     return (
       next !== undefined &&

@@ -7,12 +7,12 @@ import fc from "fast-check";
 import type { Subject } from "./subjects.ts";
 
 /** The true outcome. A `lost` operation took effect and a `dropped` one did not. Neither has a response. */
-type Fate = "answered" | "lost" | "dropped" | "failed";
+type TrueOutcome = "answered" | "lost" | "dropped" | "failed";
 
 interface Plan<I> {
   readonly client: number;
   readonly input: I;
-  readonly fate: Fate;
+  readonly outcome: TrueOutcome;
   /** The time since the previous operation took effect. */
   readonly gap: number;
   readonly before: number;
@@ -26,16 +26,16 @@ export interface HistorySize {
   /** The minimum time between effects. fast-check favours small values, which would make all operations overlap. */
   readonly leastGap: number;
   /** The number of operations without a response per 30 completed ones. */
-  readonly unanswered: number;
+  readonly incomplete: number;
 }
 
 function plansOf<S, I, O>(subject: Subject<S, I, O>, size: HistorySize): fc.Arbitrary<Plan<I>[]> {
   const plan = fc.record({
     client: fc.nat(3),
     input: subject.inputs,
-    fate: fc.oneof(
-      { weight: 30, arbitrary: fc.constant<Fate>("answered") },
-      { weight: size.unanswered, arbitrary: fc.constantFrom<Fate>("lost", "dropped", "failed") },
+    outcome: fc.oneof(
+      { weight: 30, arbitrary: fc.constant<TrueOutcome>("answered") },
+      { weight: size.incomplete, arbitrary: fc.constantFrom<TrueOutcome>("lost", "dropped", "failed") },
     ),
     gap: fc.integer({ min: size.leastGap, max: 4 }),
     before: fc.nat(size.overlap),
@@ -45,11 +45,11 @@ function plansOf<S, I, O>(subject: Subject<S, I, O>, size: HistorySize): fc.Arbi
 }
 
 /** Linearizable by construction. */
-export function honestHistories<S, I, O>(
+export function validHistories<S, I, O>(
   subject: Subject<S, I, O>,
   size: HistorySize,
 ): fc.Arbitrary<Operation<I, O>[]> {
-  return honestRuns(subject, size).map((run) => run.map(({ operation }) => operation));
+  return validRuns(subject, size).map((run) => run.map(({ operation }) => operation));
 }
 
 /** An operation and its effect according to the log. `effect` is undefined if it never took effect. */
@@ -58,7 +58,7 @@ export interface TrueOperation<I, O> {
   readonly effect: { readonly output: O; readonly at: number } | undefined;
 }
 
-export function honestRuns<S, I, O>(
+export function validRuns<S, I, O>(
   subject: Subject<S, I, O>,
   size: HistorySize,
 ): fc.Arbitrary<TrueOperation<I, O>[]> {
@@ -68,23 +68,24 @@ export function honestRuns<S, I, O>(
 function execute<S, I, O>(subject: Subject<S, I, O>, plans: readonly Plan<I>[]): TrueOperation<I, O>[] {
   let state = subject.model.initial;
   let effectAt = 0;
-  return plans.map(({ after, before, client, fate, gap, input }) => {
+  return plans.map(({ after, before, client, outcome, gap, input }) => {
     effectAt += gap;
     const called = { client: `c${client}`, input, calledAt: effectAt - before };
-    if (fate === "failed") return { operation: { ...called, end: { kind: "failed" } }, effect: undefined };
-    if (fate === "dropped") return { operation: { ...called, end: { kind: "unknown" } }, effect: undefined };
-    const output = subject.answer(state, input);
+    if (outcome === "failed") return { operation: { ...called, end: { kind: "failed" } }, effect: undefined };
+    if (outcome === "dropped")
+      return { operation: { ...called, end: { kind: "unknown" } }, effect: undefined };
+    const output = subject.respond(state, input);
     const next = subject.model.step(state, input, output);
     if (next === undefined) throw new Error(`${subject.model.name} rejects its own output`);
     state = next;
     const end: OperationEnd<O> =
-      fate === "lost" ? { kind: "unknown" } : { kind: "ok", output, at: effectAt + after };
+      outcome === "lost" ? { kind: "unknown" } : { kind: "ok", output, at: effectAt + after };
     return { operation: { ...called, end }, effect: { output, at: effectAt } };
   });
 }
 
 /** Valid histories with a few mutations. Most are no longer linearizable. */
-export function bentHistories<S, I, O>(
+export function mutatedHistories<S, I, O>(
   subject: Subject<S, I, O>,
   size: HistorySize,
 ): fc.Arbitrary<Operation<I, O>[]> {
@@ -95,19 +96,20 @@ export function bentHistories<S, I, O>(
     by: fc.integer({ min: 1, max: size.overlap + 2 }),
   });
   return fc
-    .tuple(honestHistories(subject, size), fc.array(change, { minLength: 1, maxLength: 3 }))
+    .tuple(validHistories(subject, size), fc.array(change, { minLength: 1, maxLength: 3 }))
     .map(([history, changes]) => {
-      const bent = [...history];
+      const mutated = [...history];
       for (const { by, kind, output, position } of changes) {
-        const index = bent.length === 0 ? 0 : position % bent.length;
-        const operation = bent[index];
+        const index = mutated.length === 0 ? 0 : position % mutated.length;
+        const operation = mutated[index];
         if (operation?.end.kind !== "ok") continue;
         const end: OperationEnd<O> = operation.end;
         const calledAt = operation.calledAt - (kind === "earlier" ? by : 0);
-        if (kind === "answer") bent[index] = { ...operation, end: { ...end, output } };
-        else if (kind === "unknown" || kind === "failed") bent[index] = { ...operation, end: { kind } };
-        else bent[index] = { ...operation, calledAt, end: { ...end, at: Math.max(calledAt, end.at - by) } };
+        if (kind === "answer") mutated[index] = { ...operation, end: { ...end, output } };
+        else if (kind === "unknown" || kind === "failed") mutated[index] = { ...operation, end: { kind } };
+        else
+          mutated[index] = { ...operation, calledAt, end: { ...end, at: Math.max(calledAt, end.at - by) } };
       }
-      return bent;
+      return mutated;
     });
 }

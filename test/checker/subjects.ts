@@ -33,7 +33,7 @@ export interface Subject<S, I, O> {
   readonly inputs: fc.Arbitrary<I>;
   readonly outputs: fc.Arbitrary<O>;
   /** Returns the correct output in this state. */
-  answer(state: S, input: I): O;
+  respond(state: S, input: I): O;
 }
 
 const smallValue = fc.integer({ min: 0, max: 2 });
@@ -59,7 +59,7 @@ const registerOutputs: fc.Arbitrary<RegisterOutput> = fc.oneof(
   fc.record({ kind: fc.constant("refused" as const) }),
 );
 
-function answerRegister({ value, version }: RegisterState, input: RegisterInput): RegisterOutput {
+function respondRegister({ value, version }: RegisterState, input: RegisterInput): RegisterOutput {
   switch (input.kind) {
     case "get":
       return { kind: "value", value, version };
@@ -77,7 +77,7 @@ export const versionedRegister: Subject<RegisterState, RegisterInput, RegisterOu
   model: registerModel({ versions: true }),
   inputs: registerInputs,
   outputs: registerOutputs,
-  answer: answerRegister,
+  respond: respondRegister,
 };
 
 /** Has few states and many paths to them, which stresses the caches. */
@@ -85,9 +85,9 @@ export const plainRegister: Subject<RegisterState, RegisterInput, RegisterOutput
   model: registerModel({ initial: 0 }),
   inputs: registerInputs.filter((input) => input.kind !== "put" || input.ifVersion === undefined),
   outputs: registerOutputs.filter((output) => !("version" in output)),
-  answer(state, input) {
+  respond(state, input) {
     if (input.kind === "get") return { kind: "value", value: state.value };
-    return input.kind === "put" ? { kind: "done" } : answerRegister(state, input);
+    return input.kind === "put" ? { kind: "done" } : respondRegister(state, input);
   },
 };
 
@@ -101,7 +101,7 @@ export const appendList: Subject<readonly ListValue[], AppendListInput, AppendLi
     fc.record({ kind: fc.constant("appended" as const), length: smallVersion }),
     fc.record({ kind: fc.constant("list" as const), values: fc.array(smallValue, { maxLength: 3 }) }),
   ),
-  answer: (state, input) =>
+  respond: (state, input) =>
     input.kind === "read" ? { kind: "list", values: state } : { kind: "appended", length: state.length + 1 },
 };
 
@@ -116,7 +116,7 @@ export const sessionCounter: Subject<number, CounterInput, CounterOutput> = {
     fc.record({ kind: fc.constant("done" as const) }),
     fc.record({ kind: fc.constant("value" as const), value: fc.integer({ min: 0, max: 5 }) }),
   ),
-  answer(state, input) {
+  respond(state, input) {
     if (input.kind === "read") return { kind: "value", value: state };
     return input.by === undefined ? { kind: "done" } : { kind: "value", value: state + input.by };
   },
@@ -137,14 +137,16 @@ export const lock: Subject<LockState, LockInput, LockOutput> = {
     fc.record({ kind: fc.constant("granted" as const), token }),
     fc.record({ kind: fc.constantFrom("held" as const, "done" as const, "notHolder" as const) }),
   ),
-  answer(state, input) {
+  respond(state, input) {
     if (input.kind === "acquire") {
-      return state.holder === undefined ? { kind: "granted", token: state.floor + 1 } : { kind: "held" };
+      return state.holder === undefined
+        ? { kind: "granted", token: state.highestToken + 1 }
+        : { kind: "held" };
     }
     if (input.kind === "expire") return { kind: "done" };
-    const { holder, floor } = state;
+    const { holder, highestToken } = state;
     const holds =
-      holder?.owner === input.owner && (holder.token ?? Math.max(floor, input.token)) === input.token;
+      holder?.owner === input.owner && (holder.token ?? Math.max(highestToken, input.token)) === input.token;
     return { kind: holds ? "done" : "notHolder" };
   },
 };
@@ -159,7 +161,7 @@ export const fencedResource: Subject<FencedState, FencedInput, FencedOutput> = {
     fc.record({ kind: fc.constantFrom("accepted" as const, "rejected" as const) }),
     fc.record({ kind: fc.constant("value" as const), value: fc.option(smallValue, { nil: undefined }) }),
   ),
-  answer(state, input) {
+  respond(state, input) {
     if (input.kind === "read") return { kind: "value", value: state.value };
     return { kind: input.token < state.highest ? "rejected" : "accepted" };
   },
@@ -168,9 +170,9 @@ export const fencedResource: Subject<FencedState, FencedInput, FencedOutput> = {
 const key = fc.constantFrom("x", "y");
 const keyedInputs = fc.tuple(registerInputs, key).map(([input, name]) => ({ ...input, key: name }));
 
-function answerKeyValue(state: KeyValueState, input: KeyValueInput): KeyValueOutput {
+function respondKeyValue(state: KeyValueState, input: KeyValueInput): KeyValueOutput {
   if (input.kind !== "list")
-    return answerRegister(state.get(input.key) ?? { value: undefined, version: 0 }, input);
+    return respondRegister(state.get(input.key) ?? { value: undefined, version: 0 }, input);
   const pairs = [...state].map(([name, { value }]) => [name, value as RegisterValue] as const);
   return { kind: "pairs", pairs };
 }
@@ -192,5 +194,5 @@ export const keyValue: Subject<KeyValueState, KeyValueInput, KeyValueOutput> = {
       }),
     },
   ),
-  answer: answerKeyValue,
+  respond: respondKeyValue,
 };

@@ -3,12 +3,12 @@ import {
   checkLinearizability,
   explain,
   type Model,
+  noResponse,
   type Operation,
   OperationRecorder,
   type RegisterInput,
   type RegisterOutput,
   registerModel,
-  unanswered,
 } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 
@@ -20,7 +20,7 @@ const get = { kind: "get" } as const;
 const value = (seen: number | undefined) => ({ kind: "value", value: seen }) as const;
 const put = (written: number) => ({ kind: "put", value: written }) as const;
 
-function answered(
+function completed(
   input: RegisterInput,
   output: RegisterOutput,
   calledAt: number,
@@ -35,28 +35,32 @@ function kindOf(...history: RegisterOperation[]): string {
 
 describe("real time", () => {
   it("orders operations that do not overlap", () => {
-    expect(kindOf(answered(put(1), done, 0, 1), answered(get, value(undefined), 2, 3))).toBe("illegal");
+    expect(kindOf(completed(put(1), done, 0, 1), completed(get, value(undefined), 2, 3))).toBe("illegal");
   });
 
   it("allows any order of overlapping operations", () => {
-    expect(kindOf(answered(get, value(undefined), 1, 3), answered(put(1), done, 0, 2))).toBe("linearizable");
+    expect(kindOf(completed(get, value(undefined), 1, 3), completed(put(1), done, 0, 2))).toBe(
+      "linearizable",
+    );
   });
 
   it("treats operations that share an instant as overlapping", () => {
-    expect(kindOf(answered(put(1), done, 0, 1), answered(get, value(undefined), 1, 2))).toBe("linearizable");
+    expect(kindOf(completed(put(1), done, 0, 1), completed(get, value(undefined), 1, 2))).toBe(
+      "linearizable",
+    );
   });
 
   it("does not let a later read return an older value", () => {
-    const write = answered(put(1), done, 0, 9);
-    const seen = answered(get, value(1), 1, 2);
-    expect(kindOf(write, seen, answered(get, value(undefined), 3, 4))).toBe("illegal");
-    expect(kindOf(write, seen, answered(get, value(undefined), 2, 4))).toBe("linearizable");
+    const write = completed(put(1), done, 0, 9);
+    const seen = completed(get, value(1), 1, 2);
+    expect(kindOf(write, seen, completed(get, value(undefined), 3, 4))).toBe("illegal");
+    expect(kindOf(write, seen, completed(get, value(undefined), 2, 4))).toBe("linearizable");
   });
 
   it("rejects invalid timestamps", () => {
-    expect(() => kindOf(answered(get, value(1), 5, 4))).toThrow(/called at 5, returned at 4/);
-    expect(() => kindOf(answered(get, value(1), Number.NaN, 4))).toThrow(/finite/);
-    expect(() => kindOf(answered(get, value(1), 0, Number.NaN))).toThrow(/return must not precede/);
+    expect(() => kindOf(completed(get, value(1), 5, 4))).toThrow(/called at 5, returned at 4/);
+    expect(() => kindOf(completed(get, value(1), Number.NaN, 4))).toThrow(/finite/);
+    expect(() => kindOf(completed(get, value(1), 0, Number.NaN))).toThrow(/return must not precede/);
   });
 });
 
@@ -64,26 +68,26 @@ describe("an unknown outcome", () => {
   const lost: RegisterOperation = { client: "c", input: put(1), calledAt: 0, end: { kind: "unknown" } };
 
   it("may take effect late or never", () => {
-    expect(kindOf(lost, answered(get, value(undefined), 1, 2), answered(get, value(1), 3, 4))).toBe(
+    expect(kindOf(lost, completed(get, value(undefined), 1, 2), completed(get, value(1), 3, 4))).toBe(
       "linearizable",
     );
-    expect(kindOf(lost, answered(get, value(undefined), 1, 2))).toBe("linearizable");
-    expect(kindOf(lost, answered(get, value(1), 1, 2), answered(get, value(undefined), 3, 4))).toBe(
+    expect(kindOf(lost, completed(get, value(undefined), 1, 2))).toBe("linearizable");
+    expect(kindOf(lost, completed(get, value(1), 1, 2), completed(get, value(undefined), 3, 4))).toBe(
       "illegal",
     );
   });
 
   it("cannot take effect before its call, nor twice", () => {
-    expect(kindOf(answered(get, value(1), 1, 2), { ...lost, calledAt: 3 })).toBe("illegal");
-    const again = [answered(put(2), done, 3, 4), answered(get, value(1), 5, 6)];
+    expect(kindOf(completed(get, value(1), 1, 2), { ...lost, calledAt: 3 })).toBe("illegal");
+    const again = [completed(put(2), done, 3, 4), completed(get, value(1), 5, 6)];
     expect(kindOf(lost, ...again)).toBe("linearizable");
-    expect(kindOf(lost, answered(get, value(1), 1, 2), ...again)).toBe("illegal");
+    expect(kindOf(lost, completed(get, value(1), 1, 2), ...again)).toBe("illegal");
   });
 
   it("is legal for a compare-and-set that no longer matches", () => {
     const cas = { kind: "cas", expected: 7, value: 8 } as const;
     const unknownCas: RegisterOperation = { client: "c", input: cas, calledAt: 0, end: { kind: "unknown" } };
-    expect(kindOf(unknownCas, answered(put(1), done, 1, 2), answered(get, value(1), 3, 4))).toBe(
+    expect(kindOf(unknownCas, completed(put(1), done, 1, 2), completed(get, value(1), 3, 4))).toBe(
       "linearizable",
     );
   });
@@ -92,9 +96,9 @@ describe("an unknown outcome", () => {
     const cas = { kind: "cas", expected: undefined, value: 1 } as const;
     const other: RegisterOperation = { client: "d", input: cas, calledAt: 0, end: { kind: "unknown" } };
     const twice = [
-      answered(get, value(1), 1, 2),
-      answered(put(2), done, 3, 4),
-      answered(get, value(1), 5, 6),
+      completed(get, value(1), 1, 2),
+      completed(put(2), done, 3, 4),
+      completed(get, value(1), 5, 6),
     ];
     expect(kindOf(lost, other, ...twice)).toBe("linearizable");
     expect(kindOf(other, lost, ...twice)).toBe("linearizable");
@@ -102,16 +106,16 @@ describe("an unknown outcome", () => {
   });
 
   it("differs from a definite failure, which cannot take effect", () => {
-    expect(kindOf({ ...lost, end: { kind: "failed" } }, answered(get, value(1), 1, 2))).toBe("illegal");
+    expect(kindOf({ ...lost, end: { kind: "failed" } }, completed(get, value(1), 1, 2))).toBe("illegal");
   });
 });
 
 describe("a verdict", () => {
   const history = [
-    answered(put(1), done, 0, 1),
-    answered(put(2), done, 2, 3),
-    answered(get, value(1), 4, 5),
-    answered(put(3), done, 4, 9),
+    completed(put(1), done, 0, 1),
+    completed(put(2), done, 2, 3),
+    completed(get, value(1), 4, 5),
+    completed(put(3), done, 4, 9),
   ];
 
   it("reports the longest legal order and the blocked operations", () => {
@@ -127,7 +131,7 @@ describe("a verdict", () => {
 
   it("is explained in the error message", () => {
     const check = (): void => assertLinearizable(register, history);
-    expect(check).toThrow(expect.objectContaining({ code: "INVARIANT_BROKEN" }));
+    expect(check).toThrow(expect.objectContaining({ code: "INVARIANT_VIOLATED" }));
     expect(check).toThrow(
       /^Not linearizable: .*on this register is legal.*\n.*3 operations:\n {2}\[0\.\.1\] client c: .*value: 1 .*done/,
     );
@@ -135,12 +139,12 @@ describe("a verdict", () => {
 
   it("shows only the end of a long order", () => {
     const long = Array.from({ length: 40 }, (_, index) =>
-      answered(put(index), done, 2 * index, 2 * index + 1),
+      completed(put(index), done, 2 * index, 2 * index + 1),
     );
-    const verdict = checkLinearizability(register, [...long, answered(get, value(-1), 100, 101)]);
-    const words = explain(register, verdict);
-    expect(words).toContain("The longest legal order has 40 operations; its last 12:");
-    expect(words.split("\n")).toHaveLength(2 + 12 + 2);
+    const verdict = checkLinearizability(register, [...long, completed(get, value(-1), 100, 101)]);
+    const text = explain(register, verdict);
+    expect(text).toContain("The longest legal order has 40 operations; its last 12:");
+    expect(text.split("\n")).toHaveLength(2 + 12 + 2);
   });
 
   it("is linearizable for an empty history", () => {
@@ -156,7 +160,7 @@ describe("a model", () => {
   const broken: Model<number, "next", number> = {
     name: "broken",
     initial: 0,
-    step: (state, _input, output) => (output === unanswered ? undefined : state + 1),
+    step: (state, _input, output) => (output === noResponse ? undefined : state + 1),
     key: (state) => state,
   };
 
@@ -180,7 +184,7 @@ describe("a model", () => {
   });
 
   it("without versions rejects a history that contains them", () => {
-    expect(() => kindOf(answered(put(1), { kind: "done", version: 1 }, 0, 1))).toThrow(/versions: true/);
+    expect(() => kindOf(completed(put(1), { kind: "done", version: 1 }, 0, 1))).toThrow(/versions: true/);
   });
 });
 

@@ -1,10 +1,9 @@
-/** The words of the command line: what they mean, and what is said of words that mean nothing. */
 import {
   commandTable,
   completionScript,
   connectionOptions,
+  errorContextOf,
   type Invocation,
-  outlineOf,
   parseInvocation,
   UsageError,
 } from "quorate/internal";
@@ -38,11 +37,11 @@ describe("the command line", () => {
       ["lock", "--try", "n", "--", "rm", "--json"],
       { positionals: ["n", "rm", "--json"], options: { try: true } },
     ],
-  ])("%j is understood", (args, expected) => {
+  ])("parses %j", (args, expected) => {
     expect(parse(...args)).toMatchObject({ kind: "command", ...expected });
   });
 
-  it("asks for help and version in every place that people try", () => {
+  it("accepts the common ways to request help and the version", () => {
     expect(parse("--version")).toEqual({ kind: "version" });
     for (const args of [["--help"], ["-h"], ["help"]]) {
       expect(parse(...args)).toEqual({
@@ -84,21 +83,21 @@ describe("the command line", () => {
     [["sim", "--minimize=f.json"], "Shrink it with --replay FILE --minimize."],
     [["get", "k", "--json=yes"], "unknown option '--json=yes'"],
     [["get", "k", "--json", "--json"], "--json is given twice"],
-  ])("%j is refused in words", (args, sentence) => {
+  ])("rejects %j with an explanation", (args, message) => {
     expect(() => parse(...args)).toThrow(UsageError);
-    expect(() => parse(...args)).toThrow(sentence);
+    expect(() => parse(...args)).toThrow(message);
   });
 
-  it("says what decides how errors are told, wherever it stands, of words that cannot be read too", () => {
-    expect(outlineOf(["--ttl", "5s", "lock", "n", "--", "cmd", "--json"])).toEqual({
+  it("finds the command and --json in any position, even in invalid arguments", () => {
+    expect(errorContextOf(["--ttl", "5s", "lock", "n", "--", "cmd", "--json"])).toEqual({
       command: "lock",
       json: false,
     });
-    expect(outlineOf(["get", "--json", "--frob"])).toEqual({ command: "get", json: true });
-    expect(outlineOf([])).toEqual({ command: undefined, json: false });
+    expect(errorContextOf(["get", "--json", "--frob"])).toEqual({ command: "get", json: true });
+    expect(errorContextOf([])).toEqual({ command: undefined, json: false });
   });
 
-  it("gives every command what it needs: no option twice, brackets only at the end", () => {
+  it("has no duplicate options and puts optional arguments last", () => {
     for (const spec of commandTable.flatMap((spec) => spec.subcommands ?? [spec])) {
       expect(new Set(spec.options).size).toBe(spec.options?.length ?? 0);
       const isOptional = spec.usage.split(" ").map((name) => name.startsWith("["));

@@ -1,4 +1,3 @@
-/** A cluster's data directory: its number of nodes, its one supervisor, its ports. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import {
@@ -19,7 +18,7 @@ import {
   lockDataDir,
   nodeDirectories,
   requireOneNode,
-  settleNodeCount,
+  resolveNodeCount,
   UsageError,
 } from "quorate/internal";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -30,10 +29,10 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(dir, { recursive: true }));
 
-describe("the number of nodes of a data directory", () => {
-  it("is three where nothing else was asked for, and is kept", () => {
+describe("the node count of a data directory", () => {
+  it("defaults to three and is persisted", () => {
     const data = join(dir, "new", "data");
-    expect(settleNodeCount(data, undefined)).toBe(3);
+    expect(resolveNodeCount(data, undefined)).toBe(3);
     expect(JSON.parse(readFileSync(join(data, "cluster.json"), "utf8"))).toEqual({
       formatVersion: 1,
       nodes: 3,
@@ -41,25 +40,25 @@ describe("the number of nodes of a data directory", () => {
     expect(readdirSync(data)).toEqual(["cluster.json"]);
   });
 
-  it("is the data's where none is asked for", () => {
-    settleNodeCount(dir, 5);
-    expect(settleNodeCount(dir, undefined)).toBe(5);
-    expect(settleNodeCount(dir, 5)).toBe(5);
+  it("defaults to the recorded count", () => {
+    resolveNodeCount(dir, 5);
+    expect(resolveNodeCount(dir, undefined)).toBe(5);
+    expect(resolveNodeCount(dir, 5)).toBe(5);
   });
 
-  it("is refused with both numbers where it is another", () => {
-    settleNodeCount(dir, 5);
-    expect(() => settleNodeCount(dir, 3)).toThrow(UsageError);
-    expect(() => settleNodeCount(dir, 3)).toThrow(/holds the data of 5 nodes, but --nodes is 3/);
+  it("must match the recorded count", () => {
+    resolveNodeCount(dir, 5);
+    expect(() => resolveNodeCount(dir, 3)).toThrow(UsageError);
+    expect(() => resolveNodeCount(dir, 3)).toThrow(/holds the data of 5 nodes, but --nodes is 3/);
   });
 
-  it("is counted where the record is lost", () => {
+  it("is derived from the subdirectories if the record is lost", () => {
     for (const id of ["a", "b", "c"]) mkdirSync(join(dir, id));
-    expect(() => settleNodeCount(dir, 1)).toThrow(/holds the data of 3 nodes, but --nodes is 1/);
-    expect(settleNodeCount(dir, undefined)).toBe(3);
+    expect(() => resolveNodeCount(dir, 1)).toThrow(/holds the data of 3 nodes, but --nodes is 1/);
+    expect(resolveNodeCount(dir, undefined)).toBe(3);
     rmSync(join(dir, "cluster.json"));
     rmSync(join(dir, "c"), { recursive: true });
-    expect(() => settleNodeCount(dir, undefined)).toThrow(
+    expect(() => resolveNodeCount(dir, undefined)).toThrow(
       "holds the data of 2 nodes; quorate cluster runs 1, 3 or 5",
     );
   });
@@ -68,65 +67,67 @@ describe("the number of nodes of a data directory", () => {
     "is not guessed from a record like %j",
     (content) => {
       writeFileSync(join(dir, "cluster.json"), content);
-      expect(() => settleNodeCount(dir, undefined)).toThrow(CommandFailure);
-      expect(() => settleNodeCount(dir, undefined)).toThrow("not a record that this version understands");
+      expect(() => resolveNodeCount(dir, undefined)).toThrow(CommandFailure);
+      expect(() => resolveNodeCount(dir, undefined)).toThrow("has an unsupported format");
     },
   );
 });
 
-describe("the lock of a data directory", () => {
-  it("is held by one supervisor, whose process it names, until it is released", () => {
+describe("the supervisor lock", () => {
+  it("excludes other supervisors and names the owner's PID", () => {
     const lock = lockDataDir(dir);
-    expect(lock.wasLeftBehind).toBe(false);
-    expect(() => lockDataDir(dir)).toThrow(`Another quorate cluster (process ${process.pid}) runs on ${dir}`);
+    expect(lock.wasStale).toBe(false);
+    expect(() => lockDataDir(dir)).toThrow(
+      `Another quorate cluster (process ${process.pid}) is using ${dir}`,
+    );
     lock.release();
     expect(readdirSync(dir)).toEqual([]);
     lockDataDir(dir).release();
   });
 
-  it("of a process that was killed is taken over", async () => {
+  it("is taken over if its owner was killed", async () => {
     const child = spawn(process.execPath, ["-e", "setInterval(() => {}, 1000)"], { stdio: "ignore" });
     writeFileSync(join(dir, "supervisor.lock"), JSON.stringify({ pid: child.pid, startedAt: null }));
     expect(() => lockDataDir(dir)).toThrow(`process ${child.pid}`);
     child.kill("SIGKILL");
     await once(child, "exit");
     const lock = lockDataDir(dir);
-    expect(lock.wasLeftBehind).toBe(true);
+    expect(lock.wasStale).toBe(true);
     expect(readdirSync(dir)).toEqual(["supervisor.lock"]);
     lock.release();
   });
 
-  it("of an earlier process with the same number is taken over", {
+  it("is taken over if its owner's PID was reused", {
     skip: !existsSync("/proc/self/stat"),
   }, () => {
     writeFileSync(join(dir, "supervisor.lock"), JSON.stringify({ pid: process.pid, startedAt: "1" }));
     const lock = lockDataDir(dir);
-    expect(lock.wasLeftBehind).toBe(true);
+    expect(lock.wasStale).toBe(true);
     lock.release();
   });
 
-  it("that is no lock of ours is taken over", () => {
+  it("is taken over if it is malformed", () => {
     writeFileSync(join(dir, "supervisor.lock"), "");
     const lock = lockDataDir(dir);
-    expect(lock.wasLeftBehind).toBe(true);
+    expect(lock.wasStale).toBe(true);
     lock.release();
   });
 });
 
-describe("the ports of a cluster", () => {
-  it("that are in use are named, with what to do", async () => {
+describe("the port check", () => {
+  it("reports ports in use and suggests a remedy", async () => {
     const server = createServer().listen(0, "127.0.0.1");
     await once(server, "listening");
     const { port } = server.address() as AddressInfo;
     await expect(expectFreePorts([port], false)).rejects.toThrow(
-      `Port ${port} of 127.0.0.1 is in use by another process. Stop what uses it, or choose other ports`,
+      `Port ${port} on 127.0.0.1 is in use by another process. Free it, or choose other ports`,
     );
     server.close();
     await once(server, "close");
     await expect(expectFreePorts([port], false)).resolves.toBeUndefined();
   });
 
-  it("are waited for where a killed supervisor's nodes are on their way out", async () => {
+  it("waits for the nodes of a killed supervisor to exit", async () => {
     const server = createServer().listen(0, "127.0.0.1");
     await once(server, "listening");
     const { port } = server.address() as AddressInfo;
@@ -136,19 +137,17 @@ describe("the ports of a cluster", () => {
   });
 });
 
-describe("the directories that doctor examines", () => {
-  it("are a node's own, or those of every node of a cluster", () => {
+describe("doctor", () => {
+  it("accepts a node directory or a cluster directory", () => {
     for (const id of ["b", "a"]) {
       mkdirSync(join(dir, id, "log"), { recursive: true });
     }
     mkdirSync(join(dir, "other"));
     expect(nodeDirectories(dir)).toEqual([join(dir, "a"), join(dir, "b")]);
     expect(nodeDirectories(join(dir, "a"))).toEqual([join(dir, "a")]);
-    expect(() => nodeDirectories(join(dir, "other"))).toThrow("holds the data of a node");
-    expect(() => nodeDirectories(join(dir, "none"))).toThrow("is no directory");
-    expect(() => requireOneNode(dir)).toThrow(
-      `those in it are ${join(dir, "a")}, ${join(dir, "b")}: name one`,
-    );
+    expect(() => nodeDirectories(join(dir, "other"))).toThrow("No node data found");
+    expect(() => nodeDirectories(join(dir, "none"))).toThrow("is not a directory");
+    expect(() => requireOneNode(dir)).toThrow(`Specify one of: ${join(dir, "a")}, ${join(dir, "b")}.`);
     requireOneNode(join(dir, "a"));
     requireOneNode(join(dir, "other"));
   });

@@ -1,4 +1,3 @@
-/** docs/reference/command.md keeps step with the command. */
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { commandTable, exitCodeMeanings, optionTable, parseConfig } from "quorate/internal";
@@ -15,20 +14,20 @@ describe("the command's reference page", () => {
       expect(page).toMatch(new RegExp(`^\\| \\[\`${name}\\b`, "m"));
   });
 
-  it("tells every option, and no option that there is not", () => {
-    const told = new Set([...page.matchAll(/--([a-z][a-z-]+)/g)].map(([, name]) => name));
+  it("documents exactly the options that exist", () => {
+    const documented = new Set([...page.matchAll(/--([a-z][a-z-]+)/g)].map(([, name]) => name));
     const known = new Set([...Object.keys(optionTable), "help", "version", "yes"]);
-    expect([...told].filter((name) => !known.has(name ?? ""))).toEqual([]);
-    expect([...known].filter((name) => !told.has(name))).toEqual([]);
+    expect([...documented].filter((name) => !known.has(name ?? ""))).toEqual([]);
+    expect([...known].filter((name) => !documented.has(name))).toEqual([]);
   });
 
-  it("tells every exit code", () => {
+  it("documents every exit code", () => {
     for (const [code, meaning] of exitCodeMeanings) {
       expect(page.replaceAll("`", "")).toContain(`| ${code} | ${meaning} |`);
     }
   });
 
-  it("shows a config file that is accepted", () => {
+  it("shows a valid config file", () => {
     const file = /```json\n([\s\S]*?)```/.exec(page)?.[1] ?? "";
     expect(parseConfig(file, "node.json").id).toBe("a");
   });

@@ -1,13 +1,12 @@
-/** Exit codes: scripts branch on them, and a failure is never a success. */
 import { type ErrorCode, errorCodes, QuorateError } from "@quorate/raft";
 import {
   CommandFailure,
   commandTable,
+  errorMessage,
   exitCodeMeanings,
   exitCodeOf,
   outcomeOf,
   parseInvocation,
-  sentenceOf,
   UsageError,
 } from "quorate/internal";
 import { describe, expect, it } from "vitest";
@@ -35,7 +34,7 @@ describe("exit codes", () => {
     ["NOT_LEADER", 3],
     ["OVERLOADED", 3],
     ["CONNECTION_FAILED", 3],
-    ["PROPOSAL_LOST", 3],
+    ["PROPOSAL_DROPPED", 3],
     ["INVALID_OPTIONS", 2],
     ["INVALID_ARGUMENT", 2],
     ["DATA_LOST", 70],
@@ -46,12 +45,12 @@ describe("exit codes", () => {
     ["DIRECTORY_IN_USE", 1],
     ["REFUSED", 1],
     ["TOO_LARGE", 1],
-    ["INVARIANT_BROKEN", 1],
-  ])("%s ends with %d", (code, exitCode) => {
+    ["INVARIANT_VIOLATED", 1],
+  ])("map %s to %d", (code, exitCode) => {
     expect(exitCodeOf(new QuorateError(code, "Something."))).toBe(exitCode);
   });
 
-  it("are never 0 for an error, of whatever kind", () => {
+  it("are never 0 for an error", () => {
     for (const code of errorCodes)
       expect(exitCodeOf(new QuorateError(code, "Something."))).toBeGreaterThan(0);
     for (const error of [new Error("x"), new TypeError("x"), undefined, "text"])
@@ -69,7 +68,7 @@ describe("exit codes", () => {
 });
 
 describe("--help", () => {
-  it("keeps what a command does apart from its words, however many they are", () => {
+  it("separates each command's usage from its description", () => {
     expect(helpText("session list")).toMatch(/--limit <N> .*default: all/);
     expect(helpText("lease list")).toMatch(/--limit <N> .*default: 1000/);
     expect(helpText("demo")).toMatch(/^Usage: quorate demo \[options\] <STORY>\n/);
@@ -80,14 +79,14 @@ describe("--help", () => {
     }
   });
 
-  it("puts the command of another program behind --, and options before that", () => {
+  it("shows options before -- and the child command after it", () => {
     expect(helpText(undefined)).toContain("lock <NAME> -- <CMD...>");
     expect(helpText("elect")).toContain("Usage: quorate elect [options] <NAME> -- <CMD...>\n");
     expect(helpText("member move")).toContain("Usage: quorate member move [options] <ID> <ENDPOINT>\n");
   });
 });
 
-describe("the sentence of an error", () => {
+describe("an error message", () => {
   it.each([
     ["put", /read the key .*--if-absent/],
     ["delete", /read the key .*--if-revision/],
@@ -98,17 +97,17 @@ describe("the sentence of an error", () => {
     ["lease", /quorate lease show/],
     ["session", /quorate session list/],
     ["limits", /quorate limits/],
-    ["demo", /look how it stands/],
-  ])("calls the unknown outcome of %s unknown and says where to look", (command, look) => {
+    ["demo", /check the current state/],
+  ])("gives advice if the outcome of %s is unknown", (command, advice) => {
     const error = new QuorateError("TIMED_OUT", "No answer within 5 s.", { outcome: "unknown" });
-    const sentence = sentenceOf(error, command);
-    expect(sentence).toMatch(/^No answer within 5 s\. The outcome is unknown: /);
-    expect(sentence).toMatch(look);
-    expect(sentence.includes("the key")).toBe(command === "put" || command === "delete");
+    const message = errorMessage(error, command);
+    expect(message).toMatch(/^No answer within 5 s\. The outcome is unknown: /);
+    expect(message).toMatch(advice);
+    expect(message.includes("the key")).toBe(command === "put" || command === "delete");
   });
 
   it("does not call a definite failure unknown", () => {
-    expect(sentenceOf(new QuorateError("TIMED_OUT", "No answer."))).toBe("No answer.");
-    expect(sentenceOf(new Error("Plain."))).toBe("Plain.");
+    expect(errorMessage(new QuorateError("TIMED_OUT", "No answer."))).toBe("No answer.");
+    expect(errorMessage(new Error("Plain."))).toBe("Plain.");
   });
 });

@@ -1,8 +1,8 @@
-/** A command under a lease: real processes, and a lease whose renewals the test decides. */
+/** Uses real processes and a fake lease. */
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { type Holding, runGuarded } from "quorate/internal";
+import { type GuardedLease, runGuarded } from "quorate/internal";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { isRunning } from "../process/rig/running.ts";
 import { until, within } from "../process/rig/waiting.ts";
@@ -14,7 +14,9 @@ beforeEach(() => {
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
 /** A lease that is held for `ms` unless it is renewed. The time starts at the first use, after the watchdog started. */
-function holding(ms: number): Holding & { renew(ms: number): void; lose(): void; askFor(): void } {
+function holding(
+  ms: number,
+): GuardedLease & { renew(ms: number): void; lose(): void; requestHandover(): void } {
   let deadlineMs: number | undefined;
   const lost = new AbortController();
   const asked = new AbortController();
@@ -30,7 +32,7 @@ function holding(ms: number): Holding & { renew(ms: number): void; lose(): void;
       deadlineMs = performance.now() + again;
     },
     lose: () => lost.abort(),
-    askFor: () => asked.abort(),
+    requestHandover: () => asked.abort(),
   };
 }
 
@@ -46,22 +48,22 @@ async function pidIn(file: string): Promise<number> {
 const environment = process.env;
 
 describe("a command under a lease", () => {
-  it("ends with its own code, or that of its signal, and sees its environment", async () => {
+  it("receives its environment and returns its exit code or signal", async () => {
     const forLong = { ...environment, QUORATE_TERM: "7" };
-    const words = shell('test "$QUORATE_TERM" = 7 && exit 42');
-    expect(await runGuarded(holding(60_000), { words, environment: forLong, graceMs: 100 })).toEqual({
+    const argv = shell('test "$QUORATE_TERM" = 7 && exit 42');
+    expect(await runGuarded(holding(60_000), { argv, environment: forLong, graceMs: 100 })).toEqual({
       kind: "exited",
       code: 42,
     });
-    const killed = { words: shell("kill -9 $$"), environment, graceMs: 100 };
+    const killed = { argv: shell("kill -9 $$"), environment, graceMs: 100 };
     expect(await runGuarded(holding(60_000), killed)).toEqual({ kind: "exited", code: 137 });
   });
 
-  it("is passed signals on from before it is there: none ends its guard alone", async () => {
+  it("has signal forwarding installed before it starts", async () => {
     const before = process.listenerCount("SIGTERM");
     let atStart = before;
     const command = {
-      words: shell("exit 0"),
+      argv: shell("exit 0"),
       graceMs: 100,
       get environment() {
         atStart = process.listenerCount("SIGTERM");
@@ -72,29 +74,29 @@ describe("a command under a lease", () => {
     expect([atStart, process.listenerCount("SIGTERM")]).toEqual([before + 1, before]);
   });
 
-  it("that is not there, or cannot be run, is told as env tells it", async () => {
-    const missing = { words: [join(folder, "missing")] as [string], environment, graceMs: 100 };
+  it("returns 127 if it is missing and 126 if it is not executable", async () => {
+    const missing = { argv: [join(folder, "missing")] as [string], environment, graceMs: 100 };
     expect(await runGuarded(holding(60_000), missing)).toMatchObject({ kind: "notStarted", code: 127 });
-    const nameless = { words: [""] as [string], environment, graceMs: 100 };
+    const nameless = { argv: [""] as [string], environment, graceMs: 100 };
     expect(await runGuarded(holding(60_000), nameless)).toMatchObject({ kind: "notStarted", code: 127 });
-    const folderItself = { words: [folder] as [string], environment, graceMs: 100 };
+    const folderItself = { argv: [folder] as [string], environment, graceMs: 100 };
     expect(await runGuarded(holding(60_000), folderItself)).toMatchObject({ kind: "notStarted", code: 126 });
   });
 
-  it("is asked to end before the deadline, and may do so", async () => {
+  it("receives SIGTERM in time to exit before the deadline", async () => {
     const script = `trap 'echo asked > ${folder}/asked; exit 0' TERM; while :; do sleep 0.05; done`;
     const lease = holding(1_500);
-    expect(await runGuarded(lease, { words: shell(script), environment, graceMs: 700 })).toEqual({
+    expect(await runGuarded(lease, { argv: shell(script), environment, graceMs: 700 })).toEqual({
       kind: "lost",
     });
     expect(existsSync(join(folder, "asked"))).toBe(true);
     expect(lease.remainingMs()).toBeGreaterThan(0);
   });
 
-  it("that does not end when asked is killed before the deadline, with what it has started", async () => {
+  it("is killed with its descendants if it ignores SIGTERM", async () => {
     const script = `trap '' TERM; sleep 60 & echo $! > ${folder}/grandchild; echo $$ > ${folder}/child; wait; sleep 60`;
     const lease = holding(2_500);
-    const running = runGuarded(lease, { words: shell(script), environment, graceMs: 500 });
+    const running = runGuarded(lease, { argv: shell(script), environment, graceMs: 500 });
     const [child, grandchild] = [await pidIn("child"), await pidIn("grandchild")];
     try {
       expect([isRunning(child), isRunning(grandchild)]).toEqual([true, true]);
@@ -102,23 +104,23 @@ describe("a command under a lease", () => {
       expect(isRunning(child)).toBe(false);
       await until("what it started is gone", () => !isRunning(grandchild));
     } finally {
-      // Where it fails, nobody is left behind, who would hold the output of whoever runs the tests open.
+      // If the test fails, a leftover process would keep the test runner's output open.
       for (const pid of [child, grandchild]) if (isRunning(pid)) process.kill(pid, "SIGKILL");
     }
   });
 
   it("has not ended until its process group is empty", async () => {
-    const words = shell(`(sleep 0.3; touch ${folder}/done) & exit 4`);
-    const ending = await runGuarded(holding(Number.POSITIVE_INFINITY), { words, environment, graceMs: 100 });
-    expect([ending, existsSync(join(folder, "done"))]).toEqual([{ kind: "exited", code: 4 }, true]);
+    const argv = shell(`(sleep 0.3; touch ${folder}/done) & exit 4`);
+    const result = await runGuarded(holding(Number.POSITIVE_INFINITY), { argv, environment, graceMs: 100 });
+    expect([result, existsSync(join(folder, "done"))]).toEqual([{ kind: "exited", code: 4 }, true]);
   });
 
   it("receives SIGTERM in its whole process group", async () => {
     const lease = holding(3_600_000);
-    const words = shell(`sleep 60 & echo $! > ${folder}/worker; wait`);
-    const running = runGuarded(lease, { words, environment, graceMs: 100 });
+    const argv = shell(`sleep 60 & echo $! > ${folder}/worker; wait`);
+    const running = runGuarded(lease, { argv, environment, graceMs: 100 });
     const worker = await pidIn("worker");
-    lease.askFor();
+    lease.requestHandover();
     try {
       await until("the worker exits", () => !isRunning(worker), { withinMs: 5_000 });
     } finally {
@@ -130,32 +132,32 @@ describe("a command under a lease", () => {
 
   it("is killed if its watchdog is killed", async () => {
     const lease = holding(3_600_000);
-    const words = shell(`trap 'kill -KILL $PPID' TERM; echo $$ > ${folder}/child; sleep 30 & wait; sleep 30`);
-    const running = runGuarded(lease, { words, environment, graceMs: 100 });
+    const argv = shell(`trap 'kill -KILL $PPID' TERM; echo $$ > ${folder}/child; sleep 30 & wait; sleep 30`);
+    const running = runGuarded(lease, { argv, environment, graceMs: 100 });
     const child = await pidIn("child");
-    lease.askFor();
+    lease.requestHandover();
     await expect(within("the failure", running)).rejects.toThrow(/watchdog process ended unexpectedly/);
     expect(isRunning(child)).toBe(false);
   });
 
   it("ends normally if its watchdog is stopped", async () => {
-    const words = shell("kill -STOP $PPID; exit 3");
-    const running = runGuarded(holding(3_600_000), { words, environment, graceMs: 100 });
+    const argv = shell("kill -STOP $PPID; exit 3");
+    const running = runGuarded(holding(3_600_000), { argv, environment, graceMs: 100 });
     expect(await within("the end", running)).toEqual({ kind: "exited", code: 3 });
   });
 
   it("does not start if the lease has expired", async () => {
-    const words = shell(`touch ${folder}/ran`);
-    expect(await runGuarded(holding(0), { words, environment, graceMs: 100 })).toEqual({ kind: "lost" });
+    const argv = shell(`touch ${folder}/ran`);
+    expect(await runGuarded(holding(0), { argv, environment, graceMs: 100 })).toEqual({ kind: "lost" });
     expect(existsSync(join(folder, "ran"))).toBe(false);
   });
 
-  it("runs on as long as the lease is renewed", async () => {
+  it("keeps running while the lease is renewed", async () => {
     const lease = holding(800);
     const renewals = setInterval(() => lease.renew(800), 30);
-    const words = shell("sleep 1.5; exit 3");
+    const argv = shell("sleep 1.5; exit 3");
     try {
-      expect(await runGuarded(lease, { words, environment, graceMs: 100 })).toEqual({
+      expect(await runGuarded(lease, { argv, environment, graceMs: 100 })).toEqual({
         kind: "exited",
         code: 3,
       });
@@ -164,25 +166,25 @@ describe("a command under a lease", () => {
     }
   });
 
-  it("has until the deadline as it was when it was asked, whatever is renewed afterwards", async () => {
+  it("gets no extra time from a renewal after SIGTERM", async () => {
     const lease = holding(800);
     const script = `trap 'echo asked > ${folder}/asked' TERM; while :; do sleep 0.02; done`;
-    const running = runGuarded(lease, { words: shell(script), environment, graceMs: 400 });
+    const running = runGuarded(lease, { argv: shell(script), environment, graceMs: 400 });
     await until("it was asked to end", () => existsSync(join(folder, "asked")));
     lease.renew(3_600_000);
     try {
       expect(await within("the end of the command", running, 5_000)).toEqual({ kind: "lost" });
     } finally {
-      // Where it fails, nobody is left behind.
+      // Stop the command even if the test fails.
       lease.lose();
       await running;
     }
   });
 
-  it("is killed at once when the lease is lost", async () => {
+  it("is killed immediately when the lease is lost", async () => {
     const lease = holding(3_600_000);
     const running = runGuarded(lease, {
-      words: shell(`trap '' TERM; echo $$ > ${folder}/child; while :; do sleep 0.05; done`),
+      argv: shell(`trap '' TERM; echo $$ > ${folder}/child; while :; do sleep 0.05; done`),
       environment,
       graceMs: 100,
     });
@@ -191,52 +193,52 @@ describe("a command under a lease", () => {
     expect(await within("the end of the command", running, 5_000)).toEqual({ kind: "lost" });
   });
 
-  it("is asked to end when somebody asks for the lease, and has as long as it is held", async () => {
+  it("receives SIGTERM on a handover request and may finish while the lease is held", async () => {
     const lease = holding(3_600_000);
     const script = `trap 'sleep 0.3; echo done > ${folder}/done; exit 0' TERM; echo $$ > ${folder}/child; while :; do sleep 0.02; done`;
-    const running = runGuarded(lease, { words: shell(script), environment, graceMs: 100 });
+    const running = runGuarded(lease, { argv: shell(script), environment, graceMs: 100 });
     await pidIn("child");
-    lease.askFor();
+    lease.requestHandover();
     expect(await within("the end of the command", running, 5_000)).toEqual({ kind: "lost" });
     expect(existsSync(join(folder, "done"))).toBe(true);
   });
 
-  it("that does not end when asked for the lease is killed at its deadline all the same", async () => {
+  it("is killed at the deadline if it ignores a handover request", async () => {
     const lease = holding(2_500);
     const script = `trap '' TERM; echo $$ > ${folder}/child; while :; do sleep 0.02; done`;
-    const running = runGuarded(lease, { words: shell(script), environment, graceMs: 100 });
+    const running = runGuarded(lease, { argv: shell(script), environment, graceMs: 100 });
     await pidIn("child");
-    lease.askFor();
+    lease.requestHandover();
     expect(await within("the end of the command", running, 5_000)).toEqual({ kind: "lost" });
     expect(lease.remainingMs()).toBeLessThan(100);
   });
 
-  it("whose end is noticed after the deadline was not under the lease, whatever it says", async () => {
+  it("reports a lost lease if its exit is noticed after the deadline", async () => {
     const lease = holding(3_600_000);
-    const words = shell(`echo $$ > ${folder}/child; exec sleep 30`);
-    const running = runGuarded(lease, { words, environment, graceMs: 100 });
+    const argv = shell(`echo $$ > ${folder}/child; exec sleep 30`);
+    const running = runGuarded(lease, { argv, environment, graceMs: 100 });
     process.kill(await pidIn("child"));
-    // The machine slept, say: no timer noticed the deadline.
+    // Simulate a suspended machine, on which no timer fired at the deadline.
     lease.renew(0);
     expect(await running).toEqual({ kind: "lost" });
   });
 
-  it("that may not be signalled is told of, and its end is waited for", async () => {
+  it("is awaited with a warning if it cannot be signalled", async () => {
     const lease = holding(3_600_000);
-    const words = shell(`echo $$ > ${folder}/child; sleep 0.5`);
-    const running = runGuarded(lease, { words, environment, graceMs: 100 });
+    const argv = shell(`echo $$ > ${folder}/child; sleep 0.5`);
+    const running = runGuarded(lease, { argv, environment, graceMs: 100 });
     await pidIn("child");
-    const said = vi.spyOn(process.stderr, "write").mockReturnValue(true);
+    const stderr = vi.spyOn(process.stderr, "write").mockReturnValue(true);
     const kill = vi.spyOn(process, "kill").mockImplementation(() => {
       throw Object.assign(new Error("kill EPERM"), { code: "EPERM" });
     });
     try {
       lease.lose();
       expect(await within("the end of the command", running, 5_000)).toEqual({ kind: "lost" });
-      expect(String(said.mock.calls[0]?.[0])).toMatch(/cannot be sent SIGKILL \(kill EPERM\)/);
+      expect(String(stderr.mock.calls[0]?.[0])).toMatch(/Cannot send SIGKILL \(kill EPERM\)/);
     } finally {
       kill.mockRestore();
-      said.mockRestore();
+      stderr.mockRestore();
     }
   });
 });

@@ -1,4 +1,3 @@
-/** A node's options: the command line before the file, contradictions refused, each wrong field named. */
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -19,8 +18,8 @@ function file(name: string, content: string | object): string {
   return path;
 }
 
-describe("the options of a node", () => {
-  it("need a name, an address and a directory; a cluster of one needs no more", async () => {
+describe("node options", () => {
+  it("require only an ID, an address and a directory for a single node", async () => {
     expect(await nodeOptions(given, {})).toEqual({
       id: "a",
       listen: "ws://127.0.0.1:7101",
@@ -31,7 +30,7 @@ describe("the options of a node", () => {
       tls: undefined,
       insecure: false,
       learner: false,
-      via: undefined,
+      seeds: undefined,
       electionTimeoutMs: undefined,
       heartbeatMs: undefined,
       snapshots: undefined,
@@ -53,11 +52,11 @@ describe("the options of a node", () => {
 
   it("must list this node among the peers", async () => {
     await expect(nodeOptions({ ...given, peers: "b=ws://h:1,c=ws://h:2" }, {})).rejects.toThrow(
-      "--peers names b, c, but not this node, a",
+      "--peers must include this node (a), but lists only b, c",
     );
   });
 
-  it("of the command line win over those of the file", async () => {
+  it("prefer the command line to the file", async () => {
     const config = file("node.json", {
       id: "z",
       listen: "ws://127.0.0.1:1",
@@ -75,7 +74,7 @@ describe("the options of a node", () => {
     expect(options.peers).toHaveProperty("z");
   });
 
-  it("in a file may name other files beside it", async () => {
+  it("resolve paths relative to the config file", async () => {
     mkdirSync(join(dir, "etc"));
     file("etc/secret", "correct horse battery\n");
     const config = file("etc/node.json", {
@@ -104,26 +103,26 @@ describe("the options of a node", () => {
     );
   });
 
-  it("refuse a log level that there is not", async () => {
+  it("reject an unknown log level", async () => {
     await expect(nodeOptions({ ...given, "log-level": "loud" }, {})).rejects.toThrow(
       '--log-level must be one of debug, info, warn, error, silent, but is "loud"',
     );
   });
 });
 
-describe("a config file", () => {
+describe("config file validation", () => {
   it.each<[string | object, string]>([
     ["{", "is not JSON"],
     ["[]", "the file must be an object"],
     ['"x"', "the file must be an object"],
-    [{ id: 7 }, "id must be this node's name"],
+    [{ id: 7 }, "id must be a non-empty string"],
     [{ listen: "" }, "listen must be an address like ws://10.0.0.1:7101"],
     [{ peers: { a: 5 } }, "peers.a must be an address"],
     [{ peers: { a: "http://h:1" } }, "peers.a must be ws://host:port"],
     [{ peers: ["ws://h:1"] }, "peers must be an object of node ids and addresses"],
     [{ tls: { cert: "c" } }, "tls.key is missing"],
     [{ tls: true }, "tls must be an object with cert, key"],
-    [{ lisen: "ws://h:1" }, "lisen is not an option that there is"],
+    [{ lisen: "ws://h:1" }, "lisen is not a known option"],
     [{ insecure: "yes" }, "insecure must be true or false"],
     [{ electionTimeoutMs: 300 }, "electionTimeoutMs must be an object with min and max"],
     [
@@ -131,9 +130,9 @@ describe("a config file", () => {
       "electionTimeoutMs.min must be a whole number of milliseconds",
     ],
     [{ logLevel: "loud" }, "logLevel must be one of debug, info"],
-  ])("like %j is refused, and the place is named", (content, sentence) => {
-    const words = typeof content === "string" ? content : JSON.stringify(content);
-    expect(() => parseConfig(words, "node.json")).toThrow("--config: ");
-    expect(() => parseConfig(words, "node.json")).toThrow(sentence);
+  ])("rejects %j and names the field", (content, message) => {
+    const text = typeof content === "string" ? content : JSON.stringify(content);
+    expect(() => parseConfig(text, "node.json")).toThrow("--config: ");
+    expect(() => parseConfig(text, "node.json")).toThrow(message);
   });
 });

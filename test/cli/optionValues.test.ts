@@ -1,4 +1,3 @@
-/** The values of options: each wrong one is refused with what was given and what would be right. */
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -40,7 +39,7 @@ describe("integers", () => {
     },
   );
 
-  it("are read within their bounds, which they may touch", () => {
+  it("have inclusive bounds", () => {
     expect(integerOption({ limit: "1" }, "limit", { from: 1, to: 10 })).toBe(1);
     expect(integerOption({ limit: "10" }, "limit", { from: 1, to: 10 })).toBe(10);
     expect(integerOption({}, "limit", { from: 1, to: 10 })).toBeUndefined();
@@ -70,22 +69,22 @@ describe("addresses", () => {
     expect(() => parseEndpoints(text, "--endpoints")).toThrow(/^--endpoints .*ws:\/\/host:port/);
   });
 
-  it("of peers carry their names, each once", () => {
+  it("require a unique node ID for each peer", () => {
     expect(parsePeers("a=ws://h:1,b=ws://h:2", "--peers")).toEqual({ a: "ws://h:1", b: "ws://h:2" });
     expect(() => parsePeers("a=ws://h:1,a=ws://h:2", "--peers")).toThrow("names the node a twice");
-    expect(() => parsePeers("ws://h:1", "--peers")).toThrow('has "ws://h:1" in it');
-    expect(() => parsePeers("a=h:1", "--peers")).toThrow("--peers, at node a, must be ws://");
+    expect(() => parsePeers("ws://h:1", "--peers")).toThrow('contains "ws://h:1"');
+    expect(() => parsePeers("a=h:1", "--peers")).toThrow("node a in --peers must be ws://");
   });
 });
 
-describe("how to reach the cluster", () => {
+describe("connection options", () => {
   let dir: string;
   beforeAll(() => {
     dir = mkdtempSync(join(tmpdir(), "quorate-test-"));
   });
   afterAll(() => rmSync(dir, { recursive: true }));
 
-  it("is said by --endpoints, else by QUORATE_ENDPOINTS, else it is the local cluster", () => {
+  it("use --endpoints, then QUORATE_ENDPOINTS, then the local cluster", () => {
     const variable = { QUORATE_ENDPOINTS: "ws://v:1" };
     expect(connectionOptions({ endpoints: "ws://o:1" }, variable).endpoints).toEqual(["ws://o:1"]);
     expect(connectionOptions({}, variable).endpoints).toEqual(["ws://v:1"]);
@@ -95,7 +94,7 @@ describe("how to reach the cluster", () => {
     );
   });
 
-  it("takes the secret from its file without the line's end, else from QUORATE_SECRET", () => {
+  it("read the secret from a file without its newline, or from QUORATE_SECRET", () => {
     const file = join(dir, "secret");
     writeFileSync(file, "correct horse battery\n");
     const variable = { QUORATE_SECRET: "from the environment" };
@@ -108,18 +107,20 @@ describe("how to reach the cluster", () => {
   });
 });
 
-describe("a condition of a write", () => {
+describe("a write condition", () => {
   it("is a revision or absence, never both", () => {
     expect(writeCondition({})).toEqual({});
     expect(writeCondition({ "if-absent": true })).toEqual({ ifAbsent: true });
     expect(writeCondition({ "if-revision": "7" })).toEqual({ ifRevision: 7 });
-    expect(() => writeCondition({ "if-absent": true, "if-revision": "7" })).toThrow("contradict");
+    expect(() => writeCondition({ "if-absent": true, "if-revision": "7" })).toThrow(
+      "cannot be used with --if-revision",
+    );
     expect(() => writeCondition({ "if-revision": "0" })).toThrow("--if-revision must be an integer from 1");
   });
 });
 
 describe("a local cluster's options", () => {
-  it("are full after they were resolved", () => {
+  it("have defaults", () => {
     expect(clusterOptions({ "data-dir": "/d" })).toEqual({
       nodes: undefined,
       basePort: 7101,
@@ -134,14 +135,16 @@ describe("a local cluster's options", () => {
     expect(() => clusterOptions({ nodes })).toThrow(`--nodes must be 1, 3 or 5, but is "${nodes}"`);
   });
 
-  it("refuse what contradicts itself", () => {
-    expect(() => clusterOptions({ ephemeral: true, "data-dir": "d" })).toThrow("contradict");
+  it("reject conflicting and out-of-range values", () => {
+    expect(() => clusterOptions({ ephemeral: true, "data-dir": "d" })).toThrow(
+      "cannot be used with --data-dir",
+    );
     expect(() => clusterOptions({ "base-port": "65535" })).toThrow(
       "--base-port must be an integer from 1 to 65531",
     );
   });
 
-  it("become the nodes' command lines, as an operator would type them", () => {
+  it("produce the command line of each node", () => {
     const [a, b] = nodeSpecs(3, 7101, "/data", "warn");
     expect(a?.endpoint).toBe("ws://127.0.0.1:7101");
     expect(b?.args.join(" ")).toBe(

@@ -1,4 +1,3 @@
-/** What the commands print: for programs exactly these fields, for people one thing a line. */
 import type { ClusterStatus, KeyValue } from "@quorate/client";
 import {
   nodeTable,
@@ -43,15 +42,15 @@ const text = pairOf("greeting", "hello", "text", Buffer.from("hello"));
 const json = pairOf("job", { state: "new" }, "json", Buffer.from('{"state":"new"}'));
 const raw = pairOf("raw", Buffer.from([0xff, 0]), "bytes", Buffer.from([0xff, 0]));
 
-describe("a pair", () => {
-  it("is JSON with its revisions; bytes are base64", () => {
-    const facts = { createRevision: 3, modRevision: 7, version: 2 };
-    expect(pairAsJson(text)).toEqual({ key: "greeting", value: "hello", format: "text", ...facts });
-    expect(pairAsJson(json)).toEqual({ key: "job", value: { state: "new" }, format: "json", ...facts });
-    expect(pairAsJson(raw)).toEqual({ key: "raw", value: "/wA=", format: "bytes", ...facts });
+describe("key-value output", () => {
+  it("includes revisions in JSON and encodes bytes as base64", () => {
+    const details = { createRevision: 3, modRevision: 7, version: 2 };
+    expect(pairAsJson(text)).toEqual({ key: "greeting", value: "hello", format: "text", ...details });
+    expect(pairAsJson(json)).toEqual({ key: "job", value: { state: "new" }, format: "json", ...details });
+    expect(pairAsJson(raw)).toEqual({ key: "raw", value: "/wA=", format: "bytes", ...details });
   });
 
-  it("is one line, whatever is in it", () => {
+  it("escapes control characters to stay on one line", () => {
     expect(pairAsLine(text, false)).toBe("greeting\thello");
     expect(pairAsLine(json, false)).toBe('job\t{"state":"new"}');
     expect(pairAsLine(raw, false)).toBe("raw\t\u00ff\\u0000");
@@ -60,7 +59,7 @@ describe("a pair", () => {
     expect(pairAsLine(lines, false)).toBe("a\\tb\t1\\n2\\u009b");
   });
 
-  it("of a page comes with cursor and revision, and without values where only keys were asked for", () => {
+  it("includes a page's cursor and revision, and omits values with --keys-only", () => {
     expect(pageAsJson({ entries: [text], cursor: undefined, revision: 9 }, true)).toEqual({
       entries: [{ key: "greeting", createRevision: 3, modRevision: 7, version: 2 }],
       cursor: null,
@@ -70,7 +69,7 @@ describe("a pair", () => {
 });
 
 describe("a value from standard input", () => {
-  it("is text where it is UTF-8, byte order mark and all, and else bytes", () => {
+  it("is text if it is valid UTF-8, including a byte order mark, and bytes otherwise", () => {
     expect(valueFrom(Buffer.from("häl\n"))).toBe("häl\n");
     expect(valueFrom(Buffer.from("\ufeffx"))).toBe("\ufeffx");
     expect(valueFrom(new Uint8Array())).toBe("");
@@ -94,7 +93,7 @@ const status: ClusterStatus = {
       commitIndex: 15,
       appliedIndex: 15,
       endpoint: "ws://127.0.0.1:7101",
-      complaints: [],
+      warnings: [],
     },
     {
       id: "b",
@@ -105,14 +104,14 @@ const status: ClusterStatus = {
       commitIndex: null,
       appliedIndex: null,
       endpoint: "ws://127.0.0.1:7102",
-      complaints: ["It does not answer."],
+      warnings: ["It does not answer."],
     },
   ],
 };
 
 describe("status", () => {
   it("is exactly the documented object", () => {
-    const [a, b] = status.nodes.map(({ complaints: _, clusterId: __, ...fields }) => fields);
+    const [a, b] = status.nodes.map(({ warnings: _, clusterId: __, ...fields }) => fields);
     expect(statusAsJson(status)).toEqual({
       clusterId: "c1",
       leader: "a",
@@ -124,7 +123,7 @@ describe("status", () => {
     expect(Object.keys((statusAsJson(status) as ClusterStatus).nodes[0] ?? {})).toEqual(keys);
   });
 
-  it("is a table for people, with what keeps a node out below", () => {
+  it("prints a table followed by warnings", () => {
     expect(statusLines(status)).toEqual([
       "cluster c1, leader a, term 4, revision 12",
       "",
@@ -138,7 +137,7 @@ describe("status", () => {
 });
 
 describe("a table", () => {
-  it("is never wider than it may be", () => {
+  it("never exceeds the maximum width", () => {
     const lines = textTable(["NAME", "VALUE"], [["a", "0123456789"]], 10);
     expect(lines).toEqual(["NAME  VALU", "a     0123"]);
     const view = {

@@ -1,4 +1,3 @@
-/** How a running cluster is told of: JSON lines for programs, sentences for people, a table on a terminal. */
 import {
   jsonReporter,
   lineReader,
@@ -24,7 +23,7 @@ const ready: SupervisorEvent = {
 };
 
 describe("--json", () => {
-  it("prints an event a line on standard output, and the nodes' logs on standard error", () => {
+  it("prints one event per line on standard output, and node logs on standard error", () => {
     let out = "";
     let errors = "";
     const report = jsonReporter({ write: (text) => (out += text) }, { write: (text) => (errors += text) });
@@ -63,8 +62,8 @@ function linesOf(
   return { lines, problems };
 }
 
-describe("the lines for people", () => {
-  it("say when the cluster is ready, where, and what to type next", () => {
+describe("the text reporter", () => {
+  it("prints the endpoints and an example command when the cluster is ready", () => {
     const { lines } = linesOf([ready], 7201);
     expect(lines[0]).toMatch(
       /^Ready: ws:\/\/127\.0\.0\.1:7201,ws:\/\/127\.0\.0\.1:7202,ws:\/\/127\.0\.0\.1:7203 /,
@@ -73,7 +72,7 @@ describe("the lines for people", () => {
     expect(linesOf([ready], 7101).lines.join("\n")).not.toContain("--endpoints");
   });
 
-  it("say on standard error what went wrong", () => {
+  it("prints problems on standard error", () => {
     const { lines, problems } = linesOf(
       [
         { kind: "exit", id: "b", pid: 9, code: null, signal: "SIGKILL", message: null },
@@ -83,23 +82,23 @@ describe("the lines for people", () => {
       ],
       7101,
     );
-    expect(lines).toEqual(["b started again as process 10, attempt 1"]);
+    expect(lines).toEqual(["b restarted as process 10, attempt 1"]);
     expect(problems).toEqual([
-      "b (process 9) was ended by SIGKILL",
-      "c is not started again: The disk is full; make room.",
-      "2 of the nodes are left. Stop and start the cluster once the cause is gone.",
+      "b (process 9) was killed by SIGKILL",
+      "c will not be restarted: The disk is full; make room.",
+      "Nodes remaining: 2. Fix the cause, then restart the cluster.",
       "a: The disk is slow.",
     ]);
   });
 
-  it("show a log line's words, and any other line as it is", () => {
+  it("extracts the message of a JSON log line and leaves other lines unchanged", () => {
     expect(readableLog('{"msg":"words"}')).toBe("words");
     expect(readableLog('{"no":1}')).toBe('{"no":1}');
     expect(readableLog("{broken")).toBe("{broken");
   });
 });
 
-/** A terminal of a few lines: understands what the table uses, so that its screen can be compared. */
+/** A fake terminal that interprets the escape sequences of the live table. */
 class Screen {
   readonly columns: number;
   readonly rows: number;
@@ -123,7 +122,7 @@ class Screen {
     }
   }
 
-  /** What follows always clears from there to the end. */
+  /** Also clears the lines below, because the table always does that next. */
   #up(count: number): void {
     this.#lines.splice(this.#lines.length - 1 - count, count + 1, "");
   }
@@ -146,7 +145,7 @@ const view: NodeView = {
 const header = "NODE  ROLE    TERM  COMMIT  APPLIED  LAG  PID  ENDPOINT";
 
 describe("the live table", () => {
-  it("is drawn again in place, with what is said above it", () => {
+  it("is redrawn in place below other output", () => {
     const screen = new Screen();
     const out = liveTable(screen);
     out.line("Starting");
@@ -165,7 +164,7 @@ describe("the live table", () => {
     expect(screen.text.trimEnd().split("\n")).toEqual(["Starting", "Ready", "Trouble"]);
   });
 
-  it("writes nothing while nothing changes, and is left out where it has no room", () => {
+  it("is not redrawn without a change, and is hidden if it does not fit", () => {
     const screen = new Screen();
     const out = liveTable(screen);
     out.table([view]);
@@ -178,7 +177,7 @@ describe("the live table", () => {
 });
 
 describe("the lines of a node's standard error", () => {
-  it("are put together from pieces, and cut where they never end", () => {
+  it("are reassembled from chunks and truncated if too long", () => {
     const lines: string[] = [];
     const read = lineReader((text) => lines.push(text));
     for (const chunk of ["on", "e\ntwo\n\nthr", "ee\n", "x".repeat(20_000), "\n"]) read(chunk);
@@ -192,7 +191,7 @@ describe("a node's reports to its supervisor", () => {
     let wake: { delayMs: number; fn: () => void } | undefined;
     const sent: unknown[] = [];
     let summary = { term: 1 } as NodeSummary;
-    const lookNow = reportStatus(
+    const pollNow = reportStatus(
       { gone: new Promise(() => {}), send: async (message) => void sent.push(message) },
       () => summary,
       () => nowMs,
@@ -210,8 +209,8 @@ describe("a node's reports to its supervisor", () => {
     expect(sent).toHaveLength(1);
     expect(wake?.delayMs).toBe(500);
     summary = { ...summary, term: 2 };
-    lookNow();
-    lookNow();
+    pollNow();
+    pollNow();
     expect(sent).toEqual([
       { kind: "status", summary: { term: 1 } },
       { kind: "status", summary: { term: 2 } },

@@ -1,12 +1,11 @@
-/** What `quorate sim` makes of its options, of a violation, and of many outcomes. */
 import { EventEmitter } from "node:events";
 import type { Worker } from "node:worker_threads";
 import * as sim from "@quorate/sim";
 import {
   failureLines,
-  type GivenOptions,
   listLines,
-  requireOwnOperations,
+  type ParsedOptions,
+  requireBuiltInOperations,
   runSeeds,
   type SeedOutcome,
   SimTally,
@@ -14,19 +13,19 @@ import {
 } from "quorate/internal";
 import { describe, expect, it } from "vitest";
 
-function asked(options: GivenOptions): ReturnType<typeof simOptions> {
+function parse(options: ParsedOptions): ReturnType<typeof simOptions> {
   return simOptions(options, sim.profileNames);
 }
 
-const violation = { invariant: "commit rule", atMs: 12, sentence: "a commits too much" } as const;
+const violation = { invariant: "commit rule", atMs: 12, message: "a commits too much" } as const;
 const failure = { violation, schedule: "{}", lastLines: ["one", "two"] };
 
-function outcome(seed: number, marks: readonly string[] = [], fails = false): SeedOutcome {
+function outcome(seed: number, probes: readonly string[] = [], fails = false): SeedOutcome {
   return {
     seed,
     events: 10,
     traceHash: `h${seed}`,
-    marks,
+    probes,
     checkedOperations: seed % 2,
     failure: fails ? failure : undefined,
   };
@@ -34,38 +33,38 @@ function outcome(seed: number, marks: readonly string[] = [], fails = false): Se
 
 describe("the options of quorate sim", () => {
   it("have defaults", () => {
-    expect(asked({})).toMatchObject({ from: 1, to: 100, nodes: 5, profile: "swarm", durationMs: 8_000 });
-    expect(asked({ seed: "9", nodes: "3", time: "2s" })).toMatchObject({ from: 9, to: 9, durationMs: 2_000 });
+    expect(parse({})).toMatchObject({ from: 1, to: 100, nodes: 5, profile: "swarm", durationMs: 8_000 });
+    expect(parse({ seed: "9", nodes: "3", time: "2s" })).toMatchObject({ from: 9, to: 9, durationMs: 2_000 });
   });
 
-  it.each<[GivenOptions, RegExp]>([
+  it.each<[ParsedOptions, RegExp]>([
     [{ seeds: "9..1" }, /--seeds must be a range/],
-    [{ seed: "1", seeds: "1..2" }, /do not go together/],
-    [{ html: "f" }, /--html shows one run/],
+    [{ seed: "1", seeds: "1..2" }, /--seed cannot be used with --seeds/],
+    [{ html: "f" }, /--html requires --seed or --replay/],
     [{ nodes: "4" }, /--nodes must be one of 3, 5, 7, but is "4"/],
-    [{ profile: "floods" }, /--profile must be one of swarm, calm/],
-    [{ replay: "f", nodes: "3" }, /--nodes does not go with --replay/],
-  ])("%j are refused", (options, sentence) => {
-    expect(() => asked(options)).toThrow(sentence);
+    [{ profile: "floods" }, /--profile must be one of swarm, healthy/],
+    [{ replay: "f", nodes: "3" }, /--nodes cannot be used with --replay/],
+  ])("%j are refused", (options, message) => {
+    expect(() => parse(options)).toThrow(message);
   });
 });
 
 describe("a schedule to replay", () => {
-  it("holds no commands for a machine that the command does not have", () => {
+  it("must not contain commands for a custom state machine", () => {
     const operation = { kind: "command", client: 0, command: { by: 1 }, timeoutMs: 100 } as const;
-    expect(() => requireOwnOperations({ operations: [{ atMs: 1, operation }] }, "f.json")).toThrow(
-      /^f\.json holds commands for a state machine of its own, .* simulate\(\{ schedule: readSchedule\(text\), machine \}\)/,
+    expect(() => requireBuiltInOperations({ operations: [{ atMs: 1, operation }] }, "f.json")).toThrow(
+      /^f\.json contains commands for a custom state machine\. .* simulate\(\{ schedule: readSchedule\(text\), machine \}\)/,
     );
-    requireOwnOperations(
+    requireBuiltInOperations(
       { operations: [{ atMs: 1, operation: { kind: "get", client: 0, key: "k" } }] },
       "f.json",
     );
-    requireOwnOperations({}, "f.json");
+    requireBuiltInOperations({}, "f.json");
   });
 });
 
 describe("the tally of seeds", () => {
-  it("counts, in how many seeds each mark was reached, and covers every trace in order", () => {
+  it("counts the seeds per probe and combines the trace hashes", () => {
     let now = 0;
     const tally = new SimTally(() => now);
     now = 2_000;
@@ -80,16 +79,16 @@ describe("the tally of seeds", () => {
       eventsPerS: 10,
       violations: 1,
       checkedHistories: 1,
-      marks: { a: 1, b: 2 },
+      probes: { a: 1, b: 2 },
     });
     expect(tally.missing(["a", "c"])).toEqual(["c"]);
-    expect(tally.progress(4)).toBe("2 of 4 seeds, 1.0 seeds/s, 10 events/s, 2 marks");
+    expect(tally.progress(4)).toBe("2 of 4 seeds, 1.0 seeds/s, 10 events/s, 2 probes");
   });
 });
 
 describe("a violation", () => {
-  it("is told with the seed, the trace's end and the commands that show it again", () => {
-    const lines = failureLines(failure, asked({ seed: "7" }), 7, "quorate-sim-7.json").join("\n");
+  it("is reported with the seed, the end of the trace and commands to reproduce it", () => {
+    const lines = failureLines(failure, parse({ seed: "7" }), 7, "quorate-sim-7.json").join("\n");
     expect(lines).toMatch(/^one\ntwo\n/);
     expect(lines).toContain('seed 7 violates "commit rule" at 12 ms: a commits too much');
     expect(lines).toContain("quorate sim --seed 7 --nodes 5 --profile swarm --layer store --time 8000ms");
@@ -98,7 +97,7 @@ describe("a violation", () => {
 });
 
 describe("many seeds", () => {
-  /** Answers at once, or later: the even ones after the odd ones. */
+  /** Responds more slowly to even seeds, so that results arrive out of order. */
   class FakeWorker extends EventEmitter {
     readonly fails: number;
 
@@ -120,46 +119,46 @@ describe("many seeds", () => {
     }
   }
 
-  async function toldOf(seeds: number, start: () => EventEmitter): Promise<readonly number[]> {
-    const told: number[] = [];
+  async function reportedSeeds(seeds: number, start: () => EventEmitter): Promise<readonly number[]> {
+    const reported: number[] = [];
     const tasks = Array.from({ length: seeds }, (_, at) => ({ seed: at + 1, nodes: 3 }));
     await runSeeds(
       tasks,
-      ({ seed }) => told.push(seed),
+      ({ seed }) => reported.push(seed),
       () => start() as unknown as Worker,
     );
-    return told;
+    return reported;
   }
 
-  it("are told in their order", async () => {
-    expect(await toldOf(7, () => new FakeWorker(-1))).toEqual([1, 2, 3, 4, 5, 6, 7]);
+  it("are reported in order", async () => {
+    expect(await reportedSeeds(7, () => new FakeWorker(-1))).toEqual([1, 2, 3, 4, 5, 6, 7]);
   });
 
-  it("end with the first that fails", async () => {
-    expect(await toldOf(50, () => new FakeWorker(4))).toEqual([1, 2, 3, 4]);
+  it("stop at the first failure", async () => {
+    expect(await reportedSeeds(50, () => new FakeWorker(4))).toEqual([1, 2, 3, 4]);
   });
 
-  it("end with an error where a thread dies", async () => {
+  it("fail if a worker thread dies", async () => {
     class Dying extends FakeWorker {
       override postMessage(): void {
         setImmediate(() => this.emit("exit", 1));
       }
     }
-    await expect(toldOf(3, () => new Dying(-1))).rejects.toThrow(/Seed 1 could not be run/);
+    await expect(reportedSeeds(3, () => new Dying(-1))).rejects.toThrow(/Seed 1 could not be run/);
   });
 });
 
 describe("quorate sim --list", () => {
-  it("tells profiles, faults, invariants and marks", () => {
+  it("lists profiles, faults, invariants and probes", () => {
     const text = listLines(sim, false).join("\n");
-    for (const word of ["swarm", "election safety", "leader crashed", "snapshot sent", "L17 leases pass on"])
+    for (const word of ["swarm", "election safety", "leader crashed", "snapshot sent", "L17 lease failover"])
       expect(text).toContain(word);
     const [json] = listLines(sim, true);
     expect(Object.keys(JSON.parse(json ?? ""))).toEqual([
       "profiles",
       "faults",
       "invariants",
-      "requiredMarks",
+      "requiredProbes",
     ]);
   });
 });

@@ -1,4 +1,4 @@
-/** The supervisor's judgement, with processes and time that the test makes: what it starts, stops, and says. */
+/** Uses fake processes and a fake clock. */
 import {
   type NodeMessage,
   type NodeProcessHandlers,
@@ -15,8 +15,8 @@ interface FakeProcess {
   readonly pid: number;
   readonly handlers: NodeProcessHandlers;
   readonly signals: string[];
-  /** Whether SIGTERM ends it at once. */
-  isObedient: boolean;
+  /** Whether the process exits immediately on SIGTERM. */
+  exitsOnSigterm: boolean;
 }
 
 class World {
@@ -50,7 +50,7 @@ class World {
       pid: 100 + this.processes.length,
       handlers,
       signals: [],
-      isObedient: true,
+      exitsOnSigterm: true,
     };
     this.processes.push(fake);
     return {
@@ -58,7 +58,7 @@ class World {
       kill: (signal) => {
         fake.signals.push(signal);
         if (signal === "SIGKILL") handlers.exited(null, "SIGKILL");
-        else if (fake.isObedient) handlers.exited(0, null);
+        else if (fake.exitsOnSigterm) handlers.exited(0, null);
       },
     };
   }
@@ -71,7 +71,7 @@ class World {
     };
   }
 
-  async pass(ms: number): Promise<void> {
+  async advance(ms: number): Promise<void> {
     const untilMs = this.#nowMs + ms;
     for (;;) {
       await settle();
@@ -91,13 +91,13 @@ class World {
     return found;
   }
 
-  say(id: string, message: NodeMessage): void {
+  send(id: string, message: NodeMessage): void {
     this.node(id).handlers.message(message);
   }
 
-  serve(id: string, facts: Partial<NodeSummary> = {}): void {
-    this.say(id, { kind: "status", summary: { ...follower, ...facts } });
-    this.say(id, { kind: "ready" });
+  serve(id: string, details: Partial<NodeSummary> = {}): void {
+    this.send(id, { kind: "status", summary: { ...follower, ...details } });
+    this.send(id, { kind: "ready" });
   }
 
   of<Kind extends SupervisorEvent["kind"]>(kind: Kind): Extract<SupervisorEvent, { kind: Kind }>[] {
@@ -122,7 +122,7 @@ const follower: NodeSummary = {
   leader: "b",
   commitIndex: 7,
   appliedIndex: 7,
-  complaints: [],
+  warnings: [],
 };
 
 describe("a cluster that starts", () => {
@@ -155,19 +155,19 @@ describe("a cluster that starts", () => {
     ]);
   });
 
-  it("is ready with a majority when the last node takes long, but never with less", async () => {
+  it("is ready with a majority if the last node is slow, but never with a minority", async () => {
     const world = new World();
     world.serve("a");
-    await world.pass(60_000);
+    await world.advance(60_000);
     expect(world.of("ready")).toEqual([]);
     world.serve("b", { role: "leader" });
-    await world.pass(1_900);
+    await world.advance(1_900);
     expect(world.of("ready")).toEqual([]);
-    await world.pass(200);
+    await world.advance(200);
     expect(world.of("ready")).toHaveLength(1);
   });
 
-  it("does not wait for a node that is given up", async () => {
+  it("does not wait for a permanently failed node", async () => {
     const world = new World();
     world.serve("a");
     world.serve("b", { role: "leader" });
@@ -175,26 +175,28 @@ describe("a cluster that starts", () => {
     expect(world.of("ready")).toHaveLength(1);
   });
 
-  it("tells a new leader once, and what keeps a node out once", async () => {
+  it("reports each new leader and each warning once", async () => {
     const world = new World();
     for (const id of ["a", "b", "c"]) world.serve(id);
-    const mute: NodeSummary = { ...follower, role: "mute", complaints: ["Entries 5 to 7 are gone."] };
-    world.say("c", { kind: "status", summary: mute });
-    world.say("c", { kind: "status", summary: { ...mute, commitIndex: 8 } });
-    expect(world.of("complaint")).toEqual([
-      { kind: "complaint", id: "c", message: "Entries 5 to 7 are gone." },
-    ]);
+    const recovering: NodeSummary = {
+      ...follower,
+      role: "recovering",
+      warnings: ["Entries 5 to 7 are gone."],
+    };
+    world.send("c", { kind: "status", summary: recovering });
+    world.send("c", { kind: "status", summary: { ...recovering, commitIndex: 8 } });
+    expect(world.of("warning")).toEqual([{ kind: "warning", id: "c", message: "Entries 5 to 7 are gone." }]);
     for (const id of ["a", "c"])
-      world.say(id, { kind: "status", summary: { ...follower, term: 4, leader: "a" } });
-    world.say("b", { kind: "status", summary: follower });
+      world.send(id, { kind: "status", summary: { ...follower, term: 4, leader: "a" } });
+    world.send("b", { kind: "status", summary: follower });
     expect(world.of("leader")).toEqual([{ kind: "leader", id: "a", term: 4 }]);
   });
 
-  it("gathers the nodes' reports into one picture with each node's lag", async () => {
+  it("combines node reports into one status event with each node's lag", async () => {
     const world = new World();
     world.serve("a", { commitIndex: 10, appliedIndex: 10 });
     world.serve("b", { role: "leader", commitIndex: 12, appliedIndex: 12 });
-    await world.pass(1_000);
+    await world.advance(1_000);
     const [picture, ...more] = world.of("status");
     expect(more).toEqual([]);
     expect(picture?.nodes.map(({ role, lag }) => [role, lag])).toEqual([
@@ -205,29 +207,29 @@ describe("a cluster that starts", () => {
   });
 });
 
-describe("a node that ends by itself", () => {
-  it("is started again at once, then later each time, and at once again after it ran for long", async () => {
+describe("a node that exits unexpectedly", () => {
+  it("restarts with a backoff that resets after a stable run", async () => {
     const world = new World();
     const crash = (): void => world.node("b").handlers.exited(null, "SIGKILL");
     crash();
     expect(world.of("exit")).toMatchObject([{ id: "b", pid: 101, code: null, signal: "SIGKILL" }]);
-    await world.pass(99);
+    await world.advance(99);
     expect(world.startsOf("b")).toBe(1);
-    await world.pass(1);
+    await world.advance(1);
     expect(world.of("restart")).toEqual([{ kind: "restart", id: "b", pid: 103, attempt: 1 }]);
     crash();
-    await world.pass(199);
+    await world.advance(199);
     expect(world.startsOf("b")).toBe(2);
-    await world.pass(1);
+    await world.advance(1);
     expect(world.startsOf("b")).toBe(3);
-    await world.pass(10_000);
+    await world.advance(10_000);
     crash();
-    await world.pass(100);
+    await world.advance(100);
     expect(world.of("restart").at(-1)).toMatchObject({ attempt: 1 });
     expect(world.startsOf("a")).toBe(1);
   });
 
-  it("is never kept waiting for more than five seconds", () => {
+  it("restarts within five seconds", () => {
     const delays = [1, 2, 3, 4, 5, 6, 7, 8, 1_000_000].map(restartDelayMs);
     expect(delays).toEqual([100, 200, 400, 800, 1_600, 3_200, 5_000, 5_000, 5_000]);
   });
@@ -236,22 +238,22 @@ describe("a node that ends by itself", () => {
     ["a storage fault", 70, "STORAGE_FAILED"],
     ["wrong options", 2, "INVALID_OPTIONS"],
     ["another node's directory", 1, "WRONG_DIRECTORY"],
-  ])("because of %s is left, with its last words, and the others go on", async (_, exitCode, code) => {
+  ])("is reported and not restarted after %s, while the others continue", async (_, exitCode, code) => {
     const world = new World();
-    world.say("b", { kind: "failed", code, message: "The disk is full; make room." });
+    world.send("b", { kind: "failed", code, message: "The disk is full; make room." });
     world.node("b").handlers.exited(exitCode, null);
-    await world.pass(60_000);
+    await world.advance(60_000);
     expect(world.startsOf("b")).toBe(1);
     expect(world.of("failed")).toEqual([
       { kind: "failed", id: "b", message: "The disk is full; make room.", nodesLeft: 2 },
     ]);
     expect(world.exitCode).toBeUndefined();
     world.node("a").handlers.exited(1, null);
-    await world.pass(100);
+    await world.advance(100);
     expect(world.startsOf("a")).toBe(2);
   });
 
-  it("as the last one with a storage fault ends the command with 70", async () => {
+  it("causes exit code 70 if it is the last node and had a storage fault", async () => {
     const world = new World(1);
     world.node("a").handlers.line("the disk is gone");
     world.node("a").handlers.exited(70, null);
@@ -260,18 +262,18 @@ describe("a node that ends by itself", () => {
     expect(world.exitCode).toBe(70);
   });
 
-  it("leaves the words of an earlier process behind", async () => {
+  it("is not reported with the output of its previous process", async () => {
     const world = new World(1);
     world.node("a").handlers.line("first words");
     world.node("a").handlers.exited(1, null);
-    await world.pass(100);
+    await world.advance(100);
     world.node("a").handlers.exited(1, null);
     expect(world.of("exit").map(({ message }) => message)).toEqual(["first words", null]);
   });
 });
 
 describe("a cluster that is stopped", () => {
-  it("stops its nodes in turn, the leader last, and ends with 0", async () => {
+  it("stops its nodes one at a time, the leader last, and exits with 0", async () => {
     const world = new World();
     world.serve("a", { leader: "a" });
     const order: string[] = [];
@@ -282,17 +284,17 @@ describe("a cluster that is stopped", () => {
     expect(world.events.at(-1)).toEqual({ kind: "stopped" });
     await settle();
     expect(world.exitCode).toBe(0);
-    await world.pass(60_000);
+    await world.advance(60_000);
     expect(world.processes).toHaveLength(3);
   });
 
-  it("goes on to the next node when one does not stop, and kills what is left after three seconds", async () => {
+  it("skips a node that does not stop, and kills the remaining nodes after three seconds", async () => {
     const world = new World(5);
-    for (const { id } of world.processes) world.node(id).isObedient = false;
+    for (const { id } of world.processes) world.node(id).exitsOnSigterm = false;
     void world.supervisor.stop();
-    await world.pass(1_000);
+    await world.advance(1_000);
     expect(world.processes.map(({ signals }) => signals.length)).toEqual([1, 1, 0, 0, 0]);
-    await world.pass(2_100);
+    await world.advance(2_100);
     expect(world.processes.every(({ signals }) => signals.at(-1) === "SIGKILL")).toBe(true);
     expect(world.exitCode).toBe(0);
   });
@@ -301,28 +303,28 @@ describe("a cluster that is stopped", () => {
     const world = new World();
     world.node("b").handlers.exited = () => {};
     void world.supervisor.stop();
-    await world.pass(10_000);
+    await world.advance(10_000);
     expect(world.exitCode).toBe(1);
     expect(world.of("log")).toMatchObject([{ id: "b", line: expect.stringContaining("did not exit") }]);
   });
 
-  it("ends at once when it is told a second time", async () => {
+  it("kills its nodes on the second request", async () => {
     const world = new World();
-    for (const { id } of world.processes) world.node(id).isObedient = false;
+    for (const { id } of world.processes) world.node(id).exitsOnSigterm = false;
     void world.supervisor.stop();
     await settle();
     expect(world.exitCode).toBeUndefined();
-    world.supervisor.stopAtOnce();
+    world.supervisor.forceStop();
     await settle();
     expect(world.exitCode).toBe(0);
     expect(world.processes.map(({ signals }) => signals.at(-1))).toEqual(["SIGKILL", "SIGKILL", "SIGKILL"]);
   });
 
-  it("does not start again what waited for its next start", async () => {
+  it("cancels pending restarts", async () => {
     const world = new World();
     world.node("a").handlers.exited(1, null);
     await world.supervisor.stop();
-    await world.pass(60_000);
+    await world.advance(60_000);
     expect(world.startsOf("a")).toBe(1);
     expect(world.exitCode).toBe(0);
   });

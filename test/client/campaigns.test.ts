@@ -1,7 +1,7 @@
 /** Campaigns and acquires survive transient rejections and expired sessions. */
 import { decodeProposal, encodeProposal, type RequestBody } from "@quorate/client/protocol";
 import { afterEach, describe, expect, it } from "vitest";
-import { errorFrom, FakeCluster, passing } from "./fakeCluster.ts";
+import { advance, errorFrom, FakeCluster } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;
 
@@ -32,10 +32,10 @@ describe("a candidate", () => {
     await using b = nodes.connect();
     const held = await a.lease.acquire("x");
     let claims = 0;
-    nodes.node("a").behave = ({ body }, honest) => {
-      if (commandOf(body) !== "claimLease") return honest();
+    nodes.node("a").handler = ({ body }, respond) => {
+      if (commandOf(body) !== "claimLease") return respond();
       claims += 1;
-      honest();
+      respond();
       expire(newestSession());
       nodes.elect("b");
       return "hang up";
@@ -45,9 +45,9 @@ describe("a candidate", () => {
       terms.push(lease.term);
       return "done";
     });
-    await passing(nodes.clock, 100, Promise.resolve());
+    await advance(nodes.clock, 100, Promise.resolve());
     await held.release();
-    expect(await passing(nodes.clock, 15_000, led)).toBe("done");
+    expect(await advance(nodes.clock, 15_000, led)).toBe("done");
     expect(claims).toBe(1);
     expect(terms[0]).toBeGreaterThan(held.term + 1);
   });
@@ -56,8 +56,8 @@ describe("a candidate", () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     let refusals = 0;
-    nodes.node("a").behave = ({ body }, honest) => {
-      if (commandOf(body) !== "acquireLease" || refusals >= 1_000) return honest();
+    nodes.node("a").handler = ({ body }, respond) => {
+      if (commandOf(body) !== "acquireLease" || refusals >= 1_000) return respond();
       refusals += 1;
       return {
         kind: "executed",
@@ -65,24 +65,24 @@ describe("a candidate", () => {
       };
     };
     const led = cluster.election("x").lead(() => "done");
-    await passing(nodes.clock, 10_000, Promise.resolve());
+    await advance(nodes.clock, 10_000, Promise.resolve());
     expect(refusals).toBeGreaterThan(5);
     expect(refusals).toBeLessThan(50);
     refusals = 1_000;
-    expect(await passing(nodes.clock, 2_000, led)).toBe("done");
+    expect(await advance(nodes.clock, 2_000, led)).toBe("done");
   });
 
   it("aborts immediately, even during backoff", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
-    nodes.node("a").behave = ({ body }, honest) =>
+    nodes.node("a").handler = ({ body }, respond) =>
       commandOf(body) === "acquireLease"
         ? { kind: "executed", result: { kind: "refused", reason: "10,000 wait for the lease, its limit." } }
-        : honest();
+        : respond();
     const stop = new AbortController();
     const led = cluster.election("x").lead(() => "done", { signal: stop.signal });
     const refused = expect(led).rejects.toMatchObject({ code: "ABORTED" });
-    await passing(nodes.clock, 5_000, Promise.resolve());
+    await advance(nodes.clock, 5_000, Promise.resolve());
     stop.abort();
     await refused;
   });
@@ -93,12 +93,12 @@ describe("a leader", () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     const lease = await cluster.election("x").campaign();
-    nodes.node("a").behave = ({ body }, honest) => {
-      if (commandOf(body) === "describeLease") expire(newestSession());
-      return honest();
+    nodes.node("a").handler = ({ body }, respond) => {
+      if (commandOf(body) === "updateLease") expire(newestSession());
+      return respond();
     };
     const proclaimed = lease.proclaim("late");
-    await expect(passing(nodes.clock, 100, proclaimed)).rejects.toMatchObject({
+    await expect(advance(nodes.clock, 100, proclaimed)).rejects.toMatchObject({
       code: "LEASE_LOST",
       reason: "expired",
     });
@@ -110,12 +110,12 @@ describe("an acquire that times out", () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 1);
-    nodes.node("a").behave = ({ body }, honest) => {
-      const answer = honest();
-      return commandOf(body) === "acquireLease" ? "silence" : answer;
+    nodes.node("a").handler = ({ body }, respond) => {
+      const response = respond();
+      return commandOf(body) === "acquireLease" ? "silence" : response;
     };
-    const asked = errorFrom(passing(nodes.clock, 500, cluster.lease.acquire("x", { timeoutMs: 100 })));
-    expect(await asked).toMatchObject({
+    const received = errorFrom(advance(nodes.clock, 500, cluster.lease.acquire("x", { timeoutMs: 100 })));
+    expect(await received).toMatchObject({
       code: "TIMED_OUT",
       outcome: "unknown",
       message: expect.stringContaining("The request may have taken effect: the acquire is being cancelled"),
@@ -131,15 +131,15 @@ describe("an acquire with an infinite TTL", () => {
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 1);
     const writes = newestSession();
-    nodes.node("a").behave = ({ body }, honest) => {
-      if (commandOf(body) !== "openSession") return honest();
-      honest();
+    nodes.node("a").handler = ({ body }, respond) => {
+      if (commandOf(body) !== "openSession") return respond();
+      respond();
       expire(writes);
       nodes.elect("b");
       return "hang up";
     };
     const acquired = cluster.lease.acquire("x", { ttlMs: Number.POSITIVE_INFINITY });
-    const lease = await passing(nodes.clock, 2_000, acquired);
+    const lease = await advance(nodes.clock, 2_000, acquired);
     expect(lease.check().remainingMs).toBe(Number.POSITIVE_INFINITY);
     await lease.release();
   });

@@ -16,45 +16,45 @@ import {
   createStore,
   getLease,
   getPair,
+  grantHistoryOf,
   isAlive,
   leaseSetOf,
   listCandidates,
   listLeases,
   listPairs,
   listSessions,
-  pastGrantsOf,
   revision,
   type StoreState,
 } from "@quorate/kv/machine";
 import {
-  type Answer,
   type Cancel,
   type Channel,
+  type HandshakeResult,
   type Hello,
   type Listener,
   silentLogger,
 } from "@quorate/raft";
 import { memoryNetwork } from "@quorate/transport/links";
 import { seededRandom } from "../transport/world.ts";
-import { type ManyTimers, manyTimers } from "./manyTimers.ts";
+import { type VirtualClock, virtualClock } from "./manyTimers.ts";
 
 /** A node can respond to a request, ignore it, or close the connection. */
 export type Reaction = ResponseBody | "silence" | "hang up";
 
 /** Return a promise to delay the response. */
-export type Behaviour = (request: Request, honest: () => ResponseBody) => Reaction | Promise<Reaction>;
+export type Handler = (request: Request, respond: () => ResponseBody) => Reaction | Promise<Reaction>;
 
 export class FakeNode {
   readonly id: string;
   readonly endpoint: string;
   clusterId = "0123456789abcdef0123456789abcdef";
-  readonly asked: RequestBody[] = [];
+  readonly received: RequestBody[] = [];
   /** The role that the node reports while it is not the leader. */
   role: "follower" | "candidate" | "preCandidate" = "follower";
-  behave: Behaviour = (_request, honest) => honest();
+  handler: Handler = (_request, respond) => respond();
   /** The total number of connection attempts. */
   dials = 0;
-  answerHello: () => Answer | undefined = () => undefined;
+  onHello: () => HandshakeResult | undefined = () => undefined;
   readonly #cluster: FakeCluster;
   readonly #channels = new Set<Channel>();
   #listener: Listener | undefined;
@@ -82,17 +82,17 @@ export class FakeNode {
 
   /** Counts the received commands, optionally of one kind. */
   commands(kind?: string): number {
-    return this.asked.filter((body) => {
+    return this.received.filter((body) => {
       if (body.kind !== "execute") return false;
       const decoded = decodeProposal(body.proposal);
       return decoded.kind === "proposal" && (kind === undefined || decoded.proposal.command.kind === kind);
     }).length;
   }
 
-  #accept(_hello: Hello): Answer {
+  #accept(_hello: Hello): HandshakeResult {
     this.dials += 1;
     return (
-      this.answerHello() ?? {
+      this.onHello() ?? {
         kind: "accept",
         hello: serverHello(this.id, this.clusterId),
         opened: (channel) => {
@@ -108,9 +108,9 @@ export class FakeNode {
 
   #frame(channel: Channel, bytes: Uint8Array): void {
     for (const request of readRequests(bytes) ?? []) {
-      this.asked.push(request.body);
+      this.received.push(request.body);
       if (this.#cluster.isUnchanged(request.body)) continue;
-      const reaction = this.behave(request, () => this.#cluster.honestAnswer(this, request.body));
+      const reaction = this.handler(request, () => this.#cluster.defaultResponse(this, request.body));
       if (reaction instanceof Promise) void reaction.then((later) => this.#react(channel, request, later));
       else this.#react(channel, request, reaction);
     }
@@ -135,7 +135,7 @@ interface ConnectOptions {
 
 export class FakeCluster {
   readonly network = memoryNetwork();
-  readonly clock: ManyTimers = manyTimers();
+  readonly clock: VirtualClock = virtualClock();
   readonly nodes: FakeNode[];
   readonly store: StoreState = createStore();
   leader = "a";
@@ -160,7 +160,7 @@ export class FakeCluster {
   }
 
   /** Handles membership requests on the leader. */
-  onMembers: (body: RequestBody) => ResponseBody = () => failed("CHANGE_REFUSED");
+  onMembers: (body: RequestBody) => ResponseBody = () => failed("MEMBERSHIP_CHANGE_REJECTED");
 
   elect(id: string): void {
     this.leader = id;
@@ -179,7 +179,7 @@ export class FakeCluster {
     return leaseSetOf(this.store, body.session)?.version === body.version;
   }
 
-  honestAnswer(node: FakeNode, body: RequestBody): ResponseBody {
+  defaultResponse(node: FakeNode, body: RequestBody): ResponseBody {
     const leads = node.id === this.leader;
     switch (body.kind) {
       case "execute":
@@ -211,7 +211,7 @@ export class FakeCluster {
         const versions = body.sessions.map((session) => leaseSetOf(this.store, session)?.version);
         return {
           kind: "renewedAll",
-          apart: body.sessions.filter((_, at) => versions[at] !== body.versions[at]),
+          excluded: body.sessions.filter((_, at) => versions[at] !== body.versions[at]),
         };
       }
       case "renew":
@@ -226,7 +226,7 @@ export class FakeCluster {
         return {
           kind: "leaseHistory",
           lease: getLease(this.store, body.name),
-          past: pastGrantsOf(this.store, body.name),
+          past: grantHistoryOf(this.store, body.name),
           revision: revision(this.store),
         };
       case "listCandidates":
@@ -278,7 +278,7 @@ export class FakeCluster {
       status: {
         id: node.id,
         pid: 42,
-        standing: "born",
+        lifecycle: "initialized",
         clusterId: node.clusterId,
         role: node.id === this.leader ? "leader" : node.role,
         term: this.term,
@@ -287,9 +287,9 @@ export class FakeCluster {
         appliedIndex: this.#index,
         lastIndex: this.#index,
         revision: revision(this.store),
-        mute: false,
+        recovering: false,
         members: this.nodes.map(({ id, endpoint }) => ({ id, endpoint })),
-        complaints: [],
+        warnings: [],
       },
     };
   }
@@ -297,9 +297,9 @@ export class FakeCluster {
 
 export function failed(
   code: string,
-  facts: { retryable?: boolean; outcome?: "none" | "unknown"; leaderEndpoint?: string } = {},
+  options: { retryable?: boolean; outcome?: "none" | "unknown"; leaderEndpoint?: string } = {},
 ): ResponseBody {
-  const { retryable = false, outcome = "none", leaderEndpoint = "" } = facts;
+  const { retryable = false, outcome = "none", leaderEndpoint = "" } = options;
   return {
     kind: "failed",
     failure: { code, message: `Failed with ${code}.`, retryable, outcome, leaderEndpoint },
@@ -317,7 +317,7 @@ export async function errorFrom(promise: Promise<unknown>): Promise<Record<strin
 }
 
 /** Advances virtual time, then returns the result of the promise. */
-export async function passing<T>(clock: ManyTimers, durationMs: number, promise: Promise<T>): Promise<T> {
+export async function advance<T>(clock: VirtualClock, durationMs: number, promise: Promise<T>): Promise<T> {
   promise.catch(() => {});
   await clock.pass(durationMs);
   return promise;

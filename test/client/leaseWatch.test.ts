@@ -1,7 +1,7 @@
 /** Tests how `lease.watch` ends. The simulation tests cover the events that it yields. */
 import { afterEach, describe, expect, it } from "vitest";
 import { settle } from "../transport/world.ts";
-import { errorFrom, FakeCluster, passing } from "./fakeCluster.ts";
+import { advance, errorFrom, FakeCluster } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;
 
@@ -28,26 +28,23 @@ describe("lease.watch()", () => {
     expect(await errorFrom(all(cluster.lease.watch("x")))).toMatchObject({ code: "CLOSED" });
   });
 
-  it.each([0, 1])(
-    "ends if its signal aborts after %s responses",
-    async (n) => {
-      nodes = await FakeCluster.start(1);
-      await using cluster = nodes.connect();
-      const abort = new AbortController();
-      const node = nodes.node("a");
-      let asked = 0;
-      node.behave = ({ body }, honest) => {
-        if (body.kind !== "getLease") return honest();
-        asked += 1;
-        return asked > n ? "silence" : honest();
-      };
-      const watching = all(cluster.lease.watch("x", { signal: abort.signal }));
-      await settle();
-      abort.abort();
-      expect(await watching).toHaveLength(n);
-      expect(await all(cluster.lease.watch("x", { signal: abort.signal }))).toEqual([]);
-    },
-  );
+  it.each([0, 1])("ends if its signal aborts after %s responses", async (n) => {
+    nodes = await FakeCluster.start(1);
+    await using cluster = nodes.connect();
+    const abort = new AbortController();
+    const node = nodes.node("a");
+    let received = 0;
+    node.handler = ({ body }, respond) => {
+      if (body.kind !== "getLease") return respond();
+      received += 1;
+      return received > n ? "silence" : respond();
+    };
+    const watching = all(cluster.lease.watch("x", { signal: abort.signal }));
+    await settle();
+    abort.abort();
+    expect(await watching).toHaveLength(n);
+    expect(await all(cluster.lease.watch("x", { signal: abort.signal }))).toEqual([]);
+  });
 
   it("polls again after a long poll times out, and keeps the process alive", async () => {
     nodes = await FakeCluster.start(1);
@@ -61,8 +58,8 @@ describe("lease.watch()", () => {
     await using cluster = nodes.connect({ hold });
     const abort = new AbortController();
     const watching = all(cluster.lease.watch("x", { signal: abort.signal }));
-    await passing(nodes.clock, 70_000, settle());
-    expect(nodes.node("a").asked.filter(({ kind }) => kind === "awaitLease")).toHaveLength(3);
+    await advance(nodes.clock, 70_000, settle());
+    expect(nodes.node("a").received.filter(({ kind }) => kind === "awaitLease")).toHaveLength(3);
     expect(holds).toBe(1);
     abort.abort();
     expect(await watching).toEqual(["free"]);

@@ -2,7 +2,7 @@
 import type { Cancel, Clock } from "@quorate/raft";
 import { settle } from "../transport/world.ts";
 
-export interface ManyTimers extends Clock {
+export interface VirtualClock extends Clock {
   /** Advances time, and settles pending work after each group of timers. */
   pass(durationMs: number): Promise<void>;
   /** Simulates a process pause: jumps ahead, then runs all overdue timers before any other work. */
@@ -17,7 +17,7 @@ interface Timer {
   readonly fn: () => void;
 }
 
-export function manyTimers(): ManyTimers {
+export function virtualClock(): VirtualClock {
   let nowMs = 1_000;
   let sleptMs = 0;
   const timers = new Set<Timer>();

@@ -30,10 +30,10 @@ describe("an unknown option", () => {
     ["election.campaign", { rejoin: false }, "pass it to election.lead()"],
     ["lock.acquire", { exitOnLossMs: 5 }, "pass it to lock.run()"],
     ["lock.acquire", { leaseDurationMs: 5 }, "use ttlMs instead"],
-    ["lock.acquire", { timeout: 5 }, "it takes timeoutMs"],
+    ["lock.acquire", { timeout: 5 }, "the closest match is timeoutMs"],
     ["kv.get", { ifRevision: 5 }, "pass it to kv.put()"],
     ["kv.get", { requestTimeoutMs: 5 }, "use timeoutMs instead"],
-    ["kv.get", { nonsense: 5 }, "it takes signal, timeoutMs, consistency, revision"],
+    ["kv.get", { nonsense: 5 }, "valid options are signal, timeoutMs, consistency, revision"],
   ])("of %s, such as %j, is rejected with a hint", async (call, options, place) => {
     await using cluster = opened();
     const [subject, method] = call.split(".") as [string, string];
@@ -46,20 +46,18 @@ describe("an unknown option", () => {
     const before = subject === "kv" ? ["key"] : method === "lead" ? [() => {}] : [];
     const name = Object.keys(options)[0];
     expect(await refusalOf(() => target[method]?.(...before, options))).toBe(
-      `INVALID_OPTIONS: ${name} is no option of ${call}(): ${place}.`,
+      `INVALID_OPTIONS: Unknown option ${name} for ${call}(): ${place}.`,
     );
   });
 
   it("makes synchronous calls throw", () => {
     const cluster = opened();
     const election = (): unknown => cluster.election("x", { ttlMs: 5 } as never);
-    expect(election).toThrow(
-      /ttlMs is no option of cluster.election\(\): use leaseDurationMs instead\./,
-    );
+    expect(election).toThrow(/Unknown option ttlMs for cluster.election\(\): use leaseDurationMs instead\./);
     const lock = (): unknown => looseLock(cluster)("x", { ttlMs: 5 });
-    expect(lock).toThrow(/ttlMs is no option of cluster.lock\(\): pass it to lock.acquire\(\)\./);
+    expect(lock).toThrow(/Unknown option ttlMs for cluster.lock\(\): pass it to lock.acquire\(\)\./);
     const connecting = (): unknown => connect({ endpoints: [], ttlMs: 5 } as never);
-    expect(connecting).toThrow(/ttlMs is no option of connect\(\): use sessionTtlMs instead\./);
+    expect(connecting).toThrow(/Unknown option ttlMs for connect\(\): use sessionTtlMs instead\./);
   });
 
   it("is ignored if it is undefined", async () => {
@@ -71,11 +69,11 @@ describe("an unknown option", () => {
   it.each([
     [5_000, "a number"],
     [null, "null"],
-    [["x"], "a list"],
+    [["x"], "an array"],
   ])("is reported as a type error if the options argument is %j", async (options, what) => {
     await using cluster = opened();
     expect(await refusalOf(() => cluster.lock("x").acquire(options as never))).toBe(
-      `INVALID_OPTIONS: The options of lock.acquire() are an object, and ${what} was given.`,
+      `INVALID_OPTIONS: The options of lock.acquire() must be an object, but got ${what}.`,
     );
   });
 });
@@ -150,7 +148,7 @@ describe("every client call", () => {
     const owner = path.length > 1 ? roots[path[0] as string] : roots;
     const act = (owner as Loose)[path.at(-1) as string] as Loose[string];
     expect(await refusalOf(() => act?.(...before, { strangeOption: 5 }))).toMatch(
-      `INVALID_OPTIONS: strangeOption is no option of ${call}(): it takes `,
+      `INVALID_OPTIONS: Unknown option strangeOption for ${call}(): valid options are `,
     );
   });
 });
@@ -160,7 +158,7 @@ describe("an unknown property of an argument", () => {
     [
       "a limit",
       ({ kv }) => kv.limit({ quotaByte: 5 } as never),
-      "quotaByte is no option of the limits of kv.limit(): it takes quotaBytes.",
+      "Unknown option quotaByte for the limits of kv.limit(): the closest match is quotaBytes.",
     ],
     [
       "a condition of an operation",
@@ -169,7 +167,7 @@ describe("an unknown property of an argument", () => {
           .txn()
           .then({ put: "k", value: 1, ifRevision: 7 } as never)
           .commit(),
-      "ifRevision is no option of a put in a transaction: put conditions in if().",
+      "Unknown option ifRevision for a put in a transaction: put conditions in if().",
     ],
     [
       "a part of an operation",
@@ -178,7 +176,7 @@ describe("an unknown property of an argument", () => {
           .txn()
           .then({ list: { prefix: "k" }, limits: 7 } as never)
           .commit(),
-      "limits is no option of a list in a transaction: it takes limit.",
+      "Unknown option limits for a list in a transaction: the closest match is limit.",
     ],
     [
       "a part of a compare",
@@ -187,15 +185,15 @@ describe("an unknown property of an argument", () => {
           .txn()
           .if({ key: "k", version: 0, modRevison: 7 } as never)
           .commit(),
-      "modRevison is no option of a compare: it takes modRevision.",
+      "Unknown option modRevison for a compare: the closest match is modRevision.",
     ],
     [
       "a bound of keys",
       ({ kv }) => kv.list({ prefix: "k", until: "l" } as never),
-      "until is no option of a key set: it takes prefix, from, to.",
+      "Unknown option until for a key set: valid options are prefix, from, to.",
     ],
-  ])("is rejected: %s", async (_what, call, sentence) => {
+  ])("is rejected: %s", async (_what, call, message) => {
     await using cluster = opened();
-    expect(await refusalOf(() => call(cluster))).toBe(`INVALID_OPTIONS: ${sentence}`);
+    expect(await refusalOf(() => call(cluster))).toBe(`INVALID_OPTIONS: ${message}`);
   });
 });

@@ -2,7 +2,7 @@
 import { getEventListeners } from "node:events";
 import { afterEach, describe, expect, it } from "vitest";
 import { settle } from "../transport/world.ts";
-import { errorFrom, FakeCluster, failed, passing } from "./fakeCluster.ts";
+import { advance, errorFrom, FakeCluster, failed } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;
 
@@ -15,13 +15,13 @@ describe("a write whose response is lost", () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
-    nodes.node("a").behave = (request, honest) => {
-      if (request.body.kind !== "execute") return honest();
-      honest();
+    nodes.node("a").handler = (request, respond) => {
+      if (request.body.kind !== "execute") return respond();
+      respond();
       nodes.elect("b");
       return "hang up";
     };
-    const { revision } = await passing(nodes.clock, 1_000, cluster.kv.put("n", 1));
+    const { revision } = await advance(nodes.clock, 1_000, cluster.kv.put("n", 1));
     expect(nodes.node("b").commands("put")).toBe(1);
     expect(await cluster.kv.get("n")).toMatchObject({ value: 1, version: 2, modRevision: revision });
   });
@@ -29,12 +29,12 @@ describe("a write whose response is lost", () => {
   it("is not retried without a session, and has outcome unknown", async () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect({ session: false });
-    nodes.node("a").behave = (request, honest) => {
-      if (request.body.kind !== "execute") return honest();
+    nodes.node("a").handler = (request, respond) => {
+      if (request.body.kind !== "execute") return respond();
       nodes.elect("b");
       return "hang up";
     };
-    const error = await errorFrom(passing(nodes.clock, 1_000, cluster.kv.put("n", 1)));
+    const error = await errorFrom(advance(nodes.clock, 1_000, cluster.kv.put("n", 1)));
     expect(error).toMatchObject({ code: "CONNECTION_FAILED", outcome: "unknown" });
     expect(nodes.node("b").commands()).toBe(0);
   });
@@ -43,11 +43,11 @@ describe("a write whose response is lost", () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
-    nodes.node("a").behave = (request, honest) => (request.body.kind === "execute" ? "silence" : honest());
-    const error = await errorFrom(passing(nodes.clock, 600, cluster.kv.put("n", 1, { timeoutMs: 500 })));
+    nodes.node("a").handler = (request, respond) => (request.body.kind === "execute" ? "silence" : respond());
+    const error = await errorFrom(advance(nodes.clock, 600, cluster.kv.put("n", 1, { timeoutMs: 500 })));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "unknown" });
     expect(error.message).toContain("ws://10.0.0.1:7101: leader in term 1");
-    nodes.node("a").behave = (_request, honest) => honest();
+    nodes.node("a").handler = (_request, respond) => respond();
   });
 });
 
@@ -56,15 +56,15 @@ describe("an error with outcome unknown", () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
-    nodes.node("a").behave = ({ body }, honest) =>
-      body.kind === "transfer" || body.kind === "execute" ? "silence" : honest();
-    const told = async (call: Promise<unknown>): Promise<string> =>
-      (await errorFrom(passing(nodes.clock, 600, call))).message;
+    nodes.node("a").handler = ({ body }, respond) =>
+      body.kind === "transfer" || body.kind === "execute" ? "silence" : respond();
+    const messageOf = async (call: Promise<unknown>): Promise<string> =>
+      (await errorFrom(advance(nodes.clock, 600, call))).message;
     const options = { timeoutMs: 500 };
-    expect(await told(cluster.transferLeadership(options))).toContain("status for the current leader");
-    expect(await told(cluster.sessions.close(7, options))).toContain("list the sessions to check");
-    expect(await told(cluster.kv.put("n", 1, options))).toContain("read the key to check");
-    nodes.node("a").behave = (_request, honest) => honest();
+    expect(await messageOf(cluster.transferLeadership(options))).toContain("status for the current leader");
+    expect(await messageOf(cluster.sessions.close(7, options))).toContain("list the sessions to check");
+    expect(await messageOf(cluster.kv.put("n", 1, options))).toContain("read the key to check");
+    nodes.node("a").handler = (_request, respond) => respond();
   });
 });
 
@@ -74,14 +74,14 @@ describe("a write that definitely had no effect", () => {
     await using cluster = nodes.connect({ session: false });
     await cluster.kv.put("n", 0);
     nodes.elect("c");
-    await passing(nodes.clock, 1_000, cluster.kv.put("n", 1));
+    await advance(nodes.clock, 1_000, cluster.kv.put("n", 1));
     let refusals = 2;
-    nodes.node("c").behave = (request, honest) => {
-      if (request.body.kind !== "execute" || refusals === 0) return honest();
+    nodes.node("c").handler = (request, respond) => {
+      if (request.body.kind !== "execute" || refusals === 0) return respond();
       refusals -= 1;
       return failed("OVERLOADED", { retryable: true });
     };
-    await passing(nodes.clock, 1_000, cluster.kv.put("n", 2));
+    await advance(nodes.clock, 1_000, cluster.kv.put("n", 2));
     expect(nodes.node("c").commands("put")).toBe(4);
   });
 
@@ -89,7 +89,7 @@ describe("a write that definitely had no effect", () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     nodes.elect("");
-    const error = await errorFrom(passing(nodes.clock, 6_000, cluster.kv.put("n", 1)));
+    const error = await errorFrom(advance(nodes.clock, 6_000, cluster.kv.put("n", 1)));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "none" });
     expect(error.message).toContain("ws://10.0.0.3:7101: no known leader in term 2");
   });
@@ -98,9 +98,9 @@ describe("a write that definitely had no effect", () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
-    nodes.onMembers = () => failed("CHANGE_REFUSED", { retryable: true });
-    const error = await errorFrom(passing(nodes.clock, 6_000, cluster.members.remove("a")));
-    expect(error).toMatchObject({ code: "CHANGE_REFUSED", outcome: "none", retryable: true });
+    nodes.onMembers = () => failed("MEMBERSHIP_CHANGE_REJECTED", { retryable: true });
+    const error = await errorFrom(advance(nodes.clock, 6_000, cluster.members.remove("a")));
+    expect(error).toMatchObject({ code: "MEMBERSHIP_CHANGE_REJECTED", outcome: "none", retryable: true });
     expect(error.message).toContain("The request was retried for 5000 ms");
   });
 
@@ -109,12 +109,12 @@ describe("a write that definitely had no effect", () => {
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
     let tries = 0;
-    nodes.node("a").behave = (request, honest) => {
-      if (request.body.kind !== "changeMembers") return honest();
+    nodes.node("a").handler = (request, respond) => {
+      if (request.body.kind !== "changeMembers") return respond();
       tries += 1;
-      return tries < 3 ? failed("CHANGE_REFUSED", { retryable: true }) : "silence";
+      return tries < 3 ? failed("MEMBERSHIP_CHANGE_REJECTED", { retryable: true }) : "silence";
     };
-    const error = await errorFrom(passing(nodes.clock, 6_000, cluster.members.remove("a")));
+    const error = await errorFrom(advance(nodes.clock, 6_000, cluster.members.remove("a")));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "unknown" });
     expect(error.message).toMatch(/list the members to check.*Last error: /);
   });
@@ -122,7 +122,7 @@ describe("a write that definitely had no effect", () => {
   it("has outcome none if no node is listening", async () => {
     nodes = new FakeCluster(2);
     await using cluster = nodes.connect();
-    const error = await errorFrom(passing(nodes.clock, 6_000, cluster.kv.put("n", 1)));
+    const error = await errorFrom(advance(nodes.clock, 6_000, cluster.kv.put("n", 1)));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "none", retryable: true });
     expect(error.message).toContain("Nobody listens at ws://10.0.0.2:7101");
   });
@@ -130,10 +130,10 @@ describe("a write that definitely had no effect", () => {
   it("fails immediately if every node refuses the client", async () => {
     nodes = await FakeCluster.start(2);
     for (const node of nodes.nodes) {
-      node.answerHello = () => ({ kind: "refuse", code: "SECRET", reason: "You do not know the secret." });
+      node.onHello = () => ({ kind: "refuse", code: "SECRET", reason: "You do not know the secret." });
     }
     await using cluster = nodes.connect();
-    const error = await errorFrom(passing(nodes.clock, 300, cluster.kv.put("n", 1)));
+    const error = await errorFrom(advance(nodes.clock, 300, cluster.kv.put("n", 1)));
     expect(error).toMatchObject({ code: "REFUSED", outcome: "none" });
     expect(error.message).toContain("You do not know the secret.");
   });
@@ -141,8 +141,8 @@ describe("a write that definitely had no effect", () => {
   it("is not retried after a non-retryable error", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect({ session: false });
-    nodes.node("a").behave = (request, honest) =>
-      request.body.kind === "execute" ? failed("INVALID_ARGUMENT") : honest();
+    nodes.node("a").handler = (request, respond) =>
+      request.body.kind === "execute" ? failed("INVALID_ARGUMENT") : respond();
     expect(await errorFrom(cluster.kv.put("n", 1))).toMatchObject({
       code: "INVALID_ARGUMENT",
       outcome: "none",
@@ -157,14 +157,14 @@ describe("a signal", () => {
     await using cluster = nodes.connect();
     const call = cluster.kv.put("n", 1, { signal: AbortSignal.abort(new Error("no")) });
     expect(await errorFrom(call)).toMatchObject({ code: "ABORTED", outcome: "none" });
-    expect(nodes.node("a").asked).toEqual([]);
+    expect(nodes.node("a").received).toEqual([]);
   });
 
   it("aborts a sent write with outcome unknown, and a read with outcome none", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
-    nodes.node("a").behave = () => "silence";
+    nodes.node("a").handler = () => "silence";
     const controller = new AbortController();
     const { signal } = controller;
     const put = errorFrom(cluster.kv.put("n", 1, { signal }));
@@ -173,7 +173,7 @@ describe("a signal", () => {
     controller.abort(new Error("enough"));
     expect(await put).toMatchObject({ code: "ABORTED", outcome: "unknown", cause: signal.reason });
     expect(await get).toMatchObject({ code: "ABORTED", outcome: "none" });
-    nodes.node("a").behave = (_request, honest) => honest();
+    nodes.node("a").handler = (_request, respond) => respond();
   });
 
   it("has no listeners left after the call", async () => {
@@ -191,10 +191,10 @@ describe("close", () => {
     nodes = await FakeCluster.start(1);
     const cluster = nodes.connect();
     await cluster.kv.put("n", 0);
-    nodes.node("a").behave = (request, honest) => (request.body.kind === "execute" ? "silence" : honest());
+    nodes.node("a").handler = (request, respond) => (request.body.kind === "execute" ? "silence" : respond());
     const sent = errorFrom(cluster.kv.put("n", 1));
     await settle();
-    nodes.node("a").behave = (_request, honest) => honest();
+    nodes.node("a").handler = (_request, respond) => respond();
     const unsent = errorFrom(cluster.kv.put("n", 2));
     const closed = cluster.close();
     expect(await sent).toMatchObject({ code: "CLOSED", outcome: "unknown" });
@@ -211,8 +211,8 @@ describe("close", () => {
     nodes = await FakeCluster.start(1);
     const cluster = nodes.connect();
     await cluster.kv.put("n", 0);
-    nodes.node("a").behave = () => "silence";
-    await passing(nodes.clock, 1_000, cluster.close());
+    nodes.node("a").handler = () => "silence";
+    await advance(nodes.clock, 1_000, cluster.close());
     await settle();
     expect(nodes.node("a").connections).toBe(0);
   });
@@ -223,9 +223,9 @@ describe("an aborted leadership transfer", () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     const responses = [failed("TRANSFER_FAILED", { retryable: true, outcome: "unknown" }), failed("REFUSED")];
-    nodes.node("a").behave = ({ body }, honest) =>
-      (body.kind === "transfer" ? responses.shift() : undefined) ?? honest();
-    const error = await errorFrom(passing(nodes.clock, 4_000, cluster.transferLeadership()));
+    nodes.node("a").handler = ({ body }, respond) =>
+      (body.kind === "transfer" ? responses.shift() : undefined) ?? respond();
+    const error = await errorFrom(advance(nodes.clock, 4_000, cluster.transferLeadership()));
     expect(error).toMatchObject({ code: "REFUSED", outcome: "unknown" });
   });
 });

@@ -1,7 +1,7 @@
 import type { Lease } from "@quorate/client";
 import type { ClientCluster } from "@quorate/client/internal";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { FakeCluster, passing } from "./fakeCluster.ts";
+import { advance, FakeCluster } from "./fakeCluster.ts";
 
 const ttlMs = 8_000;
 
@@ -14,49 +14,49 @@ beforeEach(async () => {
   nodes = await FakeCluster.start(2);
   cluster = nodes.connect({ sessionTtlMs: 600_000 });
   const acquired = Array.from({ length: 200 }, (_, n) => cluster.lease.acquire(`lease/${n}`, { ttlMs }));
-  leases = await passing(nodes.clock, 1_000, Promise.all(acquired));
-  for (const node of nodes.nodes) node.asked.length = 0;
+  leases = await advance(nodes.clock, 1_000, Promise.all(acquired));
+  for (const node of nodes.nodes) node.received.length = 0;
 });
 
 afterEach(async () => {
-  await passing(nodes.clock, 2_000, cluster.close());
+  await advance(nodes.clock, 2_000, cluster.close());
   expect(nodes.clock.timers).toBe(0);
 });
 
-function asked(kind: string, id: string = "a"): number {
-  return nodes.node(id).asked.filter((body) => body.kind === kind).length;
+function received(kind: string, id: string = "a"): number {
+  return nodes.node(id).received.filter((body) => body.kind === kind).length;
 }
 
 describe("sessions that are due together", () => {
   it("are renewed by one request, four times per TTL", async () => {
     await nodes.clock.pass(ttlMs + 100);
     expect(leases.map(({ status }) => status).filter((status) => status !== "held")).toEqual([]);
-    expect(asked("renew")).toBe(0);
-    expect(asked("renewAll")).toBeGreaterThanOrEqual(4);
-    expect(asked("renewAll")).toBeLessThanOrEqual(8);
+    expect(received("renew")).toBe(0);
+    expect(received("renewAll")).toBeGreaterThanOrEqual(4);
+    expect(received("renewAll")).toBeLessThanOrEqual(8);
     for (const lease of leases) expect(lease.remainingMs()).toBeGreaterThan(ttlMs / 2);
   });
 
   it("are renewed by the new leader after a leader change", async () => {
     nodes.elect("b");
     await nodes.clock.pass(2 * ttlMs);
-    expect(asked("renewAll", "b")).toBeGreaterThanOrEqual(4);
+    expect(received("renewAll", "b")).toBeGreaterThanOrEqual(4);
     for (const lease of leases) expect(lease.remainingMs()).toBeGreaterThan(ttlMs / 2);
   });
 
   it("need an individual renewal if the batch response excludes them", async () => {
-    const [apart] = leases as [Lease];
-    const session = sessionOf(apart);
-    nodes.node("a").behave = ({ body }, honest) => {
+    const [excluded] = leases as [Lease];
+    const session = sessionOf(excluded);
+    nodes.node("a").handler = ({ body }, respond) => {
       if (body.kind === "renewAll" && body.sessions.includes(session)) {
-        return { kind: "renewedAll", apart: [session] };
+        return { kind: "renewedAll", excluded: [session] };
       }
-      return body.kind === "renew" && body.session === session ? "silence" : honest();
+      return body.kind === "renew" && body.session === session ? "silence" : respond();
     };
     await nodes.clock.pass(ttlMs + 100);
-    expect(asked("renew")).toBeGreaterThanOrEqual(3);
-    expect(apart.status).toBe("lost");
-    expect(leases.filter(({ status }) => status !== "held")).toEqual([apart]);
+    expect(received("renew")).toBeGreaterThanOrEqual(3);
+    expect(excluded.status).toBe("lost");
+    expect(leases.filter(({ status }) => status !== "held")).toEqual([excluded]);
   });
 
   it("stay alive if one of them ends", async () => {
@@ -68,30 +68,30 @@ describe("sessions that are due together", () => {
   });
 
   it("are lost at their deadline if no response arrives", async () => {
-    nodes.node("a").behave = ({ body }, honest) => (body.kind === "renewAll" ? "silence" : honest());
+    nodes.node("a").handler = ({ body }, respond) => (body.kind === "renewAll" ? "silence" : respond());
     await nodes.clock.pass(ttlMs + 100);
     expect(leases.filter(({ status }) => status !== "lost")).toEqual([]);
   });
 
   it("are renewed individually if the node rejects the batch", async () => {
     const message = "This node does not know it.";
-    nodes.node("a").behave = ({ body }, honest) =>
+    nodes.node("a").handler = ({ body }, respond) =>
       body.kind === "renewAll"
         ? {
             kind: "failed",
             failure: { code: "REFUSED", message, retryable: false, outcome: "none", leaderEndpoint: "" },
           }
-        : honest();
+        : respond();
     await nodes.clock.pass(ttlMs + 100);
-    expect(asked("renew")).toBeGreaterThanOrEqual(4 * 200);
+    expect(received("renew")).toBeGreaterThanOrEqual(4 * 200);
     expect(leases.filter(({ status }) => status !== "held")).toEqual([]);
   });
 
   it("are no longer renewed after their leases are released", async () => {
-    await passing(nodes.clock, 1_000, Promise.all(leases.map((lease) => lease.release())));
-    nodes.node("a").asked.length = 0;
+    await advance(nodes.clock, 1_000, Promise.all(leases.map((lease) => lease.release())));
+    nodes.node("a").received.length = 0;
     await nodes.clock.pass(ttlMs);
-    expect(asked("renewAll") + asked("renew")).toBe(0);
+    expect(received("renewAll") + received("renew")).toBe(0);
   });
 });
 

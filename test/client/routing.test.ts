@@ -1,7 +1,7 @@
 /** Node discovery, failover and backoff, in virtual time. */
 import { afterEach, describe, expect, it } from "vitest";
 import { settle } from "../transport/world.ts";
-import { errorFrom, FakeCluster, failed, passing } from "./fakeCluster.ts";
+import { advance, errorFrom, FakeCluster, failed } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;
 
@@ -10,7 +10,7 @@ afterEach(() => {
 });
 
 function requests(): number {
-  return nodes.nodes.reduce((sum, node) => sum + node.asked.length, 0);
+  return nodes.nodes.reduce((sum, node) => sum + node.received.length, 0);
 }
 
 describe("a client", () => {
@@ -22,7 +22,7 @@ describe("a client", () => {
     expect(nodes.node("c").commands("put")).toBe(1);
     await nodes.node("a").stop();
     nodes.elect("b");
-    await passing(nodes.clock, 1_000, cluster.kv.put("n", 2));
+    await advance(nodes.clock, 1_000, cluster.kv.put("n", 2));
     expect(nodes.node("b").commands("put")).toBe(1);
   });
 
@@ -67,7 +67,7 @@ describe("a client", () => {
     await nodes.clock.pass(1_100);
     const dials = nodes.nodes.map((node) => node.dials);
     nodes.elect("b");
-    await passing(nodes.clock, 1_000, cluster.kv.put("n", 1));
+    await advance(nodes.clock, 1_000, cluster.kv.put("n", 1));
     expect(nodes.node("b").commands("put")).toBe(1);
     expect(nodes.nodes.map((node) => node.dials)).toEqual(dials);
   });
@@ -83,9 +83,9 @@ describe("a client", () => {
       if (turn < 50) setImmediate(count);
     };
     count();
-    nodes.node("a").behave = (_request, honest) => {
+    nodes.node("a").handler = (_request, respond) => {
       seenAt.push(turn);
-      return honest();
+      return respond();
     };
     await Promise.all(Array.from({ length: 100 }, (_, n) => cluster.kv.put(`key/${n}`, n)));
     expect(seenAt).toHaveLength(100);
@@ -103,7 +103,7 @@ describe("a client", () => {
     await nodes.clock.pass(1_000);
     expect(requests() - before).toBeLessThan(60);
     nodes.elect("b");
-    await passing(nodes.clock, 1_000, writes);
+    await advance(nodes.clock, 1_000, writes);
     expect(nodes.node("b").commands("put")).toBe(500);
   });
 
@@ -116,18 +116,18 @@ describe("a client", () => {
       await nodes.clock.pass(1_100);
       nodes.elect("");
       nodes.node("c").role = role;
-      nodes.node("c").behave = (request, honest) =>
-        request.body.kind === "execute" && nodes.leader === "" ? "silence" : honest();
+      nodes.node("c").handler = (request, respond) =>
+        request.body.kind === "execute" && nodes.leader === "" ? "silence" : respond();
       await nodes.node("a").stop();
       const write = cluster.kv.put("n", 1);
       await nodes.clock.pass(20);
       expect(nodes.node("c").commands("put")).toBe(1);
       expect(nodes.node("b").commands("put")).toBe(0);
-      nodes.node("c").behave = (_request, honest) => honest();
+      nodes.node("c").handler = (_request, respond) => respond();
       nodes.elect("c");
       await nodes.node("c").stop(); // The buffered write is lost and must be resent.
       nodes.elect("b");
-      await passing(nodes.clock, 1_000, write);
+      await advance(nodes.clock, 1_000, write);
       expect(nodes.node("b").commands("put")).toBe(1);
     },
   );
@@ -139,9 +139,9 @@ describe("a client", () => {
     await nodes.clock.pass(1_100);
     const { endpoint } = nodes.node("b");
     nodes.node("b").role = "candidate";
-    nodes.node("b").behave = (request, honest) => (request.body.kind === "status" ? "silence" : honest());
-    nodes.node("a").behave = (request, honest) => {
-      if (request.body.kind !== "execute") return honest();
+    nodes.node("b").handler = (request, respond) => (request.body.kind === "status" ? "silence" : respond());
+    nodes.node("a").handler = (request, respond) => {
+      if (request.body.kind !== "execute") return respond();
       nodes.elect("b");
       return failed("NOT_LEADER", { retryable: true, leaderEndpoint: endpoint });
     };
@@ -159,7 +159,7 @@ describe("a client", () => {
     const write = cluster.kv.put("n", 1);
     await nodes.clock.pass(300);
     nodes.elect("b");
-    await passing(nodes.clock, 120, write);
+    await advance(nodes.clock, 120, write);
     expect(nodes.node("b").commands("put")).toBe(1);
   });
 
@@ -175,9 +175,9 @@ describe("a client", () => {
       const write = cluster.kv.put("n", 1);
       await nodes.clock.pass(afterMs);
       const [silent, leader] = [names.slice(0, 1), names.slice(1)];
-      nodes.node(silent).behave = () => "silence";
+      nodes.node(silent).handler = () => "silence";
       nodes.elect(leader);
-      await passing(nodes.clock, 20, write);
+      await advance(nodes.clock, 20, write);
       expect(nodes.node(leader).commands("put")).toBe(1);
     },
   );
@@ -185,9 +185,9 @@ describe("a client", () => {
   it("backs off if a node reports that it is leader but returns NOT_LEADER", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
-    nodes.node("a").behave = (request, honest) =>
-      request.body.kind === "execute" ? failed("NOT_LEADER", { retryable: true }) : honest();
-    const error = await errorFrom(passing(nodes.clock, 6_000, cluster.kv.put("n", 1)));
+    nodes.node("a").handler = (request, respond) =>
+      request.body.kind === "execute" ? failed("NOT_LEADER", { retryable: true }) : respond();
+    const error = await errorFrom(advance(nodes.clock, 6_000, cluster.kv.put("n", 1)));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "none" });
     expect(requests()).toBeLessThan(80);
   });
@@ -196,10 +196,10 @@ describe("a client", () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
-    nodes.node("a").behave = () => "silence";
+    nodes.node("a").handler = () => "silence";
     nodes.elect("b");
     const both = Promise.all([cluster.kv.put("n", 1), cluster.kv.get("n")]);
-    await passing(nodes.clock, 2_500, both);
+    await advance(nodes.clock, 2_500, both);
     expect(nodes.node("b").commands("put")).toBe(1);
   });
 
@@ -207,12 +207,12 @@ describe("a client", () => {
     nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
-    nodes.node("a").behave = () => "silence";
+    nodes.node("a").handler = () => "silence";
     const put = cluster.kv.put("n", 1);
     await nodes.clock.pass(250);
     expect(nodes.node("a").connections).toBe(1);
     nodes.elect("b");
-    await passing(nodes.clock, 150, put);
+    await advance(nodes.clock, 150, put);
     expect(nodes.node("b").commands("put")).toBe(1);
     expect(nodes.node("a").connections).toBe(0);
   });
@@ -222,36 +222,36 @@ describe("a client", () => {
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
     for (const id of ["b", "c"]) {
-      nodes.node(id).behave = (request, honest) => {
-        const answer = honest();
-        if (request.body.kind !== "status" || answer.kind !== "status") return answer;
-        return { kind: "status", status: { ...answer.status, role: "leader", term: 1 } };
+      nodes.node(id).handler = (request, respond) => {
+        const response = respond();
+        if (request.body.kind !== "status" || response.kind !== "status") return response;
+        return { kind: "status", status: { ...response.status, role: "leader", term: 1 } };
       };
     }
-    nodes.node("a").behave = (request, honest) => (request.body.kind === "execute" ? "silence" : honest());
-    const before = nodes.node("b").asked.length;
+    nodes.node("a").handler = (request, respond) => (request.body.kind === "execute" ? "silence" : respond());
+    const before = nodes.node("b").received.length;
     const put = errorFrom(cluster.kv.put("n", 1));
     await nodes.clock.pass(3_000);
     expect(nodes.node("a").connections).toBe(1);
     expect(nodes.node("b").commands("put")).toBe(0);
-    expect(nodes.node("b").asked.length - before).toBeLessThan(30);
+    expect(nodes.node("b").received.length - before).toBeLessThan(30);
     await nodes.clock.pass(2_100);
     expect(await put).toMatchObject({ code: "TIMED_OUT" });
-    nodes.node("a").behave = (_request, honest) => honest();
+    nodes.node("a").handler = (_request, respond) => respond();
   });
 
   it("waits for a slow response while the node responds to probes", async () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
-    nodes.node("a").behave = (request, honest) => (request.body.kind === "execute" ? "silence" : honest());
+    nodes.node("a").handler = (request, respond) => (request.body.kind === "execute" ? "silence" : respond());
     const put = errorFrom(cluster.kv.put("n", 1));
     await nodes.clock.pass(4_900);
     expect(nodes.node("a").connections).toBe(1);
     expect(nodes.node("a").commands("put")).toBe(2);
     await nodes.clock.pass(200);
     expect(await put).toMatchObject({ code: "TIMED_OUT", outcome: "unknown" });
-    nodes.node("a").behave = (_request, honest) => honest();
+    nodes.node("a").handler = (_request, respond) => respond();
   });
 
   it("reads from another node if the home node fails", async () => {
@@ -259,26 +259,26 @@ describe("a client", () => {
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 1);
     for (const node of nodes.nodes) {
-      node.behave = (request, honest) =>
+      node.handler = (request, respond) =>
         request.body.kind === "get" && node.id !== "c"
           ? failed("UNAVAILABLE", { retryable: true })
-          : honest();
+          : respond();
     }
-    expect(await passing(nodes.clock, 1_000, cluster.kv.get("n"))).toMatchObject({ value: 1 });
+    expect(await advance(nodes.clock, 1_000, cluster.kv.get("n"))).toMatchObject({ value: 1 });
   });
 
   it("returns to the preferred node soon after it recovers", async () => {
     nodes = await FakeCluster.start(3);
     const own = nodes.node("b");
     await using cluster = nodes.connect({ preferredEndpoint: own.endpoint });
-    const reads = (): number => own.asked.filter((body) => body.kind === "get").length;
+    const reads = (): number => own.received.filter((body) => body.kind === "get").length;
     await cluster.kv.get("n");
     expect(reads()).toBe(1);
-    own.behave = (request, honest) =>
-      request.body.kind === "get" ? failed("NOT_LEADER", { retryable: true }) : honest();
-    for (let n = 0; n < 5; n += 1) await passing(nodes.clock, 100, cluster.kv.get("n"));
+    own.handler = (request, respond) =>
+      request.body.kind === "get" ? failed("NOT_LEADER", { retryable: true }) : respond();
+    for (let n = 0; n < 5; n += 1) await advance(nodes.clock, 100, cluster.kv.get("n"));
     expect(reads()).toBe(2);
-    own.behave = (_request, honest) => honest();
+    own.handler = (_request, respond) => respond();
     await nodes.clock.pass(2_000);
     await cluster.kv.get("n");
     expect(reads()).toBe(3);
@@ -288,7 +288,7 @@ describe("a client", () => {
     nodes = await FakeCluster.start(1);
     const cluster = nodes.connect();
     await cluster.kv.get("n");
-    nodes.node("a").behave = () => "silence";
+    nodes.node("a").handler = () => "silence";
     const reads = Array.from({ length: 16_385 }, () => errorFrom(cluster.kv.get("n")));
     expect(await reads.at(-1)).toMatchObject({ code: "OVERLOADED", outcome: "none", retryable: true });
     await cluster.close();
@@ -297,13 +297,13 @@ describe("a client", () => {
 
   it("reports both version ranges if a node is incompatible", async () => {
     nodes = await FakeCluster.start(1);
-    nodes.node("a").answerHello = () => ({
+    nodes.node("a").onHello = () => ({
       kind: "accept",
       hello: { role: "node", node: "a", protocol: "7-9" },
       opened: (channel) => channel.open({ frame: () => {}, closed: () => {} }),
     });
     await using cluster = nodes.connect();
-    const error = await errorFrom(passing(nodes.clock, 6_000, cluster.kv.get("n")));
+    const error = await errorFrom(advance(nodes.clock, 6_000, cluster.kv.get("n")));
     expect(error.message).toMatch(/7-9/);
     expect(error.message).toMatch(/1-1/);
   });
@@ -313,12 +313,12 @@ describe("a client", () => {
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 1);
     let isBroken = true;
-    nodes.node("a").behave = (request, honest) => {
-      if (request.body.kind === "status" || !isBroken) return honest();
+    nodes.node("a").handler = (request, respond) => {
+      if (request.body.kind === "status" || !isBroken) return respond();
       isBroken = false;
       return { kind: "executed", result: { kind: "put", revision: -1 } };
     };
-    expect(await passing(nodes.clock, 1_000, cluster.kv.get("n"))).toMatchObject({ value: 1 });
+    expect(await advance(nodes.clock, 1_000, cluster.kv.get("n"))).toMatchObject({ value: 1 });
   });
 });
 
@@ -328,7 +328,7 @@ describe("status", () => {
     await using cluster = nodes.connect({ endpoints: [nodes.node("b").endpoint] });
     await cluster.kv.put("n", 1);
     await nodes.node("c").stop();
-    const status = await passing(nodes.clock, 1_200, cluster.status());
+    const status = await advance(nodes.clock, 1_200, cluster.status());
     expect(status).toMatchObject({ leader: "a", term: 1, revision: 1 });
     expect(status.nodes.map(({ id, role }) => [id, role])).toEqual([
       ["a", "leader"],
@@ -336,14 +336,14 @@ describe("status", () => {
       ["c", "unreachable"],
     ]);
     expect(status.nodes[2]).toMatchObject({ pid: null, endpoint: nodes.node("c").endpoint });
-    expect(status.nodes[2]?.complaints[0]).toContain("No listener");
+    expect(status.nodes[2]?.warnings[0]).toContain("No listener");
   });
 
   it("resolves within its timeout if no node responds", async () => {
     nodes = await FakeCluster.start(2);
-    for (const node of nodes.nodes) node.behave = () => "silence";
+    for (const node of nodes.nodes) node.handler = () => "silence";
     await using cluster = nodes.connect();
-    const status = await passing(nodes.clock, 1_100, cluster.status());
+    const status = await advance(nodes.clock, 1_100, cluster.status());
     expect(status).toMatchObject({ clusterId: null, leader: null, term: 0, revision: 0 });
     expect(status.nodes.map((node) => node.role)).toEqual(["unreachable", "unreachable"]);
   });

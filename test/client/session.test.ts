@@ -2,7 +2,7 @@
 import { decodeProposal, type RequestBody } from "@quorate/client/protocol";
 import { afterEach, describe, expect, it } from "vitest";
 import { settle } from "../transport/world.ts";
-import { errorFrom, FakeCluster, passing } from "./fakeCluster.ts";
+import { advance, errorFrom, FakeCluster } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;
 
@@ -38,12 +38,12 @@ describe("a session", () => {
     await using cluster = nodes.connect({ sessionTtlMs: 8_000 });
     await cluster.kv.put("n", 1);
     await nodes.clock.pass(8_100);
-    expect(nodes.node("a").asked.filter((body) => body.kind === "keepAlive")).toHaveLength(4);
+    expect(nodes.node("a").received.filter((body) => body.kind === "keepAlive")).toHaveLength(4);
     nodes.elect("b");
     await nodes.clock.pass(8_000);
-    expect(nodes.node("b").asked.filter((body) => body.kind === "keepAlive").length).toBeGreaterThanOrEqual(
-      4,
-    );
+    expect(
+      nodes.node("b").received.filter((body) => body.kind === "keepAlive").length,
+    ).toBeGreaterThanOrEqual(4);
   });
 
   it("acknowledges responses so that the server can discard them", async () => {
@@ -51,7 +51,7 @@ describe("a session", () => {
     await using cluster = nodes.connect();
     for (let n = 0; n < 50; n += 1) await cluster.kv.put("n", n);
     const [session] = nodes.store.sessions.values();
-    expect(session?.answers.size).toBeLessThanOrEqual(1);
+    expect(session?.responses.size).toBeLessThanOrEqual(1);
     expect(session?.ackedBelow).toBe(50);
   });
 
@@ -60,9 +60,9 @@ describe("a session", () => {
     await using cluster = nodes.connect();
     await cluster.kv.put("large", new Uint8Array(100_000));
     await cluster.kv.txn().then({ get: "large" }).commit();
-    expect(nodes.store.answerBytes).toBeGreaterThan(100_000);
+    expect(nodes.store.responseBytes).toBeGreaterThan(100_000);
     await nodes.clock.pass(15_000);
-    expect(nodes.store.answerBytes).toBe(64);
+    expect(nodes.store.responseBytes).toBe(64);
     expect(nodes.node("a").commands("transaction")).toBe(2);
   });
 
@@ -70,18 +70,18 @@ describe("a session", () => {
     nodes = await FakeCluster.start(1);
     await using cluster = nodes.connect();
     let refusals = 0;
-    nodes.node("a").behave = ({ body }, honest) => {
-      if (originOf(body) === undefined || refusals === 3) return honest();
+    nodes.node("a").handler = ({ body }, respond) => {
+      if (originOf(body) === undefined || refusals === 3) return respond();
       refusals += 1;
-      return { kind: "executed", result: { kind: "answersFull" } };
+      return { kind: "executed", result: { kind: "responsesFull" } };
     };
-    const { revision } = await passing(nodes.clock, 5_000, cluster.kv.put("n", 1));
+    const { revision } = await advance(nodes.clock, 5_000, cluster.kv.put("n", 1));
     expect([revision, refusals]).toEqual([1, 3]);
-    expect(new Set(nodes.node("a").asked.map((body) => originOf(body)?.sequence))).toEqual(
+    expect(new Set(nodes.node("a").received.map((body) => originOf(body)?.sequence))).toEqual(
       new Set([undefined, 1]),
     );
     refusals = -1_000;
-    const error = await errorFrom(passing(nodes.clock, 9_000, cluster.kv.put("n", 2, { timeoutMs: 3_000 })));
+    const error = await errorFrom(advance(nodes.clock, 9_000, cluster.kv.put("n", 2, { timeoutMs: 3_000 })));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "none" });
     refusals = 3;
   });
@@ -91,8 +91,8 @@ describe("a session", () => {
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
     const held: RequestBody[] = [];
-    nodes.node("a").behave = (request, honest) => {
-      if (request.body.kind !== "execute") return honest();
+    nodes.node("a").handler = (request, respond) => {
+      if (request.body.kind !== "execute") return respond();
       held.push(request.body);
       return "silence";
     };
@@ -102,8 +102,8 @@ describe("a session", () => {
     const behind = Promise.all(Array.from({ length: 500 }, (_, n) => cluster.kv.put(`behind/${n}`, n)));
     await settle();
     expect(held).toHaveLength(1_024);
-    nodes.node("a").behave = (_request, honest) => honest();
-    await passing(nodes.clock, 600, behind);
+    nodes.node("a").handler = (_request, respond) => respond();
+    await advance(nodes.clock, 600, behind);
     for (const error of await Promise.all(first)) {
       expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "unknown" });
     }
@@ -120,14 +120,14 @@ describe("a session", () => {
     nodes = await FakeCluster.start(1);
     const cluster = nodes.connect();
     await cluster.kv.put("n", 0);
-    nodes.node("a").behave = () => "silence";
+    nodes.node("a").handler = () => "silence";
     const writes = Array.from({ length: 1_024 + 8_192 + 3 }, (_, n) =>
       errorFrom(cluster.kv.put(`key/${n}`, n)),
     );
     await settle();
     const refused = await Promise.all(writes.slice(-3));
     for (const error of refused) expect(error).toMatchObject({ code: "OVERLOADED", outcome: "none" });
-    await passing(nodes.clock, 2_000, cluster.close());
+    await advance(nodes.clock, 2_000, cluster.close());
     await Promise.all(writes);
   });
 });
@@ -137,18 +137,18 @@ describe("when the session has ended", () => {
     nodes = await FakeCluster.start(2);
     await using cluster = nodes.connect();
     await cluster.kv.put("n", 0);
-    nodes.node("a").behave = (request, honest) => {
-      if (request.body.kind !== "execute") return honest();
-      honest();
+    nodes.node("a").handler = (request, respond) => {
+      if (request.body.kind !== "execute") return respond();
+      respond();
       endAllSessions();
       nodes.elect("b");
       return "hang up";
     };
-    const error = await errorFrom(passing(nodes.clock, 1_000, cluster.kv.put("n", 1)));
+    const error = await errorFrom(advance(nodes.clock, 1_000, cluster.kv.put("n", 1)));
     expect(error).toMatchObject({ code: "SESSION_ENDED", outcome: "unknown" });
     expect(nodes.node("b").commands("put")).toBe(1);
     expect(nodes.node("b").commands("openSession")).toBe(0);
-    nodes.node("a").behave = (_request, honest) => honest();
+    nodes.node("a").handler = (_request, respond) => respond();
     await cluster.kv.put("n", 2);
     expect(nodes.node("b").commands("openSession")).toBe(1);
   });
@@ -174,7 +174,7 @@ describe("when the session has ended", () => {
     await cluster.kv.put("n", 1);
     const origins = nodes
       .node("a")
-      .asked.map(originOf)
+      .received.map(originOf)
       .filter((origin) => origin !== undefined);
     expect(origins.map((origin) => origin.sequence)).toEqual([1, 1]);
     expect(new Set(origins.map((origin) => origin.session)).size).toBe(2);
@@ -193,7 +193,7 @@ describe("close", () => {
   it("cancels a session that is still opening", async () => {
     nodes = await FakeCluster.start(1);
     const cluster = nodes.connect();
-    nodes.node("a").behave = (request, honest) => (request.body.kind === "execute" ? "silence" : honest());
+    nodes.node("a").handler = (request, respond) => (request.body.kind === "execute" ? "silence" : respond());
     const put = errorFrom(cluster.kv.put("n", 0));
     await settle();
     await cluster.close();

@@ -2,7 +2,7 @@
 import { type Cluster, connect, type SessionLostEvent } from "@quorate/client";
 import { silentLogger } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { FakeCluster, passing } from "./fakeCluster.ts";
+import { advance, FakeCluster } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;
 let cluster: Cluster;
@@ -27,7 +27,7 @@ beforeEach(async () => {
 afterEach(() => cluster.close());
 
 async function warnings(): Promise<string> {
-  return (await passing(nodes.clock, 2_000, cluster.health())).warnings.join();
+  return (await advance(nodes.clock, 2_000, cluster.health())).warnings.join();
 }
 
 async function loseSession(): Promise<void> {

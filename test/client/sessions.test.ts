@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it } from "vitest";
-import { errorFrom, FakeCluster, passing } from "./fakeCluster.ts";
+import { advance, errorFrom, FakeCluster } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;
 
@@ -12,14 +12,14 @@ describe("sessions.list()", () => {
     nodes = await FakeCluster.start(3);
     await using a = nodes.connect({ sessionTtlMs: 8_000 });
     await using b = nodes.connect();
-    await passing(nodes.clock, 1_000, a.lease.acquire(["x", "y"], { holder: "billing 1" }));
+    await advance(nodes.clock, 1_000, a.lease.acquire(["x", "y"], { holder: "billing 1" }));
     await a.kv.put("here/a", 1, { attached: true });
     const waiting = errorFrom(b.lease.acquire("x", { timeoutMs: 2_000 }));
     await nodes.clock.pass(100);
     const [first, second, ...others] = await a.sessions.list();
     expect(first).toMatchObject({
       ttlMs: 8_000,
-      silentMs: 0,
+      idleMs: 0,
       held: 1,
       waiting: 0,
       keys: 1,
@@ -29,7 +29,7 @@ describe("sessions.list()", () => {
     expect(others).toEqual([]);
     expect(await b.sessions.list({ limit: 1 })).toEqual([first]);
     expect(await b.sessions.list({ after: first?.session ?? 0 })).toEqual([second]);
-    await passing(nodes.clock, 5_000, waiting);
+    await advance(nodes.clock, 5_000, waiting);
   });
 
   it("rejects invalid limits and ids", async () => {
@@ -47,7 +47,7 @@ describe("sessions.close()", () => {
     nodes = await FakeCluster.start(1);
     await using holder = nodes.connect();
     await using admin = nodes.connect();
-    const lease = await passing(nodes.clock, 1_000, holder.lease.acquire("x"));
+    const lease = await advance(nodes.clock, 1_000, holder.lease.acquire("x"));
     await holder.kv.put("here", 1, { attached: true });
     const [{ session } = { session: 0 }] = await admin.sessions.list();
     for (const cluster of [admin, holder]) {
@@ -58,7 +58,7 @@ describe("sessions.close()", () => {
       });
     }
     expect(nodes.store.sessions.has(session)).toBe(true);
-    await passing(nodes.clock, 1_000, lease.release());
+    await advance(nodes.clock, 1_000, lease.release());
     expect(await admin.sessions.close(session)).toBe(true);
     expect(await admin.kv.get("here")).toBeUndefined();
     expect(await admin.sessions.close(session)).toBe(false);

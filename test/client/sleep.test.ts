@@ -2,7 +2,7 @@
 import { decodeProposal, type RequestBody } from "@quorate/client/protocol";
 import { describe, expect, it } from "vitest";
 import { settle } from "../transport/world.ts";
-import { FakeCluster, type FakeNode, passing } from "./fakeCluster.ts";
+import { advance, FakeCluster, type FakeNode } from "./fakeCluster.ts";
 
 const sessionTtlMs = 2_000;
 
@@ -10,18 +10,18 @@ const sessionTtlMs = 2_000;
  * Delays the first matching request until the returned function is called. After that, the node stops
  * responding.
  */
-function lastAnswer(node: FakeNode, isIt: (body: RequestBody) => boolean): () => void {
+function delayLastResponse(node: FakeNode, isIt: (body: RequestBody) => boolean): () => void {
   let release = (): void => {};
   const released = new Promise<void>((resolve) => {
     release = resolve;
   });
   let isHeldBack = false;
   let isOver = false;
-  node.behave = ({ body }, honest) => {
+  node.handler = ({ body }, respond) => {
     if (isOver) return "silence";
-    if (isHeldBack || !isIt(body)) return honest();
+    if (isHeldBack || !isIt(body)) return respond();
     isHeldBack = true;
-    return released.then(honest);
+    return released.then(respond);
   };
   return () => {
     isOver = true;
@@ -40,34 +40,34 @@ describe("the signal of a lease aborts in time", () => {
     const nodes = await FakeCluster.start(1);
     const { clock } = nodes;
     const [a, b] = [nodes.connect({ sessionTtlMs }), nodes.connect({ sessionTtlMs })];
-    const first = await passing(clock, 5_000, a.lease.acquire("x"));
+    const first = await advance(clock, 5_000, a.lease.acquire("x"));
     const waiting = b.lease.acquire("x");
     await settle();
-    const answer = lastAnswer(nodes.node("a"), isClaim);
+    const response = delayLastResponse(nodes.node("a"), isClaim);
     await first.release();
     await clock.pass(sessionTtlMs / 4);
     clock.sleep(0.7 * sessionTtlMs);
-    answer();
-    const second = await passing(clock, 10, waiting);
+    response();
+    const second = await advance(clock, 10, waiting);
     expect(second.signal.aborted).toBe(false);
     await clock.pass(second.remainingMs());
     expect(second.signal.aborted).toBe(true);
-    await passing(clock, 60_000, Promise.all([a.close(), b.close()]));
+    await advance(clock, 60_000, Promise.all([a.close(), b.close()]));
   });
 
   it("if the machine is suspended while a renewal is in flight", async () => {
     const nodes = await FakeCluster.start(1);
     const { clock } = nodes;
     const cluster = nodes.connect({ sessionTtlMs });
-    const lease = await passing(clock, 5_000, cluster.lease.acquire("x"));
-    const answer = lastAnswer(nodes.node("a"), ({ kind }) => kind.startsWith("renew"));
+    const lease = await advance(clock, 5_000, cluster.lease.acquire("x"));
+    const response = delayLastResponse(nodes.node("a"), ({ kind }) => kind.startsWith("renew"));
     await clock.pass(sessionTtlMs / 4);
     clock.sleep(0.8 * sessionTtlMs);
-    answer();
+    response();
     await settle();
     expect(lease.signal.aborted).toBe(false);
     await clock.pass(lease.remainingMs());
     expect(lease.signal.aborted).toBe(true);
-    await passing(clock, 60_000, cluster.close());
+    await advance(clock, 60_000, cluster.close());
   });
 });

@@ -151,7 +151,11 @@ describe("an invalid argument", () => {
       [kv.put("k", 1n as never), "INVALID_ARGUMENT", /value is a bigint/],
       [kv.get(5 as never), "INVALID_ARGUMENT", /number/],
       [kv.list({ prefix: "" }, { order: "desc" as never }), "INVALID_ARGUMENT", /not "desc"/],
-      [kv.list({ prefix: "" }, { keysOnly: "no" as never }), "INVALID_ARGUMENT", /keysOnly must be true or false/],
+      [
+        kv.list({ prefix: "" }, { keysOnly: "no" as never }),
+        "INVALID_ARGUMENT",
+        /keysOnly must be true or false/,
+      ],
       [listed({ order: "desc" as never }), "INVALID_ARGUMENT", /not "desc"/],
       [listed({ keysOnly: 1 as never }), "INVALID_ARGUMENT", /keysOnly must be true or false/],
       [kv.get("k", { consistency: "eventual" as never }), "INVALID_ARGUMENT", /eventual/],
@@ -161,11 +165,11 @@ describe("an invalid argument", () => {
       [kv.list({ prefix: "a", from: "b" } as never), "INVALID_ARGUMENT", /key set/],
       [kv.list({ prefix: "a" }, { order: "random" as never }), "INVALID_ARGUMENT", /random/],
     ];
-    for (const [call, code, sentence] of calls) {
+    for (const [call, code, message] of calls) {
       const error = await errorFrom(call);
       expect(error).toMatchObject({ code, outcome: "none", retryable: false });
-      expect(error.message).toMatch(sentence);
+      expect(error.message).toMatch(message);
     }
-    expect(nodes.node("a").asked).toEqual([]);
+    expect(nodes.node("a").received).toEqual([]);
   });
 });

@@ -1,7 +1,7 @@
 import { setMaxListeners } from "node:events";
 import { afterEach, expect, it } from "vitest";
 import { settle } from "../transport/world.ts";
-import { FakeCluster, passing } from "./fakeCluster.ts";
+import { advance, FakeCluster } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;
 
@@ -22,10 +22,10 @@ it("5,000 long polls neither block other requests nor make the connection look s
   });
   await settle();
   const [node] = nodes.nodes;
-  const waits = (): number => node?.asked.filter(({ kind }) => kind === "awaitLease").length ?? 0;
+  const waits = (): number => node?.received.filter(({ kind }) => kind === "awaitLease").length ?? 0;
   await nodes.clock.pass(100);
   expect(waits()).toBe(5_000);
-  expect((await passing(nodes.clock, 2_000, cluster.kv.get("n")))?.value).toBe(1);
+  expect((await advance(nodes.clock, 2_000, cluster.kv.get("n")))?.value).toBe(1);
   expect(node?.connections).toBe(1);
   ended.abort();
   await Promise.all(watching);

@@ -14,16 +14,16 @@ afterEach(() => {
 });
 
 /** Scripts the response to the `n`th watch request (from 0) across all nodes. Returns a request counter. */
-function onWatch(answer: (n: number) => ResponseBody | "silence" | "hang up"): () => number {
-  let asked = 0;
+function onWatch(response: (n: number) => ResponseBody | "silence" | "hang up"): () => number {
+  let received = 0;
   for (const node of nodes.nodes) {
-    node.behave = (request, honest) => {
-      if (request.body.kind !== "watch") return request.body.kind === "unwatch" ? "silence" : honest();
-      asked += 1;
-      return answer(asked - 1);
+    node.handler = (request, respond) => {
+      if (request.body.kind !== "watch") return request.body.kind === "unwatch" ? "silence" : respond();
+      received += 1;
+      return response(received - 1);
     };
   }
-  return () => asked;
+  return () => received;
 }
 
 const overloaded: ResponseBody = {
@@ -35,38 +35,38 @@ const refused: ResponseBody = {
   failure: { code: "REFUSED", message: "Never.", retryable: false, outcome: "none", leaderEndpoint: "" },
 };
 
-async function passing<T>(promise: Promise<T>, durationMs: number): Promise<T> {
+async function advance<T>(promise: Promise<T>, durationMs: number): Promise<T> {
   const [result] = await Promise.all([promise, nodes.clock.pass(durationMs)]);
   return result;
 }
 
 describe("a watch on failing nodes", () => {
   it("keeps retrying, even with a short request timeout", async () => {
-    const asked = onWatch((n) => (n < 14 ? overloaded : { kind: "watching", revision: 7 }));
+    const received = onWatch((n) => (n < 14 ? overloaded : { kind: "watching", revision: 7 }));
     const cluster = nodes.connect({ requestTimeoutMs: 100 });
     const watch = cluster.kv.watch("k");
-    expect(await passing(watch.started({ timeoutMs: 20_000 }), 20_000)).toEqual({ revision: 7 });
-    expect(asked()).toBe(15);
+    expect(await advance(watch.started({ timeoutMs: 20_000 }), 20_000)).toEqual({ revision: 7 });
+    expect(received()).toBe(15);
     await cluster.close();
   });
 
   it("resumes from the next revision after losing its connection", async () => {
     const froms: number[] = [];
-    const answers: (ResponseBody | "hang up")[] = [
+    const responses: (ResponseBody | "hang up")[] = [
       { kind: "watching", revision: 4 },
       "hang up",
       { kind: "watching", revision: 9 },
     ];
     for (const node of nodes.nodes) {
-      node.behave = (request, honest) => {
-        if (request.body.kind !== "watch") return request.body.kind === "unwatch" ? "silence" : honest();
+      node.handler = (request, respond) => {
+        if (request.body.kind !== "watch") return request.body.kind === "unwatch" ? "silence" : respond();
         froms.push(request.body.from);
-        return answers[froms.length - 1] ?? "silence";
+        return responses[froms.length - 1] ?? "silence";
       };
     }
     const cluster = nodes.connect();
     const watch = cluster.kv.watch("k");
-    await passing(watch.started(), 1_000);
+    await advance(watch.started(), 1_000);
     for (const node of nodes.nodes) {
       await node.stop();
       await node.start();
@@ -79,9 +79,9 @@ describe("a watch on failing nodes", () => {
   it("fails on a permanent rejection or an unexpected response", async () => {
     onWatch(() => refused);
     const cluster = nodes.connect();
-    expect(await errorFrom(passing(cluster.kv.watch("k").next(), 1_000))).toMatchObject({ code: "REFUSED" });
+    expect(await errorFrom(advance(cluster.kv.watch("k").next(), 1_000))).toMatchObject({ code: "REFUSED" });
     onWatch(() => ({ kind: "keptAlive", alive: true }));
-    const error = await errorFrom(passing(cluster.kv.watch("k").next(), 1_000));
+    const error = await errorFrom(advance(cluster.kv.watch("k").next(), 1_000));
     expect(error.message).toContain('Unexpected response "keptAlive"');
     await cluster.close();
   });
@@ -89,7 +89,7 @@ describe("a watch on failing nodes", () => {
   it("reports the revision to resume from after an overflow", async () => {
     onWatch(() => ({ kind: "overflowed", revision: 12 }));
     const cluster = nodes.connect();
-    const error = await errorFrom(passing(cluster.kv.watch("k").next(), 1_000));
+    const error = await errorFrom(advance(cluster.kv.watch("k").next(), 1_000));
     expect(error).toMatchObject({ code: "OVERFLOW", resumeFrom: 12, retryable: true, outcome: "none" });
     await cluster.close();
   });
@@ -99,8 +99,8 @@ describe("an unread watch", () => {
   it("buffers at most one window across reconnects, and resumes when it is read", async () => {
     const froms: number[] = [];
     for (const node of nodes.nodes) {
-      node.behave = ({ body }, honest) => {
-        if (body.kind !== "watch") return body.kind === "unwatch" ? "silence" : honest();
+      node.handler = ({ body }, respond) => {
+        if (body.kind !== "watch") return body.kind === "unwatch" ? "silence" : respond();
         froms.push(body.from);
         const value = new Uint8Array(100_000);
         const pair = { key: "k", value, format: "bytes" as const, createRevision: 1, version: 1 };
@@ -132,18 +132,18 @@ describe("an unread watch", () => {
 
 describe("a watch whose node stops responding", () => {
   it("moves to another node after a failed probe", async () => {
-    const asked = onWatch((n) => ({ kind: "watching", revision: n }));
+    const received = onWatch((n) => ({ kind: "watching", revision: n }));
     const cluster = nodes.connect();
-    await passing(cluster.kv.watch("k").started(), 1_000);
+    await advance(cluster.kv.watch("k").started(), 1_000);
     for (const node of nodes.nodes) {
-      const behave = node.behave;
-      node.behave = (request, honest) =>
-        request.body.kind === "status" ? "silence" : behave(request, honest);
+      const handler = node.handler;
+      node.handler = (request, respond) =>
+        request.body.kind === "status" ? "silence" : handler(request, respond);
     }
     await nodes.clock.pass(3_000);
-    expect(asked()).toBe(1);
+    expect(received()).toBe(1);
     await nodes.clock.pass(4_000);
-    expect(asked()).toBeGreaterThan(1);
+    expect(received()).toBeGreaterThan(1);
     await cluster.close();
   });
 });
@@ -158,15 +158,15 @@ describe("a watch on removed nodes that look healthy", () => {
     const watch = cluster.kv.watch("k");
     await nodes.clock.pass(5_000);
     for (const node of serving) {
-      node.behave = ({ body }, honest) =>
+      node.handler = ({ body }, respond) =>
         body.kind === "watch"
           ? { kind: "watching", revision: 7 }
           : body.kind === "unwatch"
             ? "silence"
-            : honest();
+            : respond();
       await node.start();
     }
-    expect(await passing(watch.started({ timeoutMs: 5_000 }), 5_000)).toEqual({ revision: 7 });
+    expect(await advance(watch.started({ timeoutMs: 5_000 }), 5_000)).toEqual({ revision: 7 });
     await cluster.close();
   });
 });

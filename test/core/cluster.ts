@@ -39,9 +39,9 @@ import { expect } from "vitest";
 export interface Disk {
   term: Term;
   vote: MemberId | undefined;
-  floor: RestoredState["floor"];
+  recoveryTarget: RestoredState["recoveryTarget"];
   entries: Entry[];
-  boot: number;
+  bootCount: number;
 }
 
 export interface Node {
@@ -60,7 +60,7 @@ export interface Node {
   up: boolean;
 }
 
-export interface Flight extends Envelope {
+export interface QueuedMessage extends Envelope {
   readonly from: MemberId;
 }
 
@@ -75,13 +75,13 @@ export interface Cluster {
   nowMs: number;
   readonly nodes: Map<string, Node>;
   /** Sent and not yet delivered, oldest first. */
-  queue: Flight[];
+  queue: QueuedMessage[];
   /** Nodes whose writes wait for `finishWrite`. Other writes complete immediately. */
   readonly slowDisks: Set<string>;
   /** If true, loads stay in `Node.loads` until the test completes them. */
   slowLoads: boolean;
   /** Returns true to drop a message. */
-  drop: ((flight: Flight) => boolean) | undefined;
+  drop: ((envelope: QueuedMessage) => boolean) | undefined;
   /** Called after every turn, before its effects are carried out. */
   observe: ((node: Node) => void) | undefined;
   readonly options: ClusterOptions;
@@ -145,13 +145,13 @@ function restoredFrom(disk: Disk, configuration: Configuration): RestoredState {
   return {
     term: disk.term,
     vote: disk.vote,
-    floor: disk.floor,
-    boundary: { index: asIndex(0), term: asTerm(0) },
+    recoveryTarget: disk.recoveryTarget,
+    lastIncluded: { index: asIndex(0), term: asTerm(0) },
     snapshot: undefined,
     lastIndex: asIndex(disk.entries.length),
     termRuns,
     configurations: [{ index: asIndex(0), configuration }, ...changes],
-    boot: disk.boot,
+    bootCount: disk.bootCount,
   };
 }
 
@@ -170,24 +170,30 @@ export function createCluster(options: ClusterOptions): Cluster {
     const disk: Disk = {
       term: asTerm(0),
       vote: undefined,
-      floor: undefined,
+      recoveryTarget: undefined,
       entries: [],
-      boot: 1,
+      bootCount: 1,
       ...options.disks?.[name],
     };
     disk.entries = [...disk.entries];
     if (disk.term === 0) disk.term = disk.entries.at(-1)?.term ?? asTerm(0);
-    boot(cluster, name, disk);
+    startCore(cluster, name, disk);
   }
   return cluster;
 }
 
 /** Starts a node that has only the bootstrap record and is not a member yet. */
 export function addNode(cluster: Cluster, name: string): void {
-  boot(cluster, name, { term: asTerm(0), vote: undefined, floor: undefined, entries: [], boot: 1 });
+  startCore(cluster, name, {
+    term: asTerm(0),
+    vote: undefined,
+    recoveryTarget: undefined,
+    entries: [],
+    bootCount: 1,
+  });
 }
 
-function boot(cluster: Cluster, name: string, disk: Disk): void {
+function startCore(cluster: Cluster, name: string, disk: Disk): void {
   const seed = [...cluster.options.nodes].indexOf(name) + 1;
   const core: CoreOptions = { ...defaults, seed, ...cluster.options.core, self: idOf(name) };
   const state = createState(core, restoredFrom(disk, configurationFor(cluster.options.nodes)), cluster.nowMs);
@@ -223,8 +229,8 @@ export function turn(cluster: Cluster, name: string, ...events: Event[]): Effect
   cluster.observe?.(node);
   for (const { to, message } of effects.send) {
     checkBacked(node, message);
-    const flight: Flight = { from: node.id, to, message };
-    if (cluster.drop?.(flight) !== true) cluster.queue.push(flight);
+    const envelope: QueuedMessage = { from: node.id, to, message };
+    if (cluster.drop?.(envelope) !== true) cluster.queue.push(envelope);
   }
   node.proposals.push(...effects.proposals);
   node.reads.push(...effects.reads);
@@ -241,11 +247,11 @@ export function answerLoad(
   cluster: Cluster,
   name: string,
   load: Load,
-  most = Number.POSITIVE_INFINITY,
+  limit = Number.POSITIVE_INFINITY,
 ): Effects {
   const entries = nodeOf(cluster, name).disk.entries.slice(
     load.from - 1,
-    Math.min(load.to, load.from - 1 + most),
+    Math.min(load.to, load.from - 1 + limit),
   );
   return turn(cluster, name, { kind: "loaded", load, entries });
 }
@@ -269,7 +275,7 @@ export function finishWrite(cluster: Cluster, name: string): Effects {
 export function writeTo(disk: Disk, persist: Persist): void {
   disk.term = persist.term;
   disk.vote = persist.vote;
-  disk.floor = persist.floor;
+  disk.recoveryTarget = persist.recoveryTarget;
   if (persist.truncateFrom !== undefined) disk.entries.length = persist.truncateFrom - 1;
   for (const entry of persist.entries) {
     if (entry.index !== disk.entries.length + 1) expect.fail(`entry ${entry.index} leaves a gap`);
@@ -284,7 +290,8 @@ export function checkBacked(node: Node, message: Message): void {
   if (message.kind === "voteRequest") {
     // The term need not be durable yet, but the advertised log must be.
     const last = disk.entries[message.lastIndex - 1];
-    const held = message.lastIndex === state.log.boundary.index ? state.log.boundary.term : last?.term;
+    const held =
+      message.lastIndex === state.log.lastIncluded.index ? state.log.lastIncluded.term : last?.term;
     expect(held, "the log in a vote request is durable").toBe(message.lastTerm);
     if (disk.term === message.term) expect([undefined, node.id]).toContain(disk.vote);
     return;
@@ -316,10 +323,10 @@ function applyCommitted(cluster: Cluster, node: Node): void {
   turn(cluster, nameOf(node.id), { kind: "applied", upTo: asIndex(to) });
 }
 
-export function deliver(cluster: Cluster, flight: Flight): void {
-  const node = nodeOf(cluster, nameOf(flight.to));
+export function deliver(cluster: Cluster, envelope: QueuedMessage): void {
+  const node = nodeOf(cluster, nameOf(envelope.to));
   if (node.up)
-    turn(cluster, nameOf(flight.to), { kind: "received", from: flight.from, message: flight.message });
+    turn(cluster, nameOf(envelope.to), { kind: "received", from: envelope.from, message: envelope.message });
 }
 
 /** Delivers messages until the queue is empty. */
@@ -371,16 +378,16 @@ export function transfer(cluster: Cluster, name: string, target?: string, id = 1
 }
 
 /** Crashes a node. The write in flight is either lost or completely persisted. */
-export function crash(cluster: Cluster, name: string, writeMadeIt = false): void {
+export function crash(cluster: Cluster, name: string, isWritePersisted = false): void {
   const node = nodeOf(cluster, name);
-  if (writeMadeIt && node.writing !== undefined) writeTo(node.disk, node.writing);
+  if (isWritePersisted && node.writing !== undefined) writeTo(node.disk, node.writing);
   node.writing = undefined;
   node.up = false;
 }
 
 export function restart(cluster: Cluster, name: string): void {
   const { disk } = nodeOf(cluster, name);
-  boot(cluster, name, { ...disk, boot: disk.boot + 1, entries: [...disk.entries] });
+  startCore(cluster, name, { ...disk, bootCount: disk.bootCount + 1, entries: [...disk.entries] });
 }
 
 /** Cuts every link between the groups. A node that is in no group is isolated. */

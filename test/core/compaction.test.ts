@@ -47,7 +47,7 @@ describe("a compacted log", () => {
         const cluster = holding(terms);
         const { log } = nodeOf(cluster, "a").state;
         for (const cut of cuts.map((at) => Math.min(at, terms.length)).toSorted((x, y) => x - y)) {
-          if (cut === 0 || cut < log.boundary.index) continue;
+          if (cut === 0 || cut < log.lastIncluded.index) continue;
           takeSnapshot(cluster, "a", { index: cut });
           const expected = [0, ...terms, undefined].map((term, index) => (index < cut ? undefined : term));
           expect(termsFrom(log)).toEqual(expected);
@@ -78,9 +78,9 @@ describe("a compacted log", () => {
     const { state } = nodeOf(cluster, "a");
     takeSnapshot(cluster, "a", { index: 3 });
     const newest = state.snapshots.newest;
-    const older = { ...newest!, boundary: { index: asIndex(2), term: asTerm(1) } };
+    const older = { ...newest!, lastIncluded: { index: asIndex(2), term: asTerm(1) } };
     turn(cluster, "a", { kind: "snapshotTaken", header: older, compactableTo: asIndex(2) });
     expect(state.snapshots.newest).toBe(newest);
-    expect(state.log.boundary.index).toBe(3);
+    expect(state.log.lastIncluded.index).toBe(3);
   });
 });

@@ -219,8 +219,8 @@ describe("acks", () => {
     });
     receive(cluster, "a", "b", append(3, [1, 1], entriesAfter(1, [1])));
     expect(queued(cluster, "appendResponse").at(-1)?.result).toEqual({ kind: "matched", matchIndex: 2 });
-    receive(cluster, "a", "b", append(3, [1, 1], [], { session: 2 }));
-    expect(queued(cluster, "appendResponse").at(-1)).toMatchObject({ session: 2, result: { matchIndex: 1 } });
+    receive(cluster, "a", "b", append(3, [1, 1], [], { epoch: 2 }));
+    expect(queued(cluster, "appendResponse").at(-1)).toMatchObject({ epoch: 2, result: { matchIndex: 1 } });
   });
 
   it("heartbeat responses do not wait for entries to be written", () => {

@@ -258,7 +258,7 @@ describe("a closed connection", () => {
   it("does not affect the timer of a recovering member or a pre-candidate", () => {
     const cluster = createCluster({
       nodes: names,
-      disks: { b: { floor: { lastIndex: 9, lastTerm: 9 } as never } },
+      disks: { b: { recoveryTarget: { lastIndex: 9, lastTerm: 9 } as never } },
     });
     campaign(cluster, "a");
     advance(cluster, 100);
@@ -278,11 +278,11 @@ describe("a closed connection", () => {
     receive(cluster, "b", "a", {
       kind: "heartbeat",
       term: nodeOf(cluster, "a").state.currentTerm,
-      session: 1,
+      epoch: 1,
       commitIndex: 0 as never,
       token: 0,
     });
-    expect(nodeOf(cluster, "b").state.election.isBroughtForward).toBe(false);
+    expect(nodeOf(cluster, "b").state.election.isEarly).toBe(false);
     expect(nodeOf(cluster, "b").state.election.deadlineMs - cluster.nowMs).toBeGreaterThanOrEqual(150);
   });
 });

@@ -38,7 +38,7 @@ function follower(terms: readonly number[], more: { commit?: number; term?: numb
   return cluster;
 }
 
-function answers(cluster: Cluster): unknown[] {
+function responses(cluster: Cluster): unknown[] {
   return queued(cluster, "appendResponse");
 }
 
@@ -47,14 +47,14 @@ describe("below the commit index", () => {
     const cluster = follower([1, 1, 2, 2], { commit: 3 });
     receive(cluster, "a", "b", append(9, [1, 7], []));
     receive(cluster, "a", "b", append(9, [2, 1], entriesAfter(2, [2])));
-    expect(answers(cluster)).toEqual([matched(9, 4), matched(9, 4)]);
+    expect(responses(cluster)).toEqual([matched(9, 4), matched(9, 4)]);
     expect(termsOf(nodeOf(cluster, "a"))).toEqual([1, 1, 2, 2]);
   });
 
   it("an append in a new epoch acknowledges the committed, durable entries", () => {
     const cluster = follower([1, 1, 2, 2], { commit: 3 });
-    receive(cluster, "a", "b", append(9, [1, 1], [], { session: 2 }));
-    expect(answers(cluster)).toEqual([matched(9, 3, 2)]);
+    receive(cluster, "a", "b", append(9, [1, 1], [], { epoch: 2 }));
+    expect(responses(cluster)).toEqual([matched(9, 3, 2)]);
   });
 
   it("a conflicting entry stops the node", () => {
@@ -66,7 +66,7 @@ describe("below the commit index", () => {
     const cluster = follower([1, 1, 2, 2], { commit: 3 });
     receive(cluster, "a", "b", append(9, [1, 1], entriesAfter(1, [1, 2, 5, 5])));
     expect(termsOf(nodeOf(cluster, "a"))).toEqual([1, 1, 2, 5, 5]);
-    expect(answers(cluster).at(-1)).toEqual(matched(9, 5));
+    expect(responses(cluster).at(-1)).toEqual(matched(9, 5));
   });
 });
 
@@ -125,19 +125,19 @@ describe("the commit index of a follower", () => {
     cluster.queue = [];
     receive(cluster, "a", "b", heartbeat(9, { commit: 2 }));
     expect(commitOf(cluster, "a")).toBe(2);
-    expect(answers(cluster)).toEqual([]);
+    expect(responses(cluster)).toEqual([]);
     receive(cluster, "a", "b", heartbeat(9, { commit: 4 }));
     expect(commitOf(cluster, "a")).toBe(2);
-    expect(answers(cluster)).toEqual([rejected(9, 4, [4, 2])]);
-    receive(cluster, "a", "b", heartbeat(9, { commit: 2, session: 2 }));
-    expect(answers(cluster), "committed entries need no probe").toHaveLength(1);
+    expect(responses(cluster)).toEqual([rejected(9, 4, [4, 2])]);
+    receive(cluster, "a", "b", heartbeat(9, { commit: 2, epoch: 2 }));
+    expect(responses(cluster), "committed entries need no probe").toHaveLength(1);
   });
 
   it("never exceeds the log after entries were lost (etcd#13509)", () => {
     const cluster = follower([]);
     receive(cluster, "a", "b", heartbeat(9, { commit: 50 }));
     expect(commitOf(cluster, "a")).toBe(0);
-    expect(answers(cluster)).toEqual([rejected(9, 50, [0, 0])]);
+    expect(responses(cluster)).toEqual([rejected(9, 50, [0, 0])]);
   });
 
   it("never decreases", () => {
@@ -161,7 +161,7 @@ describe("invalid input", () => {
     for (const entries of bad) {
       const cluster = follower([1]);
       receive(cluster, "a", "b", append(9, [1, 1], entries));
-      expect(answers(cluster)).toEqual([]);
+      expect(responses(cluster)).toEqual([]);
       expect(termsOf(nodeOf(cluster, "a"))).toEqual([1]);
     }
   });
@@ -264,8 +264,8 @@ describe("the log", () => {
     const { state } = nodeOf(cluster, "a");
     const entries = entriesOf([1, 1, 1, 1]); // four entries of three bytes
     receive(cluster, "a", "b", append(1, [0, 0], entries));
-    const get = (from: number, to: number, most: number): number[] =>
-      cachedEntries(state, asIndex(from), asIndex(to), most)!.map(({ index }) => index);
+    const get = (from: number, to: number, limit: number): number[] =>
+      cachedEntries(state, asIndex(from), asIndex(to), limit)!.map(({ index }) => index);
     expect(get(1, 4, 6)).toEqual([1, 2]);
     expect(get(1, 4, 8)).toEqual([1, 2]);
     expect(get(1, 4, 0)).toEqual([1]);

@@ -21,7 +21,7 @@ interface Committed {
 }
 
 interface Before {
-  boot: number;
+  bootCount: number;
   term: Term;
   vote: MemberId | undefined;
   role: RaftState["role"];
@@ -37,7 +37,7 @@ export interface History {
   readonly votes: Map<string, MemberId>;
   readonly committed: Committed[];
   readonly before: Map<MemberId, Before>;
-  readonly readFloors: Map<string, number>;
+  readonly minReadIndexes: Map<string, number>;
   /** The entries already checked, per node. */
   readonly checked: Map<MemberId, WeakSet<Entry>>;
   readonly seen: Set<string>;
@@ -50,7 +50,7 @@ export function recordHistory(cluster: Cluster): History {
     votes: new Map(),
     committed: [],
     before: new Map(),
-    readFloors: new Map(),
+    minReadIndexes: new Map(),
     checked: new Map(),
     seen: new Set(),
   };
@@ -59,14 +59,14 @@ export function recordHistory(cluster: Cluster): History {
 }
 
 /** A cheap assertion, because it runs millions of times. */
-function must(holds: boolean, sentence: string, data: () => unknown = () => ""): asserts holds {
-  if (!holds) throw new Error(`${sentence} ${JSON.stringify(data())}`);
+function must(holds: boolean, description: string, data: () => unknown = () => ""): asserts holds {
+  if (!holds) throw new Error(`${description} ${JSON.stringify(data())}`);
 }
 
 function check(cluster: Cluster, history: History, node: Node): void {
   const { state } = node;
   const last = history.before.get(node.id);
-  const before = last?.boot === state.boot ? last : undefined;
+  const before = last?.bootCount === state.bootCount ? last : undefined;
   checkOrder(node, last, before);
   checkLogMatching(history, node);
   checkVote(history, state);
@@ -76,31 +76,31 @@ function check(cluster: Cluster, history: History, node: Node): void {
   checkCommit(cluster, history, node, before);
   checkReads(history, node);
   history.before.set(node.id, {
-    boot: state.boot,
+    bootCount: state.bootCount,
     term: state.currentTerm,
     vote: state.vote,
     role: state.role,
     commitIndex: state.commitIndex,
     lastIndex: state.log.lastIndex,
     matches: new Map(
-      [...(state.leading?.peers ?? [])].map(([id, peer]) => [`${id}/${peer.session}`, peer.match]),
+      [...(state.leaderState?.peers ?? [])].map(([id, peer]) => [`${id}/${peer.epoch}`, peer.match]),
     ),
   });
 }
 
 /** Checks that terms and indexes never decrease and are consistent, and that a leader only appends. */
 function checkOrder({ state, disk }: Node, last: Before | undefined, before: Before | undefined): void {
-  const { log, leading, currentTerm, commitIndex } = state;
-  if (last !== undefined && last.boot < state.boot)
+  const { log, leaderState, currentTerm, commitIndex } = state;
+  if (last !== undefined && last.bootCount < state.bootCount)
     must(currentTerm >= disk.term, "a restart keeps the term");
   must(commitIndex <= log.lastIndex, "commit ≤ last");
   must(state.disk.durableIndex <= log.lastIndex, "durable ≤ last");
-  for (const peer of leading?.peers.values() ?? []) {
+  for (const peer of leaderState?.peers.values() ?? []) {
     must(peer.match < peer.next && peer.next <= log.lastIndex + 1, "match < next ≤ last + 1", () => peer);
-    const was = before?.term === currentTerm ? before.matches.get(`${peer.id}/${peer.session}`) : undefined;
+    const was = before?.term === currentTerm ? before.matches.get(`${peer.id}/${peer.epoch}`) : undefined;
     must(peer.match >= (was ?? 0), "match never decreases within an epoch", () => peer);
   }
-  must((leading !== undefined) === (state.role === "leader"), "only the leader has leader state");
+  must((leaderState !== undefined) === (state.role === "leader"), "only the leader has leader state");
   if (before === undefined) return;
   must(currentTerm >= before.term, "the term never decreases");
   must(commitIndex >= before.commitIndex, "the commit index never decreases");
@@ -136,7 +136,8 @@ function checkVote(history: History, { options, currentTerm, vote, disk }: RaftS
   const known = history.votes.get(key);
   if (known === undefined) history.votes.set(key, disk.durable.vote);
   else must(disk.durable.vote === known, `one vote in term ${disk.durable.term}`, () => known);
-  if (currentTerm === disk.durable.term) must(vote === disk.durable.vote, "a vote does not change within its term");
+  if (currentTerm === disk.durable.term)
+    must(vote === disk.durable.vote, "a vote does not change within its term");
 }
 
 /** Each term has one leader, which has all entries committed in older terms. */
@@ -180,17 +181,17 @@ function checkCommit(cluster: Cluster, history: History, node: Node, before: Bef
 
 /** Records the start of a read, which must observe every entry committed so far. */
 export function noteRead(history: History, name: string, id: number): void {
-  history.readFloors.set(`${name}/${id}`, history.committed.length);
+  history.minReadIndexes.set(`${name}/${id}`, history.committed.length);
 }
 
 function checkReads(history: History, node: Node): void {
   for (const read of node.effects.reads) {
     const key = `${nameOf(node.id)}/${read.id}`;
-    const floor = history.readFloors.get(key);
-    must(floor !== undefined, `read ${key} is answered once`);
-    history.readFloors.delete(key);
+    const minIndex = history.minReadIndexes.get(key);
+    must(minIndex !== undefined, `read ${key} is answered once`);
+    history.minReadIndexes.delete(key);
     if (read.kind === "refused") continue;
-    must(read.index >= floor, `read ${key} sees what was committed`, () => ({ read, floor }));
+    must(read.index >= minIndex, `read ${key} sees what was committed`, () => ({ read, minIndex }));
     history.seen.add(read.asLeader ? "read by leader" : "read by follower");
   }
 }

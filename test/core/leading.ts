@@ -20,7 +20,7 @@ export function leading(more: Partial<ClusterOptions> = {}): Cluster {
 }
 
 export function peer(cluster: Cluster, name = "b"): Progress {
-  return nodeOf(cluster, "a").state.leading!.peers.get(idOf(name))!;
+  return nodeOf(cluster, "a").state.leaderState!.peers.get(idOf(name))!;
 }
 
 /** Returns [prevIndex, entry count] for each append to `b`. */
@@ -34,16 +34,16 @@ export function appends(effects: Effects): [number, number][] {
 
 export function replicating(more: Partial<ClusterOptions> = {}): Cluster {
   const cluster = leading(more);
-  receive(cluster, "a", "b", matched(1, 1, peer(cluster).session));
+  receive(cluster, "a", "b", matched(1, 1, peer(cluster).epoch));
   expect(peer(cluster)).toMatchObject({ mode: "replicate", match: 1, next: 2, inflight: [] });
   return cluster;
 }
 
 /** Delivers a heartbeat response from `b` in the current epoch. */
 export function beat(cluster: Cluster, term = 1): Effects {
-  return receive(cluster, "a", "b", heartbeatResponse(term, { session: peer(cluster).session }));
+  return receive(cluster, "a", "b", heartbeatResponse(term, { epoch: peer(cluster).epoch }));
 }
 
 export function reject(cluster: Cluster, index: number, hint: readonly [number, number], term = 1): Effects {
-  return receive(cluster, "a", "b", rejected(term, index, hint, peer(cluster).session));
+  return receive(cluster, "a", "b", rejected(term, index, hint, peer(cluster).epoch));
 }

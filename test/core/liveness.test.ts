@@ -51,7 +51,7 @@ describe("pre-vote", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     timeOut(cluster, "a");
     const asked = hold(cluster, () => true);
-    for (const flight of asked) deliver(cluster, flight);
+    for (const envelope of asked) deliver(cluster, envelope);
     for (const { state } of cluster.nodes.values()) {
       expect(state).toMatchObject({ currentTerm: 0, vote: undefined });
     }
@@ -131,14 +131,14 @@ describe("pre-vote", () => {
 
   it("lost responses only delay the election (NuRaft#609)", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
-    let swallowed = 0;
+    let dropped = 0;
     cluster.drop = ({ message }) => {
-      if (message.kind !== "preVoteResponse" || swallowed >= 4) return false;
-      swallowed += 1;
+      if (message.kind !== "preVoteResponse" || dropped >= 4) return false;
+      dropped += 1;
       return true;
     };
     advance(cluster, 2000);
-    expect(swallowed).toBe(4);
+    expect(dropped).toBe(4);
     expect(leaderOf(cluster)).toBeDefined();
   });
 
@@ -197,17 +197,17 @@ describe("stickiness", () => {
 
   it("a node can vote for a candidate that is not in its configuration", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
-    receive(cluster, "a", "stranger", voteRequest(3));
-    expect(cluster.queue.at(-1)).toMatchObject({ to: idOf("stranger"), message: vote(3) });
+    receive(cluster, "a", "outsider", voteRequest(3));
+    expect(cluster.queue.at(-1)).toMatchObject({ to: idOf("outsider"), message: vote(3) });
   });
 
   it("votes from non-members are not counted", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
     timeOut(cluster, "a");
-    receive(cluster, "a", "stranger", preVote(1));
+    receive(cluster, "a", "outsider", preVote(1));
     expect(role(cluster, "a")).toBe("preCandidate");
     receive(cluster, "a", "b", preVote(1));
-    receive(cluster, "a", "stranger", vote(1));
+    receive(cluster, "a", "outsider", vote(1));
     expect(role(cluster, "a")).toBe("candidate");
   });
 
@@ -232,9 +232,9 @@ describe("check-quorum", () => {
     expect(nodeOf(cluster, "a").state).toMatchObject({ currentTerm: 1, vote: idOf("a"), leader: undefined });
     const beats: unknown[] = [];
     const cut = cluster.drop;
-    cluster.drop = (flight) => {
-      if (flight.message.kind === "heartbeat" && flight.from === idOf("a")) beats.push(flight);
-      return cut!(flight);
+    cluster.drop = (envelope) => {
+      if (envelope.message.kind === "heartbeat" && envelope.from === idOf("a")) beats.push(envelope);
+      return cut!(envelope);
     };
     advance(cluster, 1000);
     expect(beats).toEqual([]);
@@ -249,13 +249,13 @@ describe("check-quorum", () => {
       turn(cluster, "a", { kind: "tick" });
       const answering = (ms / 200) % 2 < 1 ? ["b", "c"] : ["d", "e"];
       for (const name of answering) receive(cluster, "a", name, heartbeatResponse(1));
-      receive(cluster, "a", "stranger", heartbeatResponse(1));
+      receive(cluster, "a", "outsider", heartbeatResponse(1));
     }
     expect(role(cluster, "a")).toBe("leader");
     for (let ms = 0; ms < 350; ms += 50) {
       cluster.nowMs += 50;
       turn(cluster, "a", { kind: "tick" });
-      for (const name of ["b", "stranger", "other"]) receive(cluster, "a", name, heartbeatResponse(1));
+      for (const name of ["b", "outsider", "other"]) receive(cluster, "a", name, heartbeatResponse(1));
     }
     expect(role(cluster, "a"), "one follower and two non-members are not a quorum").toBe("follower");
   });

@@ -1,5 +1,5 @@
 import { type Configuration, hasQuorum, type MemberChange, reachedByQuorum, votersOnly } from "@quorate/raft";
-import { changeMembers, leaveJoint, promote, towards } from "@quorate/raft/internal";
+import { changeMembers, leaveJoint, nextConfiguration, promote } from "@quorate/raft/internal";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { configurationFor, idOf } from "./cluster.ts";
@@ -43,7 +43,12 @@ describe("changing a configuration", () => {
         [{ kind: "replace", id: idOf("z"), by: memberNamed("y") }],
         "unknownMember",
       ],
-      ["moving to the same address", abc, [{ kind: "move", id: idOf("a"), address: "ws://a:1" }], "unchanged"],
+      [
+        "moving to the same address",
+        abc,
+        [{ kind: "move", id: idOf("a"), address: "ws://a:1" }],
+        "unchanged",
+      ],
       [
         "removing the last voter",
         votersOnly([memberNamed("a")]),
@@ -73,7 +78,7 @@ describe("changing a configuration", () => {
     const next = changeMembers(abc, [{ kind: "demote", id: idOf("b") }]) as Configuration;
     expect(next.voters.map((voter) => voter.id)).toEqual([idOf("a"), idOf("c")]);
     expect(next.learners).toEqual([{ ...memberNamed("b"), promotes: false, replaces: undefined }]);
-    expect(towards(abc, next)).toBe(next);
+    expect(nextConfiguration(abc, next)).toBe(next);
   });
 });
 
@@ -85,7 +90,7 @@ describe("every step of a change", () => {
     fc.assert(
       fc.property(voters, voters, granted, (before, after, some) => {
         const others = (id: ReturnType<typeof idOf>): boolean => !some.has(id);
-        const steps = [before, towards(before, after)];
+        const steps = [before, nextConfiguration(before, after)];
         steps.push(leaveJoint(steps[1]!));
         for (let at = 1; at < steps.length; at += 1) {
           const [one, other] = [steps[at - 1]!, steps[at]!];

@@ -110,9 +110,13 @@ describe("a membership change", () => {
     request(cluster, [remove("d"), remove("e")]);
     // The joint entry reaches all nodes, and the leader crashes before it leaves the joint configuration.
     while (cluster.queue.length > 0) {
-      const flight = cluster.queue.shift()!;
-      if (flight.to === idOf("a")) continue;
-      turn(cluster, nodeIdOf(flight.to), { kind: "received", from: flight.from, message: flight.message });
+      const envelope = cluster.queue.shift()!;
+      if (envelope.to === idOf("a")) continue;
+      turn(cluster, nodeIdOf(envelope.to), {
+        kind: "received",
+        from: envelope.from,
+        message: envelope.message,
+      });
     }
     crash(cluster, "a");
     expect(votersSeenBy(cluster, "b")).toBe("abc/abcde");
@@ -189,7 +193,7 @@ describe("a membership change", () => {
     advance(cluster, 3_000);
     expect(nodeOf(cluster, "c").state.role).toBe("follower");
     expect(nodeOf(cluster, "a").state.currentTerm).toBe(currentTerm);
-    expect(nodeOf(cluster, "a").state.leading?.peers.has(idOf("c"))).toBe(false);
+    expect(nodeOf(cluster, "a").state.leaderState?.peers.has(idOf("c"))).toBe(false);
   });
 
   it("is not disrupted by a node that missed its removal (hashicorp#524)", () => {
@@ -206,18 +210,18 @@ describe("a membership change", () => {
 
   it("starts a new epoch for a node that is removed and added in one term (raft-rs#571)", () => {
     const cluster = ledCluster("a", "b", "c");
-    const before = nodeOf(cluster, "a").state.leading!.peers.get(idOf("c"))!.session;
+    const before = nodeOf(cluster, "a").state.leaderState!.peers.get(idOf("c"))!.epoch;
     partition(cluster, ["a", "b"], ["c"]);
     change(cluster, remove("c"));
     change(cluster, add("c"));
-    const peer = nodeOf(cluster, "a").state.leading!.peers.get(idOf("c"))!;
-    expect(peer.session).toBeGreaterThan(before);
+    const peer = nodeOf(cluster, "a").state.leaderState!.peers.get(idOf("c"))!;
+    expect(peer.epoch).toBeGreaterThan(before);
     expect(peer.match).toBe(0);
     const result = { kind: "matched", matchIndex: asIndex(1) } as const;
     receive(cluster, "a", "c", {
       kind: "appendResponse",
       term: nodeOf(cluster, "a").state.currentTerm,
-      session: before,
+      epoch: before,
       result,
     });
     expect(peer.match).toBe(0);

@@ -47,9 +47,9 @@ describe("a request to change the membership", () => {
 
   it("is rejected if ifIndex does not match", () => {
     const cluster = ledCluster("a", "b", "c");
-    const inForce = nodeOf(cluster, "a").state.log.configurations.at(-1)!.index;
+    const effective = nodeOf(cluster, "a").state.log.configurations.at(-1)!.index;
     change(cluster, remove("b"));
-    expect(request(cluster, [remove("c")], inForce)).toMatchObject({
+    expect(request(cluster, [remove("c")], effective)).toMatchObject({
       kind: "refused",
       reason: "superseded",
     });
@@ -149,10 +149,10 @@ describe("removing voters while others are down", () => {
     crash(cluster, "b");
     crash(cluster, "c");
     advance(cluster, 600);
-    expect(request(cluster, [remove("d")])).toMatchObject({ kind: "refused", reason: "quorumSilent" });
+    expect(request(cluster, [remove("d")])).toMatchObject({ kind: "refused", reason: "quorumUnreachable" });
     expect(request(cluster, [{ kind: "demote", id: idOf("d") }])).toMatchObject({
       kind: "refused",
-      reason: "quorumSilent",
+      reason: "quorumUnreachable",
     });
     change(cluster, remove("b"));
     change(cluster, remove("d"), remove("c"));
@@ -169,7 +169,7 @@ describe("removing voters while others are down", () => {
     transfer(cluster, "a", "b");
     settle(cluster);
     expect(leaderOf(cluster)).toBe("b");
-    expect(request(cluster, [remove("c")])).toMatchObject({ kind: "refused", reason: "quorumSilent" });
+    expect(request(cluster, [remove("c")])).toMatchObject({ kind: "refused", reason: "quorumUnreachable" });
     expect(request(cluster, [remove("d")])).toMatchObject({ kind: "appended" });
   });
 
@@ -179,8 +179,8 @@ describe("removing voters while others are down", () => {
     crash(cluster, "c");
     advance(cluster, 600);
     cluster.nowMs += 1_000;
-    expect(request(cluster, [remove("a")])).toMatchObject({ kind: "refused", reason: "quorumSilent" });
-    expect(request(cluster, [remove("b")])).toMatchObject({ kind: "refused", reason: "quorumSilent" });
+    expect(request(cluster, [remove("a")])).toMatchObject({ kind: "refused", reason: "quorumUnreachable" });
+    expect(request(cluster, [remove("b")])).toMatchObject({ kind: "refused", reason: "quorumUnreachable" });
     advance(cluster, 100);
     expect(leaderOf(cluster)).toBe("a");
     expect(request(cluster, [remove("b")])).toMatchObject({ kind: "appended" });

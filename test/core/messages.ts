@@ -6,23 +6,23 @@ type Of<K extends Message["kind"]> = Extract<Message, { kind: K }>;
 
 export function heartbeat(
   term: number,
-  more: Partial<{ session: number; token: number; commit: number }> = {},
+  more: Partial<{ epoch: number; token: number; commit: number }> = {},
 ): Message {
-  const { session = 1, token = 0, commit = 0 } = more;
-  return { kind: "heartbeat", term: asTerm(term), session, commitIndex: asIndex(commit), token };
+  const { epoch = 1, token = 0, commit = 0 } = more;
+  return { kind: "heartbeat", term: asTerm(term), epoch, commitIndex: asIndex(commit), token };
 }
 
 export function append(
   term: number,
   prev: readonly [index: number, term: number],
   entries: readonly Entry[],
-  more: Partial<{ session: number; commit: number }> = {},
+  more: Partial<{ epoch: number; commit: number }> = {},
 ): Message {
-  const { session = 1, commit = 0 } = more;
+  const { epoch = 1, commit = 0 } = more;
   return {
     kind: "appendRequest",
     term: asTerm(term),
-    session,
+    epoch,
     prevIndex: asIndex(prev[0]),
     prevTerm: asTerm(prev[1]),
     commitIndex: asIndex(commit),
@@ -60,16 +60,16 @@ export function vote(term: number, granted = true): Of<"voteResponse"> {
   return { kind: "voteResponse", term: asTerm(term), granted };
 }
 
-export function matched(term: number, matchIndex: number, session = 1): Of<"appendResponse"> {
+export function matched(term: number, matchIndex: number, epoch = 1): Of<"appendResponse"> {
   const result = { kind: "matched", matchIndex: asIndex(matchIndex) } as const;
-  return { kind: "appendResponse", term: asTerm(term), session, result };
+  return { kind: "appendResponse", term: asTerm(term), epoch, result };
 }
 
 export function rejected(
   term: number,
   rejectedIndex: number,
   hint: readonly [index: number, term: number],
-  session = 1,
+  epoch = 1,
 ): Of<"appendResponse"> {
   const result = {
     kind: "rejected",
@@ -77,13 +77,13 @@ export function rejected(
     hintIndex: asIndex(hint[0]),
     hintTerm: asTerm(hint[1]),
   } as const;
-  return { kind: "appendResponse", term: asTerm(term), session, result };
+  return { kind: "appendResponse", term: asTerm(term), epoch, result };
 }
 
 export function heartbeatResponse(
   term: number,
-  more: Partial<{ session: number; token: number }> = {},
+  more: Partial<{ epoch: number; token: number }> = {},
 ): Message {
-  const { session = 1, token = 0 } = more;
-  return { kind: "heartbeatResponse", term: asTerm(term), session, token };
+  const { epoch = 1, token = 0 } = more;
+  return { kind: "heartbeatResponse", term: asTerm(term), epoch, token };
 }

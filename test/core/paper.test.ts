@@ -25,9 +25,9 @@ function inRole(role: "follower" | "candidate" | "leader"): Cluster {
   if (role === "leader") campaign(cluster, "a");
   if (role === "candidate") {
     timeOut(cluster, "a");
-    for (const flight of hold(cluster, () => true)) deliver(cluster, flight);
-    for (const flight of hold(cluster, ({ message }) => message.kind === "preVoteResponse"))
-      deliver(cluster, flight);
+    for (const envelope of hold(cluster, () => true)) deliver(cluster, envelope);
+    for (const envelope of hold(cluster, ({ message }) => message.kind === "preVoteResponse"))
+      deliver(cluster, envelope);
   }
   cluster.queue = [];
   expect(nodeOf(cluster, "a").state.role).toBe(role);
@@ -42,7 +42,7 @@ describe("§5.1 Raft basics", () => {
         append(9, [0, 0], []),
         voteRequest(9, 9, 9),
         { kind: "voteResponse", term: asTerm(9), granted: false },
-        { kind: "heartbeatResponse", term: asTerm(9), session: 1, token: 0 },
+        { kind: "heartbeatResponse", term: asTerm(9), epoch: 1, token: 0 },
       ];
       for (const message of messages) {
         const cluster = inRole(role);
@@ -56,8 +56,8 @@ describe("§5.1 Raft basics", () => {
   it("a server that receives a request with a stale term number rejects the request", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"], disks: { a: { term: asTerm(5) } } });
     const requests = [heartbeat(4), append(4, [0, 0], entriesOf([4])), voteRequest(4, 4, 9)];
-    const answers = requests.map((message) => receive(cluster, "a", "b", message).send[0]?.message);
-    expect(answers).toMatchObject([
+    const responses = requests.map((message) => receive(cluster, "a", "b", message).send[0]?.message);
+    expect(responses).toMatchObject([
       { kind: "heartbeatResponse", term: 5 },
       { kind: "appendResponse", term: 5, result: { kind: "rejected" } },
       { kind: "voteResponse", term: 5, granted: false },
@@ -71,7 +71,7 @@ describe("§5.1 Raft basics", () => {
     receive(cluster, "a", "c", {
       kind: "appendResponse",
       term: asTerm(7),
-      session: 1,
+      epoch: 1,
       result: { kind: "rejected", rejectedIndex: asIndex(0), hintIndex: asIndex(0), hintTerm: asTerm(0) },
     });
     expect(nodeOf(cluster, "a").state).toMatchObject({ role: "follower", currentTerm: 7 });

@@ -35,9 +35,9 @@ function inRole(role: "follower" | "candidate" | "leader"): Cluster {
   if (role === "leader") campaign(cluster, "a");
   if (role === "candidate") {
     timeOut(cluster, "a");
-    for (const flight of hold(cluster, () => true)) deliver(cluster, flight);
-    for (const flight of hold(cluster, ({ message }) => message.kind === "preVoteResponse"))
-      deliver(cluster, flight);
+    for (const envelope of hold(cluster, () => true)) deliver(cluster, envelope);
+    for (const envelope of hold(cluster, ({ message }) => message.kind === "preVoteResponse"))
+      deliver(cluster, envelope);
   }
   cluster.queue = [];
   expect(nodeOf(cluster, "a").state.role).toBe(role);
@@ -61,7 +61,7 @@ describe("§5.3 Log replication", () => {
       propose(cluster, "a", "x");
       const kept = hold(cluster, ({ to }) => acks.includes(nameOf(to)));
       cluster.queue = [];
-      for (const flight of kept) deliver(cluster, flight);
+      for (const envelope of kept) deliver(cluster, envelope);
       settle(cluster);
       expect(commitOf(cluster, "a"), `acks of ${acks}`).toBe(acks.length + 1 >= 3 ? 2 : 1);
     }
@@ -167,7 +167,7 @@ describe("§5.3 Log replication", () => {
       });
       let asked = 0;
       cluster.drop = ({ message, to }) => {
-        const peer = nodeOf(cluster, "leader").state.leading?.peers.get(idOf("follower"));
+        const peer = nodeOf(cluster, "leader").state.leaderState?.peers.get(idOf("follower"));
         const isProbe =
           message.kind === "appendRequest" && nameOf(to) === "follower" && peer?.mode === "probe";
         if (isProbe) asked += 1;
@@ -249,8 +249,8 @@ describe("§5.4 Safety", () => {
         ? { ...message, entries: message.entries.filter((entry) => entry.term < 4) }
         : message;
     for (let count = 0; cluster.queue.length > 0 && count < 100; count += 1) {
-      const flight = cluster.queue.shift()!;
-      deliver(cluster, { ...flight, message: withoutNoop(flight.message) });
+      const envelope = cluster.queue.shift()!;
+      deliver(cluster, { ...envelope, message: withoutNoop(envelope.message) });
     }
     expect(servers.slice(0, 3).map((name) => termsOf(nodeOf(cluster, name)).slice(0, 2))).toEqual([
       [1, 2],

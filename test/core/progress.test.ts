@@ -30,10 +30,7 @@ describe("probing", () => {
 
   it("carries entries when they are in memory", () => {
     const cluster = leading();
-    expect(
-      appends(reject(cluster, 0, [0, 0])),
-      "a rejection of index 0 is ignored",
-    ).toEqual([]);
+    expect(appends(reject(cluster, 0, [0, 0])), "a rejection of index 0 is ignored").toEqual([]);
     expect(peer(cluster).inflight).toMatchObject([{ lastIndex: 1 }]);
   });
 
@@ -49,13 +46,13 @@ describe("probing", () => {
   it("ends with a match, and counts the probe's entries as sent", () => {
     const cluster = leading();
     propose(cluster, "a", "x");
-    expect(appends(receive(cluster, "a", "b", matched(1, 0, peer(cluster).session)))).toEqual([[1, 1]]);
+    expect(appends(receive(cluster, "a", "b", matched(1, 0, peer(cluster).epoch)))).toEqual([[1, 1]]);
     expect(peer(cluster)).toMatchObject({ mode: "replicate", match: 0, next: 3 });
   });
 
   it("ends without new entries if the follower is up to date", () => {
     const cluster = leading();
-    receive(cluster, "a", "b", matched(1, 1, peer(cluster).session));
+    receive(cluster, "a", "b", matched(1, 1, peer(cluster).epoch));
     expect(peer(cluster)).toMatchObject({ mode: "replicate", match: 1 });
   });
 
@@ -109,8 +106,8 @@ describe("replicating", () => {
     expect(appends(propose(cluster, "a", "2"))).toEqual([[2, 1]]);
     expect(appends(propose(cluster, "a", "3"))).toEqual([]);
     expect(appends(propose(cluster, "a", "4"))).toEqual([]);
-    expect(appends(receive(cluster, "a", "b", matched(1, 2, peer(cluster).session)))).toEqual([[3, 2]]);
-    expect(appends(receive(cluster, "a", "b", matched(1, 5, peer(cluster).session)))).toEqual([[5, 0]]);
+    expect(appends(receive(cluster, "a", "b", matched(1, 2, peer(cluster).epoch)))).toEqual([[3, 2]]);
+    expect(appends(receive(cluster, "a", "b", matched(1, 5, peer(cluster).epoch)))).toEqual([[5, 0]]);
     expect(peer(cluster)).toMatchObject({ inflight: [], inflightBytes: 0 });
   });
 
@@ -119,7 +116,7 @@ describe("replicating", () => {
     expect(appends(propose(cluster, "a", "123456"))).toEqual([[1, 1]]);
     expect(appends(propose(cluster, "a", "a large one, larger than the window"))).toEqual([[2, 1]]);
     expect(appends(propose(cluster, "a", "x"))).toEqual([]);
-    expect(appends(receive(cluster, "a", "b", matched(1, 3, peer(cluster).session)))).toEqual([[3, 1]]);
+    expect(appends(receive(cluster, "a", "b", matched(1, 3, peer(cluster).epoch)))).toEqual([[3, 1]]);
     expect(peer(cluster).inflightBytes).toBe(1);
   });
 
@@ -143,7 +140,9 @@ describe("replicating", () => {
     cluster.nowMs += 49;
     expect(appends(beat(cluster))).toEqual([]);
     cluster.nowMs += 1;
-    expect(appends(beat(cluster)), "an empty append that only an up-to-date follower accepts").toEqual([[3, 0]]);
+    expect(appends(beat(cluster)), "an empty append that only an up-to-date follower accepts").toEqual([
+      [3, 0],
+    ]);
     expect(appends(reject(cluster, 3, [1, 1]))).toEqual([[1, 2]]);
     expect(peer(cluster).mode).toBe("probe");
   });
@@ -178,7 +177,7 @@ describe("replicating", () => {
     campaign(cluster, "a");
     advance(cluster, 100);
     for (const text of ["1", "2", "3"]) propose(cluster, "a", text);
-    for (const flight of hold(cluster, () => true).reverse()) deliver(cluster, flight);
+    for (const envelope of hold(cluster, () => true).reverse()) deliver(cluster, envelope);
     settle(cluster);
     advance(cluster, 100);
     expect(nodeOf(cluster, "b").applied.map(textOf)).toEqual(["noop", "1", "2", "3"]);
@@ -198,12 +197,12 @@ describe("replicating", () => {
     const beats = turn(cluster, "a", { kind: "tick" }).send.filter(
       ({ message }) => message.kind === "heartbeat",
     );
-    const told = beats.map(({ to, message }) => [
+    const reported = beats.map(({ to, message }) => [
       nameOf(to),
       (message as { commitIndex?: number }).commitIndex,
     ]);
     expect(commitOf(cluster, "a")).toBe(1);
-    expect(told).toEqual([
+    expect(reported).toEqual([
       ["b", 1],
       ["c", 0],
     ]);
@@ -212,10 +211,10 @@ describe("replicating", () => {
   it("ignores an ack below the match index or beyond the log", () => {
     const cluster = replicating();
     propose(cluster, "a", "x");
-    const { session } = peer(cluster);
-    receive(cluster, "a", "b", matched(1, 2, session));
-    receive(cluster, "a", "b", matched(1, 1, session));
-    receive(cluster, "a", "b", matched(1, 77, session));
+    const { epoch } = peer(cluster);
+    receive(cluster, "a", "b", matched(1, 2, epoch));
+    receive(cluster, "a", "b", matched(1, 1, epoch));
+    receive(cluster, "a", "b", matched(1, 77, epoch));
     expect(peer(cluster)).toMatchObject({ match: 2, next: 3 });
   });
 });

@@ -59,8 +59,8 @@ function played(nodes: readonly string[] = ["a", "b", "c"]): Cluster {
 }
 
 /** Returns the replication epoch of a follower. */
-function sessionOf(cluster: Cluster, name: string): number {
-  return nodeOf(cluster, "a").state.leading!.peers.get(idOf(name))!.session;
+function epochOf(cluster: Cluster, name: string): number {
+  return nodeOf(cluster, "a").state.leaderState!.peers.get(idOf(name))!.epoch;
 }
 
 describe("a leader's read", () => {
@@ -94,8 +94,8 @@ describe("a leader's read", () => {
     read(cluster, "a", 1);
     for (const name of ["b", "c"]) receive(cluster, "a", name, heartbeatResponse(1, { token: 1 }));
     expect(readsOf(cluster, "a")).toEqual([]);
-    expect(nodeOf(cluster, "a").state.leading?.token).toBe(0);
-    receive(cluster, "a", "b", matched(1, 1, sessionOf(cluster, "b")));
+    expect(nodeOf(cluster, "a").state.leaderState?.token).toBe(0);
+    receive(cluster, "a", "b", matched(1, 1, epochOf(cluster, "b")));
     expect(readsOf(cluster, "a")).toEqual([]);
     receive(cluster, "a", "c", heartbeatResponse(1, { token: 1 }));
     expect(readsOf(cluster, "a")).toEqual([confirmed(1, 1)]);
@@ -103,7 +103,7 @@ describe("a leader's read", () => {
 
   it("is not confirmed by an old token, an old term, a non-member or a duplicate response", () => {
     const cluster = played(["a", "b", "c", "d", "e"]);
-    for (const name of ["b", "c"]) receive(cluster, "a", name, matched(1, 1, sessionOf(cluster, name)));
+    for (const name of ["b", "c"]) receive(cluster, "a", name, matched(1, 1, epochOf(cluster, name)));
     const answer = (name: string, token: number, term = 1): void => {
       receive(cluster, "a", name, heartbeatResponse(term, { token }));
     };
@@ -124,9 +124,9 @@ describe("a leader's read", () => {
 
   it("can be confirmed by a lagging follower in any epoch", () => {
     const cluster = played();
-    receive(cluster, "a", "b", matched(1, 1, sessionOf(cluster, "b")));
+    receive(cluster, "a", "b", matched(1, 1, epochOf(cluster, "b")));
     read(cluster, "a", 1);
-    receive(cluster, "a", "c", heartbeatResponse(1, { token: 1, session: 77 }));
+    receive(cluster, "a", "c", heartbeatResponse(1, { token: 1, epoch: 77 }));
     expect(readsOf(cluster, "a")).toEqual([confirmed(1, 1)]);
   });
 
@@ -209,11 +209,11 @@ describe("a leader's read", () => {
     const cluster = led(["a", "b", "c", "d", "e"]);
     // Round 1: four responses are in flight, and two of them arrive.
     read(cluster, "a", 1);
-    for (const flight of hold(cluster, ({ message }) => message.kind === "heartbeat"))
-      deliver(cluster, flight);
-    const answers = hold(cluster, ({ message }) => message.kind === "heartbeatResponse");
-    expect(answers).toHaveLength(4);
-    for (const flight of answers.slice(0, 2)) deliver(cluster, flight);
+    for (const envelope of hold(cluster, ({ message }) => message.kind === "heartbeat"))
+      deliver(cluster, envelope);
+    const responses = hold(cluster, ({ message }) => message.kind === "heartbeatResponse");
+    expect(responses).toHaveLength(4);
+    for (const envelope of responses.slice(0, 2)) deliver(cluster, envelope);
     expect(readsOf(cluster, "a")).toEqual([confirmed(1, 2)]);
     // The others elect b and commit a write without a.
     partition(cluster, ["b", "c", "d", "e"]);
@@ -228,7 +228,7 @@ describe("a leader's read", () => {
     const old = nodeOf(cluster, "a");
     expect(old.state.role).toBe("leader");
     read(cluster, "a", 2);
-    for (const flight of [...answers, ...answers]) deliver(cluster, flight);
+    for (const envelope of [...responses, ...responses]) deliver(cluster, envelope);
     expect(readsOf(cluster, "a"), "no peer echoed the new token").toHaveLength(1);
     heal(cluster);
     advance(cluster, 200);
@@ -238,11 +238,11 @@ describe("a leader's read", () => {
   it("waits for a new token after a pause", () => {
     const cluster = led();
     read(cluster, "a", 1);
-    const answers: Message[] = [heartbeatResponse(1, { token: 1 }), heartbeatResponse(1, { token: 1 })];
+    const responses: Message[] = [heartbeatResponse(1, { token: 1 }), heartbeatResponse(1, { token: 1 })];
     cluster.queue = [];
     cluster.nowMs += 1000;
-    receive(cluster, "a", "b", answers[0]!);
-    receive(cluster, "a", "c", answers[1]!);
+    receive(cluster, "a", "b", responses[0]!);
+    receive(cluster, "a", "c", responses[1]!);
     expect(readsOf(cluster, "a")).toEqual([]);
     expect(queued(cluster, "heartbeat").map(({ token }) => token)).toEqual([2, 2]);
     receive(cluster, "a", "b", heartbeatResponse(1, { token: 2 }));
@@ -255,7 +255,7 @@ describe("a follower's read", () => {
     const cluster = led();
     read(cluster, "b", 1, 2, 3);
     expect(queued(cluster, "readIndexRequest")).toEqual([
-      { kind: "readIndexRequest", term: 1, requestId: { boot: 1, counter: 1 } },
+      { kind: "readIndexRequest", term: 1, requestId: { bootCount: 1, counter: 1 } },
     ]);
     read(cluster, "b", 4);
     settle(cluster);
@@ -284,7 +284,7 @@ describe("a follower's read", () => {
     const cluster = led();
     cluster.drop = () => true;
     read(cluster, "b", 1);
-    const requestId = { boot: 1, counter: 1 };
+    const requestId = { bootCount: 1, counter: 1 };
     receive(cluster, "b", "a", { kind: "readIndexResponse", term: asTerm(1), requestId, readIndex: -1 });
     expect(readsOf(cluster, "b")).toEqual([refused(1)]);
     read(cluster, "b", 2);
@@ -304,8 +304,8 @@ describe("a follower's read", () => {
     const cluster = led();
     cluster.drop = () => true;
     read(cluster, "b", 1);
-    const respond = (from: string, term: number, boot: number, counter: number): void => {
-      const requestId = { boot, counter };
+    const respond = (from: string, term: number, bootCount: number, counter: number): void => {
+      const requestId = { bootCount, counter };
       receive(cluster, "b", from, { kind: "readIndexResponse", term: asTerm(term), requestId, readIndex: 2 });
     };
     respond("c", 1, 1, 1);
@@ -329,7 +329,7 @@ describe("a follower's read", () => {
 
   it("gets index -1 from a non-leader or a leader of another term", () => {
     const cluster = led();
-    const requestId = { boot: 3, counter: 9 };
+    const requestId = { bootCount: 3, counter: 9 };
     const ask = (to: string, term: number): Message | undefined =>
       receive(cluster, to, "c", { kind: "readIndexRequest", term: asTerm(term), requestId }).send.at(-1)
         ?.message;
@@ -357,18 +357,18 @@ describe("a follower's read", () => {
     deliver(cluster, hold(cluster, ({ message }) => message.kind === "readIndexRequest")[0]!);
     cluster.queue = [];
     cluster.drop = ({ to }) => to === idOf("a");
-    const told: Message[] = [];
+    const reported: Message[] = [];
     for (let guard = 0; guard < 100 && nodeOf(cluster, "a").state.role === "leader"; guard += 1) {
       cluster.nowMs += 10;
-      told.push(...sentOf(turn(cluster, "a", { kind: "tick" }), "readIndexResponse"));
+      reported.push(...sentOf(turn(cluster, "a", { kind: "tick" }), "readIndexResponse"));
     }
-    expect(told).toMatchObject([{ readIndex: -1, requestId: { boot: 1, counter: 1 } }]);
+    expect(reported).toMatchObject([{ readIndex: -1, requestId: { bootCount: 1, counter: 1 } }]);
   });
 
   it("is served by a recovering node, which also echoes read tokens", () => {
     const cluster = createCluster({
       nodes: ["a", "b", "c"],
-      disks: { b: { floor: { lastIndex: asIndex(50), lastTerm: asTerm(9) } } },
+      disks: { b: { recoveryTarget: { lastIndex: asIndex(50), lastTerm: asTerm(9) } } },
     });
     campaign(cluster, "a");
     expect(nodeOf(cluster, "a").state.role).toBe("leader");

@@ -118,9 +118,9 @@ function deliverSome(run: Run): void {
   if (queue.length === 0) return;
   const isLate = nextBetween(random, 0, 1000) < run.reordering;
   const at = isLate ? nextBetween(random, 0, queue.length) : 0;
-  const flight = queue[at]!;
+  const envelope = queue[at]!;
   if (nextBetween(random, 0, 1000) >= run.duplication) queue.splice(at, 1);
-  if (nextBetween(random, 0, 1000) >= run.loss) deliver(cluster, flight);
+  if (nextBetween(random, 0, 1000) >= run.loss) deliver(cluster, envelope);
 }
 
 /** Heals all faults and runs until the cluster converges. */
@@ -153,10 +153,10 @@ function checkRecovered({ cluster, history }: Run): void {
     expect(termsOf(node)).toEqual(termsOf(nodes[0]!));
     expect(node.applied.map(textOf)).toEqual(nodes[0]!.applied.map(textOf));
   }
-  expect(leaderOf(cluster)?.state.leading?.uncommittedBytes).toBe(0);
-  const unanswered = [...history.readFloors.keys()].filter((key) => {
+  expect(leaderOf(cluster)?.state.leaderState?.uncommittedBytes).toBe(0);
+  const unanswered = [...history.minReadIndexes.keys()].filter((key) => {
     const node = nodeOf(cluster, key.slice(0, key.indexOf("/")));
-    return node.state.boot === 1; // A crash discards pending reads.
+    return node.state.bootCount === 1; // A crash discards pending reads.
   });
   expect(unanswered, "every read ends").toEqual([]);
 }

@@ -24,16 +24,16 @@ import { commitOf, sentOf, termsOf, textOf } from "./views.ts";
 describe("replication epochs", () => {
   it("are unique across all peers within a term", () => {
     const cluster = leading();
-    expect(peer(cluster, "b").session).not.toBe(peer(cluster, "c").session);
+    expect(peer(cluster, "b").epoch).not.toBe(peer(cluster, "c").epoch);
   });
 
   it("a response from another epoch is dropped (raft-rs#571, etcd/raft#349)", () => {
     const cluster = replicating();
     propose(cluster, "a", "x");
-    const { session } = peer(cluster);
-    receive(cluster, "a", "b", matched(1, 2, session - 1));
-    receive(cluster, "a", "b", matched(1, 2, session + 1));
-    receive(cluster, "a", "b", rejected(1, 2, [0, 0], session + 1));
+    const { epoch } = peer(cluster);
+    receive(cluster, "a", "b", matched(1, 2, epoch - 1));
+    receive(cluster, "a", "b", matched(1, 2, epoch + 1));
+    receive(cluster, "a", "b", rejected(1, 2, [0, 0], epoch + 1));
     expect(peer(cluster)).toMatchObject({ match: 1, mode: "replicate" });
     expect(commitOf(cluster, "a")).toBe(1);
   });
@@ -41,12 +41,12 @@ describe("replication epochs", () => {
   it("a rejection of an acknowledged entry starts a new epoch and resets the progress", () => {
     const cluster = replicating();
     propose(cluster, "a", "x");
-    const { session } = peer(cluster);
-    receive(cluster, "a", "b", matched(1, 2, session));
+    const { epoch } = peer(cluster);
+    receive(cluster, "a", "b", matched(1, 2, epoch));
     expect(appends(reject(cluster, 2, [0, 0]))).toEqual([[2, 0]]);
     expect(peer(cluster)).toMatchObject({ mode: "probe", match: 0, next: 3 });
-    expect(peer(cluster).session).toBeGreaterThan(session);
-    receive(cluster, "a", "b", matched(1, 2, session));
+    expect(peer(cluster).epoch).toBeGreaterThan(epoch);
+    receive(cluster, "a", "b", matched(1, 2, epoch));
     expect(peer(cluster).match).toBe(0);
     expect(appends(reject(cluster, 2, [0, 0]))).toEqual([[0, 2]]);
   });
@@ -58,13 +58,13 @@ describe("replication epochs", () => {
     advance(cluster, 100);
     crash(cluster, "b");
     const { disk } = nodeOf(cluster, "b");
-    disk.floor = { lastIndex: asIndex(4), lastTerm: asTerm(1) };
+    disk.recoveryTarget = { lastIndex: asIndex(4), lastTerm: asTerm(1) };
     disk.entries = [];
     restart(cluster, "b");
     advance(cluster, 300);
     expect(termsOf(nodeOf(cluster, "b"))).toEqual([1, 1, 1, 1]);
     expect(nodeOf(cluster, "b").applied).toHaveLength(4);
-    expect(nodeOf(cluster, "b").disk.floor).toBeUndefined();
+    expect(nodeOf(cluster, "b").disk.recoveryTarget).toBeUndefined();
   });
 
   it("a restarted follower learns the commit index without a new write", () => {
@@ -76,15 +76,15 @@ describe("replication epochs", () => {
     restart(cluster, "b");
     advance(cluster, 150);
     expect(commitOf(cluster, "b")).toBe(2);
-    const before = peer(cluster).session;
+    const before = peer(cluster).epoch;
     advance(cluster, 1000);
-    expect(peer(cluster).session, "the epoch changes only once").toBe(before);
+    expect(peer(cluster).epoch, "the epoch changes only once").toBe(before);
   });
 
   it("an append from an old epoch is ignored", () => {
     const cluster = createCluster({ nodes: ["a", "b", "c"] });
-    receive(cluster, "b", "a", append(1, [0, 0], entriesAfter(0, [1]), { session: 5 }));
-    receive(cluster, "b", "a", append(1, [1, 1], entriesAfter(1, [1]), { session: 4 }));
+    receive(cluster, "b", "a", append(1, [0, 0], entriesAfter(0, [1]), { epoch: 5 }));
+    receive(cluster, "b", "a", append(1, [1, 1], entriesAfter(1, [1]), { epoch: 4 }));
     expect(nodeOf(cluster, "b").state.log.lastIndex).toBe(1);
   });
 });
@@ -101,9 +101,9 @@ describe("evicted entries", () => {
 
   it("are loaded and sent, with one load per follower at a time", () => {
     const cluster = loading({ core: { maxAppendBytes: 1000 } });
-    const { session } = peer(cluster);
-    const effects = receive(cluster, "a", "b", matched(2, 0, session));
-    expect(effects.loads).toEqual([{ peer: idOf("b"), term: 2, session, from: 1, to: 6, maxBytes: 1000 }]);
+    const { epoch } = peer(cluster);
+    const effects = receive(cluster, "a", "b", matched(2, 0, epoch));
+    expect(effects.loads).toEqual([{ peer: idOf("b"), term: 2, epoch, from: 1, to: 6, maxBytes: 1000 }]);
     expect(propose(cluster, "a", "x").loads).toEqual([]);
     const [load] = effects.loads;
     const entries = nodeOf(cluster, "a").disk.entries.slice(0, 4);
@@ -119,8 +119,8 @@ describe("evicted entries", () => {
 
   it("are loaded again if the load times out or returns the wrong entries", () => {
     const cluster = loading();
-    const { session } = peer(cluster);
-    const [load] = receive(cluster, "a", "b", matched(2, 0, session)).loads;
+    const { epoch } = peer(cluster);
+    const [load] = receive(cluster, "a", "b", matched(2, 0, epoch)).loads;
     turn(cluster, "a", { kind: "loaded", load: load!, entries: [] });
     turn(cluster, "a", { kind: "loaded", load: load!, entries: entriesAfter(0, [7]) });
     turn(cluster, "a", { kind: "loaded", load: load!, entries: entriesAfter(3, [1]) });
@@ -133,16 +133,17 @@ describe("evicted entries", () => {
     expect(nodeOf(cluster, "a").loads).toHaveLength(2);
     const entries = nodeOf(cluster, "a").disk.entries.slice(0, 6);
     expect(appends(turn(cluster, "a", { kind: "loaded", load: load!, entries }))[0]).toEqual([0, 6]);
-    expect(appends(turn(cluster, "a", { kind: "loaded", load: load!, entries })), "a duplicate is ignored").toEqual(
-      [],
-    );
+    expect(
+      appends(turn(cluster, "a", { kind: "loaded", load: load!, entries })),
+      "a duplicate is ignored",
+    ).toEqual([]);
   });
 
   it("are not sent if the epoch, term or role has changed", () => {
     const cluster = loading();
-    const [load] = receive(cluster, "a", "b", matched(2, 0, peer(cluster).session)).loads;
+    const [load] = receive(cluster, "a", "b", matched(2, 0, peer(cluster).epoch)).loads;
     const entries = nodeOf(cluster, "a").disk.entries.slice(0, 6);
-    expect(appends(turn(cluster, "a", { kind: "loaded", load: { ...load!, session: 99 }, entries }))).toEqual(
+    expect(appends(turn(cluster, "a", { kind: "loaded", load: { ...load!, epoch: 99 }, entries }))).toEqual(
       [],
     );
     expect(
@@ -191,8 +192,8 @@ describe("proposals", () => {
       "appended",
       "refused",
     ]);
-    receive(cluster, "a", "b", matched(1, 2, peer(cluster).session));
-    expect(nodeOf(cluster, "a").state.leading?.uncommittedBytes).toBe(0);
+    receive(cluster, "a", "b", matched(1, 2, peer(cluster).epoch));
+    expect(nodeOf(cluster, "a").state.leaderState?.uncommittedBytes).toBe(0);
     expect(["123456", "12345", "1", "2", "3"].map(outcome)).toEqual([
       "appended",
       "refused",
@@ -201,8 +202,8 @@ describe("proposals", () => {
       "refused",
     ]);
     expect(nodeOf(cluster, "a").proposals.at(-1)).toMatchObject({ reason: "overloaded" });
-    receive(cluster, "a", "b", matched(1, 5, peer(cluster).session));
-    expect(nodeOf(cluster, "a").state.leading?.uncommittedBytes).toBe(0);
+    receive(cluster, "a", "b", matched(1, 5, peer(cluster).epoch));
+    expect(nodeOf(cluster, "a").state.leaderState?.uncommittedBytes).toBe(0);
     expect(outcome("x")).toBe("appended");
   });
 
@@ -213,9 +214,9 @@ describe("proposals", () => {
     });
     propose(cluster, "a", "12345");
     expect(nodeOf(cluster, "a").proposals).toMatchObject([{ kind: "appended", index: 6, term: 2 }]);
-    receive(cluster, "a", "b", matched(2, 6, peer(cluster).session));
+    receive(cluster, "a", "b", matched(2, 6, peer(cluster).epoch));
     expect(commitOf(cluster, "a")).toBe(6);
-    expect(nodeOf(cluster, "a").state.leading?.uncommittedBytes).toBe(0);
+    expect(nodeOf(cluster, "a").state.leaderState?.uncommittedBytes).toBe(0);
   });
 
   it("reach the log, the disk and the network without a copy", () => {

@@ -38,7 +38,7 @@ function follower(terms: readonly number[], commit = 0, more: Partial<ClusterOpt
 
 function headerAt(index: number, term: number, voters: readonly string[] = names): SnapshotHeader {
   return {
-    boundary: { index: asIndex(index), term: asTerm(term) },
+    lastIncluded: { index: asIndex(index), term: asTerm(term) },
     chain: 7,
     configuration: { index: asIndex(Math.min(index, 3)), configuration: configurationFor(voters) },
     bytes: 2_500,
@@ -55,7 +55,7 @@ function receiveAll(cluster: Cluster, header: SnapshotHeader, from = "b", term =
 /** Installs the snapshot in the store and the state machine of `a`. */
 function install(cluster: Cluster, header: SnapshotHeader): void {
   const node = nodeOf(cluster, "a");
-  const { index, term } = header.boundary;
+  const { index, term } = header.lastIncluded;
   const rest = node.disk.entries[index - 1]?.term === term ? node.disk.entries.slice(index) : [];
   const filled = entriesOf(Array.from({ length: index }, () => term));
   node.disk.entries = [...filled, ...rest];
@@ -64,22 +64,22 @@ function install(cluster: Cluster, header: SnapshotHeader): void {
 }
 
 const stateOf = (cluster: Cluster) => nodeOf(cluster, "a").state;
-const answers = (cluster: Cluster) => queued(cluster, "appendResponse");
+const responses = (cluster: Cluster) => queued(cluster, "appendResponse");
 
 describe("a snapshot at or below the commit index", () => {
   it("is acknowledged but not stored (camunda#6092, etcd#1763, #1837)", () => {
     const cluster = follower([1, 1, 2, 2], 3);
     const effects = receive(cluster, "a", "b", chunk(9, headerAt(2, 1)));
     expect(effects.chunks).toEqual([]);
-    expect(answers(cluster)).toEqual([matched(9, 4)]);
+    expect(responses(cluster)).toEqual([matched(9, 4)]);
     expect(termsOf(nodeOf(cluster, "a"))).toEqual([1, 1, 2, 2]);
     expect(commitOf(cluster, "a")).toBe(3);
   });
 
   it("is acknowledged with the commit index in a new epoch", () => {
     const cluster = follower([1, 1, 2, 2], 3);
-    receive(cluster, "a", "b", chunk(9, headerAt(2, 1), { session: 2 }));
-    expect(answers(cluster)).toEqual([matched(9, 3, 2)]);
+    receive(cluster, "a", "b", chunk(9, headerAt(2, 1), { epoch: 2 }));
+    expect(responses(cluster)).toEqual([matched(9, 3, 2)]);
   });
 });
 
@@ -93,7 +93,7 @@ describe("a snapshot that contradicts a committed entry", () => {
   ])("stops the node if it has %s", (_, index, term) => {
     const cluster = follower([1, 1, 2, 2], 3);
     expect(() => receive(cluster, "a", "b", chunk(9, headerAt(index, term)))).toThrow(message);
-    expect(answers(cluster)).toEqual([]);
+    expect(responses(cluster)).toEqual([]);
   });
 
   it("stops the node if it has a newer term at a compacted index", () => {
@@ -120,7 +120,7 @@ describe("a snapshot within the log (Figure 13, 6)", () => {
     expect(effects.chunks).toEqual([]);
     expect(commitOf(cluster, "a")).toBe(4);
     expect(termsOf(nodeOf(cluster, "a"))).toEqual([1, 1, 2, 2, 2]);
-    expect(answers(cluster).at(-1)).toMatchObject({ result: { kind: "matched" } });
+    expect(responses(cluster).at(-1)).toMatchObject({ result: { kind: "matched" } });
   });
 
   it("is not acknowledged beyond the durable index", () => {
@@ -129,9 +129,9 @@ describe("a snapshot within the log (Figure 13, 6)", () => {
     receive(cluster, "a", "b", append(9, [2, 1], entriesAfter(2, [2, 2])));
     cluster.queue = [];
     receive(cluster, "a", "b", chunk(9, headerAt(4, 2)));
-    expect(answers(cluster)).toEqual([matched(9, 2)]);
+    expect(responses(cluster)).toEqual([matched(9, 2)]);
     finishWrite(cluster, "a");
-    expect(answers(cluster).at(-1)).toEqual(matched(9, 4));
+    expect(responses(cluster).at(-1)).toEqual(matched(9, 4));
   });
 
   it("replaces the whole log if the terms conflict (Figure 13, 7)", () => {
@@ -139,10 +139,10 @@ describe("a snapshot within the log (Figure 13, 6)", () => {
     receiveAll(cluster, headerAt(4, 2));
     install(cluster, headerAt(4, 2));
     const { log, disk, commitIndex } = stateOf(cluster);
-    expect(log).toMatchObject({ boundary: { index: 4, term: 2 }, lastIndex: 4, runs: [] });
-    expect(disk).toMatchObject({ durableIndex: 4, handedIndex: 4 });
+    expect(log).toMatchObject({ lastIncluded: { index: 4, term: 2 }, lastIndex: 4, runs: [] });
+    expect(disk).toMatchObject({ durableIndex: 4, submittedIndex: 4 });
     expect(commitIndex).toBe(4);
-    expect(answers(cluster).at(-1)).toEqual(matched(9, 4));
+    expect(responses(cluster).at(-1)).toEqual(matched(9, 4));
   });
 });
 
@@ -153,8 +153,8 @@ describe("while a snapshot is received", () => {
     const { chunks } = receive(cluster, "a", "b", question);
     expect(queued(cluster, "snapshotResponse")).toEqual([]);
     turn(cluster, "a", { kind: "chunkStored", chunk: chunks[0]!, offset: 700 });
-    const told = { kind: "snapshotResponse", term: 9, session: 1, index: 8, answers: 0, offset: 700 };
-    expect(queued(cluster, "snapshotResponse")).toEqual([told]);
+    const reported = { kind: "snapshotResponse", term: 9, epoch: 1, index: 8, requestOffset: 0, offset: 700 };
+    expect(queued(cluster, "snapshotResponse")).toEqual([reported]);
   });
 
   it("the follower does not respond to a deposed leader", () => {
@@ -192,8 +192,8 @@ describe("while a snapshot is received", () => {
     receive(cluster, "a", "b", chunk(9, headerAt(8, 3)));
     turn(cluster, "a", { kind: "readRequested", id: 2 });
     expect(nodeOf(cluster, "a").reads).toEqual([
-      { kind: "refused", id: 1, reason: "elsewhere" },
-      { kind: "refused", id: 2, reason: "elsewhere" },
+      { kind: "refused", id: 1, reason: "receivingSnapshot" },
+      { kind: "refused", id: 2, reason: "receivingSnapshot" },
     ]);
   });
 
@@ -223,14 +223,14 @@ describe("while a snapshot is installed", () => {
   it("nothing is acknowledged (openraft#561)", () => {
     const cluster = follower([1], 1);
     receiveAll(cluster, headerAt(8, 3));
-    expect(nodeOf(cluster, "a").effects.install?.boundary.index).toBe(8);
+    expect(nodeOf(cluster, "a").effects.install?.lastIncluded.index).toBe(8);
     receive(cluster, "a", "b", chunk(9, headerAt(8, 3), { offset: 2_500 }));
     receive(cluster, "a", "b", append(9, [8, 3], entriesAfter(8, [9]), { commit: 9 }));
-    expect(answers(cluster)).toEqual([]);
-    expect(queued(cluster, "snapshotResponse")).toMatchObject([{ answers: 2_500, offset: 2_500 }]);
+    expect(responses(cluster)).toEqual([]);
+    expect(queued(cluster, "snapshotResponse")).toMatchObject([{ requestOffset: 2_500, offset: 2_500 }]);
     expect(stateOf(cluster)).toMatchObject({ commitIndex: 1, log: { lastIndex: 1 } });
     install(cluster, headerAt(8, 3));
-    expect(answers(cluster)).toEqual([matched(9, 8)]);
+    expect(responses(cluster)).toEqual([matched(9, 8)]);
   });
 
   it("no log write runs at the same time", () => {
@@ -245,7 +245,7 @@ describe("while a snapshot is installed", () => {
     expect(effects.persist, "term 12 waits").toBeUndefined();
     install(cluster, headerAt(8, 3));
     expect(nodeOf(cluster, "a").writing).toMatchObject({ term: 12, entries: [], truncateFrom: undefined });
-    expect(stateOf(cluster)).toMatchObject({ currentTerm: 12, log: { boundary: { index: 8 } } });
+    expect(stateOf(cluster)).toMatchObject({ currentTerm: 12, log: { lastIncluded: { index: 8 } } });
   });
 
   it("the node does not campaign, even on timeoutNow", () => {
@@ -305,17 +305,17 @@ describe("a log that begins at a snapshot", () => {
   it("acknowledges an append of compacted entries (openraft#511, databend#7112)", () => {
     const cluster = onSnapshot();
     receive(cluster, "a", "b", append(9, [2, 7], entriesAfter(2, [7, 7])));
-    expect(answers(cluster)).toEqual([matched(9, 5)]);
-    expect(stateOf(cluster).log).toMatchObject({ boundary: { index: 5, term: 3 }, lastIndex: 5 });
+    expect(responses(cluster)).toEqual([matched(9, 5)]);
+    expect(stateOf(cluster).log).toMatchObject({ lastIncluded: { index: 5, term: 3 }, lastIndex: 5 });
   });
 
   it("accepts an append directly after the snapshot (MicroRaft d300e13)", () => {
     const cluster = onSnapshot();
     receive(cluster, "a", "b", append(9, [5, 3], entriesAfter(5, [9])));
-    expect(answers(cluster).at(-1)).toEqual(matched(9, 6));
+    expect(responses(cluster).at(-1)).toEqual(matched(9, 6));
     expect(termAt(stateOf(cluster).log, asIndex(5))).toBe(3);
     receive(cluster, "a", "b", append(9, [9, 9], []));
-    const { result } = answers(cluster).at(-1)!;
+    const { result } = responses(cluster).at(-1)!;
     expect(result).toMatchObject({ kind: "rejected", hintIndex: 6 });
   });
 
@@ -324,15 +324,18 @@ describe("a log that begins at a snapshot", () => {
     receiveAll(cluster, headerAt(5, 3, ["a", "b", "d"]));
     install(cluster, headerAt(5, 3, ["a", "b", "d"]));
     expect(configurationOf(stateOf(cluster).log)).toEqual(configurationFor(["a", "b", "d"]));
-    expect(nodeOf(cluster, "a").effects.membership?.inForce.index).toBe(3);
+    expect(nodeOf(cluster, "a").effects.membership?.effective.index).toBe(3);
   });
 
   it("ends recovery if the snapshot covers the lost entries", () => {
-    const floor = { lastIndex: asIndex(4), lastTerm: asTerm(2) };
-    const cluster = createCluster({ nodes: names, disks: { a: { entries: entriesOf([1]), floor } } });
+    const recoveryTarget = { lastIndex: asIndex(4), lastTerm: asTerm(2) };
+    const cluster = createCluster({
+      nodes: names,
+      disks: { a: { entries: entriesOf([1]), recoveryTarget } },
+    });
     receiveAll(cluster, headerAt(5, 3));
     install(cluster, headerAt(5, 3));
-    expect(stateOf(cluster).floor).toBeUndefined();
-    expect(nodeOf(cluster, "a").disk.floor).toBeUndefined();
+    expect(stateOf(cluster).recoveryTarget).toBeUndefined();
+    expect(nodeOf(cluster, "a").disk.recoveryTarget).toBeUndefined();
   });
 });

@@ -36,12 +36,12 @@ function behind(more: Partial<ClusterOptions> = {}): { cluster: Cluster; runtime
   advance(cluster, 400); // Long enough for c to count as unreachable.
   takeSnapshot(cluster, "a");
   heal(cluster);
-  expect(nodeOf(cluster, "a").state.log.boundary.index).toBe(4);
+  expect(nodeOf(cluster, "a").state.log.lastIncluded.index).toBe(4);
   return { cluster, runtime };
 }
 
 function progress(cluster: Cluster, name = "c") {
-  const peer = nodeOf(cluster, "a").state.leading?.peers.get(idOf(name));
+  const peer = nodeOf(cluster, "a").state.leaderState?.peers.get(idOf(name));
   if (peer === undefined) throw new Error(`a does not lead ${name}`);
   return peer;
 }
@@ -56,14 +56,21 @@ function asked(): Cluster {
 
 function hear(cluster: Cluster): Effects {
   const { currentTerm } = nodeOf(cluster, "a").state;
-  const { session } = progress(cluster);
-  return receive(cluster, "a", "c", heartbeatResponse(currentTerm, { session }));
+  const { epoch } = progress(cluster);
+  return receive(cluster, "a", "c", heartbeatResponse(currentTerm, { epoch }));
 }
 
-function answer(cluster: Cluster, answers: number, offset: number): Effects {
+function answer(cluster: Cluster, requestOffset: number, offset: number): Effects {
   const { currentTerm: term } = nodeOf(cluster, "a").state;
-  const { session } = progress(cluster);
-  const message: Message = { kind: "snapshotResponse", term, session, index: asIndex(4), answers, offset };
+  const { epoch } = progress(cluster);
+  const message: Message = {
+    kind: "snapshotResponse",
+    term,
+    epoch,
+    index: asIndex(4),
+    requestOffset,
+    offset,
+  };
   return receive(cluster, "a", "c", message);
 }
 
@@ -78,7 +85,10 @@ describe("a follower whose next entry was compacted", () => {
     const { cluster, runtime } = behind();
     run(cluster, runtime, 400);
     expect(commitOf(cluster, "c")).toBe(4);
-    expect(nodeOf(cluster, "c").state.log).toMatchObject({ boundary: { index: 4, term: 1 }, lastIndex: 4 });
+    expect(nodeOf(cluster, "c").state.log).toMatchObject({
+      lastIncluded: { index: 4, term: 1 },
+      lastIndex: 4,
+    });
     expect(progress(cluster)).toMatchObject({ mode: "replicate", match: 4, next: 5, transfer: undefined });
     propose(cluster, "a", "next");
     run(cluster, runtime, 60);
@@ -91,8 +101,8 @@ describe("a follower whose next entry was compacted", () => {
     let count = 0;
     cluster.drop = ({ message }) => {
       if (message.kind === "appendRequest") {
-        const { boundary } = nodeOf(cluster, "a").state.log;
-        expect(message.prevIndex).toBeGreaterThanOrEqual(boundary.index);
+        const { lastIncluded } = nodeOf(cluster, "a").state.log;
+        expect(message.prevIndex).toBeGreaterThanOrEqual(lastIncluded.index);
         seen.push([message.prevIndex, message.prevTerm]);
       }
       count += 1;
@@ -118,7 +128,7 @@ describe("a follower whose next entry was compacted", () => {
       propose(cluster, "a", text);
       settle(cluster);
     }
-    receive(cluster, "a", "c", matched(1, 1, progress(cluster).session));
+    receive(cluster, "a", "c", matched(1, 1, progress(cluster).epoch));
     const [read] = nodeOf(cluster, "a").loads;
     expect(read).toMatchObject({ from: 2, peer: idOf("c") });
     takeSnapshot(cluster, "a", { compactableTo: 2 });
@@ -174,9 +184,9 @@ describe("a snapshot transfer", () => {
     const late: Message = {
       kind: "snapshotResponse",
       term: asTerm(1),
-      session: progress(cluster).session + 1,
+      epoch: progress(cluster).epoch + 1,
       index: asIndex(4),
-      answers: 1_024,
+      requestOffset: 1_024,
       offset: 2_048,
     };
     expect(receive(cluster, "a", "c", late).chunkLoads).toEqual([]);
@@ -200,7 +210,7 @@ describe("a snapshot transfer", () => {
     for (let at = 0; at < 30_000 && progress(cluster).transfer !== undefined; at += 50) {
       cluster.nowMs += 50;
       const effects = hear(cluster);
-      receive(cluster, "a", "b", heartbeatResponse(1, { session: progress(cluster, "b").session }));
+      receive(cluster, "a", "b", heartbeatResponse(1, { epoch: progress(cluster, "b").epoch }));
       if (chunksIn(effects.send).length > 0) askedMs.push(cluster.nowMs - beganMs);
     }
     expect(askedMs.slice(0, 4)).toEqual([300, 900, 2_100, 4_500]);
@@ -230,16 +240,16 @@ describe("a snapshot transfer", () => {
   it("is aborted by a new term, and its late events are ignored (scylla#29092)", () => {
     const cluster = asked();
     const effects = answer(cluster, 0, 0);
-    const { session } = progress(cluster);
-    const told = receive(cluster, "a", "b", heartbeatResponse(5));
-    expect(told.snapshots).toMatchObject([{ kind: "aborted", peer: idOf("c") }]);
+    const { epoch } = progress(cluster);
+    const reported = receive(cluster, "a", "b", heartbeatResponse(5));
+    expect(reported.snapshots).toMatchObject([{ kind: "aborted", peer: idOf("c") }]);
     expect(load(cluster, effects).send).toEqual([]);
     const late: Message = {
       kind: "snapshotResponse",
       term: asTerm(1),
-      session,
+      epoch,
       index: asIndex(4),
-      answers: 0,
+      requestOffset: 0,
       offset: 1_024,
     };
     expect(receive(cluster, "a", "c", late).send).toEqual([]);
@@ -265,7 +275,7 @@ describe("a snapshot transfer", () => {
       for (const { kind } of node.effects.snapshots) ended.push(kind);
     };
     run(cluster, runtime, 4_000);
-    expect(nodeOf(cluster, "a").state.leading?.peers.has(idOf("c"))).toBe(false);
+    expect(nodeOf(cluster, "a").state.leaderState?.peers.has(idOf("c"))).toBe(false);
     expect(ended).toContain("aborted");
     turn(cluster, "a", { kind: "transferRequested", id: 3, target: idOf("b") });
     run(cluster, runtime, 300);
@@ -274,8 +284,8 @@ describe("a snapshot transfer", () => {
 
   it("ends if the follower can continue from the log", () => {
     const cluster = asked();
-    const effects = receive(cluster, "a", "c", matched(1, 4, progress(cluster).session));
-    expect(effects.snapshots).toMatchObject([{ kind: "overtaken" }]);
+    const effects = receive(cluster, "a", "c", matched(1, 4, progress(cluster).epoch));
+    expect(effects.snapshots).toMatchObject([{ kind: "superseded" }]);
     expect(progress(cluster)).toMatchObject({ mode: "probe", match: 4, next: 5 });
     expect(sentOf(effects, "appendRequest")).toMatchObject([{ prevIndex: 4, prevTerm: 1 }]);
   });
@@ -318,10 +328,10 @@ describe("a snapshot transfer", () => {
     takeSnapshot(cluster, "a");
     heal(cluster);
     run(cluster, runtime, 600);
-    const { match, session } = progress(cluster);
+    const { match, epoch } = progress(cluster);
     expect(match).toBe(nodeOf(cluster, "a").state.log.lastIndex);
     expect(change("promote").memberships).toMatchObject([{ kind: "appended" }]);
-    expect(progress(cluster)).toMatchObject({ session });
+    expect(progress(cluster)).toMatchObject({ epoch });
     expect(progress(cluster).match).toBeGreaterThanOrEqual(match);
   });
 });
@@ -342,7 +352,7 @@ describe("compaction", () => {
       for (let at = 0; at < 10; at += 1) propose(cluster, "a", "0123456789");
       expect(commitOf(cluster, "a")).toBe(11);
       takeSnapshot(cluster, "a", { compactableTo });
-      expect(nodeOf(cluster, "a").state.log.boundary.index).toBe(expected);
+      expect(nodeOf(cluster, "a").state.log.lastIncluded.index).toBe(expected);
     }
   });
 
@@ -350,13 +360,13 @@ describe("compaction", () => {
     const { cluster, runtime } = behind();
     cluster.drop = ({ message }) => message.kind === "snapshotChunk";
     run(cluster, runtime, 100);
-    expect(progress(cluster).transfer?.header.boundary.index).toBe(4);
+    expect(progress(cluster).transfer?.header.lastIncluded.index).toBe(4);
     const boundaries: number[] = [];
     for (let round = 0; round < 6; round += 1) {
       propose(cluster, "a", `${round}`);
       run(cluster, runtime, 20);
       takeSnapshot(cluster, "a");
-      boundaries.push(nodeOf(cluster, "a").state.log.boundary.index);
+      boundaries.push(nodeOf(cluster, "a").state.log.lastIncluded.index);
     }
     expect(boundaries).toEqual([4, 4, 4, 4, 9, 10]);
   });
@@ -367,7 +377,7 @@ describe("compaction", () => {
     const { observe } = cluster;
     cluster.observe = (node) => {
       observe?.(node);
-      begun += node.effects.snapshots.filter(({ kind }) => kind === "begun").length;
+      begun += node.effects.snapshots.filter(({ kind }) => kind === "started").length;
     };
     for (let round = 0; round < 40; round += 1) {
       propose(cluster, "a", `${round}`);

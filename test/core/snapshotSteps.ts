@@ -13,7 +13,7 @@ import {
   type SnapshotHeader,
   termAt,
 } from "@quorate/raft";
-import { advance, type Cluster, type Flight, nameOf, nodeOf, settle, turn } from "./cluster.ts";
+import { advance, type Cluster, nameOf, nodeOf, type QueuedMessage, settle, turn } from "./cluster.ts";
 import { isKind } from "./views.ts";
 
 export const contentBytes = 2_500;
@@ -28,7 +28,7 @@ export function headerOf(
   const term = termAt(log, asIndex(index));
   if (term === undefined) throw new Error(`${name} has no entry ${index}`);
   return {
-    boundary: { index: asIndex(index), term },
+    lastIncluded: { index: asIndex(index), term },
     chain: 7,
     configuration: configurationAt(log, asIndex(index)),
     bytes: contentBytes,
@@ -43,7 +43,7 @@ export function takeSnapshot(
   more: { index?: number; compactableTo?: number } = {},
 ): Effects {
   const header = headerOf(cluster, name, more.index);
-  const compactableTo = asIndex(more.compactableTo ?? header.boundary.index);
+  const compactableTo = asIndex(more.compactableTo ?? header.lastIncluded.index);
   return turn(cluster, name, { kind: "snapshotTaken", header, compactableTo });
 }
 
@@ -79,11 +79,11 @@ export function withRuntime(cluster: Cluster): Runtime {
 
 function store(cluster: Cluster, runtime: Runtime, name: string, chunk: Effects["chunks"][number]): void {
   const { header, offset, data } = chunk.message;
-  const key = `${name} ${header.boundary.index}`;
+  const key = `${name} ${header.lastIncluded.index}`;
   let here = runtime.stored.get(key) ?? 0;
   if (offset === here) here += data.length;
-  const isWhole = here === header.bytes;
-  if (isWhole && runtime.damaged > 0) {
+  const isComplete = here === header.bytes;
+  if (isComplete && runtime.damaged > 0) {
     runtime.damaged -= 1;
     here = 0;
   }
@@ -95,7 +95,7 @@ function store(cluster: Cluster, runtime: Runtime, name: string, chunk: Effects[
 /** Installs the snapshot on the node's disk and state machine, and notifies its core. */
 export function installed(cluster: Cluster, name: string, header: SnapshotHeader): Effects {
   const node = nodeOf(cluster, name);
-  const { index, term } = header.boundary;
+  const { index, term } = header.lastIncluded;
   const source = [...cluster.nodes.values()].find(
     ({ id, disk }) => id !== node.id && disk.entries[index - 1]?.term === term,
   );
@@ -127,18 +127,18 @@ function workAll(cluster: Cluster, runtime: Runtime): void {
 export function chunk(
   term: number,
   header: SnapshotHeader,
-  more: Partial<{ session: number; offset: number; bytes: number }> = {},
+  more: Partial<{ epoch: number; offset: number; bytes: number }> = {},
 ): Extract<Message, { kind: "snapshotChunk" }> {
-  const { session = 1, offset = 0, bytes = 0 } = more;
+  const { epoch = 1, offset = 0, bytes = 0 } = more;
   const data = new Uint8Array(bytes);
-  return { kind: "snapshotChunk", term: asTerm(term), session, header, offset, data };
+  return { kind: "snapshotChunk", term: asTerm(term), epoch, header, offset, data };
 }
 
 /** Returns the offset and size of each snapshot chunk, including empty ones. */
 export function chunksIn(
-  flights: readonly Pick<Flight, "message">[],
+  envelopes: readonly Pick<QueuedMessage, "message">[],
 ): (readonly [offset: number, bytes: number])[] {
-  return flights
+  return envelopes
     .map(({ message }) => message)
     .filter(isKind("snapshotChunk"))
     .map(({ offset, data }) => [offset, data.length]);

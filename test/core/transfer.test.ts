@@ -224,7 +224,7 @@ describe("a transfer ends", () => {
     cluster.queue = [];
     campaign(cluster, "a");
     expect(nodeOf(cluster, "a").state.role).toBe("leader");
-    expect(nodeOf(cluster, "a").state.leading?.transfer).toBeUndefined();
+    expect(nodeOf(cluster, "a").state.leaderState?.transfer).toBeUndefined();
     propose(cluster, "a", "is taken", 3);
     settle(cluster);
     expect(nodeOf(cluster, "a").proposals.at(-1)).toMatchObject({ kind: "appended", id: 3 });
@@ -264,14 +264,14 @@ describe("a transfer request", () => {
       { kind: "refused", id: 2, reason: "notVoter" },
       { kind: "refused", id: 3, reason: "notVoter" },
     ]);
-    expect(nodeOf(cluster, "a").state.leading?.transfer?.target).toBe(idOf("b"));
+    expect(nodeOf(cluster, "a").state.leaderState?.transfer?.target).toBe(idOf("b"));
   });
 
   it("is rejected if there is no other voter", () => {
     const cluster = createCluster({ nodes: ["a"] });
     advance(cluster, 10);
     transfer(cluster, "a");
-    expect(transfersOf(cluster, "a")).toEqual([{ kind: "refused", id: 1, reason: "nobodyElse" }]);
+    expect(transfersOf(cluster, "a")).toEqual([{ kind: "refused", id: 1, reason: "noOtherVoter" }]);
   });
 
   it("to the same target joins the current transfer without extending its deadline", () => {
@@ -330,8 +330,8 @@ describe("a read right after a transfer", () => {
     const b = nodeOf(cluster, "b");
     while (b.state.role === "follower") deliver(cluster, cluster.queue.shift()!);
     partition(cluster, ["a"], ["b", "c"]);
-    const underWay = cluster.queue.splice(0).filter(({ to }) => to !== idOf("a"));
-    cluster.queue.push(...underWay);
+    const inFlight = cluster.queue.splice(0).filter(({ to }) => to !== idOf("a"));
+    cluster.queue.push(...inFlight);
     settle(cluster);
     expect(leaders(cluster)).toEqual(["a", "b"]);
     turn(cluster, "a", { kind: "readRequested", id: 5 });
@@ -380,7 +380,7 @@ describe("the receiver of timeoutNow", () => {
   it("ignores it while recovering, and ignores a duplicate", () => {
     const cluster = createCluster({
       nodes: names,
-      disks: { b: { floor: { lastIndex: 9, lastTerm: 9 } as never } },
+      disks: { b: { recoveryTarget: { lastIndex: 9, lastTerm: 9 } as never } },
     });
     campaign(cluster, "a");
     receive(cluster, "b", "a", now(1, 1));

@@ -1,6 +1,6 @@
 /** Helpers for inspecting the logs, messages and leader of a test cluster. */
 import type { Effects, Entry, Index, Message } from "@quorate/raft";
-import { type Cluster, type Flight, type Node, nameOf, nodeOf } from "./cluster.ts";
+import { type Cluster, type Node, nameOf, nodeOf, type QueuedMessage } from "./cluster.ts";
 
 export function termsOf(node: Node): number[] {
   const terms: number[] = [];
@@ -36,15 +36,15 @@ export function queued<K extends Message["kind"]>(
   to?: string,
 ): Extract<Message, { kind: K }>[] {
   return cluster.queue
-    .filter((flight) => to === undefined || nameOf(flight.to) === to)
+    .filter((envelope) => to === undefined || nameOf(envelope.to) === to)
     .map(({ message }) => message)
     .filter(isKind(kind));
 }
 
 /** Removes the matching messages from the queue and returns them. */
-export function hold(cluster: Cluster, which: (flight: Flight) => boolean): Flight[] {
+export function hold(cluster: Cluster, which: (envelope: QueuedMessage) => boolean): QueuedMessage[] {
   const held = cluster.queue.filter(which);
-  cluster.queue = cluster.queue.filter((flight) => !which(flight));
+  cluster.queue = cluster.queue.filter((envelope) => !which(envelope));
   return held;
 }
 

@@ -7,7 +7,7 @@ import { describe, expect, it } from "vitest";
 import { root } from "../tidy/houseFiles.ts";
 import { codeBlocksOf, localLinks } from "./codeBlocks.ts";
 
-interface OptionTold {
+interface DocumentedOption {
   readonly option: string;
   /** The calls that accept the option. Empty if almost all calls do. */
   readonly of: readonly string[];
@@ -17,21 +17,21 @@ const quoted = (text: string): string[] =>
   [...text.matchAll(/`([\w.]+)`/g)].map(([, name]) => name as string);
 
 /** Parses the option tables. The calls are named in the line before a table, or in its second column. */
-function optionsTold(page: string): OptionTold[] {
-  const rows: OptionTold[] = [];
-  let takers: readonly string[] = [];
+function documentedOptions(page: string): DocumentedOption[] {
+  const rows: DocumentedOption[] = [];
+  let tableCalls: readonly string[] = [];
   for (const line of page.split("\n")) {
-    if (/ takes?:$/.test(line)) takers = quoted(line);
-    else if (line.startsWith("## ")) takers = [];
+    if (/ takes?:$/.test(line)) tableCalls = quoted(line);
+    else if (line.startsWith("## ")) tableCalls = [];
     const [, names, of = ""] = /^\| (`[^|]+) \| ([^|]*)\|/.exec(line) ?? [];
     if (names === undefined) continue;
-    const calls = takers.length > 0 ? takers : of.startsWith("all") ? [] : quoted(of);
+    const calls = tableCalls.length > 0 ? tableCalls : of.startsWith("all") ? [] : quoted(of);
     for (const option of quoted(names)) rows.push({ option: option.split(".")[0] as string, of: calls });
   }
   return rows;
 }
 
-function isOf({ of }: OptionTold, call: string): boolean {
+function appliesTo({ of }: DocumentedOption, call: string): boolean {
   return of.length === 0 || of.includes(call);
 }
 
@@ -55,23 +55,23 @@ describe("the documentation", () => {
 describe("the options reference", () => {
   const calls: OptionsByCall = { ...clientOptions, ...nodeOptions };
   const page = readFileSync(join(root, "docs/reference/options.md"), "utf8");
-  const told = optionsTold(page);
+  const documented = documentedOptions(page);
 
   it("has every option of every call", () => {
     const missing = Object.entries(calls).flatMap(([call, options]) =>
       Object.keys(options)
-        .filter((option) => !told.some((row) => row.option === option && isOf(row, call)))
+        .filter((option) => !documented.some((row) => row.option === option && appliesTo(row, call)))
         .map((option) => `${call}: ${option}`),
     );
     expect(missing).toEqual([]);
   });
 
   it("lists only options that exist", () => {
-    expect(told.length).toBeGreaterThan(60);
-    const strange = told.flatMap(({ option, of }) =>
+    expect(documented.length).toBeGreaterThan(60);
+    const unknownOptions = documented.flatMap(({ option, of }) =>
       of.filter((call) => calls[call]?.[option] === undefined).map((call) => `${call}: ${option}`),
     );
-    expect(strange).toEqual([]);
+    expect(unknownOptions).toEqual([]);
   });
 });
 

@@ -15,13 +15,13 @@ const nothing: Bound = {
   maxStates: 3_000_000,
 };
 
-export type Named = Bound & { readonly name: string; readonly marks: readonly string[] };
+export type Named = Bound & { readonly name: string; readonly probes: readonly string[] };
 
 const oneLeader: readonly string[] = ["a leader of term 1", "commit by a leader", "commit by a follower"];
 const twoLeaders: readonly string[] = [...oneLeader, "a leader of term 2", "a truncation"];
 
 export const quickBounds: readonly Named[] = [
-  { ...nothing, name: "two elections", timeouts: 2, marks: twoLeaders },
+  { ...nothing, name: "two elections", timeouts: 2, probes: twoLeaders },
   {
     ...nothing,
     name: "one election, a proposal, a crash, a slow write",
@@ -29,9 +29,9 @@ export const quickBounds: readonly Named[] = [
     proposals: 1,
     crashes: 1,
     slowWrites: 1,
-    marks: oneLeader,
+    probes: oneLeader,
   },
-  { ...nothing, name: "one election, two proposals", timeouts: 1, proposals: 2, marks: oneLeader },
+  { ...nothing, name: "one election, two proposals", timeouts: 1, proposals: 2, probes: oneLeader },
   {
     ...nothing,
     name: "one election, a proposal, a message duplicated and one overtaken",
@@ -39,14 +39,14 @@ export const quickBounds: readonly Named[] = [
     proposals: 1,
     duplicates: 1,
     overtakes: 1,
-    marks: oneLeader,
+    probes: oneLeader,
   },
 ];
 
 export const deepBounds: readonly Named[] = [
-  { ...nothing, name: "two elections and a slow write", timeouts: 2, slowWrites: 1, marks: twoLeaders },
-  { ...nothing, name: "two elections and a crash", timeouts: 2, crashes: 1, marks: twoLeaders },
-  { ...nothing, name: "two elections and a proposal", timeouts: 2, proposals: 1, marks: twoLeaders },
+  { ...nothing, name: "two elections and a slow write", timeouts: 2, slowWrites: 1, probes: twoLeaders },
+  { ...nothing, name: "two elections and a crash", timeouts: 2, crashes: 1, probes: twoLeaders },
+  { ...nothing, name: "two elections and a proposal", timeouts: 2, proposals: 1, probes: twoLeaders },
   {
     ...nothing,
     name: "two elections, two proposals, a crash, a duplicated message, a slow write",
@@ -56,6 +56,6 @@ export const deepBounds: readonly Named[] = [
     duplicates: 1,
     slowWrites: 1,
     heartbeats: 1,
-    marks: oneLeader,
+    probes: oneLeader,
   },
 ];

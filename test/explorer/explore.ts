@@ -13,7 +13,7 @@ import {
   type Explorer,
   firstMessageKey,
   firstState,
-  isUseless,
+  isStale,
   linkOf,
   names,
   proposalKey,
@@ -47,8 +47,8 @@ export interface Exploration {
   readonly localStates: number;
   readonly messages: number;
   readonly isComplete: boolean;
-  readonly marks: ReadonlySet<string>;
-  readonly violation: { readonly sentence: string; readonly trace: readonly string[] } | undefined;
+  readonly probes: ReadonlySet<string>;
+  readonly violation: { readonly description: string; readonly trace: readonly string[] } | undefined;
 }
 
 type Budget = Omit<Bound, "maxStates">;
@@ -89,7 +89,7 @@ export function explore(core: Core, bound: Bound): Exploration {
     transitions += 1;
     const next = follow(explorer, state, choice);
     if (typeof next === "string") {
-      violation = { sentence: next, trace: [...path.slice(1).map(({ label }) => label), choice.label] };
+      violation = { description: next, trace: [...path.slice(1).map(({ label }) => label), choice.label] };
       break;
     }
     const key = keyOfGlobal(next);
@@ -97,10 +97,10 @@ export function explore(core: Core, bound: Bound): Exploration {
     visited.add(key);
     path.push({ label: choice.label, choices: choicesOf(explorer, next), state: next });
   }
-  const { marks, locals, flights } = explorer;
+  const { probes, locals, flights } = explorer;
   const isComplete = path.length === 0;
   const counts = { states: visited.size, transitions, localStates: locals.length, messages: flights.length };
-  return { ...counts, isComplete, marks, violation };
+  return { ...counts, isComplete, probes, violation };
 }
 
 /** Encodes numbers as characters to keep the visited set small. */
@@ -123,7 +123,7 @@ function choicesOf(explorer: Explorer, state: GlobalState): Choice[] {
     const { from, at, message, label } = explorer.flights[id]!;
     const sender = explorer.voters[from]!;
     const before = choices.length;
-    const receive: Happening = {
+    const receive: NodeInput = {
       at,
       key: firstMessageKey + id,
       event: { kind: "received", from: sender, message },
@@ -145,7 +145,7 @@ function choicesOf(explorer: Explorer, state: GlobalState): Choice[] {
   return choices;
 }
 
-interface Happening {
+interface NodeInput {
   readonly at: number;
   readonly key: number;
   /** Undefined means a crash and restart. */
@@ -157,10 +157,10 @@ interface Happening {
 function addEvent(
   explorer: Explorer,
   { nodes }: GlobalState,
-  happening: Happening & { label: string; budget: Budget; taken?: Choice["taken"] },
+  input: NodeInput & { label: string; budget: Budget; taken?: Choice["taken"] },
   choices: Choice[],
 ): void {
-  const { at, key, event, label, budget, taken, nowMs = startMs } = happening;
+  const { at, key, event, label, budget, taken, nowMs = startMs } = input;
   const local = nodes[at]!;
   const before = explorer.locals[local]!;
   const run = (): Outcome =>
@@ -192,8 +192,8 @@ function addOwnChoices(explorer: Explorer, state: GlobalState, at: number, choic
     spent: Partial<Budget>,
     nowMs?: number,
   ): void => {
-    const happening = { at, key, event, label: `${names[at]} ${text}`, budget: { ...budget, ...spent } };
-    addEvent(explorer, state, nowMs === undefined ? happening : { ...happening, nowMs }, choices);
+    const input = { at, key, event, label: `${names[at]} ${text}`, budget: { ...budget, ...spent } };
+    addEvent(explorer, state, nowMs === undefined ? input : { ...input, nowMs }, choices);
   };
   const isLeader = core.role === "leader";
   const { timeouts, heartbeats, proposals, crashes } = budget;
@@ -218,16 +218,16 @@ function addOwnChoices(explorer: Explorer, state: GlobalState, at: number, choic
 /** Returns the state after `choice`, or the message of a violated invariant. */
 function follow(explorer: Explorer, state: GlobalState, choice: Choice): GlobalState | string {
   const { at, step, taken } = choice;
-  if (step.kind === "broken") return step.sentence;
+  if (step.kind === "broken") return step.description;
   const nodes = state.nodes.slice();
   for (const { node, outcome } of step.outcomes) {
     nodes[at] = node;
     const broken = checkOnce(explorer, nodes, at, outcome);
     if (broken !== undefined) return broken;
   }
-  const flights = remaining(explorer, state.flights, taken).filter((id) => !isUseless(explorer, nodes, id));
+  const flights = remaining(explorer, state.flights, taken).filter((id) => !isStale(explorer, nodes, id));
   for (const id of step.sent) {
-    if (flights.includes(id) || isUseless(explorer, nodes, id)) continue;
+    if (flights.includes(id) || isStale(explorer, nodes, id)) continue;
     const link = linkOf(explorer, id);
     let position = flights.length;
     while (position > 0 && linkOf(explorer, flights[position - 1]!) > link) position -= 1;
@@ -262,10 +262,10 @@ function checkOnce(explorer: Explorer, nodes: number[], at: number, outcome: Out
   }
   explorer.checked.add(key);
   const { core } = outcome.next;
-  if (becameLeader) explorer.marks.add(`a leader of term ${core.currentTerm}`);
-  if (committedAs !== undefined) explorer.marks.add(`commit by a ${committedAs}`);
+  if (becameLeader) explorer.probes.add(`a leader of term ${core.currentTerm}`);
+  if (committedAs !== undefined) explorer.probes.add(`commit by a ${committedAs}`);
   if (core.disk.truncateFrom !== undefined || outcome.next.writing?.truncateFrom !== undefined) {
-    explorer.marks.add("a truncation");
+    explorer.probes.add("a truncation");
   }
   return undefined;
 }

@@ -6,7 +6,7 @@ import { deepBounds, type Named, quickBounds } from "./bounds.ts";
 import { type Exploration, explore } from "./explore.ts";
 import type { Core } from "./localState.ts";
 
-function say(name: string, { states, transitions, isComplete, localStates }: Exploration): void {
+function report(name: string, { states, transitions, isComplete, localStates }: Exploration): void {
   const end = isComplete ? "all" : "the first";
   const found = `${end} ${states} cluster states, ${transitions} transitions, ${localStates} node states`;
   process.stdout.write(`${name}: ${found}\n`);
@@ -14,9 +14,9 @@ function say(name: string, { states, transitions, isComplete, localStates }: Exp
 
 function holds(bound: Named): Exploration {
   const result = explore(core, bound);
-  say(bound.name, result);
+  report(bound.name, result);
   expect(result.violation).toBeUndefined();
-  for (const mark of bound.marks) expect(result.marks, mark).toContain(mark);
+  for (const mark of bound.probes) expect(result.probes, mark).toContain(mark);
   return result;
 }
 
@@ -32,7 +32,7 @@ describe("every reachable state of three nodes is safe", () => {
   }
 });
 
-const planted: readonly { name: string; within: string; finds: RegExp }[] = [
+const injectedBugs: readonly { name: string; within: string; finds: RegExp }[] = [
   { name: "vote-not-persisted", within: "two elections", finds: /^S3|own vote is durable/ },
   { name: "vote-before-sync", within: "two elections", finds: /^S3/ },
   { name: "step-down-clears-vote", within: "two elections", finds: /^S2/ },
@@ -50,7 +50,7 @@ const planted: readonly { name: string; within: string; finds: RegExp }[] = [
 ];
 
 describe("the explorer finds an injected bug", () => {
-  it.each(planted)("$name", { timeout: 120_000 }, async ({ name, within, finds }) => {
+  it.each(injectedBugs)("$name", { timeout: 120_000 }, async ({ name, within, finds }) => {
     const mutant = mutants.find((one) => one.id === name)!;
     const loaded = await loadMutated(mutant);
     try {
@@ -58,7 +58,7 @@ describe("the explorer finds an injected bug", () => {
       const bound = quickBounds.find((one) => one.name === within)!;
       const { violation } = explore(mutated, bound);
       expect(loaded.wasApplied).toBe(true);
-      expect(violation?.sentence).toMatch(finds);
+      expect(violation?.description).toMatch(finds);
       expect(violation?.trace.length).toBeGreaterThan(0);
     } finally {
       await loaded.close();

@@ -22,7 +22,10 @@ export function checkOutcome(
     for (const other of others) {
       for (const [index, entry] of other.memory.committed.entries()) {
         const mine = memory.committed[index];
-        must(mine === undefined || mine.text === entry.text, `S9: all nodes commit the same entry at index ${index + 1}`);
+        must(
+          mine === undefined || mine.text === entry.text,
+          `S9: all nodes commit the same entry at index ${index + 1}`,
+        );
       }
     }
   }

@@ -23,8 +23,8 @@ export interface Explorer {
   /** By node state and event. */
   readonly steps: Map<number, Step>;
   readonly checked: Set<string>;
-  readonly useless: Map<number, boolean>;
-  readonly marks: Set<string>;
+  readonly stale: Map<number, boolean>;
+  readonly probes: Set<string>;
 }
 
 /** The memoized outcome of an event and the writes that follow it, or the violation that it causes. */
@@ -35,7 +35,7 @@ export type Step =
       readonly sent: readonly number[];
       readonly outcomes: readonly { readonly node: number; readonly outcome: Outcome }[];
     }
-  | { readonly kind: "broken"; readonly sentence: string };
+  | { readonly kind: "broken"; readonly description: string };
 
 export const names = ["a", "b", "c"] as const;
 
@@ -61,13 +61,18 @@ export function createExplorer(core: Core): Explorer {
     flightIds: new Map(),
     steps: new Map(),
     checked: new Set(),
-    useless: new Map(),
-    marks: new Set(),
+    stale: new Map(),
+    probes: new Set(),
   };
 }
 
 export function firstState(explorer: Explorer, at: number): number {
-  const stored = { term: 0 as LocalState["stored"]["term"], vote: undefined, floor: undefined, entries: [] };
+  const stored = {
+    term: 0 as LocalState["stored"]["term"],
+    vote: undefined,
+    recoveryTarget: undefined,
+    entries: [],
+  };
   const core = restoreCore(explorer.core, explorer.voters[at]!, explorer.voters, stored);
   const memory = { votes: {}, ledTerms: [], committed: [] };
   return internLocal(
@@ -127,7 +132,7 @@ function runStep(explorer: Explorer, at: number, isSlow: boolean, run: () => Out
     }
   } catch (error) {
     if (!(error instanceof Violation) && (error as Error).name !== "InvariantError") throw error;
-    return { kind: "broken", sentence: (error as Error).message };
+    return { kind: "broken", description: (error as Error).message };
   }
 }
 
@@ -136,16 +141,16 @@ export function linkOf({ flights }: Explorer, id: number): number {
 }
 
 /** Returns true for a stale response that its receiver will always ignore. */
-export function isUseless(explorer: Explorer, nodes: readonly number[], id: number): boolean {
+export function isStale(explorer: Explorer, nodes: readonly number[], id: number): boolean {
   const { at, message } = explorer.flights[id]!;
   const local = nodes[at]!;
   const key = local * maxKeys + id;
-  let useless = explorer.useless.get(key);
-  if (useless === undefined) {
-    useless = isPast(explorer.locals[local]!, message);
-    explorer.useless.set(key, useless);
+  let stale = explorer.stale.get(key);
+  if (stale === undefined) {
+    stale = isPast(explorer.locals[local]!, message);
+    explorer.stale.set(key, stale);
   }
-  return useless;
+  return stale;
 }
 
 function isPast({ core, stored }: LocalState, message: Message): boolean {
@@ -166,6 +171,6 @@ function isPast({ core, stored }: LocalState, message: Message): boolean {
 function textOf(message: Message): string {
   const granted = "granted" in message ? (message.granted ? " yes" : " no") : "";
   const entries = message.kind === "appendRequest" ? ` ${message.prevIndex}+${message.entries.length}` : "";
-  const answer = message.kind === "appendResponse" ? ` ${message.result.kind}` : "";
-  return `${message.kind}(t${message.term}${granted}${entries}${answer})`;
+  const response = message.kind === "appendResponse" ? ` ${message.result.kind}` : "";
+  return `${message.kind}(t${message.term}${granted}${entries}${response})`;
 }

@@ -21,7 +21,7 @@ function holds(bound: LeaseBound): LeaseExploration {
     `${bound.name}: ${end} ${states} states, ${transitions} transitions, ${stores} store states\n`,
   );
   expect(result.violation).toBeUndefined();
-  for (const mark of bound.marks) expect(result.marks, mark).toContain(mark);
+  for (const mark of bound.probes) expect(result.probes, mark).toContain(mark);
   return result;
 }
 
@@ -59,11 +59,11 @@ const leftOut: readonly { rule: BrokenRule; within: number; finds: RegExp }[] = 
   { rule: "used after its release", within: 3, finds: both },
 ];
 
-const planted: readonly (Patch & { name: string; within: number; finds: RegExp })[] = [
+const injectedBugs: readonly (Patch & { name: string; within: number; finds: RegExp })[] = [
   {
     name: "a renewal does not reset the recorded idle time",
     file: "packages/kv/src/machine/sessions.ts",
-    find: "    session.silentMs = 0;\n",
+    find: "    session.idleMs = 0;\n",
     replace: "",
     within: 0,
     finds: early,
@@ -71,8 +71,8 @@ const planted: readonly (Patch & { name: string; within: number; finds: RegExp }
   {
     name: "a new leader counts idle time from before its term",
     file: "packages/kv/src/server/office.ts",
-    find: "return Math.max(this.sinceMs ?? Number.POSITIVE_INFINITY, this.heardMs.get(session) ?? 0);",
-    replace: "return Math.max(0, this.heardMs.get(session) ?? 0);",
+    find: "return Math.max(this.sinceMs ?? Number.POSITIVE_INFINITY, this.lastSeenMs.get(session) ?? 0);",
+    replace: "return Math.max(0, this.lastSeenMs.get(session) ?? 0);",
     within: 0,
     finds: early,
   },
@@ -87,16 +87,16 @@ const planted: readonly (Patch & { name: string; within: number; finds: RegExp }
   {
     name: "a deadline counts from the arrival of the response",
     file: "packages/client/src/heldLease.ts",
-    find: "const deadlineMs = sentMs + this.facts.allowanceMs;",
-    replace: "const deadlineMs = nowMs + this.facts.allowanceMs;",
+    find: "const deadlineMs = sentMs + this.params.allowanceMs;",
+    replace: "const deadlineMs = nowMs + this.params.allowanceMs;",
     within: 0,
     finds: both,
   },
   {
     name: "an early checkpoint records more idle time than the leader observed",
     file: "packages/kv/src/server/office.ts",
-    find: "Math.floor(nowMs - this.silentSinceMs(session))",
-    replace: "Math.max(400, nowMs - this.silentSinceMs(session))",
+    find: "Math.floor(nowMs - this.idleSinceMs(session))",
+    replace: "Math.max(400, nowMs - this.idleSinceMs(session))",
     within: 5,
     finds: early,
   },
@@ -111,7 +111,7 @@ const planted: readonly (Patch & { name: string; within: number; finds: RegExp }
   {
     name: "a revocation completes immediately",
     file: "packages/kv/src/server/leaseClock.ts",
-    find: "dueMs: this.#ports.heardMs(grant.session) + ttlMs",
+    find: "dueMs: this.#ports.lastSeenMs(grant.session) + ttlMs",
     replace: "dueMs: nowMs + 0 * ttlMs",
     within: 2,
     finds: both,
@@ -126,18 +126,18 @@ const planted: readonly (Patch & { name: string; within: number; finds: RegExp }
   },
 ];
 
-function findsIt(subject: Subject, within: number, finds: RegExp, rule?: BrokenRule): void {
+function expectViolation(subject: Subject, within: number, finds: RegExp, rule?: BrokenRule): void {
   const { violation } = exploreLeases(subject, quickLeaseBounds[within]!, rule);
-  expect(violation?.sentence).toMatch(finds);
+  expect(violation?.description).toMatch(finds);
   expect(violation?.trace.length).toBeGreaterThan(0);
 }
 
 describe("the explorer detects a missing rule", () => {
   it.each(leftOut)("$rule", { timeout: 120_000 }, ({ rule, within, finds }) => {
-    findsIt(product, within, finds, rule);
+    expectViolation(product, within, finds, rule);
   });
 
-  it.each(planted)("$name", { timeout: 120_000 }, async (patch) => {
+  it.each(injectedBugs)("$name", { timeout: 120_000 }, async (patch) => {
     expect(occurrences(patch)).toBe(1);
     const loaded = await loadSources(patch);
     try {
@@ -150,14 +150,14 @@ describe("the explorer detects a missing rule", () => {
           "packages/client/src/leaseDeadline.ts",
         ].map((file) => loaded.load(file)),
       );
-      const [office, leaseClock, heldLease, leaseDeadline] = parts as object[];
+      const [tracker, leaseTimers, heldLease, leaseDeadline] = parts as object[];
       const subject = {
         machine,
-        server: { ...office, ...leaseClock },
+        server: { ...tracker, ...leaseTimers },
         client: { ...heldLease, ...leaseDeadline },
       } as Subject;
       expect(loaded.wasApplied).toBe(true);
-      findsIt(subject, patch.within, patch.finds);
+      expectViolation(subject, patch.within, patch.finds);
     } finally {
       await loaded.close();
     }

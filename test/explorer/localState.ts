@@ -7,14 +7,14 @@
  * case for safety.
  */
 import type * as raft from "@quorate/raft";
-import type { CoreOptions, Entry, Floor, MemberId, Persist, RaftState, Term } from "@quorate/raft";
+import type { CoreOptions, Entry, MemberId, Persist, RaftState, RecoveryTarget, Term } from "@quorate/raft";
 
 export type Core = Pick<typeof raft, "createState" | "step" | "takeEffects" | "cachedEntries">;
 
 export interface StoredState {
   readonly term: Term;
   readonly vote: MemberId | undefined;
-  readonly floor: Floor | undefined;
+  readonly recoveryTarget: RecoveryTarget | undefined;
   readonly entries: readonly Entry[];
 }
 
@@ -63,7 +63,14 @@ export const coreOptions: Omit<CoreOptions, "self"> = {
 };
 
 /** Fields with immutable values, which copies can share. */
-const sharedKeys = new Set(["options", "configurations", "durable", "hardState", "floor", "toldRole"]);
+const sharedKeys = new Set([
+  "options",
+  "configurations",
+  "durable",
+  "hardState",
+  "recoveryTarget",
+  "reportedRole",
+]);
 /** Arrays of immutable objects. */
 const listKeys = new Set(["tail", "runs", "inflight", "sendAfterPersist", "readsWaiting"]);
 
@@ -92,14 +99,14 @@ export function normalise(core: RaftState): void {
   core.nowMs = startMs;
   core.random = { a: 1, b: 2, c: 3, counter: 4 };
   core.election.deadlineMs = startMs + electionMs;
-  core.election.leaderHeardMs = startMs - electionMs;
-  const { leading } = core;
-  if (leading === undefined) return;
-  leading.heartbeatDueMs = startMs + heartbeatMs;
-  leading.quorumCheckMs = startMs + electionMs;
-  for (const peer of leading.peers.values()) {
-    peer.heardMs = startMs;
-    if (peer.answeredMs > Number.NEGATIVE_INFINITY) peer.answeredMs = startMs;
+  core.election.leaderContactMs = startMs - electionMs;
+  const { leaderState } = core;
+  if (leaderState === undefined) return;
+  leaderState.heartbeatDueMs = startMs + heartbeatMs;
+  leaderState.quorumCheckMs = startMs + electionMs;
+  for (const peer of leaderState.peers.values()) {
+    peer.lastContactMs = startMs;
+    if (peer.lastResponseMs > Number.NEGATIVE_INFINITY) peer.lastResponseMs = startMs;
     peer.loadSentMs = startMs;
     peer.inflight = peer.inflight.map((append) => ({
       ...append,
@@ -113,7 +120,7 @@ export function entryText(entry: Entry): string {
 }
 
 function keyOfValue(name: string, value: unknown): unknown {
-  if (name === "options" || name === "random" || name === "configurations" || name === "toldRole") {
+  if (name === "options" || name === "random" || name === "configurations" || name === "reportedRole") {
     return undefined;
   }
   if (value instanceof Map) return [...value];

@@ -26,8 +26,8 @@ import {
 export class Violation extends Error {}
 
 /** A minimal assertion, because it runs on every transition. */
-export function must(holds: boolean, sentence: string): asserts holds {
-  if (!holds) throw new Violation(sentence);
+export function must(holds: boolean, description: string): asserts holds {
+  if (!holds) throw new Violation(description);
 }
 
 export interface Outcome {
@@ -52,7 +52,7 @@ export function restoreCore(
   voters: readonly MemberId[],
   stored: StoredState,
 ): RaftState {
-  const { entries, term, vote, floor } = stored;
+  const { entries, term, vote, recoveryTarget } = stored;
   const termRuns = entries.flatMap(({ term: entryTerm, index }, at) =>
     entries[at - 1]?.term === entryTerm ? [] : [{ firstIndex: index, term: entryTerm }],
   );
@@ -63,13 +63,13 @@ export function restoreCore(
     {
       term,
       vote,
-      floor,
-      boundary: { index: zero, term: 0 as Entry["term"] },
+      recoveryTarget,
+      lastIncluded: { index: zero, term: 0 as Entry["term"] },
       snapshot: undefined,
       lastIndex: entries.length as Entry["index"],
       termRuns,
       configurations: [{ index: zero, configuration }],
-      boot: 1,
+      bootCount: 1,
     },
     startMs,
   );
@@ -125,14 +125,14 @@ function finishWrite(node: Mutable<LocalState>): void {
 }
 
 function written(stored: StoredState, write: Persist): StoredState {
-  const { term, vote, floor } = write;
+  const { term, vote, recoveryTarget } = write;
   must(term >= stored.term, "S4: the term on disk never falls");
   const kept = stored.entries.slice(0, (write.truncateFrom ?? stored.entries.length + 1) - 1);
   for (const entry of write.entries) {
     must(entry.index === kept.length + 1, "a write leaves no gap");
     kept.push(entry);
   }
-  return { term, vote, floor, entries: kept };
+  return { term, vote, recoveryTarget, entries: kept };
 }
 
 function withVote(memory: Memory, term: number, vote: MemberId): Memory {
@@ -195,7 +195,7 @@ function finish(turn: Turn, before: LocalState | undefined, event?: Event, dead?
   const becameLeader =
     state.role === "leader" && (was?.role !== "leader" || was.currentTerm !== state.currentTerm);
   if (before !== undefined) checkLog(before, node);
-  if (was !== undefined && event?.kind === "received") checkTold(was, state, event.message);
+  if (was !== undefined && event?.kind === "received") checkFollowerCommit(was, state, event.message);
   if (becameLeader) {
     node.memory = { ...node.memory, ledTerms: [...new Set([...node.memory.ledTerms, state.currentTerm])] };
   }
@@ -218,7 +218,7 @@ function checkLog(before: LocalState, after: LocalState): void {
 }
 
 /** S13: a follower commits only entries that the message reports as committed and proves to match. */
-function checkTold(was: RaftState, state: RaftState, message: Message): void {
+function checkFollowerCommit(was: RaftState, state: RaftState, message: Message): void {
   if (state.commitIndex === was.commitIndex) return;
   if (message.kind === "appendRequest") {
     const verified = message.prevIndex + message.entries.length;

@@ -35,7 +35,7 @@ function memoryStore(term = 0): MemoryStore {
 }
 
 /** Returns an operation that runs until `end` is called. */
-function heldAct(): { act: () => Promise<void>; end: () => void; begun: Promise<void> } {
+function blockedOperation(): { operation: () => Promise<void>; end: () => void; begun: Promise<void> } {
   let end = (): void => {};
   let begin = (): void => {};
   const begun = new Promise<void>((resolve) => {
@@ -44,18 +44,18 @@ function heldAct(): { act: () => Promise<void>; end: () => void; begun: Promise<
   const ended = new Promise<void>((resolve) => {
     end = resolve;
   });
-  const act = async (): Promise<void> => {
+  const operation = async (): Promise<void> => {
     begin();
     await ended;
   };
-  return { act, end, begun };
+  return { operation, end, begun };
 }
 
 describe("a fenced resource", () => {
   it("rejects an older term, and allows concurrent operations in the newest term", async () => {
     const resource = await FencedResource.open({ resource: "files", store: memoryStore() });
-    const [first, second] = [heldAct(), heldAct()];
-    const both = [resource.run(7, first.act), resource.run(7, second.act)];
+    const [first, second] = [blockedOperation(), blockedOperation()];
+    const both = [resource.run(7, first.operation), resource.run(7, second.operation)];
     await Promise.all([first.begun, second.begun]);
     first.end();
     second.end();
@@ -67,8 +67,8 @@ describe("a fenced resource", () => {
   it("delays a newer term until running operations finish, and rejects older terms meanwhile", async () => {
     const store = memoryStore();
     const resource = await FencedResource.open({ resource: "files", store });
-    const old = heldAct();
-    const oldRun = resource.run(7, old.act);
+    const old = blockedOperation();
+    const oldRun = resource.run(7, old.operation);
     await old.begun;
     let acted = false;
     const newer = resource.run(9, () => {
@@ -109,8 +109,8 @@ describe("a fenced resource", () => {
 
   it("stops waiting on abort, and limits the number of waiters", async () => {
     const resource = await FencedResource.open({ resource: "files", store: memoryStore(), maxWaiting: 1 });
-    const old = heldAct();
-    const oldRun = resource.run(7, old.act);
+    const old = blockedOperation();
+    const oldRun = resource.run(7, old.operation);
     await old.begun;
     const giveUp = new AbortController();
     const waiting = resource.run(9, () => {}, { signal: giveUp.signal });

@@ -1,7 +1,7 @@
 import { type SqlFence, StaleTermError, sqlFence } from "@quorate/client/fencing/sql";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { type PGliteWorld, pgliteWorld } from "./pgliteWorld.ts";
-import { actAtRandom, complaints } from "./randomActs.ts";
+import { runRandomWorkload, violations } from "./randomActs.ts";
 import { rowFenceCases } from "./rowFenceCases.ts";
 import { freshTables, ledgerTerms, type OpenConnection, writeLedger } from "./sqlWorld.ts";
 
@@ -22,16 +22,16 @@ beforeEach(async () => {
   await freshTables(world, connection, fence.createTable);
 });
 
-async function act(term: number): Promise<void> {
+async function operation(term: number): Promise<void> {
   await fence.transaction(connection, { resource: "billing", term }, () => writeLedger(connection, term));
 }
 
 describe("the guard row on PGlite", () => {
   it("accepts equal and newer terms, and rejects an older term with details", async () => {
-    await act(7);
-    await act(7);
-    await act(9);
-    const refusal = await act(7).catch((error: unknown) => error);
+    await operation(7);
+    await operation(7);
+    await operation(9);
+    const refusal = await operation(7).catch((error: unknown) => error);
     expect(refusal).toBeInstanceOf(StaleTermError);
     expect(refusal).toMatchObject({ code: "STALE_TERM", term: 7, highest: 9, resource: "billing" });
     expect(refusal).toMatchObject({ retryable: false, outcome: "none" });
@@ -45,8 +45,8 @@ describe("the guard row on PGlite", () => {
   });
 
   it("accepts the maximum term", async () => {
-    await act(Number.MAX_SAFE_INTEGER);
-    await expect(act(Number.MAX_SAFE_INTEGER - 1)).rejects.toBeInstanceOf(StaleTermError);
+    await operation(Number.MAX_SAFE_INTEGER);
+    await expect(operation(Number.MAX_SAFE_INTEGER - 1)).rejects.toBeInstanceOf(StaleTermError);
   });
 
   it("returns the work's result, or rolls back and rethrows its error", async () => {
@@ -59,7 +59,7 @@ describe("the guard row on PGlite", () => {
     await expect(failing).rejects.toThrow("the work's own");
     expect(await ledgerTerms(connection)).toEqual([]);
     // The newer term was rolled back, so the older one is still accepted.
-    await act(4);
+    await operation(4);
   });
 
   it("reports outcome unknown if the work ends the transaction", async () => {
@@ -88,18 +88,18 @@ describe("the guard row on PGlite", () => {
     await expect(fence.guard(connection, { resource: "billing", term: 4 })).rejects.toThrow(
       /transaction block/,
     );
-    await act(3);
+    await operation(3);
   });
 
   it.each([1, 2, 3])(
     "never lets an older term write after a newer one (random workload, seed %i)",
     async (seed) => {
-      const report = await actAtRandom(world, fence, [connection], {
+      const report = await runRandomWorkload(world, fence, [connection], {
         seed,
-        acts: 60,
+        operations: 60,
         isRetryable: () => false,
       });
-      expect(complaints(report)).toEqual([]);
+      expect(violations(report)).toEqual([]);
       expect(report.committed.length).toBeGreaterThan(10);
     },
   );

@@ -2,7 +2,7 @@
 import { type SqlFence, StaleTermError } from "@quorate/client/fencing/sql";
 import { freshTables, ledgerTerms, type OpenConnection, type SqlWorld, writeLedger } from "./sqlWorld.ts";
 
-export interface ActsReport {
+export interface WorkloadReport {
   readonly committed: readonly number[];
   readonly refused: number;
   readonly broken: number;
@@ -12,7 +12,7 @@ export interface ActsReport {
 }
 
 /** A small seeded generator, which makes the workload reproducible. */
-export function chance(seed: number): (below: number) => number {
+export function seededRandom(seed: number): (below: number) => number {
   let state = seed >>> 0 || 1;
   return (below) => {
     state = (Math.imul(state, 1_664_525) + 1_013_904_223) >>> 0;
@@ -22,20 +22,24 @@ export function chance(seed: number): (below: number) => number {
 
 class WorkFailed extends Error {}
 
-export async function actAtRandom(
+export async function runRandomWorkload(
   world: SqlWorld,
   fence: SqlFence,
   connections: readonly OpenConnection[],
-  { seed, acts, isRetryable }: { seed: number; acts: number; isRetryable: (error: unknown) => boolean },
-): Promise<ActsReport> {
-  const pick = chance(seed);
+  {
+    seed,
+    operations,
+    isRetryable,
+  }: { seed: number; operations: number; isRetryable: (error: unknown) => boolean },
+): Promise<WorkloadReport> {
+  const pick = seededRandom(seed);
   const [first] = connections as [OpenConnection];
   await freshTables(world, first, fence.createTable);
   let granted = 1;
   const committed: number[] = [];
   const count = { refused: 0, broken: 0, retried: 0 };
 
-  async function act(connection: OpenConnection, term: number, fails: boolean): Promise<void> {
+  async function operation(connection: OpenConnection, term: number, fails: boolean): Promise<void> {
     try {
       await fence.transaction(connection, { resource: "billing", term }, async () => {
         await writeLedger(connection, term);
@@ -50,7 +54,7 @@ export async function actAtRandom(
         count.refused += 1;
       } else if (isRetryable(error)) {
         count.retried += 1;
-        await act(connection, term, fails);
+        await operation(connection, term, fails);
       } else throw error;
     }
   }
@@ -58,10 +62,10 @@ export async function actAtRandom(
   await Promise.all(
     connections.map(async (connection) => {
       let term = 1;
-      for (let number = 0; number < acts; number += 1) {
+      for (let number = 0; number < operations; number += 1) {
         // One in three operations gets a new term. The others reuse their term, which may be stale.
         if (pick(3) === 0) term = ++granted;
-        await act(connection, term, pick(5) === 0);
+        await operation(connection, term, pick(5) === 0);
       }
     }),
   );
@@ -69,7 +73,7 @@ export async function actAtRandom(
 }
 
 /** Returns the fencing violations in a report. */
-export function complaints({ committed, ledger }: ActsReport): string[] {
+export function violations({ committed, ledger }: WorkloadReport): string[] {
   const found: string[] = [];
   for (const [at, term] of ledger.entries()) {
     if (at > 0 && term < (ledger[at - 1] as number)) found.push(`term ${term} wrote after ${ledger[at - 1]}`);

@@ -1,7 +1,7 @@
 import { type SqlFence, StaleTermError, sqlFence } from "@quorate/client/fencing/sql";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { allOrders, play } from "./interleavings.ts";
-import { actAtRandom, complaints } from "./randomActs.ts";
+import { runRandomWorkload, violations } from "./randomActs.ts";
 import { rowFenceCases } from "./rowFenceCases.ts";
 import { isBusy, type SqliteWorld, sqliteWorld } from "./sqliteWorld.ts";
 import { freshTables, ledgerTerms, type OpenConnection, writeLedger } from "./sqlWorld.ts";
@@ -21,12 +21,12 @@ describe("the guard row on SQLite", () => {
   it("rejects a term only after a newer term has been used", async () => {
     const [mine, other] = connections;
     await freshTables(world, mine, fence.createTable);
-    const act = (connection: OpenConnection, term: number): Promise<void> =>
+    const operation = (connection: OpenConnection, term: number): Promise<void> =>
       fence.transaction(connection, { resource: "billing", term }, () => writeLedger(connection, term));
-    await act(mine, 7);
-    await act(other, 9);
-    await expect(act(mine, 7)).rejects.toMatchObject({ code: "STALE_TERM", term: 7, highest: 9 });
-    await act(other, 9);
+    await operation(mine, 7);
+    await operation(other, 9);
+    await expect(operation(mine, 7)).rejects.toMatchObject({ code: "STALE_TERM", term: 7, highest: 9 });
+    await operation(other, 9);
     expect(await ledgerTerms(mine)).toEqual([7, 9, 9]);
     expect(await mine.rows("SELECT typeof(term) AS kind FROM quorate_fence")).toEqual([{ kind: "integer" }]);
   });
@@ -41,12 +41,12 @@ describe("the guard row on SQLite", () => {
           terms: [7, 9],
           newerEnds: "COMMIT",
         });
-        const told = `${order.join("")}: ${JSON.stringify(result)}`;
-        expect(result.ledger, told).toEqual([...result.ledger].sort((a, b) => a - b));
+        const label = `${order.join("")}: ${JSON.stringify(result)}`;
+        expect(result.ledger, label).toEqual([...result.ledger].sort((a, b) => a - b));
         const committed = result.verdicts.flatMap((verdict, who) =>
           verdict === "committed" ? [[7, 9][who]] : [],
         );
-        expect([...result.ledger], told).toEqual(committed);
+        expect([...result.ledger], label).toEqual(committed);
         seen.add(result.verdicts.join());
       }
     }
@@ -62,8 +62,12 @@ describe("the guard row on SQLite", () => {
   it.each([1, 2, 3])(
     "never lets an older term write after a newer one (random workload, seed %i)",
     async (seed) => {
-      const report = await actAtRandom(world, fence, connections, { seed, acts: 40, isRetryable: isBusy });
-      expect(complaints(report)).toEqual([]);
+      const report = await runRandomWorkload(world, fence, connections, {
+        seed,
+        operations: 40,
+        isRetryable: isBusy,
+      });
+      expect(violations(report)).toEqual([]);
       expect(report.refused).toBeGreaterThan(5);
     },
   );

@@ -3,15 +3,17 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 const dialects: readonly SqlDialect[] = ["postgresql", "mysql", "sqlite"];
-const act = { resource: "billing", term: 7 };
+const operation = { resource: "billing", term: 7 };
 
 /** A fake connection that selects its result by the prefix of the statement. */
-function scripted(answers: Readonly<Record<string, unknown>>): SqlConnection & { readonly asked: string[] } {
-  const asked: string[] = [];
+function scripted(
+  answers: Readonly<Record<string, unknown>>,
+): SqlConnection & { readonly queries: string[] } {
+  const queries: string[] = [];
   return {
-    asked,
+    queries,
     query(text) {
-      asked.push(text);
+      queries.push(text);
       const known = Object.keys(answers).find((words) => text.startsWith(words));
       return known === undefined ? { rows: [] } : answers[known];
     },
@@ -43,7 +45,7 @@ describe("validation rejects", () => {
     await expect(fence.transaction(connection, wrong)).rejects.toThrow(/term/);
     const row = { table: "invoice", key: { id: 1 }, set: {}, term: term as number };
     expect(() => fence.rowStatements(row)).toThrow(/term/);
-    expect(connection.asked).toEqual([]);
+    expect(connection.queries).toEqual([]);
   });
 
   it.each(["", "x".repeat(256), "Straße", "a\nb", 7])("the resource %s", (resource) => {
@@ -83,10 +85,10 @@ describe("statements", () => {
     fc.assert(
       fc.property(fc.stringMatching(/^[\x20-\x7e]{1,255}$/), fc.integer({ min: 1 }), (resource, term) => {
         for (const dialect of dialects) {
-          const { claim, look } = sqlFence(dialect).guardStatements({ resource, term });
-          expect(claim.text).toBe(sqlFence(dialect).guardStatements(act).claim.text);
+          const { claim, lookup } = sqlFence(dialect).guardStatements({ resource, term });
+          expect(claim.text).toBe(sqlFence(dialect).guardStatements(operation).claim.text);
           expect(claim.params.slice(0, 2)).toEqual([resource, term]);
-          expect(look.params).toEqual([resource]);
+          expect(lookup.params).toEqual([resource]);
         }
       }),
     );
@@ -101,7 +103,7 @@ describe("statements", () => {
           ' RETURNING "fence" AS term',
         params: [true, 7, 42, 2026, 7],
       },
-      look: {
+      lookup: {
         text: 'SELECT "fence" AS term FROM "billing"."invoice" WHERE "id" = $1 AND "year" = $2',
         params: [42, 2026],
       },
@@ -118,14 +120,14 @@ describe("driver results", () => {
   ];
 
   it.each(granted)("pass the guard: %s", async (_title, answer) => {
-    await sqlFence("postgresql").guard(scripted({ INSERT: answer }), act);
+    await sqlFence("postgresql").guard(scripted({ INSERT: answer }), operation);
   });
 
   it("pass the guard: mysql2, whose upsert returns no rows", async () => {
     const header = { affectedRows: 0, insertId: 0 };
     await sqlFence("mysql").guard(
       scripted({ INSERT: [header, undefined], SELECT: [[{ term: 7 }], []] }),
-      act,
+      operation,
     );
   });
 
@@ -144,25 +146,25 @@ describe("driver results", () => {
     ["an older term", "mysql", { SELECT: [[{ term: 6 }], []] }],
     ["two rows", "mysql", { SELECT: [[{ term: 7 }, { term: 7 }], []] }],
   ])("never pass the guard: %s", async (_title, dialect, answers) => {
-    const refused = sqlFence(dialect).guard(scripted(answers), act);
+    const refused = sqlFence(dialect).guard(scripted(answers), operation);
     await expect(refused).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
   });
 
   it("with a newer term cause StaleTermError and a rollback", async () => {
     const connection = scripted({ INSERT: { rows: [] }, SELECT: { rows: [{ term: "9" }] } });
-    const refused = sqlFence("postgresql").transaction(connection, act, () =>
+    const refused = sqlFence("postgresql").transaction(connection, operation, () =>
       connection.query("my work", []),
     );
     await expect(refused).rejects.toEqual(new StaleTermError("billing", 7, 9));
-    expect(connection.asked).not.toContain("my work");
-    expect(connection.asked.at(-1)).toBe("ROLLBACK");
-    expect(connection.asked).not.toContain("COMMIT");
+    expect(connection.queries).not.toContain("my work");
+    expect(connection.queries.at(-1)).toBe("ROLLBACK");
+    expect(connection.queries).not.toContain("COMMIT");
   });
 
   it("that are database errors are rethrown unchanged", async () => {
     const broken: SqlConnection = {
       query: (text) => (text.startsWith("INSERT") ? Promise.reject(new Error("lock timeout")) : { rows: [] }),
     };
-    await expect(sqlFence("sqlite").transaction(broken, act)).rejects.toThrow("lock timeout");
+    await expect(sqlFence("sqlite").transaction(broken, operation)).rejects.toThrow("lock timeout");
   });
 });

@@ -77,33 +77,33 @@ export const commandExamples = examples<Command>({
   openSession: [{ ttlMs: 1_200 }, { ttlMs: Number.POSITIVE_INFINITY }],
   closeSession: [{ session }],
   expireSession: [{ session, term }],
-  expireSessions: [{ office: 2, sessions: [{ session, renewals: 1 }] }],
-  markSilence: [{ office: 2, sessions: [{ session, renewals: 0, silentMs: 9 }] }],
+  expireSessions: [{ leaderTerm: 2, sessions: [{ session, renewals: 1 }] }],
+  checkpointSessions: [{ leaderTerm: 2, sessions: [{ session, renewals: 0, idleMs: 9 }] }],
   renewSessions: [{ sessions: [5, 6] }],
   leasesDue: [
     {
-      office: 2,
+      leaderTerm: 2,
       due: (["passOn", "revoke", "finish", "endDelay", "grant"] as const).map((what) => ({ what, ...lease })),
     },
   ],
   acquireLease: [
-    { ...acquire, wait: false, asksHandover: true, priority: -3 },
-    { ...acquire, wait: true, asksHandover: false, priority: 3, preempts: true, candidate },
+    { ...acquire, wait: false, requestHandover: true, priority: -3 },
+    { ...acquire, wait: true, requestHandover: false, priority: 3, preempt: true, candidate },
   ],
   cancelAcquire: [{ sequence: 4 }],
   claimLease: [{ lease }],
   releaseLease: [{ lease }],
   loseLease: [{ lease }],
-  describeLease: [{ lease, format: "bytes", data: value }],
+  updateLease: [{ lease, format: "bytes", data: value }],
   breakLease: [{ name, afterMs: 5, force: true }],
   requestHandover: [{ name }],
-  markTimers: [{ office: 2, timers: [{ what: "finish", ...lease, remainingMs: 9 }] }],
-  markGrace: [{ office: 2, remainingMs: 9 }],
-  endGrace: [{ office: 2 }],
-  grantAtOnce: [{}],
-  limitStore: [{ limits }, { limits: {} }],
-  compareStates: [{ index, digest: [1, 0xffffffff], node: "a" }],
-  raiseVersion: [{ office: 2, version: 3 }],
+  checkpointTimers: [{ leaderTerm: 2, timers: [{ what: "finish", ...lease, remainingMs: 9 }] }],
+  checkpointGrace: [{ leaderTerm: 2, remainingMs: 9 }],
+  endGrace: [{ leaderTerm: 2 }],
+  skipGracePeriod: [{}],
+  setLimits: [{ limits }, { limits: {} }],
+  checkHash: [{ index, digest: [1, 0xffffffff], node: "a" }],
+  raiseVersion: [{ leaderTerm: 2, version: 3 }],
   bumpRevision: [{ revision }],
 });
 
@@ -158,7 +158,7 @@ const results = examples<CommandResult>({
   sessionEnded: [{}],
   alreadyAcknowledged: [{}],
   beyondWindow: [{}],
-  answersFull: [{}],
+  responsesFull: [{}],
   malformed: [{ reason: "r" }],
   refused: [{ reason: "r" }],
   transacted: [
@@ -175,7 +175,7 @@ const results = examples<CommandResult>({
   ],
   quotaExceeded: [{ neededBytes: 4, quotaBytes: 3 }],
   tooLarge: [{ reason: "r" }],
-  storeLimited: [{ limits }],
+  limitsSet: [{ limits }],
   nothing: [{}],
   leaseGranted: [{ term }],
   leaseQueued: [{ ahead: 2 }],
@@ -221,7 +221,7 @@ export const responseExamples = examples<ResponseBody>({
       status: {
         id: "a",
         pid: 1,
-        standing: "born",
+        lifecycle: "initialized",
         clusterId,
         role: "leader",
         term,
@@ -230,9 +230,9 @@ export const responseExamples = examples<ResponseBody>({
         appliedIndex: 8,
         lastIndex: 10,
         revision,
-        mute: false,
+        recovering: false,
         members: [{ id: "a", endpoint }],
-        complaints: ["c"],
+        warnings: ["c"],
       },
     },
   ],
@@ -248,7 +248,7 @@ export const responseExamples = examples<ResponseBody>({
       set: { version: 3, leases: [{ sequence: 4, term, claimed: true, ending: "revoked", handover: false }] },
     },
   ],
-  renewedAll: [{ apart: [session] }],
+  renewedAll: [{ excluded: [session] }],
   lease: [{ lease: report, revision }],
   leaseHistory: [{ lease: report, past: [{ term, session, holder, toRevision: 9, end: "lost" }], revision }],
   leases: [{ leases: [report], more: true, revision }],
@@ -257,12 +257,12 @@ export const responseExamples = examples<ResponseBody>({
   ],
   sessions: [
     {
-      sessions: [{ session, ttlMs: 1_200, silentMs: 9, held: 1, waiting: 2, keys: 3, holder }],
+      sessions: [{ session, ttlMs: 1_200, idleMs: 9, held: 1, waiting: 2, keys: 3, holder }],
       more: true,
       revision,
     },
   ],
-  compacted: [{ floor: 3 }],
+  compacted: [{ oldestRevision: 3 }],
   overflowed: [{ revision }],
   watching: [{ revision }],
   changed: [
@@ -282,7 +282,7 @@ export const responseExamples = examples<ResponseBody>({
 
 export const configuration = votersOnly([{ id: member, address: endpoint }]);
 export const header = {
-  boundary: { index, term },
+  lastIncluded: { index, term },
   chain: 12,
   configuration: { index: asIndex(3), configuration },
   bytes: 13,
@@ -293,7 +293,7 @@ export const entries = (["noop", "command", "configuration"] as const).map(
 );
 const logEnd = { lastIndex: index, lastTerm: asTerm(6) };
 const commitIndex = asIndex(10);
-const requestId = { boot: 2, counter: 3 };
+const requestId = { bootCount: 2, counter: 3 };
 const peers = [{ nodeId: "a" as NodeId, address: endpoint }];
 
 export const peerExamples = examples<PeerMessage>({
@@ -304,25 +304,25 @@ export const peerExamples = examples<PeerMessage>({
     { term, ...logEnd, transfer: true },
   ],
   voteResponse: [{ term, granted: false }],
-  appendRequest: [{ term, session: 5, prevIndex: index, prevTerm: asTerm(6), commitIndex, entries }],
+  appendRequest: [{ term, epoch: 5, prevIndex: index, prevTerm: asTerm(6), commitIndex, entries }],
   appendResponse: [
-    { term, session: 5, result: { kind: "matched", matchIndex: index } },
+    { term, epoch: 5, result: { kind: "matched", matchIndex: index } },
     {
       term,
-      session: 5,
+      epoch: 5,
       result: { kind: "rejected", rejectedIndex: index, hintIndex: asIndex(4), hintTerm: asTerm(3) },
     },
   ],
-  heartbeat: [{ term, session: 5, commitIndex, token: 3 }],
-  heartbeatResponse: [{ term, session: 5, token: 3 }],
+  heartbeat: [{ term, epoch: 5, commitIndex, token: 3 }],
+  heartbeatResponse: [{ term, epoch: 5, token: 3 }],
   timeoutNow: [{ term, ...logEnd }],
   readIndexRequest: [{ term, requestId }],
   readIndexResponse: [{ term, requestId, readIndex: index }],
-  snapshotChunk: [{ term, session: 5, header, offset: 4, data: value }],
-  snapshotResponse: [{ term, session: 5, index, answers: 4, offset: 6 }],
-  birthQuery: [{ peers }],
-  birthPromise: [{ founder: member, peers }],
-  birthRefusal: [{ reason: "r" }],
-  birthNotice: [{ birth: { clusterId, configuration } }],
-  birthAck: [{ clusterId }],
+  snapshotChunk: [{ term, epoch: 5, header, offset: 4, data: value }],
+  snapshotResponse: [{ term, epoch: 5, index, requestOffset: 4, offset: 6 }],
+  bootstrapPrepare: [{ peers }],
+  bootstrapPromise: [{ coordinator: member, peers }],
+  bootstrapReject: [{ reason: "r" }],
+  bootstrapCommit: [{ bootstrap: { clusterId, configuration } }],
+  bootstrapAck: [{ clusterId }],
 });

@@ -11,15 +11,15 @@ import { asIndex, asTerm, incarnationOf, nodeIdOf } from "@quorate/raft";
 import { encodeFrame } from "@quorate/transport/internal";
 import { expect, it } from "vitest";
 import { writeIdentity } from "../../packages/storage/src/directory/identityFile.ts";
-import { encodeBirth } from "../../packages/storage/src/log/birthRecord.ts";
+import { encodeBootstrap } from "../../packages/storage/src/log/birthRecord.ts";
 import { encodeEntry } from "../../packages/storage/src/log/entryRecord.ts";
-import { birthKey, entryKey, recordKey, seenKey } from "../../packages/storage/src/log/keys.ts";
-import { encodeSeen } from "../../packages/storage/src/log/seenRecord.ts";
+import { bootstrapKey, entryKey, peersKey, recordKey } from "../../packages/storage/src/log/keys.ts";
+import { encodeWatermarks } from "../../packages/storage/src/log/seenRecord.ts";
 import { encodeSlot } from "../../packages/storage/src/log/slot.ts";
-import { encodeStateRecord, newbornRecord } from "../../packages/storage/src/log/stateRecord.ts";
+import { encodeStateRecord, initialRecord } from "../../packages/storage/src/log/stateRecord.ts";
 import { encodeTrailer, preamble } from "../../packages/storage/src/snapshots/snapshotFile.ts";
 import { createLog, put, remove } from "../machine/log.ts";
-import { expire, Party } from "../machine/party.ts";
+import { expire, TestSession } from "../machine/party.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import {
   clusterId,
@@ -69,16 +69,16 @@ it("encodes disk records as recorded", async () => {
   const membership = { clusterId, genesis: 15 };
   const state = encodeStateRecord({
     member,
-    k: 1,
-    boot: 2,
+    sequence: 1,
+    bootCount: 2,
     term: asTerm(8),
     vote: member,
-    floor: { lastIndex: asIndex(30), lastTerm: asTerm(8) },
-    boundary: { ...header.boundary, chain: 3 },
+    recoveryTarget: { lastIndex: asIndex(30), lastTerm: asTerm(8) },
+    lastIncluded: { ...header.lastIncluded, chain: 3 },
     last: { index: asIndex(20), term: asTerm(8), chain: 4 },
     membership,
     promisedTo: member,
-    seen: 5,
+    peersChecksum: 5,
     quarantine: "q",
   });
   await expectRecorded("disk", [
@@ -86,11 +86,11 @@ it("encodes disk records as recorded", async () => {
     ...entries.flatMap((entry) => [entryKey(entry.index), encodeEntry(entry, 12).bytes]),
     recordKey,
     state,
-    encodeSlot(encodeStateRecord(newbornRecord(member))),
-    birthKey,
-    encodeBirth({ clusterId, configuration }).bytes,
-    seenKey,
-    encodeSeen(new Map([[member, { start: "fedcba9876543210", boot: 2, sequence: 3 }]])).bytes,
+    encodeSlot(encodeStateRecord(initialRecord(member))),
+    bootstrapKey,
+    encodeBootstrap({ clusterId, configuration }).bytes,
+    peersKey,
+    encodeWatermarks(new Map([[member, { runId: "fedcba9876543210", bootCount: 2, sequence: 3 }]])).bytes,
     preamble,
     encodeTrailer({ header, membership }),
   ]);
@@ -99,8 +99,8 @@ it("encodes disk records as recorded", async () => {
 it("encodes the content of a snapshot as recorded", async () => {
   const log = createLog();
   for (const command of [put("a", "1"), put("a", "2"), put("b", "3"), remove("b")]) log.run(command);
-  log.run({ kind: "limitStore", limits: { historyRevisions: 50 } });
-  const [holder, waiter, expired] = [new Party(log), new Party(log), new Party(log)];
+  log.run({ kind: "setLimits", limits: { historyRevisions: 50 } });
+  const [holder, waiter, expired] = [new TestSession(log), new TestSession(log), new TestSession(log)];
   holder.run({
     kind: "put",
     key: "c",
@@ -112,13 +112,17 @@ it("encodes the content of a snapshot as recorded", async () => {
   holder.acquire("x");
   waiter.acquire("x", {
     priority: 1,
-    preempts: true,
+    preempt: true,
     candidate: { preference: 2, version: "1", zone: "eu" },
   });
   expired.acquire("y", { lockDelayMs: 500 });
   const term = log.state.revision;
   expire(log, expired);
-  log.run({ kind: "markTimers", office: 1, timers: [{ what: "endDelay", name: "y", term, remainingMs: 9 }] });
+  log.run({
+    kind: "checkpointTimers",
+    leaderTerm: 1,
+    timers: [{ what: "endDelay", name: "y", term, remainingMs: 9 }],
+  });
   beginGrace(log.state, 20_000);
   log.state.version = 2;
   await expectRecorded("snapshot", [...writeContent(viewOf(log.state))]);

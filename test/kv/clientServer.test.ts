@@ -10,13 +10,13 @@ import {
 } from "@quorate/kv/internal";
 import { QuorateError } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type ManyTimers, manyTimers } from "../client/manyTimers.ts";
+import { type VirtualClock, virtualClock } from "../client/manyTimers.ts";
 import { commandExamples } from "../golden/examples.ts";
 import { settle } from "../transport/world.ts";
 import { ClientWire, connect, serverOf } from "./clientWire.ts";
 import { FakeRaftNode, Gate } from "./fakeRaftNode.ts";
 
-let clock: ManyTimers;
+let clock: VirtualClock;
 let host: MachineHost;
 let node: FakeRaftNode;
 let server: ClientServer;
@@ -27,12 +27,12 @@ afterEach(() => {
   server.close("the test is over");
   expect(clock.timers).toBe(0);
   expect(server.connections).toBe(0);
-  expect(server.requestsUnderWay).toBe(0);
+  expect(server.requestsInFlight).toBe(0);
 });
 
 function serve(limits: Partial<ServerLimits> = {}): void {
   server?.close("replaced");
-  clock = manyTimers();
+  clock = virtualClock();
   host = createMachineHost();
   node = new FakeRaftNode(host.machine);
   server = serverOf(node, host, clock, limits);
@@ -78,8 +78,8 @@ describe("a faulty client", () => {
   it("is disconnected with a reason if it sends garbage, without affecting other clients", async () => {
     const [broken, other] = [connected(), connected()];
     broken.raw(Uint8Array.of(0xc1, 0xff, 0x00, 0x93));
-    expect(broken.closedBecause).toContain("malformed request frame");
-    other.ask(put("key"));
+    expect(broken.closeReason).toContain("malformed request frame");
+    other.request(put("key"));
     await settle();
     expect(other.codes()).toEqual(["executed"]);
   });
@@ -90,29 +90,29 @@ describe("a faulty client", () => {
     const [frame] = requestFrames([{ id: 5, timeoutMs: 100, body: put("key") }]);
     wire.raw(frame as Uint8Array);
     wire.raw(frame as Uint8Array);
-    expect(wire.closedBecause).toContain("request id 5 is already in use");
+    expect(wire.closeReason).toContain("request id 5 is already in use");
   });
 
   it("has its requests dropped when it disconnects", async () => {
     const gate = new Gate();
     node.onPropose = () => gate.promise;
     const wire = connected();
-    wire.ask(put("key"), get);
-    expect(server.requestsUnderWay).toBe(2);
+    wire.request(put("key"), get);
+    expect(server.requestsInFlight).toBe(2);
     wire.hangUp();
-    expect(server.requestsUnderWay).toBe(0);
+    expect(server.requestsInFlight).toBe(0);
     gate.open();
     await settle();
-    expect(wire.answers).toEqual([]);
+    expect(wire.responses).toEqual([]);
   });
 });
 
 describe("the server", () => {
   it("sends the responses of one turn in one frame", async () => {
     const wire = connected();
-    wire.ask(...Array.from({ length: 50 }, (_, n) => put(`key/${n}`)));
+    wire.request(...Array.from({ length: 50 }, (_, n) => put(`key/${n}`)));
     await settle();
-    expect(wire.answers).toHaveLength(50);
+    expect(wire.responses).toHaveLength(50);
     expect(wire.frames).toBe(1);
   });
 
@@ -120,9 +120,9 @@ describe("the server", () => {
     const wires = [connected(), connected(), connected()];
     await settle();
     const before = node.reads;
-    for (const wire of wires) wire.ask(get, get, { kind: "keepAlive", session: 1 });
+    for (const wire of wires) wire.request(get, get, { kind: "keepAlive", session: 1 });
     await settle();
-    expect(wires.map((wire) => wire.answers.length)).toEqual([3, 3, 3]);
+    expect(wires.map((wire) => wire.responses.length)).toEqual([3, 3, 3]);
     expect(node.reads).toBe(before + 1);
   });
 
@@ -131,9 +131,9 @@ describe("the server", () => {
     node.onRead = () => gate.promise;
     const before = node.reads;
     const wire = connected();
-    wire.ask(get, get);
+    wire.request(get, get);
     await Promise.resolve();
-    wire.ask(get);
+    wire.request(get);
     expect(node.reads).toBe(before + 2);
     gate.open();
     await settle();
@@ -142,7 +142,7 @@ describe("the server", () => {
 
   it("requests a read index in the same turn as a concurrent write", () => {
     const [reads, proposed] = [node.reads, node.proposed.length];
-    connected().ask(put("key"), get);
+    connected().request(put("key"), get);
     expect([node.reads - reads, node.proposed.length - proposed]).toEqual([1, 1]);
   });
 
@@ -152,7 +152,7 @@ describe("the server", () => {
     const before = node.reads;
     node.onRead = () => Promise.reject(new QuorateError("NOT_LEADER", "No.", { retryable: true }));
     const wire = connected();
-    wire.ask({ kind: "get", key: "key", consistency: "local" }, get);
+    wire.request({ kind: "get", key: "key", consistency: "local" }, get);
     await settle();
     expect(wire.codes()).toEqual(["got", "NOT_LEADER"]);
     expect(node.reads).toBe(before + 1);
@@ -162,49 +162,49 @@ describe("the server", () => {
     const gate = new Gate();
     node.onRead = () => gate.promise;
     const wire = connected();
-    wire.ask(get);
+    wire.request(get);
     await settle();
     node.commit((put("key") as Extract<RequestBody, { kind: "execute" }>).proposal);
     gate.open();
     await settle();
-    expect(wire.answers[0]?.body).toMatchObject({ kind: "got", revision: 1, pair: { key: "key" } });
+    expect(wire.responses[0]?.body).toMatchObject({ kind: "got", revision: 1, pair: { key: "key" } });
   });
 
   it("responds once with TIMED_OUT after the deadline", async () => {
     const gate = new Gate();
     node.onPropose = () => gate.promise;
     const wire = connected();
-    wire.askWithin(300, put("key"));
+    wire.requestWithin(300, put("key"));
     await clock.pass(450);
-    expect(wire.answers[0]?.body).toMatchObject({
+    expect(wire.responses[0]?.body).toMatchObject({
       kind: "failed",
       failure: { code: "TIMED_OUT", outcome: "unknown", retryable: true },
     });
     gate.open();
     await settle();
-    expect(wire.answers).toHaveLength(1);
+    expect(wire.responses).toHaveLength(1);
   });
 
   it("redirects to the candidate that it voted for if there is no leader", async () => {
-    node.turnTo(2, false);
+    node.startTerm(2, false);
     node.leaderAddress = undefined;
     node.candidateAddress = "ws://10.0.0.3:7101";
     const wire = connected();
-    wire.ask(put("key"));
+    wire.request(put("key"));
     await settle();
-    expect(wire.answers[0]?.body).toMatchObject({
+    expect(wire.responses[0]?.body).toMatchObject({
       kind: "failed",
       failure: { code: "NOT_LEADER", outcome: "none", leaderEndpoint: "ws://10.0.0.3:7101" },
     });
   });
 
   it("redirects to the leader if it is a follower", async () => {
-    node.turnTo(2, false);
+    node.startTerm(2, false);
     node.leaderAddress = "ws://10.0.0.2:7101";
     const wire = connected();
-    wire.ask(put("key"), { kind: "keepAlive", session: 1 });
+    wire.request(put("key"), { kind: "keepAlive", session: 1 });
     await settle();
-    for (const { body } of wire.answers) {
+    for (const { body } of wire.responses) {
       expect(body).toMatchObject({
         kind: "failed",
         failure: {
@@ -215,7 +215,7 @@ describe("the server", () => {
         },
       });
     }
-    expect(wire.answers).toHaveLength(2);
+    expect(wire.responses).toHaveLength(2);
   });
 });
 
@@ -232,17 +232,17 @@ describe("commands that a client may not submit", () => {
     "claimLease",
     "releaseLease",
     "loseLease",
-    "describeLease",
+    "updateLease",
     "breakLease",
     "requestHandover",
-    "grantAtOnce",
-    "limitStore",
+    "skipGracePeriod",
+    "setLimits",
   ];
 
   it.each(commandExamples)("include $kind only if it is internal", async (command) => {
     host.store.version = machineVersion;
     const wire = connected();
-    wire.ask(execute(command));
+    wire.request(execute(command));
     await settle();
     const isAllowed = allowed.includes(command.kind);
     expect(wire.codes()).toEqual([isAllowed ? "executed" : "INVALID_ARGUMENT"]);
@@ -255,7 +255,7 @@ describe("commands that a client may not submit", () => {
     ["an unknown opcode", [1, 255, 0], "UPGRADE_PENDING"],
   ])("include one with %s", async (_what, bytes, code) => {
     const wire = connected();
-    wire.ask({ kind: "execute", proposal: Uint8Array.from(bytes) });
+    wire.request({ kind: "execute", proposal: Uint8Array.from(bytes) });
     await settle();
     expect(wire.codes()).toEqual([code]);
     expect(node.proposed).toEqual([]);
@@ -263,15 +263,17 @@ describe("commands that a client may not submit", () => {
 
   it("are rejected before they are proposed", async () => {
     const wire = connected();
-    wire.ask(
+    wire.request(
       execute({ kind: "expireSession", session: 1, term: 1 }),
       execute({ kind: "openSession", ttlMs: 1_199 }),
       execute({ kind: "openSession", ttlMs: 1_200 }),
     );
     await settle();
     expect(wire.codes()).toEqual(["INVALID_ARGUMENT", "INVALID_ARGUMENT", "executed"]);
-    const [, tooShort] = wire.answers;
-    expect(tooShort?.body.kind === "failed" && tooShort.body.failure.message).toMatch(/from 1200 .*is 1199 ms/);
+    const [, tooShort] = wire.responses;
+    expect(tooShort?.body.kind === "failed" && tooShort.body.failure.message).toMatch(
+      /from 1200 .*is 1199 ms/,
+    );
     expect(node.proposed).toHaveLength(1);
   });
 });
@@ -282,8 +284,8 @@ describe("limits", () => {
     const gate = new Gate();
     node.onPropose = () => gate.promise;
     const [one, two] = [connected(), connected()];
-    one.ask(put("a"), put("b"), put("c"));
-    two.ask(put("d"), put("e"));
+    one.request(put("a"), put("b"), put("c"));
+    two.request(put("d"), put("e"));
     await settle();
     expect(one.codes()).toEqual(["OVERLOADED"]);
     expect(two.codes()).toEqual(["OVERLOADED"]);
@@ -296,17 +298,17 @@ describe("limits", () => {
   it("pace many large responses to a client that keeps reading", async () => {
     serve({ busyBytes: 1_000_000, maxUnsentBytes: 4_000_000 });
     const wire = connected();
-    for (let n = 0; n < 10; n += 1) wire.ask(put(`k${n}`, 50_000));
+    for (let n = 0; n < 10; n += 1) wire.request(put(`k${n}`, 50_000));
     await settle();
-    const before = wire.answers.length;
+    const before = wire.responses.length;
     const range = { from: "", to: "" };
     const span = { range, limit: 100, reverse: false, keysOnly: false } as const;
     const list: RequestBody = { kind: "list", ...span, consistency: "linearizable" };
     for (const consistency of ["linearizable", "local"] as const) {
-      wire.ask(...Array.from({ length: 50 }, () => ({ ...list, consistency })));
+      wire.request(...Array.from({ length: 50 }, () => ({ ...list, consistency })));
       await settle();
     }
-    expect(wire.closedBecause).toBeUndefined();
+    expect(wire.closeReason).toBeUndefined();
     const codes = wire.codes().slice(before);
     expect(codes).toHaveLength(100);
     expect(new Set(codes)).toEqual(new Set(["listed"]));
@@ -316,9 +318,9 @@ describe("limits", () => {
     serve({ busyBytes: 1_000, maxUnsentBytes: 100_000 });
     const wire = connected();
     wire.bufferedBytes = 2_000;
-    wire.ask(put("key"), get);
+    wire.request(put("key"), get);
     await settle();
-    expect(wire.answers).toEqual([]);
+    expect(wire.responses).toEqual([]);
     wire.bufferedBytes = 0;
     await clock.pass(20);
     expect(wire.codes().sort()).toEqual(["executed", "got"]);
@@ -328,14 +330,14 @@ describe("limits", () => {
     serve({ busyBytes: 1_000, maxUnsentBytes: 100_000, maxStalledMs: 500 });
     const wire = connected();
     wire.bufferedBytes = 2_000;
-    wire.ask(put("key"));
+    wire.request(put("key"));
     await clock.pass(600);
-    expect(wire.closedBecause).toContain("has not read its responses for 500 ms");
+    expect(wire.closeReason).toContain("has not read its responses for 500 ms");
     const other = connected();
     other.bufferedBytes = 200_000;
-    other.ask(put("key"));
+    other.request(put("key"));
     await settle();
-    expect(other.closedBecause).toContain("were not read by the client");
+    expect(other.closeReason).toContain("were not read by the client");
   });
 });
 
@@ -343,24 +345,24 @@ describe("a wait for a lease", () => {
   it("fails with a retryable error if the node has no leader for several seconds", async () => {
     const wire = connected();
     const wait: RequestBody = { kind: "awaitLease", name: "x", changed: 0 };
-    wire.askWithin(30_000, wait);
+    wire.requestWithin(30_000, wait);
     await clock.pass(6_000);
-    node.turnTo(2, false);
+    node.startTerm(2, false);
     await clock.pass(2_000);
     expect(wire.codes()).toEqual([]);
     await clock.pass(2_000);
-    expect(wire.answers.map(({ body }) => body)).toMatchObject([
+    expect(wire.responses.map(({ body }) => body)).toMatchObject([
       { kind: "failed", failure: { code: "UNAVAILABLE", retryable: true, outcome: "none" } },
     ]);
   });
 
   it("survives repeated short elections", async () => {
     const wire = connected();
-    wire.askWithin(30_000, { kind: "awaitLease", name: "x", changed: 0 });
+    wire.requestWithin(30_000, { kind: "awaitLease", name: "x", changed: 0 });
     for (let term = 2; term < 10; term += 2) {
-      node.turnTo(term, false);
+      node.startTerm(term, false);
       await clock.pass(1_500);
-      node.turnTo(term + 1, true);
+      node.startTerm(term + 1, true);
       await clock.pass(1_500);
     }
     expect(wire.codes()).toEqual([]);
@@ -372,7 +374,7 @@ describe("a wait for a lease", () => {
 describe("close", () => {
   it("releases backups in progress and their timers", async () => {
     const wire = connected();
-    wire.ask({ kind: "takeSnapshot" });
+    wire.request({ kind: "takeSnapshot" });
     await settle();
     expect(wire.codes()).toEqual(["snapshotTaken"]);
     expect(clock.timers).toBeGreaterThan(0);
@@ -384,12 +386,12 @@ describe("close", () => {
     const gate = new Gate();
     node.onPropose = () => gate.promise;
     const wire = connected();
-    wire.ask(put("key"));
+    wire.request(put("key"));
     server.close("this node is closing");
-    expect(wire.closedBecause).toBe("this node is closing");
+    expect(wire.closeReason).toBe("this node is closing");
     expect(server.accept(clientHello())).toMatchObject({ kind: "refuse", code: "CLOSING" });
     gate.open();
     await settle();
-    expect(wire.answers).toEqual([]);
+    expect(wire.responses).toEqual([]);
   });
 });

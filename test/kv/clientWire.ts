@@ -13,9 +13,9 @@ import type { FakeRaftNode } from "./fakeRaftNode.ts";
 
 export class ClientWire implements Channel {
   bufferedBytes = 0;
-  closedBecause: string | undefined;
+  closeReason: string | undefined;
   frames = 0;
-  readonly answers: Response[] = [];
+  readonly responses: Response[] = [];
   #handlers: ChannelHandlers | undefined;
   #nextId = 1;
 
@@ -25,11 +25,11 @@ export class ClientWire implements Channel {
 
   send(frame: Uint8Array): void {
     this.frames += 1;
-    this.answers.push(...(readResponses(frame) ?? []));
+    this.responses.push(...(readResponses(frame) ?? []));
   }
 
   close(reason: string): void {
-    this.closedBecause ??= reason;
+    this.closeReason ??= reason;
   }
 
   raw(bytes: Uint8Array): void {
@@ -37,11 +37,11 @@ export class ClientWire implements Channel {
   }
 
   /** Sends the requests and returns the id of the first. */
-  ask(...bodies: RequestBody[]): number {
-    return this.askWithin(5_000, ...bodies);
+  request(...bodies: RequestBody[]): number {
+    return this.requestWithin(5_000, ...bodies);
   }
 
-  askWithin(timeoutMs: number, ...bodies: RequestBody[]): number {
+  requestWithin(timeoutMs: number, ...bodies: RequestBody[]): number {
     const first = this.#nextId;
     const requests = bodies.map((body) => ({ id: this.#nextId++, timeoutMs, body }));
     for (const frame of requestFrames(requests)) this.raw(frame);
@@ -53,7 +53,7 @@ export class ClientWire implements Channel {
   }
 
   codes(): (string | undefined)[] {
-    return this.answers.map(({ body }) => (body.kind === "failed" ? body.failure.code : body.kind));
+    return this.responses.map(({ body }) => (body.kind === "failed" ? body.failure.code : body.kind));
   }
 }
 

@@ -17,8 +17,8 @@ import {
   type ReadPoint,
   Scheduler,
   type StateMachine,
-  type Succession,
   type TransferOptions,
+  type TransferResult,
   votersOnly,
 } from "@quorate/raft";
 import { member } from "../transport/world.ts";
@@ -86,9 +86,9 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
     return { index: asIndex(this.#index), term, asLeader };
   }
 
-  async transferLeadership({ target = "b" }: TransferOptions = {}): Promise<Succession> {
+  async transferLeadership({ target = "b" }: TransferOptions = {}): Promise<TransferResult> {
     if (!this.#leads) throw new QuorateError("NOT_LEADER", "This node does not lead.", { retryable: true });
-    this.turnTo(this.#term + 1, false);
+    this.startTerm(this.#term + 1, false);
     return { leader: target as NodeId, term: asTerm(this.#term) };
   }
 
@@ -97,7 +97,7 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
   }
 
   /** Starts a new term as leader or follower. */
-  turnTo(term: number, leads: boolean): void {
+  startTerm(term: number, leads: boolean): void {
     this.#term = term;
     this.#leads = leads;
     const event: NodeEvent = {
@@ -126,8 +126,8 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
   status(): NodeStatus {
     return {
       member: this.member,
-      standing: "born",
-      waitsFor: undefined,
+      lifecycle: "initialized",
+      notReadyReason: undefined,
       clusterId: "0123456789abcdef0123456789abcdef",
       role: this.#leads ? "leader" : "follower",
       term: asTerm(this.#term),
@@ -144,10 +144,10 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
       configuration: this.configuration,
       configurationIndex: asIndex(this.#index),
       removedAt: this.removedAt,
-      floor: undefined,
-      boot: 1,
+      recoveryTarget: undefined,
+      bootCount: 1,
       peers: [],
-      complaints: [],
+      warnings: [],
     };
   }
 

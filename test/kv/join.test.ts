@@ -63,8 +63,8 @@ describe("a single node", () => {
     const client = kept(connect({ endpoints, secret }));
     const { revision } = await client.kv.put("key", "value");
     expect(await cluster.kv.get("key")).toMatchObject({ value: "value", modRevision: revision });
-    const stranger = kept(connect({ endpoints, secret: "another secret altogether" }));
-    expect(await errorFrom(stranger.kv.get("key"))).toMatchObject({ code: "REFUSED", outcome: "none" });
+    const unauthorized = kept(connect({ endpoints, secret: "another secret altogether" }));
+    expect(await errorFrom(unauthorized.kv.get("key"))).toMatchObject({ code: "REFUSED", outcome: "none" });
   });
 
   it("keeps its data across a restart", async () => {
@@ -155,7 +155,7 @@ async function threeAndJoiner() {
       to === bad ? Promise.reject(new Error("no route to host")) : network.dial(to, ...more),
   });
   const timing = { heartbeatMs: 15, electionTimeoutMs: { min: 30, max: 60 } };
-  return { others, d: { id: "d", via: [peers.a], dataDir, network, insecure: true, ...timing } };
+  return { others, d: { id: "d", seeds: [peers.a], dataDir, network, insecure: true, ...timing } };
 }
 
 describe("a node that joins with an unreachable address", () => {
@@ -206,7 +206,7 @@ describe("a node that joins from behind a proxy", () => {
       ...network,
       dial: (to, ...more) => network.dial(to === good ? listen : to, ...more),
     });
-    const options = { id: "d", via: [peers.a], memory: true, network, insecure: true, listen };
+    const options = { id: "d", seeds: [peers.a], memory: true, network, insecure: true, listen };
     expect((await errorFrom(join(options))).message).toContain("Set advertise");
     expect(kept(await join({ ...options, advertise: good })).node.address).toBe(good);
     const voters = () => first?.node.status().configuration?.voters ?? [];
@@ -236,15 +236,17 @@ describe("a node that is removed", () => {
       expect(await watched).toMatchObject({ code: "CLOSED" });
       const late = await errorFrom(leaves.kv.get("key"));
       expect(late).toMatchObject({ code: "CLOSED", message: expect.stringContaining("was removed from") });
-      const { standing, removedAt, complaints } = leaves.node.status();
-      expect([standing, complaints.at(-1)]).toEqual([
+      const { lifecycle, removedAt, warnings } = leaves.node.status();
+      expect([lifecycle, warnings.at(-1)]).toEqual([
         "closed",
         `Log entry ${removedAt} removed this node from the cluster.`,
       ]);
     }
-    const last = clusters.find((one) => one.node.status().standing !== "closed") as NodeCluster;
+    const last = clusters.find((one) => one.node.status().lifecycle !== "closed") as NodeCluster;
     await last.kv.put("key", "one is left");
-    expect(await errorFrom(last.members.remove(last.node.id))).toMatchObject({ code: "CHANGE_REFUSED" });
+    expect(await errorFrom(last.members.remove(last.node.id))).toMatchObject({
+      code: "MEMBERSHIP_CHANGE_REJECTED",
+    });
   });
 });
 
@@ -259,7 +261,7 @@ describe("a node whose storage fails", () => {
     expect(put.message).toContain("The embedded node stopped");
     expect(await errorFrom(node.node.closed)).toMatchObject({ code: "STORAGE_FAILED" });
     expect(node.server.connections).toBe(0);
-    expect(node.server.requestsUnderWay).toBe(0);
+    expect(node.server.requestsInFlight).toBe(0);
   });
 });
 
@@ -314,11 +316,17 @@ describe("invalid options", () => {
     const one = { a: "ws://127.0.0.1:7101" };
     const cases: [Parameters<typeof join>[0], RegExp][] = [
       [{ id: "a b" }, /Invalid node id "a b"/],
-      [{ id: "a", memory: true, dataDir: "./data" }, /memory and dataDir \(\.\/data\) cannot be used together/],
+      [
+        { id: "a", memory: true, dataDir: "./data" },
+        /memory and dataDir \(\.\/data\) cannot be used together/,
+      ],
       [{ id: "d", peers, memory: true }, /include this node \(d\), but lists a, b, c/],
       [{ id: "a", peers, insecure: true }, /requires dataDir because the cluster has 3 nodes/],
       [{ id: "a", peers: { ...peers, b: peers.a }, memory: true }, /a and b the same address/],
-      [{ id: "a", peers: { ...peers, b: "ws://10.0.0.2:0" }, memory: true }, /b in peers .* cannot use port 0/],
+      [
+        { id: "a", peers: { ...peers, b: "ws://10.0.0.2:0" }, memory: true },
+        /b in peers .* cannot use port 0/,
+      ],
       [{ id: "a", peers: one, listen: "ws://127.0.0.1:0" }, /cannot use port 0 with peers/],
       [{ id: "a", peers, memory: true }, /can be reached from other machines/],
       [{ id: "a", listen: "ws://0.0.0.0:7101" }, /can be reached from other machines/],
@@ -327,11 +335,11 @@ describe("invalid options", () => {
       [{ id: "a", sessionTtlMs: 1_100 }, /sessionTtlMs \(1100\).*at least 1200.*\(300\)/],
       [{ id: "a", requestTimeoutMs: 0 }, /requestTimeoutMs is 0/],
     ];
-    for (const [options, sentence] of cases) {
+    for (const [options, message] of cases) {
       const error = await errorFrom(join(options));
       expect(error).toBeInstanceOf(QuorateError);
       expect(error.code).toBe("INVALID_OPTIONS");
-      expect(error.message).toMatch(sentence);
+      expect(error.message).toMatch(message);
     }
     const eight = Object.fromEntries([..."abcdefgh"].map((id, at) => [id, `ws://10.0.0.${at + 1}:7101`]));
     expect((await errorFrom(join({ id: "a", peers: eight, memory: true }))).message).toMatch(

@@ -8,7 +8,7 @@ afterEach(async () => {
   await Promise.all(started.splice(0).map((cluster) => cluster.close()));
 });
 
-async function alone(): Promise<NodeCluster> {
+async function singleNode(): Promise<NodeCluster> {
   const cluster = await join({ id: "a" });
   started.push(cluster);
   return cluster;
@@ -16,7 +16,7 @@ async function alone(): Promise<NodeCluster> {
 
 describe("a list of leases", () => {
   it("is complete even if the lease data exceeds one frame", async () => {
-    const { lease } = await alone();
+    const { lease } = await singleNode();
     const names = Array.from({ length: 300 }, (_, n) => `shard/${String(n).padStart(3, "0")}`);
     const data = new Uint8Array(65_000);
     await Promise.all(names.map((name) => lease.acquire(name, { data })));
@@ -29,7 +29,7 @@ describe("a list of leases", () => {
 
 describe("many large reads at once", () => {
   it("are all answered", async () => {
-    const { kv } = await alone();
+    const { kv } = await singleNode();
     for (let n = 0; n < 16; n += 1) await kv.put(`k${n}`, new Uint8Array(65_000));
     const pages = await Promise.all(Array.from({ length: 150 }, () => kv.list({ prefix: "" })));
     expect(pages.every(({ entries }) => entries.length === 16)).toBe(true);

@@ -1,10 +1,10 @@
 /** Runs the lease timers in virtual time on a fake Raft node. */
 import { type Command, encodeProposal, type LeaseReport, type Origin } from "@quorate/client/protocol";
-import { createMachineHost, LeaseClock, type MachineHost } from "@quorate/kv/internal";
+import { createMachineHost, LeaseTimers, type MachineHost } from "@quorate/kv/internal";
 import { beginGrace, getLease, hashState } from "@quorate/kv/machine";
 import { QuorateError, silentLogger } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type ManyTimers, manyTimers } from "../client/manyTimers.ts";
+import { type VirtualClock, virtualClock } from "../client/manyTimers.ts";
 import { acquireCommand } from "../machine/party.ts";
 import { settle } from "../transport/world.ts";
 import { FakeRaftNode } from "./fakeRaftNode.ts";
@@ -12,30 +12,30 @@ import { FakeRaftNode } from "./fakeRaftNode.ts";
 const ttlMs = 4_000;
 const claimWindowMs = 1_000;
 
-let clock: ManyTimers;
+let clock: VirtualClock;
 let host: MachineHost;
 let node: FakeRaftNode;
-let leaseClock: LeaseClock;
-let heardMs: number;
+let leaseTimers: LeaseTimers;
+let lastSeenMs: number;
 let sequence: number;
 
 beforeEach(() => {
-  clock = manyTimers();
+  clock = virtualClock();
   host = createMachineHost();
   node = new FakeRaftNode(host.machine);
-  heardMs = clock.bootMs();
+  lastSeenMs = clock.bootMs();
   sequence = 0;
-  leaseClock = new LeaseClock(
-    { node, clock, logger: silentLogger, store: host.store, heardMs: () => heardMs },
+  leaseTimers = new LeaseTimers(
+    { node, clock, logger: silentLogger, store: host.store, lastSeenMs: () => lastSeenMs },
     { claimWindowMs, retryMs: 200 },
   );
-  host.onLeasesChanged = ({ leases }) => leaseClock.changed(leases);
-  host.onApplied = () => leaseClock.applied();
-  leaseClock.begin(1);
+  host.onLeasesChanged = ({ leases }) => leaseTimers.changed(leases);
+  host.onApplied = () => leaseTimers.applied();
+  leaseTimers.begin(1);
 });
 
 afterEach(() => {
-  leaseClock.end();
+  leaseTimers.end();
   expect(clock.timers).toBe(0);
 });
 
@@ -70,15 +70,15 @@ describe("a grant to a waiter", () => {
     commit({ kind: "claimLease", lease: { name: "x", term: 3 } }, 3);
     await clock.pass(3 * claimWindowMs);
     expect(x()).toMatchObject({ session: 3, term: 3, state: "held" });
-    expect(leaseClock.timers).toBe(0);
+    expect(leaseTimers.timers).toBe(0);
   });
 
   it("gets a full claim window under a new leader", async () => {
     threeOnX();
     commit({ kind: "releaseLease", lease: { name: "x", term: 1 } }, 1);
     await clock.pass(claimWindowMs - 100);
-    node.turnTo(2, true);
-    leaseClock.begin(2);
+    node.startTerm(2, true);
+    leaseTimers.begin(2);
     await clock.pass(claimWindowMs - 10);
     expect(x().session).toBe(2);
     await clock.pass(20);
@@ -88,7 +88,7 @@ describe("a grant to a waiter", () => {
   it("uses one timer for several names", async () => {
     threeOnX(0, ["x", "y"]);
     commit({ kind: "releaseLease", lease: { name: "y", term: 1 } }, 1);
-    expect(leaseClock.timers).toBe(1);
+    expect(leaseTimers.timers).toBe(1);
     await clock.pass(claimWindowMs + 10);
     expect([x().session, getLease(host.store, "y").session]).toEqual([3, 3]);
     expect(node.proposed).toHaveLength(1);
@@ -99,10 +99,10 @@ describe("a revocation", () => {
   it("completes one TTL after the holder's last keep-alive before the break", async () => {
     threeOnX();
     await clock.pass(3_000);
-    heardMs = clock.bootMs() - 1_000;
+    lastSeenMs = clock.bootMs() - 1_000;
     commit({ kind: "breakLease", name: "x", afterMs: 0, force: false });
     // Responses to later keep-alives report the break, so they do not extend the lease.
-    heardMs = clock.bootMs() + 500;
+    lastSeenMs = clock.bootMs() + 500;
     await clock.pass(2_990);
     expect(x()).toMatchObject({ session: 1, state: "ending" });
     await clock.pass(20);
@@ -113,9 +113,9 @@ describe("a revocation", () => {
     threeOnX();
     commit({ kind: "breakLease", name: "x", afterMs: 0, force: false });
     await clock.pass(3_000);
-    node.turnTo(2, true);
-    heardMs = clock.bootMs();
-    leaseClock.begin(2);
+    node.startTerm(2, true);
+    lastSeenMs = clock.bootMs();
+    leaseTimers.begin(2);
     await clock.pass(ttlMs - 10);
     expect(x().session).toBe(1);
     await clock.pass(20);
@@ -151,7 +151,7 @@ describe("a delayed break", () => {
 describe("a lock delay", () => {
   it("ends after its duration", async () => {
     threeOnX(500);
-    commit({ kind: "expireSessions", office: 1, sessions: [{ session: 1, renewals: 0 }] });
+    commit({ kind: "expireSessions", leaderTerm: 1, sessions: [{ session: 1, renewals: 0 }] });
     await clock.pass(490);
     expect(x()).toMatchObject({ state: "delayed", session: 0 });
     await clock.pass(20);
@@ -161,9 +161,9 @@ describe("a lock delay", () => {
 
 describe("the grace period after a restore", () => {
   beforeEach(() => {
-    leaseClock.end();
+    leaseTimers.end();
     beginGrace(host.store, 20_000);
-    leaseClock.begin(1);
+    leaseTimers.begin(1);
   });
 
   it("ends after its duration, and the first waiter gets the lease", async () => {
@@ -197,9 +197,9 @@ describe("many waiters at the end of the grace period", () => {
   }
 
   beforeEach(() => {
-    leaseClock.end();
+    leaseTimers.end();
     beginGrace(host.store, 20_000);
-    leaseClock.begin(1);
+    leaseTimers.begin(1);
     commit({ kind: "openSession", ttlMs: Number.POSITIVE_INFINITY });
     for (let n = 0; n < crowd; n += 1) {
       if (n % 1_000 === 0) commit({ kind: "openSession", ttlMs: Number.POSITIVE_INFINITY });
@@ -216,40 +216,40 @@ describe("many waiters at the end of the grace period", () => {
   });
 
   it("get their leases one batch at a time", async () => {
-    let [mostAtOnce, underWay] = [0, 0];
+    let [mostAtOnce, inFlight] = [0, 0];
     let before = 0;
     node.onPropose = async () => {
-      underWay += 1;
+      inFlight += 1;
       mostAtOnce = Math.max(mostAtOnce, granted() - before);
       before = granted();
-      expect(underWay).toBe(1);
+      expect(inFlight).toBe(1);
       await new Promise<void>((resolve) => clock.after(5, resolve));
-      underWay -= 1;
+      inFlight -= 1;
     };
     await clock.pass(20_010 + claimWindowMs / 2);
     expect(granted()).toBe(1.5 * crowd);
     expect(mostAtOnce).toBeLessThanOrEqual(2 * 1_024);
     node.onPropose = () => undefined;
-    leaseClock.end();
+    leaseTimers.end();
   });
 
   it("all get their leases if the leader changes between batches", async () => {
     node.onPropose = () => new Promise((resolve) => clock.after(5, resolve));
     while (granted() === 0) await clock.pass(20);
-    leaseClock.end();
-    node.turnTo(2, true);
+    leaseTimers.end();
+    node.startTerm(2, true);
     expect(granted()).toBeLessThan(crowd);
-    leaseClock.begin(2);
+    leaseTimers.begin(2);
     await clock.pass(claimWindowMs / 2);
     expect(granted()).toBe(1.5 * crowd);
-    leaseClock.end();
+    leaseTimers.end();
   });
 });
 
 describe("a proposal that failed", () => {
   it("is retried, but only while the node is the leader", async () => {
     threeOnX(500);
-    commit({ kind: "expireSessions", office: 1, sessions: [{ session: 1, renewals: 0 }] });
+    commit({ kind: "expireSessions", leaderTerm: 1, sessions: [{ session: 1, renewals: 0 }] });
     let failures = 2;
     node.onPropose = () => {
       failures -= 1;
@@ -260,7 +260,7 @@ describe("a proposal that failed", () => {
     await settle();
     expect(node.proposed).toHaveLength(3);
     expect(x().session).toBe(2);
-    leaseClock.end();
+    leaseTimers.end();
     await clock.pass(10 * claimWindowMs);
     expect(node.proposed).toHaveLength(3);
   });
@@ -278,14 +278,14 @@ describe("with a new leader every 500 ms", () => {
     for (const chunk of host.machine.view().chunks()) restoration.add(chunk);
     restoration.finish();
     expect(hashState(host.store)).toBe(before);
-    node.turnTo(term, true);
-    heardMs = clock.bootMs();
-    leaseClock.begin(term);
+    node.startTerm(term, true);
+    lastSeenMs = clock.bootMs();
+    leaseTimers.begin(term);
   }
 
   const release = (): void => commit({ kind: "releaseLease", lease: { name: "x", term: 1 } }, 1);
   const expire = (): void =>
-    commit({ kind: "expireSessions", office: 1, sessions: [{ session: 1, renewals: 0 }] });
+    commit({ kind: "expireSessions", leaderTerm: 1, sessions: [{ session: 1, renewals: 0 }] });
 
   it.each<[string, number, () => void]>([
     ["a claim window", claimWindowMs, release],

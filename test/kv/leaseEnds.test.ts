@@ -1,20 +1,20 @@
 import { type ByteString, byteStringOf, type GrantEnd } from "@quorate/client/protocol";
 import { silentLogger } from "@quorate/raft";
 import { beforeEach, describe, expect, it } from "vitest";
-import { flappingLosses, flappingWindowMs, LeaseEnds } from "../../packages/kv/src/server/leaseEnds.ts";
-import { manyTimers } from "../client/manyTimers.ts";
+import { flappingLosses, flappingWindowMs, LeaseStats } from "../../packages/kv/src/server/leaseEnds.ts";
+import { virtualClock } from "../client/manyTimers.ts";
 
-const clock = manyTimers();
+const clock = virtualClock();
 let warnings: string[];
-let ends: LeaseEnds;
+let ends: LeaseStats;
 
 beforeEach(() => {
   warnings = [];
-  ends = new LeaseEnds(clock, {
+  ends = new LeaseStats(clock, {
     ...silentLogger,
-    warn: (_facts: unknown, sentence: string) => void warnings.push(sentence),
+    warn: (_fields: unknown, message: string) => void warnings.push(message),
   });
-  ends.officeBegun();
+  ends.leadershipGained();
 });
 
 function end(name: ByteString, how: GrantEnd, times = 1): void {
@@ -25,16 +25,16 @@ describe("flapping detection", () => {
   it("logs once and shows a status warning while the lease is flapping", () => {
     end("x", "expired", flappingLosses - 2);
     end("x", "lost");
-    expect([ends.flapping, ends.complaints, warnings]).toEqual([[], [], []]);
+    expect([ends.flapping, ends.warnings, warnings]).toEqual([[], [], []]);
     end("x", "revoked");
     expect(ends.flapping).toEqual(["x"]);
     end("x", "revoked", 2);
-    expect(ends.complaints).toEqual([
+    expect(ends.warnings).toEqual([
       expect.stringMatching(/^The lease "x" was lost 5 times within 5 minutes/),
     ]);
-    expect(warnings).toEqual(ends.complaints);
+    expect(warnings).toEqual(ends.warnings);
     clock.stall(flappingWindowMs + 1);
-    expect([ends.flapping, ends.complaints]).toEqual([[], []]);
+    expect([ends.flapping, ends.warnings]).toEqual([[], []]);
   });
 
   it("ignores releases, and single losses of many leases", () => {
@@ -62,19 +62,19 @@ describe("flapping detection", () => {
   });
 
   it("counts only losses in the current leader term", () => {
-    ends.officeLost();
+    ends.leadershipLost();
     end("x", "expired", 10);
-    ends.officeBegun();
+    ends.leadershipGained();
     end("x", "expired", flappingLosses - 1);
     expect(ends.flapping).toEqual([]);
     end("x", "unclaimed");
     expect(ends.flapping).toEqual(["x"]);
-    ends.officeLost();
+    ends.leadershipLost();
     expect(ends.flapping).toEqual([]);
   });
 
   it("shows the lease name as Unicode text", () => {
     end(byteStringOf(Buffer.from("größe")), "expired", flappingLosses);
-    expect(ends.complaints[0]).toContain('"größe"');
+    expect(ends.warnings[0]).toContain('"größe"');
   });
 });

@@ -1,4 +1,4 @@
-import { answerMemberRequest } from "@quorate/kv/internal";
+import { handleMemberRequest } from "@quorate/kv/internal";
 import {
   asIndex,
   asTerm,
@@ -20,23 +20,23 @@ const request = {
   votes: true,
 };
 
-function leader(configuration: Configuration, facts: { configurationIndex: number; commitIndex: number }) {
-  const asked: (readonly MemberChange[])[] = [];
-  const index = asIndex(facts.configurationIndex);
+function leader(configuration: Configuration, info: { configurationIndex: number; commitIndex: number }) {
+  const calls: (readonly MemberChange[])[] = [];
+  const index = asIndex(info.configurationIndex);
   const status = {
     member: a.id,
     role: "leader",
     clusterId: "c".repeat(32),
     configuration,
     configurationIndex: index,
-    commitIndex: asIndex(facts.commitIndex),
+    commitIndex: asIndex(info.commitIndex),
   } as unknown as NodeStatus;
   return {
-    asked,
+    calls,
     status: () => status,
     readIndex: async () => ({ index, term: asTerm(1), asLeader: true }),
     changeMembers: async (changes: readonly MemberChange[]) => {
-      asked.push(changes);
+      calls.push(changes);
       return { index, configuration };
     },
   };
@@ -47,47 +47,47 @@ const withJoiner: Configuration = {
   learners: [{ ...joiner, promotes: true, replaces: undefined }],
 };
 
-const sameRelease = { shown: 2, required: () => 2 };
+const sameRelease = { supported: 2, required: () => 2 };
 
 describe("a join request", () => {
   it("adds the node, or replaces the member with the same node id", async () => {
     const node = leader(votersOnly([a]), { configurationIndex: 0, commitIndex: 9 });
-    await answerMemberRequest(node, request, sameRelease);
-    expect(node.asked).toEqual([[{ kind: "add", member: joiner, promotes: true }]]);
+    await handleMemberRequest(node, request, sameRelease);
+    expect(node.calls).toEqual([[{ kind: "add", member: joiner, promotes: true }]]);
     const wiped = memberId("a" as NodeId, "00000000000000a2");
-    await answerMemberRequest(node, { ...request, member: wiped }, sameRelease);
-    expect(node.asked[1]).toEqual([{ kind: "replace", id: a.id, by: { ...joiner, id: wiped } }]);
+    await handleMemberRequest(node, { ...request, member: wiped }, sameRelease);
+    expect(node.calls[1]).toEqual([{ kind: "replace", id: a.id, by: { ...joiner, id: wiped } }]);
   });
 
   it("succeeds only after the change is committed", async () => {
     const committed = leader(withJoiner, { configurationIndex: 7, commitIndex: 7 });
     expect(
-      (await answerMemberRequest(committed, request, sameRelease)).members.map((one) => one.member),
+      (await handleMemberRequest(committed, request, sameRelease)).members.map((one) => one.member),
     ).toContain(joiner.id);
     const open = leader(withJoiner, { configurationIndex: 7, commitIndex: 6 });
-    await expect(answerMemberRequest(open, request, sameRelease)).rejects.toMatchObject({
-      code: "CHANGE_REFUSED",
+    await expect(handleMemberRequest(open, request, sameRelease)).rejects.toMatchObject({
+      code: "MEMBERSHIP_CHANGE_REJECTED",
       retryable: true,
       outcome: "none",
     });
-    expect([...committed.asked, ...open.asked]).toEqual([]);
+    expect([...committed.calls, ...open.calls]).toEqual([]);
   });
 
   it("updates the address of a learner that has moved", async () => {
     const node = leader(withJoiner, { configurationIndex: 7, commitIndex: 7 });
     const endpoint = "ws://10.0.0.9:7101";
-    await answerMemberRequest(node, { ...request, endpoint }, sameRelease);
-    expect(node.asked).toEqual([[{ kind: "move", id: joiner.id, address: endpoint }]]);
+    await handleMemberRequest(node, { ...request, endpoint }, sameRelease);
+    expect(node.calls).toEqual([[{ kind: "move", id: joiner.id, address: endpoint }]]);
   });
 
   it("is rejected permanently if the node's version is too old", async () => {
     const node = leader(votersOnly([a]), { configurationIndex: 0, commitIndex: 9 });
-    const older = { shown: 1, required: () => 2 };
-    await expect(answerMemberRequest(node, request, older)).rejects.toMatchObject({
-      code: "CHANGE_REFUSED",
+    const older = { supported: 1, required: () => 2 };
+    await expect(handleMemberRequest(node, request, older)).rejects.toMatchObject({
+      code: "MEMBERSHIP_CHANGE_REJECTED",
       retryable: false,
       message: expect.stringContaining("supports state machine version 1"),
     });
-    expect(node.asked).toEqual([]);
+    expect(node.calls).toEqual([]);
   });
 });

@@ -13,10 +13,10 @@ import {
 } from "@quorate/kv/machine";
 import {
   type DirectoryStore,
+  formatNewCluster,
   makeNewCluster,
   type NewCluster,
   type NewClusterOptions,
-  newClusterSentences,
   readDirectoryStore,
 } from "@quorate/kv/recovery";
 import { asIndex, asTerm, type NodeId } from "@quorate/raft";
@@ -67,18 +67,18 @@ const acquireX = acquireCommand(["x"], "");
 
 async function madeOf(
   { store, index }: OldStore,
-  grantsAtOnce?: boolean,
+  skipGracePeriod?: boolean,
   options: Partial<NewClusterOptions> = {},
 ): Promise<{ made: NewCluster; found: DirectoryStore }> {
   const directory = temporaryDirectory();
   const made = await makeNewCluster(
-    { store, boundary: { index: asIndex(index), term: asTerm(3) } },
+    { store, lastIncluded: { index: asIndex(index), term: asTerm(3) } },
     {
       ...options,
       directory,
       nodeId: "n" as NodeId,
       address: "ws://127.0.0.1:7101",
-      ...(grantsAtOnce === undefined ? {} : { grantsAtOnce }),
+      ...(skipGracePeriod === undefined ? {} : { skipGracePeriod }),
     },
   );
   return { made, found: await readDirectoryStore(directory) };
@@ -97,26 +97,26 @@ describe("a restored cluster", () => {
     expect(getPair(found.store, "alive")).toBeUndefined();
     expect(getPair(found.store, "plain")?.modRevision).toBe(1);
     expect(revision(found.store)).toBeGreaterThanOrEqual(nowMicros);
-    expect(found.boundary.index).toBeGreaterThan(index);
-    expect(found.boundary.term).toBe(3);
+    expect(found.lastIncluded.index).toBeGreaterThan(index);
+    expect(found.lastIncluded.term).toBe(3);
   });
 
   it("grants no lease during the restore or for the longest old TTL", async () => {
     const { made, found } = await madeOf(oldStore());
-    expect(made).toMatchObject({ graceMs: 60_000, endlessSessionsEnded: 0 });
+    expect(made).toMatchObject({ graceMs: 60_000, infiniteSessionsEnded: 0 });
     expect(found.store.graceMs).toBe(60_000);
     expect(getLease(found.store, "x")).toMatchObject({ state: "delayed", transitions: 1, waiting: 0 });
-    expect(newClusterSentences(made).join(" ")).toContain("The cluster grants no lease until 60 s after");
+    expect(formatNewCluster(made).join(" ")).toContain("The cluster grants no lease until 60 s after");
   });
 
   it("can skip the grace period, and reports sessions with an infinite TTL", async () => {
     const { made, found } = await madeOf(oldStore(Number.POSITIVE_INFINITY), true);
-    expect(made).toMatchObject({ graceMs: 0, endlessSessionsEnded: 1 });
+    expect(made).toMatchObject({ graceMs: 0, infiniteSessionsEnded: 1 });
     expect(found.store.graceMs).toBe(0);
     expect(getLease(found.store, "x")).toMatchObject({ state: "free", transitions: 1 });
-    const told = newClusterSentences(made).join(" ");
-    expect(told).toContain("1 of them had no time to live");
-    expect(told).toContain("The cluster grants leases immediately");
+    const reported = formatNewCluster(made).join(" ");
+    expect(reported).toContain("1 of them had no time to live");
+    expect(reported).toContain("The cluster grants leases immediately");
   });
 
   it("starts at the wall clock in microseconds, or at minRevision if that is higher", async () => {
@@ -148,7 +148,7 @@ describe("a restored cluster", () => {
     expect(newest).toBeGreaterThan(90);
     const renewed: OldStore = oldStore();
     Object.assign(renewed.store, found.store);
-    renewed.index = found.boundary.index;
+    renewed.index = found.lastIncluded.index;
     renewed.apply({ kind: "openSession", ttlMs: 5_000 });
     const session = renewed.index;
     const granted = renewed.apply(acquireX, { kind: "session", session, sequence: 1, ackedBelow: 1 });

@@ -4,28 +4,31 @@ import { describe, expect, it } from "vitest";
 
 type Loose = Record<string, (...given: readonly unknown[]) => Promise<unknown>>;
 
-const refused = (sentence: string) => ({
+const refused = (message: string) => ({
   code: "INVALID_OPTIONS",
-  message: expect.stringContaining(sentence),
+  message: expect.stringContaining(message),
 });
 const strange = { strangeOption: 5 };
 
 describe("join", () => {
   it.each([
-    [{ endpoints: [] }, "endpoints is no option of join(): pass it to connect()."],
-    [{ ttlMs: 5 }, "ttlMs is no option of join(): use sessionTtlMs instead."],
-    [{ datadir: "x" }, "datadir is no option of join(): it takes dataDir."],
-    [{ snapshots: { every: 5 } }, "every is no option of snapshots of join(): it takes everyEntries, "],
+    [{ endpoints: [] }, "Unknown option endpoints for join(): pass it to connect()."],
+    [{ ttlMs: 5 }, "Unknown option ttlMs for join(): use sessionTtlMs instead."],
+    [{ datadir: "x" }, "Unknown option datadir for join(): the closest match is dataDir."],
+    [
+      { snapshots: { every: 5 } },
+      "Unknown option every for snapshots of join(): valid options are everyEntries, ",
+    ],
     [
       { electionTimeoutMs: { min: 1_500, maximum: 3_000 } },
-      "maximum is no option of electionTimeoutMs of join(): it takes min, max.",
+      "Unknown option maximum for electionTimeoutMs of join(): valid options are min, max.",
     ],
     [
       { tls: { certificate: "x" }, listen: "ws://127.0.0.1:0" },
-      "certificate is no option of tls: it takes cert, key, ca, requireClientCertificate.",
+      "Unknown option certificate for tls: valid options are cert, key, ca, requireClientCertificate.",
     ],
-  ])("rejects the unknown option in %j", async (options, sentence) => {
-    await expect(join({ id: "a", ...options } as never)).rejects.toMatchObject(refused(sentence));
+  ])("rejects the unknown option in %j", async (options, message) => {
+    await expect(join({ id: "a", ...options } as never)).rejects.toMatchObject(refused(message));
   });
 });
 
@@ -51,16 +54,16 @@ describe("leases, watches, transactions and the node", () => {
     for (const [call, before] of Object.entries(called)) {
       const [subject = "", method = ""] = call.split(".");
       await expect(objects[subject]?.[method]?.(...before, strange)).rejects.toMatchObject(
-        refused(`strangeOption is no option of ${call}(): it takes `),
+        refused(`Unknown option strangeOption for ${call}(): valid options are `),
       );
     }
     lease.check();
     await watch.return();
     const handedOver = cluster.node.transferLeadership(strange as never);
     await expect(handedOver).rejects.toMatchObject(
-      refused("no option of node.transferLeadership(): it takes "),
+      refused(" for node.transferLeadership(): valid options are "),
     );
     const lock = (): unknown => (cluster.lock as (...given: unknown[]) => unknown)("x", strange);
-    expect(lock).toThrow("strangeOption is no option of cluster.lock(): it takes none.");
+    expect(lock).toThrow("Unknown option strangeOption for cluster.lock(): it accepts no options.");
   });
 });

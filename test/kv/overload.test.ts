@@ -11,12 +11,12 @@ import { type ClientServer, createMachineHost, type ServerLimits } from "@quorat
 import { type ChannelHandlers, Scheduler } from "@quorate/raft";
 import { pack } from "@quorate/transport/links";
 import { afterEach, describe, expect, it, vi } from "vitest";
-import { type ManyTimers, manyTimers } from "../client/manyTimers.ts";
+import { type VirtualClock, virtualClock } from "../client/manyTimers.ts";
 import { settle } from "../transport/world.ts";
 import { ClientWire, connect, serverOf } from "./clientWire.ts";
 import { FakeRaftNode, Gate } from "./fakeRaftNode.ts";
 
-let clock: ManyTimers;
+let clock: VirtualClock;
 let node: FakeRaftNode;
 let server: ClientServer;
 const stepsPerTurn = 50;
@@ -24,7 +24,7 @@ const stepsPerTurn = 50;
 function serve(limits: Partial<ServerLimits> = {}): void {
   const host = createMachineHost();
   let steps = 0;
-  clock = manyTimers();
+  clock = virtualClock();
   node = new FakeRaftNode(host.machine);
   node.scheduler = new Scheduler(
     { nowMs: () => steps++, defer: clock.defer },
@@ -55,12 +55,12 @@ const manyGets: Transaction = {
 /** Waits until `wire` has `count` responses. Returns the most that arrived in one turn. */
 async function mostPerTurn(wire: ClientWire, count: number): Promise<number> {
   let most = 0;
-  for (let turns = 0; wire.answers.length < count && turns < 5_000; turns += 1) {
-    const before = wire.answers.length;
+  for (let turns = 0; wire.responses.length < count && turns < 5_000; turns += 1) {
+    const before = wire.responses.length;
     await turn();
-    most = Math.max(most, wire.answers.length - before);
+    most = Math.max(most, wire.responses.length - before);
   }
-  expect(wire.answers.length).toBe(count);
+  expect(wire.responses.length).toBe(count);
   return most;
 }
 
@@ -73,9 +73,9 @@ describe("the time budget", () => {
     );
     busy.raw(frame);
     frame.fill(0xc1);
-    other.ask(get);
+    other.request(get);
     await mostPerTurn(other, 1);
-    expect(busy.answers.length).toBeLessThan(500);
+    expect(busy.responses.length).toBeLessThan(500);
     expect(await mostPerTurn(busy, 5_000)).toBeLessThanOrEqual(2 * stepsPerTurn);
   });
 
@@ -88,7 +88,7 @@ describe("the time budget", () => {
     const frame = pack(requestsToWire([{ id: 1, timeoutMs: 1, body: execute(put("k", 50_000)) }]));
     wire.raw(Buffer.concat([frame], frame.length + extra));
     await settle();
-    expect(wire.closedBecause).toContain("malformed request frame");
+    expect(wire.closeReason).toContain("malformed request frame");
   });
 
   it("spreads reads that are confirmed together", async () => {
@@ -96,7 +96,7 @@ describe("the time budget", () => {
     const gate = new Gate();
     node.onRead = () => gate.promise;
     const wire = connected();
-    wire.ask(...times(400, get));
+    wire.request(...times(400, get));
     await settle();
     gate.open();
     expect(await mostPerTurn(wire, 400)).toBeLessThanOrEqual(2 * stepsPerTurn);
@@ -109,15 +109,15 @@ describe("the time budget", () => {
     "delivers %i revisions to many watches in order with a history of %i",
     async (count, historyRevisions) => {
       serve();
-      node.commit(encode({ kind: "limitStore", limits: { historyRevisions } }));
+      node.commit(encode({ kind: "setLimits", limits: { historyRevisions } }));
       const wire = connected();
-      wire.ask(...times(70, watch));
+      wire.request(...times(70, watch));
       await mostPerTurn(wire, 70);
-      wire.answers.length = 0;
+      wire.responses.length = 0;
       for (let n = 0; n < count; n += 1) node.commit(encode(put("k")));
       expect(await mostPerTurn(wire, 70 * count)).toBeLessThanOrEqual(2 * stepsPerTurn);
       const seen = times(71, 0);
-      for (const { id, body } of wire.answers)
+      for (const { id, body } of wire.responses)
         if (body.kind === "changed" && seen[id] === body.revision - 1) seen[id] = body.revision;
       expect(seen.slice(1)).toEqual(times(70, count));
     },
@@ -127,7 +127,7 @@ describe("the time budget", () => {
     serve();
     for (let n = 0; n < 20_000; n += 1) node.commit(encode(put(`k${n % 100}`)));
     const wire = connected();
-    wire.ask({
+    wire.request({
       kind: "list",
       range,
       limit: 2,
@@ -138,11 +138,11 @@ describe("the time budget", () => {
       count: true,
     });
     await turn();
-    expect(wire.answers).toEqual([]);
+    expect(wire.responses).toEqual([]);
     node.commit(encode(put("a")));
-    node.commit(encode({ kind: "limitStore", limits: { historyRevisions: 1 } }));
+    node.commit(encode({ kind: "setLimits", limits: { historyRevisions: 1 } }));
     await mostPerTurn(wire, 1);
-    expect(wire.answers[0]?.body).toMatchObject({
+    expect(wire.responses[0]?.body).toMatchObject({
       count: 50,
       more: true,
       pairs: [{ modRevision: 1 }, { modRevision: 2 }],
@@ -170,9 +170,9 @@ describe("expensive writes", () => {
     node.onPropose = () => gate.promise;
     node.proposed.length = 0;
     const [busy, gone, other] = [connected(), connected(), connected()];
-    busy.ask(...times(11, execute(manyGets)), { kind: "keepAlive", session: 1 });
-    gone.ask(execute(manyGets));
-    other.ask(execute(put("other")));
+    busy.request(...times(11, execute(manyGets)), { kind: "keepAlive", session: 1 });
+    gone.request(execute(manyGets));
+    other.request(execute(put("other")));
     await settle();
     expect(busy.codes()).toEqual(["OVERLOADED", "keptAlive"]);
     expect(node.proposed).toHaveLength(1);
@@ -194,7 +194,7 @@ describe("expensive writes", () => {
     serve();
     const session = node.commit(encode({ kind: "openSession", ttlMs: 10_000 })).index;
     node.commit(
-      encode({ kind: "raiseVersion", office: 1, version: createMachineHost().machine.versions.known }),
+      encode({ kind: "raiseVersion", leaderTerm: 1, version: createMachineHost().machine.versions.known }),
     );
     let sequence = 0;
     const run = (command: Command): string =>
@@ -213,7 +213,7 @@ describe("expensive writes", () => {
         names: times(25, 0).map((_, m) => `${n}/${10 + m}`),
         wait: true,
         priority: 0,
-        asksHandover: false,
+        requestHandover: false,
         holder: "h",
         data: new Uint8Array(),
         format: "bytes",
@@ -242,17 +242,17 @@ describe("the memory bounds", () => {
     serve({ maxUnsentBytes: 4_000_000 });
     node.commit(encode(put("k", 100_000)));
     const slow = times(40, 0).map(() => connect(server, new SlowWire()));
-    for (const wire of slow) wire.ask(...times(5, request));
+    for (const wire of slow) wire.request(...times(5, request));
     await clock.pass(100);
     const healthy = connected();
-    healthy.ask(execute(put("small")), get);
+    healthy.request(execute(put("small")), get);
     await clock.pass(20);
     expect(healthy.codes()).toEqual(["executed"]);
     for (let n = 0; n < 50; n += 1) {
       expect(slow.reduce((sum, wire) => sum + wire.bufferedBytes, 0)).toBeLessThan(2_200_000);
       await clock.pass(100);
     }
-    expect([healthy.closedBecause, healthy.codes()]).toEqual([undefined, ["executed", "got"]]);
+    expect([healthy.closeReason, healthy.codes()]).toEqual([undefined, ["executed", "got"]]);
     for (const wire of slow) wire.hangUp();
     expect(server.unsent.bytes).toBe(0);
   });
@@ -261,9 +261,9 @@ describe("the memory bounds", () => {
     serve({ maxPendingBytes: 400_000 });
     node.onPropose = () => new Gate().promise;
     const [busy, other] = [connected(), connected()];
-    busy.ask(...times(5, execute(put("k", 100_000))));
+    busy.request(...times(5, execute(put("k", 100_000))));
     await settle();
-    other.ask(execute(put("k", 100_000)));
+    other.request(execute(put("k", 100_000)));
     await settle();
     expect([busy.codes(), other.codes()]).toEqual([times(3, "OVERLOADED"), []]);
   });
@@ -282,7 +282,7 @@ describe("the memory bounds", () => {
     await settle();
     expect([first.chunks, second.chunks]).toEqual([2, 1]);
     await clock.pass(10_000);
-    expect([first.closedBecause, second.closedBecause, second.chunks]).toEqual([
+    expect([first.closeReason, second.closeReason, second.chunks]).toEqual([
       "a frame did not arrive within 3000 ms",
       undefined,
       2,

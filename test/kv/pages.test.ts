@@ -4,10 +4,10 @@ import { join as pathOf } from "node:path";
 import { metricsText } from "@quorate/client/internal";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join, type NodeCluster } from "@quorate/kv";
-import { type AssembledNode, NodePages } from "@quorate/kv/internal";
+import { type AssembledNode, NodeRoutes } from "@quorate/kv/internal";
 import { systemClock } from "@quorate/raft";
 import { afterEach, describe, expect, it } from "vitest";
-import { watchPage } from "../../packages/kv/src/pages/watchPage.ts";
+import { handleWatch } from "../../packages/kv/src/pages/watchPage.ts";
 
 const ended: NodeCluster[] = [];
 
@@ -24,7 +24,7 @@ interface Answer {
 function get(cluster: NodeCluster, path: string, headers = {}, method = "GET"): Promise<Answer> {
   const url = new URL(path, cluster.node.address.replace("ws:", "http:"));
   return new Promise((resolve, reject) => {
-    const asked = request(url, { method, headers, agent: false }, (response) => {
+    const httpRequest = request(url, { method, headers, agent: false }, (response) => {
       let body = "";
       response.setEncoding("utf8").on("data", (part: string) => {
         body += part;
@@ -33,11 +33,11 @@ function get(cluster: NodeCluster, path: string, headers = {}, method = "GET"): 
         resolve({ status: response.statusCode ?? 0, type: response.headers["content-type"] ?? "", body });
       });
     });
-    asked.once("error", reject).end();
+    httpRequest.once("error", reject).end();
   });
 }
 
-async function alone(secret?: string): Promise<NodeCluster> {
+async function singleNode(secret?: string): Promise<NodeCluster> {
   const cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", secret });
   ended.push(cluster);
   await cluster.kv.put("key", "value");
@@ -46,7 +46,7 @@ async function alone(secret?: string): Promise<NodeCluster> {
 
 describe("a node's HTTP server", () => {
   it("reports liveness and readiness", async () => {
-    const cluster = await alone();
+    const cluster = await singleNode();
     expect(await get(cluster, "/healthz")).toMatchObject({ status: 200, body: "ok\n" });
     expect(await get(cluster, "/readyz?verbose")).toMatchObject({ status: 200, body: "ok\n" });
     expect(await get(cluster, "/other")).toMatchObject({ status: 404 });
@@ -67,13 +67,13 @@ describe("a node's HTTP server", () => {
   });
 
   it("counts a response as unsent until its request ends", async () => {
-    const node = (await alone()) as AssembledNode;
-    const pages = new NodePages();
-    pages.open({ ...node, clock: systemClock() });
+    const node = (await singleNode()) as AssembledNode;
+    const routes = new NodeRoutes();
+    routes.open({ ...node, clock: systemClock() });
     await node.kv.put("large", "v".repeat(500_000));
     const ended = new AbortController();
     const query = new URLSearchParams("key=large&from=1");
-    await pages.answer({
+    await routes.handle({
       path: "/v1/watch",
       query,
       isTrusted: true,
@@ -86,7 +86,7 @@ describe("a node's HTTP server", () => {
   });
 
   it("serves metrics in the Prometheus format", async () => {
-    const cluster = await alone();
+    const cluster = await singleNode();
     const { status, type, body } = await get(cluster, "/metrics");
     expect([status, type]).toEqual([200, "text/plain; version=0.0.4; charset=utf-8"]);
     expect(body).toMatch(/^quorate_store_keys 1$/m);
@@ -106,11 +106,11 @@ describe("a node's HTTP server", () => {
 
   it("serves exactly the documented metrics", async () => {
     const page = readFileSync(pathOf(import.meta.dirname, "../../docs/reference/metrics.md"), "utf8");
-    const told = [...page.matchAll(/^\| `(\w+)` \| (\w+) \| [^|]*\| (.+) \|$/gm)].map(
+    const documented = [...page.matchAll(/^\| `(\w+)` \| (\w+) \| [^|]*\| (.+) \|$/gm)].map(
       ([, name, kind, help]) => `# HELP ${name} ${help}\n# TYPE ${name} ${kind}`,
     );
-    const { body } = await get(await alone(), "/metrics");
-    expect(told).toEqual(body.match(/^# HELP .*\n# TYPE .*$/gm));
+    const { body } = await get(await singleNode(), "/metrics");
+    expect(documented).toEqual(body.match(/^# HELP .*\n# TYPE .*$/gm));
     // Labels that appear in the output must be documented too.
     const labelled = [...body.matchAll(/^(\w+?)(?:_bucket|_sum|_count)?\{(\w+)=/gm)];
     expect(labelled.length).toBeGreaterThan(10);
@@ -121,7 +121,7 @@ describe("a node's HTTP server", () => {
 
   it("requires the secret for metrics but not for health checks", async () => {
     const secret = "correct horse battery staple";
-    const cluster = await alone(secret);
+    const cluster = await singleNode(secret);
     expect(await get(cluster, "/metrics")).toMatchObject({ status: 401 });
     expect(await get(cluster, "/metrics", { authorization: "Bearer wrong" })).toMatchObject({ status: 401 });
     expect(await get(cluster, "/metrics", { authorization: `Bearer ${secret}` })).toMatchObject({
@@ -138,7 +138,7 @@ describe("the watch over HTTP", () => {
   }
 
   it("returns a starting revision, and then each change once, in order", async () => {
-    const cluster = await alone();
+    const cluster = await singleNode();
     const { next } = await ask(cluster, "prefix=jobs/");
     const waited = ask(cluster, `prefix=jobs/&from=${next}`);
     const first = await cluster.kv.put("jobs/1", { n: 1 });
@@ -173,10 +173,10 @@ describe("the watch over HTTP", () => {
     const kv = { watch: () => ({ next, return: async () => {} }) };
     const query = new URLSearchParams("key=k&from=1");
     const { signal } = new AbortController();
-    const asked = { path: "/v1/watch", query, isTrusted: true, disconnect: () => {}, signal };
-    const page = await watchPage(
+    const httpRequest = { path: "/v1/watch", query, isTrusted: true, disconnect: () => {}, signal };
+    const page = await handleWatch(
       { kv, clock: systemClock(), raft: { status: () => ({ clusterId: "c" }) } } as never,
-      asked,
+      httpRequest,
       async (make) => make(),
     );
     // The response includes both events of the second revision.
@@ -184,7 +184,7 @@ describe("the watch over HTTP", () => {
   });
 
   it("refuses to resume a watch of another cluster", async () => {
-    const cluster = await alone();
+    const cluster = await singleNode();
     const { next, cluster: id } = await ask(cluster, "key=k");
     const resume = (clusterId: unknown) =>
       ask(cluster, `key=k&from=${next}&cluster=${clusterId}&timeoutMs=0`);
@@ -193,7 +193,7 @@ describe("the watch over HTTP", () => {
   });
 
   it("returns no events on timeout", async () => {
-    const cluster = await alone();
+    const cluster = await singleNode();
     const { next } = await ask(cluster, "key=quiet");
     expect(await ask(cluster, `key=quiet&from=${next}&timeoutMs=50`)).toMatchObject({
       status: 200,
@@ -202,7 +202,7 @@ describe("the watch over HTTP", () => {
   });
 
   it("rejects invalid queries and compacted revisions", async () => {
-    const cluster = await alone();
+    const cluster = await singleNode();
     expect(await ask(cluster, "")).toMatchObject({ status: 400, error: { code: "INVALID_ARGUMENT" } });
     expect(await ask(cluster, "key=a&from=x")).toMatchObject({ status: 400 });
     await cluster.kv.limit({ historyRevisions: 1 });
@@ -211,22 +211,25 @@ describe("the watch over HTTP", () => {
   });
 
   it("requires the secret", async () => {
-    expect(await get(await alone("correct horse battery staple"), "/v1/watch?key=a")).toMatchObject({
+    expect(await get(await singleNode("correct horse battery staple"), "/v1/watch?key=a")).toMatchObject({
       status: 401,
     });
   });
 });
 
 it("all endpoints return 503 while the node starts", () => {
-  const asked = {
+  const httpRequest = {
     query: new URLSearchParams(),
     isTrusted: true,
     disconnect: () => {},
     signal: new AbortController().signal,
   };
-  const pages = new NodePages();
+  const routes = new NodeRoutes();
   for (const path of ["/healthz", "/readyz", "/metrics", "/v1/watch"]) {
-    expect(pages.answer({ ...asked, path })).toMatchObject({ status: 503, body: "This node is starting.\n" });
+    expect(routes.handle({ ...httpRequest, path })).toMatchObject({
+      status: 503,
+      body: "This node is starting.\n",
+    });
   }
 });
 

@@ -141,9 +141,9 @@ class Follower {
     const self = memberId(store.identity.nodeId, store.identity.incarnation);
     const voters = [self, leader].map((id) => ({ id, address: "ws://127.0.0.1:1" }));
     const restored =
-      store.standing.kind === "born"
-        ? store.standing.restored
-        : await store.bear({ clusterId: "c".repeat(32), configuration: votersOnly(voters) });
+      store.lifecycle.kind === "initialized"
+        ? store.lifecycle.restored
+        : await store.initialize({ clusterId: "c".repeat(32), configuration: votersOnly(voters) });
     if (restored.snapshot !== undefined) {
       this.restored += 1;
       await restoreMachine(this.host.machine, store.snapshots, restored.snapshot, {
@@ -205,7 +205,7 @@ class Follower {
       message: {
         kind: "appendRequest",
         term: this.log.at(-1)?.term ?? asTerm(1),
-        session: 1,
+        epoch: 1,
         prevIndex: asIndex(previous),
         prevTerm: this.log[previous - 1]?.term ?? asTerm(0),
         commitIndex: asIndex(commit),
@@ -265,27 +265,20 @@ describe("one log of commands", () => {
   it.each([
     ["that change keys", longHistories as fc.Arbitrary<Given>],
     ["that change leases", longLeaseHistories as fc.Arbitrary<Given>],
-  ])(
-    "%s gives the same results and state for any node options and restarts",
-    async (_, given) => {
-      let restored = 0;
-      await fc.assert(
-        fc.asyncProperty(
-          given,
-          fc.array(settings, { minLength: 1, maxLength: 3 }),
-          async (history, nodes) => {
-            const log = asEntries(history);
-            const expected = reference(log);
-            for (const setting of nodes) {
-              const follower = new Follower(setting, log);
-              expect(await follower.run()).toEqual(expected);
-              restored += follower.restored;
-            }
-          },
-        ),
-        { numRuns: 60 },
-      );
-      expect(restored, "restarts that began at a snapshot").toBeGreaterThan(0);
-    },
-  );
+  ])("%s gives the same results and state for any node options and restarts", async (_, given) => {
+    let restored = 0;
+    await fc.assert(
+      fc.asyncProperty(given, fc.array(settings, { minLength: 1, maxLength: 3 }), async (history, nodes) => {
+        const log = asEntries(history);
+        const expected = reference(log);
+        for (const setting of nodes) {
+          const follower = new Follower(setting, log);
+          expect(await follower.run()).toEqual(expected);
+          restored += follower.restored;
+        }
+      }),
+      { numRuns: 60 },
+    );
+    expect(restored, "restarts that began at a snapshot").toBeGreaterThan(0);
+  });
 });

@@ -1,26 +1,26 @@
 /** A session expirer on a fake Raft node, in virtual time. */
 import { type Command, encodeProposal } from "@quorate/client/protocol";
-import { createMachineHost, type MachineHost, SessionClock } from "@quorate/kv/internal";
+import { createMachineHost, type MachineHost, SessionExpirer } from "@quorate/kv/internal";
 import { silentLogger } from "@quorate/raft";
-import { type ManyTimers, manyTimers } from "../client/manyTimers.ts";
+import { type VirtualClock, virtualClock } from "../client/manyTimers.ts";
 import { expiredBy } from "./expiries.ts";
 import { FakeRaftNode } from "./fakeRaftNode.ts";
 
 export const ttlMs = 4_000;
 export const heartbeatMs = 50;
 /** Sessions per entry. */
-export const portion = 8;
+export const batchSize = 8;
 
-export class SessionScene {
-  readonly clock: ManyTimers = manyTimers();
+export class SessionFixture {
+  readonly clock: VirtualClock = virtualClock();
   readonly host: MachineHost = createMachineHost();
   readonly node: FakeRaftNode = new FakeRaftNode(this.host.machine);
 
-  start(): SessionClock {
+  start(): SessionExpirer {
     const { clock, host, node } = this;
-    const made = new SessionClock(
+    const made = new SessionExpirer(
       { node, clock, logger: silentLogger, store: host.store },
-      { heartbeatMs, electionTimeoutMinMs: 150, maxExpiriesAtOnce: portion, maxExpiriesUnderWay: 2 },
+      { heartbeatMs, electionTimeoutMinMs: 150, maxSessionsPerBatch: batchSize, maxBatchesInFlight: 2 },
     );
     host.onSessionOpened = (session) => made.opened(session);
     return made;

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { type AssembledNode, assembleNode, NodePages } from "@quorate/kv/internal";
+import { type AssembledNode, assembleNode, NodeRoutes } from "@quorate/kv/internal";
 import { type NodeId, silentLogger, systemClock, systemRandom } from "@quorate/raft";
-import { examine, openDirectory } from "@quorate/storage";
+import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { memoryNetwork } from "@quorate/transport/links";
 import { describe, expect, it } from "vitest";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
@@ -72,8 +72,8 @@ describe("a node with frequent snapshots", () => {
     const directory = temporaryDirectory();
     const written = await live(directory);
     expect(snapshotFiles(directory)).toHaveLength(2);
-    const report = await examine(directory);
-    expect(report).toMatchObject({ prognosis: "voter", findings: [], log: { fault: undefined } });
+    const report = await inspectDirectory(directory);
+    expect(report).toMatchObject({ startupOutcome: "voter", findings: [], log: { fault: undefined } });
     expect(report.snapshots.map(({ intact }) => intact)).toEqual([true, true]);
     expect(report.log?.firstIndex).toBeLessThanOrEqual((report.snapshots[1]?.index ?? 0) + 1);
 
@@ -85,8 +85,8 @@ describe("a node with frequent snapshots", () => {
         retryable: true,
         message: expect.stringMatching(/restoring its newest snapshot/),
       };
-      const pages = new NodePages();
-      pages.open({ ...node, clock: systemClock() });
+      const routes = new NodeRoutes();
+      routes.open({ ...node, clock: systemClock() });
       const ready = {
         path: "/readyz",
         query: new URLSearchParams(),
@@ -94,7 +94,7 @@ describe("a node with frequent snapshots", () => {
         disconnect: () => {},
         signal: new AbortController().signal,
       };
-      expect(await pages.answer(ready)).toMatchObject({
+      expect(await routes.handle(ready)).toMatchObject({
         status: 503,
         body: expect.stringMatching(/restoring its newest snapshot/),
       });
@@ -103,7 +103,7 @@ describe("a node with frequent snapshots", () => {
       const found = new Map(entries.map(({ key, value }) => [key, value]));
       expect(found.size).toBe(written);
       for (let n = 0; n < written; n += 1) expect(found.get(`key/${n}`)).toBe(`value ${n}`);
-      expect(await pages.answer(ready)).toMatchObject({ status: 200 });
+      expect(await routes.handle(ready)).toMatchObject({ status: 200 });
       await node.close();
     }
   });

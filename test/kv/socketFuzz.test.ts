@@ -16,7 +16,7 @@ import { afterEach, describe, expect, it } from "vitest";
 import { proposals, requests, responses } from "../protocol/arbitraries.ts";
 import { authority, certificate, key } from "../transport/certificates.ts";
 import { messages } from "../transport/messageArbitraries.ts";
-import { closeAll, closeOf, forLong, secret, server, side, upgradeRequest } from "../transport/tcp.ts";
+import { closeAll, closeOf, dialOptions, secret, server, side, upgradeRequest } from "../transport/tcp.ts";
 import { until } from "../transport/world.ts";
 
 const runs = { numRuns: 400, seed: 1 };
@@ -123,7 +123,7 @@ describe("a node", () => {
       fc.tuple(fc.array(fc.oneof(commands, others)), fc.nat(500), fc.nat(255)),
       runs,
     )) {
-      const near = side((await network.dial(cluster.node.address, clientHello(), forLong)).channel);
+      const near = side((await network.dial(cluster.node.address, clientHello(), dialOptions)).channel);
       for (const frame of requestFrames(batch.map((request, id) => ({ ...request, id })))) {
         near.channel.send(Uint8Array.from(frame).fill(value, at, at + 1));
       }
@@ -150,8 +150,8 @@ describe("random messages from a member", () => {
     for (const batch of fc.sample(batches, { ...runs, numRuns: runs.numRuns / 50 })) {
       const real = websocketNetwork({ logger });
       let link: Channel | undefined;
-      const dial: Network["dial"] = async (address, hello, dialOptions) => {
-        const result = await real.dial(address, hello, dialOptions);
+      const dial: Network["dial"] = async (address, hello, linkOptions) => {
+        const result = await real.dial(address, hello, linkOptions);
         if (hello.role === "peer") link = result.channel;
         return result;
       };
@@ -162,7 +162,7 @@ describe("random messages from a member", () => {
       // A node ignores messages from older terms.
       batch.sort((x, y) => ("term" in x ? x.term : 0) - ("term" in y ? y.term : 0));
       for (const message of batch) link?.send(encodeFrame(0, [message]));
-      await until(() => a.node.status().term > term || a.node.status().standing === "closed", "an effect");
+      await until(() => a.node.status().term > term || a.node.status().lifecycle === "closed", "an effect");
     }
   });
 });
@@ -179,7 +179,9 @@ describe("a client", () => {
     const port = await server((socket) => socket.once("data", () => socket.end(response, "latin1")));
     const network = websocketNetwork({ ...options, logger });
     for (response of fc.sample(concat(status, extra, headers, mostly("\r\n"), bytes), runs)) {
-      await expect(network.dial(`ws://127.0.0.1:${port}`, {}, forLong)).rejects.toBeInstanceOf(QuorateError);
+      await expect(network.dial(`ws://127.0.0.1:${port}`, {}, dialOptions)).rejects.toBeInstanceOf(
+        QuorateError,
+      );
     }
   });
 

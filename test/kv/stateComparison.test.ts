@@ -2,14 +2,14 @@ import { type Command, encodeProposal } from "@quorate/client/protocol";
 import { createMachineHost, type MachineHost } from "@quorate/kv/internal";
 import { asIndex, asTerm, type Entry, silentLogger } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { comparedEvery, StateComparison } from "../../packages/kv/src/server/stateComparison.ts";
+import { CorruptionChecker, checkIntervalEntries } from "../../packages/kv/src/server/stateComparison.ts";
 import { member } from "../transport/world.ts";
 
-type Proposing = ConstructorParameters<typeof StateComparison>[0]["node"];
+type Proposing = ConstructorParameters<typeof CorruptionChecker>[0]["node"];
 
 interface Replica {
   readonly host: MachineHost;
-  readonly comparison: StateComparison;
+  readonly checker: CorruptionChecker;
   readonly proposed: Uint8Array[];
 }
 
@@ -24,9 +24,9 @@ function replica(id: "a" | "b", role: "leader" | "follower"): Replica {
       return Promise.resolve();
     },
   } as unknown as Proposing;
-  const comparison = new StateComparison({ node, logger: silentLogger, defer: (fn) => fn() });
-  host.onApplied = (entry) => comparison.applied(entry, host.store);
-  return { host, comparison, proposed };
+  const checker = new CorruptionChecker({ node, logger: silentLogger, defer: (fn) => fn() });
+  host.onApplied = (entry) => checker.applied(entry, host.store);
+  return { host, checker, proposed };
 }
 
 function entryOf(index: number, data: Uint8Array): Entry {
@@ -51,35 +51,35 @@ describe("the corruption checker", () => {
     const restoration = follower.host.machine.restore();
     for (const chunk of leader.host.machine.view().chunks()) restoration.add(chunk);
     restoration.finish();
-    for (const one of [leader, follower]) applyUpTo(one, 3_001, comparedEvery);
+    for (const one of [leader, follower]) applyUpTo(one, 3_001, checkIntervalEntries);
     expect(leader.proposed).toHaveLength(1);
     expect(follower.proposed).toHaveLength(0);
-    for (const { host, comparison } of [leader, follower]) {
-      host.machine.apply(entryOf(comparedEvery + 1, leader.proposed[0] as Uint8Array));
-      expect(comparison.complaint).toBeUndefined();
+    for (const { host, checker } of [leader, follower]) {
+      host.machine.apply(entryOf(checkIntervalEntries + 1, leader.proposed[0] as Uint8Array));
+      expect(checker.warning).toBeUndefined();
     }
-    expect(follower.host.store.revision).toBe(comparedEvery);
+    expect(follower.host.store.revision).toBe(checkIntervalEntries);
   });
 
   it("reports the index and the leader if a value differs", () => {
     const [leader, follower] = [replica("a", "leader"), replica("b", "follower")];
-    applyUpTo(leader, 1, comparedEvery);
+    applyUpTo(leader, 1, checkIntervalEntries);
     applyUpTo(follower, 1, 3_999);
     follower.host.machine.apply(write(4_000, 7));
-    applyUpTo(follower, 4_001, comparedEvery);
+    applyUpTo(follower, 4_001, checkIntervalEntries);
     for (const { host } of [leader, follower]) {
-      host.machine.apply(entryOf(comparedEvery + 1, leader.proposed[0] as Uint8Array));
+      host.machine.apply(entryOf(checkIntervalEntries + 1, leader.proposed[0] as Uint8Array));
     }
-    expect(leader.comparison.complaint).toBeUndefined();
-    expect(follower.comparison.complaint).toContain(
+    expect(leader.checker.warning).toBeUndefined();
+    expect(follower.checker.warning).toContain(
       "At entry 4096 the store of this node differed from that of the leader, a",
     );
   });
 
   it("skips an index for which it has no digest", () => {
     const [leader, late] = [replica("a", "leader"), replica("b", "follower")];
-    applyUpTo(leader, 1, comparedEvery);
-    late.host.machine.apply(entryOf(comparedEvery + 1, leader.proposed[0] as Uint8Array));
-    expect(late.comparison.complaint).toBeUndefined();
+    applyUpTo(leader, 1, checkIntervalEntries);
+    late.host.machine.apply(entryOf(checkIntervalEntries + 1, leader.proposed[0] as Uint8Array));
+    expect(late.checker.warning).toBeUndefined();
   });
 });

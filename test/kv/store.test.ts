@@ -13,7 +13,7 @@ afterEach(async () => {
   await Promise.all(started.splice(0).map((cluster) => cluster.close()));
 });
 
-async function alone(): Promise<NodeCluster> {
+async function singleNode(): Promise<NodeCluster> {
   const cluster = await join({ id: "a" });
   started.push(cluster);
   return cluster;
@@ -30,7 +30,7 @@ async function three(): Promise<NodeCluster[]> {
 }
 
 /** Formats an event as `put k=v@revision`. */
-function told(event: WatchEvent): string {
+function formatEvent(event: WatchEvent): string {
   if (event.kind === "progress") return `progress@${event.revision}`;
   const what = event.kind === "put" ? `${event.key}=${String(event.entry.value)}` : event.key;
   const before = event.previous === undefined ? "" : ` was ${String(event.previous.value)}`;
@@ -42,14 +42,14 @@ async function take(watch: Watch<WatchEvent>, count: number): Promise<string[]> 
   while (events.length < count) {
     const { done, value } = await watch.next();
     if (done) break;
-    events.push(told(value));
+    events.push(formatEvent(value));
   }
   return events;
 }
 
 describe("a transaction", () => {
   it("runs the branch that its comparisons select and returns typed results", async () => {
-    const { kv } = await alone();
+    const { kv } = await singleNode();
     await kv.put("a", "1");
     const absent = { key: "lock", version: 0 } as const;
     const taken = await kv
@@ -74,7 +74,7 @@ describe("a transaction", () => {
   });
 
   it("is rejected by the client if it is invalid, too large, or awaited without commit()", async () => {
-    const { kv } = await alone();
+    const { kv } = await singleNode();
     const twice = kv.txn().then({ put: "a", value: 1 }, { delete: { prefix: "a" } });
     expect(await errorFrom(twice.commit())).toMatchObject({ code: "INVALID_ARGUMENT" });
     const many = kv
@@ -90,7 +90,7 @@ describe("a transaction", () => {
 
 describe("the store", () => {
   it("reads past revisions page by page, and rejects compacted and future ones", async () => {
-    const { kv } = await alone();
+    const { kv } = await singleNode();
     for (let n = 1; n <= 5; n += 1) await kv.put(`k${n}`, n);
     const { revision } = await kv.deleteRange({ prefix: "k" });
     await kv.put("k9", 9);
@@ -114,28 +114,28 @@ describe("the store", () => {
     expect(await kv.limit({ historyRevisions: 2 })).toMatchObject({ historyRevisions: 2 });
     const error = await errorFrom(kv.get("k2", { revision: 4 }));
     expect(error).toBeInstanceOf(CompactedError);
-    expect(error).toMatchObject({ code: "COMPACTED", floor: 5, outcome: "none", retryable: false });
+    expect(error).toMatchObject({ code: "COMPACTED", oldestRevision: 5, outcome: "none", retryable: false });
     expect((await kv.get("k2", { revision: 5 }))?.value).toBe(2);
   });
 
   it("rejects growth above its quota and still accepts deletes", async () => {
-    const cluster = await alone();
+    const cluster = await singleNode();
     const { kv } = cluster;
     await kv.limit({ quotaBytes: 65_536 });
     await kv.put("a", new Uint8Array(60_000));
     const error = await errorFrom(kv.put("b", new Uint8Array(6_000)));
     expect(error).toMatchObject({ code: "QUOTA_EXCEEDED", outcome: "none", retryable: false });
     const [node] = (await cluster.status()).nodes;
-    expect(node?.complaints.join()).toContain("of its quota of 65536");
+    expect(node?.warnings.join()).toContain("of its quota of 65536");
     expect(await kv.deleteRange("a")).toMatchObject({ deleted: 1 });
     await kv.put("b", new Uint8Array(6_000));
-    expect((await cluster.status()).nodes[0]?.complaints).toEqual([]);
+    expect((await cluster.status()).nodes[0]?.warnings).toEqual([]);
   });
 });
 
 describe("a watch", () => {
   it("delivers each change once, in order, with revision boundaries and previous values", async () => {
-    const { kv } = await alone();
+    const { kv } = await singleNode();
     await kv.put("a/1", 1);
     const watch = kv.watch({ prefix: "a/" }, { prevKv: true });
     expect(await watch.started()).toEqual({ revision: 1 });
@@ -148,7 +148,7 @@ describe("a watch", () => {
   });
 
   it("starts at a retained or future revision, and fails for a compacted one", async () => {
-    const { kv } = await alone();
+    const { kv } = await singleNode();
     for (let n = 1; n <= 4; n += 1) await kv.put("k", n);
     const ahead = kv.watch("k", { from: 6 });
     expect(await take(kv.watch("k", { from: 2 }), 3)).toEqual(["put k=2@2", "put k=3@3", "put k=4@4"]);
@@ -159,13 +159,13 @@ describe("a watch", () => {
     const late = kv.watch("k", { from: 2 });
     const error = await errorFrom(late.next());
     expect(error).toBeInstanceOf(CompactedError);
-    expect(error).toMatchObject({ floor: 5 });
+    expect(error).toMatchObject({ oldestRevision: 5 });
     expect(await late.next()).toEqual({ done: true, value: undefined });
     expect(await errorFrom(late.started())).toBe(error);
   });
 
   it("supports filters, progress events and abort signals", async () => {
-    const { kv } = await alone();
+    const { kv } = await singleNode();
     const abort = new AbortController();
     const deletes = kv.watch("k", { filter: "deletes", progress: true, signal: abort.signal });
     await deletes.started();
@@ -182,7 +182,7 @@ describe("a watch", () => {
   });
 
   it("ends when the cluster object closes", async () => {
-    const cluster = await alone();
+    const cluster = await singleNode();
     const next = cluster.kv.watch("k").next();
     await cluster.close();
     expect(await errorFrom(next)).toMatchObject({ code: "CLOSED" });
@@ -212,7 +212,10 @@ describe("a watch", () => {
     await c.close();
     await write(b, 120);
     const expected = Array.from({ length: 121 }, (_, n) => n);
-    await until(() => values[0]?.length === 121 && values[1]?.length === 121, "both watches to receive all events");
+    await until(
+      () => values[0]?.length === 121 && values[1]?.length === 121,
+      "both watches to receive all events",
+    );
     expect(values[0]).toEqual(expected);
     expect(values[1]).toEqual(expected);
     expect(values[2]).toEqual(expected.slice(0, values[2]?.length));

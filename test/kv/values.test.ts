@@ -214,7 +214,7 @@ describe("the outcome", () => {
   it("is unknown if a failed call preempted the holder or began a release", async () => {
     const lease = await cluster.lease.acquire("lease");
     const stop = new AbortController();
-    const acquiring = cluster.lease.acquire("lease", { priority: 1, preempts: true, signal: stop.signal });
+    const acquiring = cluster.lease.acquire("lease", { priority: 1, preempt: true, signal: stop.signal });
     await vi.waitUntil(() => lease.handoverSignal.aborted, { timeout: 20_000 });
     stop.abort();
     await expect(acquiring).rejects.toMatchObject({ code: "ABORTED", outcome: "unknown" });

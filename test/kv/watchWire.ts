@@ -10,15 +10,15 @@ export class WatchWire extends ClientWire {
       filter: "all",
       previous: false,
     };
-    return this.ask({ ...all, ...request });
+    return this.request({ ...all, ...request });
   }
 
   of(id: number): ResponseBody[] {
-    return this.answers.filter((answer) => answer.id === id).map(({ body }) => body);
+    return this.responses.filter((answer) => answer.id === id).map(({ body }) => body);
   }
 
   /** Returns the revisions that the watch received, followed by the kind of its final response, if any. */
-  told(id: number): (number | string)[] {
+  received(id: number): (number | string)[] {
     return this.of(id).flatMap((body) =>
       body.kind === "watching" ? [] : [body.kind === "changed" ? body.revision : body.kind],
     );

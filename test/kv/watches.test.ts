@@ -8,13 +8,13 @@ import {
 } from "@quorate/kv/internal";
 import { asIndex, asTerm } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { type ManyTimers, manyTimers } from "../client/manyTimers.ts";
+import { type VirtualClock, virtualClock } from "../client/manyTimers.ts";
 import { settle } from "../transport/world.ts";
 import { connect, serverOf } from "./clientWire.ts";
 import { FakeRaftNode } from "./fakeRaftNode.ts";
 import { WatchWire } from "./watchWire.ts";
 
-let clock: ManyTimers;
+let clock: VirtualClock;
 let host: MachineHost;
 let node: FakeRaftNode;
 let server: ClientServer;
@@ -31,7 +31,7 @@ afterEach(() => {
 function serve(limits: Partial<ServerLimits> = {}): void {
   server?.close("replaced");
   index = 0;
-  clock = manyTimers();
+  clock = virtualClock();
   host = createMachineHost();
   node = new FakeRaftNode(host.machine);
   server = serverOf(node, host, clock, limits);
@@ -85,7 +85,7 @@ describe("a watch on a node", () => {
     await settle();
     puts(1);
     await settle();
-    expect(wire.told(id)).toEqual(upTo(3_101, 5));
+    expect(wire.received(id)).toEqual(upTo(3_101, 5));
   });
 
   it("starts after the read index by default, and waits for a future start revision", async () => {
@@ -96,8 +96,8 @@ describe("a watch on a node", () => {
     expect(wire.of(now)).toEqual([{ kind: "watching", revision: 3 }]);
     puts(4);
     await settle();
-    expect(wire.told(now)).toEqual([4, 5, 6, 7]);
-    expect(wire.told(ahead)).toEqual([6, 7]);
+    expect(wire.received(now)).toEqual([4, 5, 6, 7]);
+    expect(wire.received(ahead)).toEqual([6, 7]);
   });
 
   it("stops at its flow control window and resumes on credit", async () => {
@@ -105,55 +105,55 @@ describe("a watch on a node", () => {
     const id = wire.watch();
     puts(10, "k", 100_000);
     await settle();
-    expect(wire.told(id)).toEqual([1, 2, 3]);
+    expect(wire.received(id)).toEqual([1, 2, 3]);
     const consumed = { kind: "watchCredit", watch: id, consumedBytes: 2 * 100_065 } as const;
-    wire.ask(consumed);
+    wire.request(consumed);
     await settle();
-    expect(wire.told(id)).toEqual([1, 2, 3, 4, 5]);
+    expect(wire.received(id)).toEqual([1, 2, 3, 4, 5]);
     puts(2, "other", 10);
-    wire.ask({ ...consumed, consumedBytes: 5 * 100_065 });
+    wire.request({ ...consumed, consumedBytes: 5 * 100_065 });
     await settle();
-    expect(wire.told(id)).toEqual([1, 2, 3, 4, 5, 6, 7, 8]);
-    wire.ask({ ...consumed, consumedBytes: 9 * 100_065 });
+    expect(wire.received(id)).toEqual([1, 2, 3, 4, 5, 6, 7, 8]);
+    wire.request({ ...consumed, consumedBytes: 9 * 100_065 });
     await settle();
-    expect(wire.closedBecause).toContain("invalid credit of 900585 consumed bytes");
+    expect(wire.closeReason).toContain("invalid credit of 900585 consumed bytes");
   });
 
   it("ends with a resumable revision if its client reads too slowly", async () => {
-    applyTo(host.machine, { kind: "limitStore", limits: { historyRevisions: 100 } });
+    applyTo(host.machine, { kind: "setLimits", limits: { historyRevisions: 100 } });
     const wire = connected();
     const [slow, stuck] = [wire.watch(), wire.watch()];
     puts(3, "k", 100_000);
     await settle();
     puts(20);
     await clock.pass(1_000);
-    expect(wire.told(slow)).toEqual([1, 2, 3]);
+    expect(wire.received(slow)).toEqual([1, 2, 3]);
     puts(62);
     await clock.pass(1_000);
-    expect(wire.told(slow)).toEqual([1, 2, 3]);
+    expect(wire.received(slow)).toEqual([1, 2, 3]);
     puts(16);
     await clock.pass(1_000);
     expect(wire.of(slow).at(-1)).toEqual({ kind: "overflowed", revision: 4 });
-    expect(wire.told(stuck).at(-1)).toBe("overflowed");
+    expect(wire.received(stuck).at(-1)).toBe("overflowed");
     const again = wire.watch({ from: 4 });
     await settle();
-    expect(wire.told(again)).toEqual(upTo(101, 4));
+    expect(wire.received(again)).toEqual(upTo(101, 4));
     const late = wire.watch({ from: 1 });
     await settle();
-    expect(wire.of(late)).toEqual([{ kind: "compacted", floor: 1 }]);
+    expect(wire.of(late)).toEqual([{ kind: "compacted", oldestRevision: 1 }]);
   });
 
   it("reports compaction that happens while it is blocked", async () => {
-    applyTo(host.machine, { kind: "limitStore", limits: { historyRevisions: 100 } });
+    applyTo(host.machine, { kind: "setLimits", limits: { historyRevisions: 100 } });
     const wire = connected();
     const id = wire.watch();
     puts(3, "k", 100_000);
     await settle();
     puts(500);
-    wire.ask({ kind: "watchCredit", watch: id, consumedBytes: 300_195 });
+    wire.request({ kind: "watchCredit", watch: id, consumedBytes: 300_195 });
     await settle();
-    expect(wire.told(id)).toEqual([1, 2, 3, "compacted"]);
-    expect(wire.of(id).at(-1)).toEqual({ kind: "compacted", floor: 403 });
+    expect(wire.received(id)).toEqual([1, 2, 3, "compacted"]);
+    expect(wire.of(id).at(-1)).toEqual({ kind: "compacted", oldestRevision: 403 });
   });
 
   it.each([
@@ -170,11 +170,11 @@ describe("a watch on a node", () => {
     applyTo(host.machine, { kind: "delete", key: "k", condition: { kind: "none" } });
     puts(10, "other");
     const historyRevisions = host.store.revision - 102;
-    applyTo(host.machine, { kind: "limitStore", limits: { historyRevisions } });
-    expect(host.store.history.floor).toBe(102);
-    wire.ask({ kind: "watchCredit", watch: id, consumedBytes: 300_065 });
+    applyTo(host.machine, { kind: "setLimits", limits: { historyRevisions } });
+    expect(host.store.history.oldestRevision).toBe(102);
+    wire.request({ kind: "watchCredit", watch: id, consumedBytes: 300_065 });
     await settle();
-    expect(wire.told(id)).toEqual(expected);
+    expect(wire.received(id)).toEqual(expected);
   });
 
   it("continues after a snapshot is installed, or reports compaction", async () => {
@@ -188,12 +188,12 @@ describe("a watch on a node", () => {
     await settle();
     install(ahead);
     await settle();
-    expect(wire.told(id)).toEqual(upTo(40, 3));
+    expect(wire.received(id)).toEqual(upTo(40, 3));
     for (let n = 0; n < 20; n += 1) applyTo(ahead.machine, put("k0"));
-    applyTo(ahead.machine, { kind: "limitStore", limits: { historyRevisions: 5 } });
+    applyTo(ahead.machine, { kind: "setLimits", limits: { historyRevisions: 5 } });
     install(ahead);
     await settle();
-    expect(wire.of(id).at(-1)).toEqual({ kind: "compacted", floor: 55 });
+    expect(wire.of(id).at(-1)).toEqual({ kind: "compacted", oldestRevision: 55 });
   });
 
   it("receives a large revision completely, in several parts", async () => {
@@ -221,10 +221,10 @@ describe("a watch on a node", () => {
     const wire = connected();
     const id = wire.watch();
     await clock.pass(5_000);
-    expect(wire.told(id)).toEqual([]);
-    node.turnTo(2, false);
+    expect(wire.received(id)).toEqual([]);
+    node.startTerm(2, false);
     await clock.pass(2_000);
-    expect(wire.told(id)).toEqual([]);
+    expect(wire.received(id)).toEqual([]);
     await clock.pass(2_000);
     expect(wire.of(id).at(-1)).toMatchObject({
       kind: "failed",
@@ -244,10 +244,10 @@ describe("a watch on a node", () => {
     puts(4, "k", 100_000);
     await clock.pass(3_000);
     expect(wire.of(0)).toHaveLength(1);
-    wire.ask({ kind: "unwatch", watch: behind });
+    wire.request({ kind: "unwatch", watch: behind });
     await clock.pass(1_000);
     expect(wire.of(0).at(-1)).toEqual({ kind: "watchProgress", revision: 9 });
-    expect(wire.told(id)).toEqual([]);
+    expect(wire.received(id)).toEqual([]);
   });
 
   it("pauses while its connection is congested", async () => {
@@ -256,10 +256,10 @@ describe("a watch on a node", () => {
     wire.bufferedBytes = 5 * 1024 * 1024;
     puts(10);
     await settle();
-    expect(wire.told(id)).toEqual([]);
+    expect(wire.received(id)).toEqual([]);
     wire.bufferedBytes = 0;
     await clock.pass(50);
-    expect(wire.told(id)).toEqual(upTo(10));
+    expect(wire.received(id)).toEqual(upTo(10));
   });
 
   it("resumes only when both its window and its connection have room", async () => {
@@ -267,13 +267,13 @@ describe("a watch on a node", () => {
     const id = wire.watch();
     puts(5, "k", 100_000);
     await settle();
-    expect(wire.told(id)).toEqual([1, 2, 3]);
+    expect(wire.received(id)).toEqual([1, 2, 3]);
     wire.bufferedBytes = 5 * 1024 * 1024;
-    wire.ask({ kind: "watchCredit", watch: id, consumedBytes: 3 * 100_065 });
+    wire.request({ kind: "watchCredit", watch: id, consumedBytes: 3 * 100_065 });
     await settle();
     wire.bufferedBytes = 0;
     await clock.pass(50);
-    expect(wire.told(id)).toEqual([1, 2, 3, 4, 5]);
+    expect(wire.received(id)).toEqual([1, 2, 3, 4, 5]);
   });
 
   it("receives a revision that is larger than the connection's buffer limit", async () => {
@@ -283,7 +283,7 @@ describe("a watch on a node", () => {
     for (let n = 0; n < others; n += 1) attach(session, n + 1, `k${n}`, 20_000);
     const wire = connected();
     const id = wire.watch({ from: others + 1, previous: true });
-    applyTo(host.machine, { kind: "expireSessions", office: 1, sessions: [{ session, renewals: 0 }] });
+    applyTo(host.machine, { kind: "expireSessions", leaderTerm: 1, sessions: [{ session, renewals: 0 }] });
     puts(1);
     for (let turns = 0; turns < 20; turns += 1) {
       wire.bufferedBytes = 625_000;
@@ -291,16 +291,16 @@ describe("a watch on a node", () => {
       wire.bufferedBytes = 0;
       await clock.pass(50);
     }
-    expect(wire.closedBecause).toBeUndefined();
+    expect(wire.closeReason).toBeUndefined();
     const parts = wire.of(id).filter((body) => body.kind === "changed");
     const changes = parts.flatMap((part) => part.changes);
     expect(parts.map(({ more }) => more)).toEqual([...parts.slice(1).map(() => true), false]);
     expect(new Set(changes.map(({ key }) => key)).size).toBe(others);
     expect(changes).toHaveLength(others);
     const consumedBytes = changes.reduce((sum, change) => sum + changeBytes(change), 0);
-    wire.ask({ kind: "watchCredit", watch: id, consumedBytes });
+    wire.request({ kind: "watchCredit", watch: id, consumedBytes });
     await settle();
-    expect(wire.told(id).slice(parts.length)).toEqual([202]);
+    expect(wire.received(id).slice(parts.length)).toEqual([202]);
   });
 
   it("stops scanning the history while its window is full", async () => {
@@ -308,24 +308,24 @@ describe("a watch on a node", () => {
     const wire = connected();
     const id = wire.watch();
     let windows = 1;
-    for (await settle(); wire.told(id).length < 20_000; windows += 1) {
-      wire.ask({ kind: "watchCredit", watch: id, consumedBytes: wire.told(id).length * 165 });
+    for (await settle(); wire.received(id).length < 20_000; windows += 1) {
+      wire.request({ kind: "watchCredit", watch: id, consumedBytes: wire.received(id).length * 165 });
       await turns(4);
     }
     expect(windows).toBe(Math.ceil((20_000 * 165) / watchWindowBytes));
   });
 
   it("is not ended as slow while it is catching up", async () => {
-    applyTo(host.machine, { kind: "limitStore", limits: { historyRevisions: 100 } });
+    applyTo(host.machine, { kind: "setLimits", limits: { historyRevisions: 100 } });
     puts(200, "k", 100_000);
     const wire = connected();
     const id = wire.watch({ from: 101 });
     for (let read = 1; read <= 97; read += 1) {
       await clock.pass(400);
-      wire.ask({ kind: "watchCredit", watch: id, consumedBytes: read * 100_065 });
+      wire.request({ kind: "watchCredit", watch: id, consumedBytes: read * 100_065 });
     }
     await settle();
-    expect(wire.told(id)).toEqual(upTo(200, 101));
+    expect(wire.received(id)).toEqual(upTo(200, 101));
   });
 
   it("is rejected above the connection's limit until another watch ends", async () => {
@@ -336,8 +336,8 @@ describe("a watch on a node", () => {
     const third = wire.watch();
     await settle();
     expect(wire.of(third)).toMatchObject([{ kind: "failed", failure: { code: "OVERLOADED" } }]);
-    wire.ask({ kind: "unwatch", watch: first });
-    expect(wire.told(wire.watch())).toEqual([]);
+    wire.request({ kind: "unwatch", watch: first });
+    expect(wire.received(wire.watch())).toEqual([]);
     expect(server.watches).toBe(2);
     await settle();
   });
@@ -359,8 +359,8 @@ describe("many watches", () => {
     applyTo(host.machine, put("lease/7/501/x"));
     applyTo(host.machine, put("elsewhere"));
     for (let rounds = 0; rounds < 10; rounds += 1) await settle();
-    expect(wires[7]?.told(ids[7]?.[500] as number)).toEqual([1]);
-    expect(wires[7]?.told(ids[7]?.[501] as number)).toEqual([2]);
+    expect(wires[7]?.received(ids[7]?.[500] as number)).toEqual([1]);
+    expect(wires[7]?.received(ids[7]?.[501] as number)).toEqual([2]);
 
     const cpu = process.cpuUsage();
     puts(10_000, "lease/3/2");
@@ -370,7 +370,9 @@ describe("many watches", () => {
     for (let rounds = 0; rounds < 30; rounds += 1) await settle();
     const { user, system } = process.cpuUsage(cpu);
     expect(wires[0]?.of(back[0]?.[0] as number)).toHaveLength(1);
-    expect(wires[3]?.told(ids[3]?.[2] as number)).toHaveLength(Math.ceil(watchWindowBytes / (64 + 9 + 1)));
+    expect(wires[3]?.received(ids[3]?.[2] as number)).toHaveLength(
+      Math.ceil(watchWindowBytes / (64 + 9 + 1)),
+    );
     // Checking every watch on every write, or walking 10,003 revisions per watch, would take minutes.
     expect((user + system) / 1_000).toBeLessThan(10_000);
   });

@@ -1,4 +1,9 @@
-import { answerBytes, type CommandResult, type StoredPair, sessionWindow } from "@quorate/client/protocol";
+import {
+  type CommandResult,
+  resultBytes,
+  type StoredKeyValue,
+  sessionWindow,
+} from "@quorate/client/protocol";
 import {
   applyEntry,
   createSession,
@@ -26,7 +31,7 @@ function restoredFrom(content: Uint8Array, pieceBytes: number = content.length):
   return restoration.finish();
 }
 
-const aPair: StoredPair = {
+const aPair: StoredKeyValue = {
   key: "k\u00ff",
   value: Uint8Array.of(0, 255),
   format: "bytes",
@@ -35,7 +40,7 @@ const aPair: StoredPair = {
   version: 3,
 };
 
-const answersOfEachKind: readonly CommandResult[] = [
+const resultsOfEachKind: readonly CommandResult[] = [
   { kind: "put", revision: 2 ** 53 - 1 },
   { kind: "deleted", revision: 0, existed: false },
   { kind: "conflict", modRevision: 3 },
@@ -44,7 +49,7 @@ const answersOfEachKind: readonly CommandResult[] = [
   { kind: "sessionEnded" },
   { kind: "alreadyAcknowledged" },
   { kind: "beyondWindow" },
-  { kind: "answersFull" },
+  { kind: "responsesFull" },
   { kind: "malformed", reason: "grün 🟢 and a lone \ud800" },
   { kind: "refused", reason: "" },
   { kind: "nothing" },
@@ -62,7 +67,7 @@ const answersOfEachKind: readonly CommandResult[] = [
   },
   { kind: "quotaExceeded", neededBytes: 2 ** 40, quotaBytes: 65_536 },
   { kind: "tooLarge", reason: "much" },
-  { kind: "storeLimited", limits: { historyRevisions: 1, historyBytes: 4_096, quotaBytes: 65_536 } },
+  { kind: "limitsSet", limits: { historyRevisions: 1, historyBytes: 4_096, quotaBytes: 65_536 } },
   { kind: "leaseGranted", term: 3 },
   { kind: "leaseQueued", ahead: 0 },
   { kind: "leaseUnavailable", at: 1, term: 0, holder: "" },
@@ -108,12 +113,12 @@ describe("a snapshot of the store", () => {
 
   it("preserves every kind of stored response", () => {
     const state = createStore();
-    const answers = new Map(answersOfEachKind.map((answer, at) => [at + 1, answer]));
-    state.sessions.set(7, { ...createSession(5_000, 0), answers });
+    const responses = new Map(resultsOfEachKind.map((answer, at) => [at + 1, answer]));
+    state.sessions.set(7, { ...createSession(5_000, 0), responses });
     const restored = restoredFrom(contentOf(state));
-    expect(restored.sessions.get(7)?.answers).toEqual(answers);
-    const bytes = answersOfEachKind.reduce((sum, answer) => sum + answerBytes(answer), 0);
-    expect(restored.sessions.get(7)?.answerBytes).toBe(bytes);
+    expect(restored.sessions.get(7)?.responses).toEqual(responses);
+    const bytes = resultsOfEachKind.reduce((sum, answer) => sum + resultBytes(answer), 0);
+    expect(restored.sessions.get(7)?.responseBytes).toBe(bytes);
   });
 
   it("restores many pairs, including a value of the maximum size", () => {
@@ -134,7 +139,9 @@ describe("a snapshot of the store", () => {
     for (let length = 0; length < content.length; length += 1) {
       expect(() => restoredFrom(content.subarray(0, length), 13)).toThrow("malformed");
     }
-    expect(() => restoredFrom(Buffer.concat([content, Buffer.from([0])]))).toThrow("data follows the end marker");
+    expect(() => restoredFrom(Buffer.concat([content, Buffer.from([0])]))).toThrow(
+      "data follows the end marker",
+    );
   });
 
   it("with any corrupted byte either restores or is rejected as malformed", () => {

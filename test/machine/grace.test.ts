@@ -1,9 +1,9 @@
 import {
   beginGrace,
   getLease,
-  graceNeeded,
-  graceNotice,
+  graceWarning,
   hashState,
+  requiredGraceMs,
   restoreContent,
   type StoreState,
   viewOf,
@@ -11,23 +11,27 @@ import {
 } from "@quorate/kv/machine";
 import { beforeEach, describe, expect, it } from "vitest";
 import { createLog, type Log, put } from "./log.ts";
-import { due, expire, Party } from "./party.ts";
+import { due, expire, TestSession } from "./party.ts";
 
 const graceMs = 20_000;
 
 let log: Log;
-let a: Party;
-let b: Party;
+let a: TestSession;
+let b: TestSession;
 
 beforeEach(() => {
   log = createLog();
   beginGrace(log.state, graceMs);
-  [a, b] = [new Party(log), new Party(log)];
+  [a, b] = [new TestSession(log), new TestSession(log)];
 });
 
-function endGrace(office: number = log.term): void {
-  log.run({ kind: "endGrace", office });
-  log.run({ kind: "leasesDue", office, due: ["x", "y"].map((name) => ({ what: "grant", name, term: 1 })) });
+function endGrace(leaderTerm: number = log.term): void {
+  log.run({ kind: "endGrace", leaderTerm });
+  log.run({
+    kind: "leasesDue",
+    leaderTerm,
+    due: ["x", "y"].map((name) => ({ what: "grant", name, term: 1 })),
+  });
 }
 
 function restoredFrom(state: StoreState): StoreState {
@@ -61,8 +65,8 @@ describe("in the grace period", () => {
   it("no cancel, expiry, lock delay timer or break causes a grant", () => {
     a.acquire("x");
     b.acquire("x");
-    const c = new Party(log);
-    c.acquire("x", { priority: 1, preempts: true });
+    const c = new TestSession(log);
+    c.acquire("x", { priority: 1, preempt: true });
     expire(log, c);
     expect(log.run({ kind: "breakLease", name: "x", afterMs: 0, force: true }).kind).toBe("leaseNotHeld");
     due(log, "endDelay", "x", 1);
@@ -84,7 +88,7 @@ describe("in the grace period", () => {
     endGrace();
     expect(getLease(log.state, "x").state).toBe("granted");
     const digest = hashState(log.state);
-    log.run({ kind: "endGrace", office: log.term });
+    log.run({ kind: "endGrace", leaderTerm: log.term });
     expect(hashState(log.state)).toBe(digest);
   });
 
@@ -105,7 +109,7 @@ describe("in the grace period", () => {
     const restored = restoredFrom(log.state);
     expect(restored.graceMs).toBe(graceMs);
     expect(hashState(restored)).toBe(hashState(log.state));
-    expect(graceNotice(restored)).toContain("for up to 20000 ms more");
+    expect(graceWarning(restored)).toContain("for up to 20000 ms more");
     const digest = hashState(restored);
     beginGrace(restored, graceMs + 1);
     expect(hashState(restored)).not.toBe(digest);
@@ -116,7 +120,7 @@ describe("in the grace period", () => {
     const tags = [...writeContent(viewOf(log.state))].slice(1).map((frame) => frame[0]);
     expect(tags).not.toContain(13);
     expect(restoredFrom(log.state).graceMs).toBe(0);
-    expect(graceNotice(log.state)).toBeUndefined();
+    expect(graceWarning(log.state)).toBeUndefined();
   });
 });
 
@@ -128,7 +132,7 @@ describe("after the grace period", () => {
     expect(getLease(log.state, "x").state).toBe("delayed");
     a.acquire("z");
     const before = log.state.revision;
-    log.run({ kind: "endGrace", office: log.term });
+    log.run({ kind: "endGrace", leaderTerm: log.term });
     expect(getLease(log.state, "x")).toMatchObject({ state: "free", session: 0, waiting: 2 });
     expect(log.state.revision).toBe(before);
     expect(b.acquire("x", { wait: false }).kind).toBe("leaseUnavailable");
@@ -145,7 +149,7 @@ describe("after the grace period", () => {
 
   it("the timers also grant leases if an administrator skipped the period", () => {
     a.acquire("x");
-    expect(log.run({ kind: "grantAtOnce" })).toEqual({ kind: "gracePeriod", forMs: graceMs });
+    expect(log.run({ kind: "skipGracePeriod" })).toEqual({ kind: "gracePeriod", forMs: graceMs });
     due(log, "grant", "x", 1);
     expect(getLease(log.state, "x")).toMatchObject({ state: "granted", session: a.id });
   });
@@ -154,17 +158,17 @@ describe("after the grace period", () => {
 describe("the length of the grace period", () => {
   it("is the longest finite session TTL, and at least the default TTL", () => {
     const old = createLog();
-    expect(graceNeeded(old.state)).toBe(15_000);
-    new Party(old, 2_000);
-    expect(graceNeeded(old.state)).toBe(15_000);
-    new Party(old, 60_000);
-    new Party(old, Number.POSITIVE_INFINITY);
-    expect(graceNeeded(old.state)).toBe(60_000);
+    expect(requiredGraceMs(old.state)).toBe(15_000);
+    new TestSession(old, 2_000);
+    expect(requiredGraceMs(old.state)).toBe(15_000);
+    new TestSession(old, 60_000);
+    new TestSession(old, Number.POSITIVE_INFINITY);
+    expect(requiredGraceMs(old.state)).toBe(60_000);
   });
 
   it("covers an unfinished grace period in the saved store", () => {
     const old = createLog();
     beginGrace(old.state, 60_000);
-    expect(graceNeeded(old.state)).toBe(60_000);
+    expect(requiredGraceMs(old.state)).toBe(60_000);
   });
 });

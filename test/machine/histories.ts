@@ -73,7 +73,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   {
     weight: 3,
     arbitrary: fc.record({
-      kind: fc.constant("limitStore" as const),
+      kind: fc.constant("setLimits" as const),
       limits: fc.record({ historyRevisions: fc.integer({ min: 1, max: 5 }) }, { requiredKeys: [] }),
     }),
   },

@@ -1,4 +1,4 @@
-import { encodeProposal, type KeyRange, type Proposal, type StoredPair } from "@quorate/client/protocol";
+import { encodeProposal, type KeyRange, type Proposal, type StoredKeyValue } from "@quorate/client/protocol";
 import {
   applyEntry,
   countPairsAt,
@@ -8,8 +8,8 @@ import {
   listPairsAt,
   recordsAfter,
   restoreContent,
+  revisionStatus,
   type StoreState,
-  standingOf,
   viewOf,
   writeContent,
 } from "@quorate/kv/machine";
@@ -26,11 +26,12 @@ const ranges: readonly KeyRange[] = [
   { from: "b", to: "b\0" },
 ];
 
-function expectThePast(state: StoreState, model: StoreModel): void {
-  expect(state.history.floor).toBe(model.floor);
+function expectHistory(state: StoreState, model: StoreModel): void {
+  expect(state.history.oldestRevision).toBe(model.oldestRevision);
   for (let revision = 0; revision <= model.revision + 1; revision += 1) {
-    const kind = revision > model.revision ? "future" : revision < model.floor ? "compacted" : "kept";
-    expect(standingOf(state, revision).kind).toBe(kind);
+    const kind =
+      revision > model.revision ? "future" : revision < model.oldestRevision ? "compacted" : "kept";
+    expect(revisionStatus(state, revision).kind).toBe(kind);
     if (kind === "kept") expectRevision(state, model, revision);
   }
 }
@@ -73,7 +74,7 @@ describe("the history", () => {
           const model = new StoreModel();
           const limit: Proposal = {
             origin: { kind: "anonymous" },
-            command: { kind: "limitStore", limits: { historyRevisions } },
+            command: { kind: "setLimits", limits: { historyRevisions } },
           };
           const limiting = { index: 0, term: 1, kind: "command", data: encodeProposal(limit) };
           applyEntry(state, limiting);
@@ -82,7 +83,7 @@ describe("the history", () => {
             applyEntry(state, entry);
             model.apply(entry, proposals[at] as Proposal);
           }
-          expectThePast(state, model);
+          expectHistory(state, model);
           const restoration = restoreContent();
           for (const chunk of writeContent(viewOf(state), 30)) restoration.add(chunk);
           const restored = restoration.finish();
@@ -92,8 +93,8 @@ describe("the history", () => {
             state.digest,
             state.history.bytes,
           ]);
-          expectThePast(restored, model);
-          if (model.floor > 0) cut += 1;
+          expectHistory(restored, model);
+          if (model.oldestRevision > 0) cut += 1;
         },
       ),
       { numRuns: 150 },
@@ -110,10 +111,10 @@ describe("the history", () => {
           applyEntry(state, entry);
           model.apply(entry, proposals[at] as Proposal);
         }
-        const { floor } = state.history;
-        const pairs = new Map<string, StoredPair>(model.states[floor]);
-        let last = floor;
-        for (const { revision, changes } of recordsAfter(state.history, state.pairs, floor)) {
+        const { oldestRevision } = state.history;
+        const pairs = new Map<string, StoredKeyValue>(model.states[oldestRevision]);
+        let last = oldestRevision;
+        for (const { revision, changes } of recordsAfter(state.history, state.pairs, oldestRevision)) {
           expect(revision).toBe(last + 1);
           last = revision;
           for (const { key, before, after } of changes) {
@@ -131,16 +132,16 @@ describe("the history", () => {
 
   it("is compacted to its byte limit, keeps the newest revision and frees blocks", () => {
     const log = createLog();
-    log.run({ kind: "limitStore", limits: { historyBytes: 10_000 } });
+    log.run({ kind: "setLimits", limits: { historyBytes: 10_000 } });
     for (let n = 0; n < 2_000; n += 1) log.run(put("k", new Uint8Array(900)));
     const { history } = log.state;
     expect(history.bytes).toBeLessThanOrEqual(10_000);
     expect(history.size).toBe(10);
-    expect(history.floor).toBe(1_990);
+    expect(history.oldestRevision).toBe(1_990);
     expect(history.blocks.reduce((sum, { count }) => sum + count, 0)).toBeLessThan(600);
     log.run(put("k", new Uint8Array(1_000_000)));
     log.run(remove("k"));
-    expect([history.size, history.floor]).toEqual([1, 2_001]);
+    expect([history.size, history.oldestRevision]).toEqual([1, 2_001]);
     expect(finish(getPairAt(log.state, "k", 2_001))?.value.length).toBe(1_000_000);
   });
 
@@ -162,10 +163,10 @@ describe("the history", () => {
     const log = createLog();
     for (let n = 1; n <= 700; n += 1) log.run(put(`k${n % 5}`, `v${n}`));
     const view = viewOf(log.state);
-    const told = hashState(view);
-    log.run({ kind: "limitStore", limits: { historyRevisions: 3 } });
+    const digest = hashState(view);
+    log.run({ kind: "setLimits", limits: { historyRevisions: 3 } });
     for (let n = 1; n <= 700; n += 1) log.run(put(`k${n % 5}`, `w${n}`));
-    expect(hashState(view)).toBe(told);
+    expect(hashState(view)).toBe(digest);
     expect(finish(getPairAt(view, "k0", 5))?.version).toBe(1);
     expect(view.history.size).toBe(700);
   });

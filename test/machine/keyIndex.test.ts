@@ -1,18 +1,18 @@
-import type { StoredPair } from "@quorate/client/protocol";
+import type { StoredKeyValue } from "@quorate/client/protocol";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 // The package does not export these internals.
 import type { KeyCursor } from "../../packages/kv/src/machine/keyCursor.ts";
 import { KeyIndex } from "../../packages/kv/src/machine/keyIndex.ts";
 import { modRevisionAt, packedKeyAt } from "../../packages/kv/src/machine/packedPair.ts";
-import { PairSlabs } from "../../packages/kv/src/machine/pairSlabs.ts";
+import { SlabAllocator } from "../../packages/kv/src/machine/pairSlabs.ts";
 
 /** The mark identifies a value independently of its address. */
 type Entry = readonly [key: string, mark: number];
 
 const noBytes = new Uint8Array(0);
 
-function pairOf(key: string, mark: number): StoredPair {
+function pairOf(key: string, mark: number): StoredKeyValue {
   return { key, value: noBytes, format: "bytes", createRevision: 1, modRevision: mark, version: 1 };
 }
 
@@ -21,20 +21,20 @@ function inOrder(entries: Iterable<Entry>): Entry[] {
 }
 
 /** An index, its slabs, and a reference map. */
-class Tried {
-  readonly slabs: PairSlabs;
+class IndexFixture {
+  readonly slabs: SlabAllocator;
   readonly index: KeyIndex;
   readonly model: Map<string, number>;
 
-  constructor(slabs: PairSlabs, index: KeyIndex, model: Map<string, number>) {
+  constructor(slabs: SlabAllocator, index: KeyIndex, model: Map<string, number>) {
     this.slabs = slabs;
     this.index = index;
     this.model = model;
   }
 
-  clone(): Tried {
+  clone(): IndexFixture {
     const slabs = this.slabs.clone();
-    return new Tried(slabs, this.index.clone(slabs), new Map(this.model));
+    return new IndexFixture(slabs, this.index.clone(slabs), new Map(this.model));
   }
 
   put(key: string, mark: number): void {
@@ -67,8 +67,8 @@ class Tried {
 
   taken(cursor: KeyCursor): Entry[] {
     const entries: Entry[] = [];
-    for (let place = cursor.next(); place !== undefined; place = cursor.next()) {
-      const [slab, at] = [this.slabs.slabAt(place), this.slabs.byteAt(place)];
+    for (let address = cursor.next(); address !== undefined; address = cursor.next()) {
+      const [slab, at] = [this.slabs.slabAt(address), this.slabs.byteAt(address)];
       entries.push([packedKeyAt(slab, at), modRevisionAt(slab, at)]);
     }
     expect(cursor.next()).toBeUndefined();
@@ -120,18 +120,18 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { arbitrary: arbitraries.clone, weight: 2 },
 );
 
-function take(tried: Tried, one: Exclude<Step, { kind: "clone" }>, mark: number): void {
-  if (one.kind === "put") tried.put(one.key, mark);
-  else if (one.kind === "append") tried.append(one.ends, mark);
+function take(fixture: IndexFixture, one: Exclude<Step, { kind: "clone" }>, mark: number): void {
+  if (one.kind === "put") fixture.put(one.key, mark);
+  else if (one.kind === "append") fixture.append(one.ends, mark);
   else if (one.kind === "deleteAll") {
-    for (const key of tried.model.keys()) if (key >= one.from && key < one.to) tried.delete(key);
-  } else tried[one.kind](one.key);
+    for (const key of fixture.model.keys()) if (key >= one.from && key < one.to) fixture.delete(key);
+  } else fixture[one.kind](one.key);
 }
 
 /** Small nodes produce deep trees from few keys. */
-function withSmallNodes(maxItems: number): Tried {
-  const slabs = new PairSlabs();
-  return new Tried(slabs, new KeyIndex(slabs, maxItems), new Map());
+function withSmallNodes(maxItems: number): IndexFixture {
+  const slabs = new SlabAllocator();
+  return new IndexFixture(slabs, new KeyIndex(slabs, maxItems), new Map());
 }
 
 describe("the key index", () => {
@@ -141,39 +141,42 @@ describe("the key index", () => {
       fc.property(steps, fc.constantFrom(2, 3, 4, 8), fc.array(keys), (taken, maxItems, bounds) => {
         const all = [withSmallNodes(maxItems)];
         for (const [at, [one, which]] of taken.entries()) {
-          const tried = all[which % all.length]!;
-          if (one.kind !== "clone") take(tried, one, at + 1);
-          else if (all.length < 4) all.push(tried.clone());
+          const fixture = all[which % all.length]!;
+          if (one.kind !== "clone") take(fixture, one, at + 1);
+          else if (all.length < 4) all.push(fixture.clone());
         }
-        for (const tried of all) tried.expectValid(["", ...bounds, ...[...tried.model.keys()].slice(0, 20)]);
+        for (const fixture of all)
+          fixture.expectValid(["", ...bounds, ...[...fixture.model.keys()].slice(0, 20)]);
       }),
       { numRuns: 150 },
     );
   });
 
   it("handles random inserts, bulk loads and deletes at the production node size", () => {
-    const tried = withSmallNodes(64);
+    const fixture = withSmallNodes(64);
     const keyOf = (n: number): string => `key/${String((n * 7_919) % 10_000).padStart(5, "0")}`;
-    for (let n = 0; n < 10_000; n += 1) tried.put(keyOf(n), 1);
+    for (let n = 0; n < 10_000; n += 1) fixture.put(keyOf(n), 1);
     for (let run = 0; run < 5; run += 1) {
-      tried.append(
+      fixture.append(
         Array.from({ length: 1_000 }, (_, n) => `/${n}`),
         2,
       );
     }
-    const view = tried.clone();
-    for (let n = 0; n < 9_990; n += 1) tried.delete(keyOf(n));
-    tried.expectValid(["key/05000", "key/09999/", "l"]);
+    const view = fixture.clone();
+    for (let n = 0; n < 9_990; n += 1) fixture.delete(keyOf(n));
+    fixture.expectValid(["key/05000", "key/09999/", "l"]);
     view.expectValid(["key/05000", "key/09999/", "l"]);
-    for (const key of [...tried.model.keys()]) tried.delete(key);
-    tried.put("a", 3);
-    tried.expectValid(["", "a", "b"]);
+    for (const key of [...fixture.model.keys()]) fixture.delete(key);
+    fixture.put("a", 3);
+    fixture.expectValid(["", "a", "b"]);
   });
 
   it("rejects appended keys that are not above its last key", () => {
-    const tried = withSmallNodes(4);
-    tried.put("b", 1);
-    const place = tried.slabs.add(pairOf("b", 2));
-    expect(() => tried.index.append([place])).toThrow("Appended keys must be greater than all keys in the index.");
+    const fixture = withSmallNodes(4);
+    fixture.put("b", 1);
+    const address = fixture.slabs.add(pairOf("b", 2));
+    expect(() => fixture.index.append([address])).toThrow(
+      "Appended keys must be greater than all keys in the index.",
+    );
   });
 });

@@ -1,17 +1,17 @@
-import { type Command, maxKeysOfSession } from "@quorate/client/protocol";
+import { type Command, maxKeysPerSession } from "@quorate/client/protocol";
 import { getLease, getPair, hashState, isAlive, leaseSetOf } from "@quorate/kv/machine";
 import { beforeEach, describe, expect, it } from "vitest";
 import { createLog, type Log, put } from "./log.ts";
-import { due, expire, Party, takenTerm } from "./party.ts";
+import { due, expire, grantedTerm, TestSession } from "./party.ts";
 
 let log: Log;
-let a: Party;
-let b: Party;
-let c: Party;
+let a: TestSession;
+let b: TestSession;
+let c: TestSession;
 
 beforeEach(() => {
   log = createLog();
-  [a, b, c] = [new Party(log), new Party(log), new Party(log)];
+  [a, b, c] = [new TestSession(log), new TestSession(log), new TestSession(log)];
 });
 
 function holderOf(name: string): number {
@@ -47,7 +47,7 @@ describe("the end of a session", () => {
     log.run({ kind: "renewSessions", sessions: [a.id] });
     expire(log, a);
     expect(isAlive(log.state, a.id)).toBe(true);
-    log.run({ kind: "expireSessions", office: log.term, sessions: [{ session: a.id, renewals: 1 }] });
+    log.run({ kind: "expireSessions", leaderTerm: log.term, sessions: [{ session: a.id, renewals: 1 }] });
     expect(isAlive(log.state, a.id)).toBe(false);
   });
 
@@ -77,7 +77,7 @@ describe("attached keys", () => {
 
   /** Attaches the maximum number of keys. */
   function fill(): void {
-    for (let n = 1; n <= maxKeysOfSession; n += 1) {
+    for (let n = 1; n <= maxKeysPerSession; n += 1) {
       a.sequence = n;
       log.runIn({ session: a.id, sequence: n, ackedBelow: n }, attach(`here/${n}`));
     }
@@ -91,7 +91,7 @@ describe("attached keys", () => {
     const refused = a.run({ ...transaction, onSuccess: [{ ...op, attached: true }] });
     expect(refused).toMatchObject({
       kind: "refused",
-      reason: `The session would have ${maxKeysOfSession + 1} keys attached to it, above its limit of ${maxKeysOfSession}. Delete some, or attach them to more sessions.`,
+      reason: `The session would have ${maxKeysPerSession + 1} keys attached to it, above its limit of ${maxKeysPerSession}. Delete some, or attach them to more sessions.`,
     });
     expect(log.state.pairs.has("one more")).toBe(false);
     // The limit does not affect existing keys, unattached keys or other sessions.
@@ -104,23 +104,23 @@ describe("attached keys", () => {
 
 describe("idle time", () => {
   it("grows with checkpoints and is reset by a logged renewal", () => {
-    const mark = (renewals: number, silentMs = 2_000, office = log.term) =>
-      log.run({ kind: "markSilence", office, sessions: [{ session: a.id, renewals, silentMs }] });
-    const silentMs = () => log.state.sessions.get(a.id)?.silentMs;
+    const mark = (renewals: number, idleMs = 2_000, leaderTerm = log.term) =>
+      log.run({ kind: "checkpointSessions", leaderTerm, sessions: [{ session: a.id, renewals, idleMs }] });
+    const idleMs = () => log.state.sessions.get(a.id)?.idleMs;
     mark(0);
-    expect(silentMs()).toBe(2_000);
+    expect(idleMs()).toBe(2_000);
     mark(0, 4_000);
     mark(0, 3_000);
-    expect(silentMs()).toBe(4_000);
+    expect(idleMs()).toBe(4_000);
     mark(0, 6_000);
-    expect(silentMs()).toBe(5_000);
+    expect(idleMs()).toBe(5_000);
     log.run({ kind: "renewSessions", sessions: [a.id] });
-    expect(silentMs()).toBe(0);
+    expect(idleMs()).toBe(0);
     mark(0);
     mark(1, 2_000, log.term + 1);
-    expect(silentMs()).toBe(0);
+    expect(idleMs()).toBe(0);
     mark(1);
-    expect(silentMs()).toBe(2_000);
+    expect(idleMs()).toBe(2_000);
   });
 });
 
@@ -171,18 +171,18 @@ describe("a break", () => {
 
 describe("a session with an infinite TTL", () => {
   it("ignores expiries and checkpoints, and ends when its last lease is broken by force", () => {
-    const endless = new Party(log, Number.POSITIVE_INFINITY);
+    const endless = new TestSession(log, Number.POSITIVE_INFINITY);
     endless.acquire("x");
     endless.acquire("y");
     endless.run({ ...put("here", "1"), attached: true } as Command);
     b.acquire("x");
     expire(log, endless);
     log.run({
-      kind: "markSilence",
-      office: log.term,
-      sessions: [{ session: endless.id, renewals: 0, silentMs: 1 }],
+      kind: "checkpointSessions",
+      leaderTerm: log.term,
+      sessions: [{ session: endless.id, renewals: 0, idleMs: 1 }],
     });
-    expect(log.state.sessions.get(endless.id)).toMatchObject({ silentMs: 0 });
+    expect(log.state.sessions.get(endless.id)).toMatchObject({ idleMs: 0 });
     log.run({ kind: "breakLease", name: "x", afterMs: 0, force: false });
     expect(getLease(log.state, "x")).toMatchObject({ state: "ending", session: endless.id });
     log.run({ kind: "breakLease", name: "x", afterMs: 0, force: true });
@@ -261,7 +261,7 @@ describe("idle leases", () => {
       a.acquire(`n${n}`);
       a.release(`n${n}`, n + 1);
       a.sequence = 0;
-      log.state.sessions.get(a.id)?.answers.clear();
+      log.state.sessions.get(a.id)?.responses.clear();
     }
     expect(log.state.leases.size).toBe(10_000);
     expect(getLease(log.state, "n49")).toMatchObject({ transitions: 0, term: 0 });
@@ -270,24 +270,24 @@ describe("idle leases", () => {
   });
 
   it("cannot be evicted once they have a holder, waiter or lock delay", () => {
-    const resting = (): readonly string[] => log.state.idleLeases.valuesArray();
-    const term = takenTerm(a.acquire("x"));
-    expect(resting()).toEqual([]);
+    const idleNames = (): readonly string[] => log.state.idleLeases.valuesArray();
+    const term = grantedTerm(a.acquire("x"));
+    expect(idleNames()).toEqual([]);
     a.release("x", term);
-    expect(resting()).toEqual(["x"]);
+    expect(idleNames()).toEqual(["x"]);
     expect(a.acquire("y")).toMatchObject({ kind: "leaseGranted" });
     b.acquire(["x", "y"]);
-    expect(resting()).toEqual([]);
+    expect(idleNames()).toEqual([]);
     b.run({ kind: "cancelAcquire", sequence: b.sequence });
-    expect(resting()).toEqual(["x"]);
+    expect(idleNames()).toEqual(["x"]);
     b.acquire("x", { lockDelayMs: 5_000 });
-    expect(resting()).toEqual([]);
+    expect(idleNames()).toEqual([]);
     expire(log, b);
-    expect(resting()).toEqual([]);
+    expect(idleNames()).toEqual([]);
     due(log, "endDelay", "x", getLease(log.state, "x").term);
-    expect(resting()).toEqual(["x"]);
+    expect(idleNames()).toEqual(["x"]);
     expire(log, a);
-    expect(resting()).toEqual(["x", "y"]);
+    expect(idleNames()).toEqual(["x", "y"]);
   });
 
   it("are deleted immediately if they were never granted", () => {
@@ -303,13 +303,13 @@ describe("idle leases", () => {
 
 describe("thousands of waiters for one lease", () => {
   it("expire in less than quadratic time", () => {
-    const parties = Array.from({ length: 5_000 }, () => new Party(log));
-    for (const party of parties) party.acquire("x");
+    const clients = Array.from({ length: 5_000 }, () => new TestSession(log));
+    for (const client of clients) client.acquire("x");
     const startMs = performance.now();
-    expire(log, ...parties.slice(1, 1_001));
-    for (let from = 1_001; from < parties.length; from += 1_000)
-      expire(log, ...parties.slice(from, from + 1_000));
+    expire(log, ...clients.slice(1, 1_001));
+    for (let from = 1_001; from < clients.length; from += 1_000)
+      expire(log, ...clients.slice(from, from + 1_000));
     expect(performance.now() - startMs).toBeLessThan(2_000);
-    expect(getLease(log.state, "x")).toMatchObject({ session: parties[0]?.id, waiting: 0, transitions: 1 });
+    expect(getLease(log.state, "x")).toMatchObject({ session: clients[0]?.id, waiting: 0, transitions: 1 });
   });
 });

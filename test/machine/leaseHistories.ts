@@ -8,7 +8,7 @@ const session = fc.integer({ min: 1, max: 4 });
 /** Low terms are the most likely to match a grant. */
 const term = fc.constantFrom(1, 1, 1, 2, 2, 3, 4, 5, 7);
 const lease = fc.record({ name, term });
-const office = fc.integer({ min: 1, max: 2 });
+const leaderTerm = fc.integer({ min: 1, max: 2 });
 const someSessions = fc.array(fc.record({ session, renewals: fc.nat(1) }), { minLength: 1, maxLength: 3 });
 
 const acquire: fc.Arbitrary<Extract<Command, { kind: "acquireLease" }>> = fc.record({
@@ -16,7 +16,7 @@ const acquire: fc.Arbitrary<Extract<Command, { kind: "acquireLease" }>> = fc.rec
   names: fc.uniqueArray(name, { minLength: 1, maxLength: 2 }),
   wait: fc.oneof({ weight: 4, arbitrary: fc.constant(true) }, fc.constant(false)),
   priority: fc.integer({ min: -1, max: 1 }),
-  asksHandover: fc.boolean(),
+  requestHandover: fc.boolean(),
   holder: fc.constant("me"),
   data: fc.constant(new Uint8Array(0)),
   format: fc.constant("bytes" as const),
@@ -29,7 +29,7 @@ const eagerAcquire: fc.Arbitrary<Command> = fc
   .map(([command, preference, isEager]) => ({
     ...command,
     ...(preference === 0 ? {} : { candidate: { preference, version: "1.2.3", zone: "eu" } }),
-    ...(isEager ? { preempts: true as const } : {}),
+    ...(isEager ? { preempt: true as const } : {}),
   }));
 
 const bySession: fc.Arbitrary<Command> = fc.oneof(
@@ -62,7 +62,7 @@ const byOthers: fc.Arbitrary<Command> = fc.oneof(
     weight: 4,
     arbitrary: fc.record({
       kind: fc.constant("leasesDue" as const),
-      office,
+      leaderTerm,
       due: fc.array(
         fc.record({
           what: fc.constantFrom(
@@ -81,7 +81,11 @@ const byOthers: fc.Arbitrary<Command> = fc.oneof(
   },
   {
     weight: 3,
-    arbitrary: fc.record({ kind: fc.constant("expireSessions" as const), office, sessions: someSessions }),
+    arbitrary: fc.record({
+      kind: fc.constant("expireSessions" as const),
+      leaderTerm,
+      sessions: someSessions,
+    }),
   },
   {
     weight: 2,
@@ -94,10 +98,10 @@ const byOthers: fc.Arbitrary<Command> = fc.oneof(
   },
   fc.record({ kind: fc.constant("requestHandover" as const), name }),
   fc.record({
-    kind: fc.constant("markSilence" as const),
-    office,
+    kind: fc.constant("checkpointSessions" as const),
+    leaderTerm,
     sessions: fc.array(
-      fc.record({ session, renewals: fc.nat(1), silentMs: fc.integer({ min: 1, max: 9_000 }) }),
+      fc.record({ session, renewals: fc.nat(1), idleMs: fc.integer({ min: 1, max: 9_000 }) }),
       { minLength: 1, maxLength: 3 },
     ),
   }),
@@ -154,7 +158,7 @@ function leaseHistoriesOf(size: fc.ArrayConstraints): fc.Arbitrary<LeaseHistory>
     };
     const raise: Proposal = {
       ...open,
-      command: { kind: "raiseVersion", office: 1, version: machineVersion },
+      command: { kind: "raiseVersion", leaderTerm: 1, version: machineVersion },
     };
     const first = [open, open, open, endless, raise];
     const proposals = [...first, ...steps];

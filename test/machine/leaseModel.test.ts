@@ -1,11 +1,11 @@
-import { maxPastGrantsOfName } from "@quorate/client/protocol";
+import { maxPastGrantsPerName } from "@quorate/client/protocol";
 import {
-  applyAndTell,
+  applyWithEffects,
   createStore,
   getLease,
+  grantHistoryOf,
   hashState,
   leaseSetOf,
-  pastGrantsOf,
   sessions,
 } from "@quorate/kv/machine";
 import fc from "fast-check";
@@ -26,21 +26,21 @@ describe("leases", () => {
         for (const [at, entry] of entries.entries()) {
           const proposal = proposals[at];
           if (proposal === undefined) throw new Error("there is a proposal for each entry");
-          const { result } = applyAndTell(state, entry);
+          const { result } = applyWithEffects(state, entry);
           const { kind } = proposal.command;
           kinds.set(`${kind} ${result.kind}`, (kinds.get(`${kind} ${result.kind}`) ?? 0) + 1);
-          const said = result.kind === "refused" ? { ...result, reason: "" } : result;
-          expect(said).toEqual(model.apply(entry, proposal));
+          const normalized = result.kind === "refused" ? { ...result, reason: "" } : result;
+          expect(normalized).toEqual(model.apply(entry, proposal));
           expect(state.revision).toBe(model.revision);
           for (const name of names) {
             const holder = model.holder(name);
-            const past = pastGrantsOf(state, name).map((one) => [
+            const past = grantHistoryOf(state, name).map((one) => [
               one.session,
               one.term,
               one.end,
               one.toRevision,
             ]);
-            expect(past).toEqual((model.past.get(name) ?? []).slice(-maxPastGrantsOfName));
+            expect(past).toEqual((model.past.get(name) ?? []).slice(-maxPastGrantsPerName));
             for (const [, , end] of past) ends.add(end);
             expect(getLease(state, name)).toMatchObject({
               session: holder?.session ?? 0,
@@ -61,8 +61,8 @@ describe("leases", () => {
           }
         }
         expect([...sessions(state).keys()]).toEqual([...model.sessions.keys()]);
-        for (const [id, { renewals, silentMs }] of model.sessions) {
-          expect(state.sessions.get(id)).toMatchObject({ renewals, silentMs });
+        for (const [id, { renewals, idleMs }] of model.sessions) {
+          expect(state.sessions.get(id)).toMatchObject({ renewals, idleMs });
         }
         expect([...state.pairs.pairs()].map(({ key }) => key)).toEqual([...model.keys.keys()].sort());
       }),
@@ -86,7 +86,7 @@ describe("leases", () => {
         const state = createStore();
         const terms = new Map<string, number>();
         for (const entry of entries) {
-          const { leases, sessions: changed } = applyAndTell(state, entry);
+          const { leases, sessions: changed } = applyWithEffects(state, entry);
           for (const name of names) {
             const { term, changed: at, transitions } = getLease(state, name);
             const before = terms.get(name) ?? 0;
@@ -120,8 +120,8 @@ describe("leases", () => {
     fc.assert(
       fc.property(leaseHistories, ({ entries }) => {
         const [first, second] = [createStore(), createStore()];
-        for (const entry of entries) applyAndTell(first, entry);
-        for (const entry of entries) applyAndTell(second, { ...entry, data: entry.data.slice() });
+        for (const entry of entries) applyWithEffects(first, entry);
+        for (const entry of entries) applyWithEffects(second, { ...entry, data: entry.data.slice() });
         expect(hashState(second)).toBe(hashState(first));
       }),
       { numRuns: 200 },

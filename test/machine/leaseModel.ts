@@ -5,7 +5,7 @@
 import { type Command, type CommandResult, type Proposal, sessionWindow } from "@quorate/client/protocol";
 import type { AppliedEntry } from "@quorate/kv/machine";
 
-interface Bid {
+interface ModelAcquire {
   readonly session: number;
   readonly sequence: number;
   readonly names: readonly string[];
@@ -24,19 +24,22 @@ type Acquire = Extract<Command, { kind: "acquireLease" }>;
 
 interface ModelSession {
   readonly ttlMs: number;
-  readonly answers: Map<number, CommandResult>;
+  readonly responses: Map<number, CommandResult>;
   ackedBelow: number;
   renewals: number;
-  silentMs: number;
+  idleMs: number;
 }
 
-function byRank(a: Pick<Bid, "preference" | "priority">, b: Pick<Bid, "preference" | "priority">): number {
+function byRank(
+  a: Pick<ModelAcquire, "preference" | "priority">,
+  b: Pick<ModelAcquire, "preference" | "priority">,
+): number {
   return b.preference - a.preference || b.priority - a.priority;
 }
 
 export class LeaseModel {
   revision = 0;
-  bids: Bid[] = [];
+  acquires: ModelAcquire[] = [];
   readonly delayed: Map<string, number> = new Map();
   readonly lastTerms: Map<string, number> = new Map();
   /** The session, term, end reason and revision of each ended grant, by lease name. */
@@ -53,21 +56,21 @@ export class LeaseModel {
     if (session === undefined) return { kind: "sessionEnded" };
     session.ackedBelow = Math.max(session.ackedBelow, origin.ackedBelow);
     if (origin.sequence < session.ackedBelow) return { kind: "alreadyAcknowledged" };
-    const stored = session.answers.get(origin.sequence);
+    const stored = session.responses.get(origin.sequence);
     if (stored !== undefined) return stored;
     if (origin.sequence >= session.ackedBelow + sessionWindow) return { kind: "beyondWindow" };
     const result = this.#run(entry, command, origin);
-    session.answers.set(origin.sequence, result);
+    session.responses.set(origin.sequence, result);
     return result;
   }
 
-  holder(name: string): Bid | undefined {
-    return this.bids.find((bid) => bid.term > 0 && bid.names.includes(name));
+  holder(name: string): ModelAcquire | undefined {
+    return this.acquires.find((acquire) => acquire.term > 0 && acquire.names.includes(name));
   }
 
-  waiting(name: string): readonly Bid[] {
-    return this.bids
-      .filter((bid) => bid.term === 0 && bid.names.includes(name))
+  waiting(name: string): readonly ModelAcquire[] {
+    return this.acquires
+      .filter((acquire) => acquire.term === 0 && acquire.names.includes(name))
       .sort((a, b) => byRank(a, b) || a.at - b.at);
   }
 
@@ -75,16 +78,16 @@ export class LeaseModel {
     const result = this.#decide(entry, command, sender);
     this.#settle(entry.index);
     if (command.kind !== "acquireLease" || result.kind !== "nothing") return result;
-    const bid = this.bids.find(({ at }) => at === entry.index) as Bid;
-    if (bid.term > 0) return { kind: "leaseGranted", term: bid.term };
-    if (command.asksHandover) {
-      for (const name of bid.names) {
+    const acquire = this.acquires.find(({ at }) => at === entry.index) as ModelAcquire;
+    if (acquire.term > 0) return { kind: "leaseGranted", term: acquire.term };
+    if (command.requestHandover) {
+      for (const name of acquire.names) {
         const holder = this.holder(name);
-        if (holder !== undefined && byRank(bid, holder) < 0) holder.handover = true;
+        if (holder !== undefined && byRank(acquire, holder) < 0) holder.handover = true;
       }
     }
-    const ahead = bid.names.map(
-      (name) => this.waiting(name).indexOf(bid) + (this.holder(name) === undefined ? 0 : 1),
+    const ahead = acquire.names.map(
+      (name) => this.waiting(name).indexOf(acquire) + (this.holder(name) === undefined ? 0 : 1),
     );
     return { kind: "leaseQueued", ahead: Math.max(...ahead) };
   }
@@ -98,20 +101,20 @@ export class LeaseModel {
       case "openSession":
         this.sessions.set(entry.index, {
           ttlMs: command.ttlMs,
-          answers: new Map(),
+          responses: new Map(),
           ackedBelow: 1,
           renewals: 0,
-          silentMs: 0,
+          idleMs: 0,
         });
         return { kind: "sessionOpened", session: entry.index };
       case "closeSession": {
         const isOwn = sender?.session === command.session;
-        const has = this.bids.some(({ session }) => session === command.session);
+        const has = this.acquires.some(({ session }) => session === command.session);
         if (!isOwn && has) return { kind: "refused", reason: "" };
         return { kind: "sessionClosed", existed: this.#end([command.session], "closed") };
       }
       case "expireSessions":
-        if (command.office === entry.term) {
+        if (command.leaderTerm === entry.term) {
           const silent = command.sessions.filter(({ session, renewals }) =>
             this.#isSilent(session, renewals),
           );
@@ -121,11 +124,13 @@ export class LeaseModel {
           );
         }
         return { kind: "nothing" };
-      case "markSilence":
-        for (const { session, renewals, silentMs } of command.office === entry.term ? command.sessions : []) {
+      case "checkpointSessions":
+        for (const { session, renewals, idleMs } of command.leaderTerm === entry.term
+          ? command.sessions
+          : []) {
           const found = this.sessions.get(session);
           if (found === undefined || !this.#isSilent(session, renewals)) continue;
-          found.silentMs = Math.min(found.ttlMs, Math.max(found.silentMs, silentMs));
+          found.idleMs = Math.min(found.ttlMs, Math.max(found.idleMs, idleMs));
         }
         return { kind: "nothing" };
       case "renewSessions":
@@ -133,7 +138,7 @@ export class LeaseModel {
           const found = this.sessions.get(session);
           if (found === undefined) continue;
           found.renewals += 1;
-          found.silentMs = 0;
+          found.idleMs = 0;
         }
         return { kind: "nothing" };
       case "raiseVersion":
@@ -174,18 +179,18 @@ export class LeaseModel {
           const holder = this.holder(command.names[busy] as string);
           return { kind: "leaseUnavailable", at: busy, term: holder?.term ?? 0, holder: holder ? "me" : "" };
         }
-        this.#bid(entry.index, command, sender);
-        if (command.preempts) this.#preempt();
+        this.#enqueue(entry.index, command, sender);
+        if (command.preempt) this.#preempt();
         return { kind: "nothing" };
       }
       case "cancelAcquire": {
         const session = this.sessions.get(sender?.session ?? 0) as ModelSession;
         if (command.sequence >= session.ackedBelow + sessionWindow) return { kind: "beyondWindow" };
-        if (command.sequence >= session.ackedBelow && !session.answers.has(command.sequence)) {
-          session.answers.set(command.sequence, { kind: "acquireCancelled" });
+        if (command.sequence >= session.ackedBelow && !session.responses.has(command.sequence)) {
+          session.responses.set(command.sequence, { kind: "acquireCancelled" });
         }
         this.#remove(
-          (bid) => bid.session === sender?.session && bid.sequence === command.sequence,
+          (acquire) => acquire.session === sender?.session && acquire.sequence === command.sequence,
           "cancelled",
         );
         return { kind: "acquireCancelled" };
@@ -193,14 +198,15 @@ export class LeaseModel {
       case "claimLease":
       case "releaseLease":
       case "loseLease":
-      case "describeLease": {
+      case "updateLease": {
         const holder = this.holder(command.lease.name);
         if (holder?.term !== command.lease.term || holder.session !== sender?.session) {
           return { kind: "leaseNotHeld", term: holder?.term ?? 0 };
         }
         if (command.kind === "claimLease") holder.claimed = true;
-        if (command.kind === "releaseLease") this.#remove((bid) => bid === holder, "released");
-        if (command.kind === "loseLease") this.#remove((bid) => bid === holder, holder.ending || "lost");
+        if (command.kind === "releaseLease") this.#remove((acquire) => acquire === holder, "released");
+        if (command.kind === "loseLease")
+          this.#remove((acquire) => acquire === holder, holder.ending || "lost");
         return { kind: "leaseDone", term: command.lease.term };
       }
       case "breakLease":
@@ -212,7 +218,7 @@ export class LeaseModel {
         return { kind: "leaseDone", term: holder.term };
       }
       case "leasesDue":
-        if (command.office !== entry.term) return { kind: "nothing" };
+        if (command.leaderTerm !== entry.term) return { kind: "nothing" };
         for (const { what, name, term } of command.due) this.#due(what, name, term);
         return { kind: "nothing" };
       default:
@@ -220,8 +226,8 @@ export class LeaseModel {
     }
   }
 
-  #bid(at: number, command: Acquire, sender?: { session: number; sequence: number }): void {
-    this.bids.push({
+  #enqueue(at: number, command: Acquire, sender?: { session: number; sequence: number }): void {
+    this.acquires.push({
       session: sender?.session ?? 0,
       sequence: sender?.sequence ?? 0,
       names: command.names,
@@ -239,9 +245,9 @@ export class LeaseModel {
 
   /** Preempts on behalf of the newest acquire. */
   #preempt(): void {
-    const bid = this.bids.at(-1) as Bid;
-    const holders = bid.names.map((name) => this.holder(name)).filter((holder) => holder !== undefined);
-    if (holders.some((holder) => byRank(bid, holder) >= 0)) return;
+    const acquire = this.acquires.at(-1) as ModelAcquire;
+    const holders = acquire.names.map((name) => this.holder(name)).filter((holder) => holder !== undefined);
+    if (holders.some((holder) => byRank(acquire, holder) >= 0)) return;
     for (const holder of holders.filter(({ ending }) => ending === "")) {
       holder.ending = "preempted";
       holder.handover = true;
@@ -256,7 +262,7 @@ export class LeaseModel {
       return { kind: "leaseDone", term: this.lastTerms.get(name) as number };
     }
     if (force || !holder.claimed) {
-      this.#remove((bid) => bid === holder, "forced");
+      this.#remove((acquire) => acquire === holder, "forced");
       if (force) this.#endIfUnused(holder.session);
     } else if (holder.ending !== "") return { kind: "leaseDone", term: holder.term };
     else if (afterMs === 0) holder.ending = "revoked";
@@ -270,13 +276,13 @@ export class LeaseModel {
   #isSilent(session: number, renewals: number): boolean {
     const found = this.sessions.get(session);
     const holds =
-      this.bids.some((bid) => bid.session === session && bid.claimed) ||
+      this.acquires.some((acquire) => acquire.session === session && acquire.claimed) ||
       [...this.attached.values()].includes(session);
     return found?.renewals === renewals && (found.ttlMs !== Number.POSITIVE_INFINITY || !holds);
   }
 
   #endIfUnused(session: number): void {
-    if (this.bids.some((bid) => bid.session === session)) return;
+    if (this.acquires.some((acquire) => acquire.session === session)) return;
     if (this.sessions.get(session)?.ttlMs === Number.POSITIVE_INFINITY) this.#end([session], "forced");
   }
 
@@ -288,11 +294,12 @@ export class LeaseModel {
     }
     if (holder?.term !== term) return;
     if (what === "passOn" && !holder.claimed) {
-      this.#remove((bid) => bid === holder, "unclaimed");
+      this.#remove((acquire) => acquire === holder, "unclaimed");
       this.#endIfUnused(holder.session);
     }
     if (what === "revoke" && holder.breaking && holder.ending === "") holder.ending = "revoked";
-    if (what === "finish" && holder.ending !== "") this.#remove((bid) => bid === holder, holder.ending);
+    if (what === "finish" && holder.ending !== "")
+      this.#remove((acquire) => acquire === holder, holder.ending);
   }
 
   #end(ids: readonly number[], end: string): boolean {
@@ -306,34 +313,37 @@ export class LeaseModel {
         this.#raise();
       }
     }
-    this.#remove((bid) => ids.includes(bid.session), end);
+    this.#remove((acquire) => ids.includes(acquire.session), end);
     return existed;
   }
 
-  #remove(isGone: (bid: Bid) => boolean, end: string): void {
+  #remove(isGone: (acquire: ModelAcquire) => boolean, end: string): void {
     const unclean = ["expired", "revoked", "preempted", "lost"].includes(end);
-    for (const bid of this.bids.filter(isGone)) {
-      for (const name of bid.term === 0 ? [] : bid.names) {
+    for (const acquire of this.acquires.filter(isGone)) {
+      for (const name of acquire.term === 0 ? [] : acquire.names) {
         const past = this.past.get(name) ?? [];
-        this.past.set(name, [...past, [bid.session, bid.term, end, this.revision]]);
+        this.past.set(name, [...past, [acquire.session, acquire.term, end, this.revision]]);
       }
-      if (!unclean || bid.term === 0 || bid.lockDelayMs === 0) continue;
-      for (const name of bid.names) this.delayed.set(name, bid.lockDelayMs);
+      if (!unclean || acquire.term === 0 || acquire.lockDelayMs === 0) continue;
+      for (const name of acquire.names) this.delayed.set(name, acquire.lockDelayMs);
     }
-    this.bids = this.bids.filter((bid) => !isGone(bid));
+    this.acquires = this.acquires.filter((acquire) => !isGone(acquire));
   }
 
   #settle(index: number): void {
-    const waiting = this.bids.filter(({ term }) => term === 0).sort((a, b) => byRank(a, b) || a.at - b.at);
-    for (const bid of waiting) {
-      const isItsTurn = bid.names.every(
-        (name) => this.holder(name) === undefined && !this.delayed.has(name) && this.waiting(name)[0] === bid,
+    const waiting = this.acquires
+      .filter(({ term }) => term === 0)
+      .sort((a, b) => byRank(a, b) || a.at - b.at);
+    for (const acquire of waiting) {
+      const canGrant = acquire.names.every(
+        (name) =>
+          this.holder(name) === undefined && !this.delayed.has(name) && this.waiting(name)[0] === acquire,
       );
-      if (!isItsTurn) continue;
+      if (!canGrant) continue;
       this.#raise();
-      bid.term = this.revision;
-      bid.claimed = bid.at === index;
-      for (const name of bid.names) this.lastTerms.set(name, bid.term);
+      acquire.term = this.revision;
+      acquire.claimed = acquire.at === index;
+      for (const name of acquire.names) this.lastTerms.set(name, acquire.term);
     }
   }
 

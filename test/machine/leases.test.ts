@@ -1,16 +1,16 @@
 import { getLease, holdsLease, leaseSetOf, listCandidates } from "@quorate/kv/machine";
 import { beforeEach, describe, expect, it } from "vitest";
 import { createLog, type Log, put } from "./log.ts";
-import { due, expire, Party } from "./party.ts";
+import { due, expire, TestSession } from "./party.ts";
 
 let log: Log;
-let a: Party;
-let b: Party;
-let c: Party;
+let a: TestSession;
+let b: TestSession;
+let c: TestSession;
 
 beforeEach(() => {
   log = createLog();
-  [a, b, c] = [new Party(log), new Party(log), new Party(log)];
+  [a, b, c] = [new TestSession(log), new TestSession(log), new TestSession(log)];
 });
 
 function holderOf(name: string): number {
@@ -81,11 +81,11 @@ describe("a lease", () => {
     a.acquire("x");
     const data = Uint8Array.of(1, 2);
     const lease = { name: "x", term: 1 };
-    expect(a.run({ kind: "describeLease", lease, data, format: "json" })).toEqual({
+    expect(a.run({ kind: "updateLease", lease, data, format: "json" })).toEqual({
       kind: "leaseDone",
       term: 1,
     });
-    expect(b.run({ kind: "describeLease", lease, data, format: "json" }).kind).toBe("leaseNotHeld");
+    expect(b.run({ kind: "updateLease", lease, data, format: "json" }).kind).toBe("leaseNotHeld");
     expect(getLease(log.state, "x")).toMatchObject({ data, format: "json", term: 1, transitions: 1 });
   });
 
@@ -100,7 +100,7 @@ describe("the queue", () => {
     a.acquire("x");
     b.acquire("x", { priority: 1 });
     c.acquire("x", { priority: 2 });
-    const d = new Party(log);
+    const d = new TestSession(log);
     d.acquire("x", { priority: 1 });
     const order: number[] = [];
     for (let term = 1; term <= 4; term += 1) {
@@ -122,10 +122,10 @@ describe("the queue", () => {
 
   it("lets a waiter of higher priority request a handover", () => {
     a.acquire("x", { priority: 1 });
-    b.acquire("x", { priority: 1, asksHandover: true });
+    b.acquire("x", { priority: 1, requestHandover: true });
     c.acquire("x", { priority: 2 });
     expect(getLease(log.state, "x").handover).toBe(false);
-    c.acquire("x", { priority: 2, asksHandover: true });
+    c.acquire("x", { priority: 2, requestHandover: true });
     expect(getLease(log.state, "x").handover).toBe(true);
     expect(leaseSetOf(log.state, a.id)?.leases[0]).toMatchObject({ handover: true, ending: "none" });
   });
@@ -151,7 +151,7 @@ describe("a candidate", () => {
     a.acquire("x");
     b.acquire("x", { priority: 9 });
     c.acquire("x", { priority: -1, candidate });
-    const d = new Party(log);
+    const d = new TestSession(log);
     d.acquire("x", { candidate: { ...candidate, zone: "eu-2" } });
     const { candidates } = listCandidates(log.state, "x", 10);
     expect(candidates.map(({ session, state }) => [session, state])).toEqual([
@@ -174,9 +174,9 @@ describe("a candidate", () => {
 
   it("can preempt a lower-ranked holder, and gets the lease when the leader's timer fires", () => {
     a.acquire("x", { priority: 1 });
-    b.acquire("x", { priority: 1, preempts: true });
+    b.acquire("x", { priority: 1, preempt: true });
     expect(getLease(log.state, "x").state).toBe("held");
-    expect(c.acquire("x", { priority: 2, preempts: true })).toEqual({ kind: "leaseQueued", ahead: 1 });
+    expect(c.acquire("x", { priority: 2, preempt: true })).toEqual({ kind: "leaseQueued", ahead: 1 });
     expect(getLease(log.state, "x")).toMatchObject({
       state: "ending",
       session: a.id,
@@ -194,17 +194,17 @@ describe("a candidate", () => {
     b.acquire("x");
     a.release("x", 1);
     expect(getLease(log.state, "x")).toMatchObject({ state: "granted", session: b.id, term: 2 });
-    expect(c.acquire("x", { priority: 1, preempts: true })).toEqual({ kind: "leaseGranted", term: 3 });
+    expect(c.acquire("x", { priority: 1, preempt: true })).toEqual({ kind: "leaseGranted", term: 3 });
     expect(b.claim("x", 2)).toEqual({ kind: "leaseNotHeld", term: 3 });
   });
 
   it("preempts none of its names if one has a higher-ranked holder", () => {
     a.acquire("x");
     b.acquire("y", { priority: 5 });
-    c.acquire(["x", "y"], { priority: 1, preempts: true });
+    c.acquire(["x", "y"], { priority: 1, preempt: true });
     expect([getLease(log.state, "x").state, getLease(log.state, "y").state]).toEqual(["held", "held"]);
-    const d = new Party(log);
-    d.acquire(["x", "y"], { priority: 6, preempts: true });
+    const d = new TestSession(log);
+    d.acquire(["x", "y"], { priority: 6, preempt: true });
     expect([getLease(log.state, "x").state, getLease(log.state, "y").state]).toEqual(["ending", "ending"]);
   });
 });
@@ -230,7 +230,7 @@ describe("several names", () => {
     a.acquire("x");
     b.acquire("y");
     c.acquire(["x", "y"]);
-    const d = new Party(log);
+    const d = new TestSession(log);
     d.acquire(["y", "x"]);
     b.release("y", 2);
     a.release("x", 1);

@@ -1,11 +1,10 @@
-
 import { versionOfProposal } from "@quorate/client/protocol";
 import {
   applyEntry,
   hashState,
-  NewerVersionError,
   restoreContent,
   type StoreState,
+  UnsupportedVersionError,
   viewOf,
   writeContent,
 } from "@quorate/kv/machine";
@@ -13,8 +12,8 @@ import { describe, expect, it } from "vitest";
 import { createLog, type Log, put } from "./log.ts";
 import { nextVersion, useNextVersion } from "./nextVersion.ts";
 
-function raise(log: Log, version: number, office: number = log.term): void {
-  log.run({ kind: "raiseVersion", office, version });
+function raise(log: Log, version: number, leaderTerm: number = log.term): void {
+  log.run({ kind: "raiseVersion", leaderTerm, version });
 }
 
 function restoredFrom(state: StoreState): StoreState {
@@ -34,22 +33,22 @@ describe("a command of a later version than the state's", () => {
     const log = createLog(nextVersion);
     log.run(put("k", "v"));
     const digest = hashState(log.state);
-    expect(log.run({ kind: "grantAtOnce" })).toEqual({
+    expect(log.run({ kind: "skipGracePeriod" })).toEqual({
       kind: "malformed",
       reason: "The command is malformed: its command is unknown.",
     });
     expect(hashState(log.state)).toBe(digest);
     raise(log, 2);
-    expect(log.run({ kind: "grantAtOnce" })).toEqual({ kind: "gracePeriod", forMs: 0 });
+    expect(log.run({ kind: "skipGracePeriod" })).toEqual({ kind: "gracePeriod", forMs: 0 });
   });
 
   it("does not consume its sequence number", () => {
     const log = createLog(nextVersion);
     const session = log.openSession();
     const origin = { session, sequence: 1, ackedBelow: 1 };
-    expect(log.runIn(origin, { kind: "grantAtOnce" }).kind).toBe("malformed");
+    expect(log.runIn(origin, { kind: "skipGracePeriod" }).kind).toBe("malformed");
     raise(log, 2);
-    expect(log.runIn(origin, { kind: "grantAtOnce" }).kind).toBe("gracePeriod");
+    expect(log.runIn(origin, { kind: "skipGracePeriod" }).kind).toBe("gracePeriod");
   });
 });
 
@@ -82,7 +81,7 @@ describe("the version", () => {
     const log = createLog(nextVersion);
     log.run(put("k", "v"));
     const digest = hashState(log.state);
-    expect(() => raise(log, nextVersion + 1)).toThrow(NewerVersionError);
+    expect(() => raise(log, nextVersion + 1)).toThrow(UnsupportedVersionError);
     expect(() => raise(log, nextVersion + 1)).toThrow(
       `has state machine version ${nextVersion + 1}, but this release supports only up to ${nextVersion}`,
     );
@@ -90,7 +89,7 @@ describe("the version", () => {
     log.term = 2;
     expect(() => raise(log, nextVersion + 1, 1)).not.toThrow();
     log.state.version = nextVersion + 1;
-    expect(() => restoredFrom(log.state)).toThrow(NewerVersionError);
+    expect(() => restoredFrom(log.state)).toThrow(UnsupportedVersionError);
   });
 });
 

@@ -15,7 +15,7 @@ import { replay } from "./log.ts";
 import { StoreModel } from "./storeModel.ts";
 
 const everything = { from: "", to: "" };
-const wholly = { limit: 100, reverse: false, keysOnly: false };
+const wholePage = { limit: 100, reverse: false, keysOnly: false };
 
 describe("the state machine", () => {
   it("matches the reference model in results, pairs and sessions", () => {
@@ -31,7 +31,7 @@ describe("the state machine", () => {
         }
         expect(revision(state)).toBe(model.revision);
         expect([...sessions(state).keys()]).toEqual([...model.sessions.keys()]);
-        expect(listPairs(state, everything, wholly).pairs).toEqual(model.list(model.revision, everything));
+        expect(listPairs(state, everything, wholePage).pairs).toEqual(model.list(model.revision, everything));
       }),
       { numRuns: 1_000 },
     );
@@ -42,7 +42,7 @@ describe("the state machine", () => {
   });
 
   it("has a hash that is reproducible and detects missing entries", () => {
-    let told = 0;
+    let detected = 0;
     fc.assert(
       fc.property(histories, fc.nat(), ({ entries }, missing) => {
         const whole = hashState(replay(entries));
@@ -50,11 +50,11 @@ describe("the state machine", () => {
           whole,
         );
         if (hashState(replay(entries.filter((_, at) => at !== missing % entries.length))) !== whole)
-          told += 1;
+          detected += 1;
       }),
       { numRuns: 300 },
     );
-    expect(told).toBeGreaterThan(30);
+    expect(detected).toBeGreaterThan(30);
   });
 
   it("includes every pair and session field in its hash", () => {
@@ -65,7 +65,7 @@ describe("the state machine", () => {
       state.pairs.set("k", { ...pair, key: "k", value: Uint8Array.of(1, 2) });
       state.sessions.set(3, {
         ...createSession(5_000, 0),
-        answers: new Map([[1, { kind: "put", revision: 2 }]]),
+        responses: new Map([[1, { kind: "put", revision: 2 }]]),
       });
       change(state);
       return hashState(state);
@@ -104,12 +104,12 @@ describe("the state machine", () => {
       ...[
         { ttlMs: 5_001 },
         { ackedBelow: 2 },
-        { answers: new Map() },
-        { answers: new Map([[2, { kind: "put", revision: 2 }]]) },
-        { answers: new Map([[1, { kind: "put", revision: 3 }]]) },
-        { answers: new Map([[1, { kind: "conflict", modRevision: 2 }]]) },
+        { responses: new Map() },
+        { responses: new Map([[2, { kind: "put", revision: 2 }]]) },
+        { responses: new Map([[1, { kind: "put", revision: 3 }]]) },
+        { responses: new Map([[1, { kind: "conflict", modRevision: 2 }]]) },
         { renewals: 1 },
-        { silentMs: 2_000 },
+        { idleMs: 2_000 },
         { version: 2 },
       ].map((part) => (state: ReturnType<typeof createStore>) => {
         state.sessions.set(3, { ...state.sessions.get(3), ...part } as never);

@@ -4,11 +4,11 @@ import { beforeAll } from "vitest";
 
 export const nextVersion = 2;
 
-/** Treats `grantAtOnce` as new in `nextVersion` for the tests of the calling file. */
+/** Treats `skipGracePeriod` as new in `nextVersion` for the tests of the calling file. */
 export function useNextVersion(): void {
   beforeAll(() => {
-    const { since } = commandSpecs.grantAtOnce;
-    Object.assign(commandSpecs.grantAtOnce, { since: nextVersion });
-    return () => Object.assign(commandSpecs.grantAtOnce, { since });
+    const { since } = commandSpecs.skipGracePeriod;
+    Object.assign(commandSpecs.skipGracePeriod, { since: nextVersion });
+    return () => Object.assign(commandSpecs.skipGracePeriod, { since });
   });
 }

@@ -1,10 +1,10 @@
-import type { StoredPair } from "@quorate/client/protocol";
+import type { StoredKeyValue } from "@quorate/client/protocol";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 // The package does not export this class.
-import { PairMap } from "../../packages/kv/src/machine/pairMap.ts";
+import { Keyspace } from "../../packages/kv/src/machine/pairMap.ts";
 
-function pairOf(key: string, length: number, mark: number, session?: number): StoredPair {
+function pairOf(key: string, length: number, mark: number, session?: number): StoredKeyValue {
   const value = new Uint8Array(length).fill(mark);
   const pair = {
     key,
@@ -43,11 +43,11 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 const steps = fc.array(fc.tuple(step, fc.nat()), { minLength: 20, maxLength: 200 });
 
 /** Converts the value to a string, because the test runner takes seconds to compare large arrays. */
-function shown(pair: StoredPair | undefined): unknown {
+function shown(pair: StoredKeyValue | undefined): unknown {
   return pair && { ...pair, value: Buffer.from(pair.value).toString("latin1") };
 }
 
-function expectSame(map: PairMap, model: ReadonlyMap<string, StoredPair>): void {
+function expectSame(map: Keyspace, model: ReadonlyMap<string, StoredKeyValue>): void {
   map.checkValid();
   const sorted = [...model.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
   expect([...map.pairs()].map(shown)).toEqual(sorted.map(shown));
@@ -70,7 +70,7 @@ describe("the keyspace", () => {
   it("matches a Map, with independent clones", () => {
     fc.assert(
       fc.property(steps, (taken) => {
-        const maps = [{ map: new PairMap(), model: new Map<string, StoredPair>() }];
+        const maps = [{ map: new Keyspace(), model: new Map<string, StoredKeyValue>() }];
         for (const [at, [one, which]] of taken.entries()) {
           const { map, model } = maps[which % maps.length]!;
           if (one.kind === "clone") {
@@ -89,7 +89,7 @@ describe("the keyspace", () => {
   });
 
   it("keeps garbage near a quarter of the live data during inserts, overwrites and deletes", () => {
-    const map = new PairMap();
+    const map = new Keyspace();
     const bound = (): number => map.memory.live * 1.25 + 300_000;
     let most = 0;
     for (let n = 0; n < 60_000; n += 1) {
@@ -109,8 +109,8 @@ describe("the keyspace", () => {
   });
 
   it("frees a clone's slabs while draining it, without affecting the original", () => {
-    const map = new PairMap();
-    const all: StoredPair[] = [];
+    const map = new Keyspace();
+    const all: StoredKeyValue[] = [];
     for (let n = 0; n < 20_000; n += 1) all.push(pairOf(`key/${String(n).padStart(5, "0")}`, 300, n % 256));
     for (const pair of all) map.set(pair.key, pair);
     const view = map.clone();
@@ -132,7 +132,7 @@ describe("the keyspace", () => {
   });
 
   it("returns values that later writes do not change", () => {
-    const map = new PairMap();
+    const map = new Keyspace();
     for (let n = 0; n < 50; n += 1) map.set(`k${n}`, pairOf(`k${n}`, 100, n));
     const given = map.get("k7")!;
     for (let n = 0; n < 5_000; n += 1) map.set(`k${n % 50}`, pairOf(`k${n % 50}`, 100, 99));

@@ -1,4 +1,4 @@
-import { keyAfter, prefixRange, type StoredPair } from "@quorate/client/protocol";
+import { keyAfter, prefixRange, type StoredKeyValue } from "@quorate/client/protocol";
 import { createStore, getPair, hashState, listPairs, pairCount, revision } from "@quorate/kv/machine";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
@@ -8,7 +8,7 @@ import { createLog, ifAbsent, ifRevision, put, remove } from "./log.ts";
 const everything = { from: "", to: "" };
 const wholePage = { limit: 10_000, reverse: false, keysOnly: false };
 
-function keysOf(pairs: readonly StoredPair[]): string[] {
+function keysOf(pairs: readonly StoredKeyValue[]): string[] {
   return pairs.map((pair) => pair.key);
 }
 

@@ -5,9 +5,9 @@ import type { Log } from "./log.ts";
 interface AcquireOptions {
   readonly wait?: boolean;
   readonly priority?: number;
-  readonly asksHandover?: boolean;
+  readonly requestHandover?: boolean;
   readonly lockDelayMs?: number;
-  readonly preempts?: true;
+  readonly preempt?: true;
   readonly candidate?: Candidacy;
 }
 
@@ -16,13 +16,13 @@ export function acquireCommand(
   holder: string,
   options: AcquireOptions = {},
 ): Command {
-  const { wait = true, priority = 0, asksHandover = false, lockDelayMs = 0, ...more } = options;
+  const { wait = true, priority = 0, requestHandover = false, lockDelayMs = 0, ...more } = options;
   return {
     kind: "acquireLease",
     names,
     wait,
     priority,
-    asksHandover,
+    requestHandover,
     lockDelayMs,
     ...more,
     holder,
@@ -32,7 +32,7 @@ export function acquireCommand(
 }
 
 /** A session that assigns its own sequence numbers. */
-export class Party {
+export class TestSession {
   readonly id: number;
   sequence = 0;
   readonly #log: Log;
@@ -65,18 +65,24 @@ export class Party {
   }
 }
 
-export function due(log: Log, what: DueKind, name: string, term: number, office: number = log.term): void {
-  log.run({ kind: "leasesDue", office, due: [{ what, name, term }] });
+export function due(
+  log: Log,
+  what: DueKind,
+  name: string,
+  term: number,
+  leaderTerm: number = log.term,
+): void {
+  log.run({ kind: "leasesDue", leaderTerm, due: [{ what, name, term }] });
 }
 
 /** Expires the sessions in one entry. */
-export function expire(log: Log, ...parties: Party[]): void {
-  const sessions = parties.map(({ id }) => ({ session: id, renewals: 0 }));
-  log.run({ kind: "expireSessions", office: log.term, sessions });
+export function expire(log: Log, ...clients: TestSession[]): void {
+  const sessions = clients.map(({ id }) => ({ session: id, renewals: 0 }));
+  log.run({ kind: "expireSessions", leaderTerm: log.term, sessions });
 }
 
 /** Returns the term of an immediate grant. Throws for any other result. */
-export function takenTerm(result: ReturnType<Party["acquire"]>): number {
+export function grantedTerm(result: ReturnType<TestSession["acquire"]>): number {
   if (result.kind !== "leaseGranted") throw new Error(`Expected a grant, but got ${result.kind}`);
   return result.term;
 }

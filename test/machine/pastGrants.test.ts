@@ -2,30 +2,30 @@ import {
   type CommandResult,
   maxIdleLeases,
   maxPastGrants,
-  maxPastGrantsOfName,
+  maxPastGrantsPerName,
 } from "@quorate/client/protocol";
-import { getLease, pastGrantsOf } from "@quorate/kv/machine";
+import { getLease, grantHistoryOf } from "@quorate/kv/machine";
 import { beforeEach, describe, expect, it } from "vitest";
 import { createLog, type Log, put } from "./log.ts";
-import { due, expire, Party, takenTerm } from "./party.ts";
+import { due, expire, grantedTerm, TestSession } from "./party.ts";
 
 let log: Log;
-let a: Party;
-let b: Party;
-let c: Party;
+let a: TestSession;
+let b: TestSession;
+let c: TestSession;
 
 beforeEach(() => {
   log = createLog();
-  [a, b, c] = [new Party(log), new Party(log), new Party(log)];
+  [a, b, c] = [new TestSession(log), new TestSession(log), new TestSession(log)];
 });
 
 describe("the grant history", () => {
-  function lose(party: Party, name: string, term: number): CommandResult {
-    return party.run({ kind: "loseLease", lease: { name, term } });
+  function lose(client: TestSession, name: string, term: number): CommandResult {
+    return client.run({ kind: "loseLease", lease: { name, term } });
   }
 
   function past(name: string): readonly unknown[] {
-    return pastGrantsOf(log.state, name).map(({ session, term, toRevision, end }) => [
+    return grantHistoryOf(log.state, name).map(({ session, term, toRevision, end }) => [
       session,
       term,
       toRevision,
@@ -52,7 +52,7 @@ describe("the grant history", () => {
       [c.id, 4, 4, "expired"],
       [a.id, 5, 5, "unclaimed"],
     ]);
-    expect(pastGrantsOf(log.state, "x")[0]?.holder).toBe(`party ${a.id}`);
+    expect(grantHistoryOf(log.state, "x")[0]?.holder).toBe(`party ${a.id}`);
     expect(past("never")).toEqual([]);
   });
 
@@ -73,24 +73,24 @@ describe("the grant history", () => {
   });
 
   it("keeps the most recent grants and is evicted with its lease", () => {
-    for (let n = 0; n < maxPastGrantsOfName + 3; n += 1) a.release("x", takenTerm(a.acquire("x")));
-    expect(past("x")).toHaveLength(maxPastGrantsOfName);
+    for (let n = 0; n < maxPastGrantsPerName + 3; n += 1) a.release("x", grantedTerm(a.acquire("x")));
+    expect(past("x")).toHaveLength(maxPastGrantsPerName);
     expect(past("x")[0]).toEqual([a.id, 4, 4, "released"]);
-    expect(log.state.pastGrants).toBe(maxPastGrantsOfName);
-    let shortly = b;
+    expect(log.state.pastGrants).toBe(maxPastGrantsPerName);
+    let current = b;
     for (let n = 0; n < maxIdleLeases; n += 1) {
       // Switch sessions before the sequence window fills up.
-      if (n % 500 === 0) shortly = new Party(log);
-      shortly.release(`y${n}`, takenTerm(shortly.acquire(`y${n}`)));
+      if (n % 500 === 0) current = new TestSession(log);
+      current.release(`y${n}`, grantedTerm(current.acquire(`y${n}`)));
     }
     expect(past("x")).toEqual([]);
     expect(log.state.pastGrants).toBe(maxIdleLeases);
   });
 
   it("keeps only the last grant once the store-wide limit is reached", () => {
-    for (let n = 0; n < 3; n += 1) a.release("x", takenTerm(a.acquire("x")));
+    for (let n = 0; n < 3; n += 1) a.release("x", grantedTerm(a.acquire("x")));
     log.state.pastGrants = maxPastGrants;
-    a.release("x", takenTerm(a.acquire("x")));
+    a.release("x", grantedTerm(a.acquire("x")));
     expect(past("x")).toEqual([[a.id, 4, 4, "released"]]);
     expect(log.state.pastGrants).toBe(maxPastGrants - 2);
   });

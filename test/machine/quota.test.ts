@@ -1,5 +1,5 @@
 /** The quota covers leases, stored responses have a total bound, and a full store can still be emptied. */
-import { answerBytes, type Command, maxSessionAnswerBytes } from "@quorate/client/protocol";
+import { type Command, maxSessionResponseBytes, resultBytes } from "@quorate/client/protocol";
 import {
   getLease,
   quotaAlarm,
@@ -12,14 +12,14 @@ import fc from "fast-check";
 import { beforeEach, describe, expect, it } from "vitest";
 import { leaseHistories } from "./leaseHistories.ts";
 import { createLog, type Log, put, remove, replay } from "./log.ts";
-import { acquireCommand, due, expire, Party, takenTerm } from "./party.ts";
+import { acquireCommand, due, expire, grantedTerm, TestSession } from "./party.ts";
 
 const quotaBytes = 1_048_576;
 let log: Log;
 
 beforeEach(() => {
   log = createLog();
-  log.run({ kind: "limitStore", limits: { quotaBytes } });
+  log.run({ kind: "setLimits", limits: { quotaBytes } });
 });
 
 function acquire(name: string, dataBytes: number): Command {
@@ -27,7 +27,7 @@ function acquire(name: string, dataBytes: number): Command {
 }
 
 function proclaim(name: string, term: number, dataBytes: number): Command {
-  return { kind: "describeLease", lease: { name, term }, data: new Uint8Array(dataBytes), format: "bytes" };
+  return { kind: "updateLease", lease: { name, term }, data: new Uint8Array(dataBytes), format: "bytes" };
 }
 
 function snapshotOf(state: StoreState): Uint8Array {
@@ -47,20 +47,20 @@ describe("the quota", () => {
         ),
     ],
   ])("counts %s", (_, command) => {
-    const party = new Party(log);
-    const results = Array.from({ length: 100 }, (_, n) => party.run(command(n)).kind);
+    const client = new TestSession(log);
+    const results = Array.from({ length: 100 }, (_, n) => client.run(command(n)).kind);
     expect(results.at(-1)).toBe("quotaExceeded");
     expect(snapshotOf(log.state).length).toBeLessThan(2 * quotaBytes);
     expect(quotaAlarm(log.state)).toContain("keys: 0");
     expect(log.run(put("key", new Uint8Array(70_000))).kind).toBe("quotaExceeded");
-    expire(log, party);
-    expect([log.state.leaseBytes, log.state.answerBytes]).toEqual([0, 0]);
+    expire(log, client);
+    expect([log.state.leaseBytes, log.state.responseBytes]).toEqual([0, 0]);
   });
 
   it("counts a name until its lock delay ends", () => {
-    const party = new Party(log);
-    const term = takenTerm(party.acquire("lease", { lockDelayMs: 1_000 }));
-    expire(log, party);
+    const client = new TestSession(log);
+    const term = grantedTerm(client.acquire("lease", { lockDelayMs: 1_000 }));
+    expire(log, client);
     expect(log.state.leaseBytes).toBe(128 + "lease".length);
     due(log, "endDelay", "lease", term);
     expect(log.state.leaseBytes).toBe(0);
@@ -68,26 +68,26 @@ describe("the quota", () => {
 
   it("keeps a reserve for leases if keys fill the store", () => {
     expect(log.run(put("k", new Uint8Array(quotaBytes - 65))).kind).toBe("put");
-    const party = new Party(log);
-    const term = takenTerm(party.acquire("lease"));
-    expect(party.run(proclaim("lease", term, 100)).kind).toBe("leaseDone");
-    expect(party.run(proclaim("lease", term, 65_536)).kind).toBe("quotaExceeded");
+    const client = new TestSession(log);
+    const term = grantedTerm(client.acquire("lease"));
+    expect(client.run(proclaim("lease", term, 100)).kind).toBe("leaseDone");
+    expect(client.run(proclaim("lease", term, 65_536)).kind).toBe("quotaExceeded");
     expect(getLease(log.state, "lease").data).toHaveLength(100);
   });
 
   it("lets clients connect, shrink, release, claim, delete and raise the quota while it is exceeded", () => {
-    const [holder, waiter] = [new Party(log), new Party(log)];
+    const [holder, waiter] = [new TestSession(log), new TestSession(log)];
     log.run(put("key", "value"));
-    const term = takenTerm(holder.run(acquire("lease", 65_536)));
+    const term = grantedTerm(holder.run(acquire("lease", 65_536)));
     waiter.run(acquire("lease", 65_536));
-    log.run({ kind: "limitStore", limits: { quotaBytes: 65_536 } });
-    const operator = new Party(log);
+    log.run({ kind: "setLimits", limits: { quotaBytes: 65_536 } });
+    const operator = new TestSession(log);
     expect(operator.acquire("other").kind).toBe("quotaExceeded");
     expect(holder.run(proclaim("lease", term, 60_000)).kind).toBe("leaseDone");
     expect(holder.release("lease", term).kind).toBe("leaseDone");
     expect(waiter.claim("lease", term + 1).kind).toBe("leaseDone");
     expect(operator.run(remove("key"))).toMatchObject({ existed: true });
-    operator.run({ kind: "limitStore", limits: { quotaBytes } });
+    operator.run({ kind: "setLimits", limits: { quotaBytes } });
     expect(operator.acquire("other").kind).toBe("leaseGranted");
   });
 
@@ -98,7 +98,10 @@ describe("the quota", () => {
         const restoration = restoreContent();
         restoration.add(snapshotOf(state));
         const restored = restoration.finish();
-        expect([state.leaseBytes, state.answerBytes]).toEqual([restored.leaseBytes, restored.answerBytes]);
+        expect([state.leaseBytes, state.responseBytes]).toEqual([
+          restored.leaseBytes,
+          restored.responseBytes,
+        ]);
       }),
       { numRuns: 300 },
     );
@@ -115,32 +118,32 @@ describe("stored responses at their total bound", () => {
     ],
     onFailure: [],
   };
-  let readers: Party[];
+  let readers: TestSession[];
 
   beforeEach(() => {
     log.run(put("large", new Uint8Array(1_000_000)));
-    readers = Array.from({ length: 20 }, () => new Party(log));
+    readers = Array.from({ length: 20 }, () => new TestSession(log));
     for (const reader of readers) reader.run(readAndDelete);
     log.run(put("small", "value"));
   });
 
   it("defer a large transaction without any effect until space is free", () => {
-    const stored = [...log.state.sessions.values()].flatMap(({ answers }) => [...answers.values()]);
-    expect(stored.reduce((sum, answer) => sum + answerBytes(answer), 0)).toBeLessThan(
-      maxSessionAnswerBytes + quotaBytes,
+    const stored = [...log.state.sessions.values()].flatMap(({ responses }) => [...responses.values()]);
+    expect(stored.reduce((sum, answer) => sum + resultBytes(answer), 0)).toBeLessThan(
+      maxSessionResponseBytes + quotaBytes,
     );
-    const party = new Party(log);
-    expect(party.run(readAndDelete, 1).kind).toBe("answersFull");
+    const client = new TestSession(log);
+    expect(client.run(readAndDelete, 1).kind).toBe("responsesFull");
     expect(log.state.pairs.get("small")).toBeDefined();
     expire(log, ...readers);
-    expect(party.run(readAndDelete, 1).kind).toBe("transacted");
+    expect(client.run(readAndDelete, 1).kind).toBe("transacted");
   });
 
   it("leave each session a few small commands, and always its oldest one", () => {
-    const party = new Party(log);
-    expect(party.run({ kind: "cancelAcquire", sequence: 500 }, 1).kind).toBe("answersFull");
-    const results = Array.from({ length: 20 }, (_, n) => party.run(remove("small"), n + 2).kind);
-    expect(results.indexOf("answersFull")).toBe(8);
-    expect(party.run(remove("large"), 1)).toMatchObject({ existed: true });
+    const client = new TestSession(log);
+    expect(client.run({ kind: "cancelAcquire", sequence: 500 }, 1).kind).toBe("responsesFull");
+    const results = Array.from({ length: 20 }, (_, n) => client.run(remove("small"), n + 2).kind);
+    expect(results.indexOf("responsesFull")).toBe(8);
+    expect(client.run(remove("large"), 1)).toMatchObject({ existed: true });
   });
 });

@@ -1,10 +1,10 @@
 import {
-  answerBytes,
   type Command,
   type CommandResult,
   encodeProposal,
-  maxSessionAnswerBytes,
+  maxSessionResponseBytes,
   maxSessions,
+  resultBytes,
   sessionWindow,
 } from "@quorate/client/protocol";
 import {
@@ -190,7 +190,7 @@ describe("a command of a session", () => {
       kind: "alreadyAcknowledged",
     });
     expect(revision(log.state)).toBe(2);
-    expect(log.state.sessions.get(session)).toMatchObject({ ackedBelow: 9, answers: new Map() });
+    expect(log.state.sessions.get(session)).toMatchObject({ ackedBelow: 9, responses: new Map() });
   });
 
   it("is rejected beyond the window, and runs once the window has moved", () => {
@@ -214,36 +214,37 @@ describe("a command of a session", () => {
       onSuccess: [{ kind: "get", key: "big" }],
       onFailure: [],
     };
-    const room = Math.ceil(maxSessionAnswerBytes / 1_000_000);
+    const room = Math.ceil(maxSessionResponseBytes / 1_000_000);
     for (let sequence = 1; sequence <= room; sequence += 1) {
       expect(log.runIn({ session, sequence, ackedBelow: 1 }, read).kind).toBe("transacted");
     }
     const next = room + 1;
     expect(log.runIn({ session, sequence: next, ackedBelow: 1 }, put("a", "1"))).toEqual({
-      kind: "answersFull",
+      kind: "responsesFull",
     });
     expect(log.runIn({ session, sequence: 1, ackedBelow: 1 }, read).kind).toBe("transacted");
     expect(revision(log.state)).toBe(1);
     expect(log.runIn({ session, sequence: next, ackedBelow: 2 }, put("a", "1")).kind).toBe("put");
     log.runIn({ session, sequence: next + 1, ackedBelow: next + 1 }, put("a", "1"));
-    expect(log.state.sessions.get(session)?.answerBytes).toBe(answerBytes({ kind: "put", revision: 3 }));
+    expect(log.state.sessions.get(session)?.responseBytes).toBe(resultBytes({ kind: "put", revision: 3 }));
   });
 
   it("has its response stored until it is acknowledged, within the window", () => {
     const log = createLog();
     const session = log.openSession();
-    const answers = () => [...(log.state.sessions.get(session)?.answers.keys() ?? [])].sort((a, b) => a - b);
+    const responses = () =>
+      [...(log.state.sessions.get(session)?.responses.keys() ?? [])].sort((a, b) => a - b);
     for (let sequence = 1; sequence <= sessionWindow + 10; sequence += 1) {
       log.runIn({ session, sequence, ackedBelow: 1 }, remove("absent"));
     }
-    expect(answers()).toHaveLength(sessionWindow);
+    expect(responses()).toHaveLength(sessionWindow);
     log.runIn({ session, sequence: 1_010, ackedBelow: 1_000 }, remove("absent"));
-    expect(answers()).toEqual(Array.from({ length: 25 }, (_, n) => 1_000 + n));
+    expect(responses()).toEqual(Array.from({ length: 25 }, (_, n) => 1_000 + n));
     log.runIn({ session, sequence: 1_500, ackedBelow: 1_023 }, remove("absent"));
     log.runIn({ session, sequence: 1_501, ackedBelow: 1_500 }, remove("absent"));
-    expect(answers()).toEqual([1_500, 1_501]);
+    expect(responses()).toEqual([1_500, 1_501]);
     log.runIn({ session, sequence: 2 ** 53 - 1, ackedBelow: 2 ** 53 - 1 }, remove("absent"));
-    expect(answers()).toEqual([2 ** 53 - 1]);
+    expect(responses()).toEqual([2 ** 53 - 1]);
   });
 
   it("does not consume its sequence number if it is malformed", () => {
@@ -278,10 +279,10 @@ describe("duplicated and reordered deliveries", () => {
         );
         const once = createLog();
         const session = once.openSession();
-        const answers = new Map<number, CommandResult>();
+        const responses = new Map<number, CommandResult>();
         for (const n of order) {
           const origin = { session, sequence: n + 1, ackedBelow: 1 };
-          answers.set(n, once.runIn(origin, commands[n] as Command));
+          responses.set(n, once.runIn(origin, commands[n] as Command));
         }
 
         const often = createLog();
@@ -294,7 +295,7 @@ describe("duplicated and reordered deliveries", () => {
             .map((r) => arrived[r % arrived.length]);
           for (const copy of [n, ...copies] as number[]) {
             const origin = { session, sequence: copy + 1, ackedBelow: 1 };
-            expect(often.runIn(origin, commands[copy] as Command)).toEqual(answers.get(copy));
+            expect(often.runIn(origin, commands[copy] as Command)).toEqual(responses.get(copy));
           }
         }
         expect(hashState(often.state)).toBe(hashState(once.state));

@@ -4,23 +4,23 @@ import {
   type CommandResult,
   type Compare,
   type Proposal,
-  type StoredPair,
+  type StoredKeyValue,
   sessionWindow,
   type TransactionOp,
   type TransactionOpResult,
 } from "@quorate/client/protocol";
 import type { AppliedEntry } from "@quorate/kv/machine";
 
-type Pairs = ReadonlyMap<string, StoredPair>;
-type Writes = Map<string, { value: Uint8Array; format: StoredPair["format"] } | undefined>;
+type Pairs = ReadonlyMap<string, StoredKeyValue>;
+type Writes = Map<string, { value: Uint8Array; format: StoredKeyValue["format"] } | undefined>;
 
 export class StoreModel {
   /** The state at each revision. */
   readonly states: Pairs[] = [new Map()];
-  readonly sessions = new Map<number, { answers: Map<number, CommandResult>; ackedBelow: number }>();
+  readonly sessions = new Map<number, { responses: Map<number, CommandResult>; ackedBelow: number }>();
   /** The number of revisions to retain. */
   #historyRevisions = 100_000;
-  floor = 0;
+  oldestRevision = 0;
 
   get revision(): number {
     return this.states.length - 1;
@@ -37,15 +37,15 @@ export class StoreModel {
     session.ackedBelow = Math.max(session.ackedBelow, origin.ackedBelow);
     if (origin.sequence < session.ackedBelow) return { kind: "alreadyAcknowledged" };
     if (origin.sequence >= session.ackedBelow + sessionWindow) return { kind: "beyondWindow" };
-    const answer = session.answers.get(origin.sequence) ?? this.#run(entry, command);
-    session.answers.set(origin.sequence, answer);
+    const answer = session.responses.get(origin.sequence) ?? this.#run(entry, command);
+    session.responses.set(origin.sequence, answer);
     return answer;
   }
 
   #run(entry: AppliedEntry, command: Command): CommandResult {
     switch (command.kind) {
       case "openSession":
-        this.sessions.set(entry.index, { answers: new Map(), ackedBelow: 1 });
+        this.sessions.set(entry.index, { responses: new Map(), ackedBelow: 1 });
         return { kind: "sessionOpened", session: entry.index };
       case "closeSession":
       case "expireSession": {
@@ -57,11 +57,11 @@ export class StoreModel {
         return this.#runSingle(command);
       case "transaction":
         return this.#transact(command);
-      case "limitStore": {
+      case "setLimits": {
         this.#historyRevisions = command.limits.historyRevisions ?? this.#historyRevisions;
         this.#cut();
         const rest = { historyBytes: 67_108_864, quotaBytes: 536_870_912 };
-        return { kind: "storeLimited", limits: { historyRevisions: this.#historyRevisions, ...rest } };
+        return { kind: "limitsSet", limits: { historyRevisions: this.#historyRevisions, ...rest } };
       }
       default:
         throw new Error(`The model does not support ${command.kind}`);
@@ -130,7 +130,7 @@ export class StoreModel {
   }
 
   /** Lists a range at any revision, in byte order. */
-  list(revision: number, { from, to }: { from: string; to: string }): StoredPair[] {
+  list(revision: number, { from, to }: { from: string; to: string }): StoredKeyValue[] {
     return [...(this.states[revision] as Pairs).values()]
       .filter(({ key }) => key >= from && (to === "" || key < to))
       .sort((a, b) => (a.key < b.key ? -1 : 1));
@@ -157,6 +157,6 @@ export class StoreModel {
   }
 
   #cut(): void {
-    this.floor = Math.max(this.floor, this.revision - this.#historyRevisions);
+    this.oldestRevision = Math.max(this.oldestRevision, this.revision - this.#historyRevisions);
   }
 }

@@ -1,9 +1,9 @@
 import {
-  answerBytes,
   type Command,
   encodeProposal,
   maxRangeDeletes,
   maxValueBytes,
+  resultBytes,
   type Transaction,
   type TransactionOp,
 } from "@quorate/client/protocol";
@@ -134,7 +134,7 @@ describe("many reads in one transaction", () => {
 
   function answerOf(log: Log, reads: number): { kind: string; bytes: number } {
     const result = log.run(transaction({ onSuccess: Array.from({ length: reads }, () => page) }));
-    return { kind: result.kind, bytes: answerBytes(result) };
+    return { kind: result.kind, bytes: resultBytes(result) };
   }
 
   it("are limited by the response size, including keys", () => {
@@ -155,7 +155,7 @@ describe("many reads in one transaction", () => {
 describe("the quota", () => {
   it("rejects writes that exceed it and accepts writes that free space", () => {
     const log = createLog();
-    log.run({ kind: "limitStore", limits: { quotaBytes: 65_536 } });
+    log.run({ kind: "setLimits", limits: { quotaBytes: 65_536 } });
     expect(log.run(put("a", new Uint8Array(30_000))).kind).toBe("put");
     expect(quotaAlarm(log.state)).toBeUndefined();
     expect(log.run(put("b", new Uint8Array(30_000))).kind).toBe("put");
@@ -168,10 +168,10 @@ describe("the quota", () => {
     );
     const swap = transaction({ onSuccess: [{ kind: "delete", key: "a" }, puts("c", "x".repeat(10_000))] });
     expect(log.run(swap).kind).toBe("transacted");
-    expect(log.run({ kind: "limitStore", limits: { quotaBytes: 65_537 } })).toMatchObject({
+    expect(log.run({ kind: "setLimits", limits: { quotaBytes: 65_537 } })).toMatchObject({
       limits: { quotaBytes: 65_537, historyRevisions: 100_000 },
     });
-    log.run({ kind: "limitStore", limits: { quotaBytes: 65_536 } });
+    log.run({ kind: "setLimits", limits: { quotaBytes: 65_536 } });
     for (const key of ["b", "c"]) expect(log.run(remove(key)).kind).toBe("deleted");
     expect(log.state.bytes).toBe(0);
   });

@@ -12,10 +12,10 @@
 import { writeFileSync } from "node:fs";
 import { sizeOf, writeSchedule } from "@quorate/sim";
 import { mutants } from "./catalogue.ts";
-import { type Kept, readKept, writeKept } from "./kept.ts";
-import { killBySeed, survivesCase } from "./killed.ts";
+import { readSeedCache, type SeedCache, writeSeedCache } from "./kept.ts";
+import { killBySeed, survivalReason } from "./killed.ts";
 import type { Mutant } from "./mutant.ts";
-import { cacheTitles, runNamedCases } from "./namedCases.ts";
+import { cacheTitles, runKillingTests } from "./namedCases.ts";
 import { searchedSeeds } from "./search.ts";
 import { searchAll } from "./searchPool.ts";
 import { shrink } from "./shrink.ts";
@@ -23,11 +23,12 @@ import { shrink } from "./shrink.ts";
 const known = ["--minimize", "--search", "--refresh"];
 
 export async function runCommand(args: readonly string[]): Promise<number> {
-  const words = args.filter((word) => !word.startsWith("--")).join(" ");
-  const strange = args.find((word) => word.startsWith("--") && !known.includes(word));
-  const chosen = mutants.filter(({ id, name }) => `${id} ${name}`.includes(words));
-  if (strange !== undefined || chosen.length === 0) {
-    const what = strange === undefined ? `No mutant has "${words}" in its name` : `Unknown option ${strange}`;
+  const filter = args.filter((word) => !word.startsWith("--")).join(" ");
+  const unexpected = args.find((word) => word.startsWith("--") && !known.includes(word));
+  const chosen = mutants.filter(({ id, name }) => `${id} ${name}`.includes(filter));
+  if (unexpected !== undefined || chosen.length === 0) {
+    const what =
+      unexpected === undefined ? `No mutant has "${filter}" in its name` : `Unknown option ${unexpected}`;
     process.stderr.write(`${what}. The mutants are:\n${mutants.map(({ name }) => `  ${name}`).join("\n")}\n`);
     return 2;
   }
@@ -38,16 +39,16 @@ export async function runCommand(args: readonly string[]): Promise<number> {
 }
 
 async function printTable(chosen: readonly Mutant[]): Promise<number> {
-  const kept = readKept();
+  const cache = readSeedCache();
   let survivors = 0;
   process.stdout.write("| mutant | test | cached seeds |\n|---|---|---|\n");
-  for (const outcome of await runNamedCases(chosen)) {
+  for (const outcome of await runKillingTests(chosen)) {
     const { mutant } = outcome;
-    const survives = survivesCase(outcome);
-    const { by } = await killBySeed(mutant, kept);
-    const isSilent = by === undefined && kept[mutant.id] !== undefined;
-    if (survives !== undefined || isSilent) survivors += 1;
-    const seeds = isSilent ? "**stale: run with --refresh**" : (by ?? "none cached");
+    const survives = survivalReason(outcome);
+    const { by } = await killBySeed(mutant, cache);
+    const isStale = by === undefined && cache[mutant.id] !== undefined;
+    if (survives !== undefined || isStale) survivors += 1;
+    const seeds = isStale ? "**stale: run with --refresh**" : (by ?? "none cached");
     process.stdout.write(
       `| ${mutant.name} | ${survives === undefined ? outcome.title : `**${survives}**`} | ${seeds} |\n`,
     );
@@ -56,43 +57,43 @@ async function printTable(chosen: readonly Mutant[]): Promise<number> {
   return survivors === 0 ? 0 : 1;
 }
 
-async function search(chosen: readonly Mutant[], keeps: boolean): Promise<number> {
-  const found = new Map<string, Kept[string]>();
+async function search(chosen: readonly Mutant[], updatesCache: boolean): Promise<number> {
+  const found = new Map<string, SeedCache[string]>();
   let survivors = 0;
   const searchable = chosen.filter(({ search }) => search.kind === "seeds");
   await searchAll(searchable, searchedSeeds, (mutant, searched) => {
-    const { tried, strange } = searched;
+    const { tried, unexpected } = searched;
     const seeds = searched.found.map(({ seed, invariant }) => `${seed} (${invariant})`).join(", ");
     if (seeds === "") survivors += 1;
-    const also = strange === undefined ? "" : `; unexpected: ${strange}`;
+    const also = unexpected === undefined ? "" : `; unexpected: ${unexpected}`;
     process.stdout.write(`${mutant.name}: ${seeds === "" ? "SURVIVES" : seeds}; of ${tried} seeds${also}\n`);
     found.set(mutant.id, searched.found);
   });
-  if (keeps) {
-    keep(found);
-    cacheTitles(await runNamedCases(chosen));
+  if (updatesCache) {
+    updateCache(found);
+    cacheTitles(await runKillingTests(chosen));
   }
   process.stdout.write(`${searchable.length} mutants searched, ${survivors} survived\n`);
   return survivors === 0 ? 0 : 1;
 }
 
 /** Updates the cached seeds of the searched mutants, and keeps those of the others. */
-function keep(found: ReadonlyMap<string, Kept[string]>): void {
-  const before = readKept();
+function updateCache(found: ReadonlyMap<string, SeedCache[string]>): void {
+  const before = readSeedCache();
   const isSearched = (id: string): boolean =>
     mutants.some((mutant) => mutant.id === id && mutant.search.kind === "seeds");
-  const kept = Object.fromEntries(
+  const cache = Object.fromEntries(
     mutants
       .map(({ id }) => [id, found.get(id) ?? before[id] ?? []] as const)
       .filter(([id, seeds]) => seeds.length > 0 && isSearched(id)),
   );
-  writeKept(kept);
+  writeSeedCache(cache);
 }
 
 async function printSmallest(chosen: readonly Mutant[]): Promise<number> {
   let failures = 0;
   for (const mutant of chosen) {
-    const shrunk = await shrink(mutant, readKept());
+    const shrunk = await shrink(mutant, readSeedCache());
     if (shrunk === undefined) {
       const why = mutant.search.kind === "none" ? mutant.search.because : "no seed kills the mutant";
       process.stdout.write(`${mutant.name}: no schedule: ${why}\n`);
@@ -104,7 +105,7 @@ async function printSmallest(chosen: readonly Mutant[]): Promise<number> {
     writeFileSync(file, writeSchedule(schedule));
     process.stdout.write(
       `${mutant.name}: from ${sizeOf(from)} events to ${sizeOf(schedule)} in ${runs} runs, in ${file}\n` +
-        `  ${violation.invariant} at ${violation.atMs} ms: ${violation.sentence}\n`,
+        `  ${violation.invariant} at ${violation.atMs} ms: ${violation.message}\n`,
     );
     for (const { atMs, fault } of schedule.faults)
       process.stdout.write(`  ${atMs} ${JSON.stringify(fault)}\n`);

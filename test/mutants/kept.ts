@@ -9,28 +9,28 @@ import type { Simulator } from "../sim/scenarios.ts";
 import type { Search } from "./mutant.ts";
 import { root } from "./sources.ts";
 
-export interface KeptSeed {
+export interface CachedSeed {
   readonly seed: number;
   readonly invariant: InvariantName;
 }
 
 /** The first seeds that kill each mutant, by mutant id. */
-export type Kept = Readonly<Record<string, readonly KeptSeed[]>>;
+export type SeedCache = Readonly<Record<string, readonly CachedSeed[]>>;
 
 /** With several seeds, a timing change rarely invalidates all of them. */
-export const keptSeeds = 3;
+export const maxCachedSeeds = 3;
 
 const file = join(root, "test", "mutants", "kept.json");
 
-export function readKept(): Kept {
-  return JSON.parse(readFileSync(file, "utf8")) as Kept;
+export function readSeedCache(): SeedCache {
+  return JSON.parse(readFileSync(file, "utf8")) as SeedCache;
 }
 
 const lineWidth = 110;
 
 /** Matches the formatter's output, which keeps a single seed on one line if it fits. */
-export function writeKept(kept: Kept): void {
-  const lines = Object.entries(kept).map(([name, seeds]) => {
+export function writeSeedCache(cache: SeedCache): void {
+  const lines = Object.entries(cache).map(([name, seeds]) => {
     const key = `  ${JSON.stringify(name)}:`;
     const items = seeds.map(
       ({ seed, invariant }) => `{ "seed": ${seed}, "invariant": ${JSON.stringify(invariant)} }`,

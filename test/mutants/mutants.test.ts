@@ -1,10 +1,10 @@
 import { describe, expect, it } from "vitest";
 import { mutants } from "./catalogue.ts";
-import { readKept } from "./kept.ts";
+import { readSeedCache } from "./kept.ts";
 import { pageFile, pageOf } from "./page.ts";
 import { occurrences } from "./sources.ts";
 
-const kept = readKept();
+const cache = readSeedCache();
 const searched = mutants.filter(({ search }) => search.kind === "seeds");
 
 describe("the catalogue", () => {
@@ -15,7 +15,7 @@ describe("the catalogue", () => {
   it("has unique names and ids, and caches seeds only for searchable mutants", () => {
     expect(new Set(mutants.map(({ name }) => name)).size).toBe(mutants.length);
     expect(new Set(mutants.map(({ id }) => id)).size).toBe(mutants.length);
-    expect(searched.map(({ id }) => id)).toEqual(expect.arrayContaining(Object.keys(kept)));
+    expect(searched.map(({ id }) => id)).toEqual(expect.arrayContaining(Object.keys(cache)));
   });
 
   it("matches the reference page", async () => {

@@ -1,3 +1,3 @@
-import { failTheirNamedCases } from "./namedSuite.ts";
+import { testShard } from "./namedSuite.ts";
 
-failTheirNamedCases(2, 4);
+testShard(2, 4);

@@ -1,3 +1,3 @@
-import { failTheirNamedCases } from "./namedSuite.ts";
+import { testShard } from "./namedSuite.ts";
 
-failTheirNamedCases(3, 4);
+testShard(3, 4);

@@ -11,14 +11,14 @@ import { fromSources, mutation, root } from "./sources.ts";
 /** The limit for all tests together: ten times their duration on an idle machine. */
 const maxRunMs = 600_000;
 
-export interface CaseOutcome {
+export interface TestOutcome {
   readonly mutant: Mutant;
   /** `missing` means that no test has the title, or that the file failed to load. */
   readonly state: "failed" | "passed" | "missing";
   /** The title of the first test that failed. */
   readonly title?: string;
   /** The first line of the failure message. */
-  readonly said: string;
+  readonly message: string;
   /** True if the mutated file was loaded. A mutant in unused code proves nothing. */
   readonly wasApplied: boolean;
 }
@@ -30,19 +30,19 @@ function readTitles(): Record<string, string> {
   return JSON.parse(readFileSync(titlesFile, "utf8")) as Record<string, string>;
 }
 
-export function cacheTitles(outcomes: readonly CaseOutcome[]): void {
+export function cacheTitles(outcomes: readonly TestOutcome[]): void {
   const found = Object.fromEntries(outcomes.map(({ mutant, title }) => [mutant.id, title]));
   writeFileSync(titlesFile, `${JSON.stringify({ ...readTitles(), ...found }, undefined, 2)}\n`);
 }
 
 /** Runs the cached test of each mutant. If that test does not fail, runs the mutant's whole test file. */
-export async function runNamedCases(mutants: readonly Mutant[]): Promise<CaseOutcome[]> {
+export async function runKillingTests(mutants: readonly Mutant[]): Promise<TestOutcome[]> {
   const killed = (await runTests(mutants, readTitles())).filter(({ state }) => state === "failed");
   const rest = mutants.filter((mutant) => !killed.some((outcome) => outcome.mutant === mutant));
   return rest.length === 0 ? killed : [...killed, ...(await runTests(rest, {}))];
 }
 
-async function runTests(mutants: readonly Mutant[], titles: Record<string, string>): Promise<CaseOutcome[]> {
+async function runTests(mutants: readonly Mutant[], titles: Record<string, string>): Promise<TestOutcome[]> {
   const applied = new Set<Mutant>();
   const running = new Set<string>();
   const reporter: Reporter = {
@@ -82,14 +82,14 @@ async function runTests(mutants: readonly Mutant[], titles: Record<string, strin
 }
 
 /** An error while the file loads does not count as a kill. */
-function outcomeOf(module: TestModule | undefined): Pick<CaseOutcome, "state" | "said" | "title"> {
+function outcomeOf(module: TestModule | undefined): Pick<TestOutcome, "state" | "message" | "title"> {
   const [failed] = module?.children.allTests("failed") ?? [];
-  if (failed !== undefined) return { state: "failed", said: saidBy(failed), title: failed.name };
+  if (failed !== undefined) return { state: "failed", message: failureMessage(failed), title: failed.name };
   const [passed] = module?.children.allTests("passed") ?? [];
-  return { state: passed === undefined ? "missing" : "passed", said: firstError(module) };
+  return { state: passed === undefined ? "missing" : "passed", message: firstError(module) };
 }
 
-function saidBy(test: TestCase): string {
+function failureMessage(test: TestCase): string {
   return firstLine(test.result().errors?.[0]?.message);
 }
 
@@ -107,7 +107,11 @@ async function within<T>(result: Promise<T>, maxMs: number, running: () => reado
   const late = new Promise<never>((_, reject) => {
     timer = setTimeout(
       () =>
-        reject(new Error(`After ${maxMs} ms the tests of these mutants are still running: ${running().join("; ")}.`)),
+        reject(
+          new Error(
+            `After ${maxMs} ms the tests of these mutants are still running: ${running().join("; ")}.`,
+          ),
+        ),
       maxMs,
     );
   });

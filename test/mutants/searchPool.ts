@@ -1,13 +1,13 @@
 import { availableParallelism } from "node:os";
 import { Worker } from "node:worker_threads";
 import type { Mutant } from "./mutant.ts";
-import type { Searched } from "./search.ts";
+import type { SearchResult } from "./search.ts";
 
 /** Searches with one worker thread per core. Calls `onResult` when the search for a mutant ends. */
 export async function searchAll(
   mutants: readonly Mutant[],
   seeds: number,
-  tell: (mutant: Mutant, searched: Searched) => void,
+  onResult: (mutant: Mutant, searched: SearchResult) => void,
 ): Promise<void> {
   const queue = mutants.values();
   const workers = Array.from(
@@ -15,7 +15,7 @@ export async function searchAll(
     () => new Worker(new URL("./searchWorker.js", import.meta.url)),
   );
   const work = async (worker: Worker): Promise<void> => {
-    for (const mutant of queue) tell(mutant, await answerOf(worker, mutant.name, seeds));
+    for (const mutant of queue) onResult(mutant, await searchInWorker(worker, mutant.name, seeds));
   };
   try {
     await Promise.all(workers.map(work));
@@ -24,14 +24,14 @@ export async function searchAll(
   }
 }
 
-function answerOf(worker: Worker, name: string, seeds: number): Promise<Searched> {
+function searchInWorker(worker: Worker, name: string, seeds: number): Promise<SearchResult> {
   return new Promise((resolve, reject) => {
     const settle = (): void => {
       worker.off("message", succeed);
       worker.off("error", fail);
       worker.off("exit", exit);
     };
-    const succeed = ({ searched }: { searched: Searched }): void => {
+    const succeed = ({ searched }: { searched: SearchResult }): void => {
       settle();
       resolve(searched);
     };

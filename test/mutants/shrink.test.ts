@@ -1,7 +1,7 @@
 import { readSchedule, sizeOf, writeSchedule } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { mutants } from "./catalogue.ts";
-import { readKept } from "./kept.ts";
+import { readSeedCache } from "./kept.ts";
 import { shrink } from "./shrink.ts";
 
 /** Two bugs in voting, two in acknowledgement and commit, and one in the log. */
@@ -15,7 +15,7 @@ const chosen = [
 
 describe("the schedule that kills a mutant shrinks to at most 15 events", () => {
   it.each(mutants.filter(({ id }) => chosen.includes(id)))("$name", { timeout: 240_000 }, async (mutant) => {
-    const shrunk = await shrink(mutant, readKept());
+    const shrunk = await shrink(mutant, readSeedCache());
     if (shrunk === undefined || mutant.search.kind === "none") expect.fail("no seed kills the mutant");
     expect(mutant.search.as).toContain(shrunk.violation.invariant);
     expect(sizeOf(shrunk.schedule)).toBeLessThanOrEqual(15);

@@ -4,7 +4,7 @@ import { median, tally } from "../process/rig/history.ts";
 import { killUnderLoad } from "../process/rig/killing.ts";
 import { Load } from "../process/rig/load.ts";
 import { RealCluster } from "../process/rig/realCluster.ts";
-import { expectKept } from "../process/rig/verification.ts";
+import { expectDurable } from "../process/rig/verification.ts";
 
 const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
 
@@ -20,7 +20,7 @@ describe("kills under load", () => {
     console.log(
       `seed ${seed}: 200 kills, ${JSON.stringify(tally(records))}, median latency ${median(delays).toFixed(1)} ms`,
     );
-    await expectKept(cluster, records, "kill/");
+    await expectDurable(cluster, records, "kill/");
     expect(tally(records).acknowledged).toBeGreaterThan(1_000);
   });
 });

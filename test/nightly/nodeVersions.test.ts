@@ -30,7 +30,9 @@ async function install(version: string): Promise<{ node: string } | { missing: s
 }
 
 describe("the same seed", () => {
-  it(`produces the same trace on Node.js ${versions.join(", ")}`, { timeout: 3_600_000 }, async ({ skip }) => {
+  it(`produces the same trace on Node.js ${versions.join(", ")}`, { timeout: 3_600_000 }, async ({
+    skip,
+  }) => {
     const found = new Map<string, string>();
     for (const version of versions) {
       const installed = await install(version);

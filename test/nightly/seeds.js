@@ -50,9 +50,9 @@ async function runOnce(options, from, to, folder) {
   let violated;
   let summary;
   for await (const line of createInterface({ input: child.stdout })) {
-    const told = JSON.parse(line);
-    if (told.violation != null) violated = told;
-    if (told.eventsPerS !== undefined) summary = told;
+    const result = JSON.parse(line);
+    if (result.violation != null) violated = result;
+    if (result.eventsPerS !== undefined) summary = result;
   }
   if (summary === undefined)
     throw new Error(`quorate sim ${args.slice(2).join(" ")} ended without its summary`);
@@ -75,7 +75,7 @@ for (const { options, share } of plans) {
     if (violated === undefined) break;
     violations += 1;
     process.stdout.write(
-      `  seed ${violated.seed}: ${violated.violation.invariant}: ${violated.violation.sentence}\n`,
+      `  seed ${violated.seed}: ${violated.violation.invariant}: ${violated.violation.message}\n`,
     );
     next = violated.seed + 1;
   }

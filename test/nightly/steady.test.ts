@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { tally } from "../process/rig/history.ts";
 import { Load } from "../process/rig/load.ts";
 import { RealCluster } from "../process/rig/realCluster.ts";
-import { expectKept } from "../process/rig/verification.ts";
+import { expectDurable } from "../process/rig/verification.ts";
 import { pause } from "../process/rig/waiting.ts";
 
 const all = ["a", "b", "c"];
@@ -19,14 +19,14 @@ describe("a cluster without a fault", () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const clients = await Promise.all([cluster.client(), cluster.client()]);
     const before = await cluster.agree(all);
-    const load = new Load({ clients, prefix: "full/", perSecond: 100_000, maxUnderWay: 128 });
+    const load = new Load({ clients, prefix: "full/", perSecond: 100_000, maxInFlight: 128 });
     await pause(60_000);
     const records = await load.stop();
     console.log(`a minute of full load: ${JSON.stringify(tally(records))}`);
     const after = await cluster.agree(all);
     expect(after.map((view) => view.term)).toEqual(before.map((view) => view.term));
     expect(tally(records)).toMatchObject({ failed: 0, unknown: 0 });
-    await expectKept(cluster, records, "full/");
+    await expectDurable(cluster, records, "full/");
   });
 
   it.runIf(process.platform === "linux")("costs at most 8 % of one core when idle", async () => {

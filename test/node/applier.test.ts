@@ -14,19 +14,14 @@ interface Rig {
   readonly reads: number[];
 }
 
-function rig(options: {
-  cachedFrom: number;
-  perPortion: number;
-  throwAt?: number;
-  msPerEntry?: number;
-}): Rig {
+function rig(options: { cachedFrom: number; batchSize: number; throwAt?: number; msPerEntry?: number }): Rig {
   const seen: number[] = [];
   const failures: unknown[] = [];
   const deferred: (() => void)[] = [];
   const reads: number[] = [];
   let nowMs = 0;
   const slice = (from: Index, to: Index): Entry[] =>
-    Array.from({ length: Math.min(options.perPortion, to - from + 1) }, (_, offset) => entry(from + offset));
+    Array.from({ length: Math.min(options.batchSize, to - from + 1) }, (_, offset) => entry(from + offset));
   const applier = new Applier(asIndex(0), {
     cached: (from, to) => (from < options.cachedFrom ? undefined : slice(from, to)),
     read: (from, to) => {
@@ -56,7 +51,7 @@ async function run({ deferred }: Rig): Promise<void> {
 
 describe("the applier", () => {
   it("applies each entry once and in order, first from disk, then from memory", async () => {
-    const all = rig({ cachedFrom: 8, perPortion: 3 });
+    const all = rig({ cachedFrom: 8, batchSize: 3 });
     all.applier.advance(asIndex(10));
     all.applier.advance(asIndex(20));
     await run(all);
@@ -65,13 +60,13 @@ describe("the applier", () => {
   });
 
   it("applies cached entries in the same turn", () => {
-    const all = rig({ cachedFrom: 0, perPortion: 100 });
+    const all = rig({ cachedFrom: 0, batchSize: 100 });
     all.applier.advance(asIndex(4));
     expect(all.seen).toEqual([1, 2, 3, 4]);
   });
 
   it("yields when its time budget is spent, without reading entries twice", async () => {
-    const all = rig({ cachedFrom: 1_000, perPortion: 100, msPerEntry: 1 });
+    const all = rig({ cachedFrom: 1_000, batchSize: 100, msPerEntry: 1 });
     all.applier.advance(asIndex(150));
     const perTurn: number[] = [];
     while (all.seen.length < 150) {
@@ -86,7 +81,7 @@ describe("the applier", () => {
   });
 
   it("discards loaded entries that a snapshot replaces", async () => {
-    const all = rig({ cachedFrom: 1_000, perPortion: 100, msPerEntry: 1 });
+    const all = rig({ cachedFrom: 1_000, batchSize: 100, msPerEntry: 1 });
     all.applier.advance(asIndex(150));
     for (let hop = 0; hop < 3; hop += 1) await Promise.resolve();
     expect(all.seen).toHaveLength(5);
@@ -99,7 +94,7 @@ describe("the applier", () => {
   });
 
   it("stops and reports the error if the state machine throws", async () => {
-    const all = rig({ cachedFrom: 0, perPortion: 100, throwAt: 3 });
+    const all = rig({ cachedFrom: 0, batchSize: 100, throwAt: 3 });
     all.applier.advance(asIndex(4));
     all.applier.advance(asIndex(6));
     await run(all);
@@ -108,7 +103,7 @@ describe("the applier", () => {
   });
 
   it("applies nothing after it is stopped, even if a read is in flight", async () => {
-    const all = rig({ cachedFrom: 100, perPortion: 2 });
+    const all = rig({ cachedFrom: 100, batchSize: 2 });
     all.applier.advance(asIndex(10));
     all.applier.stop();
     await run(all);

@@ -107,8 +107,8 @@ describe("a cluster of three nodes", () => {
     const back = await world.start(name, names);
     await until("the old leader has caught up", () => (back.applied.length === 2 ? true : undefined));
     expect(back.applied).toEqual(["before", "after"]);
-    expect(back.node.status().complaints).toEqual([]);
-    expect(back.node.status().floor).toBeUndefined();
+    expect(back.node.status().warnings).toEqual([]);
+    expect(back.node.status().recoveryTarget).toBeUndefined();
   });
 
   it("keeps a retiring leader until the new leader has committed an entry", async () => {
@@ -133,13 +133,15 @@ describe("a cluster of three nodes", () => {
     const names = ["a", "b", "c"];
     const a = await world.start("a", names);
     await world.start("b", names);
-    await until("a is waiting for bootstrap", () => (a.node.status().standing === "unborn" ? true : undefined));
+    await until("a is waiting for bootstrap", () =>
+      a.node.status().lifecycle === "uninitialized" ? true : undefined,
+    );
     await expect(a.node.propose(encoder.encode("x"))).rejects.toMatchObject({
       code: "UNAVAILABLE",
       outcome: "none",
     });
     const c = await world.start("c", names);
-    await until("c is initialized", () => (c.node.status().standing === "born" ? true : undefined));
+    await until("c is initialized", () => (c.node.status().lifecycle === "initialized" ? true : undefined));
   });
 });
 
@@ -166,10 +168,10 @@ describe("a node", () => {
       code: "CLOSED",
       outcome: "unknown",
     });
-    await expect(one.node.closed).rejects.toMatchObject({ code: "MACHINE_FAILED" });
+    await expect(one.node.closed).rejects.toMatchObject({ code: "STATE_MACHINE_FAILED" });
     await expect(one.node.readIndex()).rejects.toBeInstanceOf(QuorateError);
     const status: NodeStatus = one.node.status();
-    expect(status.standing).toBe("closed");
+    expect(status.lifecycle).toBe("closed");
   });
 
   it("stops at the first failed write and does not acknowledge it", async () => {

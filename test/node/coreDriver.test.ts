@@ -114,7 +114,7 @@ describe("the driver", () => {
       message: {
         kind: "appendRequest",
         term: asTerm(1),
-        session: 1,
+        epoch: 1,
         prevIndex: asIndex(2),
         prevTerm: asTerm(1),
         commitIndex: asIndex(3),

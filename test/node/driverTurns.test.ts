@@ -91,7 +91,7 @@ function follower(seed: number, onSend?: (messages: readonly Message[]) => void)
   const message = {
     kind: "heartbeat",
     term: asTerm(3),
-    session: 1,
+    epoch: 1,
     commitIndex: asIndex(0),
     token: 0,
   } as const;
@@ -129,18 +129,18 @@ function newest<Kind extends Message["kind"]>(
 /** Makes the node the leader, and returns the first append of its term to the last peer. */
 async function lead(node: Follower): Promise<AppendRequest> {
   const { clock, receive } = node;
-  await clock.pass(400);
+  await clock.advance(400);
   receive(leader, { kind: "preVoteResponse", term: newest(node, "preVoteRequest").term, granted: true });
-  await clock.pass(1);
+  await clock.advance(1);
   receive(leader, { kind: "voteResponse", term: newest(node, "voteRequest").term, granted: true });
-  await clock.pass(1);
+  await clock.advance(1);
   return newest(node, "appendRequest");
 }
 
 /** Returns a response that acknowledges the whole append. */
-function answerTo({ term, session, prevIndex, entries }: AppendRequest): Message {
+function answerTo({ term, epoch, prevIndex, entries }: AppendRequest): Message {
   const result = { kind: "matched", matchIndex: asIndex(prevIndex + entries.length) } as const;
-  return { kind: "appendResponse", term, session, result };
+  return { kind: "appendResponse", term, epoch, result };
 }
 
 describe("a follower's driver", () => {
@@ -149,7 +149,7 @@ describe("a follower's driver", () => {
     const beganMs = clock.nowMs();
     for (let beat = 0; beat < 40; beat += 1) {
       hear();
-      await clock.pass(50);
+      await clock.advance(50);
     }
     expect(steps.map(({ kind }) => kind)).toEqual(Array.from({ length: 40 }, () => "received"));
     expect(turnsMs).toEqual(Array.from({ length: 40 }, (_, beat) => beganMs + 50 * beat));
@@ -159,10 +159,10 @@ describe("a follower's driver", () => {
   it("starts I/O before it reports a role change", async () => {
     const { clock, done, hear, askForVote } = follower(1);
     hear();
-    await clock.pass(1);
+    await clock.advance(1);
     done.length = 0;
     askForVote();
-    await clock.pass(1);
+    await clock.advance(1);
     expect(done).toEqual(["write", "follower", "send"]);
   });
 
@@ -171,13 +171,13 @@ describe("a follower's driver", () => {
       const { clock, sent, hear } = follower(seed);
       for (let beat = 0; beat < 10; beat += 1) {
         hear();
-        await clock.pass(50);
+        await clock.advance(50);
       }
-      const heardMs = clock.nowMs() - 50;
-      await clock.pass(400);
+      const lastContactMs = clock.nowMs() - 50;
+      await clock.advance(400);
       const asked = sent.find(({ messages }) => messages[0]?.kind === "preVoteRequest");
-      expect(asked?.atMs).toBeGreaterThanOrEqual(heardMs + 150);
-      expect(asked?.atMs).toBeLessThanOrEqual(heardMs + 300);
+      expect(asked?.atMs).toBeGreaterThanOrEqual(lastContactMs + 150);
+      expect(asked?.atMs).toBeLessThanOrEqual(lastContactMs + 300);
     }
   });
 
@@ -185,7 +185,7 @@ describe("a follower's driver", () => {
     const { clock, sent, hear } = follower(1);
     hear();
     hear();
-    await clock.pass(0);
+    await clock.advance(0);
     expect(sent.map(({ to, messages }) => [to, messages.map(({ kind }) => kind)])).toEqual([
       [leader, ["heartbeatResponse", "heartbeatResponse"]],
     ]);
@@ -199,7 +199,7 @@ describe("a leader's driver", () => {
     const append = await lead(node);
     done.length = 0;
     receive(other, answerTo(append));
-    await clock.pass(1);
+    await clock.advance(1);
     expect(done.filter((each) => each !== "leader")).toEqual(["apply", "send"]);
     expect(newest(node, "appendRequest")).toMatchObject({ entries: [], commitIndex: append.prevIndex + 1 });
   });
@@ -208,18 +208,18 @@ describe("a leader's driver", () => {
     const node = follower(1);
     const { clock, sent, receive, propose, read } = node;
     receive(other, answerTo(await lead(node)));
-    await clock.pass(1);
+    await clock.advance(1);
     sent.length = 0;
     const point = read();
     propose();
-    await clock.pass(1);
+    await clock.advance(1);
     const frames = sent
       .filter(({ to }) => to === other)
       .map(({ messages }) => messages.map(({ kind }) => kind));
     expect(frames).toEqual([["heartbeat", "appendRequest"]]);
-    const { term, session, token } = newest(node, "heartbeat");
-    receive(other, { kind: "heartbeatResponse", term, session, token });
-    await clock.pass(1);
+    const { term, epoch, token } = newest(node, "heartbeat");
+    receive(other, { kind: "heartbeatResponse", term, epoch, token });
+    await clock.advance(1);
     expect(await point).toMatchObject({ index: 1, asLeader: true });
   });
 });
@@ -230,11 +230,11 @@ describe("a driver", () => {
     const reads = [read(), read(), read(new AbortController().signal)];
     const ended = Promise.allSettled(reads);
     const asked = (): number => steps.filter(({ kind }) => kind === "readRequested").length;
-    await clock.pass(0);
+    await clock.advance(0);
     expect([new Set(reads).size, asked()]).toEqual([2, 2]);
     reads.push(read());
     const last = Promise.allSettled(reads);
-    await clock.pass(0);
+    await clock.advance(0);
     expect([new Set(reads).size, asked()]).toEqual([3, 3]);
     for (const { status } of [...(await ended), ...(await last)]) expect(status).toBe("rejected");
   });
@@ -245,7 +245,7 @@ describe("a driver", () => {
       if (message?.kind === "appendRequest" && message.entries.length === 0) throw broken;
     });
     node.receive(other, answerTo(await lead(node)));
-    await node.clock.pass(1);
+    await node.clock.advance(1);
     expect(node.failures).toEqual([broken]);
   });
 });

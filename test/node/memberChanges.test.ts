@@ -21,7 +21,7 @@ class World {
     return one;
   }
 
-  async found(...names: string[]): Promise<Running[]> {
+  async bootstrap(...names: string[]): Promise<Running[]> {
     return Promise.all(names.map(async (name) => this.start(await openMemoryLog(name), names)));
   }
 }
@@ -77,19 +77,19 @@ async function joinTo(world: World, nodes: readonly Running[], name: string): Pr
 describe("a node that joins a running cluster", () => {
   it("receives the bootstrap record and the log, and then becomes a voter", async () => {
     const world = new World();
-    const nodes = await world.found("a", "b", "c");
+    const nodes = await world.bootstrap("a", "b", "c");
     const leader = await leaderOf(nodes);
     for (let count = 0; count < 50; count += 1) await leader.node.propose(encoder.encode(`w${count}`));
     const d = await joinTo(world, nodes, "d");
     for (const running of [...nodes, d]) await becomes(running, "abcd");
     await until("the whole log", () => (d.applied.length === 50 ? true : undefined));
-    expect(d.node.status()).toMatchObject({ standing: "born", complaints: [] });
+    expect(d.node.status()).toMatchObject({ lifecycle: "initialized", warnings: [] });
     expect(d.node.status().clusterId).toBe(leader.node.status().clusterId);
   });
 
   it("can grow a single-node cluster, whose first node can then leave", async () => {
     const world = new World();
-    const [a] = await world.found("a");
+    const [a] = await world.bootstrap("a");
     await leaderOf([a!]);
     await a!.node.propose(encoder.encode("first"));
     const b = await joinTo(world, [a!], "b");
@@ -102,7 +102,7 @@ describe("a node that joins a running cluster", () => {
     await until("both writes", () => (b.applied.length === 2 && c.applied.length === 2 ? true : undefined));
     await becomes(b, "bc");
     await until("a warning on the removed node", () =>
-      a!.node.status().complaints.some((words) => words.includes("removed this node from the cluster"))
+      a!.node.status().warnings.some((text) => text.includes("removed this node from the cluster"))
         ? true
         : undefined,
     );
@@ -110,7 +110,7 @@ describe("a node that joins a running cluster", () => {
 
   it("replaces its old incarnation after a wipe", async () => {
     const world = new World();
-    const nodes = await world.found("a", "b", "c");
+    const nodes = await world.bootstrap("a", "b", "c");
     await leaderOf(nodes);
     const [a, b, c] = nodes as [Running, Running, Running];
     const before = c.node.member;
@@ -129,18 +129,18 @@ describe("a node that joins a running cluster", () => {
 describe("a membership change", () => {
   it("is rejected with the right code, message and retryable flag", async () => {
     const world = new World();
-    const nodes = await world.found("a", "b", "c");
+    const nodes = await world.bootstrap("a", "b", "c");
     const leader = await leaderOf(nodes);
     const id = leader.node.member;
     await leader.node.propose(encoder.encode("committed"));
     await expect(leader.node.changeMembers([{ kind: "promote", id }])).rejects.toMatchObject({
-      code: "CHANGE_REFUSED",
+      code: "MEMBERSHIP_CHANGE_REJECTED",
       retryable: false,
       outcome: "none",
     });
     const ifIndex = asIndex(leader.node.status().configurationIndex + 1);
     await expect(leader.node.changeMembers([{ kind: "remove", id }], { ifIndex })).rejects.toMatchObject({
-      code: "CHANGE_REFUSED",
+      code: "MEMBERSHIP_CHANGE_REJECTED",
       message: expect.stringContaining("list the members"),
     });
     const follower = nodes.find(({ node }) => node.status().role !== "leader");
@@ -152,7 +152,7 @@ describe("a membership change", () => {
 
   it("is reported to observers when it takes effect", async () => {
     const world = new World();
-    const nodes = await world.found("a", "b", "c");
+    const nodes = await world.bootstrap("a", "b", "c");
     const leader = await leaderOf(nodes);
     const seen: string[] = [];
     leader.node.observe((event) => {

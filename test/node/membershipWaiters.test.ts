@@ -11,8 +11,8 @@ function logWith(term: number): RaftState["log"] {
     {
       term: asTerm(term),
       vote: undefined,
-      floor: undefined,
-      boundary: { index: asIndex(0), term: asTerm(0) },
+      recoveryTarget: undefined,
+      lastIncluded: { index: asIndex(0), term: asTerm(0) },
       snapshot: undefined,
       lastIndex: asIndex(2),
       termRuns: [{ firstIndex: asIndex(1), term: asTerm(term) }],
@@ -20,7 +20,7 @@ function logWith(term: number): RaftState["log"] {
         { index: asIndex(0), configuration: first },
         { index: asIndex(2), configuration: second },
       ],
-      boot: 1,
+      bootCount: 1,
     },
     0,
   ).log;
@@ -32,7 +32,7 @@ function begun(waiters: MembershipWaiters): Promise<unknown> {
     id = given;
   });
   const outcome: MembershipOutcome = { kind: "appended", id, index: asIndex(2), term: asTerm(3) };
-  waiters.answered(outcome);
+  waiters.onOutcome(outcome);
   return promise;
 }
 
@@ -50,6 +50,6 @@ describe("an appended membership change", () => {
     const promise = begun(waiters);
     waiters.progressed(logWith(4), asIndex(2));
     waiters.leadershipLost();
-    await expect(promise).rejects.toMatchObject({ code: "PROPOSAL_LOST", outcome: "unknown" });
+    await expect(promise).rejects.toMatchObject({ code: "PROPOSAL_DROPPED", outcome: "unknown" });
   });
 });

@@ -1,51 +1,52 @@
 /** Runs the bootstrap protocol without a network or disk. */
 import {
-  type Birth,
-  type BirthMessage,
+  type BootstrapMessage,
+  type BootstrapRecord,
+  type Lifecycle,
   type LogStore,
   type MemberId,
   memberId,
   type NodeId,
   QuorateError,
-  type Standing,
 } from "@quorate/raft";
-import { BirthProcess } from "@quorate/raft/internal";
-import { manyTimers } from "../client/manyTimers.ts";
+import { Bootstrapper } from "@quorate/raft/internal";
+import { virtualClock } from "../client/manyTimers.ts";
 import { emptyRestored } from "./restored.ts";
 
 export interface Node {
   readonly member: MemberId;
-  readonly log: LogStore & { standing: Standing };
-  readonly process: BirthProcess;
-  readonly complaints: string[];
-  readonly births: Birth[];
+  readonly log: LogStore & { lifecycle: Lifecycle };
+  readonly process: Bootstrapper;
+  readonly warnings: string[];
+  readonly bootstrapRecords: BootstrapRecord[];
 }
 
-export interface Parcel {
+export interface QueuedMessage {
   readonly from: MemberId;
   readonly to: MemberId;
-  readonly message: BirthMessage;
+  readonly message: BootstrapMessage;
 }
 
 function unexpected(): never {
   throw new Error("bootstrap must not use snapshots");
 }
 
-export function fakeLog(nodeId: string, incarnation: string): LogStore & { standing: Standing } {
+export function fakeLog(nodeId: string, incarnation: string): LogStore & { lifecycle: Lifecycle } {
   const log = {
     identity: { nodeId: nodeId as NodeId, incarnation },
-    boot: 1,
+    bootCount: 1,
     sequence: 1,
-    standing: { kind: "unborn", promisedTo: undefined } as Standing,
-    seen: new Map(),
-    promise(founder: MemberId): Promise<void> {
-      if (log.standing.kind !== "unborn") return Promise.reject(new QuorateError("REFUSED", "Already initialized."));
-      log.standing = { kind: "unborn", promisedTo: founder };
+    lifecycle: { kind: "uninitialized", promisedTo: undefined } as Lifecycle,
+    peerWatermarks: new Map(),
+    promise(coordinator: MemberId): Promise<void> {
+      if (log.lifecycle.kind !== "uninitialized")
+        return Promise.reject(new QuorateError("REFUSED", "Already initialized."));
+      log.lifecycle = { kind: "uninitialized", promisedTo: coordinator };
       return Promise.resolve();
     },
-    bear(birth: Birth) {
-      const restored = emptyRestored(birth.configuration);
-      log.standing = { kind: "born", birth, restored };
+    initialize(bootstrap: BootstrapRecord) {
+      const restored = emptyRestored(bootstrap.configuration);
+      log.lifecycle = { kind: "initialized", bootstrap, restored };
       return Promise.resolve(restored);
     },
     write: () => Promise.resolve(),
@@ -55,19 +56,19 @@ export function fakeLog(nodeId: string, incarnation: string): LogStore & { stand
     },
     compact: unexpected,
     install: unexpected,
-    remember: () => Promise.resolve(),
+    recordPeer: () => Promise.resolve(),
     quarantine: () => Promise.resolve(),
     close: () => Promise.resolve(),
   };
   return log;
 }
 
-export class Nursery {
-  readonly clock = manyTimers();
+export class BootstrapFixture {
+  readonly clock = virtualClock();
   /** Errors that stopped a node. */
   readonly failures: unknown[] = [];
   readonly nodes = new Map<MemberId, Node>();
-  readonly queue: Parcel[] = [];
+  readonly queue: QueuedMessage[] = [];
   #draws = 0;
 
   /** `joins` is the cluster that the node was added to. `members` lists the members added after bootstrap. */
@@ -79,9 +80,9 @@ export class Nursery {
   ): Node {
     const member = memberId(name as NodeId, incarnation);
     const log = fakeLog(name, incarnation);
-    const complaints: string[] = [];
-    const births: Birth[] = [];
-    const process = new BirthProcess({
+    const warnings: string[] = [];
+    const bootstrapRecords: BootstrapRecord[] = [];
+    const process = new Bootstrapper({
       log,
       random: { uint32: () => ++this.#draws },
       self: member,
@@ -90,25 +91,29 @@ export class Nursery {
       clock: this.clock,
       electionTimeoutMaxMs: 300,
       isMember: (id) => {
-        const { standing } = log;
-        const isFounder =
-          standing.kind === "born" && standing.birth.configuration.voters.some((one) => one.id === id);
-        return isFounder || members.includes(id);
+        const { lifecycle } = log;
+        const isInitialVoter =
+          lifecycle.kind === "initialized" &&
+          lifecycle.bootstrap.configuration.voters.some((one) => one.id === id);
+        return isInitialVoter || members.includes(id);
       },
       send: (to, message) => this.queue.push({ from: member, to, message }),
-      born: (birth) => births.push(birth),
-      complain: (sentence) => complaints.push(sentence),
+      initialized: (bootstrap) => bootstrapRecords.push(bootstrap),
+      warn: (message) => warnings.push(message),
       failed: (error) => void this.failures.push(error),
     });
-    const node = { member, log, process, complaints, births };
+    const node = { member, log, process, warnings, bootstrapRecords };
     this.nodes.set(member, node);
     process.start();
     return node;
   }
 
   link(from: Node, to: Node): void {
-    const { standing } = to.log;
-    from.process.linked(to.member, standing.kind === "born" ? standing.birth.clusterId : undefined);
+    const { lifecycle } = to.log;
+    from.process.connected(
+      to.member,
+      lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined,
+    );
   }
 
   linkAll(): void {
@@ -120,9 +125,9 @@ export class Nursery {
     await this.clock.pass(200);
   }
 
-  async deliver(keep: (parcel: Parcel) => boolean = () => true): Promise<void> {
-    for (let parcel = this.queue.shift(); parcel !== undefined; parcel = this.queue.shift()) {
-      if (keep(parcel)) this.nodes.get(parcel.to)?.process.received(parcel.from, parcel.message);
+  async deliver(keep: (queued: QueuedMessage) => boolean = () => true): Promise<void> {
+    for (let queued = this.queue.shift(); queued !== undefined; queued = this.queue.shift()) {
+      if (keep(queued)) this.nodes.get(queued.to)?.process.received(queued.from, queued.message);
       for (let hop = 0; hop < 5; hop++) await Promise.resolve();
     }
     if (this.failures.length > 0) throw this.failures[0];
@@ -130,5 +135,5 @@ export class Nursery {
 }
 
 export function clusterIdOf(node: Node): string | undefined {
-  return node.log.standing.kind === "born" ? node.log.standing.birth.clusterId : undefined;
+  return node.log.lifecycle.kind === "initialized" ? node.log.lifecycle.bootstrap.clusterId : undefined;
 }

@@ -23,10 +23,13 @@ describe("raft options", () => {
       "compactionTailBytes (200) must be at most maxCachedBytes (100)",
     ],
     [{ snapshotChunkBytes: 2 ** 21 }, "snapshotChunkBytes (2097152) must be at most 1048576"],
-    [{ heartbeat: 50 } as object, "Unknown option heartbeat for a Raft node: the closest match is heartbeatMs"],
-  ])("reject %j", (options, sentence) => {
+    [
+      { heartbeat: 50 } as object,
+      "Unknown option heartbeat for a Raft node: the closest match is heartbeatMs",
+    ],
+  ])("reject %j", (options, message) => {
     expect(() => resolveRaftOptions(options)).toThrowError(QuorateError);
-    expect(() => resolveRaftOptions(options)).toThrowError(sentence);
+    expect(() => resolveRaftOptions(options)).toThrowError(message);
   });
 
   it("allow an empty compaction tail, and limit the default tail to the cache size", () => {

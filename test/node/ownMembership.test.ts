@@ -1,5 +1,5 @@
 import { asIndex, type Configuration, type Index, votersOnly } from "@quorate/raft";
-import { OwnMembership } from "@quorate/raft/internal";
+import { LocalMembership } from "@quorate/raft/internal";
 import { describe, expect, it } from "vitest";
 import { member } from "../transport/world.ts";
 
@@ -8,17 +8,17 @@ const withC = votersOnly([a!, b!, c!]);
 const withoutC = votersOnly([a!, b!]);
 const jointly: Configuration = { ...withoutC, outgoing: withC.voters };
 
-function followed(birth: Configuration): {
+function followed(bootstrap: Configuration): {
   follow(commitIndex: number, ...configurations: readonly (readonly [number, Configuration])[]): void;
-  readonly told: readonly Index[];
-  readonly own: OwnMembership;
+  readonly reported: readonly Index[];
+  readonly own: LocalMembership;
 } {
-  const told: Index[] = [];
-  const standing = { kind: "born", birth: { clusterId: "0", configuration: birth } } as never;
-  const own = new OwnMembership(c!.id, { standing }, (index) => told.push(index));
+  const reported: Index[] = [];
+  const lifecycle = { kind: "initialized", bootstrap: { clusterId: "0", configuration: bootstrap } } as never;
+  const own = new LocalMembership(c!.id, { lifecycle }, (index) => reported.push(index));
   return {
     own,
-    told,
+    reported,
     follow: (commitIndex, ...configurations) =>
       own.follow({
         commitIndex: asIndex(commitIndex),
@@ -34,41 +34,41 @@ function followed(birth: Configuration): {
 
 describe("LocalMembership", () => {
   it("reports a removal once, after it is committed", () => {
-    const { follow, own, told } = followed(withC);
+    const { follow, own, reported } = followed(withC);
     follow(4, [0, withC]);
     follow(4, [0, withC], [5, jointly]);
     follow(5, [0, withC], [5, jointly], [6, withoutC]);
     expect(own.removedAt).toBeUndefined();
     follow(6, [5, jointly], [6, withoutC]);
     follow(9, [6, withoutC]);
-    expect(told).toEqual([6]);
+    expect(reported).toEqual([6]);
     expect(own.removedAt).toBe(6);
   });
 
   it("detects the removal of an initial member from a snapshot", () => {
-    const { follow, told } = followed(withC);
+    const { follow, reported } = followed(withC);
     follow(20, [20, withoutC]);
-    expect(told).toEqual([20]);
+    expect(reported).toEqual([20]);
   });
 
   it("reports no removal before the node's addition is committed", () => {
-    const { follow, own, told } = followed(withoutC);
+    const { follow, own, reported } = followed(withoutC);
     follow(3, [0, withoutC]);
     // An older leader added the node, and that entry was overwritten.
     follow(3, [0, withoutC], [4, withC]);
     follow(4, [0, withoutC]);
     follow(8, [0, withoutC], [8, withC]);
-    expect([...told, own.removedAt]).toEqual([undefined]);
+    expect([...reported, own.removedAt]).toEqual([undefined]);
     follow(9, [8, withC], [9, withoutC]);
-    expect(told).toEqual([9]);
+    expect(reported).toEqual([9]);
   });
 
   it("reports a second removal after the node was added again", () => {
-    const { follow, own, told } = followed(withC);
+    const { follow, own, reported } = followed(withC);
     follow(6, [6, withoutC]);
     follow(7, [6, withoutC], [7, withC]);
     expect(own.removedAt).toBeUndefined();
     follow(8, [7, withC], [8, withoutC]);
-    expect(told).toEqual([6, 8]);
+    expect(reported).toEqual([6, 8]);
   });
 });

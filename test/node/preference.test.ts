@@ -1,8 +1,8 @@
 import { type MemberId, QuorateError } from "@quorate/raft";
-import { Preference } from "@quorate/raft/internal";
+import { PriorityTransfer } from "@quorate/raft/internal";
 import { memoryNetwork } from "@quorate/transport/links";
 import { describe, expect, it } from "vitest";
-import { manyTimers } from "../client/manyTimers.ts";
+import { virtualClock } from "../client/manyTimers.ts";
 import {
   advance,
   campaign,
@@ -19,14 +19,14 @@ import { openMemoryLog, runNode, untilWithin } from "./memoryNode.ts";
 const second = 1_000;
 
 /** Sets up leader `a` with priority 2 and followers `b` and `c`. */
-function preferenceOfA(theirs: Record<string, number | undefined>, transfer?: () => Promise<void>) {
+function leaderWithPriority(theirs: Record<string, number | undefined>, transfer?: () => Promise<void>) {
   const cluster = createCluster({ nodes: ["a", "b", "c"] });
   campaign(cluster, "a");
   advance(cluster, 100);
-  const clock = manyTimers();
+  const clock = virtualClock();
   const offers: { readonly to: string; readonly atMs: number }[] = [];
   const startMs = clock.nowMs();
-  const preference = new Preference({
+  const priorityTransfer = new PriorityTransfer({
     clock,
     priority: 2,
     priorityOf: (peer: MemberId) => theirs[nameOf(peer)],
@@ -36,7 +36,7 @@ function preferenceOfA(theirs: Record<string, number | undefined>, transfer?: ()
       await transfer?.();
     },
   });
-  return { cluster, clock, offers, preference, theirs };
+  return { cluster, clock, offers, priorityTransfer, theirs };
 }
 
 const refused = async (): Promise<void> => {
@@ -45,69 +45,69 @@ const refused = async (): Promise<void> => {
 
 describe("a leader", () => {
   it("transfers leadership to the voter with the highest priority after two seconds", async () => {
-    const { clock, offers, preference } = preferenceOfA({ b: 3, c: 9 });
-    preference.look();
+    const { clock, offers, priorityTransfer } = leaderWithPriority({ b: 3, c: 9 });
+    priorityTransfer.check();
     await clock.pass(1_999);
     expect(offers).toEqual([]);
     await clock.pass(1);
     expect(offers).toEqual([{ to: "c", atMs: 2 * second }]);
-    preference.stop();
+    priorityTransfer.stop();
   });
 
   it("starts no timer if no voter has a higher priority", () => {
-    const { clock, preference } = preferenceOfA({ b: 2, c: 1 });
-    preference.look();
+    const { clock, priorityTransfer } = leaderWithPriority({ b: 2, c: 1 });
+    priorityTransfer.check();
     expect(clock.timers).toBe(0);
   });
 
   it("skips a disconnected voter", async () => {
-    const { clock, offers, preference } = preferenceOfA({ b: 3, c: undefined });
-    preference.look();
+    const { clock, offers, priorityTransfer } = leaderWithPriority({ b: 3, c: undefined });
+    priorityTransfer.check();
     await clock.pass(2 * second);
     expect(offers.map(({ to }) => to)).toEqual(["b"]);
-    preference.stop();
+    priorityTransfer.stop();
   });
 
   it("skips a voter that is unresponsive or far behind", async () => {
-    const { cluster, clock, offers, preference } = preferenceOfA({ c: 9 });
+    const { cluster, clock, offers, priorityTransfer } = leaderWithPriority({ c: 9 });
     partition(cluster, ["a", "b"], ["c"]);
     for (let n = 0; n < 1_100; n += 1) propose(cluster, "a", "x");
     advance(cluster, 200);
     expect(nodeOf(cluster, "a").state.role).toBe("leader");
-    preference.look();
+    priorityTransfer.check();
     await clock.pass(2 * second);
     expect(offers).toEqual([]);
-    preference.stop();
+    priorityTransfer.stop();
   });
 
   it("backs off after failed transfers", async () => {
-    const { clock, offers, preference } = preferenceOfA({ b: 3 }, refused);
-    preference.look();
+    const { clock, offers, priorityTransfer } = leaderWithPriority({ b: 3 }, refused);
+    priorityTransfer.check();
     await clock.pass(40 * second);
     expect(offers.map(({ atMs }) => atMs)).toEqual([2, 6, 14, 30].map((at) => at * second));
-    preference.stop();
+    priorityTransfer.stop();
     expect(clock.timers).toBe(0);
   });
 
   it("ends the back-off when the member that caused it is removed", async () => {
-    const { cluster, clock, offers, preference } = preferenceOfA({ b: 9, c: 3 }, refused);
-    preference.look();
+    const { cluster, clock, offers, priorityTransfer } = leaderWithPriority({ b: 9, c: 3 }, refused);
+    priorityTransfer.check();
     await clock.pass(40 * second);
     const changes = [{ kind: "remove", id: idOf("b") }] as const;
     turn(cluster, "a", { kind: "membershipRequested", id: 1, changes, ifIndex: undefined });
-    preference.look();
+    priorityTransfer.check();
     await clock.pass(2 * second);
     expect(offers.at(-1)).toEqual({ to: "c", atMs: 42 * second });
-    preference.stop();
+    priorityTransfer.stop();
   });
 
   it("starts no transfer after losing leadership", async () => {
-    const { cluster, clock, offers, preference } = preferenceOfA({ b: 3 });
-    preference.look();
+    const { cluster, clock, offers, priorityTransfer } = leaderWithPriority({ b: 3 });
+    priorityTransfer.check();
     campaign(cluster, "b");
     advance(cluster, 100);
     expect(nodeOf(cluster, "a").state).toMatchObject({ role: "follower", leader: idOf("b") });
-    preference.look();
+    priorityTransfer.check();
     expect(clock.timers).toBe(0);
     await clock.pass(10 * second);
     expect(offers).toEqual([]);

@@ -3,18 +3,18 @@ import { asIndex, asTerm, type Configuration, type RestoredState } from "@quorat
 
 export function emptyRestored(
   configuration: Configuration,
-  facts: Partial<RestoredState> = {},
+  info: Partial<RestoredState> = {},
 ): RestoredState {
   return {
     term: asTerm(0),
     vote: undefined,
-    floor: undefined,
-    boundary: { index: asIndex(0), term: asTerm(0) },
+    recoveryTarget: undefined,
+    lastIncluded: { index: asIndex(0), term: asTerm(0) },
     snapshot: undefined,
     lastIndex: asIndex(0),
     termRuns: [],
     configurations: [{ index: asIndex(0), configuration }],
-    boot: 1,
-    ...facts,
+    bootCount: 1,
+    ...info,
   };
 }

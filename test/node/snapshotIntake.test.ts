@@ -9,14 +9,14 @@ import {
   type SnapshotReceiver,
   type SnapshotStore,
 } from "@quorate/raft";
-import { SnapshotIntake } from "@quorate/raft/internal";
+import { SnapshotDownload } from "@quorate/raft/internal";
 import { beforeEach, describe, expect, it } from "vitest";
 
 const from = memberId("b" as NodeId, "0123456789abcdef");
 
 function headerAt(index: number): SnapshotHeader {
   return {
-    boundary: { index: asIndex(index), term: asTerm(1) },
+    lastIncluded: { index: asIndex(index), term: asTerm(1) },
     chain: 1,
     configuration: { index: asIndex(0), configuration: { voters: [], outgoing: [], learners: [] } },
     bytes: 10,
@@ -29,10 +29,10 @@ let events: Event[];
 let failures: unknown[];
 let isDamaged: boolean;
 let hasRoom: boolean;
-let intake: SnapshotIntake;
+let download: SnapshotDownload;
 
 function receiver(header: SnapshotHeader): SnapshotReceiver {
-  const key = header.boundary.index;
+  const key = header.lastIncluded.index;
   return {
     header,
     get offset() {
@@ -45,7 +45,7 @@ function receiver(header: SnapshotHeader): SnapshotReceiver {
     async finish() {
       if (!isDamaged) return;
       stored.delete(key);
-      throw new QuorateError("SNAPSHOT_DAMAGED", "checksum mismatch");
+      throw new QuorateError("SNAPSHOT_CORRUPT", "checksum mismatch");
     },
     async abort() {},
   };
@@ -60,7 +60,7 @@ beforeEach(() => {
   const snapshots = {
     receive: async (header: SnapshotHeader) => receiver(header),
   } as unknown as SnapshotStore;
-  intake = new SnapshotIntake({
+  download = new SnapshotDownload({
     snapshots,
     push: (event) => events.push(event),
     failed: (error) => failures.push(error),
@@ -73,16 +73,16 @@ async function take(index: number, offset: number, bytes: number): Promise<(numb
   const message = {
     kind: "snapshotChunk" as const,
     term: asTerm(1),
-    session: 1,
+    epoch: 1,
     header: headerAt(index),
     offset,
     data: new Uint8Array(bytes),
   };
-  intake.take({ from, message });
+  download.take({ from, message });
   for (let hop = 0; hop < 20; hop += 1) await Promise.resolve();
   return events.map((event) => {
     if (event.kind === "chunkStored") return event.offset;
-    return event.kind === "snapshotReceived" ? `whole ${event.header.boundary.index}` : event.kind;
+    return event.kind === "snapshotReceived" ? `whole ${event.header.lastIncluded.index}` : event.kind;
   });
 }
 
@@ -115,7 +115,7 @@ describe("SnapshotDownload", () => {
   it("discards a corrupt snapshot and reports offset 0", async () => {
     isDamaged = true;
     expect(await take(5, 0, 10)).toEqual([0]);
-    expect(failures).toMatchObject([{ code: "SNAPSHOT_DAMAGED" }]);
+    expect(failures).toMatchObject([{ code: "SNAPSHOT_CORRUPT" }]);
     isDamaged = false;
     expect(await take(5, 0, 10)).toEqual([10, "whole 5"]);
   });
@@ -132,12 +132,12 @@ describe("SnapshotDownload", () => {
     const message = {
       kind: "snapshotChunk",
       term: asTerm(1),
-      session: 1,
+      epoch: 1,
       header: headerAt(5),
       offset: 0,
     } as const;
     for (let count = 0; count < 50; count += 1)
-      intake.take({ from, message: { ...message, data: new Uint8Array(1) } });
+      download.take({ from, message: { ...message, data: new Uint8Array(1) } });
     for (let hop = 0; hop < 400; hop += 1) await Promise.resolve();
     expect(events.length).toBeLessThan(10);
   });

@@ -23,7 +23,7 @@ describe("a waiter", () => {
   it("gets the result of its own entry", async () => {
     const waiters = new Waiters<string>();
     const { id, promise } = proposed(waiters);
-    waiters.proposalAnswered({ kind: "appended", id, index: asIndex(3), term: asTerm(2) });
+    waiters.onProposalOutcome({ kind: "appended", id, index: asIndex(3), term: asTerm(2) });
     waiters.entryApplied(asIndex(3), asTerm(2), "done");
     await expect(promise).resolves.toEqual({ index: 3, term: 2, result: "done" });
     expect(waiters.size).toBe(0);
@@ -32,24 +32,24 @@ describe("a waiter", () => {
   it("rejects with outcome none if its entry is overwritten", async () => {
     const waiters = new Waiters<string>();
     const { id, promise } = proposed(waiters);
-    waiters.proposalAnswered({ kind: "appended", id, index: asIndex(3), term: asTerm(2) });
+    waiters.onProposalOutcome({ kind: "appended", id, index: asIndex(3), term: asTerm(2) });
     waiters.entryApplied(asIndex(3), asTerm(4), "someone else's");
     const error = await failureOf(promise);
-    expect(error).toMatchObject({ code: "PROPOSAL_LOST", outcome: "none", retryable: true });
+    expect(error).toMatchObject({ code: "PROPOSAL_DROPPED", outcome: "none", retryable: true });
   });
 
   it("rejects with outcome unknown if leadership is lost after the append", async () => {
     const waiters = new Waiters<string>();
     const { id, promise } = proposed(waiters);
-    waiters.proposalAnswered({ kind: "appended", id, index: asIndex(3), term: asTerm(2) });
+    waiters.onProposalOutcome({ kind: "appended", id, index: asIndex(3), term: asTerm(2) });
     waiters.leadershipLost(asIndex(2));
-    expect(await failureOf(promise)).toMatchObject({ code: "PROPOSAL_LOST", outcome: "unknown" });
+    expect(await failureOf(promise)).toMatchObject({ code: "PROPOSAL_DROPPED", outcome: "unknown" });
   });
 
   it("keeps waiting for its result if leadership is lost after the commit", async () => {
     const waiters = new Waiters<string>();
     const { id, promise } = proposed(waiters);
-    waiters.proposalAnswered({ kind: "appended", id, index: asIndex(3), term: asTerm(2) });
+    waiters.onProposalOutcome({ kind: "appended", id, index: asIndex(3), term: asTerm(2) });
     waiters.leadershipLost(asIndex(3));
     waiters.entryApplied(asIndex(3), asTerm(2), "done");
     expect(await promise).toMatchObject({ index: 3, result: "done" });
@@ -58,10 +58,10 @@ describe("a waiter", () => {
   it("rejects with outcome unknown if a snapshot covers its unapplied entry", async () => {
     const waiters = new Waiters<string>();
     const [early, late] = [proposed(waiters), proposed(waiters)];
-    waiters.proposalAnswered({ kind: "appended", id: early.id, index: asIndex(3), term: asTerm(2) });
-    waiters.proposalAnswered({ kind: "appended", id: late.id, index: asIndex(4), term: asTerm(2) });
-    waiters.swallowed(asIndex(3));
-    expect(await failureOf(early.promise)).toMatchObject({ code: "PROPOSAL_LOST", outcome: "unknown" });
+    waiters.onProposalOutcome({ kind: "appended", id: early.id, index: asIndex(3), term: asTerm(2) });
+    waiters.onProposalOutcome({ kind: "appended", id: late.id, index: asIndex(4), term: asTerm(2) });
+    waiters.rejectCoveredBySnapshot(asIndex(3));
+    expect(await failureOf(early.promise)).toMatchObject({ code: "PROPOSAL_DROPPED", outcome: "unknown" });
     waiters.entryApplied(asIndex(4), asTerm(2), "done");
     expect(await late.promise).toMatchObject({ index: 4, result: "done" });
   });
@@ -73,8 +73,8 @@ describe("a waiter", () => {
       id = given;
     });
     const answer = { kind: "confirmed", id, index: asIndex(9), term: asTerm(2), asLeader: false } as const;
-    waiters.readAnswered(answer, asIndex(3));
-    waiters.readElsewhere();
+    waiters.onReadOutcome(answer, asIndex(3));
+    waiters.rejectConfirmedReads();
     expect(await failureOf(promise)).toMatchObject({ code: "UNAVAILABLE", retryable: true, outcome: "none" });
     expect(waiters.size).toBe(0);
   });
@@ -88,7 +88,7 @@ describe("a waiter", () => {
       .finally(() => {
         isOver = true;
       });
-    waiters.proposalAnswered({ kind: "refused", id, reason: "handedOver" });
+    waiters.onProposalOutcome({ kind: "refused", id, reason: "handedOver" });
     await Promise.resolve();
     expect([isOver, waiters.awaitsSuccessor, waiters.size]).toEqual([false, true, 1]);
     waiters.successorKnown();
@@ -100,7 +100,7 @@ describe("a waiter", () => {
     const waiters = new Waiters<string>();
     const refuse = (): Promise<unknown> => {
       const { id, promise } = proposed(waiters);
-      waiters.proposalAnswered({ kind: "refused", id, reason: "notLeader" });
+      waiters.onProposalOutcome({ kind: "refused", id, reason: "notLeader" });
       return promise;
     };
     const handOver = async (isLeading: boolean): Promise<void> => {
@@ -108,7 +108,7 @@ describe("a waiter", () => {
       const transfer = waiters.transfer(undefined, (given) => {
         id = given;
       });
-      waiters.transferAnswered({ kind: "handedOver", id }, isLeading);
+      waiters.onTransferOutcome({ kind: "handedOver", id }, isLeading);
       await transfer;
     };
     await handOver(true);
@@ -125,7 +125,7 @@ describe("a waiter", () => {
   it("rejects with outcome none if nothing was appended", async () => {
     const waiters = new Waiters<string>();
     const { id, promise } = proposed(waiters);
-    waiters.proposalAnswered({ kind: "refused", id, reason: "overloaded" });
+    waiters.onProposalOutcome({ kind: "refused", id, reason: "overloaded" });
     expect(await failureOf(promise)).toMatchObject({ code: "OVERLOADED", outcome: "none", retryable: true });
   });
 
@@ -135,7 +135,7 @@ describe("a waiter", () => {
     const { id, promise } = proposed(waiters, controller.signal);
     controller.abort();
     expect(await failureOf(promise)).toMatchObject({ code: "ABORTED", outcome: "unknown" });
-    waiters.proposalAnswered({ kind: "refused", id, reason: "notLeader" });
+    waiters.onProposalOutcome({ kind: "refused", id, reason: "notLeader" });
     expect(waiters.size).toBe(0);
   });
 
@@ -151,7 +151,7 @@ describe("a waiter", () => {
         settled = true;
         return point;
       });
-    waiters.readAnswered(
+    waiters.onReadOutcome(
       { kind: "confirmed", id, index: asIndex(9), term: asTerm(1), asLeader: true },
       asIndex(8),
     );

@@ -41,21 +41,21 @@ interface RunOptions {
 }
 
 /** Runs the command until it exits. The test timeout catches a hang. */
-function run(words: readonly string[], { input, environment }: RunOptions = {}): Promise<Result> {
+function run(args: readonly string[], { input, environment }: RunOptions = {}): Promise<Result> {
   return new Promise((resolve) => {
     const env = { ...process.env, ...environment };
     const done = (error: unknown, stdout: Buffer, stderr: Buffer): void => {
       const code = error === null ? 0 : Number((error as { code: number }).code);
       resolve({ code, stdout: stdout.toString("latin1"), stderr: stderr.toString() });
     };
-    const child = execFile(process.execPath, [quorateCommand, ...words], { env, encoding: "buffer" }, done);
+    const child = execFile(process.execPath, [quorateCommand, ...args], { env, encoding: "buffer" }, done);
     child.stdin?.end(input);
   });
 }
 
 /** Runs the command with the node's endpoint in the environment. */
-function quorate(...words: readonly string[]): Promise<Result> {
-  return run(words, { environment: { QUORATE_ENDPOINTS: endpoint } });
+function quorate(...args: readonly string[]): Promise<Result> {
+  return run(args, { environment: { QUORATE_ENDPOINTS: endpoint } });
 }
 
 describe("the basic commands", () => {
@@ -81,17 +81,17 @@ describe("the basic commands", () => {
     expect((await quorate("delete", "greeting", "--if-revision", "1")).code).toBe(4);
     expect((await quorate("delete", "greeting")).code).toBe(0);
     const gone = await quorate("get", "greeting");
-    expect(gone).toEqual({ code: 5, stdout: "", stderr: 'quorate: There is no key "greeting".\n' });
+    expect(gone).toEqual({ code: 5, stdout: "", stderr: 'quorate: Key "greeting" not found.\n' });
     expect((await quorate("delete", "greeting")).code).toBe(5);
   });
 
   it("round-trip binary data from stdin to stdout", async () => {
     const bytes = Buffer.from(Array.from({ length: 256 }, (_, value) => value));
-    const words = ["put", "raw", "-", "--endpoints", endpoint];
-    expect((await run(words, { input: bytes })).code).toBe(0);
+    const args = ["put", "raw", "-", "--endpoints", endpoint];
+    expect((await run(args, { input: bytes })).code).toBe(0);
     const { stdout } = await quorate("get", "raw");
     expect(Buffer.from(stdout, "latin1").equals(bytes)).toBe(true);
-    const tooLong = await run(words, { input: Buffer.alloc(1024 * 1024 + 1) });
+    const tooLong = await run(args, { input: Buffer.alloc(1024 * 1024 + 1) });
     expect(tooLong).toMatchObject({ code: 2, stderr: expect.stringContaining("1 MiB") });
   });
 
@@ -129,14 +129,14 @@ describe("the basic commands", () => {
       const child = spawn(process.execPath, [quorateCommand, "--version"], {
         stdio: ["ignore", readOnly.fd, "pipe"],
       });
-      let said = "";
+      let output = "";
       child.stderr?.setEncoding("utf8").on("data", (text: string) => {
-        said += text;
+        output += text;
       });
       const code = await new Promise((resolve) => child.once("close", resolve));
       expect(code).toBe(1);
-      expect(said).toMatch(
-        /^quorate: The output cannot be written \(.*\); what it tells of may be done\.\n$/,
+      expect(output).toMatch(
+        /^quorate: Cannot write the output \(.*\)\. The command may have taken effect\.\n$/,
       );
     } finally {
       await readOnly.close();
@@ -157,8 +157,8 @@ describe("an unreachable node", () => {
   it("makes put, get and status time out with exit code 3", async () => {
     node.signal("SIGSTOP");
     try {
-      for (const words of [["put", "k", "v"], ["get", "k"], ["status"]]) {
-        const result = await quorate(...words, "--timeout", "500ms");
+      for (const args of [["put", "k", "v"], ["get", "k"], ["status"]]) {
+        const result = await quorate(...args, "--timeout", "500ms");
         expect(result.code).toBe(3);
         expect(result.stderr).toContain(endpoint);
       }
@@ -171,7 +171,7 @@ describe("an unreachable node", () => {
     const nowhere = `ws://127.0.0.1:${await freePortBlock(1)}`;
     const result = await run(["status", "--endpoints", nowhere, "--timeout", "300ms"]);
     expect(result.code).toBe(3);
-    expect(result.stderr).toContain(`No node answers at ${nowhere}. Is the cluster running?`);
+    expect(result.stderr).toContain(`Cannot reach any node at ${nowhere}. Check that the cluster is running`);
     const put = await run(["put", "k", "v", "--endpoints", nowhere, "--timeout", "300ms", "--json"]);
     expect(put.code).toBe(3);
     expect(JSON.parse(put.stderr)).toMatchObject({ error: { code: "TIMED_OUT", outcome: "none" } });
@@ -185,7 +185,7 @@ describe("an unreachable node", () => {
     const status = await run(["--json", "status", "--endpoints", nowhere, "--timeout", "300ms"]);
     expect(status.code).toBe(3);
     expect(JSON.parse(status.stderr)).toMatchObject({
-      error: { message: expect.stringMatching(/^No node/) },
+      error: { message: expect.stringMatching(/^Cannot reach any node/) },
     });
   });
 });
@@ -193,7 +193,7 @@ describe("an unreachable node", () => {
 describe("node security", () => {
   it("requires TLS or a long secret on a non-loopback address", async () => {
     const port = await freePortBlock(1);
-    const words = [
+    const args = [
       "node",
       "--id",
       "z",
@@ -202,10 +202,10 @@ describe("node security", () => {
       "--peers",
       `z=ws://127.0.0.1:${port}`,
     ];
-    const open = await run([...words, "--data-dir", join(directory, "z")]);
+    const open = await run([...args, "--data-dir", join(directory, "z")]);
     expect(open).toMatchObject({ code: 2, stderr: expect.stringMatching(/TLS|secret/) });
     const options = { environment: { QUORATE_SECRET: "short" } };
-    expect((await run([...words, "--data-dir", join(directory, "z")], options)).code).toBe(2);
+    expect((await run([...args, "--data-dir", join(directory, "z")], options)).code).toBe(2);
   });
 
   it("admits only clients that have both the CA and the secret", async () => {
@@ -227,12 +227,12 @@ describe("node security", () => {
     });
     secure.start();
     try {
-      const words = ["put", "k", "v", "--endpoints", listen];
-      const known = await run([...words, "--timeout", "20s", "--tls-ca", ca, "--secret-file", secret]);
+      const args = ["put", "k", "v", "--endpoints", listen];
+      const known = await run([...args, "--timeout", "20s", "--tls-ca", ca, "--secret-file", secret]);
       expect(known).toEqual({ code: 0, stdout: "1\n", stderr: "" });
-      const noSecret = await run([...words, "--timeout", "1s", "--tls-ca", ca]);
+      const noSecret = await run([...args, "--timeout", "1s", "--tls-ca", ca]);
       expect(noSecret.code).not.toBe(0);
-      const noAuthority = await run([...words, "--timeout", "1s", "--secret-file", secret]);
+      const noAuthority = await run([...args, "--timeout", "1s", "--secret-file", secret]);
       expect(noAuthority.code).not.toBe(0);
     } finally {
       await secure.kill();

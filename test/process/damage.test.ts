@@ -9,14 +9,14 @@ import { damages } from "./rig/damage.ts";
 import { Load } from "./rig/load.ts";
 import type { NodeProcess } from "./rig/nodeProcess.ts";
 import { RealCluster } from "./rig/realCluster.ts";
-import { expectKept } from "./rig/verification.ts";
+import { expectDurable } from "./rig/verification.ts";
 import { pause, until } from "./rig/waiting.ts";
 
 type Verdict =
   /** The node has recovered and votes again. */
   | { readonly kind: "voter" }
   /** The node does not participate or has exited, and `message` is its explanation. */
-  | { readonly kind: "out"; readonly words: string };
+  | { readonly kind: "out"; readonly message: string };
 
 /** Waits for either verdict. A timeout means that the node failed silently. */
 async function verdictOn(cluster: RealCluster, node: NodeProcess): Promise<Verdict> {
@@ -25,19 +25,21 @@ async function verdictOn(cluster: RealCluster, node: NodeProcess): Promise<Verdi
     async () => {
       if (!node.isRunning) {
         const { code } = await node.exited;
-        return { kind: "out", words: `exit code ${code}: ${node.log}` } as const;
+        return { kind: "out", message: `exit code ${code}: ${node.log}` } as const;
       }
       const own = await cluster.view(node.id);
       if (own === undefined) return undefined;
       const newest = Math.max(...(await cluster.views()).map((view) => view.term));
-      const follows = own.standing === "born" && !own.mute && own.leader !== "" && own.term === newest;
+      const follows =
+        own.lifecycle === "initialized" && !own.recovering && own.leader !== "" && own.term === newest;
       if (follows) return { kind: "voter" } as const;
       // Give a recovering node time to catch up.
       await pause(500);
       const later = await cluster.view(node.id);
-      const isOut = later !== undefined && (later.mute || later.standing !== "born" || later.leader === "");
-      if (!isOut || later.complaints.length === 0) return undefined;
-      return { kind: "out", words: later.complaints.join("\n") } as const;
+      const isOut =
+        later !== undefined && (later.recovering || later.lifecycle !== "initialized" || later.leader === "");
+      if (!isOut || later.warnings.length === 0) return undefined;
+      return { kind: "out", message: later.warnings.join("\n") } as const;
     },
     { withinMs: 20_000 },
   );
@@ -69,14 +71,14 @@ describe("a node that restarts with", () => {
     await damage({ own, older, others });
     node.start();
     const verdict = await verdictOn(cluster, node);
-    console.log(`${title}: ${verdict.kind === "voter" ? "votes again" : verdict.words.slice(0, 600)}`);
+    console.log(`${title}: ${verdict.kind === "voter" ? "votes again" : verdict.message.slice(0, 600)}`);
     await load.progress(50);
     const records = await load.stop();
     const healthy = cluster.nodes.filter((candidate) => candidate !== node).map((candidate) => candidate.id);
-    if (verdict.kind === "voter") await expectKept(cluster, records, "kept/");
+    if (verdict.kind === "voter") await expectDurable(cluster, records, "kept/");
     else {
-      expect(verdict.words.length).toBeGreaterThan(40);
-      await expectKept(cluster, records, "kept/", healthy);
+      expect(verdict.message.length).toBeGreaterThan(40);
+      await expectDurable(cluster, records, "kept/", healthy);
     }
   });
 });

@@ -6,30 +6,30 @@ import { quorateCommand } from "./rig/nodeProcess.ts";
 import { isAlive } from "./rig/supervisorProcess.ts";
 import { until, within } from "./rig/waiting.ts";
 
-interface Played {
+interface Demo {
   readonly child: ChildProcess;
   readonly ended: Promise<number | null>;
   readonly out: () => string;
   readonly errors: () => string;
 }
 
-let current: Played | undefined;
+let current: Demo | undefined;
 
-function play(): Played {
+function startDemo(): Demo {
   const child = spawn(process.execPath, [quorateCommand, "demo", "billing"], {
     stdio: ["ignore", "pipe", "pipe"],
   });
-  const words = { out: "", errors: "" };
+  const output = { out: "", errors: "" };
   child.stdout.setEncoding("utf8").on("data", (text: string) => {
-    words.out += text;
+    output.out += text;
   });
   child.stderr.setEncoding("utf8").on("data", (text: string) => {
-    words.errors += text;
+    output.errors += text;
   });
   const ended = new Promise<number | null>((resolve) => {
     child.once("close", resolve);
   });
-  current = { child, ended, out: () => words.out, errors: () => words.errors };
+  current = { child, ended, out: () => output.out, errors: () => output.errors };
   return current;
 }
 
@@ -51,10 +51,10 @@ afterEach(async () => {
 describe("quorate demo billing", () => {
   it("pauses a leader past its lease, rejects its late write, and charges each customer once", async () => {
     const before = directories();
-    const { ended, out, errors } = play();
+    const { ended, out, errors } = startDemo();
     expect(await within("the end of the demo", ended, 150_000), errors()).toBe(0);
     expect(errors()).toBe("");
-    expect(out()).toMatch(/A has checked its lease, .* freezes \(SIGSTOP\)/);
+    expect(out()).toMatch(/A checks its lease, .* freezes \(SIGSTOP\)/);
     expect(out()).toMatch(/A's charge of customer 5 under term \d+ is REFUSED by the database/);
     expect(out()).toMatch(/━+z+╌*/);
     const totals = [...out().matchAll(/In the database: (\d+) charges, (\d+) of 12 .*?, (\d+) of them/g)];
@@ -72,7 +72,7 @@ describe("quorate demo billing", () => {
   }) => {
     if (process.platform !== "linux") skip(`reads /proc, which ${process.platform} does not have`);
     const before = directories();
-    const { child, ended, out, errors } = play();
+    const { child, ended, out, errors } = startDemo();
     await until("a scheduler is frozen", () => out().includes("SIGSTOP"), { withinMs: 120_000 });
     const started = childrenOf(child.pid as number);
     expect(started.length).toBe(6);

@@ -4,7 +4,7 @@ import { connect } from "node:net";
 import { clientHello } from "@quorate/client/internal";
 import { websocketNetwork } from "@quorate/transport";
 import { afterEach, expect, it } from "vitest";
-import { closeAll, forLong, open, side } from "../transport/tcp.ts";
+import { closeAll, dialOptions, open, side } from "../transport/tcp.ts";
 import { RealCluster } from "./rig/realCluster.ts";
 
 afterEach(closeAll);
@@ -12,7 +12,7 @@ afterEach(closeAll);
 it("keeps descriptors for storage, peers and health checks", async () => {
   await using cluster = await RealCluster.prepare({ size: 3 });
   const [a, b] = [cluster.node("a"), cluster.node("b")];
-  a.start({ wrap: (words) => ["bash", "-c", 'ulimit -n 256; exec "$@"', "bash", ...words] });
+  a.start({ wrap: (args) => ["bash", "-c", 'ulimit -n 256; exec "$@"', "bash", ...args] });
   b.start();
   cluster.node("c").start();
   await cluster.healthy();
@@ -25,7 +25,7 @@ it("keeps descriptors for storage, peers and health checks", async () => {
 
   const network = websocketNetwork();
   const fill = async (): Promise<void> => {
-    for (;;) side((await network.dial(a.spec.listen, clientHello(), forLong)).channel);
+    for (;;) side((await network.dial(a.spec.listen, clientHello(), dialOptions)).channel);
   };
   await expect(fill()).rejects.toThrow(/limit of 80 connections. Raise its open file limit/);
   const port = Number(new URL(a.spec.listen).port);

@@ -11,23 +11,23 @@ import { longestGapMs, median, tally } from "./rig/history.ts";
 import { Load } from "./rig/load.ts";
 import type { NodeProcess } from "./rig/nodeProcess.ts";
 import { RealCluster } from "./rig/realCluster.ts";
-import { expectKept } from "./rig/verification.ts";
+import { expectDurable } from "./rig/verification.ts";
 import { pause } from "./rig/waiting.ts";
 
-interface WayToGo {
+interface LeaderFault {
   go(leader: NodeProcess): Promise<void>;
   /** Brings the node back. Wait for `healthy` afterwards. */
   comeBack(leader: NodeProcess): Promise<void>;
 }
 
-const killed: WayToGo = {
+const killed: LeaderFault = {
   go: (leader) => leader.kill(),
   async comeBack(leader) {
     leader.start();
   },
 };
 
-const stopped: WayToGo = {
+const stopped: LeaderFault = {
   async go(leader) {
     leader.signal("SIGSTOP");
   },
@@ -36,7 +36,7 @@ const stopped: WayToGo = {
   },
 };
 
-const asked: WayToGo = {
+const asked: LeaderFault = {
   async go(leader) {
     leader.signal("SIGTERM");
   },
@@ -50,7 +50,7 @@ const asked: WayToGo = {
 const perSecond = 250;
 
 /** Returns the longest gap of each failover, and checks that no write failed. */
-async function gapsUnder(way: WayToGo, size: 3 | 5, times: number): Promise<readonly number[]> {
+async function gapsUnder(way: LeaderFault, size: 3 | 5, times: number): Promise<readonly number[]> {
   await using cluster = await RealCluster.start({ size });
   const clients = await Promise.all([cluster.client(), cluster.client()]);
   const load = new Load({ clients, prefix: "load/", perSecond });
@@ -67,7 +67,7 @@ async function gapsUnder(way: WayToGo, size: 3 | 5, times: number): Promise<read
     await load.progress(100);
   }
   const records = await load.stop();
-  await expectKept(cluster, records, "load/");
+  await expectDurable(cluster, records, "load/");
   expect(tally(records)).toMatchObject({ failed: 0, unknown: 0 });
   return spans.map(({ fromMs, toMs }) => longestGapMs(records, fromMs, toMs));
 }
@@ -114,13 +114,13 @@ describe("a full load without a fault", () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const clients = await Promise.all([cluster.client(), cluster.client()]);
     const before = await cluster.agree(["a", "b", "c"]);
-    const load = new Load({ clients, prefix: "full/", perSecond: 100_000, maxUnderWay: 128 });
+    const load = new Load({ clients, prefix: "full/", perSecond: 100_000, maxInFlight: 128 });
     await pause(15_000);
     const records = await load.stop();
     const after = await cluster.agree(["a", "b", "c"]);
     console.log(`full load: ${JSON.stringify(tally(records))}`);
     expect(after.map((view) => view.term)).toEqual(before.map((view) => view.term));
     expect(tally(records)).toMatchObject({ failed: 0, unknown: 0 });
-    await expectKept(cluster, records, "full/");
+    await expectDurable(cluster, records, "full/");
   });
 });

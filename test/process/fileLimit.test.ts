@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { tally } from "./rig/history.ts";
 import { Load } from "./rig/load.ts";
 import { RealCluster } from "./rig/realCluster.ts";
-import { expectKept } from "./rig/verification.ts";
+import { expectDurable } from "./rig/verification.ts";
 
 /** In units of 1,024 bytes. */
 function belowFileLimit(units: number): (commandLine: readonly string[]) => readonly string[] {
@@ -35,7 +35,7 @@ describe("a failed disk write", () => {
       await load.progress(50);
       const records = await load.stop();
       console.log(`a ${role} with a full disk: ${JSON.stringify(tally(records))}`);
-      await expectKept(cluster, records, "full/");
+      await expectDurable(cluster, records, "full/");
     },
   );
 });

@@ -1,11 +1,11 @@
 /** Tests the history checker that the process tests use. */
 import { describe, expect, it } from "vitest";
 import {
-  durabilityComplaints,
+  durabilityViolations,
   type FoundPair,
   longestGapMs,
   median,
-  orderComplaints,
+  orderViolations,
   type WriteOutcome,
   type WriteRecord,
 } from "./rig/history.ts";
@@ -22,16 +22,16 @@ function failed(key: string, outcome: "none" | "unknown"): WriteRecord {
   return record(key, 0, 1, { kind: "failed", outcome, code: "TIMED_OUT" });
 }
 
-function found(...pairs: [key: string, facts?: Partial<FoundPair>][]): Map<string, FoundPair> {
+function found(...pairs: [key: string, info?: Partial<FoundPair>][]): Map<string, FoundPair> {
   return new Map(
-    pairs.map(([key, facts]) => [key, { value: `value of ${key}`, modRevision: 1, version: 1, ...facts }]),
+    pairs.map(([key, info]) => [key, { value: `value of ${key}`, modRevision: 1, version: 1, ...info }]),
   );
 }
 
 describe("durabilityViolations", () => {
   it("accepts acknowledged writes, and unknown writes whether present or absent", () => {
     const records = [ack("a", 1), failed("b", "unknown"), failed("c", "unknown"), failed("d", "none")];
-    expect(durabilityComplaints(records, found(["a"], ["b", { modRevision: 2 }]))).toEqual([]);
+    expect(durabilityViolations(records, found(["a"], ["b", { modRevision: 2 }]))).toEqual([]);
   });
 
   it.each([
@@ -41,22 +41,22 @@ describe("durabilityViolations", () => {
     ["a write that was executed twice", [ack("a", 1)], found(["a", { version: 2 }]), /executed 2 times/],
     ["a definitely failed write that took effect", [failed("a", "none")], found(["a"]), /definitely failed/],
     ["a key that was never written", [], found(["a"]), /never written/],
-  ])("rejects %s", (_title, records, pairs, complaint) => {
-    expect(durabilityComplaints(records, pairs)).toEqual([expect.stringMatching(complaint)]);
+  ])("rejects %s", (_title, records, pairs, violation) => {
+    expect(durabilityViolations(records, pairs)).toEqual([expect.stringMatching(violation)]);
   });
 });
 
 describe("orderViolations", () => {
   it("accepts revisions in real-time order, and concurrent writes in any order", () => {
-    expect(orderComplaints([ack("a", 1, 0, 10), ack("b", 3, 11, 30), ack("c", 2, 12, 20)])).toEqual([]);
+    expect(orderViolations([ack("a", 1, 0, 10), ack("b", 3, 11, 30), ack("c", 2, 12, 20)])).toEqual([]);
   });
 
   it("rejects a duplicate revision", () => {
-    expect(orderComplaints([ack("a", 1, 0, 9), ack("b", 1, 0, 9)])).toEqual([expect.stringMatching(/both/)]);
+    expect(orderViolations([ack("a", 1, 0, 9), ack("b", 1, 0, 9)])).toEqual([expect.stringMatching(/both/)]);
   });
 
   it("rejects a later write with a lower revision", () => {
-    expect(orderComplaints([ack("a", 2, 0, 9), ack("b", 1, 10, 12)])).toEqual([
+    expect(orderViolations([ack("a", 2, 0, 9), ack("b", 1, 10, 12)])).toEqual([
       expect.stringMatching(/before/),
     ]);
   });

@@ -30,8 +30,8 @@ class Holder {
   #log = "";
 
   constructor(cluster: RealCluster, name: string) {
-    const words = [program, cluster.endpoints.join(","), name, String(ttlMs)];
-    this.process = spawn(process.execPath, words, { stdio: ["pipe", "pipe", "pipe"] });
+    const args = [program, cluster.endpoints.join(","), name, String(ttlMs)];
+    this.process = spawn(process.execPath, args, { stdio: ["pipe", "pipe", "pipe"] });
     const { stdout, stderr } = this.process;
     if (stdout !== null) {
       createInterface({ input: stdout }).on("line", (line) => this.#lines.push(JSON.parse(line) as Line));
@@ -41,7 +41,7 @@ class Holder {
     });
   }
 
-  said(kind: Line["kind"]): Promise<Line> {
+  waitFor(kind: Line["kind"]): Promise<Line> {
     return until(`the holder reports "${kind}"`, () => {
       if (this.#log !== "") throw new Error(this.#log);
       return this.#lines.find((line) => line.kind === kind);
@@ -78,7 +78,7 @@ afterAll(async () => {
 /** Starts a holder and a waiter. */
 async function pair(name: string): Promise<readonly [Holder, Holder]> {
   const first = start(name);
-  await first.said("held");
+  await first.waitFor("held");
   const second = start(name);
   await until("the second process is queued", async () => (await client.lease.get(name)).waiting === 1);
   return [first, second];
@@ -91,8 +91,8 @@ function start(name: string): Holder {
 }
 
 async function expectNoOverlap(first: Holder, second: Holder): Promise<void> {
-  const [held, next] = [await first.said("held"), await second.said("held")];
-  const over = await first.said("over");
+  const [held, next] = [await first.waitFor("held"), await second.waitFor("held")];
+  const over = await first.waitFor("over");
   expect(next.term).toBeGreaterThan(held.term);
   expect(over.lastMs).toBeLessThan(next.atMs);
   first.end();
@@ -104,7 +104,7 @@ describe("a lease holder", () => {
     for (let round = 0; round < rounds; round += 1) {
       const [first, second] = await pair(`stopped/${round}`);
       first.signal("SIGSTOP");
-      await second.said("held");
+      await second.waitFor("held");
       first.signal("SIGCONT");
       await expectNoOverlap(first, second);
     }
@@ -115,7 +115,7 @@ describe("a lease holder", () => {
       const [first, second] = await pair(`blocked/${round}`);
       first.command(`block ${3 * ttlMs}`);
       await expectNoOverlap(first, second);
-      expect((await first.said("over")).reason).toBe("stalled");
+      expect((await first.waitFor("over")).reason).toBe("stalled");
     }
   }, 120_000);
 
@@ -125,7 +125,7 @@ describe("a lease holder", () => {
       const [first, second] = await pair(`killed/${round}`);
       const atMs = Number(process.hrtime.bigint()) / 1e6;
       first.end();
-      tookMs.push((await second.said("held")).atMs - atMs);
+      tookMs.push((await second.waitFor("held")).atMs - atMs);
       second.end();
     }
     // Use the fastest round, which system load affected least.
@@ -141,7 +141,7 @@ describe("a lease holder", () => {
       const leader = await cluster.leader();
       await leader.kill();
       leader.start();
-      await second.said("held");
+      await second.waitFor("held");
       first.signal("SIGCONT");
       await expectNoOverlap(first, second);
       await cluster.healthy();
@@ -155,8 +155,8 @@ describe("a lease that is released", () => {
     for (let round = 0; round < 5; round += 1) {
       const [first, second] = await pair(`released/${round}`);
       first.command("release");
-      const { atMs } = await first.said("releasing");
-      tookMs.push((await second.said("held")).atMs - atMs);
+      const { atMs } = await first.waitFor("releasing");
+      tookMs.push((await second.waitFor("held")).atMs - atMs);
       second.end();
     }
     // This takes two entries and one read round, far less than a TTL even on a busy machine.

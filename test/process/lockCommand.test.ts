@@ -30,13 +30,13 @@ let contender: Cluster;
 const wrappers: ChildProcess[] = [];
 const commands: number[] = [];
 
-function quorate(...words: readonly string[]): Running {
-  return quorateAt(cluster.endpoints.join(","), ...words);
+function quorate(...args: readonly string[]): Running {
+  return quorateAt(cluster.endpoints.join(","), ...args);
 }
 
-function quorateAt(endpoints: string, ...words: readonly string[]): Running {
+function quorateAt(endpoints: string, ...args: readonly string[]): Running {
   const env = { ...process.env, QUORATE_ENDPOINTS: endpoints };
-  const child = spawn(process.execPath, [quorateCommand, ...words], { env, stdio: ["pipe", "pipe", "pipe"] });
+  const child = spawn(process.execPath, [quorateCommand, ...args], { env, stdio: ["pipe", "pipe", "pipe"] });
   wrappers.push(child);
   let out = "";
   for (const stream of [child.stdout, child.stderr]) {
@@ -74,7 +74,7 @@ class DeadEndpoint implements AsyncDisposable {
 }
 
 /** Returns a network that dials each node's listen address instead of its proxy. */
-function pastTheProxies(): Network {
+function directNetwork(): Network {
   const network = websocketNetwork({ logger: silentLogger });
   const own = new Map(cluster.nodes.map(({ id, spec }) => [spec.peers[id] as string, spec.listen]));
   return { ...network, dial: (address, ...more) => network.dial(own.get(address) ?? address, ...more) };
@@ -97,7 +97,7 @@ async function waiters(name: string): Promise<number> {
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), "quorate-lock-"));
   cluster = await RealCluster.start({ size: 3, proxies: true });
-  contender = connect({ endpoints: cluster.endpoints, network: pastTheProxies() });
+  contender = connect({ endpoints: cluster.endpoints, network: directNetwork() });
 });
 
 afterAll(async () => {
@@ -136,16 +136,18 @@ describe("quorate lock", () => {
 
   it("exits with 125 if the cluster is unreachable", async () => {
     await using dead = await DeadEndpoint.open();
-    for (const words of [
+    for (const args of [
       ["--wait", "100ms"],
       ["--try", "--timeout", "300ms"],
     ]) {
-      const { ended, out } = quorateAt(dead.address, ...words, "lock", "x", "--", "true");
+      const { ended, out } = quorateAt(dead.address, ...args, "lock", "x", "--", "true");
       expect(await within("the end", ended), out()).toBe(125);
       expect(out()).toMatch(/Timed out after \d+ ms\./);
     }
     const waiting = quorateAt(dead.address, "lock", "x", "--timeout", "100ms", "--", "true");
-    await until("the command reports that the cluster is unreachable", () => waiting.out().includes("cluster does not answer"));
+    await until("the command reports that the cluster is unreachable", () =>
+      waiting.out().includes("cluster is not responding"),
+    );
     waiting.child.kill("SIGTERM");
     expect(await within("the end", waiting.ended), waiting.out()).toBe(125);
     const inJson = quorateAt(dead.address, "lock", "x", "--try", "--timeout", "100ms", "--", "cmd", "--json");
@@ -186,8 +188,8 @@ describe("quorate lock", () => {
     const script = `trap 'exit 0' TERM; echo $$ > ${folder}/asked; while :; do sleep 0.05; done`;
     const { ended, out } = quorate("lock", "asked", "--", "sh", "-c", script);
     await pidIn("asked");
-    const asking = quorate("lease", "release", "asked");
-    expect(await within("the end", asking.ended), asking.out()).toBe(0);
+    const request = quorate("lease", "release", "asked");
+    expect(await within("the end", request.ended), request.out()).toBe(0);
     expect(await within("the end of the command", ended), out()).toBe(121);
     expect((await contender.lease.get("asked")).state).toBe("free");
   });
@@ -339,12 +341,12 @@ describe("quorate lease", () => {
   });
 
   it("exits with 5 if the lease or session does not exist", async () => {
-    for (const words of [
+    for (const args of [
       ["lease", "break", "nobody"],
       ["lease", "release", "nobody"],
       ["session", "close", "999999999"],
     ]) {
-      const { ended, out } = quorate(...words);
+      const { ended, out } = quorate(...args);
       expect(await within("the end", ended), out()).toBe(5);
     }
   });

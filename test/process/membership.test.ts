@@ -8,7 +8,7 @@ import { tally } from "./rig/history.ts";
 import { Load } from "./rig/load.ts";
 import { NodeProcess } from "./rig/nodeProcess.ts";
 import { RealCluster } from "./rig/realCluster.ts";
-import { expectKept } from "./rig/verification.ts";
+import { expectDurable } from "./rig/verification.ts";
 import { until } from "./rig/waiting.ts";
 
 function votersIn({ members }: MemberList): string {
@@ -96,7 +96,7 @@ describe("a cluster of real nodes", () => {
     await until("the node logs the refusal and the remedy", async () =>
       c.log.includes("seeds option") ? true : undefined,
     );
-    expect((await cluster.view("c"))?.standing).toBe("unborn");
+    expect((await cluster.view("c"))?.lifecycle).toBe("uninitialized");
     await c.kill();
     await rm(c.spec.dataDir, { recursive: true });
     c.start({ join: cluster.endpoints.filter((endpoint) => endpoint !== c.spec.listen) });
@@ -114,6 +114,6 @@ describe("a cluster of real nodes", () => {
     await client.kv.put("after", "b and the new c are a majority");
     cluster.node("a").start();
     await cluster.healthy();
-    await expectKept(cluster, records, "wiped/");
+    await expectDurable(cluster, records, "wiped/");
   });
 });

@@ -16,9 +16,9 @@ function partition(
 }
 
 /** Returns the kind of the response, or "no answer" after a timeout. */
-async function answerOf(asking: Promise<ResponseBody>): Promise<string> {
+async function responseKind(request: Promise<ResponseBody>): Promise<string> {
   try {
-    return (await asking).kind;
+    return (await request).kind;
   } catch {
     return "no answer";
   }
@@ -46,13 +46,15 @@ describe("a leader in the minority", () => {
     const cutOff = Array.from({ length: 20 }, (_, i) => `cut/${i}`);
     const [asked, direct, reads] = await Promise.all([
       Promise.all(cutOff.map((key) => outcomeOf(client.kv.put(key, "lost", { timeoutMs: 1_500 })))),
-      Promise.all(minority.map((id) => answerOf(cluster.speaker(id).put(`cut/by-${id}`, "lost", 1_500)))),
-      Promise.all(minority.map((id) => answerOf(cluster.speaker(id).get("before", 1_500)))),
+      Promise.all(
+        minority.map((id) => responseKind(cluster.directClient(id).put(`cut/by-${id}`, "lost", 1_500))),
+      ),
+      Promise.all(minority.map((id) => responseKind(cluster.directClient(id).get("before", 1_500)))),
     ]);
     expect(asked.filter((outcome) => outcome.kind === "acknowledged")).toEqual([]);
-    for (const answer of [...direct, ...reads]) expect(["failed", "no answer"]).toContain(answer);
+    for (const response of [...direct, ...reads]) expect(["failed", "no answer"]).toContain(response);
 
-    const successor = cluster.speaker(await newLeaderAmong(cluster, majority));
+    const successor = cluster.directClient(await newLeaderAmong(cluster, majority));
     expect((await successor.put("during", "2")).kind).toBe("executed");
     expect((await successor.get("during")).kind).toBe("got");
 

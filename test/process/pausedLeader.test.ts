@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { Load } from "./rig/load.ts";
 import { RealCluster } from "./rig/realCluster.ts";
-import { expectKept } from "./rig/verification.ts";
+import { expectDurable } from "./rig/verification.ts";
 import { until } from "./rig/waiting.ts";
 
 describe("a paused leader", () => {
@@ -11,7 +11,7 @@ describe("a paused leader", () => {
     for (let round = 0; round < 5; round += 1) {
       await load.progress(20);
       const paused = await cluster.leader();
-      const old = cluster.speaker(paused.id);
+      const old = cluster.directClient(paused.id);
       await old.put("watched", `old ${round}`);
       const { term } = (await cluster.view(paused.id)) ?? { term: 0 };
       paused.signal("SIGSTOP");
@@ -23,13 +23,13 @@ describe("a paused leader", () => {
         const views = await Promise.all(others.map((node) => cluster.view(node.id)));
         return views.find((view) => view?.role === "leader" && view.term > term)?.id;
       });
-      const written = await cluster.speaker(successor).put("watched", `new ${round}`);
+      const written = await cluster.directClient(successor).put("watched", `new ${round}`);
       expect(written.kind).toBe("executed");
       paused.signal("SIGCONT");
-      for (const answer of await Promise.all(reads)) {
-        if (answer.kind === "got") {
-          expect(Buffer.from(answer.pair?.value ?? []).toString()).toBe(`new ${round}`);
-        } else expect(answer.kind).toBe("failed");
+      for (const response of await Promise.all(reads)) {
+        if (response.kind === "got") {
+          expect(Buffer.from(response.pair?.value ?? []).toString()).toBe(`new ${round}`);
+        } else expect(response.kind).toBe("failed");
       }
       const late = await write;
       await cluster.healthy();
@@ -37,7 +37,7 @@ describe("a paused leader", () => {
       if (late.kind === "executed") expect(found.has(`late/${round}`)).toBe(true);
       else expect(late.kind).toBe("failed");
     }
-    await expectKept(cluster, await load.stop(), "load/");
+    await expectDurable(cluster, await load.stop(), "load/");
   });
 
   it("is not confused with a paused follower, which causes no election", async () => {
@@ -50,7 +50,7 @@ describe("a paused leader", () => {
     await load.progress(100);
     follower?.signal("SIGCONT");
     await load.progress(50);
-    await expectKept(cluster, await load.stop(), "load/");
+    await expectDurable(cluster, await load.stop(), "load/");
     expect((await cluster.view(leader.id))?.term).toBe(term);
   });
 });

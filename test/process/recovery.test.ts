@@ -15,13 +15,13 @@ interface Result {
   readonly stderr: string;
 }
 
-function quorate(...words: readonly string[]): Promise<Result> {
+function quorate(...args: readonly string[]): Promise<Result> {
   return new Promise((resolve) => {
     const done = (error: unknown, stdout: string, stderr: string): void => {
       const code = error === null ? 0 : Number((error as { code: number }).code);
       resolve({ code, stdout, stderr });
     };
-    execFile(process.execPath, [quorateCommand, ...words], done);
+    execFile(process.execPath, [quorateCommand, ...args], done);
   });
 }
 
@@ -99,14 +99,14 @@ describe("quorate snapshot", () => {
     expect(inspected.stdout).toContain("20 pairs");
 
     const data = join(directory, "z");
-    const words = ["--data-dir", data, "--id", "z", "--listen", peers.z as string];
+    const args = ["--data-dir", data, "--id", "z", "--listen", peers.z as string];
     const beforeMicros = Date.now() * 1_000;
-    const restored = await quorate("snapshot", "restore", running, ...words, "--json");
+    const restored = await quorate("snapshot", "restore", running, ...args, "--json");
     expect(restored).toMatchObject({ code: 0, stderr: "" });
     const cluster = JSON.parse(restored.stdout) as { revision: number; clusterId: string };
     expect(cluster.revision).toBeGreaterThanOrEqual(beforeMicros);
     expect(cluster.revision).toBeLessThanOrEqual(Date.now() * 1_000);
-    const twice = await quorate("snapshot", "restore", file, ...words);
+    const twice = await quorate("snapshot", "restore", file, ...args);
     expect([twice.code, twice.stderr]).toEqual([2, expect.stringContaining("is not empty")]);
 
     startNode("z", { z: peers.z as string });
@@ -121,7 +121,7 @@ describe("quorate snapshot", () => {
       stderr: "",
     });
     const late = await quorate("lease", "skip-grace-period", ...reachZ);
-    expect([late.code, late.stderr]).toEqual([5, expect.stringContaining("grants leases already")]);
+    expect([late.code, late.stderr]).toEqual([5, expect.stringContaining("not in a grace period")]);
 
     const joining = new NodeProcess({
       id: "y",
@@ -154,8 +154,8 @@ describe("quorate snapshot", () => {
     });
     await old.kill();
 
-    const words = ["--data-dir", join(directory, "z"), "--id", "z", "--listen", peers.z as string];
-    const restored = await quorate("snapshot", "restore", file, ...words);
+    const args = ["--data-dir", join(directory, "z"), "--id", "z", "--listen", peers.z as string];
+    const restored = await quorate("snapshot", "restore", file, ...args);
     expect(restored.stdout).toContain("The cluster grants no lease until 18 s after it elects a leader");
     const startedMs = performance.now();
     startNode("z", { z: peers.z as string });
@@ -166,8 +166,11 @@ describe("quorate snapshot", () => {
     });
     expect(status).toContain("leader");
     const tried = await quorate("lock", "job", "--try", ...reach, "--", "true");
-    expect([tried.code, tried.stderr]).toEqual([120, expect.stringMatching(/Cannot grant .* for up to \d+ ms/)]);
-    const believedMs = held.remainingMs();
+    expect([tried.code, tried.stderr]).toEqual([
+      120,
+      expect.stringMatching(/Cannot grant .* for up to \d+ ms/),
+    ]);
+    const remainingMs = held.remainingMs();
     const waited = await quorate(
       "lock",
       "job",
@@ -181,7 +184,7 @@ describe("quorate snapshot", () => {
     );
     expect(waited).toMatchObject({ code: 0 });
     expect(performance.now() - startedMs).toBeGreaterThan(18_000);
-    expect(believedMs).toBeGreaterThan(0);
+    expect(remainingMs).toBeGreaterThan(0);
     expect(held.remainingMs()).toBe(0);
     expect(Number(waited.stdout)).toBeGreaterThan(held.term + 2 ** 39);
     expect((await quorate("status", ...reach)).stdout).not.toContain("No lease is granted");
@@ -200,10 +203,10 @@ describe("quorate snapshot", () => {
     await writeFile(file, bytes);
     const inspected = await quorate("snapshot", "inspect", file, "--json");
     expect(inspected.code).toBe(1);
-    expect(JSON.parse(inspected.stderr)).toMatchObject({ error: { code: "SNAPSHOT_DAMAGED" } });
+    expect(JSON.parse(inspected.stderr)).toMatchObject({ error: { code: "SNAPSHOT_CORRUPT" } });
     const data = join(directory, "new");
-    const words = ["--data-dir", data, "--id", "b", "--listen", "ws://127.0.0.1:1"];
-    expect((await quorate("snapshot", "restore", file, ...words)).code).toBe(1);
+    const args = ["--data-dir", data, "--id", "b", "--listen", "ws://127.0.0.1:1"];
+    expect((await quorate("snapshot", "restore", file, ...args)).code).toBe(1);
     expect(await readdir(directory)).not.toContain("new");
   });
 });
@@ -253,7 +256,7 @@ describe("quorate recover", () => {
     expect(record).toEqual(JSON.parse(done.stdout));
     expect(record).toMatchObject({ nodeId: "a", graceMs: 0, to: { revision: 7e15 } });
     expect(record.to.clusterId).not.toBe(record.from.clusterId);
-    expect(await readdir(record.from.directory)).toContain("witness");
+    expect(await readdir(record.from.directory)).toContain("superblock");
 
     a?.start();
     expect(await keysOf(peers.a as string)).toEqual(filled);

@@ -3,7 +3,7 @@ import { tally } from "./rig/history.ts";
 import { killUnderLoad } from "./rig/killing.ts";
 import { Load } from "./rig/load.ts";
 import { RealCluster } from "./rig/realCluster.ts";
-import { expectKept } from "./rig/verification.ts";
+import { expectDurable } from "./rig/verification.ts";
 
 describe("kills under load", () => {
   it("lose no acknowledged write and no voter (20 kills, 5 of them of all nodes)", async () => {
@@ -14,7 +14,7 @@ describe("kills under load", () => {
     await killUnderLoad(cluster, load, { kills: 20, ofAll: 5, seed: 1 });
     const records = await load.stop();
     console.log(`20 kills: ${JSON.stringify(tally(records))}`);
-    await expectKept(cluster, records, "kill/");
+    await expectDurable(cluster, records, "kill/");
   });
 });
 
@@ -28,6 +28,6 @@ describe("a graceful shutdown", () => {
     expect(exits).toEqual(cluster.nodes.map(() => ({ code: 0, signal: null })));
     for (const node of cluster.nodes) node.start();
     await cluster.healthy();
-    await expectKept(cluster, records, "stop/");
+    await expectDurable(cluster, records, "stop/");
   });
 });

@@ -32,7 +32,7 @@ describe("quorate sim", () => {
       "eventsPerS",
       "violations",
       "checkedHistories",
-      "marks",
+      "probes",
       "traceHash",
     ]);
     const { traceHash } = await simulate({ seed: 2, nodes: 3, durationMs: 500 });

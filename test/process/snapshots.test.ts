@@ -1,23 +1,23 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
-import { examine, type Report } from "@quorate/storage";
+import { inspectDirectory, type Report } from "@quorate/storage";
 import { describe, expect, it } from "vitest";
 import { tally } from "./rig/history.ts";
 import { Load } from "./rig/load.ts";
 import { NodeProcess } from "./rig/nodeProcess.ts";
 import { RealCluster } from "./rig/realCluster.ts";
-import { expectKept } from "./rig/verification.ts";
+import { expectDurable } from "./rig/verification.ts";
 import { until } from "./rig/waiting.ts";
 
 const everyEntries = 300;
-const keptEntries = 50;
+const trailingEntries = 50;
 
 /** Starts a cluster that takes frequent snapshots. Pass `moreArguments` to nodes that start later. */
-async function frugal(): Promise<{ cluster: RealCluster; moreArguments: readonly string[] }> {
+async function startWithSnapshots(): Promise<{ cluster: RealCluster; moreArguments: readonly string[] }> {
   const prepared = await RealCluster.prepare({ size: 3 });
   const config = join(prepared.directory, "quorate.json");
-  await writeFile(config, JSON.stringify({ snapshots: { everyEntries, keptEntries } }));
+  await writeFile(config, JSON.stringify({ snapshots: { everyEntries, trailingEntries } }));
   const moreArguments = ["--config", config, "--log-level", "debug"];
   for (const node of prepared.nodes) node.start({ moreArguments });
   await prepared.healthy();
@@ -25,19 +25,19 @@ async function frugal(): Promise<{ cluster: RealCluster; moreArguments: readonly
 }
 
 /** Inspects the directory of a stopped node. */
-async function lying(node: NodeProcess): Promise<Report> {
-  return examine(node.spec.dataDir);
+async function inspectStopped(node: NodeProcess): Promise<Report> {
+  return inspectDirectory(node.spec.dataDir);
 }
 
 describe("nodes that take snapshots", () => {
   it("keep their logs short under load and restart from their snapshots", async () => {
-    const { cluster, moreArguments } = await frugal();
+    const { cluster, moreArguments } = await startWithSnapshots();
     await using _ = cluster;
     const load = new Load({ clients: [await cluster.client()], prefix: "short/", perSecond: 400 });
     await load.progress(5 * everyEntries);
     for (const node of cluster.nodes) {
       await node.kill();
-      const { log, snapshots } = await lying(node);
+      const { log, snapshots } = await inspectStopped(node);
       expect(snapshots.map(({ intact }) => intact)).toEqual([true, true]);
       const [newest, older] = snapshots;
       expect(log?.firstIndex).toBeGreaterThan(everyEntries);
@@ -48,11 +48,11 @@ describe("nodes that take snapshots", () => {
       await cluster.healthy();
     }
     const records = await load.stop();
-    await expectKept(cluster, records, "short/");
+    await expectDurable(cluster, records, "short/");
   });
 
   it("catch up a new node with a snapshot under load, so that it can replace another", async () => {
-    const { cluster, moreArguments } = await frugal();
+    const { cluster, moreArguments } = await startWithSnapshots();
     await using _ = cluster;
     const client = await cluster.client();
     const load = new Load({ clients: [client], prefix: "joined/", perSecond: 300 });

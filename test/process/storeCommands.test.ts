@@ -11,10 +11,10 @@ interface Result {
   readonly stderr: string;
 }
 
-function quorate(cluster: RealCluster, words: readonly string[], input = ""): Promise<Result> {
+function quorate(cluster: RealCluster, args: readonly string[], input = ""): Promise<Result> {
   const env = { ...process.env, QUORATE_ENDPOINTS: cluster.endpoints.join(",") };
   return new Promise((resolve) => {
-    const child = execFile(process.execPath, [quorateCommand, ...words], { env }, (error, stdout, stderr) => {
+    const child = execFile(process.execPath, [quorateCommand, ...args], { env }, (error, stdout, stderr) => {
       resolve({ code: error === null ? 0 : Number(error.code), stdout, stderr });
     });
     child.stdin?.end(input);
@@ -25,9 +25,9 @@ interface Watching extends AsyncDisposable {
   lines(): readonly string[];
 }
 
-function watch(cluster: RealCluster, ...words: readonly string[]): Watching {
+function watch(cluster: RealCluster, ...args: readonly string[]): Watching {
   const env = { ...process.env, QUORATE_ENDPOINTS: cluster.endpoints.join(",") };
-  const child = spawn(process.execPath, [quorateCommand, "watch", ...words], { env });
+  const child = spawn(process.execPath, [quorateCommand, "watch", ...args], { env });
   let output = "";
   child.stdout.on("data", (chunk: Buffer) => {
     output += chunk.toString();

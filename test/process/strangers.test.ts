@@ -6,7 +6,7 @@ import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { WebSocket } from "ws";
 import { NodeProcess } from "./rig/nodeProcess.ts";
-import { sealed } from "./rig/nodeSpeaker.ts";
+import { withChecksum } from "./rig/nodeSpeaker.ts";
 import { RealCluster } from "./rig/realCluster.ts";
 import { until, within } from "./rig/waiting.ts";
 
@@ -39,7 +39,7 @@ async function freeAddress(): Promise<string> {
 
 interface Refused {
   readonly status: number;
-  readonly words: string;
+  readonly message: string;
 }
 
 /** Returns the HTTP response to a refused WebSocket upgrade. */
@@ -50,7 +50,7 @@ function refusal(address: string, headers: Record<string, string>): Promise<Refu
       const chunks: Buffer[] = [];
       response.on("data", (chunk: Buffer) => chunks.push(chunk));
       response.on("end", () => {
-        resolve({ status: response.statusCode ?? 0, words: Buffer.concat(chunks).toString() });
+        resolve({ status: response.statusCode ?? 0, message: Buffer.concat(chunks).toString() });
       });
     });
     socket.on("open", () => reject(new Error("The connection was accepted")));
@@ -91,7 +91,10 @@ describe("the cluster is unaffected by", () => {
     const directory = join(cluster.directory, "of-c");
     const first = new NodeProcess({ ...spec, id: "c", listen: await freeAddress(), dataDir: directory });
     first.start();
-    await until("the node has created its directory", async () => first.isRunning && (await isMade(directory)));
+    await until(
+      "the node has created its directory",
+      async () => first.isRunning && (await isCreated(directory)),
+    );
     await first.kill();
     const wrong = new NodeProcess({ ...spec, listen: await freeAddress(), dataDir: directory });
     wrong.start();
@@ -107,19 +110,19 @@ describe("the cluster is unaffected by", () => {
     await other.node("c").kill();
     const own = cluster.node("c");
     await own.kill();
-    const stranger = new NodeProcess({ ...own.spec, dataDir: other.node("c").spec.dataDir });
-    stranger.start();
+    const foreignNode = new NodeProcess({ ...own.spec, dataDir: other.node("c").spec.dataDir });
+    foreignNode.start();
     try {
-      const words = await until("the node reports the cluster mismatch", async () => {
-        const complaints = (await cluster.view("c"))?.complaints.join(" ") ?? "";
-        const said = stranger.isRunning ? complaints : stranger.log;
-        return /cluster/.test(said) ? said : undefined;
+      const message = await until("the node reports the cluster mismatch", async () => {
+        const warnings = (await cluster.view("c"))?.warnings.join(" ") ?? "";
+        const output = foreignNode.isRunning ? warnings : foreignNode.log;
+        return /cluster/.test(output) ? output : undefined;
       });
-      console.log(`a node of another cluster: ${words.slice(0, 400)}`);
+      console.log(`a node of another cluster: ${message.slice(0, 400)}`);
       const views = await cluster.agree(["a", "b"]);
       expect(views.map((view) => view.clusterId)).not.toContain((await other.view("a"))?.clusterId);
     } finally {
-      await stranger.kill();
+      await foreignNode.kill();
       own.start();
     }
     await cluster.healthy();
@@ -133,8 +136,8 @@ describe("the cluster is unaffected by", () => {
       const member = {
         node: "b",
         incarnation: "0123456789abcdef",
-        start: "0".repeat(16),
-        boot: "1",
+        "run-id": "0".repeat(16),
+        "boot-count": "1",
         sequence: "1",
       };
       const hello = {
@@ -145,18 +148,18 @@ describe("the cluster is unaffected by", () => {
       const headers = Object.fromEntries(
         Object.entries(hello).map(([name, value]) => [`x-quorate-${name}`, value]),
       );
-      const { status, words } = await refusal(cluster.node("a").spec.listen, headers);
+      const { status, message } = await refusal(cluster.node("a").spec.listen, headers);
       expect(status).toBeGreaterThanOrEqual(400);
-      expect(words).toMatch(/77/);
-      expect(words).toMatch(/99/);
-      expect(words).toMatch(/\b1\b/);
+      expect(message).toMatch(/77/);
+      expect(message).toMatch(/99/);
+      expect(message).toMatch(/\b1\b/);
       await expectUndisturbed();
     },
   );
 
   it.each([
     ["random bytes", (size: number) => randomBytes(size)],
-    ["random bytes with the right checksum", (size: number) => sealed(randomBytes(size))],
+    ["random bytes with the right checksum", (size: number) => withChecksum(randomBytes(size))],
   ])("a connection that sends %s, which is closed", async (_what, frameOf) => {
     for (const size of [1, 10, 1_000, 100_000]) {
       const socket = await connection(cluster.node("a").spec.listen);
@@ -184,7 +187,7 @@ describe("the cluster is unaffected by", () => {
   });
 });
 
-async function isMade(directory: string): Promise<boolean> {
+async function isCreated(directory: string): Promise<boolean> {
   const { readdir } = await import("node:fs/promises");
-  return (await readdir(directory)).includes("witness");
+  return (await readdir(directory)).includes("superblock");
 }

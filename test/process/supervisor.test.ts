@@ -26,9 +26,9 @@ interface CommandResult {
   readonly stderr: string;
 }
 
-async function quorate(...words: readonly string[]): Promise<CommandResult> {
+async function quorate(...args: readonly string[]): Promise<CommandResult> {
   try {
-    const { stdout, stderr } = await promisify(execFile)(process.execPath, [quorateCommand, ...words]);
+    const { stdout, stderr } = await promisify(execFile)(process.execPath, [quorateCommand, ...args]);
     return { code: 0, stdout, stderr };
   } catch (error) {
     const { code, stdout, stderr } = error as { code: number; stdout: string; stderr: string };
@@ -138,19 +138,19 @@ describe("the supervisor", () => {
 
   it("is checked by a helper that treats a zombie as exited", async () => {
     // The shell execs a program that never reaps its child. The child exits only after that.
-    const heir = spawn("sh", ["-c", "exec 3<&0; cat <&3 & echo $!; exec sleep 60"], {
+    const parent = spawn("sh", ["-c", "exec 3<&0; cat <&3 & echo $!; exec sleep 60"], {
       stdio: ["pipe", "pipe", "inherit"],
     });
     try {
-      const [line] = (await once(heir.stdout, "data")) as [Buffer];
+      const [line] = (await once(parent.stdout, "data")) as [Buffer];
       const orphan = Number(line.toString());
-      await until("the shell has called exec", () => commandLineOf(heir.pid ?? 0).startsWith("sleep"));
+      await until("the shell has called exec", () => commandLineOf(parent.pid ?? 0).startsWith("sleep"));
       expect(isAlive(orphan)).toBe(true);
-      heir.stdin.end();
+      parent.stdin.end();
       await until("the child has exited", () => !isAlive(orphan));
       expect(() => process.kill(orphan, 0)).not.toThrow();
     } finally {
-      heir.kill("SIGKILL");
+      parent.kill("SIGKILL");
     }
   });
 

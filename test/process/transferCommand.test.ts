@@ -5,13 +5,13 @@ import { tally } from "./rig/history.ts";
 import { Load } from "./rig/load.ts";
 import { quorateCommand } from "./rig/nodeProcess.ts";
 import { RealCluster } from "./rig/realCluster.ts";
-import { expectKept } from "./rig/verification.ts";
+import { expectDurable } from "./rig/verification.ts";
 
 const runFile = promisify(execFile);
 
-async function transfer(cluster: RealCluster, ...words: readonly string[]): Promise<string> {
+async function transfer(cluster: RealCluster, ...args: readonly string[]): Promise<string> {
   const env = { ...process.env, QUORATE_ENDPOINTS: cluster.endpoints.join(",") };
-  const { stdout } = await runFile(process.execPath, [quorateCommand, "transfer", ...words], { env });
+  const { stdout } = await runFile(process.execPath, [quorateCommand, "transfer", ...args], { env });
   return stdout;
 }
 
@@ -33,7 +33,7 @@ describe("quorate transfer", () => {
     await load.progress(20);
     const records = await load.stop();
     expect(tally(records)).toMatchObject({ failed: 0, unknown: 0 });
-    await expectKept(cluster, records, "load/");
+    await expectDurable(cluster, records, "load/");
   });
 
   it("rejects a target that is not a voter, and keeps the leader", async () => {

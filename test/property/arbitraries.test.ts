@@ -1,13 +1,13 @@
-import { calmWire, readSchedule, type Schedule, simulate, writeSchedule } from "@quorate/sim";
+import { healthyLink, readSchedule, type Schedule, simulate, writeSchedule } from "@quorate/sim";
 import { clusters, commandWorkloads, faultLists, schedules } from "@quorate/sim/property";
 import fc, { type Arbitrary } from "fast-check";
 import { describe, expect, it } from "vitest";
 import { increments } from "./machines.ts";
 
 /** Returns the smallest value that satisfies the predicate. */
-function smallestOf<T>(arbitrary: Arbitrary<T>, isStill: (value: T) => boolean = () => true): T {
+function smallestOf<T>(arbitrary: Arbitrary<T>, predicate: (value: T) => boolean = () => true): T {
   const { counterexample } = fc.check(
-    fc.property(arbitrary, (value) => !isStill(value)),
+    fc.property(arbitrary, (value) => !predicate(value)),
     { seed: 5, numRuns: 1_000 },
   );
   if (counterexample === null) throw new Error("no generated value satisfies the predicate");
@@ -20,7 +20,10 @@ describe("schedule arbitraries", () => {
   it("shrink to empty schedules", () => {
     expect(smallestOf(faultLists(5), (list) => list.length > -1)).toEqual([]);
     expect(smallestOf(commandWorkloads(increments))).toEqual([]);
-    expect(smallestOf(clusters({ nodes: [3, 5] }))).toMatchObject({ nodes: 3, profile: { wire: calmWire } });
+    expect(smallestOf(clusters({ nodes: [3, 5] }))).toMatchObject({
+      nodes: 3,
+      profile: { link: healthyLink },
+    });
     expect(smallestOf(commanded)).toMatchObject({ nodes: 1, faults: [], operations: [] });
   });
 

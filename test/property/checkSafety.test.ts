@@ -27,14 +27,14 @@ const restored = {
   commands: increments,
 };
 
-const sound = {
+const correct = {
   machine: () => new Counter(),
   state: (counter: Counter) => counter.value,
   commands: increments,
 };
 
 function counting(amount: (by: number) => number): SafetyOptions<{ readonly by: number }, Counter> {
-  return { ...sound, machine: () => new Counter(amount) };
+  return { ...correct, machine: () => new Counter(amount) };
 }
 
 describe("checkSafety", () => {
@@ -53,7 +53,7 @@ describe("checkSafety", () => {
     );
     expect(error.message).toMatch(/^ +\d+ ms {2}client \d sends \{ by: 1 \}$/m);
     expect(error.message).toContain(`checkSafety({ ...options, seed: 1, path: "${path}" })`);
-    expect(error).toMatchObject({ code: "INVARIANT_BROKEN", outcome: "none" });
+    expect(error).toMatchObject({ code: "INVARIANT_VIOLATED", outcome: "none" });
 
     const replayed = await failureOf(checkSafety({ ...restored, path }));
     expect(replayed.schedule).toEqual(error.schedule);
@@ -78,17 +78,17 @@ describe("checkSafety", () => {
     const twice = await failureOf(
       checkSafety({ ...again, machine: ({ disk }) => new SavingCounter(disk, false) }),
     );
-    expect(twice.violation.sentence).toMatch(
+    expect(twice.violation.message).toMatch(
       /^entry \d+ \(.*\) changes the state to \d+ on \w, which started with/,
     );
     const more = await failureOf(
       checkSafety({ ...again, appliedIndex: (counter) => Math.max(0, counter.appliedIndex - 1) }),
     );
-    expect(more.violation.sentence).toMatch(
+    expect(more.violation.message).toMatch(
       /^\w starts with the state \d+, saved up to entry \d+, but the state at that entry/,
     );
     const future = await failureOf(checkSafety({ ...again, appliedIndex: () => 7 }));
-    expect(future.violation.sentence).toMatch(
+    expect(future.violation.message).toMatch(
       /starts with appliedIndex 7, but only 0 entries have been applied/,
     );
   });
@@ -100,7 +100,7 @@ describe("checkSafety", () => {
   });
 
   it("passes a correct counter and reports acknowledged commands", async () => {
-    const report = await checkSafety({ ...sound, model: counterModel, nodes: [1, 3], runs: 15 });
+    const report = await checkSafety({ ...correct, model: counterModel, nodes: [1, 3], runs: 15 });
     expect(report.runs).toBe(15);
     expect(report.acknowledged).toBeGreaterThan(30);
   });
@@ -111,14 +111,14 @@ describe("checkSafety", () => {
     ["Math.random", () => Math.random()],
     ["performance.now", () => performance.now()],
     ["crypto.randomUUID", () => crypto.randomUUID().length],
-  ])("detects a machine that calls %s", async (name, ask) => {
-    const error = await failureOf(checkSafety(counting((by) => (by > 0 ? by + 0 * ask() : 0))));
+  ])("detects a machine that calls %s", async (name, call) => {
+    const error = await failureOf(checkSafety(counting((by) => (by > 0 ? by + 0 * call() : 0))));
     expect(error.violation).toMatchObject({
       invariant: "determinism",
-      sentence: expect.stringContaining(`calls ${name} while it applies entry`),
+      message: expect.stringContaining(`calls ${name} while it applies entry`),
     });
     expect(sizeOf(error.schedule)).toBe(1);
-    expect(ask()).toBeGreaterThan(0);
+    expect(call()).toBeGreaterThan(0);
   });
 
   it("allows a date constructed from the entry", async () => {
@@ -152,13 +152,13 @@ describe("checkSafety", () => {
   });
 
   it("reports an invariant that returns false or throws", async () => {
-    const even = { ...sound, invariant: ({ value }: Counter) => value % 2 === 0 };
+    const even = { ...correct, invariant: ({ value }: Counter) => value % 2 === 0 };
     const odd = await failureOf(checkSafety(even));
     expect(odd.violation.invariant).toBe("machine invariant");
     expect(odd.schedule.operations).toMatchObject([{ operation: { command: { by: 1 } } }]);
     const thrown = await failureOf(
       checkSafety({
-        ...sound,
+        ...correct,
         invariant(counter, { commands }) {
           const sum = commands.reduce((total, { by }) => total + by, 0);
           if (counter.value !== sum) throw new Error("the sum is wrong");
@@ -166,7 +166,7 @@ describe("checkSafety", () => {
         },
       }),
     );
-    expect(thrown.violation.sentence).toMatch(/: three at once$/);
+    expect(thrown.violation.message).toMatch(/: three at once$/);
     expect(sizeOf(thrown.schedule)).toBe(3);
   });
 
@@ -188,7 +188,7 @@ describe("checkSafety", () => {
     });
     const error = await failureOf(checkSafety({ ...broken, maxAttempts: 60 }));
     expect(error.violation.invariant).toBe("no unexpected stop");
-    expect(error.violation.sentence).toMatch(
+    expect(error.violation.message).toMatch(
       /^\w stops: apply throws at entry \d+ \(command \{ by: 5 \}\): no fives$/,
     );
     expect(error.cause).toBe(error.violation.cause);
@@ -197,7 +197,7 @@ describe("checkSafety", () => {
   });
 
   it("fails if no command succeeded", async () => {
-    const search = checkSafety({ ...sound, runs: 3, maxCommands: 0 });
+    const search = checkSafety({ ...correct, runs: 3, maxCommands: 0 });
     await expect(search).rejects.toMatchObject({ code: "INVALID_OPTIONS" });
   });
 
@@ -209,12 +209,12 @@ describe("checkSafety", () => {
     [{ faults: ["wipe" as "crash"] }, /^faults must be a subset of crash, .*, but is wipe\.$/],
     [{ commands: [1, 2] as never }, /^commands must be a fast-check arbitrary/],
     [{ state: 5 as never }, /^state must be a function/],
-    [{ retrys: 5 } as object, /^retrys is no option of this call: it takes retries\.$/],
+    [{ retrys: 5 } as object, /^Unknown option retrys for this call: the closest match is retries\.$/],
     [{ path: "3:99999" }, /^The path 3:99999 matches no run\. Use it with the seed and options/],
     [{ path: "0:0:0:0:0" }, /^The path 0:0:0:0:0 matches no run/],
     [{ path: "8:1/2" }, /^path must be colon-separated numbers/],
   ])("rejects invalid options: %o", async (wrong, message) => {
-    const search = checkSafety({ ...sound, ...wrong });
+    const search = checkSafety({ ...correct, ...wrong });
     await expect(search).rejects.toMatchObject({
       code: "INVALID_OPTIONS",
       message: expect.stringMatching(message),
@@ -225,18 +225,18 @@ describe("checkSafety", () => {
     const encode = (): never => {
       throw new Error("no encoding");
     };
-    await expect(checkSafety({ ...sound, encode })).rejects.toThrow("no encoding");
+    await expect(checkSafety({ ...correct, encode })).rejects.toThrow("no encoding");
     const model = {
       ...counterModel,
       step: (): never => {
         throw new Error("no model");
       },
     };
-    await expect(checkSafety({ ...sound, model })).rejects.toThrow("no model");
+    await expect(checkSafety({ ...correct, model })).rejects.toThrow("no model");
   });
 
   it("stops on abort, with the smallest counterexample so far", async () => {
-    const search = checkSafety({ ...sound, signal: AbortSignal.abort() });
+    const search = checkSafety({ ...correct, signal: AbortSignal.abort() });
     await expect(search).rejects.toMatchObject({ code: "ABORTED" });
     const controller = new AbortController();
     const stopped = counting((by) => {

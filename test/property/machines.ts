@@ -1,6 +1,6 @@
 /** State machines with typical bugs, and correct ones for comparison. */
 import type { Entry, StateMachine } from "@quorate/raft";
-import { type Model, unanswered } from "@quorate/sim";
+import { type Model, noResponse } from "@quorate/sim";
 import fc, { type Arbitrary } from "fast-check";
 
 export interface Increment {
@@ -79,7 +79,7 @@ export function requests(): Arbitrary<Request> {
 /** Deduplicates retries, but remembers only the last `remembered` ids. */
 export class SessionCounter implements StateMachine<number> {
   value = 0;
-  private readonly answers = new Map<number, number>();
+  private readonly results = new Map<number, number>();
   private readonly remembered: number;
 
   constructor(remembered: number) {
@@ -89,11 +89,11 @@ export class SessionCounter implements StateMachine<number> {
   apply(entry: Entry): number {
     const request = decoded<Request>(entry);
     if (request === undefined) return this.value;
-    const answered = this.answers.get(request.id);
-    if (answered !== undefined) return answered;
+    const cached = this.results.get(request.id);
+    if (cached !== undefined) return cached;
     this.value += request.by;
-    this.answers.set(request.id, this.value);
-    if (this.answers.size > this.remembered) this.answers.delete([...this.answers.keys()][0] as number);
+    this.results.set(request.id, this.value);
+    if (this.results.size > this.remembered) this.results.delete([...this.results.keys()][0] as number);
     return this.value;
   }
 }
@@ -102,7 +102,7 @@ export const counterModel: Model<number, Increment, number> = {
   name: "counter",
   initial: 0,
   step(state, { by }, output) {
-    return output === unanswered || output === state + by ? state + by : undefined;
+    return output === noResponse || output === state + by ? state + by : undefined;
   },
   key: (state) => state,
 };

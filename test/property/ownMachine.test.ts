@@ -1,8 +1,8 @@
 import {
   type AppliedCommand,
   assertNoViolation,
-  calmProfile,
   firstViolation,
+  healthyProfile,
   minimize,
   openSimulation,
   partition,
@@ -32,7 +32,7 @@ const schedule: Schedule = {
   seed: 1,
   nodes: 1,
   layer: "raft",
-  profile: calmProfile,
+  profile: healthyProfile,
   durationMs: 500,
   faults: [],
   operations: [{ atMs: 300, operation: { kind: "command", client: 0, command: { by: 2 }, timeoutMs: 100 } }],
@@ -41,12 +41,12 @@ const schedule: Schedule = {
 describe("a custom state machine", () => {
   it("keeps its disk across a restart and loses it in a wipe", async () => {
     starts.splice(0);
-    const simulation = openSimulation({ seed: 1, nodes: 3, profile: calmProfile, machine });
+    const simulation = openSimulation({ seed: 1, nodes: 3, profile: healthyProfile, machine });
     const { cluster, nemesis } = simulation;
     cluster.startAll();
     await runFor(simulation, 1_000);
-    nemesis.strike({ kind: "crash", node: "a", silent: true, whenWriting: false, forMs: 100 });
-    nemesis.strike({ kind: "wipe", node: "b", forMs: 100 });
+    nemesis.inject({ kind: "crash", node: "a", silent: true, whenWriting: false, forMs: 100 });
+    nemesis.inject({ kind: "wipe", node: "b", forMs: 100 });
     await runFor(simulation, 1_000);
     expect(starts.toSorted()).toEqual(["a1: 0", "a2: 1", "b1: 0", "b2: 0", "c1: 0"]);
     expect(simulation.history.violations).toEqual([]);
@@ -61,7 +61,9 @@ describe("a custom state machine", () => {
   it("cannot run without commands", async () => {
     await expect(simulate({ seed: 1, nodes: 3, machine })).rejects.toMatchObject({
       code: "INVALID_OPTIONS",
-      message: expect.stringMatching(/^simulate cannot generate commands for a custom state machine\. Pass a schedule/),
+      message: expect.stringMatching(
+        /^simulate cannot generate commands for a custom state machine\. Pass a schedule/,
+      ),
     });
     const { operations: _, ...drawn } = schedule;
     await expect(simulate({ schedule: drawn, machine })).rejects.toThrow(/cannot generate commands/);
@@ -76,7 +78,7 @@ describe("a custom state machine", () => {
   });
 
   it("returns results from send and exposes its state", async () => {
-    const simulation = openSimulation({ seed: 1, nodes: 3, profile: calmProfile, machine });
+    const simulation = openSimulation({ seed: 1, nodes: 3, profile: healthyProfile, machine });
     simulation.cluster.startAll();
     const leader = await runUntilLeader(simulation);
     const sum: number = await runUntil(simulation, send(simulation, { by: 2 }));

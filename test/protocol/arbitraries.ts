@@ -7,7 +7,7 @@ import type {
   Failure,
   Format,
   KeyRange,
-  LeaseAt,
+  LeaseRef,
   LeaseRequest,
   LeaseResult,
   MembershipChange,
@@ -19,7 +19,7 @@ import type {
   RequestBody,
   Response,
   ResponseBody,
-  StoredPair,
+  StoredKeyValue,
 } from "@quorate/client/protocol";
 import fc from "fast-check";
 import { leasesAsRead } from "./leaseArbitraries.ts";
@@ -48,7 +48,7 @@ export const conditions: fc.Arbitrary<Condition> = fc.oneof(
 );
 
 const names = byteStrings(1, 12);
-const leasesAt: fc.Arbitrary<LeaseAt> = fc.record({ name: names, term: counts });
+const leasesAt: fc.Arbitrary<LeaseRef> = fc.record({ name: names, term: counts });
 const ranges: fc.Arbitrary<KeyRange> = fc.record({ from: byteStrings(0, 8), to: byteStrings(0, 8) });
 const basics = { keys, values, formats, naturals, counts, ranges, leasesAt };
 const sessionsAt = fc.array(fc.record({ session: counts, renewals: naturals }), {
@@ -59,31 +59,31 @@ const sessionsAt = fc.array(fc.record({ session: counts, renewals: naturals }), 
 const leaseCommands: fc.Arbitrary<Command> = fc.oneof(
   fc.record({
     kind: fc.constant("expireSessions" as const),
-    office: counts,
+    leaderTerm: counts,
     sessions: sessionsAt,
   }),
   fc.record({
-    kind: fc.constant("markSilence" as const),
-    office: counts,
-    sessions: fc.tuple(fc.record({ session: counts, renewals: naturals, silentMs: counts })),
+    kind: fc.constant("checkpointSessions" as const),
+    leaderTerm: counts,
+    sessions: fc.tuple(fc.record({ session: counts, renewals: naturals, idleMs: counts })),
   }),
   fc.record({
-    kind: fc.constant("markTimers" as const),
-    office: counts,
+    kind: fc.constant("checkpointTimers" as const),
+    leaderTerm: counts,
     timers: fc.tuple(
       fc.record({ what: fc.constant("finish" as const), name: names, term: counts, remainingMs: counts }),
     ),
   }),
-  fc.record({ kind: fc.constant("markGrace" as const), office: counts, remainingMs: counts }),
-  fc.record({ kind: fc.constant("endGrace" as const), office: counts }),
-  fc.constant<Command>({ kind: "grantAtOnce" }),
+  fc.record({ kind: fc.constant("checkpointGrace" as const), leaderTerm: counts, remainingMs: counts }),
+  fc.record({ kind: fc.constant("endGrace" as const), leaderTerm: counts }),
+  fc.constant<Command>({ kind: "skipGracePeriod" }),
   fc.record({
     kind: fc.constant("renewSessions" as const),
     sessions: fc.array(counts, { minLength: 1, maxLength: 4 }),
   }),
   fc.record({
     kind: fc.constant("leasesDue" as const),
-    office: counts,
+    leaderTerm: counts,
     due: fc.array(
       fc.record({
         what: fc.constantFrom(
@@ -105,7 +105,7 @@ const leaseCommands: fc.Arbitrary<Command> = fc.oneof(
       names: fc.uniqueArray(names, { minLength: 1, maxLength: 4 }),
       wait: fc.boolean(),
       priority: fc.integer({ min: -2_147_483_647 }),
-      asksHandover: fc.boolean(),
+      requestHandover: fc.boolean(),
       holder: byteStrings(0, 12),
       data: values,
       format: formats,
@@ -118,7 +118,7 @@ const leaseCommands: fc.Arbitrary<Command> = fc.oneof(
     lease: leasesAt,
   }),
   fc.record({
-    kind: fc.constant("describeLease" as const),
+    kind: fc.constant("updateLease" as const),
     lease: leasesAt,
     data: values,
     format: formats,
@@ -134,14 +134,16 @@ const leaseCommands: fc.Arbitrary<Command> = fc.oneof(
 
 /** Omits absent optional fields, as the decoder does. */
 const fences = fc.option(leasesAt, { nil: undefined });
-function fenced<Write extends object>(write: fc.Arbitrary<Write>): fc.Arbitrary<Write & { fence?: LeaseAt }> {
+function fenced<Write extends object>(
+  write: fc.Arbitrary<Write>,
+): fc.Arbitrary<Write & { fence?: LeaseRef }> {
   return fc
     .tuple(write, fences)
     .map(([fields, fence]) => (fence === undefined ? fields : { ...fields, fence }));
 }
 
 export const commands: fc.Arbitrary<Command> = fc.oneof(
-  fc.record({ kind: fc.constant("raiseVersion" as const), office: counts, version: counts }),
+  fc.record({ kind: fc.constant("raiseVersion" as const), leaderTerm: counts, version: counts }),
   fenced(
     fc
       .record({
@@ -278,7 +280,7 @@ const leaseResults: fc.Arbitrary<LeaseResult> = fc.oneof(
   fc.constant<LeaseResult>({ kind: "acquireCancelled" }),
 );
 
-const pairs: fc.Arbitrary<StoredPair> = fc.record(
+const pairs: fc.Arbitrary<StoredKeyValue> = fc.record(
   {
     key: keys,
     value: values,
@@ -305,7 +307,7 @@ export const results: fc.Arbitrary<CommandResult> = fc.oneof(
       "sessionEnded" as const,
       "alreadyAcknowledged" as const,
       "beyondWindow" as const,
-      "answersFull" as const,
+      "responsesFull" as const,
       "nothing" as const,
     ),
   }),
@@ -324,7 +326,12 @@ const failures: fc.Arbitrary<Failure> = fc.record({
 const statuses: fc.Arbitrary<ReportedStatus> = fc.record({
   id: fc.string(),
   pid: naturals,
-  standing: fc.constantFrom("unborn" as const, "lost" as const, "born" as const, "closed" as const),
+  lifecycle: fc.constantFrom(
+    "uninitialized" as const,
+    "metadataLost" as const,
+    "initialized" as const,
+    "closed" as const,
+  ),
   clusterId: fc.string(),
   role: fc.constantFrom(
     "follower" as const,
@@ -338,9 +345,9 @@ const statuses: fc.Arbitrary<ReportedStatus> = fc.record({
   appliedIndex: naturals,
   lastIndex: naturals,
   revision: naturals,
-  mute: fc.boolean(),
+  recovering: fc.boolean(),
   members: fc.array(fc.record({ id: fc.string(), endpoint: fc.webUrl() }), { maxLength: 5 }),
-  complaints: fc.array(fc.string(), { maxLength: 3 }),
+  warnings: fc.array(fc.string(), { maxLength: 3 }),
 });
 
 const responseBodies: fc.Arbitrary<ResponseBody> = fc.oneof(
@@ -358,7 +365,7 @@ const responseBodies: fc.Arbitrary<ResponseBody> = fc.oneof(
     alive: fc.boolean(),
     set: fc.option(leaseSets, { nil: undefined }),
   }),
-  fc.record({ kind: fc.constant("renewedAll" as const), apart: fc.array(counts, { maxLength: 5 }) }),
+  fc.record({ kind: fc.constant("renewedAll" as const), excluded: fc.array(counts, { maxLength: 5 }) }),
   fc.record({ kind: fc.constant("lease" as const), lease: leaseReports, revision: naturals }),
   fc.record({
     kind: fc.constant("leaseHistory" as const),

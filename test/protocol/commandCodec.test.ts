@@ -1,4 +1,3 @@
-
 import {
   type Command,
   commandSpecs,
@@ -36,17 +35,17 @@ const numbers: readonly (readonly [Command, readonly number[]])[] = [
     { kind: "delete", key: "k", condition: { kind: "none" }, fence: { name: "x", term: 7 } },
     [1, 6, 0, 1, 120, 7, 0, 1, 107],
   ],
-  [{ kind: "expireSessions", office: 2, sessions: [{ session: 5, renewals: 1 }] }, [1, 7, 0, 2, 1, 5, 1]],
+  [{ kind: "expireSessions", leaderTerm: 2, sessions: [{ session: 5, renewals: 1 }] }, [1, 7, 0, 2, 1, 5, 1]],
   [
-    { kind: "markSilence", office: 2, sessions: [{ session: 5, renewals: 0, silentMs: 9 }] },
+    { kind: "checkpointSessions", leaderTerm: 2, sessions: [{ session: 5, renewals: 0, idleMs: 9 }] },
     [1, 8, 0, 2, 1, 5, 0, 9],
   ],
   [{ kind: "renewSessions", sessions: [5, 6] }, [1, 9, 0, 2, 5, 6]],
-  [{ kind: "endGrace", office: 2 }, [1, 21, 0, 2]],
-  [{ kind: "raiseVersion", office: 2, version: 3 }, [1, 22, 0, 2, 3]],
-  [{ kind: "grantAtOnce" }, [1, 23, 0]],
+  [{ kind: "endGrace", leaderTerm: 2 }, [1, 21, 0, 2]],
+  [{ kind: "raiseVersion", leaderTerm: 2, version: 3 }, [1, 22, 0, 2, 3]],
+  [{ kind: "skipGracePeriod" }, [1, 23, 0]],
   [
-    { kind: "leasesDue", office: 2, due: [{ what: "finish", name: "x", term: 7 }] },
+    { kind: "leasesDue", leaderTerm: 2, due: [{ what: "finish", name: "x", term: 7 }] },
     [1, 10, 0, 2, 1, 2, 1, 120, 7],
   ],
   [
@@ -55,7 +54,7 @@ const numbers: readonly (readonly [Command, readonly number[]])[] = [
       names: ["x", "y"],
       wait: true,
       priority: -3,
-      asksHandover: true,
+      requestHandover: true,
       holder: "me",
       format: "text",
       data: Uint8Array.of(9),
@@ -69,8 +68,8 @@ const numbers: readonly (readonly [Command, readonly number[]])[] = [
       names: ["x"],
       wait: true,
       priority: 0,
-      asksHandover: false,
-      preempts: true,
+      requestHandover: false,
+      preempt: true,
       candidate: { preference: 2, version: "1", zone: "eu" },
       holder: "",
       format: "bytes",
@@ -84,7 +83,7 @@ const numbers: readonly (readonly [Command, readonly number[]])[] = [
   [{ kind: "releaseLease", lease: { name: "x", term: 7 } }, [1, 14, 0, 1, 120, 7]],
   [{ kind: "loseLease", lease: { name: "x", term: 7 } }, [1, 24, 0, 1, 120, 7]],
   [
-    { kind: "describeLease", lease: { name: "x", term: 7 }, format: "json", data: Uint8Array.of(9) },
+    { kind: "updateLease", lease: { name: "x", term: 7 }, format: "json", data: Uint8Array.of(9) },
     [1, 15, 0, 1, 120, 7, 2, 1, 9],
   ],
   [{ kind: "breakLease", name: "x", afterMs: 5, force: true }, [1, 16, 0, 1, 5, 1, 120]],

@@ -19,9 +19,9 @@ export const timesToLive = fc.oneof(
 
 /** Generates acquires, with optional preemption and candidate attributes. */
 export function eager(acquires: fc.Arbitrary<Acquire>): fc.Arbitrary<Acquire> {
-  return fc.tuple(acquires, fc.boolean(), fc.record(candidacy)).map(([acquire, preempts, candidate]) => ({
+  return fc.tuple(acquires, fc.boolean(), fc.record(candidacy)).map(([acquire, preempt, candidate]) => ({
     ...acquire,
-    ...(preempts ? { preempts } : {}),
+    ...(preempt ? { preempt } : {}),
     ...(candidate.preference === 0 && candidate.version + candidate.zone === "" ? {} : { candidate }),
   }));
 }
@@ -41,7 +41,7 @@ export function sessionResponses({ naturals, counts }: Basics): fc.Arbitrary<Res
   const session = fc.record({
     session: counts,
     ttlMs: timesToLive,
-    silentMs: naturals,
+    idleMs: naturals,
     held: naturals,
     waiting: naturals,
     keys: naturals,

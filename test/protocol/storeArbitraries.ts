@@ -6,10 +6,10 @@ import {
   type Compare,
   type Format,
   type KeyRange,
-  type LeaseAt,
+  type LeaseRef,
   type RequestBody,
   type ResponseBody,
-  type StoredPair,
+  type StoredKeyValue,
   type TransactionOp,
   transactionProblem,
 } from "@quorate/client/protocol";
@@ -23,7 +23,7 @@ export interface Basics {
   readonly naturals: fc.Arbitrary<number>;
   readonly counts: fc.Arbitrary<number>;
   readonly ranges: fc.Arbitrary<KeyRange>;
-  readonly leasesAt: fc.Arbitrary<LeaseAt>;
+  readonly leasesAt: fc.Arbitrary<LeaseRef>;
 }
 
 const listed = {
@@ -71,10 +71,10 @@ export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
   );
   return fc.oneof(
     transactions.filter((transaction) => transactionProblem(transaction) === undefined),
-    fc.record({ kind: fc.constant("limitStore" as const), limits }),
+    fc.record({ kind: fc.constant("setLimits" as const), limits }),
     fc.record({ kind: fc.constant("bumpRevision" as const), revision: counts }),
     fc.record({
-      kind: fc.constant("compareStates" as const),
+      kind: fc.constant("checkHash" as const),
       index: counts,
       digest: fc.tuple(fc.nat(0xffffffff), fc.nat(0xffffffff)),
       node: keys,
@@ -114,7 +114,7 @@ export function storeRequests({ keys, naturals, counts, ranges }: Basics): fc.Ar
 
 export function storeResults(
   { naturals, counts }: Basics,
-  pairs: fc.Arbitrary<StoredPair>,
+  pairs: fc.Arbitrary<StoredKeyValue>,
 ): fc.Arbitrary<CommandResult> {
   return fc.oneof(
     fc.record({ kind: fc.constant("tooLarge" as const), reason: fc.string() }),
@@ -142,7 +142,7 @@ export function storeResults(
       quotaBytes: naturals,
     }),
     fc.record({
-      kind: fc.constant("storeLimited" as const),
+      kind: fc.constant("limitsSet" as const),
       limits: fc.record({ historyRevisions: counts, historyBytes: counts, quotaBytes: counts }),
     }),
   );
@@ -150,7 +150,7 @@ export function storeResults(
 
 export function storeResponses(
   { naturals }: Basics,
-  pairs: fc.Arbitrary<StoredPair>,
+  pairs: fc.Arbitrary<StoredKeyValue>,
 ): fc.Arbitrary<ResponseBody> {
   const changes = fc
     .tuple(pairs, fc.boolean(), fc.option(pairs, { nil: undefined }))
@@ -163,7 +163,7 @@ export function storeResponses(
       revision: naturals,
       count: naturals,
     }),
-    fc.record({ kind: fc.constant("compacted" as const), floor: naturals }),
+    fc.record({ kind: fc.constant("compacted" as const), oldestRevision: naturals }),
     fc.record({ kind: fc.constantFrom("watching", "watchProgress", "overflowed"), revision: naturals }),
     fc.record({
       kind: fc.constant("changed" as const),

@@ -1,15 +1,15 @@
 /** Reproduces known bugs of other coordination services and their clients. */
-import { HeldLease, type HeldLeaseFacts, type LeaseActs } from "@quorate/client/internal";
+import { HeldLease, type HeldLeaseParams, type LeaseOperations } from "@quorate/client/internal";
 import { encodeProposal, type RequestBody, type SessionLease } from "@quorate/client/protocol";
-import { createMachineHost, SessionClock, type Verdict } from "@quorate/kv/internal";
+import { createMachineHost, type KeepAliveResult, SessionExpirer } from "@quorate/kv/internal";
 import { getLease } from "@quorate/kv/machine";
 import { type Clock, silentLogger } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { errorFrom, FakeCluster, failed, passing } from "../client/fakeCluster.ts";
-import { manyTimers } from "../client/manyTimers.ts";
+import { advance, errorFrom, FakeCluster, failed } from "../client/fakeCluster.ts";
+import { virtualClock } from "../client/manyTimers.ts";
 import { FakeRaftNode } from "../kv/fakeRaftNode.ts";
 import { createLog } from "../machine/log.ts";
-import { due, expire, Party } from "../machine/party.ts";
+import { due, expire, TestSession } from "../machine/party.ts";
 import { settle } from "../transport/world.ts";
 
 const sessionTtlMs = 4_000;
@@ -24,10 +24,10 @@ describe("a holder", () => {
   it("kubernetes#23731: loses its lease at its own deadline if renewals keep failing", async () => {
     const nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect({ sessionTtlMs });
-    const lease = await passing(nodes.clock, 5_000, cluster.lease.acquire("x"));
+    const lease = await advance(nodes.clock, 5_000, cluster.lease.acquire("x"));
     for (const node of nodes.nodes) {
-      node.behave = ({ body }, honest) =>
-        isRenewal(body) ? failed("OVERLOADED", { retryable: true }) : honest();
+      node.handler = ({ body }, respond) =>
+        isRenewal(body) ? failed("OVERLOADED", { retryable: true }) : respond();
     }
     await nodes.clock.pass(allowanceMs);
     expect(lease.signal.aborted).toBe(true);
@@ -38,17 +38,17 @@ describe("a holder", () => {
   it("consul PR 912, etcd#15922: reports jeopardy but keeps its lease after a few failed renewals", async () => {
     const nodes = await FakeCluster.start(3);
     await using cluster = nodes.connect({ sessionTtlMs });
-    const lease = await passing(nodes.clock, 5_000, cluster.lease.acquire("x"));
+    const lease = await advance(nodes.clock, 5_000, cluster.lease.acquire("x"));
     let jeopardies = 0;
     lease.onJeopardy(() => {
       jeopardies += 1;
     });
     for (const node of nodes.nodes) {
-      node.behave = ({ body }, honest) => (isRenewal(body) ? "hang up" : honest());
+      node.handler = ({ body }, respond) => (isRenewal(body) ? "hang up" : respond());
     }
     await nodes.clock.pass(2_800);
     expect([lease.status, jeopardies]).toEqual(["jeopardy", 1]);
-    for (const node of nodes.nodes) node.behave = (_request, honest) => honest();
+    for (const node of nodes.nodes) node.handler = (_request, respond) => respond();
     await nodes.clock.pass(10_000);
     expect([lease.status, jeopardies]).toEqual(["held", 1]);
     lease.check();
@@ -58,14 +58,14 @@ describe("a holder", () => {
     const nodes = await FakeCluster.start(3);
     await using a = nodes.connect({ sessionTtlMs });
     await using b = nodes.connect({ sessionTtlMs });
-    const lease = await passing(nodes.clock, 5_000, a.lease.acquire("x"));
+    const lease = await advance(nodes.clock, 5_000, a.lease.acquire("x"));
     const next = b.lease.acquire("x");
     await nodes.clock.pass(500);
     let isFailing = true;
     let failures = 0;
     for (const node of nodes.nodes) {
-      node.behave = ({ body }, honest) => {
-        if (body.kind !== "execute" || !isFailing) return honest();
+      node.handler = ({ body }, respond) => {
+        if (body.kind !== "execute" || !isFailing) return respond();
         failures += 1;
         return failed("OVERLOADED", { retryable: true });
       };
@@ -76,7 +76,7 @@ describe("a holder", () => {
     expect(await refused).toMatchObject({ code: "TIMED_OUT" });
     expect([failures > 10, getLease(nodes.store, "x").term]).toEqual([true, lease.term]);
     isFailing = false;
-    const taken = await passing(nodes.clock, 20_000, next);
+    const taken = await advance(nodes.clock, 20_000, next);
     expect(taken.term).toBeGreaterThan(lease.term);
   });
 });
@@ -87,7 +87,7 @@ describe("a waiter", () => {
     await using a = nodes.connect({ sessionTtlMs });
     await using b = nodes.connect({ sessionTtlMs });
     await using c = nodes.connect({ sessionTtlMs });
-    const held = await passing(nodes.clock, 5_000, a.lease.acquire("x"));
+    const held = await advance(nodes.clock, 5_000, a.lease.acquire("x"));
     const dead = errorFrom(b.lease.acquire("x"));
     await nodes.clock.pass(500);
     const next = c.lease.acquire("x");
@@ -95,13 +95,13 @@ describe("a waiter", () => {
     const [, session] = [...nodes.store.sessions.keys()];
     const command = {
       kind: "expireSessions",
-      office: nodes.term,
+      leaderTerm: nodes.term,
       sessions: [{ session: session!, renewals: 0 }],
     } as const;
     nodes.apply(encodeProposal({ origin: { kind: "anonymous" }, command }));
     void held.release();
-    const taken = await passing(nodes.clock, 20_000, next);
-    expect(await passing(nodes.clock, 20_000, dead)).toMatchObject({ code: "SESSION_ENDED" });
+    const taken = await advance(nodes.clock, 20_000, next);
+    expect(await advance(nodes.clock, 20_000, dead)).toMatchObject({ code: "SESSION_ENDED" });
     expect(getLease(nodes.store, "x")).toMatchObject({ term: taken.term, transitions: 2, waiting: 0 });
   });
 
@@ -110,7 +110,7 @@ describe("a waiter", () => {
     await using a = nodes.connect({ sessionTtlMs });
     await using b = nodes.connect({ sessionTtlMs });
     await using c = nodes.connect({ sessionTtlMs });
-    const held = await passing(nodes.clock, 5_000, a.lease.acquire("x"));
+    const held = await advance(nodes.clock, 5_000, a.lease.acquire("x"));
     const abort = new AbortController();
     let runs = 0;
     const leading = b.election("x").lead(
@@ -124,16 +124,16 @@ describe("a waiter", () => {
     await nodes.clock.pass(1_000);
     expect(getLease(nodes.store, "x").waiting).toBe(2);
     abort.abort();
-    const both = await passing(nodes.clock, 5_000, refused);
+    const both = await advance(nodes.clock, 5_000, refused);
     expect(both.map(({ code }) => code)).toEqual(["ABORTED", "ABORTED"]);
-    await passing(nodes.clock, 5_000, held.release());
+    await advance(nodes.clock, 5_000, held.release());
     await nodes.clock.pass(2_000);
     expect(runs).toBe(0);
     expect(getLease(nodes.store, "x")).toMatchObject({ state: "free", transitions: 1 });
   });
 });
 
-const acts: LeaseActs = {
+const operations: LeaseOperations = {
   renew: () => Promise.resolve(),
   release: () => Promise.resolve(),
   giveUp: () => {},
@@ -149,8 +149,8 @@ function busy(clock: Clock): Clock {
 }
 
 function heldOn(clock: Clock): HeldLease {
-  const session = { options: { clusterId: "c" }, leave: () => {} } as unknown as HeldLeaseFacts["session"];
-  return new HeldLease(clock, acts, {
+  const session = { options: { clusterId: "c" }, leave: () => {} } as unknown as HeldLeaseParams["session"];
+  return new HeldLease(clock, operations, {
     names: ["x"],
     term: 1,
     sequence: 1,
@@ -158,13 +158,13 @@ function heldOn(clock: Clock): HeldLease {
     allowanceMs,
     progressMs: undefined,
     isManual: false,
-    recentBootMs: () => clock.bootMs(),
+    coarseBootMs: () => clock.bootMs(),
   });
 }
 
 describe("the deadline of a holder", () => {
   it("redlock#296: counts from the send time, so a late response does not confirm the lease", () => {
-    const clock = manyTimers();
+    const clock = virtualClock();
     const lease = heldOn(clock);
     const sentMs = clock.bootMs();
     clock.stall(allowanceMs);
@@ -178,7 +178,7 @@ describe("the deadline of a holder", () => {
   });
 
   it("awslabs PR 116, kubernetes#131867: is not extended by a response after expiry or release", () => {
-    const clock = manyTimers();
+    const clock = virtualClock();
     const [late, released] = [heldOn(busy(clock)), heldOn(busy(clock))];
     const sentMs = clock.bootMs();
     for (const lease of [late, released]) lease.renewed(sentMs, named);
@@ -193,7 +193,7 @@ describe("the deadline of a holder", () => {
   });
 
   it("redlock#253: aborts the signal before it passes", async () => {
-    const clock = manyTimers();
+    const clock = virtualClock();
     const lease = heldOn(clock);
     const deadlineMs = clock.bootMs() + allowanceMs;
     lease.renewed(clock.bootMs(), named);
@@ -207,7 +207,7 @@ describe("the deadline of a holder", () => {
   });
 
   it("nodejs/node#47724: passes during a suspend, with the reason suspended", () => {
-    const clock = manyTimers();
+    const clock = virtualClock();
     const monotonicMs = clock.nowMs();
     const lease = heldOn(busy({ ...clock, nowMs: () => monotonicMs }));
     lease.renewed(clock.bootMs(), named);
@@ -219,11 +219,11 @@ describe("the deadline of a holder", () => {
 describe("the state machine", () => {
   it("CURATOR-604, #620, #696: keeps a restarted client's new session separate from its old one", () => {
     const log = createLog();
-    const [old, other] = [new Party(log), new Party(log)];
+    const [old, other] = [new TestSession(log), new TestSession(log)];
     old.acquire("x");
     other.acquire("y");
     expire(log, old);
-    const back = new Party(log);
+    const back = new TestSession(log);
     expect(back.acquire("x")).toEqual({ kind: "leaseGranted", term: 3 });
     expect(old.acquire("y")).toEqual({ kind: "sessionEnded" });
     expect(old.release("x", 3)).toEqual({ kind: "sessionEnded" });
@@ -235,24 +235,24 @@ describe("the state machine", () => {
 
 describe("a keep-alive", () => {
   it("etcd PR 13932: succeeds if it arrives before its session's opening entry is applied", async () => {
-    const clock = manyTimers();
+    const clock = virtualClock();
     const host = createMachineHost();
     const node = new FakeRaftNode(host.machine);
     const ports = { node, clock, logger: silentLogger, store: host.store };
     const options = {
       heartbeatMs: 50,
       electionTimeoutMinMs: 150,
-      maxExpiriesAtOnce: 8,
-      maxExpiriesUnderWay: 2,
+      maxSessionsPerBatch: 8,
+      maxBatchesInFlight: 2,
     };
-    const sessionClock = new SessionClock(ports, options);
+    const sessionExpirer = new SessionExpirer(ports, options);
     await settle();
-    const verdicts: Verdict[] = [];
-    const judge = sessionClock.keepAlive(1, (verdict) => verdicts.push(verdict));
+    const verdicts: KeepAliveResult[] = [];
+    const confirm = sessionExpirer.keepAlive(1, (verdict) => verdicts.push(verdict));
     const command = { kind: "openSession", ttlMs: sessionTtlMs } as const;
     node.commit(encodeProposal({ origin: { kind: "anonymous" }, command }));
-    judge(await node.readIndex());
+    confirm(await node.readIndex());
     expect(verdicts).toEqual(["alive"]);
-    sessionClock.stop();
+    sessionExpirer.stop();
   });
 });

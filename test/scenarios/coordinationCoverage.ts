@@ -1,7 +1,7 @@
 /** Known bugs of coordination services, locks and elections, and the tests that cover them. */
-import { type Absent, type Covered, inFile } from "./covered.ts";
+import { type Covered, inFile, type Uncovered } from "./covered.ts";
 
-export const coveredOfCoordination: readonly Covered[] = [
+export const coordinationBugs: readonly Covered[] = [
   ...inFile("test/sim/health.test.ts", [
     [
       "kubernetes#82960: the health check passed while a process led after its lease expired",
@@ -37,10 +37,7 @@ export const coveredOfCoordination: readonly Covered[] = [
       "kubernetes#131867, awslabs PR 116, tristanls#1, #21, #22: a renewal in flight revived a released lock",
       "awslabs PR 116, kubernetes#131867: is not extended by a response after expiry or release",
     ],
-    [
-      "redlock#253: the signal fired after expiry",
-      "redlock#253: aborts the signal before it passes",
-    ],
+    ["redlock#253: the signal fired after expiry", "redlock#253: aborts the signal before it passes"],
     [
       "nodejs/node#47724: monotonic time stopped during a suspend",
       "nodejs/node#47724: passes during a suspend, with the reason suspended",
@@ -55,15 +52,21 @@ export const coveredOfCoordination: readonly Covered[] = [
     ],
   ]),
   ...inFile("test/sim/believers.test.ts", [
-    ["kubernetes#82960, #70819, consul#18271: a connection silently dropped all traffic", "its path black-holed"],
-    ["microsoft/etcd3#158: two leaders when the store came back", "cut off, and the store's leader killed"],
+    [
+      "kubernetes#82960, #70819, consul#18271: a connection silently dropped all traffic",
+      "the holder is partitioned",
+    ],
+    [
+      "microsoft/etcd3#158: two leaders when the store came back",
+      "the holder is partitioned and the leader is killed",
+    ],
     [
       "etcd#12528, #15247: a stalled leader confirmed renewals",
-      "cut off, and the store's leader stopped for a while",
+      "the holder is partitioned and the leader is paused",
     ],
     [
       "bull#308, bullmq#489, #1497, #3183: a job ran twice after the event loop was blocked",
-      "its process stopped, or its loop blocked, for three times its time to live",
+      "the holder is paused for three TTLs",
     ],
   ]),
   ...inFile("test/machine/leases.test.ts", [
@@ -75,10 +78,7 @@ export const coveredOfCoordination: readonly Covered[] = [
       "kubernetes PR 91966: a release wrote an invalid record",
       "can be released only by its holder with the current term",
     ],
-    [
-      "fabric8#4616: spurious transitions were counted",
-      "uses the store revision of its grant as its term",
-    ],
+    ["fabric8#4616: spurious transitions were counted", "uses the store revision of its grant as its term"],
     [
       "CURATOR-504, #644, #645: latches passed leadership back and forth indefinitely",
       "passes to the next waiter on release and must then be claimed",
@@ -154,17 +154,14 @@ export const coveredOfCoordination: readonly Covered[] = [
   ...inFile("test/cli/guardedChild.test.ts", [
     [
       "etcdctl lock, consul#9788, #1843: the child outlived the session",
-      "that does not end when asked is killed before the deadline, with what it has started",
+      "is killed with its descendants if it ignores SIGTERM",
     ],
   ]),
   ...inFile("test/cli/exitCodes.test.ts", [
-    ["etcd#19261: exit code 0 for a failure", "are never 0 for an error, of whatever kind"],
+    ["etcd#19261: exit code 0 for a failure", "are never 0 for an error"],
   ]),
   ...inFile("test/client/session.test.ts", [
-    [
-      "node-consul#54: the session was never renewed",
-      "is renewed through the leader four times per TTL",
-    ],
+    ["node-consul#54: the session was never renewed", "is renewed through the leader four times per TTL"],
   ]),
   ...inFile("test/client/routing.test.ts", [
     [
@@ -179,10 +176,7 @@ export const coveredOfCoordination: readonly Covered[] = [
     ],
   ]),
   ...inFile("test/client/store.test.ts", [
-    [
-      "consul#432: contradictory options were silently ignored",
-      "reject contradictory conditions",
-    ],
+    ["consul#432: contradictory options were silently ignored", "reject contradictory conditions"],
   ]),
   ...inFile("test/client/lostAnswers.test.ts", [
     ["amazon-kinesis-client#1788: a failed update left a wrong counter behind", "counters are exact"],
@@ -195,7 +189,7 @@ export const coveredOfCoordination: readonly Covered[] = [
   ]),
 ];
 
-export const laterOfCoordination: readonly Absent[] = [
+export const deferredCoordinationBugs: readonly Uncovered[] = [
   {
     bug: "etcd#16221: a read-write lock let an expired waiter and the next writer in",
     because: "read-write locks are not implemented; they would use the queue that is tested for etcd#11456",
@@ -206,7 +200,7 @@ export const laterOfCoordination: readonly Absent[] = [
   },
 ];
 
-export const notApplicableOfCoordination: readonly Absent[] = [
+export const inapplicableCoordinationBugs: readonly Uncovered[] = [
   {
     bug: "etcd#17623: an auth token expired during a long campaign",
     because: "there are no expiring tokens: a connection authenticates once, in its handshake",
@@ -217,8 +211,7 @@ export const notApplicableOfCoordination: readonly Absent[] = [
   },
   {
     bug: "etcd#6922, #5571, #8618: lease expiry was reported through a stalled stream",
-    because:
-      "the holder enforces its deadline locally, without any message",
+    because: "the holder enforces its deadline locally, without any message",
   },
   {
     bug: "GHSA-xg4h-6gfc-h4m8, etcd PR 21681, PR 15815: watches and transactions bypassed permissions",

@@ -3,17 +3,17 @@
  * `file`. When a feature is added, move its rows from `later` to `covered`.
  */
 import {
-  coveredOfCoordination,
-  laterOfCoordination,
-  notApplicableOfCoordination,
+  coordinationBugs,
+  deferredCoordinationBugs,
+  inapplicableCoordinationBugs,
 } from "./coordinationCoverage.ts";
-import { type Absent, type Covered, inFile } from "./covered.ts";
-import { coveredOfMembership, notApplicableOfMembership } from "./membershipCoverage.ts";
-import { coveredOutside } from "./outsideCoverage.ts";
-import { coveredOfSnapshots } from "./snapshotCoverage.ts";
+import { type Covered, inFile, type Uncovered } from "./covered.ts";
+import { inapplicableMembershipBugs, membershipBugs } from "./membershipCoverage.ts";
+import { externalBugs } from "./outsideCoverage.ts";
+import { snapshotBugs } from "./snapshotCoverage.ts";
 
 export const covered: readonly Covered[] = [
-  ...coveredOfMembership,
+  ...membershipBugs,
   ...inFile("test/core/sickLeader.test.ts", [
     [
       "hashicorp/raft#503, #612, #666: a leader with a stalled disk did not step down",
@@ -43,9 +43,9 @@ export const covered: readonly Covered[] = [
     ],
     ["openraft#1805: a log not flushed", "requests no votes before its log is durable (openraft#1805)"],
   ]),
-  ...coveredOfSnapshots,
-  ...coveredOutside,
-  ...coveredOfCoordination,
+  ...snapshotBugs,
+  ...externalBugs,
+  ...coordinationBugs,
   ...inFile("test/scenarios/scenarios.test.ts", [
     [
       "CCF#5891: a former candidate voted twice",
@@ -121,10 +121,7 @@ export const covered: readonly Covered[] = [
       "sofa-jraft#1245: a candidate requested votes before its own vote was durable",
       "a candidate requests votes immediately, but leads only once its own vote is durable (sofa-jraft#1245)",
     ],
-    [
-      "PySyncObj#202, nodedb#161: votes were not persisted",
-      "a vote survives a crash",
-    ],
+    ["PySyncObj#202, nodedb#161: votes were not persisted", "a vote survives a crash"],
     [
       "CCF#8094: a step down in the same term cleared the vote",
       "stepping down in the same term keeps the vote (CCF#5891, #8094)",
@@ -233,10 +230,7 @@ export const covered: readonly Covered[] = [
       "etcd#14633, etcd-io/raft#52: replication stalled after a full window was lost",
       "recovers if a full window is lost (etcd#14633)",
     ],
-    [
-      "etcd-io/raft#149: next ≤ match",
-      "ignores an ack below the match index or beyond the log",
-    ],
+    ["etcd-io/raft#149: next ≤ match", "ignores an ack below the match index or beyond the log"],
     [
       "openraft#1500: a heartbeat carried the leader's commit index",
       "limits a heartbeat's commit index to the follower's match index",
@@ -284,10 +278,7 @@ export const covered: readonly Covered[] = [
     ],
   ]),
   ...inFile("test/core/floor.test.ts", [
-    [
-      "NATS#7587, PAR: a node that lost acknowledged entries voted",
-      "rejects votes and pre-votes",
-    ],
+    ["NATS#7587, PAR: a node that lost acknowledged entries voted", "rejects votes and pre-votes"],
   ]),
   ...inFile("test/storage/powerCut.test.ts", [
     [
@@ -358,19 +349,18 @@ export const covered: readonly Covered[] = [
 ];
 
 /** Bugs in features that do not exist yet. */
-export const later: readonly Absent[] = laterOfCoordination;
+export const later: readonly Uncovered[] = deferredCoordinationBugs;
 
 /** Bugs that the design rules out. */
-export const notApplicable: readonly Absent[] = [
-  ...notApplicableOfCoordination,
-  ...notApplicableOfMembership,
+export const notApplicable: readonly Uncovered[] = [
+  ...inapplicableCoordinationBugs,
+  ...inapplicableMembershipBugs,
   {
     bug: "etcd-io/raft#166, #99, etcd#12704, d-engine#391, scylla#30777: reads by lease",
     because: "there are no lease-based reads: a quorum confirms every linearizable read",
   },
   {
     bug: "etcd#13766, #13967, convex#145: the applied index and the data were saved separately",
-    because:
-      "the state is in memory, and a snapshot records its own index",
+    because: "the state is in memory, and a snapshot records its own index",
   },
 ];

@@ -1,4 +1,3 @@
-
 export interface Covered {
   /** A reference to the bug report, and a short description. */
   readonly bug: string;
@@ -6,7 +5,7 @@ export interface Covered {
   readonly title: string;
 }
 
-export interface Absent {
+export interface Uncovered {
   readonly bug: string;
   readonly because: string;
 }

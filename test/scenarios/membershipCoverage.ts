@@ -1,7 +1,7 @@
 /** Known bugs in membership changes, and the tests that cover them. */
-import { type Absent, type Covered, inFile } from "./covered.ts";
+import { type Covered, inFile, type Uncovered } from "./covered.ts";
 
-export const coveredOfMembership: readonly Covered[] = [
+export const membershipBugs: readonly Covered[] = [
   ...inFile("test/core/membershipLimits.test.ts", [
     [
       "raft-dev 2015, hydro#3192, copycat#23: the single-server change",
@@ -21,10 +21,7 @@ export const coveredOfMembership: readonly Covered[] = [
       "CCF#3948: a quorum over the union of two configurations",
       "needs a majority of both lists while it is joint (CCF#3948)",
     ],
-    [
-      "etcd#12136: the joint configuration was never left",
-      "is completed by the next leader (etcd#12136)",
-    ],
+    ["etcd#12136: the joint configuration was never left", "is completed by the next leader (etcd#12136)"],
     [
       "hashicorp/raft#524, #526: a removed server campaigned indefinitely",
       "is not disrupted by a node that missed its removal (hashicorp#524)",
@@ -32,7 +29,7 @@ export const coveredOfMembership: readonly Covered[] = [
   ]),
 ];
 
-export const notApplicableOfMembership: readonly Absent[] = [
+export const inapplicableMembershipBugs: readonly Uncovered[] = [
   {
     bug: "etcd#11003: a campaign before a committed change was applied",
     because: "a configuration is in force as soon as it is in the log, applied or not",

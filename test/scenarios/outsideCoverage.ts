@@ -1,7 +1,7 @@
 /** Known bugs outside the store, in commands under a lock and in database writes, and the tests that cover them. */
 import { type Covered, inFile } from "./covered.ts";
 
-export const coveredOutside: readonly Covered[] = [
+export const externalBugs: readonly Covered[] = [
   ...inFile("test/process/lockCommand.test.ts", [
     [
       "etcdctl lock, consul#9788, #1843: the command kept running after its lock was lost",

@@ -66,8 +66,8 @@ describe("votes", () => {
     crash(cluster, "a");
     restart(cluster, "a");
     receive(cluster, "a", "c", voteRequest(3));
-    const answers = queued(cluster, "voteResponse", "c");
-    expect(answers.map(({ granted }) => granted)).toEqual([false, false]);
+    const responses = queued(cluster, "voteResponse", "c");
+    expect(responses.map(({ granted }) => granted)).toEqual([false, false]);
     expect(nodeOf(cluster, "a").disk.vote).toBe(idOf("a"));
   });
 
@@ -114,13 +114,17 @@ describe("votes", () => {
 
   it("NuRaft#668: the last term of an empty log is that of the last compacted entry", () => {
     const options = { ...defaults, self: idOf("a") };
-    const boundary = { index: asIndex(5), term: asTerm(1) };
+    const lastIncluded = { index: asIndex(5), term: asTerm(1) };
     const state = createState(
       options,
-      emptyRestored(configurationFor(three), { term: asTerm(1), boundary, lastIndex: boundary.index }),
+      emptyRestored(configurationFor(three), {
+        term: asTerm(1),
+        lastIncluded,
+        lastIndex: lastIncluded.index,
+      }),
       1000,
     );
-    const ask = (lastTerm: number, lastIndex: number): boolean[] => {
+    const requestPreVote = (lastTerm: number, lastIndex: number): boolean[] => {
       step(
         state,
         { kind: "received", from: idOf("b"), message: preVoteRequest(2, lastTerm, lastIndex) },
@@ -128,9 +132,9 @@ describe("votes", () => {
       );
       return sentOf(takeEffects(state), "preVoteResponse").map(({ granted }) => granted);
     };
-    expect(ask(1, 3)).toEqual([false]);
-    expect(ask(0, 9)).toEqual([false]);
-    expect(ask(1, 5)).toEqual([true]);
+    expect(requestPreVote(1, 3)).toEqual([false]);
+    expect(requestPreVote(0, 9)).toEqual([false]);
+    expect(requestPreVote(1, 5)).toEqual([true]);
   });
 });
 
@@ -202,7 +206,7 @@ describe("replication", () => {
     }
     heal(cluster);
     advance(cluster, 1000);
-    for (const peer of stateOf(cluster, "a").leading?.peers.values() ?? []) {
+    for (const peer of stateOf(cluster, "a").leaderState?.peers.values() ?? []) {
       expect(peer).toMatchObject({ mode: "replicate", inflight: [], inflightBytes: 0 });
     }
     expect(commitOf(cluster, "a")).toBe(stateOf(cluster, "a").log.lastIndex);
@@ -235,11 +239,11 @@ describe("reads", () => {
     expect(stateOf(cluster, "a").appliedIndex).toBe(1);
     const effects = turn(cluster, "a", { kind: "readRequested", id: 7 });
     expect(effects.reads).toEqual([]);
-    const { token, peers } = stateOf(cluster, "a").leading!;
-    const { session } = peers.get(idOf("b"))!;
-    receive(cluster, "a", "b", matched(1, 1, session)); // An append response does not confirm the read token.
+    const { token, peers } = stateOf(cluster, "a").leaderState!;
+    const { epoch } = peers.get(idOf("b"))!;
+    receive(cluster, "a", "b", matched(1, 1, epoch)); // An append response does not confirm the read token.
     expect(nodeOf(cluster, "a").reads).toEqual([]);
-    receive(cluster, "a", "b", heartbeatResponse(1, { session, token }));
+    receive(cluster, "a", "b", heartbeatResponse(1, { epoch, token }));
     expect(nodeOf(cluster, "a").reads).toMatchObject([{ kind: "confirmed", id: 7, index: 1 }]);
   });
 

@@ -1,7 +1,7 @@
 /** Known bugs in snapshots and compaction, and the tests that cover them. */
 import { type Covered, inFile } from "./covered.ts";
 
-export const coveredOfSnapshots: readonly Covered[] = [
+export const snapshotBugs: readonly Covered[] = [
   ...inFile("test/core/snapshotSending.test.ts", [
     [
       "openraft#1828, RATIS-1305, RATIS-1241: a leader with a compacted log and a follower with unknown progress",
@@ -33,10 +33,7 @@ export const coveredOfSnapshots: readonly Covered[] = [
       "RATIS-2511: reads hang while a snapshot is installed",
       "new and pending reads are rejected (RATIS-2511)",
     ],
-    [
-      "openraft#561: a crash between snapshot and log",
-      "nothing is acknowledged (openraft#561)",
-    ],
+    ["openraft#561: a crash between snapshot and log", "nothing is acknowledged (openraft#561)"],
     [
       "nebula#1769: a candidate refuses the snapshot of its term's leader",
       "a candidate steps down for a chunk from the leader of its term (nebula#1769)",

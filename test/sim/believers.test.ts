@@ -16,33 +16,33 @@ interface Trial {
   readonly holder: LeaseClient;
   readonly waiter: LeaseClient;
   readonly third: LeaseClient;
-  readonly chance: ReturnType<LeaseWorld["simulation"]["world"]["chance"]>;
+  readonly random: ReturnType<LeaseWorld["simulation"]["world"]["random"]>;
 }
 
 /** Injects a fault, and resolves when the fault has ended. */
-type Misfortune = (trial: Trial) => Promise<void>;
+type Fault = (trial: Trial) => Promise<void>;
 
 async function openTrial(seed: number): Promise<Trial> {
   const world = await LeaseWorld.open(sim, seed);
-  const chance = world.simulation.world.chance("trial");
-  const drift = (): number => 1 + 0.0095 * (2 * chance.fraction() - 1);
+  const random = world.simulation.world.random("trial");
+  const drift = (): number => 1 + 0.0095 * (2 * random.fraction() - 1);
   for (const host of world.simulation.cluster.hosts) host.process?.clock.setRate(drift());
   const [holder, waiter, third] = [world.connect(), world.connect(), world.connect()];
   for (const { process } of [holder, waiter, third]) process.clock.setRate(drift());
-  return { world, holder, waiter, third, chance };
+  return { world, holder, waiter, third, random };
 }
 
 /** Grants the lease, queues two waiters, injects the fault, and checks that the lease passes on safely. */
-async function play(seed: number, misfortune: Misfortune, mayOverlap: boolean = false): Promise<void> {
+async function runTrial(seed: number, fault: Fault, mayOverlap: boolean = false): Promise<void> {
   const trial = await openTrial(seed);
-  const { world, holder, waiter, third, chance } = trial;
+  const { world, holder, waiter, third, random } = trial;
   const held = await world.outcome(world.acquire(holder, "x"));
   const next = world.acquire(waiter, "x");
   await world.run(50);
   const last = world.acquire(third, "x");
   last.catch(() => {});
-  await world.run(2 * ttlMs * chance.fraction());
-  await misfortune(trial);
+  await world.run(2 * ttlMs * random.fraction());
+  await fault(trial);
   await Promise.race([world.outcome(next, 12 * ttlMs), world.outcome(last, 12 * ttlMs)]);
   const successor = world.grants.find(({ lease }) => lease !== held)?.lease;
   expect(successor?.term).toBeGreaterThan(held.term);
@@ -62,7 +62,7 @@ async function expectFenced({ world, waiter }: Trial, term: number): Promise<voi
   await expect(world.outcome(late)).rejects.toMatchObject({ code: "STALE_TERM", outcome: "none" });
 }
 
-const misfortunes: readonly (readonly [string, Misfortune])[] = [
+const faults: readonly (readonly [string, Fault])[] = [
   [
     "the holder is partitioned",
     async ({ world, holder }) => {
@@ -73,10 +73,10 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
   ],
   [
     "the holder is paused for three TTLs",
-    async ({ world, holder, chance }) => {
+    async ({ world, holder, random }) => {
       holder.process.pause();
       await world.run(3 * ttlMs);
-      holder.process.resume(chance.happens(0.5));
+      holder.process.resume(random.happens(0.5));
     },
   ],
   [
@@ -103,9 +103,9 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
   ],
   [
     "the holder is partitioned and the leader is killed",
-    async ({ world, holder, chance }) => {
+    async ({ world, holder, random }) => {
       world.blackHole(holder);
-      await world.run(0.9 * ttlMs * chance.fraction());
+      await world.run(0.9 * ttlMs * random.fraction());
       world.killLeader();
       await world.run(3 * ttlMs);
       world.heal(holder);
@@ -113,27 +113,27 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
   ],
   [
     "the holder is partitioned and the leader is paused",
-    async ({ world, holder, chance }) => {
+    async ({ world, holder, random }) => {
       world.blackHole(holder);
-      await world.run(0.9 * ttlMs * chance.fraction());
+      await world.run(0.9 * ttlMs * random.fraction());
       const { cluster } = world.simulation;
       const { leader } = world;
       cluster.pause(leader);
       await world.run(1.5 * ttlMs);
-      cluster.resume(leader, chance.happens(0.5));
+      cluster.resume(leader, random.happens(0.5));
       await world.run(2 * ttlMs);
       world.heal(holder);
     },
   ],
   [
     "a renewal is logged between a session checkpoint and a leader crash",
-    async ({ world, holder, chance }) => {
+    async ({ world, holder, random }) => {
       world.blackHole(holder);
       await world.run(0.5 * ttlMs);
       world.heal(holder);
-      await world.run(0.3 * ttlMs + 100 * chance.fraction());
+      await world.run(0.3 * ttlMs + 100 * random.fraction());
       world.killLeader();
-      await world.run(20 * chance.fraction());
+      await world.run(20 * random.fraction());
       world.blackHole(holder);
       await world.run(3 * ttlMs);
       world.heal(holder);
@@ -150,10 +150,10 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
   ],
   [
     "the holder is partitioned during a release",
-    async ({ world, holder, chance }) => {
-      await world.run(100 * chance.fraction());
+    async ({ world, holder, random }) => {
+      await world.run(100 * random.fraction());
       void world.grants[0]?.lease.release().catch(() => {});
-      await world.run(2 * chance.fraction());
+      await world.run(2 * random.fraction());
       world.blackHole(holder);
       await world.run(2 * ttlMs);
       world.heal(holder);
@@ -161,21 +161,21 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
   ],
   [
     "the lease is broken without force during a partition and a leader crash",
-    async ({ world, holder, waiter, chance }) => {
+    async ({ world, holder, waiter, random }) => {
       await world.outcome(waiter.cluster.lease.break("x"));
-      if (chance.happens(0.7)) world.blackHole(holder);
-      if (chance.happens(0.5)) world.killLeader();
+      if (random.happens(0.7)) world.blackHole(holder);
+      if (random.happens(0.5)) world.killLeader();
       await world.run(3 * ttlMs);
       world.heal(holder);
     },
   ],
   [
     "responses are first delayed and then lost",
-    async ({ world, holder, chance }) => {
+    async ({ world, holder, random }) => {
       const { network } = world.simulation.world;
       const hosts = world.simulation.cluster.hosts.map(({ name }) => name);
       for (const host of hosts) network.clog(host, holder.name);
-      await world.run((0.6 + 0.25 * chance.fraction()) * ttlMs);
+      await world.run((0.6 + 0.25 * random.fraction()) * ttlMs);
       for (const host of hosts) network.unclog(host, holder.name);
       await world.run(3);
       world.blackHole(holder);
@@ -185,23 +185,23 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
   ],
   [
     "the holder is preempted during a partition or a leader crash",
-    async ({ world, holder, waiter, chance }) => {
-      if (chance.happens(0.7)) world.blackHole(holder);
+    async ({ world, holder, waiter, random }) => {
+      if (random.happens(0.7)) world.blackHole(holder);
       void world
-        .acquire(waiter, "x", { priority: 1, preempts: true })
+        .acquire(waiter, "x", { priority: 1, preempt: true })
         .then((lease) => lease.release())
         .catch(() => {});
-      await world.run(200 * chance.fraction());
-      if (chance.happens(0.5)) world.killLeader(200);
+      await world.run(200 * random.fraction());
+      if (random.happens(0.5)) world.killLeader(200);
       await world.run(ttlMs / 2);
       world.heal(holder);
     },
   ],
   [
     "the holder is partitioned just before a break completes",
-    async ({ world, holder, waiter, chance }) => {
+    async ({ world, holder, waiter, random }) => {
       await world.outcome(waiter.cluster.lease.break("x"));
-      await world.run((0.5 + 0.2 * chance.fraction()) * ttlMs);
+      await world.run((0.5 + 0.2 * random.fraction()) * ttlMs);
       world.blackHole(holder);
       await world.run(3 * ttlMs);
       world.heal(holder);
@@ -209,30 +209,30 @@ const misfortunes: readonly (readonly [string, Misfortune])[] = [
   ],
   [
     "a claim races with its deadline",
-    async ({ world, waiter, chance }) => {
+    async ({ world, waiter, random }) => {
       await world.run(10);
       waiter.process.pause();
       void world.grants[0]?.lease.release().catch(() => {});
       // Resume shortly before or after the claim deadline.
-      await world.run(1_150 + 100 * chance.fraction());
-      waiter.process.resume(chance.happens(0.5));
-      if (chance.happens(0.3)) world.killLeader();
+      await world.run(1_150 + 100 * random.fraction());
+      waiter.process.resume(random.happens(0.5));
+      if (random.happens(0.3)) world.killLeader();
     },
   ],
 ];
 
 describe("lease mutual exclusion", () => {
-  it.each(misfortunes)(
+  it.each(faults)(
     "holds if %s",
-    async (title, misfortune) => {
-      for (let trial = 1; trial <= trials; trial += 1) await play(trial * 31 + title.length, misfortune);
+    async (title, fault) => {
+      for (let trial = 1; trial <= trials; trial += 1) await runTrial(trial * 31 + title.length, fault);
     },
     600_000,
   );
 
   it("does not hold after a forced break, but fencing does", async () => {
     for (let trial = 1; trial <= 3; trial += 1) {
-      await play(
+      await runTrial(
         trial,
         async ({ world, holder, waiter }) => {
           world.blackHole(holder);
@@ -251,15 +251,15 @@ describe("lease mutual exclusion", () => {
 describe("an acquire that is retried after a lost response", () => {
   it("never results in two holders", async () => {
     for (let seed = 1; seed <= trials; seed += 1) {
-      const { world, holder, waiter, chance } = await openTrial(seed);
+      const { world, holder, waiter, random } = await openTrial(seed);
       await world.outcome(holder.cluster.kv.put("warm", 1));
       const { network } = world.simulation.world;
       const acquiring = world.acquire(holder, "x", { timeoutMs: 3 * ttlMs });
       acquiring.catch((error: unknown) => expect(error).toBeInstanceOf(QuorateError));
-      await world.run(3 * chance.fraction());
+      await world.run(3 * random.fraction());
       for (const { name } of world.simulation.cluster.hosts) network.cut(name, holder.name);
-      await world.run(ttlMs * 2 * chance.fraction());
-      if (chance.happens(0.3)) world.killLeader();
+      await world.run(ttlMs * 2 * random.fraction());
+      if (random.happens(0.3)) world.killLeader();
       world.heal(holder);
       const other = world.acquire(waiter, "x");
       await world.run(ttlMs * 4);

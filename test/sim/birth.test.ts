@@ -10,21 +10,21 @@ describe("cluster bootstrap", () => {
         seed: 12,
         nodes: 3,
         layer: "raft",
-        profile: { ...sim.calmProfile, wire: { ...sim.calmWire, meanDelayMs: 3 } },
+        profile: { ...sim.healthyProfile, link: { ...sim.healthyLink, meanDelayMs: 3 } },
         // Corrupt exactly one frame, which closes its connection.
         onLine: (line) => {
           if (!line.includes("is damaged")) return;
           broken += 1;
-          simulation.world.paths.temper = { ...simulation.world.paths.temper, corruption: 0 };
+          simulation.world.paths.link = { ...simulation.world.paths.link, corruption: 0 };
         },
       });
       const { cluster, world } = simulation;
-      world.timeline.schedule(atMs, undefined, () => {
-        world.paths.temper = { ...world.paths.temper, corruption: 1 };
+      world.scheduler.schedule(atMs, undefined, () => {
+        world.paths.link = { ...world.paths.link, corruption: 1 };
       });
       cluster.startAll();
-      const isLed = await sim.runFor(simulation, 5_000, () => cluster.leader() !== undefined);
-      expect([atMs, isLed]).toEqual([atMs, true]);
+      const hasLeader = await sim.runFor(simulation, 5_000, () => cluster.leader() !== undefined);
+      expect([atMs, hasLeader]).toEqual([atMs, true]);
       expect(verdict(simulation)).toBe("nothing violated");
     }
     expect(broken).toBeGreaterThan(50);

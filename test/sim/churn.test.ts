@@ -15,20 +15,22 @@ describe("the churn profile", () => {
     it(`seed ${seed} has no violation, layer ${layer}`, { timeout: 120_000 }, async () => {
       const result = await simulate({ seed, nodes: 3, layer, profile, durationMs: 3_000 });
       if (result.violations.length > 0) expect.fail(report(result, "churn"));
-      expect(result.marks.has("fault member")).toBe(true);
+      expect(result.probes.has("fault member")).toBe(true);
     });
   }
 
-  it("crashes a node during snapshot installation, and replays the schedule", { timeout: 120_000 }, async () => {
+  it("crashes a node during snapshot installation, and replays the schedule", {
+    timeout: 120_000,
+  }, async () => {
     const faults = { member: 3, crashAtSnapshot: 10 };
     const options = { nodes: 3, layer: "raft", durationMs: 6_000, profile: { ...profile, faults } } as const;
     // Any change to the simulator changes which seeds reach this state, so try several.
     let result = await simulate({ seed: 1, ...options });
-    for (let seed = 2; seed <= 6 && !result.marks.has(killedInstalling); seed += 1) {
+    for (let seed = 2; seed <= 6 && !result.probes.has(killedInstalling); seed += 1) {
       result = await simulate({ seed, ...options });
     }
     if (result.violations.length > 0) expect.fail(report(result, "churn"));
-    expect([...result.marks.keys()]).toContain(killedInstalling);
+    expect([...result.probes.keys()]).toContain(killedInstalling);
     const schedule = readSchedule(writeSchedule(result.schedule));
     expect((await simulate({ schedule })).traceHash).toBe(result.traceHash);
   });

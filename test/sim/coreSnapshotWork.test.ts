@@ -1,7 +1,10 @@
 import { asIndex, asTerm, type Event, type ReceivedChunk, type SnapshotHeader } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { CoreSnapshots } from "../../packages/sim/src/core/coreSnapshots.ts";
-import { type CoreSnapshotPorts, CoreSnapshotWork } from "../../packages/sim/src/core/coreSnapshotWork.ts";
+import {
+  CoreSnapshotCoordinator,
+  type CoreSnapshotPorts,
+} from "../../packages/sim/src/core/coreSnapshotWork.ts";
 
 const configuration = {
   index: asIndex(0),
@@ -9,8 +12,8 @@ const configuration = {
 };
 
 function headerAt(index: number): SnapshotHeader {
-  const boundary = { index: asIndex(index), term: asTerm(1) };
-  return { boundary, chain: 0, configuration, bytes: 8, checksum: 0 };
+  const lastIncluded = { index: asIndex(index), term: asTerm(1) };
+  return { lastIncluded, chain: 0, configuration, bytes: 8, checksum: 0 };
 }
 
 function firstChunkOf(header: SnapshotHeader): ReceivedChunk {
@@ -23,7 +26,7 @@ describe("the chunks of two snapshots", () => {
     const onDisk: (() => void)[] = [];
     const taken: Event[] = [];
     const snapshots = new CoreSnapshots();
-    const work = new CoreSnapshotWork({
+    const work = new CoreSnapshotCoordinator({
       state: { snapshots: { newest: undefined } },
       directory: { snapshots },
       whenDiskDone: (run: () => void) => onDisk.push(run),

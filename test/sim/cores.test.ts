@@ -13,24 +13,24 @@ function options(seed: number): SimulationOptions {
 
 /** Runs 100 seeds, and repeats the first to check determinism. */
 async function runHundred(from: number): Promise<ReadonlySet<string>> {
-  const marks = new Set<string>();
+  const probes = new Set<string>();
   for (let seed = from; seed < from + 100; seed += 1) {
     const result = await simulate(options(seed));
     if (result.violations.length > 0) expect.fail(report(result));
-    for (const mark of result.marks.keys()) marks.add(mark);
+    for (const mark of result.probes.keys()) probes.add(mark);
   }
   const [first, second] = [await simulate(options(from)), await simulate(options(from))];
   expect(second.traceHash).toBe(first.traceHash);
-  return marks;
+  return probes;
 }
 
 describe("the core layer under every fault", () => {
-  const marks = new Set<string>();
+  const probes = new Set<string>();
 
   it.each(Array.from({ length: 15 }, (_, at) => at * 100 + 1))(
     "has no violation in 100 seeds starting at %i",
     async (from) => {
-      for (const mark of await runHundred(from)) marks.add(mark);
+      for (const mark of await runHundred(from)) probes.add(mark);
     },
   );
 
@@ -47,19 +47,19 @@ describe("the core layer under every fault", () => {
       "write in flight survived the crash",
       "write in flight was lost",
     ];
-    expect(wanted.filter((mark) => !marks.has(mark))).toEqual([]);
+    expect(wanted.filter((mark) => !probes.has(mark))).toEqual([]);
   });
 });
 
 describe("a run of the core layer", () => {
   it.each([3, 14, 27])("replays identically from its schedule file, seed %i", async (seed) => {
-    const drawn = await simulate({ ...options(seed), durationMs: 3_000 });
-    expect(drawn.schedule.faults.length).toBeGreaterThan(0);
-    expect(drawn.stats.acknowledged).toBeGreaterThan(0);
-    expect(drawn.stats.reads).toBeGreaterThan(0);
-    const replayed = await simulate({ schedule: readSchedule(writeSchedule(drawn.schedule)) });
-    expect(replayed.traceHash).toBe(drawn.traceHash);
-    expect(replayed.schedule).toEqual(drawn.schedule);
+    const generated = await simulate({ ...options(seed), durationMs: 3_000 });
+    expect(generated.schedule.faults.length).toBeGreaterThan(0);
+    expect(generated.stats.acknowledged).toBeGreaterThan(0);
+    expect(generated.stats.reads).toBeGreaterThan(0);
+    const replayed = await simulate({ schedule: readSchedule(writeSchedule(generated.schedule)) });
+    expect(replayed.traceHash).toBe(generated.traceHash);
+    expect(replayed.schedule).toEqual(generated.schedule);
   });
 
   it("is not affected by a trace listener", async () => {
@@ -80,9 +80,9 @@ describe("a run of the core layer", () => {
     const small = await minimize(
       schedule,
       async (tried) => {
-        const { marks } = await simulate({ schedule: tried });
-        return marks.has("leader crashed")
-          ? { invariant: "liveness", atMs: 60_000, sentence: "the leader crashed" }
+        const { probes } = await simulate({ schedule: tried });
+        return probes.has("leader crashed")
+          ? { invariant: "liveness", atMs: 60_000, message: "the leader crashed" }
           : undefined;
       },
       { maxRuns: 200 },

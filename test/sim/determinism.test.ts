@@ -41,8 +41,11 @@ describe("a simulation", () => {
   it("would be caught if it used real randomness", () => {
     const calls: string[] = [];
     trap(Math, "random", calls);
-    const drawn = new Function("Math", "return Math.random();\n//# sourceURL=/packages/kv/src/careless.js");
-    drawn(Math);
+    const generated = new Function(
+      "Math",
+      "return Math.random();\n//# sourceURL=/packages/kv/src/careless.js",
+    );
+    generated(Math);
     expect(calls).toHaveLength(1);
   });
 
@@ -56,15 +59,12 @@ describe("a simulation", () => {
     expect(other.traceHash).not.toBe(one.traceHash);
   });
 
-  it.each([6, 8, 9, 12, 17])(
-    "replays identically from its schedule file, seed %i",
-    async (seed) => {
-      const drawn = await simulate({ ...seedOptions(seed), durationMs: 2_000 });
-      expect(drawn.schedule.faults.length).toBeGreaterThan(0);
-      expect(drawn.schedule.operations?.length).toBeGreaterThan(0);
-      const replayed = await simulate({ schedule: readSchedule(writeSchedule(drawn.schedule)) });
-      expect(replayed.traceHash).toBe(drawn.traceHash);
-      expect(replayed.schedule).toEqual(drawn.schedule);
-    },
-  );
+  it.each([6, 8, 9, 12, 17])("replays identically from its schedule file, seed %i", async (seed) => {
+    const generated = await simulate({ ...seedOptions(seed), durationMs: 2_000 });
+    expect(generated.schedule.faults.length).toBeGreaterThan(0);
+    expect(generated.schedule.operations?.length).toBeGreaterThan(0);
+    const replayed = await simulate({ schedule: readSchedule(writeSchedule(generated.schedule)) });
+    expect(replayed.traceHash).toBe(generated.traceHash);
+    expect(replayed.schedule).toEqual(generated.schedule);
+  });
 });

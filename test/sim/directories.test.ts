@@ -1,9 +1,9 @@
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { calmCluster, leaderOf, operateFor, outcomeOf, verdict } from "./scenarios.ts";
+import { healthyCluster, leaderOf, operateFor, outcomeOf, verdict } from "./scenarios.ts";
 
 async function loadedCluster(seed: number) {
-  const simulation = await calmCluster(sim, { seed, nodes: 3, layer: "raft" });
+  const simulation = await healthyCluster(sim, { seed, nodes: 3, layer: "raft" });
   await operateFor(sim, simulation, 500);
   const leader = leaderOf(simulation);
   const victim = simulation.cluster.hosts.find((host) => host !== leader) as sim.SimulatedHost;
@@ -19,8 +19,8 @@ describe("a directory that was wiped", () => {
     cluster.start(victim);
     await sim.runFor(simulation, 8_000);
     const status = victim.running?.raft.status();
-    expect(status?.standing).toBe("unborn");
-    lines.push(...(status?.complaints ?? []));
+    expect(status?.lifecycle).toBe("uninitialized");
+    lines.push(...(status?.warnings ?? []));
     expect(lines.join("\n")).toMatch(/wiped/);
     expect(await outcomeOf(sim, simulation, simulation.workload.write(leaderOf(simulation), 1_000))).toBe(
       true,
@@ -61,7 +61,7 @@ describe("a log that silently lost batches", () => {
       cluster.start(victim);
       await sim.runFor(simulation, 6_000);
       const found =
-        (history.marks.get("data loss detected") ?? 0) + (history.marks.get("membership record lost") ?? 0);
+        (history.probes.get("data loss detected") ?? 0) + (history.probes.get("membership record lost") ?? 0);
       expect(found + (victim.isUp ? 0 : 1)).toBeGreaterThan(0);
       await operateFor(sim, simulation, 200);
       await sim.checkRecovery(simulation);

@@ -3,13 +3,13 @@ import { describe, expect, it } from "vitest";
 import { LeaseWorld, ttlMs } from "./leaseWorld.ts";
 import { verdict } from "./scenarios.ts";
 
-const endless = { ttlMs: Number.POSITIVE_INFINITY };
+const infinite = { ttlMs: Number.POSITIVE_INFINITY };
 
 describe("a lease with an infinite TTL", () => {
   it("survives an unreachable holder and a leader change, until it is released", async () => {
     const world = await LeaseWorld.open(sim, 71);
     const [a, b] = [world.connect(), world.connect()];
-    const held = await world.outcome(world.acquire(a, "x", endless));
+    const held = await world.outcome(world.acquire(a, "x", infinite));
     expect(held.check().remainingMs).toBe(Number.POSITIVE_INFINITY);
     const next = world.acquire(b, "x");
     world.blackHole(a);
@@ -28,7 +28,7 @@ describe("a lease with an infinite TTL", () => {
   it("is eventually released after a long partition", async () => {
     const world = await LeaseWorld.open(sim, 72);
     const [a, b] = [world.connect(), world.connect()];
-    const held = await world.outcome(world.acquire(a, "x", endless));
+    const held = await world.outcome(world.acquire(a, "x", infinite));
     const next = world.acquire(b, "x");
     world.blackHole(a);
     void held.release({ timeoutMs: 100 }).catch(() => {});
@@ -41,8 +41,8 @@ describe("a lease with an infinite TTL", () => {
   it("waits for its holder after a break, and loses its session after a forced break", async () => {
     const world = await LeaseWorld.open(sim, 73);
     const [a, b, c] = [world.connect(), world.connect(), world.connect()];
-    const held = await world.outcome(world.acquire(a, "x", endless));
-    const second = world.acquire(b, "x", endless);
+    const held = await world.outcome(world.acquire(a, "x", infinite));
+    const second = world.acquire(b, "x", infinite);
     await world.run(100);
     await world.outcome(c.cluster.lease.break("x"));
     await world.run(5 * ttlMs);
@@ -66,7 +66,7 @@ describe("a lease with an infinite TTL", () => {
   it("is reported as revoked after a forced break", async () => {
     const world = await LeaseWorld.open(sim, 74);
     const [a, c] = [world.connect(), world.connect()];
-    const held = await world.outcome(world.acquire(a, "x", endless));
+    const held = await world.outcome(world.acquire(a, "x", infinite));
     await world.outcome(c.cluster.lease.break("x", { force: true }));
     await world.run(2 * ttlMs);
     expect(held.status).toBe("lost");
@@ -78,16 +78,16 @@ describe("a lease with an infinite TTL", () => {
     const [a, b] = [world.connect(), world.connect()];
     await world.outcome(a.cluster.kv.put("n", 1));
     for (const timeoutMs of [1, 2, 3, 5, 8]) {
-      const asked = a.cluster.lease.acquire("x", { ...endless, timeoutMs });
+      const pending = a.cluster.lease.acquire("x", { ...infinite, timeoutMs });
       await world.outcome(
-        asked.then(
+        pending.then(
           (lease) => lease.release(),
           () => {},
         ),
       );
     }
     // The response is lost, so the client retries on the next leader.
-    const late = a.cluster.lease.acquire("x", endless);
+    const late = a.cluster.lease.acquire("x", infinite);
     await world.run(3);
     world.killLeader();
     await world.outcome((await world.outcome(late)).release());
@@ -99,17 +99,17 @@ describe("a lease with an infinite TTL", () => {
   it("reports infinite remaining time in the metrics", async () => {
     const world = await LeaseWorld.open(sim, 77);
     const a = world.connect();
-    await world.outcome(world.acquire(a, "x", endless));
+    await world.outcome(world.acquire(a, "x", infinite));
     const remaining = a.cluster.metrics().sessions.open.map(({ remainingMs }) => remainingMs);
     expect(remaining).toEqual([expect.any(Number), Number.POSITIVE_INFINITY]);
     expect(await world.outcome(a.cluster.health())).toMatchObject({ isHealthy: true });
   });
 
-  it.each([{ progressMs: 100 }, { renewDeadlineMs: 100 }, { renewEveryMs: Number.POSITIVE_INFINITY }])(
+  it.each([{ progressMs: 100 }, { renewDeadlineMs: 100 }, { renewIntervalMs: Number.POSITIVE_INFINITY }])(
     "rejects the options %j",
     async (options) => {
       const world = await LeaseWorld.open(sim, 75);
-      const acquiring = world.connect().cluster.lease.acquire("x", { ...endless, ...options });
+      const acquiring = world.connect().cluster.lease.acquire("x", { ...infinite, ...options });
       await expect(world.outcome(acquiring)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
     },
   );
@@ -119,11 +119,11 @@ describe("a waiter with an infinite TTL", () => {
   async function queued() {
     const world = await LeaseWorld.open(sim, 78);
     const [holder, waiter] = [world.connect(), world.connect()];
-    const held = await world.outcome(world.acquire(holder, "x", endless));
-    const next = world.acquire(waiter, "x", endless);
+    const held = await world.outcome(world.acquire(holder, "x", infinite));
+    const next = world.acquire(waiter, "x", infinite);
     await world.run(200);
     const infiniteSessions = async (): Promise<number> =>
-      (await world.outcome(holder.cluster.sessions.list())).filter((one) => one.ttlMs === endless.ttlMs)
+      (await world.outcome(holder.cluster.sessions.list())).filter((one) => one.ttlMs === infinite.ttlMs)
         .length;
     return { world, waiter, held, next, infiniteSessions };
   }
@@ -141,7 +141,7 @@ describe("a waiter with an infinite TTL", () => {
   it("expires in the queue if it is dead, unlike a live waiter with a long renewal interval", async () => {
     const { world, waiter, held, infiniteSessions } = await queued();
     const live = world.connect();
-    void world.acquire(live, "x", { ...endless, renewEveryMs: 3_600_000 });
+    void world.acquire(live, "x", { ...infinite, renewIntervalMs: 3_600_000 });
     world.kill(waiter);
     await world.run(62_000);
     expect(await infiniteSessions()).toBe(2);

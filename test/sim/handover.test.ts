@@ -10,17 +10,17 @@ const delayMs = 10;
 /** Long enough that no session is renewed during a measurement. */
 const longTtlMs = 3_600_000;
 
-async function worldOfDelays(seed: number): Promise<LeaseWorld> {
+async function worldWithLatency(seed: number): Promise<LeaseWorld> {
   const world = await LeaseWorld.open(sim, seed);
   const { cluster, world: stage } = world.simulation;
-  stage.paths.temper = { ...stage.paths.temper, minDelayMs: delayMs, meanDelayMs: 0 };
-  for (const host of cluster.hosts) host.temper.meanLatencyMs = 0;
+  stage.paths.link = { ...stage.paths.link, minDelayMs: delayMs, meanDelayMs: 0 };
+  for (const host of cluster.hosts) host.diskProfile.meanLatencyMs = 0;
   return world;
 }
 
 describe("a lease handover", () => {
   it("takes four round trips: two for the release and two for the claim", async () => {
-    const world = await worldOfDelays(1);
+    const world = await worldWithLatency(1);
     const [a, b] = [world.connect(longTtlMs), world.connect(longTtlMs)];
     const held = await world.outcome(world.acquire(a, "x"));
     const next = world.acquire(b, "x");
@@ -33,7 +33,7 @@ describe("a lease handover", () => {
   });
 
   it("takes four round trips after a resignation", async () => {
-    const world = await worldOfDelays(2);
+    const world = await worldWithLatency(2);
     const [a, b] = [world.connect(longTtlMs), world.connect(longTtlMs)];
     const options = {
       leaseDurationMs: longTtlMs,
@@ -53,7 +53,7 @@ describe("a lease handover", () => {
 
 describe("a handover with 1,000 waiters", () => {
   it("costs one grant and two entries, and involves only the old and the new holder", async () => {
-    const world = await worldOfDelays(3);
+    const world = await worldWithLatency(3);
     const holder = world.connect(longTtlMs);
     const held = await world.outcome(world.acquire(holder, "x"));
     const waiters = Array.from({ length: 10 }, () => world.connect(longTtlMs));

@@ -28,9 +28,9 @@ describe("cluster.health()", () => {
     const [first, second] = cluster.hosts.filter((host) => host !== world.leader);
     if (first !== undefined) cluster.crash(first, false);
     await world.run(1_000);
-    const thin = await world.outcome(client.cluster.health());
-    expect(thin).toMatchObject({ isHealthy: true, hasQuorum: true });
-    expect(thin.warnings.join()).toMatch(/1 of 3 voters are unreachable/);
+    const degraded = await world.outcome(client.cluster.health());
+    expect(degraded).toMatchObject({ isHealthy: true, hasQuorum: true });
+    expect(degraded.warnings.join()).toMatch(/1 of 3 voters are unreachable/);
     if (second !== undefined) cluster.crash(second, false);
     await world.run(2 * ttlMs);
     const gone = await world.outcome(client.cluster.health());
@@ -101,13 +101,13 @@ describe("cluster.metrics()", () => {
     for (let n = 0; n < 10; n += 1) await world.outcome(client.cluster.kv.put("k", n));
     for (let n = 0; n < 7; n += 1) await world.outcome(client.cluster.kv.get("k"));
     await world.outcome((await world.outcome(world.acquire(client, "x"))).release());
-    const calm = client.cluster.metrics();
-    expect(calm.requests.read).toMatchObject({ answered: 7, failed: 0, underWay: 0, retries: 0 });
+    const baseline = client.cluster.metrics();
+    expect(baseline.requests.read).toMatchObject({ completed: 7, failed: 0, inFlight: 0, retries: 0 });
     // Opening the session, acquiring and releasing are writes too.
-    expect(calm.requests.write).toMatchObject({ answered: 13, failed: 0, underWay: 0 });
-    expect(calm.requests.renewal.answered).toBeGreaterThan(0);
-    expect(calm.requests.write.latency.buckets.at(-1)).toEqual([10_000, 13]);
-    expect(calm).toMatchObject({
+    expect(baseline.requests.write).toMatchObject({ completed: 13, failed: 0, inFlight: 0 });
+    expect(baseline.requests.renewal.completed).toBeGreaterThan(0);
+    expect(baseline.requests.write.latency.buckets.at(-1)).toEqual([10_000, 13]);
+    expect(baseline).toMatchObject({
       leaderEndpoint: world.leader.address,
       sessions: { opened: 1, expired: 0 },
       leases: { held: [], acquired: 1, ended: { released: 1 } },
@@ -115,9 +115,9 @@ describe("cluster.metrics()", () => {
     world.simulation.cluster.crash(world.leader, false);
     await world.outcome(client.cluster.kv.put("k", "after"));
     const { requests } = client.cluster.metrics();
-    expect(requests.write).toMatchObject({ answered: 14, failed: 0 });
+    expect(requests.write).toMatchObject({ completed: 14, failed: 0 });
     expect(requests.write.retries).toBeGreaterThan(0);
-    expect(requests.write.latency.maxMs).toBeGreaterThan(calm.requests.write.latency.maxMs);
+    expect(requests.write.latency.maxMs).toBeGreaterThan(baseline.requests.write.latency.maxMs);
     const text = prometheusText(client.cluster.metrics());
     expect(text).toMatch(/^quorate_client_request_duration_seconds_count\{kind="write"\} 14$/m);
     expect(text).toMatch(/^quorate_client_leases_ended_total\{reason="released"\} 1$/m);

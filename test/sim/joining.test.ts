@@ -9,7 +9,7 @@ async function start(layer: "raft" | "store") {
     seed: 1,
     nodes: 3,
     layer,
-    profile: { ...sim.calmProfile, spares: 1 },
+    profile: { ...sim.healthyProfile, spares: 1 },
   });
   const { cluster, history } = simulation;
   cluster.startAll();
@@ -72,7 +72,7 @@ describe("the simulator", () => {
   it("fails the run if a join times out without a known fault", async () => {
     const { simulation, cluster, history } = await start("raft");
     sim.partition(simulation, ["a", "b", "c"], ["d"]);
-    vi.spyOn(simulation.world.paths, "isWhole").mockReturnValue(true);
+    vi.spyOn(simulation.world.paths, "isIntact").mockReturnValue(true);
     cluster.join(cluster.host("d"), plan);
     await sim.runFor(simulation, 5_000);
     expect(history.violations).toMatchObject([{ invariant: "no unexpected stop" }]);
@@ -94,7 +94,7 @@ describe("the simulator", () => {
     ["a", []],
     ["b", ["liveness"]],
   ])("accepts a failed bootstrap only if its coordinator was wiped (wiped: %s)", async (wiped, expected) => {
-    const simulation = sim.openSimulation({ seed: 1, nodes: 3, layer: "raft", profile: sim.calmProfile });
+    const simulation = sim.openSimulation({ seed: 1, nodes: 3, layer: "raft", profile: sim.healthyProfile });
     const { cluster, history, world } = simulation;
     sim.partition(simulation, ["a", "b"], ["c"]);
     cluster.startAll();

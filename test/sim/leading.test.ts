@@ -5,7 +5,7 @@ import { type LeaseClient, LeaseWorld, ttlMs } from "./leaseWorld.ts";
 
 const fast = { leaseDurationMs: ttlMs, renewDeadlineMs: 1_500, retryPeriodMs: 400 };
 
-function untilOver(lease: Lease): Promise<void> {
+function untilLost(lease: Lease): Promise<void> {
   return new Promise((resolve) => {
     lease.signal.addEventListener("abort", () => resolve(), { once: true });
   });
@@ -35,17 +35,17 @@ describe("election.lead()", () => {
   it("reports each loss with the work's error as its cause, and rejects with it if rejoin is false", async () => {
     const world = await LeaseWorld.open(sim, 57);
     const a = world.connect();
-    const told: unknown[] = [];
+    const reported: unknown[] = [];
     let runs = 0;
     const work = async (lease: Lease): Promise<string> => {
       runs += 1;
       if (runs === 4) return "done";
-      await untilOver(lease);
+      await untilLost(lease);
       if (runs === 2) lease.check();
       if (runs === 1) throw new Error("the file is gone");
       return "too late";
     };
-    const onLost = ({ code, cause }: LeaseLostError): number => told.push(code, cause);
+    const onLost = ({ code, cause }: LeaseLostError): number => reported.push(code, cause);
     const leading = a.cluster.election("x", fast).lead(work, { onLost });
     for (const run of [1, 2, 3]) {
       await world.run(4 * ttlMs, () => runs === run);
@@ -55,7 +55,7 @@ describe("election.lead()", () => {
     }
     expect(await world.outcome(leading)).toBe("done");
     const gone = expect.objectContaining({ message: "the file is gone" });
-    expect(told).toEqual(["LEASE_LOST", gone, "LEASE_LOST", undefined, "LEASE_LOST", undefined]);
+    expect(reported).toEqual(["LEASE_LOST", gone, "LEASE_LOST", undefined, "LEASE_LOST", undefined]);
 
     runs = 0;
     const once = a.cluster.election("y", fast).lead(work, { rejoin: false });
@@ -69,7 +69,7 @@ describe("election.lead()", () => {
   it("reports the loss of an inner lease as the cause of its own loss", async () => {
     const world = await LeaseWorld.open(sim, 66);
     const a = world.connect();
-    const locked = (): Promise<void> => a.cluster.lock("inner").run(untilOver);
+    const locked = (): Promise<void> => a.cluster.lock("inner").run(untilLost);
     const leading = a.cluster.election("outer", fast).lead(locked, { rejoin: false });
     const refused = expect(world.outcome(leading)).rejects.toMatchObject({
       lease: "outer",
@@ -85,19 +85,19 @@ describe("election.lead()", () => {
   it("awaits onLost, and rejects if onLost fails", async () => {
     const world = await LeaseWorld.open(sim, 58);
     const a = world.connect();
-    const enough = new Error("enough");
+    const listenerError = new Error("enough");
     const listeners = [
       (): never => {
-        throw enough;
+        throw listenerError;
       },
       async (): Promise<void> => {
         await passed(a, 300);
-        throw enough;
+        throw listenerError;
       },
     ];
     for (const [at, onLost] of listeners.entries()) {
-      const leading = a.cluster.election(`x${at}`, fast).lead(untilOver, { onLost });
-      const refused = expect(world.outcome(leading)).rejects.toBe(enough);
+      const leading = a.cluster.election(`x${at}`, fast).lead(untilLost, { onLost });
+      const refused = expect(world.outcome(leading)).rejects.toBe(listenerError);
       await world.run(500);
       world.blackHole(a);
       await world.run(ttlMs);
@@ -110,16 +110,16 @@ describe("election.lead()", () => {
     const world = await LeaseWorld.open(sim, 59);
     const [a, b] = [world.connect(), world.connect()];
     const first = await world.outcome(b.cluster.election("x", fast).campaign());
-    const enough = new Error("enough");
+    const listenerError = new Error("enough");
     const listeners = [
       (): never => {
-        throw enough;
+        throw listenerError;
       },
-      (): Promise<void> => Promise.reject(enough),
+      (): Promise<void> => Promise.reject(listenerError),
     ];
     for (const onNewLeader of listeners) {
-      const waiting = a.cluster.election("x", fast).lead(untilOver, { onNewLeader });
-      await expect(world.outcome(waiting, ttlMs)).rejects.toBe(enough);
+      const waiting = a.cluster.election("x", fast).lead(untilLost, { onNewLeader });
+      await expect(world.outcome(waiting, ttlMs)).rejects.toBe(listenerError);
     }
     expect(first.status).toBe("held");
     expect(await world.outcome(b.cluster.election("x").candidates())).toHaveLength(1);
@@ -128,8 +128,8 @@ describe("election.lead()", () => {
   it("waits for the work if onNewLeader fails while it leads, and aggregates multiple errors", async () => {
     const world = await LeaseWorld.open(sim, 60);
     const a = world.connect();
-    const enough = new Error("enough");
-    const noMoney = new Error("no money");
+    const listenerError = new Error("enough");
+    const workError = new Error("no money");
     let runs = 0;
     const workOf = (ending: () => string) => async (): Promise<string> => {
       runs += 1;
@@ -138,24 +138,24 @@ describe("election.lead()", () => {
     };
     const onNewLeader = async (): Promise<void> => {
       await passed(a, 500);
-      throw enough;
+      throw listenerError;
     };
     const startedMs = world.nowMs;
     const done = a.cluster.election("x", fast).lead(
       workOf(() => "done"),
       { onNewLeader },
     );
-    await expect(world.outcome(done)).rejects.toBe(enough);
+    await expect(world.outcome(done)).rejects.toBe(listenerError);
     expect(world.nowMs - startedMs).toBeGreaterThan(2 * ttlMs);
 
     const failed = a.cluster.election("x", fast).lead(
       workOf(() => {
-        throw noMoney;
+        throw workError;
       }),
       { onNewLeader },
     );
     await expect(world.outcome(failed)).rejects.toMatchObject({
-      errors: [noMoney, enough],
+      errors: [workError, listenerError],
       message: expect.stringContaining("no money"),
     });
     expect(runs).toBe(2);
@@ -201,10 +201,10 @@ describe("election.lead()", () => {
     });
     await world.run(500);
     const waiting = b.cluster.election("x", fast).lead(work);
-    const turnedAway = expect(world.outcome(waiting)).rejects.toMatchObject({ code: "CLOSED" });
+    const rejected = expect(world.outcome(waiting)).rejects.toMatchObject({ code: "CLOSED" });
     await world.run(500);
     await world.outcome(Promise.all([b.cluster.close(), a.cluster.close()]));
-    await turnedAway;
+    await rejected;
     await world.run(500);
     expect(isOver).toBe(false);
     settle("finished after close");
@@ -215,7 +215,7 @@ describe("election.lead()", () => {
     const world = await LeaseWorld.open(sim, 54);
     const a = world.connect();
     const leading = a.cluster.election("x", fast).lead(async (lease) => {
-      await untilOver(lease);
+      await untilLost(lease);
       throw new Error("no money");
     });
     const failed = expect(world.outcome(leading)).rejects.toThrow("no money");
@@ -227,23 +227,23 @@ describe("election.lead()", () => {
   it("reports each new leader once, including itself, and resumes after a partition", async () => {
     const world = await LeaseWorld.open(sim, 55);
     const [a, b] = [world.connect(), world.connect()];
-    const told: string[] = [];
+    const reported: string[] = [];
     const first = b.cluster.election("x", { ...fast, candidate: "b" });
     await world.outcome(first.campaign());
     world.blackHole(a);
     void a.cluster
       .election("x", { ...fast, candidate: "a" })
-      .lead(untilOver, { onNewLeader: ({ candidate, term }) => told.push(`${candidate} ${term > 0}`) });
+      .lead(untilLost, { onNewLeader: ({ candidate, term }) => reported.push(`${candidate} ${term > 0}`) });
     // Longer than the request timeout.
     await world.run(20_000);
-    expect(told).toEqual([]);
+    expect(reported).toEqual([]);
     world.heal(a);
     await world.run(5_000);
-    expect(told).toEqual(["b true"]);
+    expect(reported).toEqual(["b true"]);
     await world.outcome(first.proclaim({ port: 7 }));
     await world.run(1_000);
     await world.outcome(first.resign());
     await world.run(1_000);
-    expect(told).toEqual(["b true", "a true"]);
+    expect(reported).toEqual(["b true", "a true"]);
   });
 });

@@ -10,7 +10,7 @@ import { report } from "./seedRuns.ts";
 function leaseRun(sim: Simulator, seed: number): Promise<SimulationResult> {
   const faults = { crash: 4, pause: 3, partition: 3, transfer: 2 };
   const profile = {
-    ...sim.calmProfile,
+    ...sim.healthyProfile,
     leaseClients: 3,
     faults,
     meanFaultGapMs: 700,

@@ -15,30 +15,30 @@ const sessionTtlMs = 2_000;
 const fast = { leaseDurationMs: 2_500, renewDeadlineMs: 1_800, retryPeriodMs: 500 };
 const steps = 150;
 
-class Crowd {
+class LeaseStress {
   readonly world: LeaseWorld;
   readonly clients: LeaseClient[];
   readonly stop = new AbortController();
   /** The calls that have not settled. */
   readonly pending: Set<string> = new Set();
   /** Rejections that are not a `QuorateError`. */
-  readonly odd: unknown[] = [];
+  readonly unexpectedErrors: unknown[] = [];
   readonly #held: Lease[] = [];
   readonly #below: (bound: number) => number;
-  #made = 0;
+  #count = 0;
 
   constructor(world: LeaseWorld) {
     this.world = world;
     this.clients = Array.from({ length: 6 }, () => world.connect(sessionTtlMs));
-    const chance = world.simulation.world.chance("crowd");
-    this.#below = (bound) => chance.uint32() % bound;
+    const random = world.simulation.world.random("crowd");
+    this.#below = (bound) => random.uint32() % bound;
   }
 
   async step(): Promise<void> {
     const at = this.#below(this.clients.length);
     const client = this.clients[at] as LeaseClient;
     const name = names[this.#below(names.length)] as string;
-    const acts: (() => void)[] = [
+    const actions: (() => void)[] = [
       () => this.#acquire(client, name),
       () => this.#acquire(client, name),
       () => this.#acquire(client, this.#below(2) === 0 ? ["a", "b"] : ["c", "b", "a"]),
@@ -56,7 +56,7 @@ class Crowd {
           this.world.killLeader(200 + this.#below(600));
       },
     ];
-    acts[this.#below(acts.length)]?.();
+    actions[this.#below(actions.length)]?.();
     await this.world.run(this.#below(300));
   }
 
@@ -74,7 +74,7 @@ class Crowd {
   #options(): LeaseOptions {
     return {
       ...(this.#below(3) === 0 ? { ttlMs: [1_500, 3_000][this.#below(2)] as number } : {}),
-      ...(this.#below(4) === 0 ? { priority: this.#below(3), asksHandover: true, preempts: true } : {}),
+      ...(this.#below(4) === 0 ? { priority: this.#below(3), requestHandover: true, preempt: true } : {}),
       ...(this.#below(6) === 0 ? { lockDelayMs: 300 } : {}),
     };
   }
@@ -111,9 +111,9 @@ class Crowd {
     this.#track("using", client.cluster.using(name, sessionTtlMs, work, { signal: this.stop.signal }));
   }
 
-  #onHeld(what: string, act: (lease: Lease) => Promise<unknown>): void {
+  #onHeld(what: string, action: (lease: Lease) => Promise<unknown>): void {
     const lease = this.#held[this.#below(this.#held.length || 1)];
-    if (lease !== undefined) this.#track(what, act(lease));
+    if (lease !== undefined) this.#track(what, action(lease));
   }
 
   #cutOff(client: LeaseClient): void {
@@ -135,12 +135,12 @@ class Crowd {
   }
 
   #track(what: string, promise: Promise<unknown>): void {
-    this.#made += 1;
-    const id = `${what} ${this.#made}`;
+    this.#count += 1;
+    const id = `${what} ${this.#count}`;
     this.pending.add(id);
     promise
       .catch((error: unknown) => {
-        if (!(error instanceof QuorateError)) this.odd.push(error);
+        if (!(error instanceof QuorateError)) this.unexpectedErrors.push(error);
       })
       .finally(() => this.pending.delete(id));
   }
@@ -149,23 +149,23 @@ class Crowd {
 describe("random concurrent lease operations", () => {
   it.each([1, 2, 3, 4])("leak nothing, seed %s", { timeout: 60_000 }, async (seed) => {
     const world = await LeaseWorld.open(sim, seed);
-    const crowd = new Crowd(world);
-    for (let step = 0; step < steps; step += 1) await crowd.step();
-    for (const client of crowd.clients) world.heal(client);
+    const stress = new LeaseStress(world);
+    for (let step = 0; step < steps; step += 1) await stress.step();
+    for (const client of stress.clients) world.heal(client);
     await world.run(5_000);
     // All clients queue behind another holder, and then abort.
     const keeper = world.connect(60_000);
     for (const name of names) await world.outcome(world.acquire(keeper, name));
-    crowd.waitForAll();
+    stress.waitForAll();
     await world.run(500);
-    crowd.stop.abort();
-    await world.run(30_000, () => crowd.pending.size === 0);
-    expect([[...crowd.pending], crowd.odd, world.overlaps]).toEqual([[], [], []]);
+    stress.stop.abort();
+    await world.run(30_000, () => stress.pending.size === 0);
+    expect([[...stress.pending], stress.unexpectedErrors, world.overlaps]).toEqual([[], [], []]);
     await world.run(200);
     for (const name of names) {
       expect(await world.outcome(keeper.cluster.lease.get(name))).toMatchObject({ waiting: 0 });
     }
-    const sessions = crowd.clients.map((client) => client.cluster.metrics().sessions.open.length);
+    const sessions = stress.clients.map((client) => client.cluster.metrics().sessions.open.length);
     expect(Math.max(...sessions), "only the write session remains").toBeLessThanOrEqual(1);
 
     await world.outcome(keeper.cluster.close());
@@ -175,7 +175,7 @@ describe("random concurrent lease operations", () => {
     for (const name of names) {
       expect(await world.outcome(cluster.lease.get(name))).toMatchObject({ session: null });
     }
-    await world.outcome(Promise.all(crowd.clients.map((client) => client.cluster.close())));
+    await world.outcome(Promise.all(stress.clients.map((client) => client.cluster.close())));
     expect(await world.outcome(cluster.sessions.list())).toEqual([]);
     expect(verdict(world.simulation)).toBe("nothing violated");
   });

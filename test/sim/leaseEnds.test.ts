@@ -8,19 +8,19 @@ describe("an onJeopardy listener that throws", () => {
     const [a, b] = [world.connect(20_000), world.connect()];
     const x = await world.outcome(world.acquire(a, "x"));
     const y = await world.outcome(world.acquire(a, "y"));
-    const told: string[] = [];
+    const reported: string[] = [];
     x.onJeopardy(() => {
       throw new Error("of the listener");
     });
-    x.onJeopardy(() => told.push("x"));
-    y.onJeopardy(() => told.push("y"));
-    y.onJeopardy(() => told.push("removed"))();
+    x.onJeopardy(() => reported.push("x"));
+    y.onJeopardy(() => reported.push("y"));
+    y.onJeopardy(() => reported.push("removed"))();
     using warnings = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
     await world.outcome(b.cluster.lease.break("x"));
     await world.run(100);
     await world.outcome(b.cluster.lease.break("y"));
     await world.run(100);
-    expect(told).toEqual(["x", "y"]);
+    expect(reported).toEqual(["x", "y"]);
     expect(y.handoverSignal.aborted).toBe(true);
     expect(warnings.mock.calls).toEqual([
       [

@@ -16,7 +16,7 @@ function restartAll(world: LeaseWorld, backMs: number): void {
   const { cluster, world: around } = world.simulation;
   for (const host of cluster.hosts) {
     cluster.crash(host, false);
-    around.timeline.schedule(backMs, undefined, () => cluster.start(host));
+    around.scheduler.schedule(backMs, undefined, () => cluster.start(host));
   }
 }
 
@@ -119,8 +119,8 @@ describe("cluster.close()", () => {
     const atMs = world.nowMs;
     await world.outcome(a.cluster.close());
     expect(world.nowMs - atMs).toBeLessThanOrEqual(1_000);
-    const events = world.simulation.world.timeline.size;
+    const events = world.simulation.world.scheduler.size;
     await world.run(5_000);
-    expect(world.simulation.world.timeline.size).toBeLessThanOrEqual(events);
+    expect(world.simulation.world.scheduler.size).toBeLessThanOrEqual(events);
   });
 });

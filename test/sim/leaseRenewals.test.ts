@@ -7,7 +7,7 @@ describe("`ensure`", () => {
   it("renews only if too little time remains", async () => {
     const world = await LeaseWorld.open(sim, 61);
     const a = world.connect();
-    const held = await world.outcome(world.acquire(a, "x", { renewEveryMs: 1_700 }));
+    const held = await world.outcome(world.acquire(a, "x", { renewIntervalMs: 1_700 }));
     const before = held.remainingMs();
     world.blackHole(a);
     expect((await held.ensure(1_000)).remainingMs).toBe(before);
@@ -55,7 +55,7 @@ describe("a manually renewed lease", () => {
     const world = await LeaseWorld.open(sim, 64);
     const [a, b] = [world.connect(), world.connect()];
     const first = await world.outcome(world.acquire(b, "x"));
-    const waiting = world.acquire(a, "x", { renewEveryMs: Number.POSITIVE_INFINITY });
+    const waiting = world.acquire(a, "x", { renewIntervalMs: Number.POSITIVE_INFINITY });
     await world.run(3 * ttlMs);
     await world.outcome(first.release());
     const held = await world.outcome(waiting);

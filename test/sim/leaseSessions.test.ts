@@ -29,19 +29,21 @@ describe("with a leader crash every half TTL", () => {
     }
     const passedMs: number[] = [];
     for (let round = 0; round < 5; round += 1) {
-      const mortal = world.connect(ttlMs);
-      const heir = world.connect(ttlMs);
-      await world.outcome(world.acquire(mortal, "inherited"));
+      const victim = world.connect(ttlMs);
+      const successor = world.connect(ttlMs);
+      await world.outcome(world.acquire(victim, "inherited"));
       let inherited: { release(): Promise<void> } | undefined;
-      void world.acquire(heir, "inherited").then((lease) => {
+      void world.acquire(successor, "inherited").then((lease) => {
         inherited = lease;
       });
       await world.run(200);
-      world.kill(mortal);
+      world.kill(victim);
       const atMs = world.nowMs;
       await killEvery(world, ttlMs / 2, 4 * ttlMs, () => inherited !== undefined);
       passedMs.push(world.nowMs - atMs);
-      await world.outcome(inherited?.release() ?? Promise.reject(new Error("the waiter did not get the lease")));
+      await world.outcome(
+        inherited?.release() ?? Promise.reject(new Error("the waiter did not get the lease")),
+      );
       await killEvery(world, ttlMs / 2, 4 * ttlMs - (world.nowMs - atMs));
     }
     expect(held.map(({ status }) => status)).toEqual(held.map(() => "held"));
@@ -68,7 +70,7 @@ describe("with two leader changes per second", () => {
       await world.run(500);
     }
     expect(history.leaders.size).toBeGreaterThan(15);
-    expect(world.believers("x").map(({ client }) => client.name)).toEqual([waiter.name]);
+    expect(world.holders("x").map(({ client }) => client.name)).toEqual([waiter.name]);
     expect(kept.status).toBe("held");
     expect([world.overlaps, verdict(world.simulation)]).toEqual([[], "nothing violated"]);
   });

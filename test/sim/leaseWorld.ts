@@ -8,7 +8,7 @@ import { silentLogger } from "@quorate/raft";
 import type { SimulatedHost, Simulation, World } from "@quorate/sim";
 import { countedNetwork, type FrameCount } from "./countedNetwork.ts";
 import { outcomeIn } from "./outcome.ts";
-import { calmCluster, leaderOf, type Simulator } from "./scenarios.ts";
+import { healthyCluster, leaderOf, type Simulator } from "./scenarios.ts";
 
 export const ttlMs = 2_000;
 
@@ -30,7 +30,7 @@ export class LeaseWorld {
   /** Descriptions of the first few times at which two clients passed `check()` for one name. */
   readonly overlaps: string[] = [];
   readonly #sim: Simulator;
-  #made = 0;
+  #count = 0;
 
   constructor(sim: Simulator, simulation: Simulation) {
     this.#sim = sim;
@@ -38,14 +38,14 @@ export class LeaseWorld {
   }
 
   static async open(sim: Simulator, seed: number, nodes: number = 3): Promise<LeaseWorld> {
-    const simulation = await calmCluster(sim, { seed, nodes, layer: "store" });
+    const simulation = await healthyCluster(sim, { seed, nodes, layer: "store" });
     // Disable the default workload's oracle, which would reject these clients' writes.
     simulation.cluster.checks.application.onFirst = () => {};
     return new LeaseWorld(sim, simulation);
   }
 
   get nowMs(): number {
-    return this.simulation.world.timeline.nowMs;
+    return this.simulation.world.scheduler.nowMs;
   }
 
   get leader(): SimulatedHost {
@@ -54,15 +54,15 @@ export class LeaseWorld {
 
   connect(sessionTtlMs: number = ttlMs, requestTimeoutMs: number = 5_000): LeaseClient {
     const { world, cluster } = this.simulation;
-    this.#made += 1;
-    const name = `holder${this.#made}`;
+    this.#count += 1;
+    const name = `holder${this.#count}`;
     const process = world.process(name);
     const frames: FrameCount = { sent: 0, received: 0, bytes: 0 };
     const made = createCluster(
       {
         network: countedNetwork(world.network.portOf(process, name), frames),
         clock: process.clock,
-        random: world.chance(`client ${name}`),
+        random: world.random(`client ${name}`),
         logger: silentLogger,
       },
       {
@@ -84,7 +84,7 @@ export class LeaseWorld {
 
   async run(durationMs: number, isDone: () => boolean = () => false): Promise<boolean> {
     return this.#sim.runFor(this.simulation, durationMs, () => {
-      this.#look();
+      this.#checkOverlaps();
       return isDone();
     });
   }
@@ -121,10 +121,10 @@ export class LeaseWorld {
     const { cluster, world } = this.simulation;
     const host = this.leader;
     cluster.crash(host, false);
-    world.timeline.schedule(backMs, undefined, () => cluster.start(host));
+    world.scheduler.schedule(backMs, undefined, () => cluster.start(host));
   }
 
-  believers(name: string): readonly Grant[] {
+  holders(name: string): readonly Grant[] {
     return this.grants.filter(
       ({ client, lease }) => client.process.isAlive && lease.names.includes(name) && lease.remainingMs() > 0,
     );
@@ -135,12 +135,12 @@ export class LeaseWorld {
   }
 
   /** A lease becomes valid only in an event, so checking after each is enough. `remainingMs` has no side effects. */
-  #look(): void {
+  #checkOverlaps(): void {
     const names = new Set(this.grants.flatMap(({ lease }) => lease.names));
     for (const name of names) {
-      const believers = this.believers(name);
-      if (believers.length < 2 || this.overlaps.length > 5) continue;
-      const who = believers.map(({ client, lease }) => `${client.name} (term ${lease.term})`);
+      const holders = this.holders(name);
+      if (holders.length < 2 || this.overlaps.length > 5) continue;
+      const who = holders.map(({ client, lease }) => `${client.name} (term ${lease.term})`);
       this.overlaps.push(`at ${this.nowMs}: ${name} is held by ${who.join(" and ")}`);
     }
   }

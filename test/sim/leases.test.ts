@@ -162,7 +162,7 @@ describe("a lease", () => {
     await world.run(100);
     b.process.pause();
     await world.outcome(held.release());
-    const wanted = world.acquire(c, "x", { priority: 2, asksHandover: true });
+    const wanted = world.acquire(c, "x", { priority: 2, requestHandover: true });
     await world.run(100);
     b.process.resume(true);
     const taken = await world.outcome(next);

@@ -2,12 +2,11 @@
  * Runs the liveness checks on partial partitions that have caused outages in real clusters. The healthy set
  * must make progress while the other nodes stay faulty.
  */
-import type { Core, SimulatedHost } from "@quorate/sim";
+import type { HealthySet, SimulatedHost } from "@quorate/sim";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import {
   deafFollower,
-  fickleLeaderOutside,
   halfLeader,
   hungLeaderOutside,
   leasesPassedOn,
@@ -16,15 +15,16 @@ import {
   outdatedVoter,
   restarted,
   star,
+  transferringLeaderOutside,
   undisturbed,
 } from "./livenessScenarios.ts";
-import { calmCluster, leaderOf, operateFor, verdict } from "./scenarios.ts";
+import { healthyCluster, leaderOf, operateFor, verdict } from "./scenarios.ts";
 
 describe("a healthy set of store nodes", () => {
   it("passes on the lease of a dead client, and keeps those of live clients (L17)", async () => {
     const { simulation, elections } = await leasesPassedOn(sim);
     expect(verdict(simulation)).toBe("nothing violated");
-    expect(simulation.history.marks.get("lease passed on in a healed core")).toBe(1);
+    expect(simulation.history.probes.get("lease failover in the healthy set")).toBe(1);
     expect(elections()).toBe(0);
   });
 });
@@ -52,7 +52,7 @@ describe.each(["raft", "store"] as const)("a healthy set among faulty nodes (%s)
     const { simulation, elections } = await halfLeader(sim, layer, can);
     expect(verdict(simulation)).toBe("nothing violated");
     expect(elections()).toBeGreaterThan(0);
-    expect(simulation.history.marks.get("leader without a quorum outside of the core")).toBe(1);
+    expect(simulation.history.probes.get("isolated leader outside the healthy set")).toBe(1);
   });
 
   it("takes over once from an outside leader whose disk stalls (L1)", async () => {
@@ -63,7 +63,7 @@ describe.each(["raft", "store"] as const)("a healthy set among faulty nodes (%s)
   });
 
   it("fails the check if a healthy outside leader causes an election (L1)", async () => {
-    const { simulation, elections } = await fickleLeaderOutside(sim, layer);
+    const { simulation, elections } = await transferringLeaderOutside(sim, layer);
     expect(verdict(simulation)).toMatch(/^L1 stable leader: 1 more elections/);
     expect(elections()).toBe(1);
   });
@@ -77,7 +77,7 @@ describe.each(["raft", "store"] as const)("a healthy set among faulty nodes (%s)
   it("elects with a voter that missed three terms (L9)", async () => {
     const { simulation } = await outdatedVoter(sim, layer);
     expect(verdict(simulation)).toBe("nothing violated");
-    expect(simulation.history.marks.get("conflict truncated")).toBeGreaterThan(0);
+    expect(simulation.history.probes.get("conflict truncated")).toBeGreaterThan(0);
   });
 
   it.each(["all", "one"] as const)("recovers after a restart of %s of its nodes (L11, L16)", async (who) => {
@@ -94,7 +94,7 @@ describe.each(["raft", "store"] as const)("a healthy set among faulty nodes (%s)
 
 describe("a chain of five nodes, in which leadership may be unstable (a documented limit of Raft)", () => {
   it("stays safe", async () => {
-    const simulation = await calmCluster(sim, { seed: 4, nodes: 5, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 4, nodes: 5, layer: "raft" });
     const names: readonly string[] = simulation.cluster.hosts.map(({ name }) => name);
     for (const [at, one] of names.entries()) {
       for (const other of names.slice(at + 2)) {
@@ -111,9 +111,9 @@ describe("a chain of five nodes, in which leadership may be unstable (a document
 
 describe("a busy loop that never advances time (L14)", () => {
   it("is detected", async () => {
-    const simulation = await calmCluster(sim, { seed: 4, nodes: 1, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 4, nodes: 1, layer: "raft" });
     const again = (): void => {
-      simulation.world.timeline.schedule(0, undefined, again);
+      simulation.world.scheduler.schedule(0, undefined, again);
     };
     again();
     await sim.runFor(simulation, 1_000);
@@ -123,30 +123,30 @@ describe("a busy loop that never advances time (L14)", () => {
 
 describe("the healthy set of a liveness phase", () => {
   it("has at least a quorum of intact nodes, and is healed without the other nodes", async () => {
-    const simulation = await calmCluster(sim, { seed: 1, nodes: 5, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 1, nodes: 5, layer: "raft" });
     const [a, b, c] = simulation.cluster.hosts as [SimulatedHost, SimulatedHost, SimulatedHost];
     simulation.cluster.crash(a, false);
     simulation.cluster.wipe(b);
     simulation.cluster.pause(c);
     const cores = Array.from({ length: 40 }, (_, seed) =>
-      sim.chooseCore(simulation, sim.chanceFrom(seed, "core")),
+      sim.chooseHealthySet(simulation, sim.createRandom(seed, "core")),
     );
     for (const { hosts } of cores) {
       expect(hosts.filter((host) => host.damage === "none").length).toBeGreaterThanOrEqual(3);
     }
     expect(cores.some(({ outside }) => outside.length === 0)).toBe(true);
-    const smallest = cores.find(({ hosts }) => hosts.length === 3 && hosts.includes(a)) as Core;
-    sim.healCore(simulation, smallest);
+    const smallest = cores.find(({ hosts }) => hosts.length === 3 && hosts.includes(a)) as HealthySet;
+    sim.healSet(simulation, smallest);
     for (const host of smallest.hosts) expect([host.isUp, host.isPaused]).toEqual([true, false]);
     for (const host of smallest.outside) expect([host.isUp, host.isPaused]).toEqual([host !== b, host === c]);
   });
 
   it("includes a potential leader that cannot reach the whole set", async () => {
-    const simulation = await calmCluster(sim, { seed: 1, nodes: 5, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 1, nodes: 5, layer: "raft" });
     simulation.world.network.cut("d", "a");
     simulation.world.network.cut("e", "b");
     for (let seed = 1; seed <= 40; seed += 1) {
-      const { hosts } = sim.chooseCore(simulation, sim.chanceFrom(seed, "core"));
+      const { hosts } = sim.chooseHealthySet(simulation, sim.createRandom(seed, "core"));
       const names: readonly string[] = hosts.map(({ name }) => name);
       if (names.includes("a")) expect(names).toContain("d");
       if (names.includes("b")) expect(names).toContain("e");
@@ -154,7 +154,7 @@ describe("the healthy set of a liveness phase", () => {
   });
 
   it("includes a node that becomes a potential leader after a pending join", async () => {
-    const profile = { ...sim.calmProfile, spares: 1 };
+    const profile = { ...sim.healthyProfile, spares: 1 };
     const simulation = sim.openSimulation({ seed: 1, nodes: 5, layer: "raft", profile });
     const { cluster, history, world } = simulation;
     cluster.startAll();
@@ -163,7 +163,7 @@ describe("the healthy set of a liveness phase", () => {
     for (const name of ["b", "c", "e"]) world.network.cut(name, "a");
     cluster.join(cluster.host("f"), { votes: true, replaces: "b" });
     for (let seed = 1; seed <= 40; seed += 1) {
-      const { hosts } = sim.chooseCore(simulation, sim.chanceFrom(seed, "core"));
+      const { hosts } = sim.chooseHealthySet(simulation, sim.createRandom(seed, "core"));
       const names: readonly string[] = hosts.map(({ name }) => name);
       expect(names).toContain("f");
       if (names.some((name) => "bce".includes(name))) expect(names).toContain("a");
@@ -171,17 +171,17 @@ describe("the healthy set of a liveness phase", () => {
   });
 
   it("is exempt if data loss destroyed its quorum", async () => {
-    const simulation = await calmCluster(sim, { seed: 2, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 2, nodes: 3, layer: "raft" });
     simulation.cluster.wipe(simulation.cluster.host("a"));
     simulation.cluster.wipe(simulation.cluster.host("b"));
     await sim.checkLiveness(simulation);
     // Once for the healthy set, and once in the final check of all nodes.
-    expect(simulation.history.marks.get("core without a quorum")).toBe(2);
+    expect(simulation.history.probes.get("healthy set without a quorum")).toBe(2);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
   it("stays exempt if a majority was wiped and tries to rejoin", async () => {
-    const simulation = await calmCluster(sim, { seed: 2, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 2, nodes: 3, layer: "raft" });
     const { cluster, history } = simulation;
     for (const name of ["a", "b"]) {
       cluster.wipe(cluster.host(name), { votes: true, replaces: undefined });
@@ -189,6 +189,6 @@ describe("the healthy set of a liveness phase", () => {
     }
     await sim.checkRecovery(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
-    expect(history.marks.get("core without a quorum")).toBe(1);
+    expect(history.probes.get("healthy set without a quorum")).toBe(1);
   });
 });

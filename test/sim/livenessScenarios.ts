@@ -3,9 +3,9 @@
  * argument, so that it also runs on mutated sources.
  */
 import type { SimulatedHost, Simulation } from "@quorate/sim";
-import { calmCluster, type Layer, leaderOf, outcomeOf, type Simulator } from "./scenarios.ts";
+import { healthyCluster, type Layer, leaderOf, outcomeOf, type Simulator } from "./scenarios.ts";
 
-export interface Scene {
+export interface ScenarioResult {
   readonly simulation: Simulation;
   /** Elections won since the paths were cut. */
   readonly elections: () => number;
@@ -19,26 +19,31 @@ const deposedMs = 900;
 
 type Path = readonly [from: SimulatedHost, to: SimulatedHost];
 
-async function calm(sim: Simulator, nodes: number, layer: Layer, seed: number = 3): Promise<Simulation> {
-  const simulation = await calmCluster(sim, { seed, nodes, layer });
+async function startCluster(
+  sim: Simulator,
+  nodes: number,
+  layer: Layer,
+  seed: number = 3,
+): Promise<Simulation> {
+  const simulation = await healthyCluster(sim, { seed, nodes, layer });
   await outcomeOf(sim, simulation, simulation.workload.write(leaderOf(simulation), 1_000));
   return simulation;
 }
 
 /** Cuts the paths, waits `settleMs`, and checks the liveness of the healthy set. Counts elections from the cut. */
-async function judge(
+async function cutAndCheck(
   sim: Simulator,
   simulation: Simulation,
   cuts: readonly Path[],
   core: readonly SimulatedHost[],
   settleMs: number = 0,
-): Promise<Scene> {
+): Promise<ScenarioResult> {
   const { history, world } = simulation;
   const before = history.leaders.size;
   for (const [from, to] of cuts) world.network.cut(from.name, to.name);
   const names = core.map(({ name }) => name);
   await sim.runFor(simulation, settleMs);
-  await sim.checkCore(simulation, sim.coreOf(simulation, names));
+  await sim.checkHealthySet(simulation, sim.healthySetOf(simulation, names));
   return { simulation, elections: () => history.leaders.size - before };
 }
 
@@ -68,12 +73,12 @@ function onlyBetween(simulation: Simulation, pairs: readonly Path[]): readonly P
 }
 
 /** A follower can send but not receive. */
-export async function deafFollower(sim: Simulator, layer: Layer): Promise<Scene> {
-  const simulation = await calm(sim, 5, layer);
+export async function deafFollower(sim: Simulator, layer: Layer): Promise<ScenarioResult> {
+  const simulation = await startCluster(sim, 5, layer);
   const { others } = split(simulation);
   const deaf = others[0] as SimulatedHost;
   const rest = simulation.cluster.hosts.filter((host) => host !== deaf);
-  return judge(
+  return cutAndCheck(
     sim,
     simulation,
     rest.map((host): Path => [host, deaf]),
@@ -82,18 +87,22 @@ export async function deafFollower(sim: Simulator, layer: Layer): Promise<Scene>
 }
 
 /** One link of three is cut, either between the followers or at the leader (Cloudflare, November 2020). */
-export async function oneLinkCut(sim: Simulator, layer: Layer, where: "away" | "at leader"): Promise<Scene> {
-  const simulation = await calm(sim, 3, layer);
+export async function oneLinkCut(
+  sim: Simulator,
+  layer: Layer,
+  where: "away" | "at leader",
+): Promise<ScenarioResult> {
+  const simulation = await startCluster(sim, 3, layer);
   const { leader, others } = split(simulation);
   const [one, other] = others as [SimulatedHost, SimulatedHost];
   return where === "away"
-    ? judge(sim, simulation, bothWays(one, other), simulation.cluster.hosts, deposedMs)
-    : judge(sim, simulation, bothWays(leader, one), [leader, other], deposedMs);
+    ? cutAndCheck(sim, simulation, bothWays(one, other), simulation.cluster.hosts, deposedMs)
+    : cutAndCheck(sim, simulation, bothWays(leader, one), [leader, other], deposedMs);
 }
 
 /** Three nodes form a full mesh, and two of them each have a leaf node (decentralizedthoughts, 2020). */
-export async function meshWithTails(sim: Simulator, layer: Layer): Promise<Scene> {
-  const simulation = await calm(sim, 5, layer);
+export async function meshWithTails(sim: Simulator, layer: Layer): Promise<ScenarioResult> {
+  const simulation = await startCluster(sim, 5, layer);
   const { leader, others } = split(simulation);
   const [two, three, four, five] = others as [SimulatedHost, SimulatedHost, SimulatedHost, SimulatedHost];
   // The old leader is a leaf, which forces an election.
@@ -104,58 +113,62 @@ export async function meshWithTails(sim: Simulator, layer: Layer): Promise<Scene
     [leader, two],
     [five, three],
   ];
-  return judge(sim, simulation, onlyBetween(simulation, pairs), [two, three, four]);
+  return cutAndCheck(sim, simulation, onlyBetween(simulation, pairs), [two, three, four]);
 }
 
 /** The leader can only send, or only receive. */
-export async function halfLeader(sim: Simulator, layer: Layer, can: "send" | "hear"): Promise<Scene> {
-  const simulation = await calm(sim, 5, layer);
+export async function halfLeader(
+  sim: Simulator,
+  layer: Layer,
+  can: "send" | "hear",
+): Promise<ScenarioResult> {
+  const simulation = await startCluster(sim, 5, layer);
   const { leader, others } = split(simulation);
   const cuts = others.map((host): Path => (can === "send" ? [host, leader] : [leader, host]));
-  return judge(sim, simulation, cuts, others);
+  return cutAndCheck(sim, simulation, cuts, others);
 }
 
 /** The leader is outside the healthy set, and its disk stalls while no write is in flight. */
 export async function hungLeaderOutside(
   sim: Simulator,
   layer: Layer,
-): Promise<Scene & { readonly old: SimulatedHost }> {
-  const simulation = await calm(sim, 5, layer);
+): Promise<ScenarioResult & { readonly old: SimulatedHost }> {
+  const simulation = await startCluster(sim, 5, layer);
   const { leader, others } = split(simulation);
-  leader.temper.hangsUntilMs = Number.POSITIVE_INFINITY;
-  return { ...(await judge(sim, simulation, [], others)), old: leader };
+  leader.diskProfile.hangsUntilMs = Number.POSITIVE_INFINITY;
+  return { ...(await cutAndCheck(sim, simulation, [], others)), old: leader };
 }
 
 /** A healthy leader outside the healthy set transfers leadership during the check. */
-export async function fickleLeaderOutside(sim: Simulator, layer: Layer): Promise<Scene> {
-  const simulation = await calm(sim, 5, layer);
+export async function transferringLeaderOutside(sim: Simulator, layer: Layer): Promise<ScenarioResult> {
+  const simulation = await startCluster(sim, 5, layer);
   const { leader, others } = split(simulation);
   const { cluster, world } = simulation;
-  world.timeline.schedule(3_000, undefined, () => cluster.transfer(leader, undefined));
-  return judge(sim, simulation, [], others);
+  world.scheduler.schedule(3_000, undefined, () => cluster.transfer(leader, undefined));
+  return cutAndCheck(sim, simulation, [], others);
 }
 
 /** A star in which only the center, a follower, reaches a quorum (Omni-Paxos, "quorum loss"). */
 export async function star(
   sim: Simulator,
   layer: Layer,
-): Promise<Scene & { readonly centre: SimulatedHost }> {
-  const simulation = await calm(sim, 5, layer);
+): Promise<ScenarioResult & { readonly centre: SimulatedHost }> {
+  const simulation = await startCluster(sim, 5, layer);
   const centre = split(simulation).others[1] as SimulatedHost;
   const pairs = simulation.cluster.hosts.map((host): Path => [centre, host]);
-  const scene = await judge(
+  const scenario = await cutAndCheck(
     sim,
     simulation,
     onlyBetween(simulation, pairs),
     simulation.cluster.hosts,
     deposedMs,
   );
-  return { ...scene, centre };
+  return { ...scenario, centre };
 }
 
 /** The quorum needs a former leader that missed three terms and has uncommitted entries. */
-export async function outdatedVoter(sim: Simulator, layer: Layer): Promise<Scene> {
-  const simulation = await calm(sim, 3, layer);
+export async function outdatedVoter(sim: Simulator, layer: Layer): Promise<ScenarioResult> {
+  const simulation = await startCluster(sim, 3, layer);
   const { cluster, workload, world } = simulation;
   const { leader: old, others } = split(simulation);
   for (const [from, to] of others.flatMap((host) => bothWays(old, host)))
@@ -174,36 +187,36 @@ export async function outdatedVoter(sim: Simulator, layer: Layer): Promise<Scene
   cluster.crash(gone, true);
   world.paths.healAll();
   const left = cluster.hosts.filter((host) => host !== gone);
-  return judge(sim, simulation, [], left);
+  return cutAndCheck(sim, simulation, [], left);
 }
 
 /** Restarts all nodes at once, or one follower. */
-export async function restarted(sim: Simulator, layer: Layer, who: "all" | "one"): Promise<Scene> {
-  const simulation = await calm(sim, 3, layer);
-  const core = sim.coreOf(
+export async function restarted(sim: Simulator, layer: Layer, who: "all" | "one"): Promise<ScenarioResult> {
+  const simulation = await startCluster(sim, 3, layer);
+  const core = sim.healthySetOf(
     simulation,
     simulation.cluster.hosts.map(({ name }) => name),
   );
   const before = simulation.history.leaders.size;
   if (who === "all") await sim.restartAll(simulation, core, true);
-  else await sim.restartOne(simulation, core, sim.chanceFrom(1, "who"), false);
+  else await sim.restartOne(simulation, core, sim.createRandom(1, "who"), false);
   return { simulation, elections: () => simulation.history.leaders.size - before };
 }
 
 /** No faults. */
-export async function undisturbed(sim: Simulator, layer: Layer): Promise<Scene> {
-  const simulation = await calm(sim, 3, layer);
-  return judge(sim, simulation, [], simulation.cluster.hosts);
+export async function undisturbed(sim: Simulator, layer: Layer): Promise<ScenarioResult> {
+  const simulation = await startCluster(sim, 3, layer);
+  return cutAndCheck(sim, simulation, [], simulation.cluster.hosts);
 }
 
 /** One lease client dies. There are no other faults. */
-export async function leasesPassedOn(sim: Simulator): Promise<Scene> {
-  const simulation = await calmCluster(sim, { seed: 3, nodes: 3, layer: "store", leaseClients: 2 });
-  const core = sim.coreOf(
+export async function leasesPassedOn(sim: Simulator): Promise<ScenarioResult> {
+  const simulation = await healthyCluster(sim, { seed: 3, nodes: 3, layer: "store", leaseClients: 2 });
+  const core = sim.healthySetOf(
     simulation,
     simulation.cluster.hosts.map(({ name }) => name),
   );
   const before = simulation.history.leaders.size;
-  await sim.checkLeases(simulation, core, sim.chanceFrom(1, "leases"));
+  await sim.checkLeases(simulation, core, sim.createRandom(1, "leases"));
   return { simulation, elections: () => simulation.history.leaders.size - before };
 }

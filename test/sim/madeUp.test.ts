@@ -2,13 +2,13 @@
 import type { Event, Heartbeat, LogStore, MemberId, PeerMessage, Persist, RaftState } from "@quorate/raft";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { calmCluster, leaderOf, operateFor, verdict } from "./scenarios.ts";
+import { healthyCluster, leaderOf, operateFor, verdict } from "./scenarios.ts";
 
 const one = "a.1" as MemberId;
 const other = "b.2" as MemberId;
 
 function heartbeat(commitIndex: number): Heartbeat {
-  return { kind: "heartbeat", term: 0, session: 4, commitIndex, token: 0 } as unknown as Heartbeat;
+  return { kind: "heartbeat", term: 0, epoch: 4, commitIndex, token: 0 } as unknown as Heartbeat;
 }
 
 function sending(prepare: (member: ReturnType<sim.History["of"]>) => void, message: PeerMessage): string {
@@ -23,40 +23,42 @@ function sending(prepare: (member: ReturnType<sim.History["of"]>) => void, messa
 }
 
 /** Returns a leader state whose follower has the match index `match`. */
-function leading(match: number): RaftState {
-  return { leading: { peers: new Map([[other, { session: 4, match }]]) } } as unknown as RaftState;
+function leaderState(match: number): RaftState {
+  return { leaderState: { peers: new Map([[other, { epoch: 4, match }]]) } } as unknown as RaftState;
 }
 
 describe("a member", () => {
   it("must not send Raft messages before it is initialized", () => {
-    const born = (member: ReturnType<sim.History["of"]>): void => {
-      member.isBorn = true;
+    const initialized = (member: ReturnType<sim.History["of"]>): void => {
+      member.isInitialized = true;
     };
-    expect(sending(born, heartbeat(0))).toBe("nothing violated");
+    expect(sending(initialized, heartbeat(0))).toBe("nothing violated");
     expect(sending(() => {}, heartbeat(0))).toMatch(/^identity: a.1 sends a heartbeat/);
   });
 
   it("must not send a heartbeat whose commit index exceeds the receiver's match index", () => {
     const knows = (member: ReturnType<sim.History["of"]>): void => {
-      member.isBorn = true;
-      member.state = leading(3);
+      member.isInitialized = true;
+      member.state = leaderState(3);
     };
     expect(sending(knows, heartbeat(3))).toBe("nothing violated");
-    expect(sending(knows, heartbeat(4))).toMatch(/^follower commit bound: .* commit index 4, above match index 3/);
+    expect(sending(knows, heartbeat(4))).toMatch(
+      /^follower commit bound: .* commit index 4, above match index 3/,
+    );
   });
 });
 
 describe("a rejected append", () => {
   it("is counted only for the current leader and replication epoch", () => {
-    const rejected = (session: number, leader: MemberId): number => {
+    const rejected = (epoch: number, leader: MemberId): number => {
       const simulation = sim.openSimulation({ seed: 1, nodes: 3, layer: "raft" });
       const { checks } = simulation.cluster;
       const member = checks.history.of(one);
-      member.isBorn = true;
-      member.state = { leader, following: { session: 4 } } as unknown as RaftState;
+      member.isInitialized = true;
+      member.state = { leader, followerState: { epoch: 4 } } as unknown as RaftState;
       const message = {
         kind: "appendResponse",
-        session,
+        epoch,
         result: { kind: "rejected" },
       } as unknown as PeerMessage;
       checks
@@ -70,20 +72,21 @@ describe("a rejected append", () => {
 
 describe("a follower's match index", () => {
   it("must not decrease within an epoch", async () => {
-    const simulation = await calmCluster(sim, { seed: 2, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 2, nodes: 3, layer: "raft" });
     await operateFor(sim, simulation, 200);
     await sim.runFor(simulation, 500);
     const leader = leaderOf(simulation);
     const { member } = leader;
     const state = member?.state;
-    const [peer] = state?.leading?.peers.values() ?? [];
-    if (member === undefined || state === undefined || peer === undefined) throw new Error("there is no leader");
+    const [peer] = state?.leaderState?.peers.values() ?? [];
+    if (member === undefined || state === undefined || peer === undefined)
+      throw new Error("there is no leader");
     const observer = simulation.cluster.checks.observer(leader.name, member);
-    const answer = { kind: "received", from: peer.id, message: { kind: "appendResponse", result: {} } };
-    observer.stepped?.(state, answer as unknown as Event, 0);
+    const response = { kind: "received", from: peer.id, message: { kind: "appendResponse", result: {} } };
+    observer.stepped?.(state, response as unknown as Event, 0);
     expect(verdict(simulation)).toBe("nothing violated");
     peer.match = (peer.match - 1) as typeof peer.match;
-    observer.stepped?.(state, answer as unknown as Event, 0);
+    observer.stepped?.(state, response as unknown as Event, 0);
     expect(verdict(simulation)).toMatch(/^index order: .* lowered the match index of .* from/);
   });
 });

@@ -1,9 +1,9 @@
 /** Seeds of the `membership` profile, and regression tests for bugs that such seeds found. */
 import { type MemberId, nodeIdOf } from "@quorate/raft";
 import {
-  calmProfile,
-  calmWire,
   heal,
+  healthyLink,
+  healthyProfile,
   namedProfiles,
   openSimulation,
   partition,
@@ -39,7 +39,7 @@ describe("a member that was partitioned while another node joined", () => {
       nodes: 3,
       layer: "raft",
       // Resetting the connections discards the messages sent during the partition.
-      profile: { ...calmProfile, wire: { ...calmWire, healMode: "reset" }, spares: 1 },
+      profile: { ...healthyProfile, link: { ...healthyLink, healMode: "reset" }, spares: 1 },
     });
     const { cluster, history } = simulation;
     cluster.startAll();
@@ -67,7 +67,7 @@ describe("a member that was partitioned while another node joined", () => {
 
 describe("a node that is wiped again before it was promoted", () => {
   it.each(["raft", "store"] as const)("still replaces its old incarnation, layer %s", async (layer) => {
-    const simulation = openSimulation({ seed: 6, nodes: 3, layer, profile: calmProfile });
+    const simulation = openSimulation({ seed: 6, nodes: 3, layer, profile: healthyProfile });
     const { cluster, history } = simulation;
     cluster.startAll();
     const leader = await runUntilLeader(simulation);
@@ -93,7 +93,7 @@ describe("a node that is wiped again before it was promoted", () => {
 
 describe("a joining node that is removed before it learns that it was added", () => {
   it.each(["raft", "store"] as const)("retries and joins, layer %s", async (layer) => {
-    const profile = { ...calmProfile, spares: 1 };
+    const profile = { ...healthyProfile, spares: 1 };
     const simulation = openSimulation({ seed: 7, nodes: 3, layer, profile });
     const { cluster, history } = simulation;
     cluster.startAll();
@@ -121,7 +121,7 @@ describe("a joining node that is removed before it learns that it was added", ()
 
 describe("a wiped and removed node that was restarted with its old options", () => {
   it("can join again", async () => {
-    const simulation = openSimulation({ seed: 8, nodes: 3, layer: "raft", profile: calmProfile });
+    const simulation = openSimulation({ seed: 8, nodes: 3, layer: "raft", profile: healthyProfile });
     const { cluster, history } = simulation;
     cluster.startAll();
     const leader = await runUntilLeader(simulation);

@@ -1,23 +1,23 @@
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { calmCluster, leaderOf, operateFor, verdict } from "./scenarios.ts";
+import { healthyCluster, leaderOf, operateFor, verdict } from "./scenarios.ts";
 import { type Traffic, traffic } from "./traffic.ts";
 
 /** Sends numbered frames every `gapMs`, and records their arrival. */
 async function sendEvery(
   gapMs: number,
   count: number,
-  arrange: (wire: Traffic) => void,
+  arrange: (link: Traffic) => void,
   role: "peer" | "client" = "peer",
 ): Promise<Traffic> {
-  const wire = await traffic(role);
-  arrange(wire);
+  const link = await traffic(role);
+  arrange(link);
   for (let frame = 1; frame <= count; frame += 1) {
-    wire.send(frame);
-    await wire.world.run(wire.world.timeline.nowMs + gapMs);
+    link.send(frame);
+    await link.world.run(link.world.scheduler.nowMs + gapMs);
   }
-  await wire.world.run(wire.world.timeline.nowMs + 2_000);
-  return wire;
+  await link.world.run(link.world.scheduler.nowMs + 2_000);
+  return link;
 }
 
 const numbers = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
@@ -30,8 +30,8 @@ describe.each(["peer", "client"] as const)("a clogged path (%s)", (role) => {
       100,
       ({ world }) => {
         world.network.clog("x", "y");
-        world.timeline.schedule(300, undefined, () => {
-          releasedMs = world.timeline.nowMs;
+        world.scheduler.schedule(300, undefined, () => {
+          releasedMs = world.scheduler.nowMs;
           world.network.unclog("x", "y");
         });
       },
@@ -43,48 +43,45 @@ describe.each(["peer", "client"] as const)("a clogged path (%s)", (role) => {
   });
 
   it("delays new connections", async () => {
-    const wire = await traffic(role);
-    wire.world.network.clog("x", "y");
+    const link = await traffic(role);
+    link.world.network.clog("x", "y");
     const dialled: string[] = [];
-    void wire.dial().then(
+    void link.dial().then(
       () => dialled.push("connected"),
       (error: Error) => dialled.push(error.message),
     );
-    await wire.world.run(wire.world.timeline.nowMs + 400);
+    await link.world.run(link.world.scheduler.nowMs + 400);
     expect(dialled).toEqual([]);
-    wire.world.network.unclog("x", "y");
-    await wire.world.run(wire.world.timeline.nowMs + 400);
+    link.world.network.unclog("x", "y");
+    await link.world.run(link.world.scheduler.nowMs + 400);
     expect(dialled).toEqual(["connected"]);
   });
 });
 
 describe("a stream whose path is cut and heals", () => {
-  it.each(["keep", "drop", "reset"] as const)(
-    "never skips a frame, with heal mode %s",
-    async (healMode) => {
-      const { arrivals, ended } = await sendEvery(
-        3,
-        200,
-        ({ world }) => {
-          world.paths.temper = { ...world.paths.temper, meanDelayMs: 20, healMode };
-          for (const atMs of [100, 200, 300]) {
-            world.timeline.schedule(atMs, undefined, () => world.network.cut("x", "y"));
-            world.timeline.schedule(atMs + 40, undefined, () => world.network.heal("x", "y"));
-          }
-        },
-        "client",
-      );
-      expect(arrivals.map(({ frame }) => frame)).toEqual(numbers(arrivals.length));
-      if (healMode === "keep") expect(arrivals).toHaveLength(200);
-      else expect(ended).toMatch(/reset/);
-    },
-  );
+  it.each(["keep", "drop", "reset"] as const)("never skips a frame, with heal mode %s", async (healMode) => {
+    const { arrivals, ended } = await sendEvery(
+      3,
+      200,
+      ({ world }) => {
+        world.paths.link = { ...world.paths.link, meanDelayMs: 20, healMode };
+        for (const atMs of [100, 200, 300]) {
+          world.scheduler.schedule(atMs, undefined, () => world.network.cut("x", "y"));
+          world.scheduler.schedule(atMs + 40, undefined, () => world.network.heal("x", "y"));
+        }
+      },
+      "client",
+    );
+    expect(arrivals.map(({ frame }) => frame)).toEqual(numbers(arrivals.length));
+    if (healMode === "keep") expect(arrivals).toHaveLength(200);
+    else expect(ended).toMatch(/reset/);
+  });
 });
 
 describe("a swapped frame", () => {
   it("arrives directly after the next frame", async () => {
     const { arrivals } = await sendEvery(5, 250, ({ world }) => {
-      world.paths.temper = { ...world.paths.temper, swapping: 0.3 };
+      world.paths.link = { ...world.paths.link, swapping: 0.3 };
     });
     const frames = arrivals.map(({ frame }) => frame);
     expect([...frames].sort((one, other) => one - other)).toEqual(numbers(250));
@@ -94,35 +91,35 @@ describe("a swapped frame", () => {
   });
 
   it("still arrives if no other frame follows", async () => {
-    const wire = await sendEvery(0, 1, ({ world }) => {
-      world.paths.temper = { ...world.paths.temper, swapping: 1 };
+    const link = await sendEvery(0, 1, ({ world }) => {
+      world.paths.link = { ...world.paths.link, swapping: 1 };
     });
-    expect(wire.arrivals.map(({ frame }) => frame)).toEqual([1]);
+    expect(link.arrivals.map(({ frame }) => frame)).toEqual([1]);
   });
 });
 
 describe.each(["peer", "client"] as const)("a corrupt frame (%s)", (role) => {
   it("is not delivered, and closes the connection on both sides", async () => {
     for (let seed = 1; seed <= 200; seed += 1) {
-      const wire = await traffic(role, seed);
-      wire.world.paths.temper = { ...wire.world.paths.temper, corruption: 1 };
-      wire.send(7);
-      await wire.world.run(wire.world.timeline.nowMs + 100);
-      expect(wire.arrivals).toEqual([]);
-      expect(wire.ended).toMatch(/received a corrupt frame/);
-      expect(wire.nearEnded).toMatch(/received a corrupt frame/);
+      const link = await traffic(role, seed);
+      link.world.paths.link = { ...link.world.paths.link, corruption: 1 };
+      link.send(7);
+      await link.world.run(link.world.scheduler.nowMs + 100);
+      expect(link.arrivals).toEqual([]);
+      expect(link.ended).toMatch(/received a corrupt frame/);
+      expect(link.nearEnded).toMatch(/received a corrupt frame/);
     }
   });
 });
 
 /** Returns the times at which the path is cut or healed, sampled every 0.125 ms. */
 async function changesOf(simulation: sim.Simulation, from: string, to: string, forMs: number) {
-  const { paths, timeline } = simulation.world;
-  const startMs = timeline.nowMs;
+  const { paths, scheduler } = simulation.world;
+  const startMs = scheduler.nowMs;
   const changes: number[] = [];
   let before = false;
   for (let step = 0; step <= forMs * 8; step += 1) {
-    if (paths.isCut(from, to) !== before) changes.push(timeline.nowMs - startMs);
+    if (paths.isCut(from, to) !== before) changes.push(scheduler.nowMs - startMs);
     before = paths.isCut(from, to);
     await sim.runFor(simulation, 0.125);
   }
@@ -131,9 +128,9 @@ async function changesOf(simulation: sim.Simulation, from: string, to: string, f
 
 describe("a flapping link", () => {
   it("is cut and healed at the given times, and ends healed", async () => {
-    const simulation = await calmCluster(sim, { seed: 3, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 3, nodes: 3, layer: "raft" });
     const gapsMs = [30, 20, 15, 40, 500];
-    simulation.nemesis.strike({ kind: "flapping", paths: [["a", "b"]], gapsMs, forMs: 200 });
+    simulation.nemesis.inject({ kind: "flapping", paths: [["a", "b"]], gapsMs, forMs: 200 });
     expect(simulation.world.paths.isCut("b", "a")).toBe(false);
     expect(await changesOf(simulation, "a", "b", 300)).toEqual([0, 30, 50, 65, 105, 200]);
     await sim.checkRecovery(simulation);
@@ -141,9 +138,9 @@ describe("a flapping link", () => {
   });
 
   it("stops flapping when the nemesis ends", async () => {
-    const simulation = await calmCluster(sim, { seed: 3, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 3, nodes: 3, layer: "raft" });
     const gapsMs = Array.from({ length: 60 }, () => 50);
-    simulation.nemesis.strike({ kind: "flapping", paths: [["a", "b"]], gapsMs, forMs: 3_000 });
+    simulation.nemesis.inject({ kind: "flapping", paths: [["a", "b"]], gapsMs, forMs: 3_000 });
     await sim.runFor(simulation, 75);
     simulation.nemesis.end();
     expect(await changesOf(simulation, "a", "b", 500)).toEqual([]);
@@ -152,14 +149,14 @@ describe("a flapping link", () => {
 
 describe("a swizzle clog", () => {
   it("clogs paths one by one, and unclogs them in a different order", async () => {
-    const simulation = await calmCluster(sim, { seed: 4, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 4, nodes: 3, layer: "raft" });
     const { nemesis, world } = simulation;
     const [ab, bc, ca] = [
       ["a", "b"],
       ["b", "c"],
       ["c", "a"],
     ] as const;
-    nemesis.strike({ kind: "swizzleClog", stops: [ab, bc, ca], releases: [bc, ca, ab], forMs: 600 });
+    nemesis.inject({ kind: "swizzleClog", stops: [ab, bc, ca], releases: [bc, ca, ab], forMs: 600 });
     const seen: string[] = [];
     for (let passedMs = 0; passedMs < 700; passedMs += 50) {
       await sim.runFor(simulation, 50);
@@ -178,33 +175,36 @@ describe("a cut between clients and a node", () => {
     ["requests", true, false],
     ["replies", false, true],
     ["both", true, true],
-  ] as const)("that drops %s does not affect peer links, and clients fail over", async (lost, there, back) => {
-    const simulation = await calmCluster(sim, { seed: 5, nodes: 3, layer: "store" });
-    const { cluster, nemesis, workload, world } = simulation;
-    await operateFor(sim, simulation, 300);
-    const leader = leaderOf(simulation);
-    const follower = cluster.hosts.find((host) => host !== leader) as sim.SimulatedHost;
-    nemesis.strike({ kind: "clientCut", node: follower.name, lost, forMs: 4_000 });
-    expect(world.paths.isCut("clients", follower.name)).toBe(there);
-    expect(world.paths.isCut(follower.name, "clients")).toBe(back);
-    expect(world.paths.cutCount).toBe(Number(there) + Number(back));
-    const before = { ...workload.stats };
-    await operateFor(sim, simulation, 3_500);
-    expect(cluster.leader()).toBe(leader);
-    expect(workload.stats.acknowledged - before.acknowledged).toBeGreaterThan(100);
-    expect(workload.stats.reads - before.reads).toBeGreaterThan(100);
-    await sim.runFor(simulation, 600);
-    expect(world.paths.cutCount).toBe(0);
-    await sim.checkRecovery(simulation);
-    expect(verdict(simulation)).toBe("nothing violated");
-  });
+  ] as const)(
+    "that drops %s does not affect peer links, and clients fail over",
+    async (lost, there, back) => {
+      const simulation = await healthyCluster(sim, { seed: 5, nodes: 3, layer: "store" });
+      const { cluster, nemesis, workload, world } = simulation;
+      await operateFor(sim, simulation, 300);
+      const leader = leaderOf(simulation);
+      const follower = cluster.hosts.find((host) => host !== leader) as sim.SimulatedHost;
+      nemesis.inject({ kind: "clientCut", node: follower.name, lost, forMs: 4_000 });
+      expect(world.paths.isCut("clients", follower.name)).toBe(there);
+      expect(world.paths.isCut(follower.name, "clients")).toBe(back);
+      expect(world.paths.cutCount).toBe(Number(there) + Number(back));
+      const before = { ...workload.stats };
+      await operateFor(sim, simulation, 3_500);
+      expect(cluster.leader()).toBe(leader);
+      expect(workload.stats.acknowledged - before.acknowledged).toBeGreaterThan(100);
+      expect(workload.stats.reads - before.reads).toBeGreaterThan(100);
+      await sim.runFor(simulation, 600);
+      expect(world.paths.cutCount).toBe(0);
+      await sim.checkRecovery(simulation);
+      expect(verdict(simulation)).toBe("nothing violated");
+    },
+  );
 
   it("does not depose the leader, so writes wait until it heals", async () => {
-    const simulation = await calmCluster(sim, { seed: 5, nodes: 3, layer: "store" });
+    const simulation = await healthyCluster(sim, { seed: 5, nodes: 3, layer: "store" });
     const { cluster, nemesis, workload } = simulation;
     await operateFor(sim, simulation, 300);
     const leader = leaderOf(simulation);
-    nemesis.strike({ kind: "clientCut", node: leader.name, lost: "both", forMs: 3_000 });
+    nemesis.inject({ kind: "clientCut", node: leader.name, lost: "both", forMs: 3_000 });
     await operateFor(sim, simulation, 100);
     const before = workload.stats.acknowledged;
     await operateFor(sim, simulation, 2_800, 25);

@@ -5,19 +5,19 @@ import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { loadMutated } from "../mutants/loadMutated.ts";
 import { occurrences, type Patch } from "../mutants/sources.ts";
-import { calmCluster, operateFor } from "./scenarios.ts";
+import { healthyCluster, operateFor } from "./scenarios.ts";
 
 type Oracle = sim.StoreWorkload["oracle"];
 
-interface Told {
+interface Fixture {
   readonly oracle: Oracle;
   readonly violations: () => string[];
   /** Reports that a put of `serial` to `key` was applied with `result`. */
   readonly apply: (key: string, serial: number, result: CommandResult, condition?: Condition) => void;
 }
 
-function story(): Told {
-  const simulation = sim.openSimulation({ seed: 1, nodes: 3, layer: "store", profile: sim.calmProfile });
+function createFixture(): Fixture {
+  const simulation = sim.openSimulation({ seed: 1, nodes: 3, layer: "store", profile: sim.healthyProfile });
   const { oracle } = simulation.workload as sim.StoreWorkload;
   let index = 0;
   return {
@@ -38,17 +38,17 @@ function put(revision: number): CommandResult {
 }
 
 /** Two writes to `k`, the first of which was acknowledged. */
-function twoWrites(): Told {
-  const told = story();
-  told.oracle.begins("k", 1);
-  told.oracle.begins("k", 2);
-  told.apply("k", 1, put(1));
-  told.oracle.wrote("c", "k", 1, 1, 0);
-  told.apply("k", 2, put(2));
-  return told;
+function twoWrites(): Fixture {
+  const fixture = createFixture();
+  fixture.oracle.begins("k", 1);
+  fixture.oracle.begins("k", 2);
+  fixture.apply("k", 1, put(1));
+  fixture.oracle.wrote("c", "k", 1, 1, 0);
+  fixture.apply("k", 2, put(2));
+  return fixture;
 }
 
-const lies: readonly [rule: string, invariant: string, lie: (told: Told) => void][] = [
+const anomalies: readonly [rule: string, invariant: string, inject: (fixture: Fixture) => void][] = [
   ["a write that was never invoked", "exactly once", ({ apply }) => apply("k", 9, put(3))],
   ["a write that takes effect twice", "exactly once", ({ apply }) => apply("k", 2, put(3))],
   [
@@ -78,17 +78,17 @@ const lies: readonly [rule: string, invariant: string, lie: (told: Told) => void
     "linearizable reads",
     ({ apply }) => apply("k", 3, { kind: "conflict", modRevision: 7 }, { kind: "revision", revision: 5 }),
   ],
-  ["an acknowledgement with another write's revision", "durability", ({ oracle }) => oracle.wrote("c", "k", 2, 1, 0)],
+  [
+    "an acknowledgement with another write's revision",
+    "durability",
+    ({ oracle }) => oracle.wrote("c", "k", 2, 1, 0),
+  ],
   [
     "a write whose revision precedes its invocation",
     "linearizable reads",
     ({ oracle }) => oracle.wrote("c", "k", 2, 2, 2),
   ],
-  [
-    "a stale read",
-    "linearizable reads",
-    ({ oracle }) => oracle.read("c", "k", { revision: 2 }, 1, 1),
-  ],
+  ["a stale read", "linearizable reads", ({ oracle }) => oracle.read("c", "k", { revision: 2 }, 1, 1)],
   [
     "a key that disappears",
     "linearizable reads",
@@ -109,12 +109,12 @@ const lies: readonly [rule: string, invariant: string, lie: (told: Told) => void
     "a failed write that took effect",
     "exactly once",
     ({ oracle }) => {
-      oracle.didNotWrite(2);
-      oracle.checkFinally();
+      oracle.writeFailed(2);
+      oracle.checkFinalState();
     },
   ],
-  ["a stale final value", "durability", ({ oracle }) => oracle.checkFinally(new Map([["k", 1]]))],
-  ["a missing final value", "durability", ({ oracle }) => oracle.checkFinally(new Map())],
+  ["a stale final value", "durability", ({ oracle }) => oracle.checkFinalState(new Map([["k", 1]]))],
+  ["a missing final value", "durability", ({ oracle }) => oracle.checkFinalState(new Map())],
 ];
 
 describe("the client oracle", () => {
@@ -125,7 +125,7 @@ describe("the client oracle", () => {
     oracle.read("c", "k", oracle.floor("k"), 1, 1);
     oracle.read("c", "k", oracle.floor("k"), 2, 2);
     expect(oracle.floor("k")).toEqual({ revision: 2 });
-    oracle.checkFinally(new Map([["k", 2]]));
+    oracle.checkFinalState(new Map([["k", 2]]));
     expect(violations()).toEqual([]);
   });
 
@@ -136,33 +136,33 @@ describe("the client oracle", () => {
     expect(violations()).toEqual(["linearizable reads"]);
   });
 
-  it.each(lies)("detects %s", (_rule, invariant, lie) => {
-    const told = twoWrites();
-    lie(told);
-    expect(told.violations()[0]).toBe(invariant);
+  it.each(anomalies)("detects %s", (_rule, invariant, inject) => {
+    const fixture = twoWrites();
+    inject(fixture);
+    expect(fixture.violations()[0]).toBe(invariant);
   });
 });
 
 describe("the linearizability check of a run", () => {
-  const lied: readonly (Patch & { readonly name: string; readonly words: RegExp })[] = [
+  const mutants: readonly (Patch & { readonly name: string; readonly pattern: RegExp })[] = [
     {
       name: "a read that returns the previous value",
       file: "packages/sim/src/workload/storeClients.ts",
       find: 'call?.ok({ kind: "value", value: serial });',
       replace: 'call?.ok({ kind: "value", value: serial === undefined ? undefined : serial - 1 });',
-      words: /^Not linearizable/,
+      pattern: /^Not linearizable/,
     },
     {
       name: "a search that exceeds its step limit",
       file: "packages/sim/src/workload/clientHistory.ts",
       find: "const maxSteps = 2_000_000;",
       replace: "const maxSteps = 3;",
-      words: /^Not decided/,
+      pattern: /^Could not decide/,
     },
   ];
 
   async function historyOf(simulator: typeof sim): Promise<sim.History> {
-    const simulation = await calmCluster(simulator, { seed: 4, nodes: 3, layer: "store" }, "always");
+    const simulation = await healthyCluster(simulator, { seed: 4, nodes: 3, layer: "store" }, "always");
     await operateFor(simulator, simulation, 500);
     await simulator.runFor(simulation, 1_000);
     expect(simulation.workload.checkHistory?.()).toBeGreaterThan(50);
@@ -173,13 +173,13 @@ describe("the linearizability check of a run", () => {
     expect((await historyOf(sim)).violations).toEqual([]);
   });
 
-  it.each(lied)("detects $name", { timeout: 60_000 }, async (patch) => {
+  it.each(mutants)("detects $name", { timeout: 60_000 }, async (patch) => {
     expect(occurrences(patch)).toBe(1);
     const { sim: mutated, close } = await loadMutated(patch);
     try {
       const [violation] = (await historyOf(mutated)).violations;
       expect(violation).toMatchObject({ invariant: "linearizability" });
-      expect(violation?.sentence).toMatch(patch.words);
+      expect(violation?.message).toMatch(patch.pattern);
     } finally {
       await close();
     }
@@ -190,7 +190,7 @@ describe("the linearizability check of a run", () => {
       seed: number,
       linearizability: "sample" | "always" | "never",
     ): Promise<boolean> => {
-      const profile = sim.calmProfile;
+      const profile = sim.healthyProfile;
       const result = await sim.simulate({ seed, nodes: 1, durationMs: 200, profile, linearizability });
       return result.checkedOperations > 0;
     };

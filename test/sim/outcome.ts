@@ -1,4 +1,3 @@
-
 /** Returns the result of `promise`. `run` must advance virtual time until `isDone` returns true. */
 export async function outcomeIn<T>(
   run: (forMs: number, isDone: () => boolean) => Promise<unknown>,

@@ -1,13 +1,13 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import {
-  calmProfile,
-  eventCount,
+  healthyProfile,
   openSimulation,
   RunRecorder,
   type RunRecording,
   recordRun,
   renderPage,
+  rowCount,
   runFor,
   type Simulation,
   simulate,
@@ -24,18 +24,18 @@ const everyCut = [
 async function partitionedRun(
   maxEvents?: number,
 ): Promise<{ simulation: Simulation; recording: RunRecording }> {
-  const simulation = openSimulation({ seed: 11, nodes: 3, profile: calmProfile });
+  const simulation = openSimulation({ seed: 11, nodes: 3, profile: healthyProfile });
   const recorder = recordRun(simulation, maxEvents === undefined ? {} : { maxEvents });
   const { cluster, nemesis, workload } = simulation;
   cluster.startAll();
   await runFor(simulation, 5_000, () => cluster.leader() !== undefined);
-  nemesis.strike({ kind: "partition", shape: "isolated", cuts: everyCut, forMs: 700 });
+  nemesis.inject({ kind: "partition", shape: "isolated", cuts: everyCut, forMs: 700 });
   for (let round = 0; round < 20; round += 1) {
     workload.operate();
     await runFor(simulation, 50);
   }
-  nemesis.strike({ kind: "crash", node: "b", silent: false, whenWriting: false, forMs: 300 });
-  nemesis.strike({ kind: "pause", node: "c", timersFirst: true, forMs: 200 });
+  nemesis.inject({ kind: "crash", node: "b", silent: false, whenWriting: false, forMs: 300 });
+  nemesis.inject({ kind: "pause", node: "c", timersFirst: true, forMs: 200 });
   await runFor(simulation, 1_000);
   return { simulation, recording: recorder.recording() };
 }
@@ -75,7 +75,7 @@ describe("a recorded run", () => {
     const ended = rowsOf(recording.operations).filter(({ endMs }) => endMs >= 0);
     const { acknowledged, failed, unknown, reads, readsFailed } = simulation.workload.stats;
     expect(ended.length).toBe(acknowledged + failed + unknown + reads + readsFailed);
-    expect(recording.faults.map(({ sentence }) => sentence.split(" ")[0])).toEqual(["partition", "b", "c"]);
+    expect(recording.faults.map(({ message }) => message.split(" ")[0])).toEqual(["partition", "b", "c"]);
   });
 
   it("contains the start and end of each cut, crash and pause", async () => {
@@ -100,7 +100,7 @@ describe("a recorded run", () => {
     const plain = await simulate(options);
     expect(recorded.traceHash).toBe(plain.traceHash);
     expect(recorded.events).toBe(plain.events);
-    expect(eventCount(recorder.recording())).toBeGreaterThan(300);
+    expect(rowCount(recorder.recording())).toBeGreaterThan(300);
   });
 
   it("is truncated to its newest events, with a notice and the initial state of each node", async () => {
@@ -131,7 +131,7 @@ describe("the HTML viewer", () => {
     expect(page).toContain("default-src 'none'");
     const data = /<script type="application\/json" id="recording">(.*)<\/script>/.exec(page)?.[1] ?? "";
     expect(JSON.parse(data)).toEqual(recording);
-    expect(page.length).toBeLessThan(100_000 + 100 * eventCount(recording));
+    expect(page.length).toBeLessThan(100_000 + 100 * rowCount(recording));
   });
 
   it("includes each script file once", async () => {
@@ -149,11 +149,34 @@ describe("the HTML viewer", () => {
 
   it("escapes text from the run", async () => {
     const { recording } = await partitionedRun();
-    const violation = { atMs: 1, invariant: "<b>bold</b>", sentence: "</script><script>alert(1)</script>" };
+    const violation = { atMs: 1, invariant: "<b>bold</b>", message: "</script><script>alert(1)</script>" };
     const page = renderPage({ ...recording, violations: [violation] });
     expect(page).not.toContain("alert(1)</script>");
     expect(page).not.toContain("<b>bold");
     expect(page).toContain("&lt;b&gt;bold&lt;/b&gt; was violated");
     expect(page.match(/<script/g)).toHaveLength(2);
+  });
+
+  it("labels faults, and reports the same counts as the simulation", async () => {
+    const recorder = new RunRecorder();
+    const fault = { kind: "pause", node: "a", timersFirst: true, forMs: 10 } as const;
+    const { events } = await simulate({
+      recorder,
+      schedule: {
+        version: 1,
+        seed: 1,
+        nodes: 3,
+        layer: "raft",
+        profile: { spares: 2 },
+        durationMs: 200,
+        recovers: false,
+        faults: [{ atMs: 100, fault }],
+      },
+    });
+    const page = renderPage(recorder.recording());
+    expect(page).toContain('"label":"pause a"');
+    expect(page).toContain("<b>3</b> nodes + <b>2</b> spares<");
+    expect(page).toContain(`<b>${events.toLocaleString("en")}</b> events<`);
+    expect(page).toContain("<b>1</b> fault<");
   });
 });

@@ -1,10 +1,10 @@
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { calmCluster, isolateLeader, operateFor, outcomeOf, pausedLeader, verdict } from "./scenarios.ts";
+import { healthyCluster, isolateLeader, operateFor, outcomeOf, pausedLeader, verdict } from "./scenarios.ts";
 
 describe.each(["raft", "store"] as const)("a minority with the old leader in it (%s)", (layer) => {
   it.each([3, 5])("acknowledges no write and serves no linearizable read, with %i nodes", async (nodes) => {
-    const simulation = await calmCluster(sim, { seed: 5, nodes, layer });
+    const simulation = await healthyCluster(sim, { seed: 5, nodes, layer });
     const { history, workload, world } = simulation;
     await operateFor(sim, simulation, 300);
     await sim.runFor(simulation, 6_000);
@@ -22,7 +22,7 @@ describe.each(["raft", "store"] as const)("a minority with the old leader in it 
     world.paths.healAll();
     await sim.checkRecovery(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
-    expect(history.marks.get("conflict truncated")).toBeGreaterThan(0);
+    expect(history.probes.get("conflict truncated")).toBeGreaterThan(0);
   });
 });
 
@@ -32,6 +32,6 @@ describe.each(["raft", "store"] as const)("a leader that was paused (%s)", (laye
     expect(simulation.answers).toEqual([false, false]);
     await sim.checkRecovery(simulation);
     expect(verdict(simulation)).toBe("nothing violated");
-    expect(simulation.history.marks.get("leader paused")).toBe(1);
+    expect(simulation.history.probes.get("leader paused")).toBe(1);
   });
 });

@@ -1,15 +1,15 @@
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { calmCluster, leaderOf, operateFor, outcomeOf, verdict } from "./scenarios.ts";
+import { healthyCluster, leaderOf, operateFor, outcomeOf, verdict } from "./scenarios.ts";
 
 /** Creates a world with one process, and records the true time at which its timers fire. */
-function lonely() {
+function singleProcess() {
   const world = new sim.World(1, { keptLines: 10 });
   const process = world.process("p");
   const fired: Record<string, number> = {};
   const after = (name: string, delayMs: number): void => {
     process.clock.after(delayMs, () => {
-      fired[name] = world.timeline.nowMs;
+      fired[name] = world.scheduler.nowMs;
     });
   };
   return { world, process, fired, after };
@@ -19,14 +19,14 @@ describe("the clock of a process", () => {
   it.each([0.5, 0.9995, 1.0005, 1.05, 1.5])(
     "runs at rate %d, and never fires a timer early",
     async (rate) => {
-      const { world, process, fired } = lonely();
+      const { world, process, fired } = singleProcess();
       process.clock.setRate(rate);
       const startMs = process.clock.nowMs();
       const early: number[] = [];
       for (let delayMs = 0; delayMs < 500; delayMs += 3.5) {
         const dueMs = process.clock.nowMs() + delayMs;
         process.clock.after(delayMs, () => {
-          fired[delayMs] = world.timeline.nowMs;
+          fired[delayMs] = world.scheduler.nowMs;
           const shownMs = process.clock.nowMs();
           if (shownMs < dueMs || shownMs > dueMs + 0.25 * rate + 0.125) early.push(delayMs);
         });
@@ -40,14 +40,14 @@ describe("the clock of a process", () => {
   );
 
   it("reschedules timers after a rate change or a bump", async () => {
-    const { world, process, fired, after } = lonely();
+    const { world, process, fired, after } = singleProcess();
     after("short", 100);
     after("long", 1_000);
     await world.run(50);
     process.clock.setRate(0.5);
     await world.run(250);
     expect(fired).toEqual({ short: 150 });
-    process.clock.leap(500);
+    process.clock.bump(500);
     // The clock advanced 50 + 100 + 500 ms. The remaining 350 ms take 700 ms at half speed.
     await world.run(2_000);
     expect(fired.long).toBe(950);
@@ -55,16 +55,16 @@ describe("the clock of a process", () => {
   });
 
   it("immediately fires timers that a bump makes due", async () => {
-    const { world, process, fired, after } = lonely();
+    const { world, process, fired, after } = singleProcess();
     after("timer", 300);
     await world.run(100);
-    process.clock.leap(60_000);
+    process.clock.bump(60_000);
     await world.run(200);
     expect(fired).toEqual({ timer: 100 });
   });
 
   it("stops during a suspend, while boot time continues", async () => {
-    const { world, process, fired, after } = lonely();
+    const { world, process, fired, after } = singleProcess();
     const startMs = process.clock.nowMs();
     after("soon", 150);
     after("later", 400);
@@ -82,7 +82,7 @@ describe("the clock of a process", () => {
   it.each([1, 0.5, 1.009])(
     "stays monotonic if it is read and set to rate %d during a suspend",
     async (rate) => {
-      const { world, process, fired, after } = lonely();
+      const { world, process, fired, after } = singleProcess();
       const { clock } = process;
       const [startMs, startBootMs] = [clock.nowMs(), clock.bootMs()];
       after("timer", 1_000);
@@ -106,15 +106,15 @@ describe("the clock of a process", () => {
 
 describe("a starved process", () => {
   it("handles events slowly and in order, fires timers late, and catches up afterwards", async () => {
-    const { world, process } = lonely();
+    const { world, process } = singleProcess();
     const seen: [number, number][] = [];
     process.starve(10);
     for (let event = 0; event < 30; event += 1) {
-      world.timeline.schedule(event, process, () => seen.push([event, world.timeline.nowMs]));
+      world.scheduler.schedule(event, process, () => seen.push([event, world.scheduler.nowMs]));
     }
     let timerMs = 0;
     process.clock.after(30, () => {
-      timerMs = world.timeline.nowMs;
+      timerMs = world.scheduler.nowMs;
     });
     await world.run(205);
     expect(seen.map(([event]) => event)).toEqual(Array.from({ length: 21 }, (_, at) => at));
@@ -126,11 +126,11 @@ describe("a starved process", () => {
   });
 
   it("can be paused and killed", async () => {
-    const { world, process } = lonely();
+    const { world, process } = singleProcess();
     let seen = 0;
     process.starve(10);
     for (let event = 0; event < 30; event += 1) {
-      world.timeline.schedule(event, process, () => {
+      world.scheduler.schedule(event, process, () => {
         seen += 1;
       });
     }
@@ -152,7 +152,7 @@ describe("a node", () => {
   it.each([
     { kind: "starvation", node: "a", eventMs: 8, forMs: 2_000 },
     { kind: "suspend", node: "a", forMs: 2_000 },
-    { kind: "clockLeap", node: "a", forMs: 60_000 },
+    { kind: "clockBump", node: "a", forMs: 60_000 },
     { kind: "clockRate", node: "a", rate: 1.5, forMs: 2_000 },
     { kind: "clockRate", node: "a", rate: 0.5, forMs: 2_000 },
     {
@@ -167,10 +167,10 @@ describe("a node", () => {
     { kind: "fullDisk", node: "a", forMs: 1_000 },
     { kind: "rotSnapshot", node: "a", at: 77, forMs: 500 },
   ] as const satisfies readonly sim.Fault[])("recovers from $kind without data loss", async (fault) => {
-    const simulation = await calmCluster(sim, { seed: 8, nodes: 3, layer: "store" });
+    const simulation = await healthyCluster(sim, { seed: 8, nodes: 3, layer: "store" });
     await operateFor(sim, simulation, 200, 10);
     const before = simulation.workload.stats.acknowledged;
-    simulation.nemesis.strike({ ...fault, node: leaderOf(simulation).name });
+    simulation.nemesis.inject({ ...fault, node: leaderOf(simulation).name });
     await operateFor(sim, simulation, 2_500, 20);
     expect(simulation.workload.stats.acknowledged).toBeGreaterThan(before);
     await sim.checkRecovery(simulation);
@@ -178,10 +178,10 @@ describe("a node", () => {
   });
 
   it("stops on a full disk, and cannot start until space is available", async () => {
-    const simulation = await calmCluster(sim, { seed: 9, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 9, nodes: 3, layer: "raft" });
     await operateFor(sim, simulation, 200);
     const leader = leaderOf(simulation);
-    simulation.nemesis.strike({ kind: "fullDisk", node: leader.name, forMs: 1_000 });
+    simulation.nemesis.inject({ kind: "fullDisk", node: leader.name, forMs: 1_000 });
     await operateFor(sim, simulation, 300);
     expect(leader.isUp).toBe(false);
     expect(leader.stopReason).toMatch(/STORAGE_FAILED.*ENOSPC/);
@@ -197,37 +197,37 @@ describe("a node", () => {
   });
 
   it("may stop after a full disk has space again, which is not an unexpected stop", async () => {
-    const simulation = await calmCluster(sim, { seed: 9, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 9, nodes: 3, layer: "raft" });
     const leader = leaderOf(simulation);
-    simulation.nemesis.strike({ kind: "starvation", node: leader.name, eventMs: 20, forMs: 2_000 });
-    simulation.nemesis.strike({ kind: "fullDisk", node: leader.name, forMs: 150 });
+    simulation.nemesis.inject({ kind: "starvation", node: leader.name, eventMs: 20, forMs: 2_000 });
+    simulation.nemesis.inject({ kind: "fullDisk", node: leader.name, forMs: 150 });
     await operateFor(sim, simulation, 150, 10);
-    expect(leader.isUp && leader.temper.hasFailed).toBe(true);
+    expect(leader.isUp && leader.diskProfile.hasFailed).toBe(true);
     await sim.runFor(simulation, 2_000, () => !leader.isUp);
-    expect(leader.temper.isFull).toBe(false);
+    expect(leader.diskProfile.isFull).toBe(false);
     expect(leader.stopReason).toMatch(/STORAGE_FAILED.*ENOSPC/);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
   it("rejects another node's directory, and restarts with its own", async () => {
-    const simulation = await calmCluster(sim, { seed: 10, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 10, nodes: 3, layer: "raft" });
     await operateFor(sim, simulation, 200);
-    simulation.nemesis.strike({ kind: "foreignDisk", node: "b", from: "c", forMs: 500 });
+    simulation.nemesis.inject({ kind: "foreignDisk", node: "b", from: "c", forMs: 500 });
     await sim.runFor(simulation, 300);
     const host = simulation.cluster.host("b");
     expect(host.stopReason).toMatch(/^WRONG_DIRECTORY/);
     await sim.runFor(simulation, 500);
     expect(host.isUp).toBe(true);
     await sim.checkRecovery(simulation);
-    expect(simulation.history.marks.get("another node's directory refused")).toBe(1);
+    expect(simulation.history.probes.get("another node's directory refused")).toBe(1);
     expect(verdict(simulation)).toBe("nothing violated");
   });
 
   it("loses its own directory if it is wiped while it has another node's", async () => {
-    const simulation = await calmCluster(sim, { seed: 10, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 10, nodes: 3, layer: "raft" });
     await operateFor(sim, simulation, 200);
-    simulation.nemesis.strike({ kind: "foreignDisk", node: "b", from: "c", forMs: 1_000 });
-    simulation.nemesis.strike({ kind: "wipe", node: "b", forMs: 200 });
+    simulation.nemesis.inject({ kind: "foreignDisk", node: "b", from: "c", forMs: 1_000 });
+    simulation.nemesis.inject({ kind: "wipe", node: "b", forMs: 200 });
     await sim.runFor(simulation, 600);
     const host = simulation.cluster.host("b");
     expect(host).toMatchObject({ isForeign: false, damage: "wiped" });
@@ -236,10 +236,10 @@ describe("a node", () => {
   });
 
   it("with an older copy of its directory is refused by peers that saw a later start", async () => {
-    const simulation = await calmCluster(sim, { seed: 11, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 11, nodes: 3, layer: "raft" });
     await operateFor(sim, simulation, 200);
     const host = simulation.cluster.hosts.find((one) => one !== leaderOf(simulation)) as sim.SimulatedHost;
-    simulation.nemesis.strike({ kind: "olderDisk", node: host.name, forMs: 3_000 });
+    simulation.nemesis.inject({ kind: "olderDisk", node: host.name, forMs: 3_000 });
     await sim.runFor(simulation, 6_000, () => host.damage === "rolledBack" && host.stopReason !== undefined);
     expect(host.stopReason).toMatch(/older copy/);
     await sim.checkRecovery(simulation);
@@ -255,33 +255,30 @@ describe("a crash at each of the first 48 port calls", () => {
     expect(verdict(simulation)).toBe("nothing violated");
   }
 
-  it.each(["a", "b"])(
-    "of node %s during bootstrap still results in one cluster",
-    async (node) => {
-      for (const count of calls) {
-        const simulation = sim.openSimulation({
-          seed: count,
-          nodes: 3,
-          layer: "raft",
-          profile: sim.calmProfile,
-        });
-        simulation.nemesis.strike({ kind: "crashAtCall", node, calls: count, silent: false, forMs: 50 });
-        simulation.cluster.startAll();
-        await sim.runFor(simulation, 10_000, () => simulation.cluster.leader() !== undefined);
-        expect([count, simulation.cluster.host(node).starts]).toEqual([count, 2]);
-        await recovered(simulation);
-      }
-    },
-  );
+  it.each(["a", "b"])("of node %s during bootstrap still results in one cluster", async (node) => {
+    for (const count of calls) {
+      const simulation = sim.openSimulation({
+        seed: count,
+        nodes: 3,
+        layer: "raft",
+        profile: sim.healthyProfile,
+      });
+      simulation.nemesis.inject({ kind: "crashAtCall", node, calls: count, silent: false, forMs: 50 });
+      simulation.cluster.startAll();
+      await sim.runFor(simulation, 10_000, () => simulation.cluster.leader() !== undefined);
+      expect([count, simulation.cluster.host(node).starts]).toEqual([count, 2]);
+      await recovered(simulation);
+    }
+  });
 
   it("during startup does not prevent the next start", async () => {
-    const simulation = await calmCluster(sim, { seed: 31, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 31, nodes: 3, layer: "raft" });
     await operateFor(sim, simulation, 100);
     const host = simulation.cluster.host("b");
     for (const count of calls) {
       const { starts } = host;
       simulation.cluster.crash(host, false);
-      simulation.nemesis.strike({
+      simulation.nemesis.inject({
         kind: "crashAtCall",
         node: "b",
         calls: count,
@@ -300,13 +297,13 @@ describe("a crash at each of the first 48 port calls", () => {
   });
 
   it("during a leader's write loses no acknowledged data", async () => {
-    const simulation = await calmCluster(sim, { seed: 32, nodes: 3, layer: "raft" });
+    const simulation = await healthyCluster(sim, { seed: 32, nodes: 3, layer: "raft" });
     const { cluster, nemesis, workload } = simulation;
     for (const count of calls) {
       await sim.runFor(simulation, 3_000, () => cluster.leader() !== undefined && cluster.up().length === 3);
       const leader = leaderOf(simulation);
       const { starts } = leader;
-      nemesis.strike({ kind: "crashAtCall", node: leader.name, calls: count, silent: false, forMs: 20 });
+      nemesis.inject({ kind: "crashAtCall", node: leader.name, calls: count, silent: false, forMs: 20 });
       await outcomeOf(sim, simulation, workload.write(leader, 500), 2_000);
       await sim.runFor(simulation, 3_000, () => leader.starts > starts);
       expect([count, leader.starts]).toEqual([count, starts + 1]);

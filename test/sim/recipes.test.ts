@@ -8,7 +8,7 @@ import { verdict } from "./scenarios.ts";
 const fast = { leaseDurationMs: ttlMs, renewDeadlineMs: 1_500, retryPeriodMs: 400 };
 
 /** Work that runs until its lease ends. */
-function untilOver(lease: Lease): Promise<string> {
+function untilLost(lease: Lease): Promise<string> {
   return new Promise((resolve) => {
     lease.signal.addEventListener("abort", () => resolve("stopped"), { once: true });
   });
@@ -19,7 +19,7 @@ describe("an election", () => {
     const world = await LeaseWorld.open(sim, 21);
     const clients = [world.connect(), world.connect(), world.connect()];
     const led: string[] = [];
-    const told: string[] = [];
+    const reported: string[] = [];
     clients.forEach((client, at) => {
       const election = client.cluster.election("billing", { ...fast, candidate: `c${at}` });
       void election
@@ -27,9 +27,9 @@ describe("an election", () => {
           (lease) => {
             world.grants.push({ client, lease });
             led.push(`c${at}`);
-            return untilOver(lease);
+            return untilLost(lease);
           },
-          at === 2 ? { onNewLeader: ({ candidate }) => told.push(candidate) } : {},
+          at === 2 ? { onNewLeader: ({ candidate }) => reported.push(candidate) } : {},
         )
         .catch(() => {});
     });
@@ -46,7 +46,7 @@ describe("an election", () => {
     expect(world.nowMs - atMs).toBeLessThan(ttlMs + 150);
     await world.run(100);
     expect(world.overlaps).toEqual([]);
-    if (first !== "c2") expect(told).toEqual(led);
+    if (first !== "c2") expect(reported).toEqual(led);
   });
 
   it("runs the work again after a loss, and returns its result", async () => {
@@ -55,7 +55,7 @@ describe("an election", () => {
     const runs: string[] = [];
     const done = a.cluster.election("x", fast).lead(async (lease) => {
       runs.push(`a ${lease.term > 0}`);
-      return runs.length === 1 ? untilOver(lease) : "finished";
+      return runs.length === 1 ? untilLost(lease) : "finished";
     });
     await world.run(500, () => runs.length === 1);
     const other = world.acquire(b, "x");
@@ -72,7 +72,7 @@ describe("an election", () => {
   it("rejects with the loss if rejoin is false, and with the work's error if the work fails", async () => {
     const world = await LeaseWorld.open(sim, 23);
     const [a, b] = [world.connect(), world.connect()];
-    const lost = a.cluster.election("x", fast).lead(untilOver, { rejoin: false });
+    const lost = a.cluster.election("x", fast).lead(untilLost, { rejoin: false });
     const refused = expect(world.outcome(lost)).rejects.toBeInstanceOf(LeaseLostError);
     await world.run(500);
     world.blackHole(a);
@@ -127,7 +127,7 @@ describe("an election", () => {
   it("follows the preferred zones, and lists the candidates", async () => {
     const world = await LeaseWorld.open(sim, 29);
     const clients = [world.connect(), world.connect(), world.connect()];
-    const standing = (at: number, zone: string, version: string) =>
+    const candidateAt = (at: number, zone: string, version: string) =>
       clients[at]?.cluster.election("x", {
         ...fast,
         strategy: "oldest-version",
@@ -136,12 +136,12 @@ describe("an election", () => {
         zone,
         version,
       });
-    const far = await world.outcome(standing(0, "us-1", "1.0.0")!.campaign());
-    const second = standing(1, "eu-2", "1.0.0")!.campaign();
-    const best = standing(2, "eu-1", "2.0.0")!.campaign();
+    const far = await world.outcome(candidateAt(0, "us-1", "1.0.0")!.campaign());
+    const second = candidateAt(1, "eu-2", "1.0.0")!.campaign();
+    const best = candidateAt(2, "eu-1", "2.0.0")!.campaign();
     await world.run(200);
     expect(far.handoverSignal.aborted).toBe(true);
-    const candidates = await world.outcome(standing(0, "us-1", "1.0.0")!.candidates());
+    const candidates = await world.outcome(candidateAt(0, "us-1", "1.0.0")!.candidates());
     expect(
       candidates.map(({ holder, zone, version, state }) => `${holder} ${zone} ${version} ${state}`),
     ).toEqual(["c0 us-1 1.0.0 held", "c2 eu-1 2.0.0 waiting", "c1 eu-2 1.0.0 waiting"]);
@@ -157,7 +157,7 @@ describe("an election", () => {
     const led: string[] = [];
     const leading = a.cluster
       .election("x", { ...options, priority: 1 })
-      .lead((lease) => untilOver(lease).finally(() => led.push(String(lease.signal.reason?.reason))), {
+      .lead((lease) => untilLost(lease).finally(() => led.push(String(lease.signal.reason?.reason))), {
         rejoin: false,
       });
     const refused = expect(world.outcome(leading)).rejects.toMatchObject({ reason: "preempted" });
@@ -211,9 +211,9 @@ describe("an election", () => {
     [{ preferredZones: ["eu-1"] }, /requires the zone/],
     [{ preferredZones: ["eu-1", "eu-1"], zone: "eu-1" }, /without duplicates/],
     [{ preempt: true }, /preempt requires .* a strategy/],
-  ])("rejects %j, as client-go would", async (options, sentence) => {
+  ])("rejects %j, as client-go would", async (options, pattern) => {
     const world = await LeaseWorld.open(sim, 28);
-    expect(() => world.connect().cluster.election("x", options as never)).toThrow(sentence);
+    expect(() => world.connect().cluster.election("x", options as never)).toThrow(pattern);
   });
 });
 
@@ -313,10 +313,10 @@ describe("once()", () => {
       world.blackHole(a);
       return runs;
     };
-    const asked = a.cluster.once("x", work, { signal: given.signal, timeoutMs: 300 });
+    const pending = a.cluster.once("x", work, { signal: given.signal, timeoutMs: 300 });
     await world.run(3_000);
     world.heal(a);
-    expect(await world.outcome(asked)).toEqual({ result: 1, ran: true });
+    expect(await world.outcome(pending)).toEqual({ result: 1, ran: true });
     expect(await world.outcome(a.cluster.once("x", work))).toEqual({ result: 1, ran: false });
     expect(runs).toBe(1);
   });
@@ -324,8 +324,8 @@ describe("once()", () => {
   it("rejects if the lease is lost before the result is recorded", async () => {
     const world = await LeaseWorld.open(sim, 44);
     const a = world.connect();
-    const asked = a.cluster.once("x", () => world.blackHole(a) ?? 1);
-    await expect(world.outcome(asked)).rejects.toMatchObject({ code: "LEASE_LOST", reason: "unreachable" });
+    const pending = a.cluster.once("x", () => world.blackHole(a) ?? 1);
+    await expect(world.outcome(pending)).rejects.toMatchObject({ code: "LEASE_LOST", reason: "unreachable" });
   });
 
   it("does not record failed work, so it can run again", async () => {

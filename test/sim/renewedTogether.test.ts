@@ -30,9 +30,9 @@ describe("twenty sessions of one client", () => {
 
   it("pass on their leases promptly and without overlap after a partition", async () => {
     const world = await LeaseWorld.open(sim, 3);
-    const [client, heir] = [world.connect(60_000), world.connect(60_000)];
+    const [client, successor] = [world.connect(60_000), world.connect(60_000)];
     await holdAll(world, client);
-    const inherited = Promise.all(names.map((name) => world.acquire(heir, name)));
+    const inherited = Promise.all(names.map((name) => world.acquire(successor, name)));
     await world.run(1_000);
     const atMs = world.nowMs;
     world.blackHole(client);

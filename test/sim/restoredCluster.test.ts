@@ -4,8 +4,8 @@
  */
 import { type AssembledNode, assembleNode } from "@quorate/kv/internal";
 import { restoreContent, type StoreState, viewOf, writeContent } from "@quorate/kv/machine";
-import { bearNewCluster, type NewCluster } from "@quorate/kv/recovery";
-import { asIndex, type Boundary, type NodeId, silentLogger } from "@quorate/raft";
+import { bootstrapFromStore, type NewCluster } from "@quorate/kv/recovery";
+import { asIndex, type LastIncluded, type NodeId, silentLogger } from "@quorate/raft";
 import type { World } from "@quorate/sim";
 import * as sim from "@quorate/sim";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
@@ -33,7 +33,7 @@ interface Restored {
 }
 
 /** Partitions the holder of `x`, and replaces the cluster with one restored from its current state. */
-async function restored(seed: number, grantsAtOnce: boolean): Promise<Restored> {
+async function restored(seed: number, skipGracePeriod: boolean): Promise<Restored> {
   const world = await LeaseWorld.open(sim, seed);
   const [holder, waiter] = [world.connect(holderTtlMs), world.connect()];
   await world.outcome(world.acquire(holder, "x"));
@@ -41,27 +41,27 @@ async function restored(seed: number, grantsAtOnce: boolean): Promise<Restored> 
   world.blackHole(holder);
   const { cluster } = world.simulation;
   for (const host of cluster.hosts) cluster.crash(host, false);
-  const { made, stores } = await world.outcome(firstMember(world, from, grantsAtOnce));
+  const { made, stores } = await world.outcome(firstMember(world, from, skipGracePeriod));
   const node = new NewNode(world, stores);
   await node.start();
   return { world, holder, waiter, made, node };
 }
 
-function saved(world: LeaseWorld): { store: StoreState; boundary: Boundary } {
+function saved(world: LeaseWorld): { store: StoreState; lastIncluded: LastIncluded } {
   const running = world.leader.running?.store;
   if (running === undefined) throw new Error("the leader is not running");
   const restoration = restoreContent();
   for (const piece of writeContent(viewOf(running.host.store))) restoration.add(piece);
   const { appliedIndex, term } = running.raft.status();
-  return { store: restoration.finish(), boundary: { index: asIndex(appliedIndex), term } };
+  return { store: restoration.finish(), lastIncluded: { index: asIndex(appliedIndex), term } };
 }
 
 async function firstMember(
   { simulation }: LeaseWorld,
   from: ReturnType<typeof saved>,
-  grantsAtOnce: boolean,
+  skipGracePeriod: boolean,
 ): Promise<{ made: NewCluster; stores: Stores }> {
-  const random = simulation.world.chance("the new cluster");
+  const random = simulation.world.random("the new cluster");
   const stores = {
     batches: new MemoryBatchStore(),
     slots: new MemorySlotFile(),
@@ -69,7 +69,7 @@ async function firstMember(
   };
   const log = await openLog({ ...stores, nodeId, random });
   const { address } = simulation.cluster.host(nodeId);
-  const made = await bearNewCluster(log, random, from, { address, grantsAtOnce });
+  const made = await bootstrapFromStore(log, random, from, { address, skipGracePeriod });
   await log.close();
   return { made, stores };
 }
@@ -103,7 +103,7 @@ class NewNode {
     };
     const process = world.process("the new cluster");
     this.#process = process;
-    const random = world.chance(`the new cluster from ${this.startedMs}`);
+    const random = world.random(`the new cluster from ${this.startedMs}`);
     const { address } = cluster.host(nodeId);
     const ports = {
       log: await openLog({ ...this.#stores, nodeId, random }),
@@ -142,7 +142,7 @@ describe("a restored cluster", () => {
         profile: sim.namedProfiles.restores.profile,
       });
       expect(result.violations).toEqual([]);
-      expect(result.marks.get("fault restoreBackup")).toBe(2);
+      expect(result.probes.get("fault restoreBackup")).toBe(2);
     },
   );
 
@@ -151,8 +151,8 @@ describe("a restored cluster", () => {
       const { world, holder, waiter, made, node } = await restored(seed, false);
       expect(made.graceMs).toBe(holderTtlMs);
       const [held] = world.grants;
-      const impatient = waiter.cluster.lease.tryAcquire("x");
-      await expect(world.outcome(impatient)).rejects.toMatchObject({
+      const attempt = waiter.cluster.lease.tryAcquire("x");
+      await expect(world.outcome(attempt)).rejects.toMatchObject({
         code: "GRACE_PERIOD",
         retryable: true,
         outcome: "none",
@@ -160,7 +160,7 @@ describe("a restored cluster", () => {
       });
       const next = world.acquire(waiter, "x");
       await world.run(holderTtlMs / 2);
-      expect(world.believers("x").map(({ client }) => client)).toEqual([holder]);
+      expect(world.holders("x").map(({ client }) => client)).toEqual([holder]);
       expect(await world.outcome(waiter.cluster.lease.get("x"))).toMatchObject({
         state: "delayed",
         waiting: 1,

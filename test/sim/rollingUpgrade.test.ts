@@ -13,7 +13,7 @@ import { describe, expect, it } from "vitest";
 import { nextVersion, useNextVersion } from "../machine/nextVersion.ts";
 import { outcomeIn } from "./outcome.ts";
 
-const founders = ["a", "b", "c"];
+const initialNodes = ["a", "b", "c"];
 const pending = { code: "UPGRADE_PENDING", retryable: true, outcome: "none" };
 
 interface Running {
@@ -29,7 +29,7 @@ interface StartOptions {
   /** Supports only version 1. */
   readonly isOld?: boolean;
   /** The nodes through which to join. */
-  readonly via?: readonly string[];
+  readonly seeds?: readonly string[];
 }
 
 class Fleet {
@@ -51,11 +51,11 @@ class Fleet {
       {
         network: world.network.portOf(process, name),
         clock: process.clock,
-        random: world.chance(name),
+        random: world.random(name),
         logger: silentLogger,
       },
       {
-        endpoints: founders.map((each) => this.#addressOf(each)),
+        endpoints: initialNodes.map((each) => this.#addressOf(each)),
         requestTimeoutMs: 5_000,
         sessionTtlMs: 5_000,
         session: true,
@@ -77,11 +77,11 @@ class Fleet {
     return sim.runFor({ world, history }, forMs, isDone);
   }
 
-  async until(what: string, isSo: () => boolean): Promise<void> {
-    if (!isSo() && !(await this.run(20_000, isSo))) throw new Error(`${what}: not within 20 s`);
+  async until(what: string, condition: () => boolean): Promise<void> {
+    if (!condition() && !(await this.run(20_000, condition))) throw new Error(`${what}: not within 20 s`);
   }
 
-  async start(name: string, { isOld = false, via }: StartOptions = {}): Promise<Running> {
+  async start(name: string, { isOld = false, seeds }: StartOptions = {}): Promise<Running> {
     const { world } = this.#simulation;
     this.#starts += 1;
     const before = this.#directories.get(name) ?? newDirectory();
@@ -92,7 +92,7 @@ class Fleet {
     };
     this.#directories.set(name, directory);
     const process = world.process(name);
-    const random = world.chance(`start ${this.#starts}`);
+    const random = world.random(`start ${this.#starts}`);
     const network = world.network.portOf(process, name);
     const kinds: Running["kinds"] = [];
     const address = this.#addressOf(name);
@@ -118,12 +118,12 @@ class Fleet {
         id: name,
         listen: address,
         peers:
-          via === undefined
-            ? Object.fromEntries(founders.map((each) => [each, this.#addressOf(each)]))
+          seeds === undefined
+            ? Object.fromEntries(initialNodes.map((each) => [each, this.#addressOf(each)]))
             : undefined,
-        ...(via === undefined
+        ...(seeds === undefined
           ? {}
-          : { via: { endpoints: via.map((each) => this.#addressOf(each)), votes: true } }),
+          : { seeds: { endpoints: seeds.map((each) => this.#addressOf(each)), votes: true } }),
         raft: { heartbeatMs: 50, electionTimeoutMinMs: 150, electionTimeoutMaxMs: 300 },
         client: { requestTimeoutMs: 2_000, sessionTtlMs: 5_000, session: false },
         pid: this.#starts,
@@ -188,7 +188,7 @@ class Fleet {
 }
 
 function simulation(seed: number): sim.Simulation {
-  return sim.openSimulation({ seed, nodes: 3, layer: "store", profile: sim.calmProfile });
+  return sim.openSimulation({ seed, nodes: 3, layer: "store", profile: sim.healthyProfile });
 }
 
 function newDirectory(): {
@@ -205,7 +205,7 @@ function newDirectory(): {
 
 const newKinds: readonly (Command["kind"] | undefined)[] = [
   "raiseVersion",
-  "grantAtOnce",
+  "skipGracePeriod",
 
   undefined,
 ];
@@ -216,10 +216,10 @@ describe("a rolling upgrade", () => {
   it("rejects new commands until every member is upgraded", async () => {
     for (const seed of [1, 2, 3]) {
       const fleet = new Fleet(seed);
-      await Promise.all(founders.map((name) => fleet.start(name, { isOld: true })));
-      for (const [at, name] of founders.entries()) {
+      await Promise.all(initialNodes.map((name) => fleet.start(name, { isOld: true })));
+      for (const [at, name] of initialNodes.entries()) {
         await fleet.outcome(fleet.client.kv.put(`before ${name}`, at));
-        await expect(fleet.outcome(fleet.client.lease.grantAtOnce())).rejects.toMatchObject(pending);
+        await expect(fleet.outcome(fleet.client.lease.skipGracePeriod())).rejects.toMatchObject(pending);
         await fleet.settled();
         expect(fleet.versions).toEqual([1, 1, 1]);
         for (const { kinds } of fleet.running.values()) {
@@ -227,7 +227,7 @@ describe("a rolling upgrade", () => {
         }
         await fleet.stop(name);
         // A stopped member still counts with its last reported version.
-        await expect(fleet.outcome(fleet.client.lease.grantAtOnce())).rejects.toMatchObject({
+        await expect(fleet.outcome(fleet.client.lease.skipGracePeriod())).rejects.toMatchObject({
           code: pending.code,
         });
         await fleet.start(name);
@@ -235,48 +235,46 @@ describe("a rolling upgrade", () => {
       await fleet.until("the version is raised", () =>
         fleet.versions.every((version) => version === nextVersion),
       );
-      expect(await fleet.outcome(fleet.client.lease.grantAtOnce())).toBe(false);
+      expect(await fleet.outcome(fleet.client.lease.skipGracePeriod())).toBe(false);
       await fleet.settled();
       expect(fleet.hashes.size).toBe(1);
       const [newest] = fleet.running.values();
       expect(newest?.kinds.filter((kind) => newKinds.includes(kind))).toEqual([
         "raiseVersion",
-        "grantAtOnce",
+        "skipGracePeriod",
       ]);
     }
   });
 
   it("completes when the last old member is removed, and then refuses an old release", async () => {
     const fleet = new Fleet(4);
-    const [, , c] = await Promise.all(founders.map((name) => fleet.start(name, { isOld: name === "c" })));
+    const [, , c] = await Promise.all(initialNodes.map((name) => fleet.start(name, { isOld: name === "c" })));
     await fleet.lead("a");
-    await expect(fleet.outcome(fleet.client.lease.grantAtOnce())).rejects.toMatchObject({
+    await expect(fleet.outcome(fleet.client.lease.skipGracePeriod())).rejects.toMatchObject({
       ...pending,
       message: expect.stringContaining("c supports version 1"),
     });
     const { nodes } = await fleet.outcome(fleet.client.status());
-    const told = nodes.flatMap(({ complaints }) => complaints);
-    expect(told.join(" ")).toContain(
-      "Some members support only an older state machine version: c (1)",
-    );
+    const reported = nodes.flatMap(({ warnings }) => warnings);
+    expect(reported.join(" ")).toContain("Some members support only an older state machine version: c (1)");
     await fleet.outcome(fleet.client.members.remove("c"));
     await fleet.until("the version is raised", () =>
       ["a", "b"].every((name) => fleet.running.get(name)?.node.host.store.version === nextVersion),
     );
-    expect(await fleet.outcome(fleet.client.lease.grantAtOnce())).toBe(false);
+    expect(await fleet.outcome(fleet.client.lease.skipGracePeriod())).toBe(false);
     expect(c?.kinds.filter((kind) => newKinds.includes(kind))).toEqual([]);
     await fleet.stop("c");
 
-    const asItWas = await fleet.start("c", { isOld: true });
+    const restarted = await fleet.start("c", { isOld: true });
     await fleet.until("the node reports the refusal", () =>
-      asItWas.node.raft
+      restarted.node.raft
         .status()
-        .complaints.some((each) => each.includes("knows version 1 of the state machine")),
+        .warnings.some((each) => each.includes("knows version 1 of the state machine")),
     );
     await fleet.stop("c");
     fleet.wipe("c");
-    await expect(fleet.start("c", { isOld: true, via: ["a", "b"] })).rejects.toMatchObject({
-      code: "CHANGE_REFUSED",
+    await expect(fleet.start("c", { isOld: true, seeds: ["a", "b"] })).rejects.toMatchObject({
+      code: "MEMBERSHIP_CHANGE_REJECTED",
       retryable: false,
       message: expect.stringContaining("Start it with a newer release"),
     });
@@ -285,12 +283,12 @@ describe("a rolling upgrade", () => {
 
   it("waits for a member whose version is unknown", async () => {
     const fleet = new Fleet(5);
-    await Promise.all(founders.map((name) => fleet.start(name, { isOld: true })));
+    await Promise.all(initialNodes.map((name) => fleet.start(name, { isOld: true })));
     await fleet.settled();
-    for (const name of founders) await fleet.stop(name);
+    for (const name of initialNodes) await fleet.stop(name);
     await fleet.start("a");
     await fleet.start("b");
-    await expect(fleet.outcome(fleet.client.lease.grantAtOnce())).rejects.toMatchObject({
+    await expect(fleet.outcome(fleet.client.lease.skipGracePeriod())).rejects.toMatchObject({
       ...pending,
       message: expect.stringContaining("c has not reported its version"),
     });
@@ -304,17 +302,17 @@ describe("a rolling upgrade", () => {
 
   it("to an unsupported version stops the node at every start", async () => {
     const fleet = new Fleet(6);
-    await Promise.all(founders.map((name) => fleet.start(name)));
+    await Promise.all(initialNodes.map((name) => fleet.start(name)));
     await fleet.settled();
     const leader = [...fleet.running.values()].find(({ node }) => node.raft.status().role === "leader");
-    const office = leader?.node.raft.status().term ?? 0;
+    const leaderTerm = leader?.node.raft.status().term ?? 0;
     const later = encodeProposal({
       origin: { kind: "anonymous" },
-      command: { kind: "raiseVersion", office, version: nextVersion + 1 },
+      command: { kind: "raiseVersion", leaderTerm, version: nextVersion + 1 },
     });
     leader?.node.raft.propose(later).catch(() => {});
     const refusal = {
-      code: "NEWER_VERSION",
+      code: "UNSUPPORTED_VERSION",
       message: expect.stringContaining(`has state machine version ${nextVersion + 1}`),
     };
     // The last node may never learn that the entry is committed, because it has no quorum.
@@ -322,8 +320,8 @@ describe("a rolling upgrade", () => {
       [...fleet.running.values()].filter((each) => each.stopped !== undefined);
     await fleet.until("a majority has stopped", () => haveStopped().length >= 2);
     for (const { stopped } of haveStopped()) expect(stopped).toMatchObject(refusal);
-    for (const name of founders) await fleet.stop(name);
-    for (const name of founders) await fleet.start(name);
+    for (const name of initialNodes) await fleet.stop(name);
+    for (const name of initialNodes) await fleet.start(name);
     await fleet.until("a majority has stopped again", () => haveStopped().length >= 2);
     for (const { stopped } of haveStopped()) expect(stopped).toMatchObject(refusal);
   });

@@ -3,7 +3,7 @@ import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { leaderOf, operateFor, verdict } from "./scenarios.ts";
 
-const frugal: RaftOptions = {
+const frequentSnapshots: RaftOptions = {
   snapshotEntries: 20,
   snapshotGrowthPercent: 0,
   compactionTailEntries: 5,
@@ -12,7 +12,7 @@ const frugal: RaftOptions = {
 
 describe("a node with corrupt snapshots", () => {
   it.each(["the newest", "all"])("recovers all data (corrupt: %s)", async (which) => {
-    const profile = { ...sim.calmProfile, options: frugal };
+    const profile = { ...sim.healthyProfile, options: frequentSnapshots };
     const options = {
       seed: which === "all" ? 33 : 32,
       nodes: 3,
@@ -41,8 +41,8 @@ describe("a node with corrupt snapshots", () => {
     for (const name of newestFirst.slice(0, rotten)) snapshots.rot(names.indexOf(name), 25);
     cluster.start(victim);
     await operateFor(sim, simulation, 500);
-    await sim.runFor(simulation, 10_000, () => victim.running?.raft.status().floor === undefined);
-    const lost = simulation.history.marks.get("data loss detected") ?? 0;
+    await sim.runFor(simulation, 10_000, () => victim.running?.raft.status().recoveryTarget === undefined);
+    const lost = simulation.history.probes.get("data loss detected") ?? 0;
     expect(lost > 0).toBe(which === "all");
     await sim.checkRecovery(simulation);
     expect(verdict(simulation)).toBe("nothing violated");

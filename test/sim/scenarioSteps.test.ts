@@ -1,9 +1,9 @@
 import {
   assertNoViolation,
-  calmProfile,
   checkRecovery,
   cutsBetween,
   heal,
+  healthyProfile,
   openSimulation,
   partition,
   runFor,
@@ -15,7 +15,7 @@ import {
 import { describe, expect, it } from "vitest";
 
 function opened(nodes: number): Simulation {
-  const simulation = openSimulation({ seed: 11, nodes, layer: "raft", profile: calmProfile });
+  const simulation = openSimulation({ seed: 11, nodes, layer: "raft", profile: healthyProfile });
   simulation.cluster.startAll();
   return simulation;
 }
@@ -57,7 +57,7 @@ describe("a scripted scenario", () => {
     expect(() => partition(opened(3), ["a", "b"], ["b", "c"])).toThrow(
       /must not overlap, but b is listed twice/,
     );
-    const idle = openSimulation({ seed: 11, nodes: 3, layer: "raft", profile: calmProfile });
+    const idle = openSimulation({ seed: 11, nodes: 3, layer: "raft", profile: healthyProfile });
     await expect(runUntilLeader(idle)).rejects.toThrow(/Call simulation\.cluster\.startAll\(\) first/);
     const nothing = undefined as unknown as Promise<void>;
     await expect(runUntil(idle, nothing)).rejects.toThrow(
@@ -71,11 +71,11 @@ describe("a scripted scenario", () => {
     [{ seed: -1 }, /^seed must be/],
     [{ layer: "disk" }, /^layer must be one of store, raft, core, but is disk\.$/],
     [{ durationMs: Number.NaN }, /^durationMs must be/],
-    [{ durationMS: 10 }, /^durationMS is no option of this call: it takes durationMs\.$/],
-  ])("rejects the options %o", async (wrong, sentence) => {
+    [{ durationMS: 10 }, /^Unknown option durationMS for this call: the closest match is durationMs\.$/],
+  ])("rejects the options %o", async (wrong, pattern) => {
     await expect(simulate({ seed: 1, nodes: 1, durationMs: 10, ...wrong })).rejects.toMatchObject({
       code: "INVALID_OPTIONS",
-      message: expect.stringMatching(sentence),
+      message: expect.stringMatching(pattern),
     });
   });
 
@@ -84,7 +84,7 @@ describe("a scripted scenario", () => {
     await expect(runUntil(simulation, Promise.reject(new Error("no")))).rejects.toThrow("no");
     const never = runUntil(simulation, new Promise(() => {}), 100);
     await expect(never).rejects.toMatchObject({ code: "TIMED_OUT" });
-    expect(simulation.world.timeline.nowMs).toBe(100);
+    expect(simulation.world.scheduler.nowMs).toBe(100);
   });
 
   it("reports the violation in a simulation or a result", async () => {
@@ -93,7 +93,7 @@ describe("a scripted scenario", () => {
     expect(() => assertNoViolation(simulation)).toThrow(
       /^Seed 11 violates "durability" at 0 ms: write 7 is gone[\s\S]*!!/,
     );
-    await expect(runUntilLeader(simulation)).rejects.toMatchObject({ code: "INVARIANT_BROKEN" });
+    await expect(runUntilLeader(simulation)).rejects.toMatchObject({ code: "INVARIANT_VIOLATED" });
     const result = await simulate({ seed: 2, nodes: 1, layer: "raft", durationMs: 200 });
     assertNoViolation(result);
     expect(() => assertNoViolation({ ...result, violations: simulation.history.violations })).toThrow(

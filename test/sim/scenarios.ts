@@ -7,7 +7,7 @@ import type { SimulatedHost, Simulation } from "@quorate/sim";
 export type Simulator = typeof import("@quorate/sim");
 export type Layer = "raft" | "store";
 
-export interface CalmOptions {
+export interface HealthyClusterOptions {
   readonly seed: number;
   readonly nodes: number;
   readonly layer: Layer;
@@ -16,13 +16,13 @@ export interface CalmOptions {
 }
 
 /** Starts a cluster without faults, and waits for a leader. */
-export async function calmCluster(
+export async function healthyCluster(
   sim: Simulator,
-  options: CalmOptions,
+  options: HealthyClusterOptions,
   linearizability: "always" | "never" = "never",
 ): Promise<Simulation> {
-  const { meanDiskLatencyMs = sim.calmProfile.meanDiskLatencyMs, leaseClients = 0, ...rest } = options;
-  const profile = { ...sim.calmProfile, meanDiskLatencyMs, leaseClients };
+  const { meanDiskLatencyMs = sim.healthyProfile.meanDiskLatencyMs, leaseClients = 0, ...rest } = options;
+  const profile = { ...sim.healthyProfile, meanDiskLatencyMs, leaseClients };
   const simulation = sim.openSimulation({ ...rest, profile, linearizability });
   simulation.cluster.startAll();
   await sim.runFor(simulation, 10_000, () => isSettled(simulation));
@@ -32,7 +32,7 @@ export async function calmCluster(
 /** Returns true if all nodes follow one leader that has committed an entry in its term. */
 export function isSettled({ cluster }: Simulation): boolean {
   const leader = cluster.leader()?.member?.state;
-  if (leader?.leading === undefined || leader.commitIndex < leader.leading.noopIndex) return false;
+  if (leader?.leaderState === undefined || leader.commitIndex < leader.leaderState.noopIndex) return false;
   return cluster.hosts.every((host) => host.member?.state?.leader === leader.options.self);
 }
 
@@ -89,7 +89,7 @@ export async function pausedLeader(
   sim: Simulator,
   layer: Layer,
 ): Promise<Simulation & { answers: unknown[] }> {
-  const simulation = await calmCluster(sim, { seed: 11, nodes: 3, layer });
+  const simulation = await healthyCluster(sim, { seed: 11, nodes: 3, layer });
   const { cluster, world, workload } = simulation;
   const old = leaderOf(simulation);
   await operateFor(sim, simulation, 200);
@@ -127,5 +127,5 @@ export function isolateLeader(simulation: Simulation): readonly SimulatedHost[] 
 /** Describes the run's first violation, for assertion messages. */
 export function verdict(simulation: Simulation): string {
   const violation = simulation.history.violations[0];
-  return violation === undefined ? "nothing violated" : `${violation.invariant}: ${violation.sentence}`;
+  return violation === undefined ? "nothing violated" : `${violation.invariant}: ${violation.message}`;
 }

@@ -1,4 +1,4 @@
-import { calmProfile, minimize, readSchedule, type Schedule, simulate, writeSchedule } from "@quorate/sim";
+import { healthyProfile, minimize, readSchedule, type Schedule, simulate, writeSchedule } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 
 const schedule: Schedule = {
@@ -6,7 +6,7 @@ const schedule: Schedule = {
   seed: 4,
   nodes: 3,
   layer: "raft",
-  profile: calmProfile,
+  profile: healthyProfile,
   durationMs: 1_500,
   faults: [
     { atMs: 700, fault: { kind: "pause", node: "a", timersFirst: true, forMs: 300 } },
@@ -34,7 +34,7 @@ describe("a schedule file", () => {
       /kind must be one of crash, .*, rot, .*but is "wipe"/,
     ],
     [{ profile: { readShare: 2 } }, /profile: readShare must be a number from 0 to 1/],
-    [{ profile: { wire: {} } }, /profile: wire must be an object whose minDelayMs is a number/],
+    [{ profile: { link: {} } }, /profile: link must be an object whose minDelayMs is a number/],
     [
       { faults: [{ atMs: 1, fault: { kind: "flood" } }] },
       /faults\[0\]: fault kind must be one of crash, .*"flood"/,
@@ -45,9 +45,9 @@ describe("a schedule file", () => {
       /client must be 0, 1 or 2/,
     ],
     [{ color: 1 }, /has an unknown field "color"/],
-  ])("is rejected with a specific message: %j", (change, sentence) => {
+  ])("is rejected with a specific message: %j", (change, message) => {
     const text = typeof change === "string" ? change : JSON.stringify({ ...schedule, ...change });
-    expect(() => readSchedule(text, "my.json")).toThrow(sentence);
+    expect(() => readSchedule(text, "my.json")).toThrow(message);
   });
 
   it("replays exactly the listed faults and operations", async () => {
@@ -59,7 +59,7 @@ describe("a schedule file", () => {
 });
 
 describe("minimize", () => {
-  const violation = { invariant: "liveness", atMs: 2_000, sentence: "b crashed" } as const;
+  const violation = { invariant: "liveness", atMs: 2_000, message: "b crashed" } as const;
   const fails = async ({ faults }: Schedule): Promise<typeof violation | undefined> =>
     faults.some(({ fault }) => fault.kind === "crash" && fault.node === "b") ? violation : undefined;
 

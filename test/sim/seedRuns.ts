@@ -16,7 +16,7 @@ export function seedOptions(seed: number, nodes: number = 5): SimulationOptions 
 /** Formats a failure: the violations, the end of the trace, and the command that reproduces it. */
 export function report(result: SimulationResult, profile: ProfileName = "swarm"): string {
   const { seed, nodes, violations, lastLines, schedule } = result;
-  const found = violations.map(({ invariant, sentence }) => `${invariant}: ${sentence}`);
+  const found = violations.map(({ invariant, message }) => `${invariant}: ${message}`);
   const { layer, durationMs: timeMs } = schedule;
   const again =
     `npx --yes pnpm@12 quorate sim --seed ${seed} --nodes ${nodes} ` +

@@ -3,7 +3,7 @@ import { entryOverheadBytes, type RaftOptions, type RaftState } from "@quorate/r
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 
-const frugal: RaftOptions = {
+const frequentSnapshots: RaftOptions = {
   snapshotEntries: 50,
   snapshotGrowthPercent: 0,
   compactionTailEntries: 10,
@@ -15,22 +15,22 @@ const frugal: RaftOptions = {
 type World = ReturnType<typeof open>;
 
 function open(options: RaftOptions) {
-  const profile = { ...sim.calmProfile, options: { ...frugal, ...options } };
+  const profile = { ...sim.healthyProfile, options: { ...frequentSnapshots, ...options } };
   return sim.openSimulation({ seed: 7, nodes: 3, layer: "core", profile, linearizability: "never" });
 }
 
 /** The leader's peak resource use. */
-interface Held {
+interface Peak {
   entries: number;
   cachedBytes: number;
   inflightBytes: number;
 }
 
-function look(held: Held, { log, leading }: RaftState): void {
-  held.entries = Math.max(held.entries, log.lastIndex - log.boundary.index);
-  held.cachedBytes = Math.max(held.cachedBytes, log.tailBytes);
-  for (const peer of leading?.peers.values() ?? []) {
-    held.inflightBytes = Math.max(held.inflightBytes, peer.inflightBytes);
+function sample(peak: Peak, { log, leaderState }: RaftState): void {
+  peak.entries = Math.max(peak.entries, log.lastIndex - log.lastIncluded.index);
+  peak.cachedBytes = Math.max(peak.cachedBytes, log.tailBytes);
+  for (const peer of leaderState?.peers.values() ?? []) {
+    peak.inflightBytes = Math.max(peak.inflightBytes, peer.inflightBytes);
   }
 }
 
@@ -41,12 +41,12 @@ function leaderState(simulation: World): RaftState {
 }
 
 /** Sends one write every `gapMs`. */
-async function load(simulation: World, durationMs: number, gapMs: number, held: Held): Promise<void> {
+async function load(simulation: World, durationMs: number, gapMs: number, peak: Peak): Promise<void> {
   for (let passedMs = 0; passedMs < durationMs; passedMs += gapMs) {
     const leader = simulation.cluster.leader();
     if (leader !== undefined) {
       simulation.workload.perform({ kind: "write", node: leader.name, timeoutMs: 60_000 });
-      if (leader.member?.state !== undefined) look(held, leader.member.state);
+      if (leader.member?.state !== undefined) sample(peak, leader.member.state);
     }
     await sim.runFor(simulation, gapMs);
   }
@@ -55,11 +55,13 @@ async function load(simulation: World, durationMs: number, gapMs: number, held: 
 async function begin(options: RaftOptions): Promise<{ simulation: World; follower: string }> {
   const simulation = open(options);
   simulation.cluster.startAll();
-  const isLed = (): boolean => {
-    const leading = simulation.cluster.leader()?.member?.state;
-    return leading?.leading !== undefined && leading.commitIndex >= leading.leading.noopIndex;
+  const hasLeader = (): boolean => {
+    const leaderState = simulation.cluster.leader()?.member?.state;
+    return (
+      leaderState?.leaderState !== undefined && leaderState.commitIndex >= leaderState.leaderState.noopIndex
+    );
   };
-  expect(await sim.runFor(simulation, 60_000, isLed)).toBe(true);
+  expect(await sim.runFor(simulation, 60_000, hasLeader)).toBe(true);
   const leader = simulation.cluster.leader();
   const follower = simulation.cluster.hosts.find((host) => host !== leader);
   if (follower === undefined) throw new Error("there is no follower");
@@ -72,7 +74,7 @@ function hasCaughtUp(simulation: World): boolean {
 }
 
 function count(simulation: World, mark: string): number {
-  return simulation.history.marks.get(mark) ?? 0;
+  return simulation.history.probes.get(mark) ?? 0;
 }
 
 describe("a follower that cannot keep up", () => {
@@ -80,13 +82,13 @@ describe("a follower that cannot keep up", () => {
     const slow = { heartbeatMs: 500, electionTimeoutMinMs: 1_500, electionTimeoutMaxMs: 3_000 };
     const { simulation, follower } = await begin(slow);
     const { cluster, history } = simulation;
-    const held: Held = { entries: 0, cachedBytes: 0, inflightBytes: 0 };
+    const peak: Peak = { entries: 0, cachedBytes: 0, inflightBytes: 0 };
     cluster.pause(cluster.host(follower));
-    await load(simulation, 3_600_000, 1_000, held);
+    await load(simulation, 3_600_000, 1_000, peak);
     expect(history.commitIndex).toBeGreaterThan(3_000);
-    expect(held.entries).toBeLessThan(3 * 50);
-    expect(held.cachedBytes).toBeLessThanOrEqual(4_096 + 2 * entryOverheadBytes); // allow for an uncommitted entry
-    expect(held.inflightBytes).toBeLessThanOrEqual(8 * 1_048_576);
+    expect(peak.entries).toBeLessThan(3 * 50);
+    expect(peak.cachedBytes).toBeLessThanOrEqual(4_096 + 2 * entryOverheadBytes); // allow for an uncommitted entry
+    expect(peak.inflightBytes).toBeLessThanOrEqual(8 * 1_048_576);
     cluster.resume(cluster.host(follower), true);
     expect(await sim.runFor(simulation, 60_000, () => hasCaughtUp(simulation))).toBe(true);
     expect(count(simulation, "snapshot sent")).toBe(1);
@@ -98,14 +100,14 @@ describe("a follower that cannot keep up", () => {
   }, async () => {
     const { simulation, follower } = await begin({});
     const { cluster, history, world } = simulation;
-    const held: Held = { entries: 0, cachedBytes: 0, inflightBytes: 0 };
+    const peak: Peak = { entries: 0, cachedBytes: 0, inflightBytes: 0 };
     const leader = cluster.leader()?.name ?? "";
     world.paths.setExtraLoss(leader, follower, 0.99);
-    await load(simulation, 60_000, 20, held);
+    await load(simulation, 60_000, 20, peak);
     expect(history.commitIndex).toBeGreaterThan(2_000);
     // A transfer holds back compaction for up to four newer snapshots.
-    expect(held.entries).toBeLessThan(7 * 50);
-    expect(held.cachedBytes).toBeLessThanOrEqual(2 * 4_096);
+    expect(peak.entries).toBeLessThan(7 * 50);
+    expect(peak.cachedBytes).toBeLessThanOrEqual(2 * 4_096);
     expect(count(simulation, "snapshot transfer begun")).toBeLessThan(8);
     world.paths.setExtraLoss(leader, follower, 0);
     const before = count(simulation, "snapshot sent");

@@ -16,7 +16,7 @@ export interface Traffic {
 /** Connects `x` to `y`. A peer connection may lose frames. A client connection is a reliable stream. */
 export async function traffic(role: "peer" | "client", seed: number = 1): Promise<Traffic> {
   const world = new World(seed, { keptLines: 50 });
-  const { network, timeline } = world;
+  const { network, scheduler } = world;
   const near = network.portOf(world.process("x"), "x");
   const far = network.portOf(world.process("y"), "y");
   const arrivals: Traffic["arrivals"][number][] = [];
@@ -25,9 +25,9 @@ export async function traffic(role: "peer" | "client", seed: number = 1): Promis
     hello: {},
     opened: (channel) =>
       channel.open({
-        frame: (bytes) => arrivals.push({ frame: bytes[0] as number, atMs: timeline.nowMs }),
+        frame: (bytes) => arrivals.push({ frame: bytes[0] as number, atMs: scheduler.nowMs }),
         closed: (_, reason) => {
-          wire.ended = reason;
+          link.ended = reason;
         },
       }),
   }));
@@ -36,7 +36,7 @@ export async function traffic(role: "peer" | "client", seed: number = 1): Promis
     return (await near.dial("ws://y:7101", { role }, options)).channel;
   };
   let sending: Channel | undefined;
-  const wire: Traffic = {
+  const link: Traffic = {
     world,
     arrivals,
     ended: undefined,
@@ -52,8 +52,8 @@ export async function traffic(role: "peer" | "client", seed: number = 1): Promis
   sending.open({
     frame: () => {},
     closed: (_, reason) => {
-      wire.nearEnded = reason;
+      link.nearEnded = reason;
     },
   });
-  return wire;
+  return link;
 }

@@ -76,7 +76,7 @@ describe("a virtual cluster", () => {
   it("keeps a lease exclusive through partitions, crashes and clock drift", async () => {
     await virtualCluster({ seed: 4 }, async (world) => {
       const leases: Lease[] = [];
-      const believers = (): number => leases.filter((lease) => lease.remainingMs() > 0).length;
+      const holders = (): number => leases.filter((lease) => lease.remainingMs() > 0).length;
       const hold = async (name: string): Promise<void> => {
         const cluster = world.connect(name);
         for (;;) {
@@ -89,7 +89,7 @@ describe("a virtual cluster", () => {
       };
       const names = ["a", "b", "c"];
       for (const name of names) void hold(name);
-      world.always("the role has at most one holder", () => believers() <= 1);
+      world.always("the role has at most one holder", () => holders() <= 1);
       world.setClockRate("a", 0.985);
       await world.until(() => leases.length === 1);
       for (let round = 0; round < 6; round += 1) {
@@ -219,7 +219,7 @@ describe("a virtual cluster", () => {
       expect(await passed(1_000)).toEqual([1_500, 1_500]);
       world.setClockRate("a", 1);
       const before = clock.nowMs();
-      world.leapClock("a", 3_600_000);
+      world.bumpClock("a", 3_600_000);
       expect(clock.nowMs() - before).toBe(3_600_000);
       world.suspend("a", 500);
       await world.sleep(500);
@@ -287,7 +287,7 @@ describe("world.always()", () => {
       }
     });
     await expect(run).rejects.toMatchObject({
-      code: "INVARIANT_BROKEN",
+      code: "INVARIANT_VIOLATED",
       message: expect.stringMatching(
         /^Invariant violated at [\d.]+ ms of virtual time: the value stays small\.$/,
       ),
@@ -353,7 +353,7 @@ describe("a world", () => {
   it("rejects unknown names and invalid options", async () => {
     await expect(virtualCluster({ nodes: 9 }, async () => {})).rejects.toThrow(/nodes must be/);
     await expect(virtualCluster({ size: 3 } as never, async () => {})).rejects.toThrow(
-      /^size is no option of this call: it takes nodes, /,
+      /^Unknown option size for this call: valid options are nodes, /,
     );
     await virtualCluster({}, async (world) => {
       const codes = [

@@ -52,9 +52,9 @@ function votesOf(state: RaftState): MemberId[] {
   return [...state.election.votes].filter(([, granted]) => granted).map(([id]) => id);
 }
 
-function matchesOf({ leading }: RaftState): Record<MemberId, number> {
+function matchesOf({ leaderState }: RaftState): Record<MemberId, number> {
   const matches: Record<MemberId, number> = {};
-  for (const [id, peer] of leading?.peers ?? []) matches[id] = peer.match;
+  for (const [id, peer] of leaderState?.peers ?? []) matches[id] = peer.match;
   return matches;
 }
 

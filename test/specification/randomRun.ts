@@ -83,11 +83,11 @@ function deliverOne({ cluster, shadow, random }: Run): void {
   const { queue } = cluster;
   if (queue.length === 0) return;
   const at = nextBetween(random, 0, 4) === 0 ? nextBetween(random, 0, queue.length) : 0;
-  const flight = queue[at]!;
+  const envelope = queue[at]!;
   if (nextBetween(random, 0, 20) > 0) queue.splice(at, 1);
   if (nextBetween(random, 0, 20) === 0) return;
-  const receiver = [...cluster.nodes.values()].find(({ id }) => id === flight.to);
+  const receiver = [...cluster.nodes.values()].find(({ id }) => id === envelope.to);
   if (receiver?.up !== true) return;
-  shadow.receiving = flight;
-  deliver(cluster, flight);
+  shadow.receiving = envelope;
+  deliver(cluster, envelope);
 }

@@ -5,11 +5,11 @@
  * Network faults need no action, because the history of sent messages is never discarded.
  */
 import type { MemberId, Message } from "@quorate/raft";
-import { type Cluster, type Flight, type Node, nameOf } from "../core/cluster.ts";
+import { type Cluster, type Node, nameOf, type QueuedMessage } from "../core/cluster.ts";
 import { type AbstractNode, abstractOf, entryText, same, storedOf, termOfText } from "./abstractState.ts";
 import { actions, type Context } from "./actions.ts";
 
-const mostActions = 3;
+const maxActions = 3;
 
 export interface Shadow {
   readonly voters: readonly MemberId[];
@@ -20,7 +20,7 @@ export interface Shadow {
   readonly candidacies: Map<string, { readonly lastIndex: number; readonly lastTerm: number }>;
   readonly votes: Map<string, MemberId>;
   /** The message that the next turn receives. */
-  receiving: Flight | undefined;
+  receiving: QueuedMessage | undefined;
   /** How often each action occurred, including stuttering steps. */
   readonly counts: Map<string, number>;
 }
@@ -49,11 +49,11 @@ function observe(shadow: Shadow, node: Node): void {
   const leaderLog = shadow.leaders.get(message?.term ?? 0)?.log ?? [];
   const context = { self: node.id, voters: shadow.voters, from: receiving?.from, message, leaderLog };
   // A new leader appends its buffered proposals after the no-op, and each counts as one action.
-  const most = mostActions + Math.max(0, after.log.length - before.log.length - 1);
-  const path = explain(before, after, context, after.role === "leader" ? most : mostActions);
+  const limit = maxActions + Math.max(0, after.log.length - before.log.length - 1);
+  const path = explain(before, after, context, after.role === "leader" ? limit : maxActions);
   if (path === undefined) {
     const step = JSON.stringify({ node: nameOf(node.id), before, message, after }, null, 1);
-    throw new Error(`No ${mostActions} actions of the specification make this step: ${step}`);
+    throw new Error(`No ${maxActions} actions of the specification make this step: ${step}`);
   }
   count(shadow, path.length === 0 ? ["Stutter"] : path);
   shadow.nodes.set(node.id, after);
@@ -70,12 +70,12 @@ export function explain(
   before: AbstractNode,
   after: AbstractNode,
   context: Context,
-  most: number,
+  limit: number,
 ): readonly string[] | undefined {
   let front: { node: AbstractNode; path: readonly string[] }[] = [{ node: before, path: [] }];
   for (let length = 0; ; length += 1) {
     for (const { node, path } of front) if (same(node, after)) return path;
-    if (length === most) return undefined;
+    if (length === limit) return undefined;
     front = front.flatMap(({ node, path }) =>
       Object.entries(actions).flatMap(([name, action]) => {
         const next = action(node, after, context);
@@ -106,8 +106,8 @@ export function noteRestart(shadow: Shadow, node: Node): void {
   count(shadow, ["Restart"]);
 }
 
-function must(holds: boolean, sentence: string, data: unknown): void {
-  if (!holds) throw new Error(`${sentence}: ${JSON.stringify(data)}`);
+function must(holds: boolean, description: string, data: unknown): void {
+  if (!holds) throw new Error(`${description}: ${JSON.stringify(data)}`);
 }
 
 /** A message may have waited for the disk, so it is checked against the sender's state when it was created. */

@@ -37,7 +37,7 @@ describe("MemoryBatchStore", () => {
 
 describe("DiskSlotFile", () => {
   const suite = slotFileSuite(async () => {
-    const path = join(temporaryDirectory(), "witness");
+    const path = join(temporaryDirectory(), "superblock");
     const file = new DiskSlotFile(path);
     const reopen = async (): Promise<SlotFile> => {
       await file.close();

@@ -39,8 +39,8 @@ function linesOf(child: ChildProcess): Lines {
 
 /** Returns the last acknowledged index and sequence number. */
 function lastAck(lines: readonly string[]): readonly [number, number] {
-  const [, index = "0", k = "0"] = lines.findLast((line) => line.startsWith("ack "))?.split(" ") ?? [];
-  return [Number(index), Number(k)];
+  const [, index = "0", sequence = "0"] = lines.findLast((line) => line.startsWith("ack "))?.split(" ") ?? [];
+  return [Number(index), Number(sequence)];
 }
 
 describe("A process killed with SIGKILL at any moment", () => {
@@ -57,14 +57,14 @@ describe("A process killed with SIGKILL at any moment", () => {
       child.kill("SIGKILL");
       await exited;
       const [opening = ""] = lines.all;
-      expect(opening).toMatch(new RegExp(`^open ${round + 1} \\d+ born \\d+ whole$`));
+      expect(opening).toMatch(new RegExp(`^open ${round + 1} \\d+ initialized \\d+ whole$`));
       expect(Number(opening.split(" ")[4])).toBeGreaterThanOrEqual(acknowledged);
       acknowledged = Math.max(acknowledged, lastAck(lines.all)[0]);
     }
     expect(acknowledged).toBeGreaterThan(100);
     const store = await openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
-    const { standing } = store;
-    const lastIndex = standing.kind === "born" ? standing.restored.lastIndex : 0;
+    const { lifecycle } = store;
+    const lastIndex = lifecycle.kind === "initialized" ? lifecycle.restored.lastIndex : 0;
     expect(lastIndex).toBeGreaterThanOrEqual(acknowledged);
     const log = await logOf(store, lastIndex);
     for (const [at, line] of log.entries()) expect(line).toContain(` ${at + 1} ${at + 1} `);
@@ -83,15 +83,15 @@ describe("A full disk", () => {
       /^failed STORAGE_FAILED unknown Write \d+ to .* failed \(.*File too large/,
     );
     expect(lines.all.at(-1)).toBe("then same");
-    const [index, k] = lastAck(lines.all);
+    const [index, sequence] = lastAck(lines.all);
     expect(index).toBeGreaterThan(5);
 
     const store = await openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
-    const { standing } = store;
-    expect(standing).toMatchObject({ kind: "born", restored: { floor: undefined } });
-    const lastIndex = standing.kind === "born" ? standing.restored.lastIndex : 0;
+    const { lifecycle } = store;
+    expect(lifecycle).toMatchObject({ kind: "initialized", restored: { recoveryTarget: undefined } });
+    const lastIndex = lifecycle.kind === "initialized" ? lifecycle.restored.lastIndex : 0;
     expect([index, index + 1]).toContain(lastIndex);
-    expect(store.sequence).toBeGreaterThan(k);
+    expect(store.sequence).toBeGreaterThan(sequence);
     await store.close();
   });
 });
@@ -113,7 +113,7 @@ describe("A directory that another process has open", () => {
     child.kill("SIGKILL");
     await exited;
     const store = await openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
-    expect(store.standing).toMatchObject({ kind: "born", restored: { floor: undefined } });
+    expect(store.lifecycle).toMatchObject({ kind: "initialized", restored: { recoveryTarget: undefined } });
     await store.close();
   });
 });

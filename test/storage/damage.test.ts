@@ -6,11 +6,11 @@ import { copyFileSync, readFileSync, rmSync, truncateSync, writeFileSync } from 
 import { join } from "node:path";
 import { crc32 } from "node:zlib";
 import { type LogStore, QuorateError, type RestoredState } from "@quorate/raft";
-import { examine, openDirectory, type Prognosis } from "@quorate/storage";
+import { inspectDirectory, openDirectory, type StartupOutcome } from "@quorate/storage";
 import { beforeAll, describe, expect, it } from "vitest";
 import { countingRandom } from "./recordedDisk.ts";
 import { copyOf, filesEnding, fingerprint, flipByte, temporaryDirectory } from "./temporaryDirectory.ts";
-import { birthOf, entry, logOf, member, nodeA, nodeB, persist } from "./vocabulary.ts";
+import { bootstrapRecordOf, entry, logOf, member, nodeA, nodeB, persist } from "./vocabulary.ts";
 
 /** A node with 60 entries. The first 30 are in an `.ldb` file. The rest and the last vote are in the `.log` file. */
 interface Subject {
@@ -37,7 +37,7 @@ async function writeEntries(store: LogStore, from: number, to: number, term: num
 
 async function makeSubject(directory: string, seed = 1): Promise<Subject> {
   let store = await openDirectory(directory, { nodeId: nodeA, random: countingRandom(seed) });
-  await store.bear(birthOf(store.identity));
+  await store.initialize(bootstrapRecordOf(store.identity));
   await writeEntries(store, 1, 30, 3);
   await store.close();
   store = await open(directory);
@@ -58,18 +58,18 @@ beforeAll(async () => {
 });
 
 /** Corrupts, inspects and opens a copy. Checks that no loss goes undetected, and returns the outcome. */
-async function endingAfter(damage: (directory: string) => void): Promise<Prognosis> {
+async function outcomeAfter(damage: (directory: string) => void): Promise<StartupOutcome> {
   const directory = copyOf(subject.directory);
   damage(directory);
   const before = fingerprint(directory);
-  const { prognosis, verdict } = await examine(directory);
+  const { startupOutcome, verdict } = await inspectDirectory(directory);
   expect(fingerprint(directory), "inspection changes nothing").toBe(before);
-  const ending = await endingOf(directory);
-  expect(prognosis, verdict).toBe(ending);
-  return ending;
+  const outcome = await outcomeOf(directory);
+  expect(startupOutcome, verdict).toBe(outcome);
+  return outcome;
 }
 
-async function endingOf(directory: string): Promise<Prognosis> {
+async function outcomeOf(directory: string): Promise<StartupOutcome> {
   let store: LogStore;
   try {
     store = await open(directory);
@@ -80,87 +80,92 @@ async function endingOf(directory: string): Promise<Prognosis> {
     return "refused";
   }
   try {
-    const { standing, identity } = store;
+    const { lifecycle, identity } = store;
     if (identity.incarnation !== subject.incarnation) return "new";
-    const lost = standing.kind === "lost";
-    const restored = standing.kind === "born" ? standing.restored : await store.bear(birthOf(identity));
-    const mute = await isMute(store, restored);
-    return lost ? "lost" : mute ? "mute" : "voter";
+    const lost = lifecycle.kind === "metadataLost";
+    const restored =
+      lifecycle.kind === "initialized"
+        ? lifecycle.restored
+        : await store.initialize(bootstrapRecordOf(identity));
+    const recovering = await isRecovering(store, restored);
+    return lost ? "metadataLost" : recovering ? "recovering" : "voter";
   } finally {
     await store.close();
   }
 }
 
-async function isMute(store: LogStore, restored: RestoredState): Promise<boolean> {
+async function isRecovering(store: LogStore, restored: RestoredState): Promise<boolean> {
   expect([restored.term, restored.vote], "hard state is kept").toEqual([lastTerm, lastVote]);
   const log = await logOf(store, restored.lastIndex);
   expect(log).toEqual(subject.log.slice(0, log.length));
   if (log.length === subject.log.length) return false;
-  expect(restored.floor).toEqual({ lastIndex, lastTerm: 6 });
+  expect(restored.recoveryTarget).toEqual({ lastIndex, lastTerm: 6 });
   return true;
 }
 
-function theLog(directory: string): string {
+function logFile(directory: string): string {
   const [path] = filesEnding(join(directory, "log"), ".log");
   return path!;
 }
 
-function someTable(directory: string): string {
+function tableFile(directory: string): string {
   const path = filesEnding(join(directory, "log"), ".ldb").at(-1);
   return path!;
 }
 
-function places(path: string, count: number): readonly number[] {
+function offsets(path: string, count: number): readonly number[] {
   const { length } = readFileSync(path);
   return Array.from({ length: count }, (_, at) => Math.floor((at * length) / count));
 }
 
-async function tally(damages: readonly ((directory: string) => void)[]): Promise<Map<Prognosis, number>> {
-  const endings = new Map<Prognosis, number>();
+async function tally(
+  damages: readonly ((directory: string) => void)[],
+): Promise<Map<StartupOutcome, number>> {
+  const outcomes = new Map<StartupOutcome, number>();
   for (const damage of damages) {
-    const ending = await endingAfter(damage);
-    endings.set(ending, (endings.get(ending) ?? 0) + 1);
+    const outcome = await outcomeAfter(damage);
+    outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
   }
-  return endings;
+  return outcomes;
 }
 
 describe("Recovery from database corruption", () => {
   it("starts a voter if nothing is corrupt", async () => {
-    expect(await endingAfter(() => undefined)).toBe("voter");
+    expect(await outcomeAfter(() => undefined)).toBe("voter");
   });
 
   it("detects a flipped byte anywhere in the .log file", async () => {
-    const damages = places(theLog(subject.directory), 12).map(
-      (at) => (directory: string) => flipByte(theLog(directory), at),
+    const damages = offsets(logFile(subject.directory), 12).map(
+      (at) => (directory: string) => flipByte(logFile(directory), at),
     );
-    const endings = await tally(damages);
-    expect(endings.get("mute")).toBeGreaterThan(5);
+    const outcomes = await tally(damages);
+    expect(outcomes.get("recovering")).toBeGreaterThan(5);
   });
 
   it("detects a .log file that is truncated at any point", async () => {
-    const damages = places(theLog(subject.directory), 6).map(
-      (at) => (directory: string) => truncateSync(theLog(directory), at),
+    const damages = offsets(logFile(subject.directory), 6).map(
+      (at) => (directory: string) => truncateSync(logFile(directory), at),
     );
-    expect(await tally(damages)).toEqual(new Map([["mute", 6]]));
+    expect(await tally(damages)).toEqual(new Map([["recovering", 6]]));
   });
 
   it("detects a deleted .log file", async () => {
-    expect(await endingAfter((directory) => rmSync(theLog(directory)))).toBe("mute");
+    expect(await outcomeAfter((directory) => rmSync(logFile(directory)))).toBe("recovering");
   });
 
   it("detects a flipped byte in an .ldb file if it affects the data", async () => {
-    const damages = places(someTable(subject.directory), 12).map(
-      (at) => (directory: string) => flipByte(someTable(directory), at),
+    const damages = offsets(tableFile(subject.directory), 12).map(
+      (at) => (directory: string) => flipByte(tableFile(directory), at),
     );
-    const endings = await tally(damages);
-    expect(endings.get("voter") ?? 0).toBeLessThan(12);
+    const outcomes = await tally(damages);
+    expect(outcomes.get("voter") ?? 0).toBeLessThan(12);
   });
 
   it("detects deleted .ldb files", async () => {
     const removeTables = (directory: string): void => {
       for (const path of filesEnding(join(directory, "log"), ".ldb")) rmSync(path);
     };
-    expect(await endingAfter(removeTables)).toBe("refused");
+    expect(await outcomeAfter(removeTables)).toBe("refused");
   });
 
   it("detects a corrupt or deleted CURRENT file or manifest", async () => {
@@ -168,20 +173,20 @@ describe("Recovery from database corruption", () => {
       path.includes("MANIFEST"),
     );
     const inCopy = (directory: string): string => join(directory, "log", manifest.split("/").at(-1)!);
-    const endings = await tally([
+    const outcomes = await tally([
       (directory) => writeFileSync(join(directory, "log", "CURRENT"), "nonsense\n"),
       (directory) => rmSync(inCopy(directory)),
       (directory) => flipByte(inCopy(directory), 20),
       (directory) => truncateSync(inCopy(directory), 0),
     ]);
-    expect(endings.get("voter") ?? 0).toBe(0);
+    expect(outcomes.get("voter") ?? 0).toBe(0);
   });
 
   it("restores the term and vote from the superblock, and does not vote, if the database is lost", async () => {
-    const ending = await endingAfter((directory) => rmSync(join(directory, "log"), { recursive: true }));
-    expect(ending).toBe("lost");
-    const current = await endingAfter((directory) => rmSync(join(directory, "log", "CURRENT")));
-    expect(current).toBe("lost");
+    const outcome = await outcomeAfter((directory) => rmSync(join(directory, "log"), { recursive: true }));
+    expect(outcome).toBe("metadataLost");
+    const current = await outcomeAfter((directory) => rmSync(join(directory, "log", "CURRENT")));
+    expect(current).toBe("metadataLost");
   });
 });
 
@@ -190,43 +195,43 @@ describe("Recovery from superblock corruption", () => {
 
   it("tolerates one flipped byte, because each slot has two copies of its record", async () => {
     const damages = [0, 1, 0.5, 1.5].map(
-      (slot) => (directory: string) => flipByte(join(directory, "witness"), slotMiddle(slot)),
+      (slot) => (directory: string) => flipByte(join(directory, "superblock"), slotMiddle(slot)),
     );
     expect(await tally(damages)).toEqual(new Map([["voter", 4]]));
   });
 
   it("refuses to start if the older slot is corrupt, because it could have been the newer one", async () => {
-    const { sequence } = await examine(subject.directory);
+    const { sequence } = await inspectDirectory(subject.directory);
     const [zero = 0, one = 0] = sequence.slots ?? [];
     const [older, newer] = zero < one ? [0, 1] : [1, 0];
-    expect(await endingAfter((directory) => damageWholeSlot(join(directory, "witness"), older))).toBe(
+    expect(await outcomeAfter((directory) => damageWholeSlot(join(directory, "superblock"), older))).toBe(
       "refused",
     );
-    expect(await endingAfter((directory) => damageWholeSlot(join(directory, "witness"), newer))).toBe(
+    expect(await outcomeAfter((directory) => damageWholeSlot(join(directory, "superblock"), newer))).toBe(
       "voter",
     );
   });
 
   it("refuses to start if both slots are corrupt, or the file is truncated, empty or deleted", async () => {
-    const witness = (directory: string): string => join(directory, "witness");
-    const endings = await tally([
+    const superblock = (directory: string): string => join(directory, "superblock");
+    const outcomes = await tally([
       (directory) => {
-        damageWholeSlot(witness(directory), 0);
-        damageWholeSlot(witness(directory), 1);
+        damageWholeSlot(superblock(directory), 0);
+        damageWholeSlot(superblock(directory), 1);
       },
-      (directory) => truncateSync(witness(directory), 4096),
-      (directory) => truncateSync(witness(directory), 0),
-      (directory) => rmSync(witness(directory)),
+      (directory) => truncateSync(superblock(directory), 4096),
+      (directory) => truncateSync(superblock(directory), 0),
+      (directory) => rmSync(superblock(directory)),
       (directory) => {
         rmSync(join(directory, "log"), { recursive: true });
-        truncateSync(witness(directory), 0);
+        truncateSync(superblock(directory), 0);
       },
     ]);
-    expect(endings).toEqual(new Map([["refused", 5]]));
+    expect(outcomes).toEqual(new Map([["refused", 5]]));
   });
 
   it("ignores corruption in the padding of a slot", async () => {
-    expect(await endingAfter((directory) => flipByte(join(directory, "witness"), 4000))).toBe("voter");
+    expect(await outcomeAfter((directory) => flipByte(join(directory, "superblock"), 4000))).toBe("voter");
   });
 
   it("starts a voter if the superblock is stale but the database is complete", async () => {
@@ -235,10 +240,10 @@ describe("Recovery from superblock corruption", () => {
     await writeEntries(store, lastIndex + 1, lastIndex + 1, lastTerm);
     await store.write(persist({ term: lastTerm, vote: lastVote, truncateFrom: lastIndex + 1 }));
     await store.close();
-    const ending = await endingAfter((directory) => {
-      copyFileSync(join(older, "witness"), join(directory, "witness"));
+    const outcome = await outcomeAfter((directory) => {
+      copyFileSync(join(older, "superblock"), join(directory, "superblock"));
     });
-    expect(ending).toBe("voter");
+    expect(outcome).toBe("voter");
   });
 });
 
@@ -254,10 +259,10 @@ describe("Opening a data directory", () => {
   it("accepts an older copy, which only peers can detect by its boot count", async () => {
     const older = copyOf(subject.directory);
     const newer = await open(subject.directory);
-    const shown = newer.boot;
+    const shown = newer.bootCount;
     await newer.close();
     const store = await open(older);
-    expect(store.boot).toBeLessThanOrEqual(shown);
+    expect(store.bootCount).toBeLessThanOrEqual(shown);
     await store.close();
   });
 
@@ -265,7 +270,7 @@ describe("Opening a data directory", () => {
     const directory = copyOf(subject.directory);
     for (const path of filesEnding(directory, "")) rmSync(path, { recursive: true });
     const store = await open(directory);
-    expect(store.standing).toEqual({ kind: "unborn", promisedTo: undefined });
+    expect(store.lifecycle).toEqual({ kind: "uninitialized", promisedTo: undefined });
     expect(store.identity.incarnation).not.toBe(subject.incarnation);
     await store.close();
   });
@@ -289,15 +294,15 @@ describe("Opening a data directory", () => {
 
   it("rejects a superblock with a newer format before it opens the database", async () => {
     const directory = copyOf(subject.directory);
-    const path = join(directory, "witness");
-    const witness = readFileSync(path);
+    const path = join(directory, "superblock");
+    const superblock = readFileSync(path);
     for (const copy of [0, 2_048, 4_096, 6_144]) {
-      const length = witness.readUInt32BE(copy + 4);
-      const json = witness.subarray(copy + 8, copy + 8 + length);
+      const length = superblock.readUInt32BE(copy + 4);
+      const json = superblock.subarray(copy + 8, copy + 8 + length);
       json.write(json.toString("utf8").replace('"format":1', '"format":9'), "utf8");
-      witness.writeUInt32BE(crc32(witness.subarray(copy + 4, copy + 8 + length)), copy);
+      superblock.writeUInt32BE(crc32(superblock.subarray(copy + 4, copy + 8 + length)), copy);
     }
-    writeFileSync(path, witness);
+    writeFileSync(path, superblock);
     const before = fingerprint(directory);
     await expect(open(directory)).rejects.toMatchObject({ code: "WRONG_DIRECTORY" });
     await expect(open(directory)).rejects.toThrow(/format 9; this version reads up to format 1/);
@@ -307,7 +312,7 @@ describe("Opening a data directory", () => {
   it("rejects a database and a superblock from different directories", async () => {
     const other = await makeSubject(temporaryDirectory(), 99);
     const directory = copyOf(subject.directory);
-    copyFileSync(join(other.directory, "witness"), join(directory, "witness"));
+    copyFileSync(join(other.directory, "superblock"), join(directory, "superblock"));
     await expect(open(directory)).rejects.toMatchObject({ code: "DATA_LOST" });
   });
 });
@@ -317,14 +322,18 @@ describe("An interrupted directory creation", () => {
     const whole = temporaryDirectory();
     const store = await open(whole);
     await store.close();
-    const leftovers: readonly (readonly string[])[] = [[], ["identity.json"], ["identity.json", "witness"]];
+    const leftovers: readonly (readonly string[])[] = [
+      [],
+      ["identity.json"],
+      ["identity.json", "superblock"],
+    ];
     for (const names of leftovers) {
       const directory = temporaryDirectory();
       for (const name of names) copyFileSync(join(whole, name), join(directory, name));
-      if (names.includes("witness")) rewindWitness(join(directory, "witness"));
+      if (names.includes("superblock")) rewindSuperblock(join(directory, "superblock"));
       const again = await open(directory);
-      expect(again.standing).toEqual({ kind: "unborn", promisedTo: undefined });
-      expect(again.boot).toBe(1);
+      expect(again.lifecycle).toEqual({ kind: "uninitialized", promisedTo: undefined });
+      expect(again.bootCount).toBe(1);
       await again.close();
     }
   });
@@ -336,7 +345,7 @@ function damageWholeSlot(path: string, slot: number): void {
 }
 
 /** Restores the initial superblock. Both slots started equal, and slot 0 is still unchanged. */
-function rewindWitness(path: string): void {
+function rewindSuperblock(path: string): void {
   const content = readFileSync(path);
   content.copyWithin(4096, 0, 4096);
   writeFileSync(path, content);

@@ -17,11 +17,11 @@ import { promisify } from "node:util";
 import { Worker } from "node:worker_threads";
 import { fileTermStore } from "@quorate/client/fencing";
 import { type LogStore, systemRandom } from "@quorate/raft";
-import { examine, inspectSnapshotFile, openDirectory } from "@quorate/storage";
+import { inspectDirectory, inspectSnapshotFile, openDirectory } from "@quorate/storage";
 import { archivePath, DiskSnapshotFiles, replaceDirectory, writeDurably } from "@quorate/storage/internal";
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { copyOf, filesEnding, temporaryDirectory } from "./temporaryDirectory.ts";
-import { birthOf, entry, nodeA, persist } from "./vocabulary.ts";
+import { bootstrapRecordOf, entry, nodeA, persist } from "./vocabulary.ts";
 
 /** Runs before each intercepted call of `node:fs/promises`. */
 const beforeCall = vi.hoisted(() => vi.fn<(call: string, path: unknown) => unknown>());
@@ -61,7 +61,7 @@ function open(directory: string): Promise<LogStore> {
 async function create(directory: string, term = 1): Promise<LogStore> {
   const store = await open(directory);
   onTestFinished(() => store.close());
-  await store.bear(birthOf(store.identity));
+  await store.initialize(bootstrapRecordOf(store.identity));
   await store.write(persist({ term, entries: [entry(1, term)] }));
   return store;
 }
@@ -107,7 +107,7 @@ describe("the directory lock", () => {
     expect((await openInWorker(directory)).result).toBe("DIRECTORY_IN_USE");
     readFileSync(join(directory, "log", "LOCK"));
     expect(await runScript(`${openingScript(directory)}.then(console.log)`)).toBe("DIRECTORY_IN_USE");
-    expect((await examine(alias)).pid).toBe(process.pid);
+    expect((await inspectDirectory(alias)).pid).toBe(process.pid);
   });
 
   it("is released when the worker thread that holds it is terminated", async () => {
@@ -248,13 +248,16 @@ describe("replacing the data in a directory", () => {
     expect(crashes.length).toBeGreaterThan(10);
     const [uncommitted = "", ...committed] = crashes;
     await (await open(uncommitted)).close();
-    expect(await examine(uncommitted)).toMatchObject({ term: 1, prognosis: "voter" });
+    expect(await inspectDirectory(uncommitted)).toMatchObject({ term: 1, startupOutcome: "voter" });
     for (const copy of committed) {
-      await expect(examine(copy)).rejects.toThrow(/Start the node to complete it/);
+      await expect(inspectDirectory(copy)).rejects.toThrow(/Start the node to complete it/);
       await (await open(copy)).close();
       expect(readdirSync(copy)).toEqual(readdirSync(directory));
-      expect(await examine(copy)).toMatchObject({ term: 2, prognosis: "voter" });
-      expect(await examine(archivePath(copy, "x"))).toMatchObject({ term: 1, prognosis: "voter" });
+      expect(await inspectDirectory(copy)).toMatchObject({ term: 2, startupOutcome: "voter" });
+      expect(await inspectDirectory(archivePath(copy, "x"))).toMatchObject({
+        term: 1,
+        startupOutcome: "voter",
+      });
     }
   });
 
@@ -266,7 +269,7 @@ describe("replacing the data in a directory", () => {
     await expect(replaceDirectory(directory, {}, failing)).rejects.toThrow("full");
     await expect(open(directory)).rejects.toThrow(/did not finish/);
     await replaceDirectory(directory, {}, build);
-    expect(await examine(directory)).toMatchObject({ term: 2 });
+    expect(await inspectDirectory(directory)).toMatchObject({ term: 2 });
     expect(readdirSync(directory)).toContain("lost+found");
     await expect(replaceDirectory(directory, {}, build)).rejects.toThrow(/is not empty/);
   });

@@ -1,4 +1,4 @@
-import type { Boundary, SnapshotHeader } from "@quorate/raft";
+import type { LastIncluded, SnapshotHeader } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import {
   at,
@@ -18,9 +18,9 @@ import { entry, persist } from "./vocabulary.ts";
 describe("A received snapshot", () => {
   const content = "the state of a leader";
 
-  async function sent(boundary: Boundary, secondTerm = 99): Promise<SnapshotHeader> {
-    const leader = await logOf(boundary.index + 1, secondTerm);
-    return snapshotOf(leader.store, boundary, content);
+  async function sent(lastIncluded: LastIncluded, secondTerm = 99): Promise<SnapshotHeader> {
+    const leader = await logOf(lastIncluded.index + 1, secondTerm);
+    return snapshotOf(leader.store, lastIncluded, content);
   }
 
   it("atomically replaces a log that ends before it", async () => {
@@ -31,11 +31,11 @@ describe("A received snapshot", () => {
     const notYet = await openOn(disk());
     expect([restoredOf(notYet.store).lastIndex, notYet.disk().snapshots.size]).toEqual([5, 0]);
     const restored = await store.install(header);
-    expect(restored).toMatchObject({ boundary: at(12), snapshot: header, lastIndex: 12, termRuns: [] });
+    expect(restored).toMatchObject({ lastIncluded: at(12), snapshot: header, lastIndex: 12, termRuns: [] });
     expect(await contentOf(store, header)).toBe(content);
     await store.write(persist({ term: 1, entries: [entry(13, 1)] }));
     const again = await openOn(disk());
-    expect(restoredOf(again.store)).toMatchObject({ boundary: at(12), snapshot: header, lastIndex: 13 });
+    expect(restoredOf(again.store)).toMatchObject({ lastIncluded: at(12), snapshot: header, lastIndex: 13 });
     expect(await stored(again.batches)).toEqual([13]);
   });
 
@@ -44,7 +44,7 @@ describe("A received snapshot", () => {
     const kept = await logOf(5);
     await receive(kept.store, header, content);
     expect(await kept.store.install(header)).toMatchObject({
-      boundary: at(3),
+      lastIncluded: at(3),
       lastIndex: 5,
       termRuns: [{ firstIndex: 4, term: 1 }],
     });
@@ -56,13 +56,13 @@ describe("A received snapshot", () => {
     await receive(reset.store, newer, content);
     expect(await reset.store.install(newer)).toMatchObject({
       term: 2,
-      boundary: at(3, 2),
+      lastIncluded: at(3, 2),
       lastIndex: 3,
       termRuns: [],
     });
     expect(await stored(reset.batches)).toEqual([]);
     for (const { disk } of [kept, reset])
-      expect(restoredOf((await openOn(disk())).store).floor).toBeUndefined();
+      expect(restoredOf((await openOn(disk())).store).recoveryTarget).toBeUndefined();
   });
 
   it("replaces earlier snapshots and configurations", async () => {
@@ -98,9 +98,9 @@ describe("A received snapshot", () => {
     const header = await sent(at(12));
     const { store } = await logOf(5);
     const wrong = content.replace("state", "stale");
-    expect((await rejection(receive(store, header, wrong))).code).toBe("SNAPSHOT_DAMAGED");
-    expect((await rejection(receive(store, header, `${content}.`))).code).toBe("SNAPSHOT_DAMAGED");
-    expect((await rejection(receive(store, header, content.slice(1)))).code).toBe("SNAPSHOT_DAMAGED");
+    expect((await rejection(receive(store, header, wrong))).code).toBe("SNAPSHOT_CORRUPT");
+    expect((await rejection(receive(store, header, `${content}.`))).code).toBe("SNAPSHOT_CORRUPT");
+    expect((await rejection(receive(store, header, content.slice(1)))).code).toBe("SNAPSHOT_CORRUPT");
     expect((await rejection(store.install(header))).code).toBe("INVALID_ARGUMENT");
     expect((await store.snapshots.receive(header)).offset).toBe(0);
     await receive(store, header, content);

@@ -10,9 +10,9 @@ import {
 import { describe, expect, it } from "vitest";
 import { countingRandom } from "./recordedDisk.ts";
 import { temporaryDirectory } from "./temporaryDirectory.ts";
-import { birthOf, entry, logOf, nodeA, persist } from "./vocabulary.ts";
+import { bootstrapRecordOf, entry, logOf, nodeA, persist } from "./vocabulary.ts";
 
-const mostAtOnce = 512;
+const operationsPerTurn = 512;
 
 /** Calls `body` with a function that returns the number of the current event-loop turn. */
 async function countingTurns(body: (turn: () => number) => Promise<void>): Promise<void> {
@@ -30,18 +30,18 @@ async function countingTurns(body: (turn: () => number) => Promise<void>): Promi
 describe("LevelBatchStore", () => {
   it("yields to the event loop while it builds a large batch", async () => {
     const store = await openLevelBatchStore(join(temporaryDirectory(), "log"));
-    const takenIn = new Map<number, number>();
+    const checkOptionsIn = new Map<number, number>();
     await countingTurns(async (turn) => {
       function* operations(): Generator<BatchOperation, void> {
         for (let at = 0; at < 5_000; at += 1) {
-          takenIn.set(turn(), (takenIn.get(turn()) ?? 0) + 1);
+          checkOptionsIn.set(turn(), (checkOptionsIn.get(turn()) ?? 0) + 1);
           yield { kind: "put", key: Buffer.from(`key ${at}`), value: Buffer.alloc(100) };
         }
       }
       await store.write(operations());
     });
-    expect(Math.max(...takenIn.values())).toBeLessThanOrEqual(mostAtOnce);
-    expect([...takenIn.values()].reduce((sum, taken) => sum + taken, 0)).toBe(5_000);
+    expect(Math.max(...checkOptionsIn.values())).toBeLessThanOrEqual(operationsPerTurn);
+    expect([...checkOptionsIn.values()].reduce((sum, taken) => sum + taken, 0)).toBe(5_000);
     await store.close();
   });
 });
@@ -153,7 +153,7 @@ describe("The log store", () => {
       nodeId: nodeA,
       random,
     });
-    await log.bear(birthOf(log.identity));
+    await log.initialize(bootstrapRecordOf(log.identity));
     const entries = Array.from({ length: 100 }, (_, at): Entry => {
       const { data, ...rest } = entry(at + 1, 1);
       return Object.defineProperty({ ...rest, data }, "data", {

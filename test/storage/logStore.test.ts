@@ -19,7 +19,7 @@ import {
 } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
 import { countingRandom, damageSlot } from "./recordedDisk.ts";
-import { birthOf, entry, logOf, member, nodeA, nodeB, persist } from "./vocabulary.ts";
+import { bootstrapRecordOf, entry, logOf, member, nodeA, nodeB, persist } from "./vocabulary.ts";
 
 interface Disk {
   contents: MemoryContents;
@@ -43,15 +43,15 @@ async function openOn({ contents, slots }: Disk, nodeId = nodeA): Promise<OpenDi
   return { store, batches, disk: () => ({ contents: batches.contents(), slots: slotFile.contents() }) };
 }
 
-async function bornOn(disk: Disk): Promise<OpenDisk> {
+async function initializedOn(disk: Disk): Promise<OpenDisk> {
   const opened = await openOn(disk);
-  await opened.store.bear(birthOf(opened.store.identity));
+  await opened.store.initialize(bootstrapRecordOf(opened.store.identity));
   return opened;
 }
 
-function restoredOf({ standing }: LogStore): RestoredState {
-  if (standing.kind !== "born") throw new Error(`${standing.kind}, not initialized`);
-  return standing.restored;
+function restoredOf({ lifecycle }: LogStore): RestoredState {
+  if (lifecycle.kind !== "initialized") throw new Error(`${lifecycle.kind}, not initialized`);
+  return lifecycle.restored;
 }
 
 async function rejection(promise: Promise<unknown>): Promise<QuorateError> {
@@ -81,11 +81,11 @@ function failingAfter(batches: BatchStore, writes: number): BatchStore {
 describe("A log store", () => {
   it("increments the boot count and continues the write sequence after a restart", async () => {
     const first = await openOn(blank);
-    expect([first.store.boot, first.store.sequence]).toEqual([1, 1]);
+    expect([first.store.bootCount, first.store.sequence]).toEqual([1, 1]);
     await first.store.promise(member("b"));
     expect(first.store.sequence).toBe(2);
     const second = await openOn(first.disk());
-    expect([second.store.boot, second.store.sequence]).toEqual([2, 3]);
+    expect([second.store.bootCount, second.store.sequence]).toEqual([2, 3]);
     expect(second.store.identity).toEqual(first.store.identity);
   });
 
@@ -95,23 +95,23 @@ describe("A log store", () => {
     await first.store.promise(member("b"));
     expect((await rejection(first.store.promise(member("c")))).code).toBe("REFUSED");
     const { store } = await openOn(first.disk());
-    expect(store.standing).toEqual({ kind: "unborn", promisedTo: member("b") });
+    expect(store.lifecycle).toEqual({ kind: "uninitialized", promisedTo: member("b") });
     expect((await rejection(store.promise(member("c")))).message).toContain(member("b"));
   });
 
   it("is initialized once and remembers its cluster", async () => {
-    const { store, disk } = await bornOn(blank);
-    const birth = birthOf(store.identity);
-    expect(await store.bear(birth)).toBe(restoredOf(store));
-    expect((await rejection(store.bear(birthOf(store.identity, "d")))).code).toBe("REFUSED");
+    const { store, disk } = await initializedOn(blank);
+    const bootstrap = bootstrapRecordOf(store.identity);
+    expect(await store.initialize(bootstrap)).toBe(restoredOf(store));
+    expect((await rejection(store.initialize(bootstrapRecordOf(store.identity, "d")))).code).toBe("REFUSED");
     expect((await rejection(store.promise(member("b")))).code).toBe("REFUSED");
     const again = await openOn(disk());
-    expect(again.store.standing).toMatchObject({ kind: "born", birth });
+    expect(again.store.lifecycle).toMatchObject({ kind: "initialized", bootstrap });
   });
 
   it("restores the hard state, terms and configurations", async () => {
-    const { store, disk } = await bornOn(blank);
-    const { configuration } = birthOf(store.identity);
+    const { store, disk } = await initializedOn(blank);
+    const { configuration } = bootstrapRecordOf(store.identity);
     const { encodeConfiguration } = await import("@quorate/raft");
     const change = { ...entry(3, 2, "", "configuration"), data: encodeConfiguration(configuration) };
     await store.write(persist({ term: 1, entries: [entry(1, 1, "", "noop"), entry(2, 1)] }));
@@ -120,8 +120,8 @@ describe("A log store", () => {
     expect(again).toEqual({
       term: 2,
       vote: member("b"),
-      floor: undefined,
-      boundary: { index: 0, term: 0 },
+      recoveryTarget: undefined,
+      lastIncluded: { index: 0, term: 0 },
       lastIndex: 4,
       termRuns: [
         { firstIndex: 1, term: 1 },
@@ -131,12 +131,12 @@ describe("A log store", () => {
         { index: 0, configuration },
         { index: 3, configuration },
       ],
-      boot: 2,
+      bootCount: 2,
     });
   });
 
   it("replaces a truncated suffix, whether or not its start is cached", async () => {
-    const { store, disk } = await bornOn(blank);
+    const { store, disk } = await initializedOn(blank);
     const many = Array.from({ length: 20_000 }, (_, at) => entry(at + 1, 1, "x"));
     await store.write(persist({ term: 1, entries: many }));
     await store.write(persist({ term: 2, truncateFrom: 19_999, entries: [entry(19_999, 2)] }));
@@ -154,7 +154,7 @@ describe("A log store", () => {
   });
 
   it("truncates the whole log without appending", async () => {
-    const { store, disk } = await bornOn(blank);
+    const { store, disk } = await initializedOn(blank);
     await store.write(persist({ term: 1, entries: [entry(1, 1), entry(2, 1)] }));
     await store.write(persist({ term: 2, truncateFrom: 1 }));
     const again = restoredOf((await openOn(disk())).store);
@@ -162,7 +162,7 @@ describe("A log store", () => {
   });
 
   it("reads at least one entry, and stops at maxBytes or the end of the log", async () => {
-    const { store } = await bornOn(blank);
+    const { store } = await initializedOn(blank);
     const entries = [1, 2, 3, 4].map((index) => entry(index, 1, "x".repeat(100)));
     await store.write(persist({ term: 1, entries }));
     const sizes = async (from: number, to: number, maxBytes: number): Promise<number> =>
@@ -175,7 +175,7 @@ describe("A log store", () => {
   });
 
   it("does not mistake a concurrent truncation for corruption", async () => {
-    const { store } = await bornOn(blank);
+    const { store } = await initializedOn(blank);
     const entries = Array.from({ length: 500 }, (_, at) => entry(at + 1, 1));
     await store.write(persist({ term: 1, entries }));
     const reading = store.read(asIndex(1), asIndex(500), 1_000_000);
@@ -186,35 +186,35 @@ describe("A log store", () => {
   });
 
   it("tracks a peer's highest counters, and persists them when its boot count rises", async () => {
-    const { store, disk } = await bornOn(blank);
-    await store.remember(member("b"), { start: "s2", boot: 2, sequence: 40 });
+    const { store, disk } = await initializedOn(blank);
+    await store.recordPeer(member("b"), { runId: "s2", bootCount: 2, sequence: 40 });
     const before = store.sequence;
-    await store.remember(member("b"), { start: "s2", boot: 1, sequence: 41 });
+    await store.recordPeer(member("b"), { runId: "s2", bootCount: 1, sequence: 41 });
     expect(store.sequence).toBe(before);
-    expect(store.seen.get(member("b"))).toEqual({ start: "s2", boot: 2, sequence: 41 });
-    expect((await openOn(disk())).store.seen.get(member("b"))).toEqual({
-      start: "s2",
-      boot: 2,
+    expect(store.peerWatermarks.get(member("b"))).toEqual({ runId: "s2", bootCount: 2, sequence: 41 });
+    expect((await openOn(disk())).store.peerWatermarks.get(member("b"))).toEqual({
+      runId: "s2",
+      bootCount: 2,
       sequence: 40,
     });
-    await store.remember(member("b"), { start: "s3", boot: 3, sequence: 5 });
-    expect((await openOn(disk())).store.seen.get(member("b"))).toEqual({
-      start: "s3",
-      boot: 3,
+    await store.recordPeer(member("b"), { runId: "s3", bootCount: 3, sequence: 5 });
+    expect((await openOn(disk())).store.peerWatermarks.get(member("b"))).toEqual({
+      runId: "s3",
+      bootCount: 3,
       sequence: 41,
     });
   });
 
   it("limits the number of peer watermarks", async () => {
-    const { store } = await bornOn(blank);
+    const { store } = await initializedOn(blank);
     for (let at = 0; at < 300; at += 1)
-      await store.remember(member(`n${at}`), { start: "s1", boot: 1, sequence: 1 });
-    expect(store.seen.size).toBe(256);
-    expect(store.seen.has(member("n299"))).toBe(true);
+      await store.recordPeer(member(`n${at}`), { runId: "s1", bootCount: 1, sequence: 1 });
+    expect(store.peerWatermarks.size).toBe(256);
+    expect(store.peerWatermarks.has(member("n299"))).toBe(true);
   });
 
   it("refuses to open after a quarantine, and reports the reason", async () => {
-    const { store, disk } = await bornOn(blank);
+    const { store, disk } = await initializedOn(blank);
     await store.quarantine("its peers had seen a later write");
     expect((await rejection(store.write(persist({ term: 1 })))).code).toBe("DATA_LOST");
     const error = await rejection(openOn(disk()));
@@ -223,7 +223,7 @@ describe("A log store", () => {
   });
 
   it("rejects another node's data without changing it", async () => {
-    const { disk } = await bornOn(blank);
+    const { disk } = await initializedOn(blank);
     const before = disk();
     const error = await rejection(openOn(before, nodeB));
     expect(error.code).toBe("WRONG_DIRECTORY");
@@ -233,18 +233,18 @@ describe("A log store", () => {
   });
 
   it("rejects a database and a superblock from different logs", async () => {
-    const one = await bornOn(blank);
+    const one = await initializedOn(blank);
     const batches = new MemoryBatchStore();
     const slots = new MemorySlotFile();
     const snapshots = new MemorySnapshotFiles();
     const other = await openLog({ batches, slots, snapshots, nodeId: nodeA, random: countingRandom(77) });
-    await other.bear(birthOf(other.identity));
+    await other.initialize(bootstrapRecordOf(other.identity));
     const mixed = { contents: batches.contents(), slots: one.disk().slots };
     expect((await rejection(openOn(mixed))).code).toBe("DATA_LOST");
   });
 
   it("completes pending writes on close, rejects later calls, and can be closed twice", async () => {
-    const { store } = await bornOn(blank);
+    const { store } = await initializedOn(blank);
     const writing = store.write(persist({ term: 1, entries: [entry(1, 1)] }));
     await Promise.all([store.close(), store.close()]);
     await writing;
@@ -255,19 +255,19 @@ describe("A log store", () => {
 
 describe("Crash recovery", () => {
   it("logs data loss as a warning, a torn slot as info, and nothing after a clean shutdown", async () => {
-    const { store, disk } = await bornOn(blank);
+    const { store, disk } = await initializedOn(blank);
     await store.write(persist({ term: 1, entries: [entry(1, 1), entry(2, 1)] }));
     const { contents, slots } = disk();
-    const said: string[] = [];
+    const logged: string[] = [];
     const logger: Logger = {
       ...silentLogger,
-      info: (_, message) => said.push(`info ${message}`),
-      warn: (_, message) => said.push(`warn ${message}`),
+      info: (_, message) => logged.push(`info ${message}`),
+      warn: (_, message) => logged.push(`warn ${message}`),
     };
-    const openWith = (left: MemoryContents, witness: SlotContents): Promise<LogStore> =>
+    const openWith = (left: MemoryContents, superblock: SlotContents): Promise<LogStore> =>
       openLog({
         batches: new MemoryBatchStore(left),
-        slots: new MemorySlotFile(witness),
+        slots: new MemorySlotFile(superblock),
         snapshots: new MemorySnapshotFiles(),
         nodeId: nodeA,
         random: countingRandom(),
@@ -275,29 +275,31 @@ describe("Crash recovery", () => {
         location: "DIR",
       });
     await openWith(contents, slots);
-    expect(said).toEqual([]);
+    expect(logged).toEqual([]);
     await openWith(contents, damageSlot(slots, store.sequence % 2 === 0 ? 0 : 1));
-    expect(said.splice(0)).toEqual([expect.stringMatching(/^info DIR: slot \d of the superblock was torn/)]);
+    expect(logged.splice(0)).toEqual([
+      expect.stringMatching(/^info DIR: slot \d of the superblock was torn/),
+    ]);
     const holed = contents.filter(([key]) => Buffer.compare(key, entryKey(asIndex(1))) !== 0);
     await openWith(holed, slots);
-    expect(said).toEqual([
+    expect(logged).toEqual([
       expect.stringMatching(/^warn DIR: entry 1 is missing; .* The node cannot vote .* up to entry 2/),
     ]);
   });
 
   it("deletes truncated entries that reappeared, without setting a recovery target", async () => {
-    const { store, batches, disk } = await bornOn(blank);
+    const { store, batches, disk } = await initializedOn(blank);
     await store.write(persist({ term: 1, entries: [entry(1, 1), entry(2, 1)] }));
     const old = (await batches.get(entryKey(asIndex(2))))!;
     await store.write(persist({ term: 2, truncateFrom: 2 }));
     await batches.write([{ kind: "put", key: entryKey(asIndex(2)), value: old }]);
     const again = await openOn(disk());
-    expect(restoredOf(again.store)).toMatchObject({ lastIndex: 1, floor: undefined });
+    expect(restoredOf(again.store)).toMatchObject({ lastIndex: 1, recoveryTarget: undefined });
     expect(await again.batches.get(entryKey(asIndex(2)))).toBeUndefined();
   });
 
   it("refuses to start with one corrupt slot and an empty database, because a vote may be lost", async () => {
-    const { store, disk } = await bornOn(blank);
+    const { store, disk } = await initializedOn(blank);
     await store.write(persist({ term: 1, vote: member("b") }));
     const error = await rejection(openOn({ contents: [], slots: damageSlot(disk().slots, 0) }));
     expect(error.code).toBe("DATA_LOST");
@@ -307,7 +309,7 @@ describe("Crash recovery", () => {
 
 describe("After a failed write a log store", () => {
   it("rejects every call with the first error, and reopens as a voter", async () => {
-    const before = await bornOn(blank);
+    const before = await initializedOn(blank);
     await before.store.write(persist({ term: 1, entries: [entry(1, 1)] }));
     const { contents, slots } = before.disk();
     const batches = new MemoryBatchStore(contents);
@@ -325,15 +327,17 @@ describe("After a failed write a log store", () => {
     expect(first.message).toContain("EIO");
     expect(await rejection(store.write(persist({ term: 3 })))).toBe(first);
     expect(await rejection(store.read(asIndex(1), asIndex(1), 1))).toBe(first);
-    expect(await rejection(store.remember(member("b"), { start: "s1", boot: 1, sequence: 1 }))).toBe(first);
+    expect(await rejection(store.recordPeer(member("b"), { runId: "s1", bootCount: 1, sequence: 1 }))).toBe(
+      first,
+    );
     const again = await openOn({ contents: batches.contents(), slots: slotFile.contents() });
-    expect(restoredOf(again.store)).toMatchObject({ floor: undefined, lastIndex: 1, term: 1 });
+    expect(restoredOf(again.store)).toMatchObject({ recoveryTarget: undefined, lastIndex: 1, term: 1 });
   });
 });
 
 describe("A checksum failure at run time", () => {
   it("stops the store if an entry is corrupt", async () => {
-    const { store, batches } = await bornOn(blank);
+    const { store, batches } = await initializedOn(blank);
     await store.write(persist({ term: 1, entries: [entry(1, 1), entry(2, 1), entry(3, 1)] }));
     const value = Uint8Array.from((await batches.get(entryKey(asIndex(2))))!);
     value[value.length - 1]! ^= 1;
@@ -345,7 +349,7 @@ describe("A checksum failure at run time", () => {
   });
 
   it("stops the store if a read returns a valid but stale entry", async () => {
-    const { store, batches } = await bornOn(blank);
+    const { store, batches } = await initializedOn(blank);
     await store.write(persist({ term: 1, entries: [entry(1, 1), entry(2, 1)] }));
     const old = (await batches.get(entryKey(asIndex(2))))!;
     await store.write(persist({ term: 2, truncateFrom: 2, entries: [entry(2, 2)] }));
@@ -357,11 +361,11 @@ describe("A checksum failure at run time", () => {
 
 describe("If any one database value is lost or corrupt, recovery", () => {
   it("keeps the term and vote, and either keeps the whole log or sets a recovery target", async () => {
-    const { store, disk } = await bornOn(blank);
+    const { store, disk } = await initializedOn(blank);
     for (let index = 1; index <= 5; index += 1) {
       await store.write(persist({ term: index, vote: member("b"), entries: [entry(index, index)] }));
     }
-    await store.remember(member("b"), { start: "s1", boot: 1, sequence: 1 });
+    await store.recordPeer(member("b"), { runId: "s1", bootCount: 1, sequence: 1 });
     const { contents, slots } = disk();
     const whole = await logOf(store, 5);
     for (const [at, [key, value]] of contents.entries()) {
@@ -371,14 +375,14 @@ describe("If any one database value is lost or corrupt, recovery", () => {
         const left = contents.filter((_, other) => other !== at);
         const damaged = damage === "gone" ? left : [...left, [key, garbled] as const];
         const opened = await openOn({ contents: damaged, slots });
-        const { standing } = opened.store;
+        const { lifecycle } = opened.store;
         const restored =
-          standing.kind === "lost"
-            ? await opened.store.bear(birthOf(opened.store.identity))
+          lifecycle.kind === "metadataLost"
+            ? await opened.store.initialize(bootstrapRecordOf(opened.store.identity))
             : restoredOf(opened.store);
         expect([restored.term, restored.vote]).toEqual([5, member("b")]);
         if (restored.lastIndex === 5) expect(await logOf(opened.store, 5)).toEqual(whole);
-        else expect(restored.floor).toEqual({ lastIndex: 5, lastTerm: 5 });
+        else expect(restored.recoveryTarget).toEqual({ lastIndex: 5, lastTerm: 5 });
         expect(await logOf(opened.store, restored.lastIndex)).toEqual(whole.slice(0, restored.lastIndex));
       }
     }

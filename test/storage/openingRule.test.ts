@@ -5,7 +5,13 @@
  * A node must never vote while acknowledged data is missing. A node that only crashed must always restart as
  * a voter.
  */
-import { type LogStore, type MemberId, QuorateError, type RestoredState, reachesFloor } from "@quorate/raft";
+import {
+  type LogStore,
+  type MemberId,
+  QuorateError,
+  type RestoredState,
+  reachesRecoveryTarget,
+} from "@quorate/raft";
 import {
   MemoryBatchStore,
   MemorySlotFile,
@@ -23,14 +29,23 @@ import {
   type Stores,
   tear,
 } from "./recordedDisk.ts";
-import { birthOf, entry, logOf, member, nodeA, type PersistFields, persist, textOf } from "./vocabulary.ts";
+import {
+  bootstrapRecordOf,
+  entry,
+  logOf,
+  member,
+  nodeA,
+  type PersistFields,
+  persist,
+  textOf,
+} from "./vocabulary.ts";
 
 /** The acknowledged state, which recovery must preserve. */
 interface Acknowledged {
   readonly incarnation: string;
-  readonly boot: number;
+  readonly bootCount: number;
   readonly sequence: number;
-  readonly born: boolean;
+  readonly initialized: boolean;
   readonly promisedTo: MemberId | undefined;
   readonly term: number;
   readonly vote: MemberId | undefined;
@@ -38,12 +53,12 @@ interface Acknowledged {
 }
 
 /** All writes in order, and the acknowledged state after a given number of writes. */
-interface Life {
+interface History {
   readonly writes: readonly DiskWrite[];
   readonly acknowledged: readonly { readonly after: number; readonly state: Acknowledged }[];
 }
 
-class Biographer {
+class HistoryRecorder {
   readonly writes: DiskWrite[] = [];
   readonly acknowledged: { after: number; state: Acknowledged }[] = [];
   readonly batches = new MemoryBatchStore();
@@ -88,87 +103,96 @@ class Biographer {
   }
 
   note(store: LogStore): void {
-    const { standing, identity, boot, sequence } = store;
-    const promisedTo = standing.kind === "unborn" ? standing.promisedTo : undefined;
+    const { lifecycle, identity, bootCount, sequence } = store;
+    const promisedTo = lifecycle.kind === "uninitialized" ? lifecycle.promisedTo : undefined;
     const { log, term, vote } = this;
-    const born = standing.kind === "born";
-    const state = { incarnation: identity.incarnation, boot, sequence, born, promisedTo, term, vote, log };
+    const initialized = lifecycle.kind === "initialized";
+    const state = {
+      incarnation: identity.incarnation,
+      bootCount,
+      sequence,
+      initialized,
+      promisedTo,
+      term,
+      vote,
+      log,
+    };
     this.acknowledged.push({ after: this.writes.length, state });
   }
 }
 
-async function aLife(): Promise<Life> {
-  const biographer = new Biographer();
-  let store = await biographer.open();
+async function recordHistory(): Promise<History> {
+  const recorder = new HistoryRecorder();
+  let store = await recorder.open();
   await store.promise(member("a", "f"));
-  biographer.note(store);
-  await store.bear(birthOf(store.identity));
-  biographer.note(store);
-  await biographer.write(store, { term: 1, vote: member("a", "f"), entries: [entry(1, 1), entry(2, 1)] });
-  await biographer.write(store, { term: 2, truncateFrom: 2, entries: [entry(2, 2), entry(3, 2)] });
-  await biographer.write(store, { term: 3, vote: member("b") });
-  await biographer.write(store, { term: 3, vote: member("b"), truncateFrom: 3 });
-  await biographer.close(store);
-  store = await biographer.open();
-  await biographer.write(store, { term: 4, entries: [entry(3, 4)] });
-  await biographer.write(store, { term: 4, vote: member("b"), truncateFrom: 2, entries: [entry(2, 4)] });
-  await biographer.close(store);
-  return biographer;
+  recorder.note(store);
+  await store.initialize(bootstrapRecordOf(store.identity));
+  recorder.note(store);
+  await recorder.write(store, { term: 1, vote: member("a", "f"), entries: [entry(1, 1), entry(2, 1)] });
+  await recorder.write(store, { term: 2, truncateFrom: 2, entries: [entry(2, 2), entry(3, 2)] });
+  await recorder.write(store, { term: 3, vote: member("b") });
+  await recorder.write(store, { term: 3, vote: member("b"), truncateFrom: 3 });
+  await recorder.close(store);
+  store = await recorder.open();
+  await recorder.write(store, { term: 4, entries: [entry(3, 4)] });
+  await recorder.write(store, { term: 4, vote: member("b"), truncateFrom: 2, entries: [entry(2, 4)] });
+  await recorder.close(store);
+  return recorder;
 }
 
 interface Case {
-  readonly life: Life;
+  readonly history: History;
   /** How many writes reached the disk. */
   readonly cut: number;
   /** True if the next write left a torn slot. */
   readonly torn: boolean;
   readonly lostBatches: number;
-  readonly witness: "whole" | "slot 0 damaged" | "slot 1 damaged" | "both damaged" | "deleted";
+  readonly superblock: "whole" | "slot 0 damaged" | "slot 1 damaged" | "both damaged" | "deleted";
 }
 
-const witnessDamages = ["whole", "slot 0 damaged", "slot 1 damaged", "both damaged", "deleted"] as const;
+const superblockFaults = ["whole", "slot 0 damaged", "slot 1 damaged", "both damaged", "deleted"] as const;
 
-async function diskOf({ life, cut, torn, lostBatches, witness }: Case): Promise<Stores> {
-  const writes = life.writes.slice(0, cut);
-  const next = life.writes[cut];
+async function diskOf({ history, cut, torn, lostBatches, superblock }: Case): Promise<Stores> {
+  const writes = history.writes.slice(0, cut);
+  const next = history.writes[cut];
   if (torn && next?.kind === "slot") writes.push({ ...next, content: tear(next.content) });
   const { batches, slots } = await replay(writes, (batch) => (lostBatches & (1 << batch)) !== 0);
-  return { batches, slots: new MemorySlotFile(damaged(slots, witness)) };
+  return { batches, slots: new MemorySlotFile(damaged(slots, superblock)) };
 }
 
-function damaged(slots: SlotContents, witness: Case["witness"]): SlotContents {
-  if (witness === "deleted") return undefined;
+function damaged(slots: SlotContents, superblock: Case["superblock"]): SlotContents {
+  if (superblock === "deleted") return undefined;
   let left = slots;
-  if (witness !== "whole" && witness !== "slot 1 damaged") left = damageSlot(left, 0);
-  if (witness !== "whole" && witness !== "slot 0 damaged") left = damageSlot(left, 1);
+  if (superblock !== "whole" && superblock !== "slot 1 damaged") left = damageSlot(left, 0);
+  if (superblock !== "whole" && superblock !== "slot 0 damaged") left = damageSlot(left, 1);
   return left;
 }
 
-function* everyCase(life: Life): Generator<Case> {
-  for (let cut = 0; cut <= life.writes.length; cut += 1) {
-    const batches = life.writes.slice(0, cut).filter((write) => write.kind === "batch").length;
-    const mayTear = life.writes[cut]?.kind === "slot" ? [false, true] : [false];
+function* everyCase(history: History): Generator<Case> {
+  for (let cut = 0; cut <= history.writes.length; cut += 1) {
+    const batches = history.writes.slice(0, cut).filter((write) => write.kind === "batch").length;
+    const mayTear = history.writes[cut]?.kind === "slot" ? [false, true] : [false];
     for (const torn of mayTear) {
       for (let lostBatches = 0; lostBatches < 1 << batches; lostBatches += 1) {
-        for (const witness of witnessDamages) {
+        for (const superblock of superblockFaults) {
           // Without a valid slot, it matters only whether the database is empty.
-          const hopeless = witness === "both damaged" || witness === "deleted";
-          if (hopeless && lostBatches !== 0 && lostBatches !== (1 << batches) - 1) continue;
-          yield { life, cut, torn, lostBatches, witness };
+          const hasNoValidSlot = superblock === "both damaged" || superblock === "deleted";
+          if (hasNoValidSlot && lostBatches !== 0 && lostBatches !== (1 << batches) - 1) continue;
+          yield { history, cut, torn, lostBatches, superblock };
         }
       }
     }
   }
 }
 
-type Ending = "voter" | "mute" | "lost" | "unborn" | "anew" | "refused";
+type Outcome = "voter" | "recovering" | "metadataLost" | "uninitialized" | "anew" | "refused";
 
 /** Opens the stores and checks that the outcome is allowed. */
-async function judged(one: Case, stores: Stores): Promise<Ending> {
-  const { life, cut } = one;
-  const acknowledged = life.acknowledged.findLast(({ after }) => after <= cut)?.state;
-  const underWay = life.acknowledged.find(({ after }) => after > cut)?.state;
-  const onlyCrashed = one.lostBatches === 0 && one.witness === "whole";
+async function openAndCheck(one: Case, stores: Stores): Promise<Outcome> {
+  const { history, cut } = one;
+  const acknowledged = history.acknowledged.findLast(({ after }) => after <= cut)?.state;
+  const inFlight = history.acknowledged.find(({ after }) => after > cut)?.state;
+  const onlyCrashed = one.lostBatches === 0 && one.superblock === "whole";
   let store: LogStore;
   try {
     const snapshots = new MemorySnapshotFiles();
@@ -178,73 +202,80 @@ async function judged(one: Case, stores: Stores): Promise<Ending> {
     if (onlyCrashed) throw new Error(`a false refusal: ${error.message}`);
     return "refused";
   }
-  const ending = await endingOf(store, acknowledged, underWay);
+  const outcome = await outcomeOf(store, acknowledged, inFlight);
   if (
     onlyCrashed &&
     acknowledged !== undefined &&
-    (ending === "mute" || ending === "lost" || ending === "anew")
+    (outcome === "recovering" || outcome === "metadataLost" || outcome === "anew")
   ) {
-    throw new Error(`a node that only crashed is ${ending}`);
+    throw new Error(`a node that only crashed is ${outcome}`);
   }
   await store.close();
-  return ending;
+  return outcome;
 }
 
-async function endingOf(
+async function outcomeOf(
   store: LogStore,
   acknowledged: Acknowledged | undefined,
-  underWay: Acknowledged | undefined,
-): Promise<Ending> {
-  const { standing } = store;
+  inFlight: Acknowledged | undefined,
+): Promise<Outcome> {
+  const { lifecycle } = store;
   if (acknowledged === undefined)
-    return standing.kind === "unborn" || standing.kind === "lost" ? "unborn" : "voter";
+    return lifecycle.kind === "uninitialized" || lifecycle.kind === "metadataLost"
+      ? "uninitialized"
+      : "voter";
   if (store.identity.incarnation !== acknowledged.incarnation) return "anew";
-  must(store.boot > acknowledged.boot, "boot rises");
-  must(store.sequence > acknowledged.sequence, "the sequence rises");
-  if (standing.kind === "unborn") {
-    must(!acknowledged.born, "a member stays a member");
+  check(store.bootCount > acknowledged.bootCount, "boot rises");
+  check(store.sequence > acknowledged.sequence, "the sequence rises");
+  if (lifecycle.kind === "uninitialized") {
+    check(!acknowledged.initialized, "a member stays a member");
     const { promisedTo } = acknowledged;
-    must(promisedTo === undefined || standing.promisedTo === promisedTo, "a promise is kept");
-    return "unborn";
+    check(promisedTo === undefined || lifecycle.promisedTo === promisedTo, "a promise is kept");
+    return "uninitialized";
   }
-  const restored = standing.kind === "born" ? standing.restored : await store.bear(birthOf(store.identity));
-  const ending = await standingOf(store, restored, [acknowledged, underWay]);
-  return standing.kind === "lost" && ending === "mute" ? "lost" : ending;
+  const restored =
+    lifecycle.kind === "initialized"
+      ? lifecycle.restored
+      : await store.initialize(bootstrapRecordOf(store.identity));
+  const outcome = await lifecycleOf(store, restored, [acknowledged, inFlight]);
+  return lifecycle.kind === "metadataLost" && outcome === "recovering" ? "metadataLost" : outcome;
 }
 
-async function standingOf(
+async function lifecycleOf(
   store: LogStore,
   restored: RestoredState,
   allowed: readonly (Acknowledged | undefined)[],
-): Promise<Ending> {
+): Promise<Outcome> {
   const [acknowledged] = allowed;
-  const { term, vote, floor, lastIndex, termRuns } = restored;
+  const { term, vote, recoveryTarget, lastIndex, termRuns } = restored;
   const hard = allowed.some((state) => state !== undefined && state.term === term && state.vote === vote);
-  must(hard || term > acknowledged!.term, `hard state is kept: ${term}, ${vote}`);
-  const lastTerm = termRuns.at(-1)?.term ?? restored.boundary.term;
+  check(hard || term > acknowledged!.term, `hard state is kept: ${term}, ${vote}`);
+  const lastTerm = termRuns.at(-1)?.term ?? restored.lastIncluded.term;
   const log = await logOf(store, lastIndex);
-  must(log.length === lastIndex, "the log has no hole");
-  if (floor !== undefined && !reachesFloor(floor, lastIndex, lastTerm)) {
-    const named = allowed.some((state) => state !== undefined && floor.lastIndex >= state.log.length);
-    must(named, "the recovery target covers the acknowledged log");
-    return "mute";
+  check(log.length === lastIndex, "the log has no hole");
+  if (recoveryTarget !== undefined && !reachesRecoveryTarget(recoveryTarget, lastIndex, lastTerm)) {
+    const named = allowed.some(
+      (state) => state !== undefined && recoveryTarget.lastIndex >= state.log.length,
+    );
+    check(named, "the recovery target covers the acknowledged log");
+    return "recovering";
   }
   const whole = allowed.some((state) => state !== undefined && state.log.join() === log.join());
-  must(whole, `a voter has everything: ${log.join(", ")}`);
+  check(whole, `a voter has everything: ${log.join(", ")}`);
   return "voter";
 }
 
-function must(condition: boolean, sentence: string): void {
-  if (!condition) throw new Error(`Check failed: ${sentence}`);
+function check(condition: boolean, message: string): void {
+  if (!condition) throw new Error(`Check failed: ${message}`);
 }
 
-function describeCase({ cut, torn, lostBatches, witness }: Case): string {
-  return `cut after ${cut} writes${torn ? ", the next torn" : ""}, lost ${lostBatches.toString(2)}, witness ${witness}`;
+function describeCase({ cut, torn, lostBatches, superblock }: Case): string {
+  return `cut after ${cut} writes${torn ? ", the next torn" : ""}, lost ${lostBatches.toString(2)}, superblock ${superblock}`;
 }
 
-async function checked(one: Case, stores: Stores): Promise<Ending> {
+async function checkCase(one: Case, stores: Stores): Promise<Outcome> {
   try {
-    return await judged(one, stores);
+    return await openAndCheck(one, stores);
   } catch (error) {
     throw new Error(`${describeCase(one)}: ${error instanceof Error ? error.message : String(error)}`, {
       cause: error,
@@ -254,36 +285,43 @@ async function checked(one: Case, stores: Stores): Promise<Ending> {
 
 describe("Crash recovery", () => {
   it("detects every loss, and never refuses to start a node that only crashed", async () => {
-    const life = await aLife();
-    const endings = new Map<Ending, number>();
-    for (const one of everyCase(life)) {
-      const ending = await checked(one, await diskOf(one));
-      endings.set(ending, (endings.get(ending) ?? 0) + 1);
+    const history = await recordHistory();
+    const outcomes = new Map<Outcome, number>();
+    for (const one of everyCase(history)) {
+      const outcome = await checkCase(one, await diskOf(one));
+      outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
     }
-    for (const ending of ["voter", "mute", "lost", "unborn", "anew", "refused"] as const) {
-      expect(endings.get(ending) ?? 0, `no case ended ${ending}`).toBeGreaterThan(0);
+    for (const outcome of [
+      "voter",
+      "recovering",
+      "metadataLost",
+      "uninitialized",
+      "anew",
+      "refused",
+    ] as const) {
+      expect(outcomes.get(outcome) ?? 0, `no case ended ${outcome}`).toBeGreaterThan(0);
     }
   }, 180_000);
 
   it("tolerates repeated crashes during recovery", async () => {
-    const life = await aLife();
-    for (const one of everyCase(life)) {
+    const history = await recordHistory();
+    for (const one of everyCase(history)) {
       const isRange = /^0*1*0*$/.test(one.lostBatches.toString(2));
-      if (!isRange || (one.witness !== "whole" && one.lostBatches !== 0)) continue;
-      await openingsCutShort(one, one.lostBatches === 0 ? 2 : 1);
+      if (!isRange || (one.superblock !== "whole" && one.lostBatches !== 0)) continue;
+      await crashDuringRecovery(one, one.lostBatches === 0 ? 2 : 1);
     }
   });
 });
 
 /** Interrupts recovery after each of its writes and recovers again, up to `depth` crashes in a row. */
-async function openingsCutShort(one: Case, depth: number): Promise<void> {
+async function crashDuringRecovery(one: Case, depth: number): Promise<void> {
   const disk = await diskOf(one);
   const slots = await disk.slots.read();
   const contents = (disk.batches as MemoryBatchStore).contents();
-  await cutShort(one, contents, slots, depth);
+  await interruptRecovery(one, contents, slots, depth);
 }
 
-async function cutShort(
+async function interruptRecovery(
   one: Case,
   contents: ReturnType<MemoryBatchStore["contents"]>,
   slots: SlotContents,
@@ -292,19 +330,19 @@ async function cutShort(
   const writes: DiskWrite[] = [];
   const stores = { batches: new MemoryBatchStore(contents), slots: new MemorySlotFile(slots) };
   const recorded = recordWrites(stores, (write) => writes.push(write));
-  await checked(one, recorded);
+  await checkCase(one, recorded);
   if (depth === 0) return;
   const batches = new MemoryBatchStore(contents);
-  const witness = new MemorySlotFile(slots);
+  const superblock = new MemorySlotFile(slots);
   for (const write of writes) {
     if (write.kind === "slot") {
-      const torn = new MemorySlotFile(witness.contents());
+      const torn = new MemorySlotFile(superblock.contents());
       await torn.write(write.slot, tear(write.content));
-      await cutShort(one, batches.contents(), torn.contents(), depth - 1);
-      await witness.write(write.slot, write.content);
+      await interruptRecovery(one, batches.contents(), torn.contents(), depth - 1);
+      await superblock.write(write.slot, write.content);
     } else {
       await batches.write(write.operations);
     }
-    await cutShort(one, batches.contents(), witness.contents(), depth - 1);
+    await interruptRecovery(one, batches.contents(), superblock.contents(), depth - 1);
   }
 }

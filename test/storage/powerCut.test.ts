@@ -9,11 +9,11 @@ import { openDirectory } from "@quorate/storage";
 import { describe, expect, it } from "vitest";
 import { countingRandom } from "./recordedDisk.ts";
 import { copyOf, filesEnding, temporaryDirectory } from "./temporaryDirectory.ts";
-import { birthOf, entry, logOf, member, nodeA, persist } from "./vocabulary.ts";
+import { bootstrapRecordOf, entry, logOf, member, nodeA, persist } from "./vocabulary.ts";
 
-interface Moment {
+interface Checkpoint {
   readonly logBytes: number;
-  readonly witness: Buffer;
+  readonly superblock: Buffer;
   readonly entries: number;
 }
 
@@ -21,20 +21,20 @@ function logFile(directory: string): string {
   return filesEnding(join(directory, "log"), ".log")[0]!;
 }
 
-function momentOf(directory: string, entries: number): Moment {
+function checkpointOf(directory: string, entries: number): Checkpoint {
   return {
     logBytes: statSync(logFile(directory)).size,
-    witness: readFileSync(join(directory, "witness")),
+    superblock: readFileSync(join(directory, "superblock")),
     entries,
   };
 }
 
 async function expectVoter(directory: string, allowed: readonly number[]): Promise<void> {
   const store: LogStore = await openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
-  const { standing } = store;
-  if (standing.kind !== "born") throw new Error(`a power cut made it ${standing.kind}`);
-  const { lastIndex, floor, term, vote } = standing.restored;
-  expect([floor, allowed.includes(lastIndex)]).toEqual([undefined, true]);
+  const { lifecycle } = store;
+  if (lifecycle.kind !== "initialized") throw new Error(`a power cut made it ${lifecycle.kind}`);
+  const { lastIndex, recoveryTarget, term, vote } = lifecycle.restored;
+  expect([recoveryTarget, allowed.includes(lastIndex)]).toEqual([undefined, true]);
   expect([term, vote]).toEqual([lastIndex, member("b")]);
   expect((await logOf(store, lastIndex)).length).toBe(lastIndex);
   await store.close();
@@ -44,13 +44,13 @@ describe("A power failure", () => {
   it("during a write preserves all earlier writes, and applies the last one completely or not at all", async () => {
     const directory = temporaryDirectory();
     const store = await openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
-    await store.bear(birthOf(store.identity));
+    await store.initialize(bootstrapRecordOf(store.identity));
     const write = (index: number): Promise<void> =>
       store.write(persist({ term: index, vote: member("b"), entries: [entry(index, index)] }));
     await write(1);
-    const before = momentOf(directory, 1);
+    const before = checkpointOf(directory, 1);
     await write(2);
-    const after = momentOf(directory, 2);
+    const after = checkpointOf(directory, 2);
     // Copy the directory while it is open, so that the copy has no trace of a clean shutdown.
     const frozen = temporaryDirectory();
     cpSync(directory, frozen, { recursive: true });
@@ -62,12 +62,12 @@ describe("A power failure", () => {
     for (const logBytes of cuts) {
       const cut = copyOf(frozen);
       truncateSync(logFile(cut), logBytes);
-      writeFileSync(join(cut, "witness"), before.witness);
+      writeFileSync(join(cut, "superblock"), before.superblock);
       await expectVoter(cut, logBytes === after.logBytes ? [2] : [1]);
     }
     for (const tornAt of [0, 100, 2048, 2100, 4095]) {
       const cut = copyOf(frozen);
-      writeFileSync(join(cut, "witness"), tornWitness(before.witness, after.witness, tornAt));
+      writeFileSync(join(cut, "superblock"), tornSuperblock(before.superblock, after.superblock, tornAt));
       await expectVoter(cut, [2]);
     }
   });
@@ -75,7 +75,7 @@ describe("A power failure", () => {
   it("is harmless if it fills the unsynced region with zeros or garbage", async () => {
     const directory = temporaryDirectory();
     const store = await openDirectory(directory, { nodeId: nodeA, random: countingRandom() });
-    await store.bear(birthOf(store.identity));
+    await store.initialize(bootstrapRecordOf(store.identity));
     await store.write(persist({ term: 1, vote: member("b"), entries: [entry(1, 1)] }));
     const frozen = copyOf(directory);
     await store.close();
@@ -91,7 +91,7 @@ describe("A power failure", () => {
 });
 
 /** Returns a superblock whose changed slot has the new bytes before `at` and the old bytes after it. */
-function tornWitness(before: Buffer, after: Buffer, at: number): Buffer {
+function tornSuperblock(before: Buffer, after: Buffer, at: number): Buffer {
   const torn = Buffer.from(before);
   const slot = before.subarray(0, 4096).equals(after.subarray(0, 4096)) ? 4096 : 0;
   after.copy(torn, slot, slot, slot + at);

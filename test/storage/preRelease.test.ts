@@ -3,29 +3,33 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { recoverDirectory, restoreSnapshot } from "@quorate/kv/recovery";
 import { type NodeId, systemRandom } from "@quorate/raft";
-import { openDirectory } from "@quorate/storage";
+import { inspectDirectory, openDirectory } from "@quorate/storage";
 import { expect, it } from "vitest";
 import { fingerprint, temporaryDirectory } from "./temporaryDirectory.ts";
 
-it("refuses a pre-release directory and backup without changing them", async () => {
-  const [identity = "", record = "", snapshot = ""] = readFileSync(
-    new URL("testdata/preRelease.txt", import.meta.url),
-    "utf8",
-  ).split("\n");
-  const directory = temporaryDirectory();
-  const backup = join(directory, "backup");
-  writeFileSync(join(directory, "identity.json"), identity, "hex");
-  writeFileSync(join(directory, "witness"), record.padEnd(4_096, "0").repeat(4), "hex");
-  writeFileSync(backup, snapshot, "hex");
-  const before = fingerprint(directory);
-  const options = { nodeId: "a" as NodeId, now: new Date(), address: "ws://a:1", grantsAtOnce: false };
-  const refusal = { code: "WRONG_DIRECTORY", message: expect.stringContaining("pre-release build") };
-  await expect(openDirectory(directory, { ...options, random: systemRandom() })).rejects.toMatchObject(
-    refusal,
-  );
-  await expect(recoverDirectory(directory, options)).rejects.toMatchObject(refusal);
-  await expect(
-    restoreSnapshot(backup, { ...options, dataDir: join(directory, "new") }),
-  ).rejects.toMatchObject(refusal);
-  expect(fingerprint(directory)).toBe(before);
-});
+it.each(["witness", "superblock"])(
+  "refuses pre-release data with a %s file, and changes nothing",
+  async (file) => {
+    const [identity = "", record = "", snapshot = ""] = readFileSync(
+      new URL("testdata/preRelease.txt", import.meta.url),
+      "utf8",
+    ).split("\n");
+    const directory = temporaryDirectory();
+    const backup = join(directory, "backup");
+    writeFileSync(join(directory, "identity.json"), identity, "hex");
+    writeFileSync(join(directory, file), record.padEnd(4_096, "0").repeat(4), "hex");
+    writeFileSync(backup, snapshot, "hex");
+    const before = fingerprint(directory);
+    const options = { nodeId: "a" as NodeId, now: new Date(), address: "ws://a:1", skipGracePeriod: false };
+    const refusal = { code: "WRONG_DIRECTORY", message: expect.stringContaining("pre-release build") };
+    await expect(openDirectory(directory, { ...options, random: systemRandom() })).rejects.toMatchObject(
+      refusal,
+    );
+    await expect(inspectDirectory(directory)).rejects.toMatchObject(refusal);
+    await expect(recoverDirectory(directory, options)).rejects.toMatchObject(refusal);
+    await expect(
+      restoreSnapshot(backup, { ...options, dataDir: join(directory, "new") }),
+    ).rejects.toMatchObject(refusal);
+    expect(fingerprint(directory)).toBe(before);
+  },
+);

@@ -2,8 +2,8 @@
 import {
   asIndex,
   asTerm,
-  type Boundary,
   type ConfigurationAt,
+  type LastIncluded,
   type LogStore,
   type QuorateError,
   type RestoredState,
@@ -21,7 +21,7 @@ import {
   type SnapshotContents,
 } from "@quorate/storage/internal";
 import { countingRandom } from "./recordedDisk.ts";
-import { birthOf, entry, nodeA, persist, textOf } from "./vocabulary.ts";
+import { bootstrapRecordOf, entry, nodeA, persist, textOf } from "./vocabulary.ts";
 
 export interface Disk {
   readonly contents: MemoryContents;
@@ -64,7 +64,7 @@ function same(files: SnapshotFiles): SnapshotFiles {
 /** Returns a log with entries 1..`count`. Entries from index `secondTerm` have term 2, and earlier ones term 1. */
 export async function logOf(count: number, secondTerm = count + 1, wrap = same): Promise<OpenDisk> {
   const opened = await openOn(blank, wrap);
-  await opened.store.bear(birthOf(opened.store.identity));
+  await opened.store.initialize(bootstrapRecordOf(opened.store.identity));
   for (let index = 1; index <= count; index += 1) {
     const term = index < secondTerm ? 1 : 2;
     await opened.store.write(persist({ term, entries: [entry(index, term)] }));
@@ -72,20 +72,20 @@ export async function logOf(count: number, secondTerm = count + 1, wrap = same):
   return opened;
 }
 
-export function at(index: number, term = 1): Boundary {
+export function at(index: number, term = 1): LastIncluded {
   return { index: asIndex(index), term: asTerm(term) };
 }
 
 export function configurationAt(store: LogStore, index = 0): ConfigurationAt {
-  return { index: asIndex(index), configuration: birthOf(store.identity).configuration };
+  return { index: asIndex(index), configuration: bootstrapRecordOf(store.identity).configuration };
 }
 
 export async function snapshotOf(
   store: LogStore,
-  boundary: Boundary,
+  lastIncluded: LastIncluded,
   content: string,
 ): Promise<SnapshotHeader> {
-  const writer = await store.snapshots.write(boundary, configurationAt(store));
+  const writer = await store.snapshots.write(lastIncluded, configurationAt(store));
   for (const character of content) await writer.write(Buffer.from(character));
   return writer.finish();
 }
@@ -106,9 +106,9 @@ export async function receive(store: LogStore, header: SnapshotHeader, content: 
   await receiver.finish();
 }
 
-export function restoredOf({ standing }: LogStore): RestoredState {
-  if (standing.kind !== "born") throw new Error(`the log is ${standing.kind}`);
-  return standing.restored;
+export function restoredOf({ lifecycle }: LogStore): RestoredState {
+  if (lifecycle.kind !== "initialized") throw new Error(`the log is ${lifecycle.kind}`);
+  return lifecycle.restored;
 }
 
 export async function rejection(promise: Promise<unknown>): Promise<QuorateError> {

@@ -13,7 +13,7 @@ import {
   type LogStore,
   QuorateError,
   type RestoredState,
-  reachesFloor,
+  reachesRecoveryTarget,
 } from "@quorate/raft";
 import {
   MemoryBatchStore,
@@ -26,19 +26,19 @@ import { describe, expect, it } from "vitest";
 import { countingRandom, type DiskWrite, recordWrites, replay, tear } from "./recordedDisk.ts";
 import { type FileChange, filesAfter, recordFiles } from "./recordedFiles.ts";
 import { logOf } from "./snapshotDisk.ts";
-import { birthOf, entry, nodeA, type PersistFields, persist, textOf } from "./vocabulary.ts";
+import { bootstrapRecordOf, entry, nodeA, type PersistFields, persist, textOf } from "./vocabulary.ts";
 
 type Change = DiskWrite | { readonly kind: "file"; readonly change: FileChange };
 
 /** All acknowledged entries, including compacted ones. */
 type Log = readonly string[];
 
-interface Life {
+interface History {
   readonly changes: readonly Change[];
   readonly acknowledged: readonly { readonly after: number; readonly log: Log }[];
 }
 
-class Biographer {
+class HistoryRecorder {
   readonly changes: Change[] = [];
   readonly acknowledged: { after: number; log: Log }[] = [];
   private readonly batches = new MemoryBatchStore();
@@ -69,7 +69,10 @@ class Biographer {
   }
 
   async snapshot(store: LogStore, index: number, term: number): Promise<void> {
-    const configuration = { index: asIndex(0), configuration: birthOf(store.identity).configuration };
+    const configuration = {
+      index: asIndex(0),
+      configuration: bootstrapRecordOf(store.identity).configuration,
+    };
     const writer = await store.snapshots.write({ index: asIndex(index), term: asTerm(term) }, configuration);
     await writer.write(Buffer.from(this.log.slice(0, index).join()));
     await writer.finish();
@@ -86,9 +89,12 @@ class Biographer {
     const leader = await logOf(0);
     const entries = Array.from({ length: index }, (_, at) => entry(at + 1, at + 3 < index ? 1 : 3));
     await leader.store.write(persist({ term: 3, entries }));
-    const configuration = { index: asIndex(0), configuration: birthOf(store.identity).configuration };
-    const boundary = { index: asIndex(index), term: asTerm(3) };
-    const writer = await leader.store.snapshots.write(boundary, configuration);
+    const configuration = {
+      index: asIndex(0),
+      configuration: bootstrapRecordOf(store.identity).configuration,
+    };
+    const lastIncluded = { index: asIndex(index), term: asTerm(3) };
+    const writer = await leader.store.snapshots.write(lastIncluded, configuration);
     const content = Buffer.from(entries.map(textOf).join());
     await writer.write(content);
     const header = await writer.finish();
@@ -106,23 +112,23 @@ class Biographer {
  * `end` is the last index before the snapshot at entry 6 is installed: 4 for a shorter log, 7 for a
  * conflicting one.
  */
-async function aLife(end: 4 | 7): Promise<Life> {
-  const biographer = new Biographer();
-  const store = await biographer.open();
-  await store.bear(birthOf(store.identity));
-  biographer.note();
-  await biographer.write(store, { term: 1, entries: [entry(1, 1), entry(2, 1)] });
-  await biographer.snapshot(store, 1, 1);
-  await biographer.write(store, { term: 1, entries: [entry(3, 1)] });
-  await biographer.snapshot(store, 2, 1);
-  await biographer.compact(store, 1);
-  await biographer.write(store, { term: 2, truncateFrom: 3, entries: entriesTo(end) });
-  await biographer.install(store, 6);
-  await biographer.write(store, { term: 3, entries: [entry(7, 3), entry(8, 3)] });
-  await biographer.snapshot(store, 7, 3);
-  await biographer.write(store, { term: 4, truncateFrom: 8, entries: [entry(8, 4)] });
+async function recordHistory(end: 4 | 7): Promise<History> {
+  const recorder = new HistoryRecorder();
+  const store = await recorder.open();
+  await store.initialize(bootstrapRecordOf(store.identity));
+  recorder.note();
+  await recorder.write(store, { term: 1, entries: [entry(1, 1), entry(2, 1)] });
+  await recorder.snapshot(store, 1, 1);
+  await recorder.write(store, { term: 1, entries: [entry(3, 1)] });
+  await recorder.snapshot(store, 2, 1);
+  await recorder.compact(store, 1);
+  await recorder.write(store, { term: 2, truncateFrom: 3, entries: entriesTo(end) });
+  await recorder.install(store, 6);
+  await recorder.write(store, { term: 3, entries: [entry(7, 3), entry(8, 3)] });
+  await recorder.snapshot(store, 7, 3);
+  await recorder.write(store, { term: 4, truncateFrom: 8, entries: [entry(8, 4)] });
   await store.close();
-  return biographer;
+  return recorder;
 }
 
 function entriesTo(end: number): readonly Entry[] {
@@ -132,7 +138,7 @@ function entriesTo(end: number): readonly Entry[] {
 const damages = ["none", "newest", "all"] as const;
 
 interface Case {
-  readonly life: Life;
+  readonly history: History;
   readonly cut: number;
   /** True if the change after the cut left a torn slot. */
   readonly torn: boolean;
@@ -141,7 +147,7 @@ interface Case {
   readonly damage: (typeof damages)[number];
 }
 
-interface Left {
+interface DiskImage {
   readonly contents: ReturnType<MemoryBatchStore["contents"]>;
   readonly slots: ReturnType<MemorySlotFile["contents"]>;
   readonly files: SnapshotContents;
@@ -155,9 +161,9 @@ function fileChangesOf(changes: readonly Change[]): readonly FileChange[] {
   return changes.flatMap((change) => (change.kind === "file" ? [change.change] : []));
 }
 
-async function leftBy({ life, cut, torn, lost, keeps, damage }: Case): Promise<Left> {
-  const changes = life.changes.slice(0, cut);
-  const next = life.changes[cut];
+async function diskAfter({ history, cut, torn, lost, keeps, damage }: Case): Promise<DiskImage> {
+  const changes = history.changes.slice(0, cut);
+  const next = history.changes[cut];
   if (torn && next?.kind === "slot") changes.push({ ...next, content: tear(next.content) });
   const { batches, slots } = await replay(
     writesOf(changes),
@@ -169,23 +175,27 @@ async function leftBy({ life, cut, torn, lost, keeps, damage }: Case): Promise<L
 
 function damaged(files: SnapshotContents, damage: Case["damage"]): SnapshotContents {
   const names = [...files.keys()].filter((name) => name.endsWith(".snapshot")).sort();
-  const doomed = damage === "none" ? [] : damage === "newest" ? names.slice(-1) : names;
+  const targets = damage === "none" ? [] : damage === "newest" ? names.slice(-1) : names;
   return new Map(
     [...files].map(([name, bytes]) => {
       const copy = Uint8Array.from(bytes);
-      if (doomed.includes(name)) copy[20] = copy[20]! ^ 1;
+      if (targets.includes(name)) copy[20] = copy[20]! ^ 1;
       return [name, copy];
     }),
   );
 }
 
-type Ending = "voter" | "mute" | "lost" | "unborn" | "refused";
+type Outcome = "voter" | "recovering" | "metadataLost" | "uninitialized" | "refused";
 
 /** Opens the stores and checks that the outcome is allowed. */
-async function judged(one: Case, left: Left, record: (change: Change) => void = () => {}): Promise<Ending> {
-  const { life, cut, lost, damage } = one;
-  const acknowledged = life.acknowledged.findLast(({ after }) => after <= cut)?.log;
-  const underWay = life.acknowledged.find(({ after }) => after > cut)?.log;
+async function openAndCheck(
+  one: Case,
+  left: DiskImage,
+  record: (change: Change) => void = () => {},
+): Promise<Outcome> {
+  const { history, cut, lost, damage } = one;
+  const acknowledged = history.acknowledged.findLast(({ after }) => after <= cut)?.log;
+  const inFlight = history.acknowledged.find(({ after }) => after > cut)?.log;
   const onlyCrashed = lost.from === lost.to && damage === "none";
   const stores = { batches: new MemoryBatchStore(left.contents), slots: new MemorySlotFile(left.slots) };
   let store: LogStore;
@@ -203,56 +213,59 @@ async function judged(one: Case, left: Left, record: (change: Change) => void = 
     if (onlyCrashed) throw new Error(`a false refusal: ${error.message}`);
     return "refused";
   }
-  const { standing } = store;
-  const { kind } = standing;
-  if (kind !== "born") {
+  const { lifecycle } = store;
+  const { kind } = lifecycle;
+  if (kind !== "initialized") {
     if (acknowledged !== undefined && onlyCrashed) throw new Error(`a node that only crashed is ${kind}`);
-    if (acknowledged !== undefined && kind === "unborn") throw new Error("a member stays a member");
+    if (acknowledged !== undefined && kind === "uninitialized") throw new Error("a member stays a member");
     await store.close();
     return kind;
   }
-  const ending = await endingOf(store, standing.restored, [acknowledged ?? [], underWay]);
-  if (onlyCrashed && ending === "mute") throw new Error("a node that only crashed is mute");
+  const outcome = await outcomeOf(store, lifecycle.restored, [acknowledged ?? [], inFlight]);
+  if (onlyCrashed && outcome === "recovering") throw new Error("a node that only crashed is recovering");
   await store.close();
-  return ending;
+  return outcome;
 }
 
-async function endingOf(
+async function outcomeOf(
   store: LogStore,
   restored: RestoredState,
   allowed: readonly (Log | undefined)[],
-): Promise<Ending> {
-  const { boundary, snapshot, lastIndex, termRuns, floor } = restored;
-  const start = snapshot?.boundary.index ?? 0;
-  must(start >= boundary.index && start <= lastIndex, "the snapshot is within the log or directly before it");
+): Promise<Outcome> {
+  const { lastIncluded, snapshot, lastIndex, termRuns, recoveryTarget } = restored;
+  const start = snapshot?.lastIncluded.index ?? 0;
+  check(
+    start >= lastIncluded.index && start <= lastIndex,
+    "the snapshot is within the log or directly before it",
+  );
   const content =
     snapshot === undefined ? "" : Buffer.from(await store.snapshots.read(snapshot, 0, 1_000_000)).toString();
   const applied = content === "" ? [] : content.split(",");
-  must(applied.length === start, "the snapshot contains all entries up to its index");
+  check(applied.length === start, "the snapshot contains all entries up to its index");
   const entries = await store.read(asIndex(start + 1), lastIndex, 1_000_000);
-  must(entries.length === lastIndex - start, "the log has no hole");
+  check(entries.length === lastIndex - start, "the log has no hole");
   const log = [...applied, ...entries.map(textOf)];
-  const lastTerm = termRuns.at(-1)?.term ?? boundary.term;
-  if (floor !== undefined && !reachesFloor(floor, lastIndex, lastTerm)) {
-    const named = allowed.some((state) => state !== undefined && floor.lastIndex >= state.length);
-    must(named, "the recovery target covers the acknowledged log");
-    return "mute";
+  const lastTerm = termRuns.at(-1)?.term ?? lastIncluded.term;
+  if (recoveryTarget !== undefined && !reachesRecoveryTarget(recoveryTarget, lastIndex, lastTerm)) {
+    const named = allowed.some((state) => state !== undefined && recoveryTarget.lastIndex >= state.length);
+    check(named, "the recovery target covers the acknowledged log");
+    return "recovering";
   }
   const whole = allowed.some((state) => state?.join() === log.join());
-  must(whole, `a voter has everything: ${log.join(", ")}`);
+  check(whole, `a voter has everything: ${log.join(", ")}`);
   return "voter";
 }
 
-function must(condition: boolean, sentence: string): void {
-  if (!condition) throw new Error(`Check failed: ${sentence}`);
+function check(condition: boolean, message: string): void {
+  if (!condition) throw new Error(`Check failed: ${message}`);
 }
 
-async function checked(one: Case, left: Left, record?: (change: Change) => void): Promise<Ending> {
+async function checkCase(one: Case, left: DiskImage, record?: (change: Change) => void): Promise<Outcome> {
   try {
-    return await judged(one, left, record);
+    return await openAndCheck(one, left, record);
   } catch (error) {
-    const { life, ...rest } = one;
-    const place = JSON.stringify(life.changes[one.cut - 1]?.kind);
+    const { history, ...rest } = one;
+    const place = JSON.stringify(history.changes[one.cut - 1]?.kind);
     throw new Error(`${JSON.stringify(rest)} (${place}): ${error instanceof Error ? error.message : error}`, {
       cause: error,
     });
@@ -261,23 +274,23 @@ async function checked(one: Case, left: Left, record?: (change: Change) => void)
 
 const nothingLost = { from: 0, to: 0 };
 
-function* everyCrash(life: Life): Generator<Case> {
-  for (let cut = 0; cut <= life.changes.length; cut += 1) {
-    for (const torn of life.changes[cut]?.kind === "slot" ? [false, true] : [false]) {
+function* everyCrash(history: History): Generator<Case> {
+  for (let cut = 0; cut <= history.changes.length; cut += 1) {
+    for (const torn of history.changes[cut]?.kind === "slot" ? [false, true] : [false]) {
       for (const keeps of ["unsynced", "synced"] as const) {
-        for (const damage of damages) yield { life, cut, torn, lost: nothingLost, keeps, damage };
+        for (const damage of damages) yield { history, cut, torn, lost: nothingLost, keeps, damage };
       }
     }
   }
 }
 
-function* everyLoss(life: Life): Generator<Case> {
-  for (const { after: cut } of life.acknowledged) {
-    const count = writesOf(life.changes.slice(0, cut)).filter(({ kind }) => kind === "batch").length;
+function* everyLoss(history: History): Generator<Case> {
+  for (const { after: cut } of history.acknowledged) {
+    const count = writesOf(history.changes.slice(0, cut)).filter(({ kind }) => kind === "batch").length;
     for (let from = 0; from < count; from += 1) {
       for (let to = from + 1; to <= count; to += 1) {
         for (const damage of damages) {
-          yield { life, cut, torn: false, lost: { from, to }, keeps: "synced", damage };
+          yield { history, cut, torn: false, lost: { from, to }, keeps: "synced", damage };
         }
       }
     }
@@ -288,45 +301,51 @@ describe("Crash recovery with snapshots", () => {
   it.each([4, 7] as const)(
     "handles every crash point, lost unsynced data and corrupt snapshots, for a log that ends at %d",
     async (end) => {
-      const life = await aLife(end);
-      const endings = new Map<string, number>();
-      for (const one of everyCrash(life)) {
-        const ending = `${one.damage} ${await checked(one, await leftBy(one))}`;
-        endings.set(ending, (endings.get(ending) ?? 0) + 1);
+      const history = await recordHistory(end);
+      const outcomes = new Map<string, number>();
+      for (const one of everyCrash(history)) {
+        const outcome = `${one.damage} ${await checkCase(one, await diskAfter(one))}`;
+        outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
       }
-      for (const ending of ["none voter", "newest voter", "newest mute", "all voter", "all mute"]) {
-        expect(endings.get(ending) ?? 0, `no case ended ${ending}`).toBeGreaterThan(0);
+      for (const outcome of [
+        "none voter",
+        "newest voter",
+        "newest recovering",
+        "all voter",
+        "all recovering",
+      ]) {
+        expect(outcomes.get(outcome) ?? 0, `no case ended ${outcome}`).toBeGreaterThan(0);
       }
     },
     60_000,
   );
 
   it("handles the silent loss of any range of batches", async () => {
-    const life = await aLife(7);
-    const endings = new Map<Ending, number>();
-    for (const one of everyLoss(life)) {
-      const ending = await checked(one, await leftBy(one));
-      endings.set(ending, (endings.get(ending) ?? 0) + 1);
+    const history = await recordHistory(7);
+    const outcomes = new Map<Outcome, number>();
+    for (const one of everyLoss(history)) {
+      const outcome = await checkCase(one, await diskAfter(one));
+      outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
     }
-    for (const ending of ["voter", "mute", "lost"] as const) {
-      expect(endings.get(ending) ?? 0, `no case ended ${ending}`).toBeGreaterThan(0);
+    for (const outcome of ["voter", "recovering", "metadataLost"] as const) {
+      expect(outcomes.get(outcome) ?? 0, `no case ended ${outcome}`).toBeGreaterThan(0);
     }
   }, 120_000);
 
   it("handles a crash at every step of recovery", async () => {
-    const life = await aLife(7);
-    for (const one of everyCrash(life)) {
+    const history = await recordHistory(7);
+    for (const one of everyCrash(history)) {
       if (one.damage === "newest") continue;
-      const left = await leftBy(one);
+      const left = await diskAfter(one);
       const changes: Change[] = [];
-      await checked(one, left, (change) => changes.push(change));
+      await checkCase(one, left, (change) => changes.push(change));
       for (let cut = 1; cut <= changes.length; cut += 1)
-        await checked(one, await cutShort(left, changes.slice(0, cut)));
+        await checkCase(one, await interruptRecovery(left, changes.slice(0, cut)));
     }
   }, 120_000);
 });
 
-async function cutShort(left: Left, changes: readonly Change[]): Promise<Left> {
+async function interruptRecovery(left: DiskImage, changes: readonly Change[]): Promise<DiskImage> {
   const batches = new MemoryBatchStore(left.contents);
   const slots = new MemorySlotFile(left.slots);
   for (const write of writesOf(changes)) {

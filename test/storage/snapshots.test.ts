@@ -15,19 +15,19 @@ import {
   snapshotOf,
   stored,
 } from "./snapshotDisk.ts";
-import { birthOf, entry, persist } from "./vocabulary.ts";
+import { bootstrapRecordOf, entry, persist } from "./vocabulary.ts";
 
 describe("A local snapshot", () => {
   it("can be read in chunks, before and after a restart", async () => {
     const { store, disk } = await logOf(5);
     const header = await snapshotOf(store, at(3), "hello snapshot");
-    expect(header).toMatchObject({ boundary: at(3), bytes: 14 });
+    expect(header).toMatchObject({ lastIncluded: at(3), bytes: 14 });
     expect(store.snapshots.kept).toEqual([header]);
     expect(await contentOf(store, header)).toBe("hello snapshot");
     const again = await openOn(disk());
     expect(again.store.snapshots.kept).toEqual([header]);
     expect(restoredOf(again.store).snapshot).toEqual(header);
-    expect(restoredOf(again.store).boundary).toEqual(at(0, 0));
+    expect(restoredOf(again.store).lastIncluded).toEqual(at(0, 0));
     expect(await contentOf(again.store, header)).toBe("hello snapshot");
   });
 
@@ -123,16 +123,16 @@ describe("Snapshot selection at startup", () => {
 
   it("uses the newest snapshot", async () => {
     const { store } = await openOn(await twoSnapshots());
-    const { boundary, snapshot, lastIndex } = restoredOf(store);
-    expect([boundary, snapshot?.boundary, lastIndex]).toEqual([at(3), at(6), 9]);
-    expect(store.snapshots.kept.map((kept) => kept.boundary.index)).toEqual([6, 3]);
+    const { lastIncluded, snapshot, lastIndex } = restoredOf(store);
+    expect([lastIncluded, snapshot?.lastIncluded, lastIndex]).toEqual([at(3), at(6), 9]);
+    expect(store.snapshots.kept.map((kept) => kept.lastIncluded.index)).toEqual([6, 3]);
     expect(await entriesOf(store, 4, 9)).toHaveLength(6);
   });
 
   it("falls back to the older snapshot if the newest is corrupt", async () => {
     const { store, disk } = await openOn(damaged(await twoSnapshots(), 1));
-    const { snapshot, floor } = restoredOf(store);
-    expect([snapshot?.boundary, floor]).toEqual([at(3), undefined]);
+    const { snapshot, recoveryTarget } = restoredOf(store);
+    expect([snapshot?.lastIncluded, recoveryTarget]).toEqual([at(3), undefined]);
     expect(await contentOf(store, snapshot!)).toBe("older");
     expect(disk().snapshots.size).toBe(1);
     expect(await entriesOf(store, 4, 9)).toHaveLength(6);
@@ -140,17 +140,17 @@ describe("Snapshot selection at startup", () => {
 
   it("discards the log and sets a recovery target if both snapshots are corrupt", async () => {
     const { store } = await openOn(damaged(await twoSnapshots(), 0, 1));
-    const { boundary, snapshot, lastIndex, floor } = restoredOf(store);
-    expect([boundary, snapshot, lastIndex]).toEqual([at(0, 0), undefined, 0]);
-    expect(floor).toEqual({ lastIndex: 9, lastTerm: 1 });
+    const { lastIncluded, snapshot, lastIndex, recoveryTarget } = restoredOf(store);
+    expect([lastIncluded, snapshot, lastIndex]).toEqual([at(0, 0), undefined, 0]);
+    expect(recoveryTarget).toEqual({ lastIndex: 9, lastTerm: 1 });
   });
 
   it("keeps a log that was never compacted, even if its snapshot is corrupt", async () => {
     const { store, disk } = await logOf(9);
     await snapshotOf(store, at(3), "older");
     const again = await openOn(damaged(disk(), 0));
-    const { boundary, snapshot, lastIndex, floor } = restoredOf(again.store);
-    expect([boundary, snapshot, lastIndex, floor]).toEqual([at(0, 0), undefined, 9, undefined]);
+    const { lastIncluded, snapshot, lastIndex, recoveryTarget } = restoredOf(again.store);
+    expect([lastIncluded, snapshot, lastIndex, recoveryTarget]).toEqual([at(0, 0), undefined, 9, undefined]);
   });
 
   it("restarts the log at an intact snapshot if an earlier entry is missing", async () => {
@@ -158,15 +158,15 @@ describe("Snapshot selection at startup", () => {
     const batches = new MemoryBatchStore(disk.contents);
     await batches.write([{ kind: "delete", key: entryKey(asIndex(5)) }]);
     const { store, batches: left } = await openOn({ ...disk, contents: batches.contents() });
-    const { boundary, snapshot, lastIndex, floor } = restoredOf(store);
-    expect([boundary, snapshot?.boundary, lastIndex]).toEqual([at(6), at(6), 6]);
-    expect(floor).toEqual({ lastIndex: 9, lastTerm: 1 });
+    const { lastIncluded, snapshot, lastIndex, recoveryTarget } = restoredOf(store);
+    expect([lastIncluded, snapshot?.lastIncluded, lastIndex]).toEqual([at(6), at(6), 6]);
+    expect(recoveryTarget).toEqual({ lastIndex: 9, lastTerm: 1 });
     expect(await stored(left)).toEqual([]);
   });
 
   it("ignores a snapshot from another cluster", async () => {
     const other = await openOn(blank);
-    await other.store.bear(birthOf(other.store.identity, "d"));
+    await other.store.initialize(bootstrapRecordOf(other.store.identity, "d"));
     await other.store.write(persist({ term: 1, entries: [entry(1, 1), entry(2, 1)] }));
     await snapshotOf(other.store, at(2), "foreign");
     const own = await logOf(4);
@@ -191,13 +191,13 @@ describe("Compaction", () => {
     await store.write(persist({ term: 2, truncateFrom: 9, entries: [entry(9, 2, "other"), entry(10, 2)] }));
     const again = await openOn(disk());
     expect(restoredOf(again.store)).toMatchObject({
-      boundary: at(3),
+      lastIncluded: at(3),
       lastIndex: 10,
       termRuns: [
         { firstIndex: 4, term: 1 },
         { firstIndex: 6, term: 2 },
       ],
-      floor: undefined,
+      recoveryTarget: undefined,
     });
   });
 

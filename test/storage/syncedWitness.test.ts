@@ -23,7 +23,7 @@ function openFlagsOf(path: string): number[] {
 
 describe.runIf(process.platform === "linux")("the superblock file on Linux", () => {
   it("is opened with O_DSYNC, both after creation and after a restart", async () => {
-    const path = join(temporaryDirectory(), "witness");
+    const path = join(temporaryDirectory(), "superblock");
     for (let start = 0; start < 2; start += 1) {
       const file = new DiskSlotFile(path);
       await file.write(start === 0 ? 0 : 1, new Uint8Array(16).fill(1));

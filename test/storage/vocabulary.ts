@@ -1,7 +1,7 @@
 import {
   asIndex,
   asTerm,
-  type Birth,
+  type BootstrapRecord,
   type Entry,
   type EntryKind,
   type Identity,
@@ -29,7 +29,7 @@ export function entry(
   return { index: asIndex(index), term: asTerm(term), kind, data: new TextEncoder().encode(text) };
 }
 
-export function birthOf({ nodeId, incarnation }: Identity, clusterDigit = "c"): Birth {
+export function bootstrapRecordOf({ nodeId, incarnation }: Identity, clusterDigit = "c"): BootstrapRecord {
   const own = { id: memberId(nodeId, incarnation), address: "ws://127.0.0.1:7101" };
   const other = { id: member("b"), address: "ws://127.0.0.1:7102" };
   return { clusterId: clusterDigit.repeat(32), configuration: votersOnly([own, other]) };
@@ -42,16 +42,16 @@ export interface PersistFields {
   readonly vote?: MemberId;
   readonly truncateFrom?: number;
   readonly entries?: readonly Entry[];
-  readonly floor?: Persist["floor"];
+  readonly recoveryTarget?: Persist["recoveryTarget"];
 }
 
-export function persist({ term, vote, truncateFrom, entries = [], floor }: PersistFields): Persist {
+export function persist({ term, vote, truncateFrom, entries = [], recoveryTarget }: PersistFields): Persist {
   sequence += 1;
   return {
     sequence,
     term: asTerm(term),
     vote,
-    floor,
+    recoveryTarget,
     truncateFrom: truncateFrom === undefined ? undefined : asIndex(truncateFrom),
     entries,
   };

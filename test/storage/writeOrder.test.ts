@@ -1,7 +1,7 @@
 import { systemRandom } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
-import { birthOf, entry, nodeA, persist } from "./vocabulary.ts";
+import { bootstrapRecordOf, entry, nodeA, persist } from "./vocabulary.ts";
 
 /** Lets a blocked write continue. */
 type Release = () => void;
@@ -36,7 +36,7 @@ describe("A write", () => {
     const slots = new HeldSlots();
     const snapshots = new MemorySnapshotFiles();
     const log = await openLog({ batches, slots, snapshots, nodeId: nodeA, random: systemRandom() });
-    await log.bear(birthOf(log.identity));
+    await log.initialize(bootstrapRecordOf(log.identity));
     batches.isHeld = true;
     slots.isHeld = true;
     const before = log.sequence;
@@ -62,20 +62,20 @@ describe("A write", () => {
     const slots = new MemorySlotFile();
     const snapshots = new MemorySnapshotFiles();
     const log = await openLog({ batches, slots, snapshots, nodeId: nodeA, random: systemRandom() });
-    await log.bear(birthOf(log.identity));
+    await log.initialize(bootstrapRecordOf(log.identity));
     await log.write(persist({ term: 1, entries: [entry(1, 1), entry(2, 1), entry(3, 1)] }));
     await log.write(persist({ term: 2, truncateFrom: 2 }));
-    const said: string[] = [];
-    const say = (_: object, sentence: string): void => void said.push(sentence);
+    const logged: string[] = [];
+    const print = (_: object, message: string): void => void logged.push(message);
     const reopened = await openLog({
       batches: new MemoryBatchStore(batches.contents()),
       slots: new MemorySlotFile(slots.contents()),
       snapshots: new MemorySnapshotFiles(),
       nodeId: nodeA,
       random: systemRandom(),
-      logger: { debug: say, info: say, warn: say, error: say },
+      logger: { debug: print, info: print, warn: print, error: print },
     });
-    expect(said).toEqual([]);
+    expect(logged).toEqual([]);
     await reopened.close();
     await log.close();
   });

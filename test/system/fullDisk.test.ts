@@ -5,12 +5,12 @@ import { describe, expect, it } from "vitest";
 import { tally } from "../process/rig/history.ts";
 import { Load } from "../process/rig/load.ts";
 import { RealCluster } from "../process/rig/realCluster.ts";
-import { expectKept } from "../process/rig/verification.ts";
-import { whatIsMissing } from "./requirements.ts";
+import { expectDurable } from "../process/rig/verification.ts";
+import { missingRequirement } from "./requirements.ts";
 
 describe("a full disk", () => {
   it("stops the node with exit code 70, and the node recovers once there is space", async ({ skip }) => {
-    const missing = whatIsMissing(["mount", "umount"], true);
+    const missing = missingRequirement(["mount", "umount"], true);
     if (missing !== undefined) skip(missing);
     await using cluster = await RealCluster.prepare({ size: 3 });
     const [victim, ...others] = cluster.nodes;
@@ -31,7 +31,7 @@ describe("a full disk", () => {
       await load.progress(50);
       const records = await load.stop();
       console.log(`ENOSPC: ${JSON.stringify(tally(records))}`);
-      await expectKept(cluster, records, "enospc/");
+      await expectDurable(cluster, records, "enospc/");
     } finally {
       await victim.kill();
       execFileSync("umount", ["-l", directory]);

@@ -8,7 +8,7 @@ import { NodeProcess, quorateCommand } from "../process/rig/nodeProcess.ts";
 import { SupervisorProcess } from "../process/rig/supervisorProcess.ts";
 import { until } from "../process/rig/waiting.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
-import { whatIsMissing } from "./requirements.ts";
+import { missingRequirement } from "./requirements.ts";
 
 function quorate(...args: readonly string[]): string {
   return execFileSync(process.execPath, [quorateCommand, ...args], { encoding: "utf8" });
@@ -24,7 +24,7 @@ function mountVolume(): string {
 
 describe("a mount point", () => {
   it("is a data directory for cluster, doctor, snapshot, recover and node", async ({ skip }) => {
-    const missing = whatIsMissing(["mount", "umount"], true);
+    const missing = missingRequirement(["mount", "umount"], true);
     if (missing !== undefined) skip(missing);
     const [first, dataDir] = [mountVolume(), mountVolume()];
     const port = await freePortBlock(1);
@@ -58,7 +58,7 @@ describe("a mount point", () => {
 
 describe("a closed terminal", () => {
   it.for(["node", "cluster"])("stops quorate %s with exit code 0", async (command, { skip }) => {
-    const missing = whatIsMissing(["script"], false);
+    const missing = missingRequirement(["script"], false);
     if (missing !== undefined) skip(missing);
     const cwd = temporaryDirectory();
     const port = await freePortBlock(1);

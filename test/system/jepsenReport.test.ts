@@ -9,7 +9,7 @@ import { chromium, type Page } from "playwright-core";
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 import { fault, historyOf, observe, op, validRun } from "../jepsen/histories.ts";
 import { chromiumOptions } from "./browser.ts";
-import { whatIsMissing } from "./requirements.ts";
+import { missingRequirement } from "./requirements.ts";
 
 const viewport = { width: 1_280, height: 720 };
 
@@ -32,7 +32,7 @@ async function openReport(history: History): Promise<Page> {
 
 describe("the jepsen-lite report", () => {
   beforeEach(({ skip }) => {
-    const missing = whatIsMissing(["chromium"], false);
+    const missing = missingRequirement(["chromium"], false);
     if (missing !== undefined) skip(missing);
   });
 

@@ -5,11 +5,11 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { rowFenceCases } from "../fencing/rowFenceCases.ts";
 import type { OpenConnection } from "../fencing/sqlWorld.ts";
 import { type DatabaseServer, startMariadb } from "./databaseServers.ts";
-import { whatIsMissing } from "./requirements.ts";
+import { missingRequirement } from "./requirements.ts";
 import { guardCases } from "./sqlFenceCases.ts";
 
 const fence: SqlFence = sqlFence("mysql");
-const missing: string | undefined = whatIsMissing(["mariadbd"], false);
+const missing: string | undefined = missingRequirement(["mariadbd"], false);
 
 describe.runIf(missing === undefined)("on MariaDB", () => {
   let server: DatabaseServer;

@@ -3,7 +3,7 @@ import { execFileSync } from "node:child_process";
 
 const subnet = "10.77.0";
 
-export class OwnNetwork implements Disposable {
+export class NamespaceNetwork implements Disposable {
   readonly #prefix = `quorate-${process.pid}`;
   readonly #hosts: readonly string[];
 
@@ -47,13 +47,13 @@ export class OwnNetwork implements Disposable {
   #make(): void {
     const hub = this.#namespace("switch");
     this.#ip("netns", "add", hub);
-    for (const words of [
+    for (const args of [
       ["link", "add", "bridge", "type", "bridge"],
       ["link", "set", "bridge", "up"],
       ["link", "set", "lo", "up"],
       ["addr", "add", `${subnet}.254/24`, "dev", "bridge"],
     ]) {
-      this.#ip("-n", hub, ...words);
+      this.#ip("-n", hub, ...args);
     }
     for (const host of this.#hosts) {
       const own = this.#namespace(host);
@@ -70,7 +70,7 @@ export class OwnNetwork implements Disposable {
     return `${this.#prefix}-${host}`;
   }
 
-  #ip(...words: readonly string[]): void {
-    execFileSync("ip", words, { stdio: ["ignore", "ignore", "pipe"] });
+  #ip(...args: readonly string[]): void {
+    execFileSync("ip", args, { stdio: ["ignore", "ignore", "pipe"] });
   }
 }

@@ -3,14 +3,14 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import { eventCount, RunRecorder, type RunRecording, renderPage, simulate } from "@quorate/sim";
+import { RunRecorder, type RunRecording, renderPage, rowCount, simulate } from "@quorate/sim";
 import { type BrowserContext, chromium, type Page } from "playwright-core";
 import { describe, expect, it } from "vitest";
 import { chromiumOptions } from "./browser.ts";
-import { whatIsMissing } from "./requirements.ts";
+import { missingRequirement } from "./requirements.ts";
 
 class OpenPage implements AsyncDisposable {
-  readonly complaints: string[] = [];
+  readonly consoleOutput: string[] = [];
   readonly requests: string[] = [];
   openedMs = 0;
   private readonly folder = mkdtempSync(join(tmpdir(), "quorate-page-"));
@@ -27,8 +27,8 @@ class OpenPage implements AsyncDisposable {
       colorScheme,
     });
     open.page = await open.context.newPage();
-    open.page.on("console", (message) => open.complaints.push(message.text()));
-    open.page.on("pageerror", (error) => open.complaints.push(error.message));
+    open.page.on("console", (message) => open.consoleOutput.push(message.text()));
+    open.page.on("pageerror", (error) => open.consoleOutput.push(error.message));
     open.page.on("request", (request) => open.requests.push(request.url()));
     const startedMs = performance.now();
     await open.page.goto(pathToFileURL(file).href);
@@ -73,18 +73,18 @@ async function longRun(): Promise<RunRecording> {
   const { violations } = await simulate({ seed: 7, nodes: 5, durationMs: 40_000, recorder });
   expect(violations).toEqual([]);
   const recording = recorder.recording();
-  expect(eventCount(recording)).toBeGreaterThan(20_000);
+  expect(rowCount(recording)).toBeGreaterThan(20_000);
   return recording;
 }
 
 describe("the run viewer", () => {
   it("opens 20,000 events, draws, steps, filters and zooms in a real browser", async ({ skip }) => {
-    const missing = whatIsMissing(["chromium"], false);
+    const missing = missingRequirement(["chromium"], false);
     if (missing !== undefined) skip(missing);
     const recording = await longRun();
     await using open = await OpenPage.of(recording, "light");
     const { page } = open;
-    console.log(`${eventCount(recording)} events opened in ${open.openedMs.toFixed(0)} ms`);
+    console.log(`${rowCount(recording)} events opened in ${open.openedMs.toFixed(0)} ms`);
     expect(open.openedMs).toBeLessThan(10_000);
     for (const canvas of ["timeline", "overview"]) {
       const { colors, drawn } = await open.pixels(canvas);
@@ -122,20 +122,20 @@ describe("the run viewer", () => {
     await page.mouse.up();
     const { colors } = await open.pixels("timeline");
     expect(colors).toBeGreaterThan(8);
-    expect(open.complaints).toEqual([]);
+    expect(open.consoleOutput).toEqual([]);
     expect(open.requests.filter((url) => !url.startsWith("file:") && !url.startsWith("data:"))).toEqual([]);
   });
 
   it("opens at the violation in dark mode and escapes its message", async ({ skip }) => {
-    const missing = whatIsMissing(["chromium"], false);
+    const missing = missingRequirement(["chromium"], false);
     if (missing !== undefined) skip(missing);
     const recorder = new RunRecorder();
     await simulate({ seed: 3, nodes: 3, durationMs: 2_000, recorder });
     const recording = recorder.recording();
-    const sentence = "<img src=x onerror=alert(1)> both lead term 2";
-    const violations = [{ atMs: recording.endMs, invariant: "election safety", sentence }];
+    const message = "<img src=x onerror=alert(1)> both lead term 2";
+    const violations = [{ atMs: recording.endMs, invariant: "election safety", message }];
     await using open = await OpenPage.of({ ...recording, violations }, "dark");
-    expect(await open.text("#event")).toContain(sentence);
+    expect(await open.text("#event")).toContain(message);
     expect(await open.text("#verdict")).toBe("election safety was violated");
     await open.page.keyboard.press("Home");
     await open.arrows();
@@ -144,6 +144,6 @@ describe("the run viewer", () => {
     await open.arrows();
     expect(await open.text("#event h3")).toBe("Violation: election safety");
     expect((await open.pixels("timeline")).colors).toBeGreaterThan(8);
-    expect(open.complaints).toEqual([]);
+    expect(open.consoleOutput).toEqual([]);
   });
 });

@@ -5,7 +5,7 @@
 import { type SqlFence, StaleTermError, sqlFence } from "@quorate/client/fencing/sql";
 import { expect, it } from "vitest";
 import { allOrders, type Case, expectedVerdicts, play } from "../fencing/interleavings.ts";
-import { actAtRandom, complaints } from "../fencing/randomActs.ts";
+import { runRandomWorkload, violations } from "../fencing/randomActs.ts";
 import {
   freshTables,
   ledgerTerms,
@@ -47,21 +47,18 @@ function orderCases(fence: SqlFence, { start }: Server, pair: () => Pair): void 
     ["the old term itself has written before", { before: 7, newerEnds: "COMMIT" }],
     ["there is no row yet and the newer one rolls back", { before: undefined, newerEnds: "ROLLBACK" }],
     ["the old term has written before and the newer one rolls back", { before: 7, newerEnds: "ROLLBACK" }],
-  ])(
-    "two transactions are ordered by their guards in every interleaving if %s",
-    async (_title, setting) => {
-      let waits = 0;
-      for (const order of allOrders()) {
-        const result = await play(start().world, fence, pair(), { order, terms: [7, 9], ...setting });
-        const told = `${order.join("")}: ${JSON.stringify(result)}`;
-        expect(result.verdicts, told).toEqual(expectedVerdicts(order, setting.newerEnds));
-        expect(result.ledger, told).toEqual([...result.ledger].sort((a, b) => a - b));
-        waits += result.waited.length;
-      }
-      // Overlapping transactions must wait, because the lock is held until the end.
-      expect(waits).toBeGreaterThan(30);
-    },
-  );
+  ])("two transactions are ordered by their guards in every interleaving if %s", async (_title, setting) => {
+    let waits = 0;
+    for (const order of allOrders()) {
+      const result = await play(start().world, fence, pair(), { order, terms: [7, 9], ...setting });
+      const description = `${order.join("")}: ${JSON.stringify(result)}`;
+      expect(result.verdicts, description).toEqual(expectedVerdicts(order, setting.newerEnds));
+      expect(result.ledger, description).toEqual([...result.ledger].sort((a, b) => a - b));
+      waits += result.waited.length;
+    }
+    // Overlapping transactions must wait, because the lock is held until the end.
+    expect(waits).toBeGreaterThan(30);
+  });
 
   it.each(["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])(
     "at %s, an old term never writes after a newer one",
@@ -82,13 +79,20 @@ function orderCases(fence: SqlFence, { start }: Server, pair: () => Pair): void 
 }
 
 function manyHolders(fence: SqlFence, { start, isRetryable }: Server): void {
-  it.each([1, 2, 3, 4])("with eight concurrent holders, an old term never writes after a newer one (seed %i)", async (seed) => {
-    const { world, connections } = start();
-    const report = await actAtRandom(world, fence, connections, { seed, acts: 25, isRetryable });
-    expect(complaints(report)).toEqual([]);
-    expect(report.refused).toBeGreaterThan(20);
-    expect(report.committed.length).toBeGreaterThan(20);
-  });
+  it.each([1, 2, 3, 4])(
+    "with eight concurrent holders, an old term never writes after a newer one (seed %i)",
+    async (seed) => {
+      const { world, connections } = start();
+      const report = await runRandomWorkload(world, fence, connections, {
+        seed,
+        operations: 25,
+        isRetryable,
+      });
+      expect(violations(report)).toEqual([]);
+      expect(report.refused).toBeGreaterThan(20);
+      expect(report.committed.length).toBeGreaterThan(20);
+    },
+  );
 }
 
 function frozenHolder(fence: SqlFence, { start }: Server): void {

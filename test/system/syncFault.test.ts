@@ -3,8 +3,8 @@ import { describe, expect, it } from "vitest";
 import { tally } from "../process/rig/history.ts";
 import { Load } from "../process/rig/load.ts";
 import { RealCluster } from "../process/rig/realCluster.ts";
-import { expectKept } from "../process/rig/verification.ts";
-import { whatIsMissing } from "./requirements.ts";
+import { expectDurable } from "../process/rig/verification.ts";
+import { missingRequirement } from "./requirements.ts";
 
 /** Fails every sync starting with the `nth`. With -D, the node keeps its process id and exit code. */
 function syncsFailFrom(nth: number): (commandLine: readonly string[]) => readonly string[] {
@@ -25,10 +25,8 @@ function syncsFailFrom(nth: number): (commandLine: readonly string[]) => readonl
 }
 
 describe("a sync that fails", () => {
-  it("stops the node with exit code 70, and the node restarts without data loss", async ({
-    skip,
-  }) => {
-    const missing = whatIsMissing(["strace"], false);
+  it("stops the node with exit code 70, and the node restarts without data loss", async ({ skip }) => {
+    const missing = missingRequirement(["strace"], false);
     if (missing !== undefined) skip(missing);
     await using cluster = await RealCluster.prepare({ size: 3 });
     const [victim, ...others] = cluster.nodes;
@@ -46,6 +44,6 @@ describe("a sync that fails", () => {
     await load.progress(50);
     const records = await load.stop();
     console.log(`EIO at a sync: ${JSON.stringify(tally(records))}`);
-    await expectKept(cluster, records, "eio/");
+    await expectDurable(cluster, records, "eio/");
   });
 });

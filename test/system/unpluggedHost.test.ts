@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { NodeProcess, quorateCommand } from "../process/rig/nodeProcess.ts";
 import { until } from "../process/rig/waiting.ts";
-import { OwnNetwork } from "./ownNetwork.ts";
-import { whatIsMissing } from "./requirements.ts";
+import { NamespaceNetwork } from "./ownNetwork.ts";
+import { missingRequirement } from "./requirements.ts";
 
 const port = 7101;
 /** Required on non-loopback addresses. */
@@ -26,11 +26,11 @@ interface Status {
 
 /** Runs `quorate` on a host or on the switch. */
 function quorate(
-  network: OwnNetwork,
+  network: NamespaceNetwork,
   host: string,
-  ...words: readonly string[]
+  ...args: readonly string[]
 ): { code: number | null; out: string } {
-  const [command, ...rest] = network.on(host)([process.execPath, quorateCommand, ...words]);
+  const [command, ...rest] = network.on(host)([process.execPath, quorateCommand, ...args]);
   const { status, stdout } = spawnSync(command as string, rest, {
     encoding: "utf8",
     timeout: 20_000,
@@ -39,12 +39,12 @@ function quorate(
   return { code: status, out: stdout };
 }
 
-function statusSeenFrom(network: OwnNetwork, host: string, endpoints: string): Status {
+function statusSeenFrom(network: NamespaceNetwork, host: string, endpoints: string): Status {
   const { out } = quorate(network, host, "status", "--json", "--timeout", "3s", "--endpoints", endpoints);
   return JSON.parse(out) as Status;
 }
 
-async function leaderAmong(network: OwnNetwork, among: readonly string[]): Promise<string> {
+async function leaderAmong(network: NamespaceNetwork, among: readonly string[]): Promise<string> {
   const endpoints = among.map((id) => `ws://${network.addressOf(id)}:${port}`).join(",");
   return until(`one of ${among.join(", ")} leads`, () => {
     const { nodes, leader } = statusSeenFrom(network, "switch", endpoints);
@@ -57,9 +57,9 @@ async function leaderAmong(network: OwnNetwork, among: readonly string[]): Promi
 
 describe("an unplugged leader", () => {
   it("is replaced, acknowledges no write, and rejoins as a follower", async ({ skip }) => {
-    const missing = whatIsMissing(["ip"], true);
+    const missing = missingRequirement(["ip"], true);
     if (missing !== undefined) skip(missing);
-    using network = new OwnNetwork(ids);
+    using network = new NamespaceNetwork(ids);
     const directory = mkdtempSync(join(tmpdir(), "quorate-hosts-"));
     const endpoint = (id: string): string => `ws://${network.addressOf(id)}:${port}`;
     const peers = Object.fromEntries(ids.map((id) => [id, endpoint(id)]));

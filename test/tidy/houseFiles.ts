@@ -5,7 +5,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join, relative, sep } from "node:path";
 
-export interface HouseFile {
+export interface RepoFile {
   /** Relative to the repository root, with `/` as the separator. */
   readonly path: string;
   readonly text: string;
@@ -13,23 +13,30 @@ export interface HouseFile {
 
 export const root: string = join(import.meta.dirname, "..", "..");
 
-const notOurs = new Set([".git", "node_modules", "dist", "quorate-data", "jepsen-results", "coverage"]);
-const withoutProse = new Set(["pnpm-lock.yaml", "LICENSE"]);
+const ignoredFolders = new Set([
+  ".git",
+  "node_modules",
+  "dist",
+  "quorate-data",
+  "jepsen-results",
+  "coverage",
+]);
+const ignoredFiles = new Set(["pnpm-lock.yaml", "LICENSE"]);
 
 /** Every file below `folder`, sorted by path. */
-export function filesBelow(folder: string): HouseFile[] {
-  const files: HouseFile[] = [];
+export function filesBelow(folder: string): RepoFile[] {
+  const files: RepoFile[] = [];
   for (const entry of readdirSync(folder, { withFileTypes: true })) {
-    if (notOurs.has(entry.name)) continue;
+    if (ignoredFolders.has(entry.name)) continue;
     const path = join(folder, entry.name);
     if (entry.isDirectory()) files.push(...filesBelow(path));
-    else if (entry.isFile() && !withoutProse.has(entry.name)) {
+    else if (entry.isFile() && !ignoredFiles.has(entry.name)) {
       files.push({ path: relative(root, path).split(sep).join("/"), text: readFileSync(path, "utf8") });
     }
   }
   return files.sort((a, b) => (a.path < b.path ? -1 : 1));
 }
 
-export function isCode(file: HouseFile): boolean {
+export function isCode(file: RepoFile): boolean {
   return file.path.endsWith(".ts") && !file.path.includes("/fixtures/");
 }

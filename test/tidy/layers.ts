@@ -5,7 +5,7 @@
  *
  * The simulator may import every package except cli, but must not load ws or LevelDB.
  */
-import type { HouseFile } from "./houseFiles.ts";
+import type { RepoFile } from "./houseFiles.ts";
 import { type Import, importsOf, mask } from "./sourceText.ts";
 
 /** The allowed dependencies of each package folder. `node:` modules are allowed outside the pure layers. */
@@ -103,7 +103,7 @@ export function packageOf(specifier: string): string {
     .join("/");
 }
 
-function relativeComplaint(file: HouseFile, specifier: string): string | undefined {
+function relativeViolation(file: RepoFile, specifier: string): string | undefined {
   const target = resolveRelative(file.path, specifier);
   const home = /^packages\/[^/]+\/src\//.exec(file.path)?.[0] as string;
   if (!target.startsWith(home)) return "import other packages by name";
@@ -113,7 +113,7 @@ function relativeComplaint(file: HouseFile, specifier: string): string | undefin
   return `${layer.folder} must not import it`;
 }
 
-function packageComplaint(file: HouseFile, specifier: string): string | undefined {
+function packageViolation(file: RepoFile, specifier: string): string | undefined {
   const layer = layers.find((candidate) => file.path.startsWith(candidate.folder));
   if (specifier.startsWith("node:")) {
     return layer?.others === undefined ? undefined : `${layer.folder} must not import Node.js modules`;
@@ -132,26 +132,26 @@ function packageComplaint(file: HouseFile, specifier: string): string | undefine
 }
 
 /** jepsen-lite is a black-box test: it may import the public API and the simulator's checkers, but no internals. */
-function blackBoxViolations(file: HouseFile): string[] {
+function blackBoxViolations(file: RepoFile): string[] {
   return importsOf(mask(file.text))
     .filter(({ specifier }) => /^@quorate\/(?!sim$)|^quorate\/internal|\/packages\//.test(specifier))
     .map(({ specifier }) => `${file.path}: imports ${specifier}: jepsen-lite may use only the public API`);
 }
 
 /** Returns the forbidden imports of a source file. */
-export function layeringComplaints(file: HouseFile): string[] {
+export function layeringViolations(file: RepoFile): string[] {
   if (file.path.startsWith("jepsen-lite/")) return blackBoxViolations(file);
   if (!/^packages\/[^/]+\/src\//.test(file.path)) return [];
   return importsOf(mask(file.text)).flatMap(({ specifier }) => {
-    const complaint = specifier.startsWith(".")
-      ? relativeComplaint(file, specifier)
-      : packageComplaint(file, specifier);
-    return complaint === undefined ? [] : [`${file.path}: imports ${specifier}: ${complaint}`];
+    const violation = specifier.startsWith(".")
+      ? relativeViolation(file, specifier)
+      : packageViolation(file, specifier);
+    return violation === undefined ? [] : [`${file.path}: imports ${specifier}: ${violation}`];
   });
 }
 
 /** Resolves a specifier such as `@quorate/raft/internal` to its source file. */
-function entryFile(manifests: ReadonlyMap<string, HouseFile>, specifier: string): string | undefined {
+function entryFile(manifests: ReadonlyMap<string, RepoFile>, specifier: string): string | undefined {
   const manifest = manifests.get(packageOf(specifier));
   if (manifest === undefined) return;
   const entry = `.${specifier.slice(packageOf(specifier).length)}`;
@@ -160,26 +160,33 @@ function entryFile(manifests: ReadonlyMap<string, HouseFile>, specifier: string)
   return source === undefined ? undefined : resolveRelative(manifest.path, source);
 }
 
-/** Returns each import chain by which `entry` loads a `forbidden` package. Ignores lazy imports and type imports. */
-export function loadedWith(
-  entry: string,
-  forbidden: ReadonlySet<string>,
-  files: readonly HouseFile[],
-): string[] {
-  const byPath = new Map(files.map((file) => [file.path, file]));
+/** Returns a function that resolves an import to a repository file, or to undefined for an external module. */
+export function importResolver(
+  files: readonly RepoFile[],
+): (from: string, specifier: string) => string | undefined {
   const manifests = new Map(
     files
       .filter((file) => /^packages\/[^/]+\/package\.json$/.test(file.path))
       .map((file) => [(JSON.parse(file.text) as { name: string }).name, file]),
   );
+  return (from, specifier) =>
+    specifier.startsWith(".") ? resolveRelative(from, specifier) : entryFile(manifests, specifier);
+}
+
+/** Returns each import chain by which `entry` loads a `forbidden` package. Ignores lazy imports and type imports. */
+export function loadedWith(
+  entry: string,
+  forbidden: ReadonlySet<string>,
+  files: readonly RepoFile[],
+): string[] {
+  const byPath = new Map(files.map((file) => [file.path, file]));
+  const resolve = importResolver(files);
   const chains = new Map<string, string>([[entry, entry]]);
   const found: string[] = [];
   const follow = (path: string, loaded: Import): void => {
     const chain = `${chains.get(path)} → ${loaded.specifier}`;
     if (forbidden.has(packageOf(loaded.specifier))) found.push(chain);
-    const target = loaded.specifier.startsWith(".")
-      ? resolveRelative(path, loaded.specifier)
-      : entryFile(manifests, loaded.specifier);
+    const target = resolve(path, loaded.specifier);
     if (target !== undefined && !chains.has(target)) chains.set(target, chain);
   };
   for (const path of chains.keys()) {

@@ -1,21 +1,19 @@
 /** Runs each rule on input that violates it, to prove that the rule can fail. */
 import { describe, expect, it } from "vitest";
-import { layeringComplaints, loadedWith } from "./layers.ts";
-import { complaintsAbout, documentedCodes, foreignWordsIn } from "./rules.ts";
+import { layeringViolations, loadedWith } from "./layers.ts";
+import { documentedCodes, fileViolations, forbiddenReferencesIn } from "./rules.ts";
 
-const opening = "/** What it is. */\n";
-
-function about(text: string, path = "packages/raft/src/node/a.ts"): string[] {
-  return complaintsAbout({ path, text: opening + text });
+function check(text: string, path = "packages/raft/src/node/a.ts"): string[] {
+  return fileViolations({ path, text });
 }
 
 describe("the file rules", () => {
   it("accept a valid file", () => {
-    expect(about("export const a: Date = new Date();\n")).toEqual([]);
+    expect(check("export const a: Date = new Date();\n")).toEqual([]);
   });
 
   it.each([
-    ["a file of more than 700 lines", "a();\n".repeat(700), /701 lines/],
+    ["a file of more than 700 lines", "a();\n".repeat(701), /701 lines/],
     ["a function of more than 70 lines", `function f() {\n${"a();\n".repeat(69)}}\n`, /f has 71 lines/],
     [
       "a method of more than 70 lines",
@@ -31,40 +29,36 @@ describe("the file rules", () => {
     ["a skipped test", "describe.skip(1);\n", /every test must run/],
     ["a silenced compiler", `// @${"ts-ignore"}\n`, /fix the type error/],
     ["a task left for later", `// ${"TO"}${"DO"}: later\n`, /open an issue/],
-  ])("reject %s", (_title, text, complaint) => {
-    expect(about(text)).toEqual([expect.stringMatching(complaint)]);
-  });
-
-  it("refuse a file that does not open with a comment", () => {
-    expect(complaintsAbout({ path: "a.ts", text: "a();\n" })).toEqual([expect.stringMatching(/open with/)]);
+  ])("reject %s", (_title, text, violation) => {
+    expect(check(text)).toEqual([expect.stringMatching(violation)]);
   });
 
   it("reject a generic file name", () => {
-    expect(about("", "packages/kv/src/utils.ts")).toEqual([expect.stringMatching(/its contents/)]);
+    expect(check("", "packages/kv/src/utils.ts")).toEqual([expect.stringMatching(/its contents/)]);
   });
 
   it.each(["Date.now()", "Math.random()", "async () => 1", "new Promise(f)", "setTimeout(f)", "process.env"])(
     "reject %s only in a pure folder",
     (code) => {
-      expect(about(`a = ${code};\n`, "packages/kv/src/machine/a.ts")).toHaveLength(1);
-      expect(about(`a = ${code};\n`, "packages/kv/src/server/a.ts")).toEqual([]);
-      expect(about(`// ${code}\nb = "${code}";\n`, "packages/raft/src/core/a.ts")).toEqual([]);
+      expect(check(`a = ${code};\n`, "packages/kv/src/machine/a.ts")).toHaveLength(1);
+      expect(check(`a = ${code};\n`, "packages/kv/src/server/a.ts")).toEqual([]);
+      expect(check(`// ${code}\nb = "${code}";\n`, "packages/raft/src/core/a.ts")).toEqual([]);
     },
   );
 
   it.each([`see /${"work"}/x`, `by ${"Cl"}${"aude"}`, `${"iss"}${"ue"} 7`])("reject the text %s", (text) => {
-    expect(foreignWordsIn({ path: "README.md", text })).toHaveLength(1);
+    expect(forbiddenReferencesIn({ path: "README.md", text })).toHaveLength(1);
   });
 
   it("accept similar but harmless text", () => {
     const text = "a network/works.md, framework/x, nodejs/node#47724, the issue of 2015";
-    expect(foreignWordsIn({ path: "README.md", text })).toEqual([]);
+    expect(forbiddenReferencesIn({ path: "README.md", text })).toEqual([]);
   });
 });
 
 describe("layering", () => {
   const imports = (path: string, specifier: string): string[] =>
-    layeringComplaints({ path: `packages/${path}`, text: `import type { A } from "${specifier}";\n` });
+    layeringViolations({ path: `packages/${path}`, text: `import type { A } from "${specifier}";\n` });
 
   it.each([
     ["raft/src/core/a.ts", "../errors.ts"],

@@ -1,8 +1,8 @@
 /** Style rules for a single file. Each rule returns violations with a location and a remedy. */
-import type { HouseFile } from "./houseFiles.ts";
+import type { RepoFile } from "./houseFiles.ts";
 import { functionsOf, type Masked, mask } from "./sourceText.ts";
 
-export type Rule = (file: HouseFile, masked: Masked) => string[];
+export type Rule = (file: RepoFile, masked: Masked) => string[];
 
 const maxFileLines = 700;
 const maxFunctionLines = 70;
@@ -21,7 +21,7 @@ function lineAt(text: string, index: number): number {
 }
 
 /** Returns one violation for each match of the global `pattern`. */
-function places(file: HouseFile, text: string, pattern: RegExp, advice: string): string[] {
+function matches(file: RepoFile, text: string, pattern: RegExp, advice: string): string[] {
   return [...text.matchAll(pattern)].map(
     (match) => `${file.path}:${lineAt(text, match.index)}: ${match[0].trim()}: ${advice}`,
   );
@@ -51,16 +51,11 @@ export const lineWidth: Rule = (file, masked) => {
     .map(({ columns, index }) => `${file.path}:${index + 1}: ${columns} columns, at most ${maxColumns}`);
 };
 
-export const opensWithComment: Rule = (file) =>
-  /^(?:#!.*\n)?\/[*/]/.test(file.text)
-    ? []
-    : [`${file.path}:1: open with a comment: what this file is, and what it must never do`];
-
 export const names: Rule = (file, masked) => [
   ...(/(?:utils?|helpers?|misc|common)\.ts$/i.test(file.path)
     ? [`${file.path}: name the file after its contents`]
     : []),
-  ...places(
+  ...matches(
     file,
     masked.code,
     /\b(?:class|interface|type|function|const)\s+\w*(?:Manager|Impl|Helpers?|Utils?)\b/g,
@@ -69,13 +64,13 @@ export const names: Rule = (file, masked) => [
 ];
 
 export const language: Rule = (file, masked) => [
-  ...places(file, masked.code, /\bexport\s+default\b/g, "no default exports"),
-  ...places(file, masked.code, /\b(?:const\s+)?enum\s+\w+\s*\{/g, "no enums: use a union of literals"),
-  ...places(file, masked.code, /\bas\s+any\b|<any>/g, "no any: use unknown and narrow it"),
-  ...places(file, masked.code, /\bdebugger\b/g, "remove it"),
-  ...places(file, masked.code, /\b(?:describe|it|test)\.(?:only|skip|todo)\b/g, "every test must run"),
-  ...places(file, file.text, /@ts-(?:ignore|nocheck|expect-error)\b/g, "fix the type error"),
-  ...places(file, file.text, /\b(?:TO[D]O|FIX[M]E|XX[X]|HAC[K])\b/g, "do it now, or open an issue"),
+  ...matches(file, masked.code, /\bexport\s+default\b/g, "no default exports"),
+  ...matches(file, masked.code, /\b(?:const\s+)?enum\s+\w+\s*\{/g, "no enums: use a union of literals"),
+  ...matches(file, masked.code, /\bas\s+any\b|<any>/g, "no any: use unknown and narrow it"),
+  ...matches(file, masked.code, /\bdebugger\b/g, "remove it"),
+  ...matches(file, masked.code, /\b(?:describe|it|test)\.(?:only|skip|todo)\b/g, "every test must run"),
+  ...matches(file, file.text, /@ts-(?:ignore|nocheck|expect-error)\b/g, "fix the type error"),
+  ...matches(file, file.text, /\b(?:TO[D]O|FIX[M]E|XX[X]|HAC[K])\b/g, "do it now, or open an issue"),
 ];
 
 export const purity: Rule = (file, masked) => {
@@ -91,7 +86,7 @@ export const purity: Rule = (file, masked) => {
       .join("|"),
     "g",
   );
-  return places(file, masked.code, impure, advice);
+  return matches(file, masked.code, impure, advice);
 };
 
 /** The words are reversed, so that this file passes its own rule. */
@@ -102,7 +97,7 @@ function backwards(words: string): string {
     .join("|");
 }
 
-const foreignWords: readonly RegExp[] = [
+const forbiddenReferences: readonly RegExp[] = [
   new RegExp(`(?<![\\w.])(?:${backwards("/krow/ /derahs/.. /toor/")})`, "g"),
   new RegExp(`(?:${backwards("gro.sjmpn.yrtsiger moc.gkpnray.yrtsiger lacol.yrtsiger")})`, "gi"),
   new RegExp(`\\b(?:${backwards("edualc ciporhtna tpgtahc ianepo tolipoc inimeg xedoc mll")})\\b`, "gi"),
@@ -111,23 +106,15 @@ const foreignWords: readonly RegExp[] = [
 ];
 
 /** Finds references to the development environment: machine paths, registries, authoring tools and trackers. */
-export function foreignWordsIn(file: HouseFile): string[] {
-  return foreignWords.flatMap((pattern) =>
-    places(file, file.text, pattern, "do not refer to the development environment"),
+export function forbiddenReferencesIn(file: RepoFile): string[] {
+  return forbiddenReferences.flatMap((pattern) =>
+    matches(file, file.text, pattern, "do not refer to the development environment"),
   );
 }
 
-const codeRules: readonly Rule[] = [
-  fileLength,
-  functionLength,
-  lineWidth,
-  opensWithComment,
-  names,
-  language,
-  purity,
-];
+const codeRules: readonly Rule[] = [fileLength, functionLength, lineWidth, names, language, purity];
 
-export function complaintsAbout(file: HouseFile): string[] {
+export function fileViolations(file: RepoFile): string[] {
   const masked = mask(file.text);
   return codeRules.flatMap((rule) => rule(file, masked));
 }

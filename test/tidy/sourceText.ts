@@ -200,7 +200,7 @@ function lineOf(code: string, index: number): number {
 }
 
 /** Returns true for the callback of `describe("…", () => {`. */
-function isChapter(code: string, parenthesis: number): boolean {
+function isDescribeCallback(code: string, parenthesis: number): boolean {
   const head = code.slice(0, parenthesis).trimEnd();
   return /\bdescribe(?:\.\w+)*(?:\([^;]*\))?\(\s*(["'`])[^"'`]*\1\s*,(?:\s*async)?$/.test(head);
 }
@@ -214,7 +214,7 @@ export function functionsOf(code: string): FunctionSpan[] {
     if (end < 0 && !isArrow) continue;
     const start = end < 0 ? brace : matchingOpen(code, end);
     const name = /([\w$#]*)\s*(?:<[^()]*>)?\s*$/.exec(code.slice(Math.max(0, start - 200), start))?.[1] ?? "";
-    if (notFunctions.has(name) || (isArrow && isChapter(code, start))) continue;
+    if (notFunctions.has(name) || (isArrow && isDescribeCallback(code, start))) continue;
     const firstLine = lineOf(code, start);
     spans.push({
       name: isArrow || name === "" ? "(arrow)" : name,

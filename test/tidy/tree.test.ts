@@ -4,8 +4,9 @@ import { join } from "node:path";
 import { errorCodes } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
 import { filesBelow, isCode, root } from "./houseFiles.ts";
-import { layeringComplaints, loadedWith } from "./layers.ts";
-import { complaintsAbout, documentedCodes, foreignWordsIn } from "./rules.ts";
+import { layeringViolations, loadedWith } from "./layers.ts";
+import { documentedCodes, fileViolations, forbiddenReferencesIn } from "./rules.ts";
+import { importCycles, oversizedFolders } from "./structure.ts";
 
 const files = filesBelow(root);
 const code = files.filter(isCode);
@@ -17,11 +18,19 @@ describe("the repository", () => {
   });
 
   it("follows the file rules", () => {
-    expect(code.filter((file) => !file.path.endsWith(".config.ts")).flatMap(complaintsAbout)).toEqual([]);
+    expect(code.filter((file) => !file.path.endsWith(".config.ts")).flatMap(fileViolations)).toEqual([]);
   });
 
   it("follows the layering rules", () => {
-    expect(code.flatMap(layeringComplaints)).toEqual([]);
+    expect(code.flatMap(layeringViolations)).toEqual([]);
+  });
+
+  it("has no import cycle, including type imports", () => {
+    expect(importCycles(files)).toEqual([]);
+  });
+
+  it("has no oversized source folder", () => {
+    expect(oversizedFolders(files)).toEqual([]);
   });
 
   it("does not load ws or LevelDB with the simulator", () => {
@@ -43,13 +52,13 @@ describe("the repository", () => {
   });
 
   it("does not refer to the development environment in its files", () => {
-    expect(files.flatMap(foreignWordsIn)).toEqual([]);
+    expect(files.flatMap(forbiddenReferencesIn)).toEqual([]);
   });
 
   it("does not refer to the development environment in its commit messages", ({ skip }) => {
     if (!existsSync(join(root, ".git"))) skip("not a git checkout: there is no history to read");
     const log = execFileSync("git", ["log", "--format=%h %B"], { cwd: root, encoding: "utf8" });
-    expect(foreignWordsIn({ path: "history", text: log })).toEqual([]);
+    expect(forbiddenReferencesIn({ path: "history", text: log })).toEqual([]);
   });
 
   it("has a README and the license in every package", () => {

@@ -36,7 +36,6 @@ import {
   createCluster,
   deliver,
   entriesOf,
-  type Flight,
   finishWrite,
   heal,
   type Node,
@@ -44,25 +43,33 @@ import {
   nodeOf,
   partition,
   propose,
+  type QueuedMessage,
   restart,
   turn,
 } from "../core/cluster.ts";
 import { type Runtime, takeSnapshot, withRuntime } from "../core/snapshotSteps.ts";
-import { diskWords, effectsWords, entriesWords, messageWords, progressWords, stateWords } from "./words.ts";
+import {
+  formatDisk,
+  formatEffects,
+  formatEntries,
+  formatMessage,
+  formatProgress,
+  formatState,
+} from "./words.ts";
 
-export interface Stage {
+export interface Interpreter {
   readonly disks: Record<string, NonNullable<NonNullable<ClusterOptions["disks"]>[string]>>;
   cluster: Cluster | undefined;
   lines: string[];
-  held: Flight[];
+  held: QueuedMessage[];
   /** All sent messages, oldest first. */
-  readonly sent: Flight[];
+  readonly sent: QueuedMessage[];
   readonly commits: Map<MemberId, number>;
   nextId: number;
   runtime: Runtime | undefined;
 }
 
-export function createStage(): Stage {
+export function createInterpreter(): Interpreter {
   return {
     disks: {},
     cluster: undefined,
@@ -75,34 +82,38 @@ export function createStage(): Stage {
   };
 }
 
-type Command = (stage: Stage, cluster: Cluster, words: readonly string[]) => void;
+type Command = (interpreter: Interpreter, cluster: Cluster, args: readonly string[]) => void;
 
 /** Runs one command and returns its output lines. */
-export function perform(stage: Stage, line: string): readonly string[] {
-  stage.lines = [];
-  const [verb = "", ...words] = line.split(" ");
-  if (verb === "with-log" || verb === "with-floor" || verb === "add-nodes") prepare(stage, verb, words);
+export function perform(interpreter: Interpreter, line: string): readonly string[] {
+  interpreter.lines = [];
+  const [verb = "", ...args] = line.split(" ");
+  if (verb === "with-log" || verb === "with-recovery-target" || verb === "add-nodes")
+    prepare(interpreter, verb, args);
   else {
     const command = commands[verb];
     if (command === undefined) throw new Error(`unknown command: ${line}`);
-    if (stage.cluster === undefined) throw new Error(`add-nodes must precede: ${line}`);
-    command(stage, stage.cluster, words);
+    if (interpreter.cluster === undefined) throw new Error(`add-nodes must precede: ${line}`);
+    command(interpreter, interpreter.cluster, args);
   }
-  return stage.lines.length === 0 ? ["ok"] : stage.lines;
+  return interpreter.lines.length === 0 ? ["ok"] : interpreter.lines;
 }
 
-function prepare(stage: Stage, verb: string, words: readonly string[]): void {
-  const [name = "", ...rest] = words;
+function prepare(interpreter: Interpreter, verb: string, args: readonly string[]): void {
+  const [name = "", ...rest] = args;
   const numbers = rest.map(Number);
-  const disk = stage.disks[name] ?? {};
-  if (verb === "with-log") stage.disks[name] = { ...disk, entries: entriesOf(numbers) };
-  else if (verb === "with-floor") {
+  const disk = interpreter.disks[name] ?? {};
+  if (verb === "with-log") interpreter.disks[name] = { ...disk, entries: entriesOf(numbers) };
+  else if (verb === "with-recovery-target") {
     const [lastIndex = 0, lastTerm = 0] = numbers;
-    stage.disks[name] = { ...disk, floor: { lastIndex: asIndex(lastIndex), lastTerm: asTerm(lastTerm) } };
-  } else addNodes(stage, Number(name), rest);
+    interpreter.disks[name] = {
+      ...disk,
+      recoveryTarget: { lastIndex: asIndex(lastIndex), lastTerm: asTerm(lastTerm) },
+    };
+  } else addNodes(interpreter, Number(name), rest);
 }
 
-function addNodes(stage: Stage, count: number, settings: readonly string[]): void {
+function addNodes(interpreter: Interpreter, count: number, settings: readonly string[]): void {
   const core: Partial<Record<keyof CoreOptions, number>> = {};
   for (const setting of settings) {
     const [name, value] = setting.split("=");
@@ -112,57 +123,57 @@ function addNodes(stage: Stage, count: number, settings: readonly string[]): voi
   const nodes = [..."abcdefg"].slice(0, count);
   const cluster = createCluster({
     nodes,
-    disks: stage.disks,
+    disks: interpreter.disks,
     core: core as Partial<Omit<CoreOptions, "self">>,
   });
-  stage.runtime = withRuntime(cluster);
+  interpreter.runtime = withRuntime(cluster);
   const toRuntime = cluster.observe;
   cluster.observe = (node) => {
-    observe(stage, cluster, node);
+    observe(interpreter, cluster, node);
     toRuntime?.(node);
   };
-  stage.cluster = cluster;
-  showState(stage, cluster);
+  interpreter.cluster = cluster;
+  showState(interpreter, cluster);
 }
 
-function observe(stage: Stage, cluster: Cluster, node: Node): void {
+function observe(interpreter: Interpreter, cluster: Cluster, node: Node): void {
   const name = nameOf(node.id);
-  for (const { to, message } of node.effects.send) stage.sent.push({ from: node.id, to, message });
-  const before = stage.commits.get(node.id) ?? 0;
+  for (const { to, message } of node.effects.send) interpreter.sent.push({ from: node.id, to, message });
+  const before = interpreter.commits.get(node.id) ?? 0;
   const isLost = (to: string, message: Message): boolean =>
     cluster.drop?.({ from: node.id, to: nodeOf(cluster, to).id, message }) === true;
-  stage.lines.push(...effectsWords(name, node.effects, before, isLost).map((line) => `  ${line}`));
-  stage.commits.set(node.id, node.effects.commitIndex);
+  interpreter.lines.push(...formatEffects(name, node.effects, before, isLost).map((line) => `  ${line}`));
+  interpreter.commits.set(node.id, node.effects.commitIndex);
 }
 
-function which(words: readonly string[]): (flight: Flight) => boolean {
-  const link = words.find((word) => word.includes("->"))?.split("->");
-  const kind = words.find((word) => !word.includes("->") && word !== "first");
+function which(args: readonly string[]): (envelope: QueuedMessage) => boolean {
+  const link = args.find((word) => word.includes("->"))?.split("->");
+  const kind = args.find((word) => !word.includes("->") && word !== "first");
   return ({ from, to, message }) =>
     (link === undefined || (link[0] === nameOf(from) && link[1] === nameOf(to))) &&
     (kind === undefined || kind === message.kind);
 }
 
-function flightWords({ from, to, message }: Flight): string {
-  return `${nameOf(from)}→${nameOf(to)} ${messageWords(message)}`;
+function formatQueued({ from, to, message }: QueuedMessage): string {
+  return `${nameOf(from)}→${nameOf(to)} ${formatMessage(message)}`;
 }
 
-function takeFlights(cluster: Cluster, words: readonly string[]): Flight[] {
-  const matches = which(words);
+function takeMessages(cluster: Cluster, args: readonly string[]): QueuedMessage[] {
+  const matches = which(args);
   const found = cluster.queue.filter(matches);
-  const taken = words.includes("first") ? found.slice(0, 1) : found;
-  cluster.queue = cluster.queue.filter((flight) => !taken.includes(flight));
+  const taken = args.includes("first") ? found.slice(0, 1) : found;
+  cluster.queue = cluster.queue.filter((envelope) => !taken.includes(envelope));
   return taken;
 }
 
-function deliverFlight(stage: Stage, cluster: Cluster, flight: Flight): void {
-  const isUp = nodeOf(cluster, nameOf(flight.to)).up;
-  stage.lines.push(`${flightWords(flight)}${isUp ? "" : " (nobody there)"}`);
-  deliver(cluster, flight);
+function deliverAndShow(interpreter: Interpreter, cluster: Cluster, envelope: QueuedMessage): void {
+  const isUp = nodeOf(cluster, nameOf(envelope.to)).up;
+  interpreter.lines.push(`${formatQueued(envelope)}${isUp ? "" : " (receiver is down)"}`);
+  deliver(cluster, envelope);
 }
 
-function showState(stage: Stage, cluster: Cluster): void {
-  for (const [name, { state, up }] of cluster.nodes) stage.lines.push(stateWords(name, state, up));
+function showState(interpreter: Interpreter, cluster: Cluster): void {
+  for (const [name, { state, up }] of cluster.nodes) interpreter.lines.push(formatState(name, state, up));
 }
 
 /** Formats the terms of the entries as in the paper's figures. */
@@ -175,21 +186,21 @@ function rowOf({ log }: RaftState): string {
   return cells.length === 0 ? "empty" : cells.join(" ");
 }
 
-function show(stage: Stage, cluster: Cluster, [what, name = ""]: readonly string[]): void {
-  const { lines } = stage;
-  if (what === "state") showState(stage, cluster);
-  else if (what === "messages") lines.push(...cluster.queue.map(flightWords));
+function show(interpreter: Interpreter, cluster: Cluster, [what, name = ""]: readonly string[]): void {
+  const { lines } = interpreter;
+  if (what === "state") showState(interpreter, cluster);
+  else if (what === "messages") lines.push(...cluster.queue.map(formatQueued));
   else if (what === "progress") {
-    const peers = nodeOf(cluster, name).state.leading?.peers.values() ?? [];
-    for (const peer of peers) lines.push(progressWords(peer));
+    const peers = nodeOf(cluster, name).state.leaderState?.peers.values() ?? [];
+    for (const peer of peers) lines.push(formatProgress(peer));
   } else if (what === "log") {
     for (const [node, { state }] of cluster.nodes) {
       lines.push(`${node} ${rowOf(state)}, commit ${state.commitIndex}`);
     }
   } else if (what === "disk") {
-    for (const [node, { disk }] of cluster.nodes) lines.push(diskWords(node, disk));
+    for (const [node, { disk }] of cluster.nodes) lines.push(formatDisk(node, disk));
   } else if (what === "applied") {
-    for (const [node, { applied }] of cluster.nodes) lines.push(`${node} applied ${entriesWords(applied)}`);
+    for (const [node, { applied }] of cluster.nodes) lines.push(`${node} applied ${formatEntries(applied)}`);
   } else throw new Error(`cannot show ${what}`);
   if (lines.length === 0) lines.push("nothing");
 }
@@ -199,7 +210,7 @@ function tick(cluster: Cluster, name: string): void {
 }
 
 /** Uses small steps, so that no node detects a pause. */
-function elapse(stage: Stage, cluster: Cluster, ms: number): void {
+function elapse(interpreter: Interpreter, cluster: Cluster, ms: number): void {
   const end = cluster.nowMs + ms;
   while (cluster.nowMs < end) {
     cluster.nowMs = Math.min(end, cluster.nowMs + 5);
@@ -208,19 +219,23 @@ function elapse(stage: Stage, cluster: Cluster, ms: number): void {
       if (isDue) tick(cluster, name);
     }
   }
-  if (stage.lines.length === 0) stage.lines.push("nothing happens");
+  if (interpreter.lines.length === 0) interpreter.lines.push("nothing happens");
 }
 
 /** Delivers matching messages until none is left, and shows only the final state. */
-function quietly(stage: Stage, cluster: Cluster, matches: (flight: Flight) => boolean): void {
+function quietly(
+  interpreter: Interpreter,
+  cluster: Cluster,
+  matches: (envelope: QueuedMessage) => boolean,
+): void {
   for (let count = 0; count < 1000; count += 1) {
     const at = cluster.queue.findIndex(matches);
     if (at < 0) break;
-    const [flight] = cluster.queue.splice(at, 1);
-    deliver(cluster, flight!);
+    const [envelope] = cluster.queue.splice(at, 1);
+    deliver(cluster, envelope!);
   }
-  stage.lines = [];
-  showState(stage, cluster);
+  interpreter.lines = [];
+  showState(interpreter, cluster);
 }
 
 function startCampaign(cluster: Cluster, name: string): void {
@@ -229,7 +244,7 @@ function startCampaign(cluster: Cluster, name: string): void {
 }
 
 /** Delivers a vote request that skipped the pre-vote, which the core itself never sends. */
-function forge(stage: Stage, cluster: Cluster, [link = "", ...numbers]: readonly string[]): void {
+function forge(interpreter: Interpreter, cluster: Cluster, [link = "", ...numbers]: readonly string[]): void {
   const [from, to] = link.split("->").map((name) => nodeOf(cluster, name).id);
   const [term = 0, lastIndex = 0, lastTerm = 0] = numbers.map(Number);
   if (from === undefined || to === undefined) throw new Error(`expected from->to, but got ${link}`);
@@ -240,7 +255,7 @@ function forge(stage: Stage, cluster: Cluster, [link = "", ...numbers]: readonly
     lastTerm: asTerm(lastTerm),
     transfer: false,
   } as const;
-  deliverFlight(stage, cluster, { from, to, message });
+  deliverAndShow(interpreter, cluster, { from, to, message });
 }
 
 const commands: Readonly<Record<string, Command>> = {
@@ -261,44 +276,46 @@ const commands: Readonly<Record<string, Command>> = {
     tick(cluster, name);
   },
   campaign: (_, cluster, [name = ""]) => startCampaign(cluster, name),
-  elect: (stage, cluster, [name = ""]) => {
+  elect: (interpreter, cluster, [name = ""]) => {
     startCampaign(cluster, name);
-    quietly(stage, cluster, ({ message }) => message.kind.toLowerCase().includes("vote"));
+    quietly(interpreter, cluster, ({ message }) => message.kind.toLowerCase().includes("vote"));
   },
-  settle: (stage, cluster) => quietly(stage, cluster, () => true),
+  settle: (interpreter, cluster) => quietly(interpreter, cluster, () => true),
   forge,
   tick: (_, cluster, [name = ""]) => tick(cluster, name),
-  elapse: (stage, cluster, [ms]) => elapse(stage, cluster, Number(ms)),
-  propose: (stage, cluster, [name = "", ...text]) => {
-    propose(cluster, name, text.join(" "), stage.nextId);
-    stage.nextId += 1;
+  elapse: (interpreter, cluster, [ms]) => elapse(interpreter, cluster, Number(ms)),
+  propose: (interpreter, cluster, [name = "", ...text]) => {
+    propose(cluster, name, text.join(" "), interpreter.nextId);
+    interpreter.nextId += 1;
   },
-  read: (stage, cluster, [name = ""]) => {
-    turn(cluster, name, { kind: "readRequested", id: stage.nextId });
-    stage.nextId += 1;
+  read: (interpreter, cluster, [name = ""]) => {
+    turn(cluster, name, { kind: "readRequested", id: interpreter.nextId });
+    interpreter.nextId += 1;
   },
-  deliver: (stage, cluster, words) => {
-    const flights = takeFlights(cluster, words);
-    if (flights.length === 0) throw new Error(`nothing to deliver: ${words.join(" ")}`);
-    for (const flight of flights) deliverFlight(stage, cluster, flight);
+  deliver: (interpreter, cluster, args) => {
+    const envelopes = takeMessages(cluster, args);
+    if (envelopes.length === 0) throw new Error(`nothing to deliver: ${args.join(" ")}`);
+    for (const envelope of envelopes) deliverAndShow(interpreter, cluster, envelope);
   },
-  drop: (stage, cluster, words) => {
-    stage.lines.push(...takeFlights(cluster, words).map((flight) => `lost: ${flightWords(flight)}`));
+  drop: (interpreter, cluster, args) => {
+    interpreter.lines.push(
+      ...takeMessages(cluster, args).map((envelope) => `lost: ${formatQueued(envelope)}`),
+    );
   },
-  hold: (stage, cluster, words) => {
-    const flights = takeFlights(cluster, words);
-    stage.held.push(...flights);
-    stage.lines.push(...flights.map((flight) => `held: ${flightWords(flight)}`));
+  hold: (interpreter, cluster, args) => {
+    const envelopes = takeMessages(cluster, args);
+    interpreter.held.push(...envelopes);
+    interpreter.lines.push(...envelopes.map((envelope) => `held: ${formatQueued(envelope)}`));
   },
-  release: (stage, cluster) => {
-    cluster.queue.push(...stage.held.splice(0));
-    show(stage, cluster, ["messages"]);
+  release: (interpreter, cluster) => {
+    cluster.queue.push(...interpreter.held.splice(0));
+    show(interpreter, cluster, ["messages"]);
   },
-  repeat: (stage, cluster, words) => {
-    const flight = stage.sent.findLast(which(words));
-    if (flight === undefined) throw new Error(`never sent: ${words.join(" ")}`);
-    cluster.queue.push(flight);
-    stage.lines.push(`again: ${flightWords(flight)}`);
+  repeat: (interpreter, cluster, args) => {
+    const envelope = interpreter.sent.findLast(which(args));
+    if (envelope === undefined) throw new Error(`never sent: ${args.join(" ")}`);
+    cluster.queue.push(envelope);
+    interpreter.lines.push(`again: ${formatQueued(envelope)}`);
   },
   snapshot: (_, cluster, [name = ""]) => {
     takeSnapshot(cluster, name);
@@ -306,12 +323,12 @@ const commands: Readonly<Record<string, Command>> = {
   work: ({ runtime }) => {
     for (const work of runtime?.work.splice(0) ?? []) work();
   },
-  stabilize: (stage, cluster) => {
+  stabilize: (interpreter, cluster) => {
     for (let count = 0; cluster.queue.length > 0; count += 1) {
       if (count === 1000) throw new Error("the message queue never drains");
-      deliverFlight(stage, cluster, cluster.queue.shift()!);
+      deliverAndShow(interpreter, cluster, cluster.queue.shift()!);
     }
-    if (stage.lines.length === 0) stage.lines.push("nothing is under way");
+    if (interpreter.lines.length === 0) interpreter.lines.push("no messages in flight");
   },
   isolate: (_, cluster, [name = ""]) =>
     partition(
@@ -321,11 +338,11 @@ const commands: Readonly<Record<string, Command>> = {
   cut: (_, cluster, groups) => partition(cluster, ...groups.map((group) => [...group])),
   heal: (_, cluster) => heal(cluster),
   crash: (_, cluster, [name = ""]) => crash(cluster, name),
-  restart: (stage, cluster, [name = ""]) => {
+  restart: (interpreter, cluster, [name = ""]) => {
     restart(cluster, name);
     const { state, up, id } = nodeOf(cluster, name);
-    stage.commits.set(id, 0);
-    stage.lines.push(stateWords(name, state, up));
+    interpreter.commits.set(id, 0);
+    interpreter.lines.push(formatState(name, state, up));
   },
   show,
 };

@@ -5,17 +5,17 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { createStage, perform } from "./stage.ts";
+import { createInterpreter, perform } from "./stage.ts";
 
 const folder = join(import.meta.dirname, "lectures");
 
 /** Regenerates the output lines, keeping comments, empty lines and commands. */
 function replay(text: string): string {
-  const stage = createStage();
+  const interpreter = createInterpreter();
   const lines: string[] = [];
   for (const line of text.split("\n")) {
     if (line === "" || line.startsWith("#")) lines.push(line);
-    else if (line.startsWith("> ")) lines.push(line, ...perform(stage, line.slice(2)));
+    else if (line.startsWith("> ")) lines.push(line, ...perform(interpreter, line.slice(2)));
   }
   return lines.join("\n");
 }

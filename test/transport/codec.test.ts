@@ -3,17 +3,18 @@ import { decodeFrame, encodeFrame, pack } from "@quorate/transport/internal";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { count, messages } from "./messageArbitraries.ts";
-import { isChunkInShape } from "./snapshotChunks.ts";
+import { isChunkWellFormed } from "./snapshotChunks.ts";
 import { heartbeat, member } from "./world.ts";
 
 const frame = fc.tuple(count, fc.array(fc.oneof(...Object.values(messages)), { maxLength: 6 }));
 
 /** Validates a message against its type, independently of the code under test. */
-function isInShape(message: PeerMessage): boolean {
+function isWellFormed(message: PeerMessage): boolean {
   const isInt = (value: unknown, min = 0): boolean => Number.isSafeInteger(value) && (value as number) >= min;
   const isPeers = (list: readonly { nodeId: string; address: string }[]): boolean =>
     list.every((each) => isNodeId(each.nodeId) && each.address.length > 0 && each.address.length <= 255);
-  const ids = (id: { boot: number; counter: number }): boolean => isInt(id.boot) && isInt(id.counter);
+  const ids = (id: { bootCount: number; counter: number }): boolean =>
+    isInt(id.bootCount) && isInt(id.counter);
   switch (message.kind) {
     case "voteRequest":
       if (typeof message.transfer !== "boolean") return false;
@@ -26,7 +27,7 @@ function isInShape(message: PeerMessage): boolean {
       return isInt(message.term) && typeof message.granted === "boolean";
     case "appendRequest":
       return (
-        [message.term, message.session, message.prevIndex, message.prevTerm, message.commitIndex].every((v) =>
+        [message.term, message.epoch, message.prevIndex, message.prevTerm, message.commitIndex].every((v) =>
           isInt(v),
         ) &&
         message.entries.every(
@@ -38,49 +39,49 @@ function isInShape(message: PeerMessage): boolean {
         )
       );
     case "appendResponse":
-      return isInt(message.term) && isInt(message.session) && isResultInShape(message.result);
+      return isInt(message.term) && isInt(message.epoch) && isResultWellFormed(message.result);
     case "heartbeat":
-      return [message.term, message.session, message.commitIndex, message.token].every((v) => isInt(v));
+      return [message.term, message.epoch, message.commitIndex, message.token].every((v) => isInt(v));
     case "heartbeatResponse":
-      return [message.term, message.session, message.token].every((v) => isInt(v));
+      return [message.term, message.epoch, message.token].every((v) => isInt(v));
     case "readIndexRequest":
       return isInt(message.term) && ids(message.requestId);
     case "readIndexResponse":
       return isInt(message.term) && ids(message.requestId) && isInt(message.readIndex, -1);
     case "snapshotChunk":
-      return isChunkInShape(message);
+      return isChunkWellFormed(message);
     case "snapshotResponse":
-      return [message.session, message.index, message.answers, message.offset].every((v) => isInt(v));
-    case "birthQuery":
+      return [message.epoch, message.index, message.requestOffset, message.offset].every((v) => isInt(v));
+    case "bootstrapPrepare":
       return isPeers(message.peers);
-    case "birthPromise":
-      return isMemberId(message.founder) && isPeers(message.peers);
-    case "birthRefusal":
+    case "bootstrapPromise":
+      return isMemberId(message.coordinator) && isPeers(message.peers);
+    case "bootstrapReject":
       return /^[\x20-\x7e]{0,500}$/.test(message.reason);
-    case "birthNotice": {
-      const { clusterId: id, configuration } = message.birth;
+    case "bootstrapCommit": {
+      const { clusterId: id, configuration } = message.bootstrap;
       return (
         /^[0-9a-f]{32}$/.test(id) &&
         configuration.voters.length > 0 &&
         configuration.voters.every((v) => isMemberId(v.id))
       );
     }
-    case "birthAck":
+    case "bootstrapAck":
       return /^[0-9a-f]{32}$/.test(message.clusterId);
   }
 }
 
-function isResultInShape(value: Extract<PeerMessage, { kind: "appendResponse" }>["result"]): boolean {
+function isResultWellFormed(value: Extract<PeerMessage, { kind: "appendResponse" }>["result"]): boolean {
   const numbers =
     value.kind === "matched" ? [value.matchIndex] : [value.rejectedIndex, value.hintIndex, value.hintTerm];
   return numbers.every((number) => Number.isSafeInteger(number) && number >= 0);
 }
 
-function expectBadOrInShape(bytes: Uint8Array): void {
+function expectRejectedOrWellFormed(bytes: Uint8Array): void {
   const decoded = decodeFrame(bytes);
   if (decoded === undefined) return;
   expect(Number.isSafeInteger(decoded.sequence) && decoded.sequence >= 0).toBe(true);
-  for (const message of decoded.messages) expect(isInShape(message), JSON.stringify(message)).toBe(true);
+  for (const message of decoded.messages) expect(isWellFormed(message), JSON.stringify(message)).toBe(true);
 }
 
 const seven = asTerm(7);
@@ -120,7 +121,7 @@ describe("a frame", () => {
     const message: PeerMessage = {
       kind: "appendRequest",
       term: seven,
-      session: 0,
+      epoch: 0,
       prevIndex: asIndex(0),
       prevTerm: asTerm(0),
       commitIndex: asIndex(0),
@@ -140,14 +141,14 @@ describe("a frame", () => {
   });
 
   it("limits a rejection reason to 500 printable characters", () => {
-    const decoded = decodeFrame(encodeFrame(0, [{ kind: "birthRefusal", reason: `é${"x".repeat(900)}` }]));
-    expect(decoded?.messages).toEqual([{ kind: "birthRefusal", reason: `?${"x".repeat(499)}` }]);
+    const decoded = decodeFrame(encodeFrame(0, [{ kind: "bootstrapReject", reason: `é${"x".repeat(900)}` }]));
+    expect(decoded?.messages).toEqual([{ kind: "bootstrapReject", reason: `?${"x".repeat(499)}` }]);
   });
 });
 
 describe("decoding", () => {
   it("never throws or returns a malformed message for random bytes", () => {
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), expectBadOrInShape), { numRuns: 3_000 });
+    fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), expectRejectedOrWellFormed), { numRuns: 3_000 });
   });
 
   it("never throws or returns a malformed message for mutated frames", () => {
@@ -156,7 +157,7 @@ describe("decoding", () => {
       fc.property(frame, changes, ([sequence, list], edits) => {
         const bytes = Uint8Array.from(encodeFrame(sequence, list));
         for (const [at, value] of edits) bytes[at % bytes.length] = value;
-        expectBadOrInShape(bytes);
+        expectRejectedOrWellFormed(bytes);
       }),
       { numRuns: 2_000 },
     );
@@ -200,7 +201,7 @@ describe("decoding", () => {
     const message = fc.tuple(fc.integer({ min: 0, max: 36 }), fc.array(value, { maxLength: 9 }));
     fc.assert(
       fc.property(count, fc.array(message, { maxLength: 3 }), (sequence, list) => {
-        expectBadOrInShape(pack([sequence, ...list.map(([tag, fields]) => [tag, ...fields])]));
+        expectRejectedOrWellFormed(pack([sequence, ...list.map(([tag, fields]) => [tag, ...fields])]));
       }),
       { numRuns: 3_000 },
     );

@@ -9,8 +9,8 @@ import {
   closeAll,
   closeOf,
   dialled,
+  dialOptions,
   failure,
-  forLong,
   listen,
   never,
   open,
@@ -79,27 +79,31 @@ describe("a connection", () => {
 
 describe("dialling", () => {
   it("times out if the server accepts the socket but never responds", async () => {
-    const mute = await server(() => {});
+    const silentPort = await server(() => {});
     const error = await failure(
-      websocketNetwork().dial(`ws://127.0.0.1:${mute}`, {}, { ...forLong, timeoutMs: 50 }),
+      websocketNetwork().dial(`ws://127.0.0.1:${silentPort}`, {}, { ...dialOptions, timeoutMs: 50 }),
     );
     expect(error.code).toBe("CONNECTION_FAILED");
     expect(error.message).toContain("no response within 50 ms");
   });
 
   it("can be aborted before and during the attempt", async () => {
-    const mute = await server(() => {});
+    const silentPort = await server(() => {});
     for (const options of [{}, { secret }]) {
       const abort = new AbortController();
       const dialling = failure(
-        websocketNetwork(options).dial(`ws://127.0.0.1:${mute}`, {}, { ...forLong, signal: abort.signal }),
+        websocketNetwork(options).dial(
+          `ws://127.0.0.1:${silentPort}`,
+          {},
+          { ...dialOptions, signal: abort.signal },
+        ),
       );
       abort.abort();
       expect((await deadline(dialling)).code).toBe("ABORTED");
       const late = websocketNetwork(options).dial(
-        `ws://127.0.0.1:${mute}`,
+        `ws://127.0.0.1:${silentPort}`,
         {},
-        { ...forLong, signal: abort.signal },
+        { ...dialOptions, signal: abort.signal },
       );
       expect((await deadline(failure(late))).code).toBe("ABORTED");
     }
@@ -107,11 +111,11 @@ describe("dialling", () => {
 
   it("distinguishes another kind of server from a node that refuses", async () => {
     const web = await server((socket) => socket.end(`HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\nhi`));
-    const error = await failure(websocketNetwork().dial(`ws://127.0.0.1:${web}`, {}, forLong));
+    const error = await failure(websocketNetwork().dial(`ws://127.0.0.1:${web}`, {}, dialOptions));
     expect(error.code).toBe("CONNECTION_FAILED");
     expect(error.message).toContain("HTTP 200");
-    const babble = await server((socket) => socket.end("220 mail.example ESMTP\r\n"));
-    expect((await failure(websocketNetwork().dial(`ws://127.0.0.1:${babble}`, {}, forLong))).code).toBe(
+    const smtpPort = await server((socket) => socket.end("220 mail.example ESMTP\r\n"));
+    expect((await failure(websocketNetwork().dial(`ws://127.0.0.1:${smtpPort}`, {}, dialOptions))).code).toBe(
       "CONNECTION_FAILED",
     );
   });
@@ -122,9 +126,9 @@ describe("dialling", () => {
       socket.end(`HTTP/1.1 302 Found\r\nlocation: ${target.listener.address}\r\ncontent-length: 0\r\n\r\n`),
     );
     expect(
-      (await failure(websocketNetwork().dial(`ws://127.0.0.1:${elsewhere}`, {}, forLong))).message,
+      (await failure(websocketNetwork().dial(`ws://127.0.0.1:${elsewhere}`, {}, dialOptions))).message,
     ).toContain("HTTP 302");
-    expect(target.judged()).toBe(0);
+    expect(target.helloCount()).toBe(0);
   });
 
   it("rejects a malformed address", async () => {
@@ -138,7 +142,7 @@ describe("dialling", () => {
       "ws://a:1/path",
       "ws://a:1?q",
     ]) {
-      expect((await failure(websocketNetwork().dial(address, {}, forLong))).code, address).toBe(
+      expect((await failure(websocketNetwork().dial(address, {}, dialOptions))).code, address).toBe(
         "INVALID_ARGUMENT",
       );
     }
@@ -211,7 +215,7 @@ describe("frames that wait for a slow reader", () => {
       },
     }));
     open.push(() => listener.close());
-    const { channel: near } = await network.dial(listener.address, {}, forLong);
+    const { channel: near } = await network.dial(listener.address, {}, dialOptions);
     // The accepting side sends views of packed slabs, unmasked; the dialling side sends masked copies.
     await until(() => far !== undefined, "the accepted channel");
     for (const [sender, receiver] of [

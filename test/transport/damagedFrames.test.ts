@@ -7,7 +7,7 @@ import { deadline, until } from "./world.ts";
 
 afterEach(closeAll);
 
-function sealed(frame: Uint8Array): Buffer {
+function withChecksum(frame: Uint8Array): Buffer {
   const bytes = Buffer.alloc(4 + frame.length);
   bytes.writeUInt32BE(crc32(frame), 0);
   bytes.set(frame, 4);
@@ -16,7 +16,7 @@ function sealed(frame: Uint8Array): Buffer {
 
 describe("a corrupt frame", () => {
   it("closes its connection after earlier frames are delivered, for a flipped bit in any byte", async () => {
-    const whole = sealed(Uint8Array.of(1, 2, 3, 4, 5));
+    const whole = withChecksum(Uint8Array.of(1, 2, 3, 4, 5));
     for (let position = 0; position < whole.length; position += 1) {
       const { port, accepted } = await listen();
       const webSocket = new WebSocket(`ws://127.0.0.1:${port}`);

@@ -9,7 +9,7 @@ describe("reconnecting", () => {
     const at = world();
     const a = await node(at, "a");
     link(a, "b", "ws://b:1");
-    await at.clock.pass(60_000);
+    await at.clock.advance(60_000);
     const gaps = at.dials.slice(1).map(({ atMs }, i) => atMs - (at.dials[i]?.atMs ?? 0));
     expect(gaps[0]).toBeGreaterThanOrEqual(10);
     expect(gaps[0]).toBeLessThanOrEqual(20);
@@ -25,11 +25,11 @@ describe("reconnecting", () => {
     const at = world();
     const a = await node(at, "a");
     link(a, "b", "ws://b:1");
-    await at.clock.pass(20_000);
+    await at.clock.advance(20_000);
     const b = await node(at, "b");
     link(b, "a", a.hello.address);
     await settle(); // No virtual time passes.
-    expect(a.seen.linked).toEqual([b.hello.member]);
+    expect(a.events.connected).toEqual([b.hello.member]);
     await Promise.all([a.stop(), b.stop()]);
   });
 
@@ -39,8 +39,8 @@ describe("reconnecting", () => {
     const peer = {
       member: member("b"),
       clusterId,
-      start: "5".repeat(16),
-      boot: 1,
+      runId: "5".repeat(16),
+      bootCount: 1,
       sequence: 1,
       address: "ws://b:1",
       priority: 1,
@@ -57,13 +57,13 @@ describe("reconnecting", () => {
     }));
     link(a, "b", "ws://b:1");
     await settle();
-    const redial = async (standsMs: number): Promise<number> => {
-      await at.clock.pass(standsMs);
+    const redial = async (uptimeMs: number): Promise<number> => {
+      await at.clock.advance(uptimeMs);
       const endedMs = at.clock.nowMs();
       const dialled = at.dials.length;
       channels.at(-1)?.close("go");
       await settle();
-      while (at.dials.length === dialled) await at.clock.pass(1);
+      while (at.dials.length === dialled) await at.clock.advance(1);
       return at.clock.nowMs() - endedMs;
     };
     expect(await redial(5_000)).toBeLessThanOrEqual(21);
@@ -79,8 +79,8 @@ describe("reconnecting", () => {
     const peer = {
       member: member("b"),
       clusterId,
-      start: "5".repeat(16),
-      boot: 1,
+      runId: "5".repeat(16),
+      bootCount: 1,
       sequence: 1,
       address: "ws://b:1",
       priority: 1,
@@ -97,11 +97,11 @@ describe("reconnecting", () => {
     });
     link(a, "b", "ws://b:1");
     await settle();
-    peer.boot = 2; // After a power failure, the old connection still appears open.
+    peer.bootCount = 2; // After a power failure, the old connection still appears open.
     recorder(await connectAs(at, peer, a));
     await settle();
     expect(hellos).toHaveLength(2);
-    expect(a.seen.linked).toEqual([peer.member, peer.member]);
+    expect(a.events.connected).toEqual([peer.member, peer.member]);
     // A second connection with the same boot count changes nothing.
     recorder(await connectAs(at, peer, a));
     await settle();
@@ -113,15 +113,15 @@ describe("reconnecting", () => {
 describe("a link with a full send buffer", () => {
   const mark = 8 * 1024 * 1024;
 
-  async function jammed() {
+  async function congestedLink() {
     const clock = virtualClock();
     const channel = { bufferedBytes: 0, sent: 0, closedWith: "" };
     let closed: () => void = () => {};
     const peer = {
       member: member("b"),
       clusterId,
-      start: "5".repeat(16),
-      boot: 1,
+      runId: "5".repeat(16),
+      bootCount: 1,
       sequence: 1,
       address: "ws://b:1",
       priority: 1,
@@ -162,35 +162,35 @@ describe("a link with a full send buffer", () => {
   }
 
   it("drops messages, and closes after five seconds", async () => {
-    const { clock, channel, send, side, transport, lines } = await jammed();
+    const { clock, channel, send, side, transport, lines } = await congestedLink();
     send();
     channel.bufferedBytes = mark + 1;
     send();
     expect(channel.sent).toBe(1);
-    await clock.pass(4_999);
+    await clock.advance(4_999);
     send();
     expect(channel.closedWith).toBe("");
-    await clock.pass(1);
+    await clock.advance(1);
     expect(channel.closedWith).toBe("send buffer full");
-    expect(side.seen.lost).toEqual([{ peer: member("b"), cause: "local" }]);
+    expect(side.events.lost).toEqual([{ peer: member("b"), cause: "local" }]);
     expect(lines.filter(({ level }) => level === "warn")).toHaveLength(1);
     await transport.close();
   });
 
   it("stays open and resets its timer if the buffer drains in time", async () => {
-    const { clock, channel, send, transport } = await jammed();
+    const { clock, channel, send, transport } = await congestedLink();
     channel.bufferedBytes = mark + 1;
     send();
-    await clock.pass(4_000);
+    await clock.advance(4_000);
     channel.bufferedBytes = mark;
     send();
     expect(channel.sent).toBe(1);
     channel.bufferedBytes = mark + 1;
     send();
-    await clock.pass(4_000);
+    await clock.advance(4_000);
     expect(channel.closedWith).toBe("");
     channel.bufferedBytes = 0; // Drains without another send.
-    await clock.pass(10_000);
+    await clock.advance(10_000);
     expect(channel.closedWith).toBe("");
     await transport.close();
     expect(clock.timers).toBe(0);

@@ -1,20 +1,20 @@
 import { ConnectionRefusedError, type Hello, type NodeId, type PeerHello, type Refusal } from "@quorate/raft";
 import { createTransport, encodeFrame, peerVersions, writePeerHello } from "@quorate/transport/internal";
 import { describe, expect, it, vi } from "vitest";
-import { clusterId, connectAs, forLong, link, node, recorder, warnings, world } from "./linkWorld.ts";
+import { clusterId, connectAs, dialOptions, link, node, recorder, warnings, world } from "./linkWorld.ts";
 import { heartbeat, member, nodeSide, seededRandom, settle } from "./world.ts";
 
 it("dials again if the handler for a peer's hello throws", async () => {
   const at = world();
   const [a, b] = [await node(at, "a"), await node(at, "b")];
-  vi.spyOn(a.unwanted, "get").mockImplementationOnce(() => {
+  vi.spyOn(a.refusals, "get").mockImplementationOnce(() => {
     throw new Error("bug");
   });
   link(a, "b", b.hello.address);
   await settle();
-  await at.clock.pass(100);
+  await at.clock.advance(100);
   expect(a.lines.filter(({ level }) => level === "error")).toHaveLength(1);
-  expect(a.seen.linked).toEqual([b.hello.member]);
+  expect(a.events.connected).toEqual([b.hello.member]);
   await Promise.all([a.stop(), b.stop()]);
 });
 
@@ -28,14 +28,14 @@ describe("a refusal", () => {
   it("is reported to the dialler, which retries slowly", async () => {
     const at = world();
     const [a, b] = [await node(at, "a"), await node(at, "b")];
-    b.unwanted.set(a.hello.member, refusal);
+    b.refusals.set(a.hello.member, refusal);
     link(a, "b", b.hello.address);
     await settle();
-    expect(a.seen.refusedBy).toEqual([{ node: "b", refusal }]);
-    expect(b.seen).toEqual({ linked: [], received: [], lost: [], refusedBy: [] });
-    await at.clock.pass(3_700);
+    expect(a.events.refusedBy).toEqual([{ node: "b", refusal }]);
+    expect(b.events).toEqual({ connected: [], received: [], lost: [], refusedBy: [] });
+    await at.clock.advance(3_700);
     expect(at.dials).toHaveLength(1);
-    await at.clock.pass(60_000);
+    await at.clock.advance(60_000);
     expect(at.dials.length).toBeGreaterThanOrEqual(10);
     expect(at.dials.length).toBeLessThanOrEqual(17);
     expect(warnings(a)).toHaveLength(1);
@@ -45,12 +45,12 @@ describe("a refusal", () => {
   it("by the dialler closes a connection that the listener accepted", async () => {
     const at = world();
     const [a, b] = [await node(at, "a"), await node(at, "b")];
-    a.unwanted.set(b.hello.member, refusal);
+    a.refusals.set(b.hello.member, refusal);
     link(a, "b", b.hello.address);
     await settle();
-    expect(a.seen.linked).toEqual([]);
-    expect(b.seen.lost).toEqual([{ peer: a.hello.member, cause: "remote" }]);
-    await at.clock.pass(3_700);
+    expect(a.events.connected).toEqual([]);
+    expect(b.events.lost).toEqual([{ peer: a.hello.member, cause: "remote" }]);
+    await at.clock.advance(3_700);
     expect(at.dials).toHaveLength(1);
     await Promise.all([a.stop(), b.stop()]);
   });
@@ -62,13 +62,13 @@ describe("a refusal", () => {
     const listener = await at.network.listen("ws://b:1", (hello) => starting.accept(hello));
     link(a, "b", "ws://b:1");
     await settle();
-    expect(a.seen.refusedBy.map((each) => each.refusal.code)).toEqual(["STARTING"]);
+    expect(a.events.refusedBy.map((each) => each.refusal.code)).toEqual(["STARTING"]);
     const b = nodeSide(
       () => ({
         member: member("b"),
         clusterId,
-        start: "5".repeat(16),
-        boot: 1,
+        runId: "5".repeat(16),
+        bootCount: 1,
         sequence: 1,
         address: "ws://b:1",
         priority: 1,
@@ -77,16 +77,16 @@ describe("a refusal", () => {
       () => undefined,
     );
     starting.start(b.handlers);
-    await at.clock.pass(20);
-    expect(a.seen.linked).toEqual([member("b")]);
+    await at.clock.advance(20);
+    expect(a.events.connected).toEqual([member("b")]);
     await Promise.all([a.stop(), listener.close(), starting.close()]);
   });
 
   const peer: PeerHello = {
     member: member("z"),
     clusterId,
-    start: "5".repeat(16),
-    boot: 3,
+    runId: "5".repeat(16),
+    bootCount: 3,
     sequence: 4,
     address: "ws://z:1",
     priority: 1,
@@ -104,28 +104,24 @@ describe("a refusal", () => {
     "an invalid node id": [{ node: "../a" }, "HELLO", /field node/],
     "an incarnation of 15 digits": [{ incarnation: "0".repeat(15) }, "HELLO", /field incarnation/],
     "an invalid cluster id": [{ cluster: "mine" }, "HELLO", /field cluster/],
-    "an invalid boot count": [{ boot: "1e3" }, "HELLO", /field boot/],
+    "an invalid boot count": [{ "boot-count": "1e3" }, "HELLO", /field boot/],
     "a sequence beyond the safe integers": [{ sequence: "9999999999999999" }, "HELLO", /field sequence/],
     "an invalid state machine version": [{ machine: "0" }, "HELLO", /field machine/],
     "an address with a space": [{ address: "ws: //a" }, "HELLO", /field address/],
-    "a hello addressed to another node": [
-      { to: "q" },
-      "WRONG_NODE",
-      /Expected node q, but this is node a/,
-    ],
+    "a hello addressed to another node": [{ to: "q" }, "WRONG_NODE", /Expected node q, but this is node a/],
   };
-  for (const [name, [fields, code, sentence]] of Object.entries(wrong)) {
+  for (const [name, [fields, code, message]] of Object.entries(wrong)) {
     it(`is sent for ${name}`, async () => {
       const at = world();
       const a = await node(at, "a");
       const hello = { ...writePeerHello(peer, peerVersions, "a" as NodeId), ...fields };
       const error = await at.network
-        .dial(a.hello.address, hello, forLong)
+        .dial(a.hello.address, hello, dialOptions)
         .then(String, (thrown: unknown) => thrown);
       expect(error).toBeInstanceOf(ConnectionRefusedError);
       expect((error as ConnectionRefusedError).refusal.code).toBe(code);
-      expect((error as ConnectionRefusedError).message).toMatch(sentence);
-      expect(a.seen).toEqual({ linked: [], received: [], lost: [], refusedBy: [] });
+      expect((error as ConnectionRefusedError).message).toMatch(message);
+      expect(a.events).toEqual({ connected: [], received: [], lost: [], refusedBy: [] });
       await a.stop();
     });
   }
@@ -144,15 +140,15 @@ describe("a peer connection", () => {
     bad.send(encodeFrame(1, [heartbeat(2)]));
     await settle();
     expect(ends).toEqual(["remote: malformed frame"]);
-    expect(a.seen.received.map(({ messages }) => messages)).toEqual([[heartbeat(1)]]);
-    expect(a.seen.lost).toEqual([{ peer: b.hello.member, cause: "local" }]);
+    expect(a.events.received.map(({ messages }) => messages)).toEqual([[heartbeat(1)]]);
+    expect(a.events.lost).toEqual([{ peer: b.hello.member, cause: "local" }]);
     expect(warnings(a)).toEqual([
       `Closing the connection from ${b.hello.member}: it sent a malformed frame.`,
     ]);
     c.transport.send(a.hello.member, [heartbeat(3)]);
     await settle();
-    expect(a.seen.received.at(-1)?.messages).toEqual([heartbeat(3)]);
-    expect(c.seen.lost).toEqual([]);
+    expect(a.events.received.at(-1)?.messages).toEqual([heartbeat(3)]);
+    expect(c.events.lost).toEqual([]);
     await Promise.all([a.stop(), b.stop(), c.stop()]);
   });
 
@@ -167,8 +163,8 @@ describe("a peer connection", () => {
     newer.send(encodeFrame(1, [heartbeat(2)]));
     await settle();
     expect(ends).toEqual(["remote: replaced by a newer connection"]);
-    expect(a.seen.received.at(-1)?.messages).toEqual([heartbeat(2)]);
-    expect(a.seen.lost).toEqual([{ peer: b.hello.member, cause: "local" }]);
+    expect(a.events.received.at(-1)?.messages).toEqual([heartbeat(2)]);
+    expect(a.events.lost).toEqual([{ peer: b.hello.member, cause: "local" }]);
     await Promise.all([a.stop(), b.stop()]);
   });
 
@@ -178,8 +174,8 @@ describe("a peer connection", () => {
     const peer = {
       member: member("b"),
       clusterId,
-      start: "5".repeat(16),
-      boot: 1,
+      runId: "5".repeat(16),
+      bootCount: 1,
       sequence: 1,
       address: "ws://b:1",
       priority: 1,
@@ -195,8 +191,8 @@ describe("a peer connection", () => {
     }));
     link(a, "b", "ws://b:1");
     await settle();
-    expect(a.seen.received).toEqual([]);
-    expect(a.seen.lost).toEqual([{ peer: peer.member, cause: "local" }]);
+    expect(a.events.received).toEqual([]);
+    expect(a.events.lost).toEqual([{ peer: peer.member, cause: "local" }]);
     await Promise.all([a.stop(), listener.close()]);
   });
 });

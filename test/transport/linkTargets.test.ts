@@ -13,16 +13,16 @@ describe("an outgoing link", () => {
   it("ends its back-off when a new incarnation becomes a member, and only then", async () => {
     const at = world();
     const [a, b] = [await node(at, "a"), await node(at, "b", 1, 2)];
-    a.unwanted.set(b.hello.member, { kind: "refuse", code: "otherIncarnation", reason: "Not a member." });
+    a.refusals.set(b.hello.member, { kind: "refuse", code: "otherIncarnation", reason: "Not a member." });
     setIncarnations(a, [1]);
     await settle();
     setIncarnations(a, [1]);
     await settle();
     expect(at.dials).toHaveLength(1);
-    a.unwanted.clear();
+    a.refusals.clear();
     setIncarnations(a, [1, 2]);
     await settle();
-    expect(a.seen.linked).toEqual([b.hello.member]);
+    expect(a.events.connected).toEqual([b.hello.member]);
     await Promise.all([a.stop(), b.stop()]);
   });
 
@@ -33,7 +33,7 @@ describe("an outgoing link", () => {
     await settle();
     setIncarnations(a, [1]);
     await settle();
-    expect([at.dials.length, a.seen.lost]).toEqual([1, []]);
+    expect([at.dials.length, a.events.lost]).toEqual([1, []]);
     await Promise.all([a.stop(), b.stop()]);
   });
 
@@ -45,7 +45,7 @@ describe("an outgoing link", () => {
     setIncarnations(a, [1], "ws://old:1");
     setIncarnations(a, [1]);
     await settle();
-    expect(a.seen.linked).toEqual([b.hello.member]);
+    expect(a.events.connected).toEqual([b.hello.member]);
     await Promise.all([a.stop(), b.stop()]);
   });
 
@@ -56,7 +56,7 @@ describe("an outgoing link", () => {
     await settle();
     link(a, "b", "ws://old:1");
     await settle();
-    expect(a.seen.linked).toEqual([b.hello.member]);
+    expect(a.events.connected).toEqual([b.hello.member]);
     await Promise.all([a.stop(), b.stop()]);
   });
 });

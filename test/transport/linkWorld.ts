@@ -12,8 +12,8 @@ import {
   member,
   nodeSide,
   recordingLogger,
-  type Seen,
   seededRandom,
+  type TransportEvents,
   type VirtualClock,
   virtualClock,
 } from "./world.ts";
@@ -43,11 +43,11 @@ export interface Node {
   readonly name: string;
   readonly hello: { -readonly [Key in keyof PeerHello]: PeerHello[Key] };
   readonly transport: PeerTransport;
-  readonly seen: Seen;
+  readonly events: TransportEvents;
   readonly lines: LogLine[];
   readonly listener: Listener;
   /** The members that this node refuses. */
-  readonly unwanted: Map<string, Refusal>;
+  readonly refusals: Map<string, Refusal>;
   /** Closes all connections and the listener, as killing the process would. */
   stop(): Promise<void>;
 }
@@ -58,17 +58,17 @@ export async function node(at: World, name: string, port = 1, incarnation = 1): 
   const hello = {
     member: member(name, incarnation),
     clusterId,
-    start: "5".repeat(16),
-    boot: 1,
+    runId: "5".repeat(16),
+    bootCount: 1,
     sequence: 10,
     address: `ws://${name}:${port}`,
     priority: 1,
     machine: 1,
   };
-  const unwanted = new Map<string, Refusal>();
+  const refusals = new Map<string, Refusal>();
   const side = nodeSide(
     () => ({ ...hello }),
-    (peer) => unwanted.get(peer.member),
+    (peer) => refusals.get(peer.member),
   );
   const { logger, lines } = recordingLogger();
   const transport = createTransport({
@@ -83,10 +83,10 @@ export async function node(at: World, name: string, port = 1, incarnation = 1): 
     name,
     hello,
     transport,
-    seen: side.seen,
+    events: side.events,
     lines,
     listener,
-    unwanted,
+    refusals,
     async stop() {
       await Promise.all([listener.close(), transport.close()]);
     },
@@ -100,11 +100,11 @@ export function link(from: Node, to: string, ...addresses: string[]): void {
 /** Connects to a node as `peer`, without a transport. */
 export async function connectAs(at: World, peer: PeerHello, to: Node): Promise<Channel> {
   const hello = writePeerHello(peer, peerVersions, to.name as NodeId);
-  const { channel } = await at.network.dial(to.hello.address, hello, forLong);
+  const { channel } = await at.network.dial(to.hello.address, hello, dialOptions);
   return channel;
 }
 
-export const forLong: DialOptions = { signal: new AbortController().signal, timeoutMs: 1_000 };
+export const dialOptions: DialOptions = { signal: new AbortController().signal, timeoutMs: 1_000 };
 
 export function recorder(channel: Channel): { frames: Uint8Array[]; ends: string[] } {
   const frames: Uint8Array[] = [];

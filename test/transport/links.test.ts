@@ -11,15 +11,15 @@ describe("two members", () => {
     link(a, "b", b.hello.address);
     link(b, "a", a.hello.address);
     await settle();
-    expect([a.seen.linked, b.seen.linked]).toEqual([[b.hello.member], [a.hello.member]]);
+    expect([a.events.connected, b.events.connected]).toEqual([[b.hello.member], [a.hello.member]]);
     a.hello.sequence = 77;
     a.transport.send(b.hello.member, [heartbeat(1), heartbeat(2)]);
     b.transport.send(a.hello.member, [heartbeat(3)]);
     await settle();
-    expect(b.seen.received).toEqual([
+    expect(b.events.received).toEqual([
       { from: a.hello.member, sequence: 77, messages: [heartbeat(1), heartbeat(2)] },
     ]);
-    expect(a.seen.received).toEqual([{ from: b.hello.member, sequence: 10, messages: [heartbeat(3)] }]);
+    expect(a.events.received).toEqual([{ from: b.hello.member, sequence: 10, messages: [heartbeat(3)] }]);
     await Promise.all([a.stop(), b.stop()]);
   });
 
@@ -31,7 +31,7 @@ describe("two members", () => {
     await settle();
     await b.stop();
     await settle();
-    expect(a.seen.lost).toEqual([
+    expect(a.events.lost).toEqual([
       { peer: b.hello.member, cause: "remote" },
       { peer: b.hello.member, cause: "remote" },
     ]);
@@ -49,7 +49,7 @@ describe("two members", () => {
     a.transport.send(b.hello.member, []);
     a.transport.send(b.hello.member, [heartbeat(4)]);
     await settle();
-    expect(b.seen.received.map(({ messages }) => messages)).toEqual([[heartbeat(4)]]);
+    expect(b.events.received.map(({ messages }) => messages)).toEqual([[heartbeat(4)]]);
     await Promise.all([a.stop(), b.stop()]);
   });
 
@@ -60,13 +60,13 @@ describe("two members", () => {
     await settle();
     const data = new Uint8Array(1_500_000);
     const messages = Array.from({ length: 6 }, (_, i) => ({
-      ...{ kind: "appendRequest", term: 1, session: 1, prevIndex: i, prevTerm: 1, commitIndex: 0 },
+      ...{ kind: "appendRequest", term: 1, epoch: 1, prevIndex: i, prevTerm: 1, commitIndex: 0 },
       entries: [{ term: 1, index: i + 1, kind: "command", data }],
     }));
     a.transport.send(b.hello.member, messages as never);
     await settle();
-    expect(b.seen.received.map((frame) => frame.messages.length)).toEqual([2, 2, 2]);
-    const entries = b.seen.received.flatMap((frame) => frame.messages as never as typeof messages);
+    expect(b.events.received.map((frame) => frame.messages.length)).toEqual([2, 2, 2]);
+    const entries = b.events.received.flatMap((frame) => frame.messages as never as typeof messages);
     expect(entries.map(({ entries: [entry] }) => [entry?.index, entry?.data.length])).toEqual(
       messages.map((_, i) => [i + 1, data.length]),
     );
@@ -80,18 +80,16 @@ describe("the addresses of a peer", () => {
     const [a, b, c] = [await node(at, "a"), await node(at, "b"), await node(at, "c")];
     link(a, "b", "ws://nobody:1", c.hello.address, b.hello.address);
     await settle();
-    expect(a.seen.linked).toEqual([b.hello.member]);
+    expect(a.events.connected).toEqual([b.hello.member]);
     expect(at.dials.map(({ address }) => address)).toEqual([
       "ws://nobody:1",
       c.hello.address,
       b.hello.address,
     ]);
     expect(at.dials.every(({ atMs }) => atMs === 1_000)).toBe(true);
-    expect(c.seen).toEqual({ linked: [], received: [], lost: [], refusedBy: [] });
-    expect(a.seen.refusedBy).toEqual([]);
-    expect(a.lines.map((line) => line.message).join("\n")).toContain(
-      "Expected node b, but this is node c.",
-    );
+    expect(c.events).toEqual({ connected: [], received: [], lost: [], refusedBy: [] });
+    expect(a.events.refusedBy).toEqual([]);
+    expect(a.lines.map((line) => line.message).join("\n")).toContain("Expected node b, but this is node c.");
     await Promise.all([a.stop(), b.stop(), c.stop()]);
   });
 
@@ -101,8 +99,8 @@ describe("the addresses of a peer", () => {
     const impostor = {
       member: member("c"),
       clusterId,
-      start: "5".repeat(16),
-      boot: 1,
+      runId: "5".repeat(16),
+      bootCount: 1,
       sequence: 1,
       address: "ws://x:1",
       priority: 1,
@@ -118,7 +116,7 @@ describe("the addresses of a peer", () => {
     }));
     link(a, "b", "ws://x:1");
     await settle();
-    expect(a.seen.linked).toEqual([]);
+    expect(a.events.connected).toEqual([]);
     expect(ends).toEqual(["remote: Expected node b, but found node c."]);
     await Promise.all([a.stop(), listener.close()]);
   });
@@ -129,7 +127,7 @@ describe("the addresses of a peer", () => {
     link(a, "b", "ws://b:1");
     link(b, "a", a.hello.address);
     await settle();
-    expect(a.seen.linked).toEqual([b.hello.member]);
+    expect(a.events.connected).toEqual([b.hello.member]);
     await Promise.all([a.stop(), b.stop()]);
   });
 
@@ -137,11 +135,11 @@ describe("the addresses of a peer", () => {
     const at = world();
     const [a, b] = [await node(at, "a"), await node(at, "b")];
     link(a, "b", "ws://nobody:1");
-    await at.clock.pass(10_000);
+    await at.clock.advance(10_000);
     const beforeMs = at.clock.nowMs();
     link(a, "b", "ws://nobody:1", b.hello.address);
     await settle();
-    expect(a.seen.linked).toEqual([b.hello.member]);
+    expect(a.events.connected).toEqual([b.hello.member]);
     expect(at.dials.at(-1)?.atMs).toBe(beforeMs);
     await Promise.all([a.stop(), b.stop()]);
   });
@@ -154,12 +152,12 @@ describe("setPeers", () => {
     const target = (of: Node) => ({ nodeId: of.name as NodeId, addresses: [of.hello.address] });
     a.transport.setPeers([target(a), target(b), target(c)]);
     await settle();
-    expect([...a.seen.linked].sort()).toEqual([b.hello.member, c.hello.member]);
+    expect([...a.events.connected].sort()).toEqual([b.hello.member, c.hello.member]);
     a.transport.setPeers([target(a), target(c)]);
     await settle();
-    expect(a.seen.lost).toEqual([{ peer: b.hello.member, cause: "local" }]);
-    expect(b.seen.lost).toEqual([{ peer: a.hello.member, cause: "remote" }]);
-    await at.clock.pass(30_000);
+    expect(a.events.lost).toEqual([{ peer: b.hello.member, cause: "local" }]);
+    expect(b.events.lost).toEqual([{ peer: a.hello.member, cause: "remote" }]);
+    await at.clock.advance(30_000);
     expect(at.dials).toHaveLength(2);
     await Promise.all([a.stop(), b.stop(), c.stop()]);
   });
@@ -176,15 +174,15 @@ describe("closing", () => {
     a.transport.setPeers(targets);
     link(b, "a", a.hello.address);
     await settle();
-    const before = structuredClone(a.seen);
+    const before = structuredClone(a.events);
     const first = a.transport.close();
     await Promise.all([first, a.transport.close()]);
     await settle();
-    expect(a.seen).toEqual(before);
-    expect(b.seen.lost.map(({ cause }) => cause)).toEqual(["remote", "remote"]);
+    expect(a.events).toEqual(before);
+    expect(b.events.lost.map(({ cause }) => cause)).toEqual(["remote", "remote"]);
     const dials = at.dials.length;
     await Promise.all([b.stop(), c.stop()]);
-    await at.clock.pass(30_000);
+    await at.clock.advance(30_000);
     expect(at.dials.length).toBe(dials);
     expect(at.clock.timers).toBe(0);
     a.transport.send(b.hello.member, [heartbeat(1)]);
@@ -212,8 +210,8 @@ describe("closing", () => {
       () => ({
         member: member("a"),
         clusterId,
-        start: "5".repeat(16),
-        boot: 1,
+        runId: "5".repeat(16),
+        bootCount: 1,
         sequence: 1,
         address: "ws://a:1",
         priority: 1,

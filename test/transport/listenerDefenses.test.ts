@@ -11,8 +11,8 @@ import { authority, certificate, key } from "./certificates.ts";
 import {
   closeAll,
   dialled,
+  dialOptions,
   failure,
-  forLong,
   listen,
   never,
   open,
@@ -43,7 +43,7 @@ async function statusOf(port: number, request: string): Promise<number> {
 describe("a handler that throws", () => {
   it("causes a 500 response without details, and a log line", async () => {
     const { logger, lines } = recordingLogger();
-    const { port } = await listen({ logger, pages: fail }, undefined, fail);
+    const { port } = await listen({ logger, routes: fail }, undefined, fail);
     for (const request of [upgradeRequest, "GET /x HTTP/1.0\r\n\r\n"]) {
       expect(await overTcp(port, request)).toMatch(/^HTTP\/1.1 500 (?!.*private)/s);
     }
@@ -80,7 +80,7 @@ describe("Host and Origin", () => {
     ["localhost\r\nOrigin: null", false],
     ["localhost\r\nOrigin: https://other.example", false, { allowedHosts: ["*"] }],
   ])("%j is allowed: %s", async (host, isAllowed, options = {}) => {
-    const { port } = await listen({ ...options, pages: () => ok });
+    const { port } = await listen({ ...options, routes: () => ok });
     expect(await statusOf(port, `GET /x HTTP/1.1\r\nHost: ${host}\r\n\r\n`)).toBe(isAllowed ? 200 : 403);
     expect(await statusOf(port, upgradeRequest.replace("localhost", host))).toBe(isAllowed ? 101 : 403);
   });
@@ -105,11 +105,11 @@ describe("unauthenticated connections", () => {
   // Other systems have only one loopback address.
   it.runIf(process.platform === "linux")("displace only each other, and do not delay close()", async () => {
     let respond: (() => void) | undefined;
-    const pages = () =>
+    const routes = () =>
       new Promise<typeof ok>((resolve) => {
         respond = () => resolve(ok);
       });
-    const options = { tls, secret, pages, maxConnections: 2, handshakeTimeoutMs: 600_000 };
+    const options = { tls, secret, routes, maxConnections: 2, handshakeTimeoutMs: 600_000 };
     const { network, listener, port } = await listen(options, "wss://127.0.0.1:0");
     const idle = async (localAddress: string): Promise<Socket> => {
       const socket = connect({ port, host: "127.0.0.1", localAddress }).on("error", () => {});
@@ -135,7 +135,7 @@ describe("unauthenticated connections", () => {
   it("cannot start many requests by pipelining", async () => {
     let calls = 0;
     const { port } = await listen({
-      pages: () =>
+      routes: () =>
         new Promise(() => {
           calls += 1;
         }),
@@ -162,8 +162,8 @@ describe("the challenge exchange", () => {
 
   it("accepts a challenge once, at its issuer and in time, however many others were issued", () => {
     const challenges = new Challenges();
-    const [first, second] = [challenges.give(0), challenges.give(0)];
-    for (let count = 0; count < 5_000; count += 1) challenges.give(0);
+    const [first, second] = [challenges.issue(0), challenges.issue(0)];
+    for (let count = 0; count < 5_000; count += 1) challenges.issue(0);
     expect(new Challenges().use(first, 0)).toBe(false);
     expect([0, 1, 9_999, 10_000].map((nowMs) => challenges.use(first, nowMs))).toEqual([
       true,
@@ -177,7 +177,7 @@ describe("the challenge exchange", () => {
 
   it("reports a refusal from a listener that knows the secret", async () => {
     const { network, listener } = await listen({ secret }, undefined, () => never);
-    expect(await failure(network.dial(listener.address, {}, forLong))).toMatchObject({ refusal: never });
+    expect(await failure(network.dial(listener.address, {}, dialOptions))).toMatchObject({ refusal: never });
   });
 
   it.each([
@@ -191,7 +191,7 @@ describe("the challenge exchange", () => {
     const port = await server((socket) =>
       socket.on("data", () => socket.write(`HTTP/1.1 ${head}\r\ncontent-length: 0\r\n\r\n`)),
     );
-    const error = await failure(websocketNetwork({ secret }).dial(`ws://127.0.0.1:${port}`, {}, forLong));
+    const error = await failure(websocketNetwork({ secret }).dial(`ws://127.0.0.1:${port}`, {}, dialOptions));
     expect(error).toMatchObject({ code: "CONNECTION_FAILED", retryable: true });
   });
 });

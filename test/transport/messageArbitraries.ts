@@ -23,7 +23,7 @@ const peers = fc.uniqueArray(fc.record({ nodeId: node, address }), {
   selector: ({ nodeId }) => nodeId,
   maxLength: 9,
 });
-const requestId = fc.record({ boot: count, counter: count });
+const requestId = fc.record({ bootCount: count, counter: count });
 
 function of<Kind extends string, Fields extends object>(kind: Kind, fields: fc.Arbitrary<Fields>) {
   return fields.map((rest) => ({ kind, ...rest }) as unknown as PeerMessage);
@@ -37,14 +37,14 @@ const entryParts = fc.record({
 
 const append = fc
   .record({
-    session: count,
+    epoch: count,
     prevIndex: fc.nat(),
     prevTerm: fc.integer({ min: 1, max: 1_000_000 }),
     commitIndex: index,
     parts: fc.array(entryParts, { maxLength: 20 }),
     above: fc.nat(5),
   })
-  .map(({ session, prevIndex, prevTerm, commitIndex, parts, above }): PeerMessage => {
+  .map(({ epoch, prevIndex, prevTerm, commitIndex, parts, above }): PeerMessage => {
     let last = prevTerm;
     const entries = parts.map(({ rise, kind, data }, i): Entry => {
       last += rise;
@@ -53,7 +53,7 @@ const append = fc
     return {
       kind: "appendRequest",
       term: asTerm(last + above),
-      session,
+      epoch,
       prevIndex: asIndex(prevIndex),
       prevTerm: asTerm(prevTerm),
       commitIndex,
@@ -80,9 +80,9 @@ export const messages: Record<PeerMessage["kind"], fc.Arbitrary<PeerMessage>> = 
   voteRequest: of("voteRequest", fc.record({ term, lastIndex: index, lastTerm: term, transfer: flag })),
   voteResponse: of("voteResponse", fc.record({ term, granted: flag })),
   appendRequest: append,
-  appendResponse: of("appendResponse", fc.record({ term, session: count, result })),
-  heartbeat: of("heartbeat", fc.record({ term, session: count, commitIndex: index, token: count })),
-  heartbeatResponse: of("heartbeatResponse", fc.record({ term, session: count, token: count })),
+  appendResponse: of("appendResponse", fc.record({ term, epoch: count, result })),
+  heartbeat: of("heartbeat", fc.record({ term, epoch: count, commitIndex: index, token: count })),
+  heartbeatResponse: of("heartbeatResponse", fc.record({ term, epoch: count, token: count })),
   timeoutNow: of("timeoutNow", fc.record({ term, lastIndex: index, lastTerm: term })),
   readIndexRequest: of("readIndexRequest", fc.record({ term, requestId })),
   readIndexResponse: of(
@@ -92,11 +92,14 @@ export const messages: Record<PeerMessage["kind"], fc.Arbitrary<PeerMessage>> = 
   snapshotChunk: chunks(term, count, voters),
   snapshotResponse: of(
     "snapshotResponse",
-    fc.record({ term, session: count, index, answers: count, offset: count }),
+    fc.record({ term, epoch: count, index, requestOffset: count, offset: count }),
   ),
-  birthQuery: of("birthQuery", fc.record({ peers })),
-  birthPromise: of("birthPromise", fc.record({ founder: memberIds, peers })),
-  birthRefusal: of("birthRefusal", fc.record({ reason: fc.stringMatching(/^[\x20-\x7e]{0,500}$/) })),
-  birthNotice: of("birthNotice", fc.record({ birth: fc.record({ clusterId, configuration: voters }) })),
-  birthAck: of("birthAck", fc.record({ clusterId })),
+  bootstrapPrepare: of("bootstrapPrepare", fc.record({ peers })),
+  bootstrapPromise: of("bootstrapPromise", fc.record({ coordinator: memberIds, peers })),
+  bootstrapReject: of("bootstrapReject", fc.record({ reason: fc.stringMatching(/^[\x20-\x7e]{0,500}$/) })),
+  bootstrapCommit: of(
+    "bootstrapCommit",
+    fc.record({ bootstrap: fc.record({ clusterId, configuration: voters }) }),
+  ),
+  bootstrapAck: of("bootstrapAck", fc.record({ clusterId })),
 };

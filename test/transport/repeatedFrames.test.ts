@@ -2,30 +2,30 @@ import { asIndex, asTerm, type PeerMessage } from "@quorate/raft";
 import { decodeFrame, encodeFrame, FrameDecoder, FrameEncoder } from "@quorate/transport/internal";
 import { describe, expect, it } from "vitest";
 
-const base = { kind: "heartbeat", term: asTerm(3), session: 1, commitIndex: asIndex(9), token: 4 } as const;
-const answer = { kind: "heartbeatResponse", term: asTerm(3), session: 1, token: 4 } as const;
+const base = { kind: "heartbeat", term: asTerm(3), epoch: 1, commitIndex: asIndex(9), token: 4 } as const;
+const answer = { kind: "heartbeatResponse", term: asTerm(3), epoch: 1, token: 4 } as const;
 
 /** Each frame differs from the previous frame in one respect. */
-const talk: readonly (readonly [sequence: number, messages: readonly PeerMessage[]])[] = [
+const frames: readonly (readonly [sequence: number, messages: readonly PeerMessage[]])[] = [
   [7, [base]],
   [8, [base]],
   [8, [{ ...base, term: asTerm(4) }]],
-  [8, [{ ...base, term: asTerm(4), session: 2 }]],
-  [8, [{ ...base, term: asTerm(4), session: 2, commitIndex: asIndex(10) }]],
-  [8, [{ ...base, term: asTerm(4), session: 2, commitIndex: asIndex(10), token: 5 }]],
+  [8, [{ ...base, term: asTerm(4), epoch: 2 }]],
+  [8, [{ ...base, term: asTerm(4), epoch: 2, commitIndex: asIndex(10) }]],
+  [8, [{ ...base, term: asTerm(4), epoch: 2, commitIndex: asIndex(10), token: 5 }]],
   [8, [answer]],
   [8, [base]],
   [8, [base, answer]],
   [8, [answer]],
   [8, [{ kind: "voteResponse", term: asTerm(3), granted: true }]],
   [8, [{ kind: "voteResponse", term: asTerm(3), granted: false }]],
-  [8, [{ ...answer, term: asTerm(2 ** 52), session: 2 ** 52, token: 2 ** 52 }]],
+  [8, [{ ...answer, term: asTerm(2 ** 52), epoch: 2 ** 52, token: 2 ** 52 }]],
 ];
 
 describe("the heartbeat frame cache", () => {
   it("encodes the same bytes as encodeFrame after any change", () => {
     const encoder = new FrameEncoder();
-    for (const [sequence, messages] of talk) {
+    for (const [sequence, messages] of frames) {
       const expected = [...encodeFrame(sequence, messages)];
       expect([...encoder.encode(sequence, messages)]).toEqual(expected);
       expect([...encoder.encode(sequence, messages)]).toEqual(expected);
@@ -42,7 +42,7 @@ describe("the heartbeat frame cache", () => {
 
   it("decodes the same messages as decodeFrame after any change", () => {
     const decoder = new FrameDecoder();
-    for (const [sequence, messages] of talk) {
+    for (const [sequence, messages] of frames) {
       expect(decoder.decode(encodeFrame(sequence, messages))).toEqual({ sequence, messages });
       expect(decoder.decode(encodeFrame(sequence, messages))).toEqual({ sequence, messages });
     }

@@ -5,8 +5,8 @@ import { authority, certificate, key, otherAuthority } from "./certificates.ts";
 import {
   closeAll,
   dialled,
+  dialOptions,
   failure,
-  forLong,
   listen,
   overTcp,
   secret,
@@ -20,21 +20,21 @@ afterEach(closeAll);
 
 describe("a shared secret", () => {
   it("is verified before the hello reaches the node", async () => {
-    const { network, listener, judged, accepted } = await listen({ secret });
+    const { network, listener, helloCount, accepted } = await listen({ secret });
     const near = await dialled(network, listener.address);
     near.channel.send(Uint8Array.of(5));
     await until(() => accepted[0]?.frames.length === 1, "a frame");
     for (const other of [websocketNetwork(), websocketNetwork({ secret: `${secret}!` })]) {
-      const error = await failure(other.dial(listener.address, {}, forLong));
+      const error = await failure(other.dial(listener.address, {}, dialOptions));
       expect(error).toBeInstanceOf(ConnectionRefusedError);
       expect((error as ConnectionRefusedError).refusal.code).toBe("SECRET");
     }
-    expect(judged()).toBe(1);
+    expect(helloCount()).toBe(1);
   });
 
   it("is required of the listener too", async () => {
     const { listener } = await listen();
-    const error = await failure(websocketNetwork({ secret }).dial(listener.address, {}, forLong));
+    const error = await failure(websocketNetwork({ secret }).dial(listener.address, {}, dialOptions));
     expect(error.code).toBe("REFUSED");
     expect(error.message).toContain("does not use a shared secret");
   });
@@ -58,29 +58,31 @@ describe("a shared secret", () => {
         );
       });
     });
-    const error = await failure(websocketNetwork({ secret }).dial(`ws://127.0.0.1:${impostor}`, {}, forLong));
+    const error = await failure(
+      websocketNetwork({ secret }).dial(`ws://127.0.0.1:${impostor}`, {}, dialOptions),
+    );
     expect(error.message).toContain("failed to prove that it knows the shared secret");
   });
 
   it("cannot be proven by replaying a proof, or by using it with another hello", async () => {
-    const { network, listener, port, judged } = await listen({ secret });
-    const said: string[] = [];
-    const ear = await tcpProxy(port, (data) => said.push(data.toString("latin1")));
-    await dialled(network, `ws://127.0.0.1:${ear.port}`);
-    const request = said.find((text) => text.includes("x-quorate--proof")) ?? "";
-    expect(judged()).toBe(1);
+    const { network, listener, port, helloCount } = await listen({ secret });
+    const captured: string[] = [];
+    const proxy = await tcpProxy(port, (data) => captured.push(data.toString("latin1")));
+    await dialled(network, `ws://127.0.0.1:${proxy.port}`);
+    const request = captured.find((text) => text.includes("x-quorate--proof")) ?? "";
+    expect(helloCount()).toBe(1);
     expect(await overTcp(port, request)).toMatch(/^HTTP\/1.1 401 .*already used/s);
 
     // A fresh proof with a modified hello.
-    said.splice(0);
+    captured.splice(0);
     const forger = await tcpProxy(port, (data) => {
       const text = data.toString("latin1");
       if (!text.includes("x-quorate--proof")) return undefined;
       return Buffer.from(text.replace("x-quorate-role: test", "x-quorate-role: peer"), "latin1");
     });
-    const error = await failure(network.dial(`ws://127.0.0.1:${forger.port}`, { role: "test" }, forLong));
+    const error = await failure(network.dial(`ws://127.0.0.1:${forger.port}`, { role: "test" }, dialOptions));
     expect(error).toBeInstanceOf(ConnectionRefusedError);
-    expect(judged()).toBe(1);
+    expect(helloCount()).toBe(1);
     await dialled(network, listener.address);
   });
 });
@@ -100,23 +102,23 @@ describe("TLS", () => {
   });
 
   it("rejects a listener with an untrusted certificate", async () => {
-    const { listener, judged } = await listen({ tls }, "wss://127.0.0.1:0");
+    const { listener, helloCount } = await listen({ tls }, "wss://127.0.0.1:0");
     for (const options of [{}, { tls: { ca: otherAuthority } }]) {
-      expect((await failure(websocketNetwork(options).dial(listener.address, {}, forLong))).code).toBe(
+      expect((await failure(websocketNetwork(options).dial(listener.address, {}, dialOptions))).code).toBe(
         "CONNECTION_FAILED",
       );
     }
     const plain = listener.address.replace("wss:", "ws:");
-    expect((await failure(websocketNetwork().dial(plain, {}, forLong))).code).toBe("CONNECTION_FAILED");
-    expect(judged()).toBe(0);
+    expect((await failure(websocketNetwork().dial(plain, {}, dialOptions))).code).toBe("CONNECTION_FAILED");
+    expect(helloCount()).toBe(0);
   });
 
   it("rejects a dialler without a certificate if one is required", async () => {
     const mutual = { tls: { ...tls, requireClientCertificate: true } };
-    const { listener, judged } = await listen(mutual, "wss://127.0.0.1:0");
-    await failure(websocketNetwork({ tls: { ca: authority } }).dial(listener.address, {}, forLong));
-    expect(judged()).toBe(0);
+    const { listener, helloCount } = await listen(mutual, "wss://127.0.0.1:0");
+    await failure(websocketNetwork({ tls: { ca: authority } }).dial(listener.address, {}, dialOptions));
+    expect(helloCount()).toBe(0);
     await dialled(websocketNetwork(mutual), listener.address);
-    expect(judged()).toBe(1);
+    expect(helloCount()).toBe(1);
   });
 });

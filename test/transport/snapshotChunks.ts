@@ -6,13 +6,13 @@ const checksum = fc.nat(0xffff_ffff);
 
 export function chunks(
   term: fc.Arbitrary<Term>,
-  session: fc.Arbitrary<number>,
+  epoch: fc.Arbitrary<number>,
   configuration: fc.Arbitrary<Configuration>,
 ): fc.Arbitrary<PeerMessage> {
   return fc
     .record({
       term,
-      session,
+      epoch,
       at: fc.integer({ min: 1, max: 1_000_000 }),
       chain: checksum,
       checksum,
@@ -24,7 +24,7 @@ export function chunks(
     .map(
       ({
         term: of,
-        session,
+        epoch,
         at,
         chain,
         checksum: sum,
@@ -34,23 +34,23 @@ export function chunks(
         data,
       }): PeerMessage => {
         const header = {
-          boundary: { index: asIndex(at), term: of },
+          lastIncluded: { index: asIndex(at), term: of },
           chain,
           configuration: { index: asIndex(at - 1), configuration: members },
           bytes: offset + data.length + after,
           checksum: sum,
         };
-        return { kind: "snapshotChunk", term: of, session, header, offset, data };
+        return { kind: "snapshotChunk", term: of, epoch, header, offset, data };
       },
     );
 }
 
-export function isChunkInShape(message: Extract<PeerMessage, { kind: "snapshotChunk" }>): boolean {
+export function isChunkWellFormed(message: Extract<PeerMessage, { kind: "snapshotChunk" }>): boolean {
   const { header, offset, data } = message;
-  const { boundary, configuration, bytes } = header;
+  const { lastIncluded, configuration, bytes } = header;
   const numbers = [
-    message.session,
-    boundary.term,
+    message.epoch,
+    lastIncluded.term,
     header.chain,
     configuration.index,
     header.checksum,
@@ -58,8 +58,8 @@ export function isChunkInShape(message: Extract<PeerMessage, { kind: "snapshotCh
   ];
   return (
     numbers.every((value) => Number.isSafeInteger(value) && value >= 0) &&
-    boundary.index >= Math.max(1, configuration.index) &&
-    boundary.term <= message.term &&
+    lastIncluded.index >= Math.max(1, configuration.index) &&
+    lastIncluded.term <= message.term &&
     configuration.configuration.voters.length > 0 &&
     offset + data.length <= bytes
   );

@@ -8,8 +8,8 @@ import {
   closeAll,
   closeCode,
   dialled,
+  dialOptions,
   failure,
-  forLong,
   listen,
   overTcp,
   rawConnection,
@@ -22,14 +22,14 @@ afterEach(closeAll);
 describe("a listener", () => {
   it("responds to plain HTTP requests with an error if it has no routes", async () => {
     const { port } = await listen();
-    for (const [path, status, sentence] of [
+    for (const [path, status, message] of [
       ["/", 426, /Connect with WebSocket/],
       ["/metrics", 404, /Not found/],
     ] as const) {
       const [response] = await once(get({ host: "127.0.0.1", port, path, agent: false }), "response");
       let body = "";
       for await (const part of response) body += part;
-      expect([response.statusCode, body]).toEqual([status, expect.stringMatching(sentence)]);
+      expect([response.statusCode, body]).toEqual([status, expect.stringMatching(message)]);
     }
   });
 
@@ -41,18 +41,18 @@ describe("a listener", () => {
   });
 
   it("responds to garbage with 400 and closes the connection", async () => {
-    const { port, judged } = await listen();
+    const { port, helloCount } = await listen();
     expect(await overTcp(port, "hello?\r\n\r\n")).toMatch(/^HTTP\/1.1 400 .*This is a Quorate node/s);
     expect(await overTcp(port, Uint8Array.of(0x16, 3, 1, 2, 0, 1, 0, 1, 0xfc, 3, 3))).toMatch(
       /^HTTP\/1.1 400 /,
     );
-    expect(judged()).toBe(0);
+    expect(helloCount()).toBe(0);
   });
 
   it("rejects oversized headers and closes the connection", async () => {
-    const { port, judged } = await listen();
+    const { port, helloCount } = await listen();
     expect(await overTcp(port, `GET / HTTP/1.1\r\nx: ${"y".repeat(20_000)}\r\n\r\n`)).toMatch(/^HTTP\/1.1 4/);
-    expect(judged()).toBe(0);
+    expect(helloCount()).toBe(0);
   });
 
   it("times out silent and slow handshakes", async () => {
@@ -65,20 +65,20 @@ describe("a listener", () => {
   });
 
   it("rejects an invalid hello before it reaches the node", async () => {
-    const { port, judged } = await listen();
+    const { port, helloCount } = await listen();
     const fields = Array.from({ length: 40 }, (_, i) => `x-quorate-f${i}: 1\r\n`).join("");
     const request = upgradeRequest.replace(/\r\n\r\n$/, `\r\n${fields}\r\n`);
     expect(await overTcp(port, request)).toMatch(
       /^HTTP\/1.1 400 .*x-quorate--refusal: HELLO.*at most 24 fields/s,
     );
-    expect(judged()).toBe(0);
+    expect(helloCount()).toBe(0);
   });
 
   it("refuses connections above maxConnections with BUSY", async () => {
     const { network, listener, accepted } = await listen({ maxConnections: 2 });
     const first = await dialled(network, listener.address);
     await dialled(network, listener.address);
-    const error = await failure(network.dial(listener.address, {}, forLong));
+    const error = await failure(network.dial(listener.address, {}, dialOptions));
     expect(error).toBeInstanceOf(ConnectionRefusedError);
     expect((error as ConnectionRefusedError).refusal).toMatchObject({
       code: "BUSY",

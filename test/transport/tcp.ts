@@ -2,9 +2,9 @@
 import { createHash } from "node:crypto";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import {
-  type Answer,
   type Channel,
   type DialOptions,
+  type HandshakeResult,
   type Listener,
   type Network,
   QuorateError,
@@ -13,7 +13,7 @@ import { type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transpo
 import { expect } from "vitest";
 import { deadline, until } from "./world.ts";
 
-export const forLong: DialOptions = { signal: new AbortController().signal, timeoutMs: 5_000 };
+export const dialOptions: DialOptions = { signal: new AbortController().signal, timeoutMs: 5_000 };
 export const secret = "correct horse battery staple";
 
 /** The cleanup functions that `closeAll` runs. */
@@ -30,12 +30,12 @@ export interface Side {
 }
 
 export function side(channel: Channel): Side {
-  const seen: Side = { channel, frames: [], ends: [] };
+  const events: Side = { channel, frames: [], ends: [] };
   channel.open({
-    frame: (bytes) => seen.frames.push(Uint8Array.from(bytes)),
-    closed: (cause, reason) => seen.ends.push({ cause, reason }),
+    frame: (bytes) => events.frames.push(Uint8Array.from(bytes)),
+    closed: (cause, reason) => events.ends.push({ cause, reason }),
   });
-  return seen;
+  return events;
 }
 
 export interface Port {
@@ -43,20 +43,20 @@ export interface Port {
   readonly listener: Listener;
   readonly accepted: Side[];
   readonly port: number;
-  readonly judged: () => number;
+  readonly helloCount: () => number;
 }
 
 export async function listen(
   options: WebSocketNetworkOptions = {},
   address = "ws://127.0.0.1:0",
-  judge: () => Answer | undefined = () => undefined,
+  admit: () => HandshakeResult | undefined = () => undefined,
 ): Promise<Port> {
   const network = websocketNetwork(options);
   const accepted: Side[] = [];
-  let judged = 0;
+  let helloCount = 0;
   const listener = await network.listen(address, () => {
-    judged += 1;
-    return judge() ?? { kind: "accept", hello: {}, opened: (channel) => accepted.push(side(channel)) };
+    helloCount += 1;
+    return admit() ?? { kind: "accept", hello: {}, opened: (channel) => accepted.push(side(channel)) };
   });
   open.push(() => listener.close());
   return {
@@ -64,12 +64,12 @@ export async function listen(
     listener,
     accepted,
     port: Number(listener.address.split(":").at(-1)),
-    judged: () => judged,
+    helloCount: () => helloCount,
   };
 }
 
 export async function dialled(network: Network, address: string): Promise<Side> {
-  const { channel } = await network.dial(address, { role: "test" }, forLong);
+  const { channel } = await network.dial(address, { role: "test" }, dialOptions);
   open.push(() => channel.close("the test is over"));
   return side(channel);
 }
@@ -133,7 +133,7 @@ export function closeCode(bytes: Buffer): number {
   return bytes[0] === 0x88 ? bytes.readUInt16BE(2) : -1;
 }
 
-export const never: Answer = { kind: "refuse", code: "NO", reason: "No." };
+export const never: HandshakeResult = { kind: "refuse", code: "NO", reason: "No." };
 
 export class WebSocketKey {
   readonly #key: string;
@@ -164,7 +164,7 @@ export async function server(serve: (socket: Socket) => void): Promise<number> {
 /** Forwards traffic until it is frozen or cut. `intercept` may replace the dialler's data. */
 export async function tcpProxy(
   to: number,
-  heard: (data: Buffer) => unknown = () => undefined,
+  intercept: (data: Buffer) => unknown = () => undefined,
 ): Promise<{ port: number; freeze: () => void; cut: () => void }> {
   let frozen = false;
   const pairs: [Socket, Socket][] = [];
@@ -172,7 +172,7 @@ export async function tcpProxy(
     const far = connect(to, "127.0.0.1");
     far.on("error", () => {});
     near.on("data", (data) => {
-      const changed = heard(data);
+      const changed = intercept(data);
       if (!frozen) far.write(changed instanceof Buffer ? changed : data);
     });
     far.on("data", (data) => !frozen && near.write(data));

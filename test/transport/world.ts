@@ -18,11 +18,11 @@ const deadlineMs = 10_000;
 /** Rejects if the promise does not settle in time. */
 export async function deadline<T>(promise: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
-  const tooLong = new Promise<never>((_, reject) => {
+  const timeout = new Promise<never>((_, reject) => {
     timer = setTimeout(() => reject(new Error(`not done after ${deadlineMs} ms`)), deadlineMs);
   });
   try {
-    return await Promise.race([promise, tooLong]);
+    return await Promise.race([promise, timeout]);
   } finally {
     clearTimeout(timer);
   }
@@ -48,7 +48,7 @@ export async function settle(): Promise<void> {
 
 export interface VirtualClock extends Clock {
   /** Advances time from timer to timer, and runs pending work after each. */
-  pass(durationMs: number): Promise<void>;
+  advance(durationMs: number): Promise<void>;
   readonly timers: number;
 }
 
@@ -66,7 +66,7 @@ export function virtualClock(): VirtualClock {
       };
     },
     defer: (fn) => void setImmediate(fn),
-    async pass(durationMs) {
+    async advance(durationMs) {
       const endMs = nowMs + durationMs;
       await settle();
       for (;;) {
@@ -117,35 +117,35 @@ export function member(node: string, incarnation = 1): MemberId {
 }
 
 /** The transport events that a node received, in order. */
-export interface Seen {
-  linked: MemberId[];
+export interface TransportEvents {
+  connected: MemberId[];
   received: { from: MemberId; sequence: number; messages: readonly PeerMessage[] }[];
   lost: { peer: MemberId; cause: CloseCause }[];
   refusedBy: { node: string; refusal: Refusal }[];
 }
 
 export interface NodeSide {
-  readonly seen: Seen;
+  readonly events: TransportEvents;
   readonly handlers: TransportHandlers;
 }
 
 export function nodeSide(hello: () => PeerHello, admit: (peer: PeerHello) => Refusal | undefined): NodeSide {
-  const seen: Seen = { linked: [], received: [], lost: [], refusedBy: [] };
+  const events: TransportEvents = { connected: [], received: [], lost: [], refusedBy: [] };
   return {
-    seen,
+    events,
     handlers: {
       hello,
       sequence: () => hello().sequence,
       admit,
-      linked: (peer) => void seen.linked.push(peer.member),
-      received: (from, sequence, messages) => void seen.received.push({ from, sequence, messages }),
-      unlinked: () => undefined,
-      lost: (peer, cause) => void seen.lost.push({ peer, cause }),
-      refusedBy: (node, refusal) => void seen.refusedBy.push({ node, refusal }),
+      connected: (peer) => void events.connected.push(peer.member),
+      received: (from, sequence, messages) => void events.received.push({ from, sequence, messages }),
+      disconnected: () => undefined,
+      lost: (peer, cause) => void events.lost.push({ peer, cause }),
+      refusedBy: (node, refusal) => void events.refusedBy.push({ node, refusal }),
     },
   };
 }
 
 export function heartbeat(token: number): PeerMessage {
-  return { kind: "heartbeat", term: asTerm(3), session: 1, commitIndex: 0 as never, token };
+  return { kind: "heartbeat", term: asTerm(3), epoch: 1, commitIndex: 0 as never, token };
 }

@@ -5,7 +5,7 @@ import {
   type IllegalVerdict,
   type Model,
   type Operation as ModelOperation,
-  unanswered,
+  noResponse,
 } from "@quorate/sim";
 import type { CheckResult } from "../history.ts";
 import { groupBy, illegalStep, type Operation, resultOf, step, type Violation } from "./operations.ts";
@@ -108,7 +108,7 @@ function explain<V, S, I, O>(
 ): Violation {
   const blocked = verdict.blocked as Call<I, O>;
   const order = verdict.longest.operations as readonly Call<I, O>[];
-  const apply = (state: S, call: Call<I, O>) => model.step(state, call.input, call.output ?? unanswered);
+  const apply = (state: S, call: Call<I, O>) => model.step(state, call.input, call.output ?? noResponse);
   // states[i] is the state before order[i].
   const states = [model.initial];
   for (const call of order) states.push(apply(states.at(-1) as S, call) as S);

@@ -38,9 +38,9 @@ export const quorate: Database<Cluster> = {
       dataDir: node.dataDir,
       electionTimeoutMs: { min: Math.floor(electionTimeoutMs / 2), max: electionTimeoutMs },
       // With frequent snapshots, faults also hit log compaction and snapshot transfers.
-      snapshots: { everyEntries: 500, keptEntries: 50 },
+      snapshots: { everyEntries: 500, trailingEntries: 50 },
       ...(joins
-        ? { [embedded ? "via" : "join"]: members.map(endpointOf), advertise: endpointOf(node) }
+        ? { [embedded ? "seeds" : "join"]: members.map(endpointOf), advertise: endpointOf(node) }
         : { peers: Object.fromEntries(members.map((member) => [member.id, endpointOf(member)])) }),
     };
     if (embedded) {

@@ -1,5 +1,5 @@
 /** The interface of a nemesis, and the ways to choose its targets. */
-import type { Chance } from "@quorate/sim";
+import type { DeterministicRandom } from "@quorate/sim";
 import { type Cluster, connect } from "quorate";
 import { endpointOf } from "../databases/quorate.ts";
 import type { Clients } from "../runner/clients.ts";
@@ -11,7 +11,7 @@ export interface Test extends RunContext {
 }
 
 export interface FaultContext extends Test {
-  readonly random: Chance;
+  readonly random: DeterministicRandom;
   /** How long the fault should last. */
   readonly durationMs: number;
 }

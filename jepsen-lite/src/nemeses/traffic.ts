@@ -2,7 +2,7 @@
 import { connect } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { crc32 } from "node:zlib";
-import type { Chance } from "@quorate/sim";
+import type { DeterministicRandom } from "@quorate/sim";
 import { type Cluster, QuorateError } from "quorate";
 import { WebSocket } from "ws";
 import { connectAdmin, idsOf, type Nemesis } from "./nemesis.ts";
@@ -11,11 +11,11 @@ function times<T>(length: number, make: (index: number) => T): T[] {
   return Array.from({ length }, (_, index) => make(index));
 }
 
-function randomBytes(random: Chance): Buffer {
+function randomBytes(random: DeterministicRandom): Buffer {
   return Buffer.from(times(random.between(1, 300), () => random.below(256)));
 }
 
-function malformedRequest(random: Chance): Buffer | string {
+function malformedRequest(random: DeterministicRandom): Buffer | string {
   if (random.happens(0.2)) return randomBytes(random);
   const upgrade = "Connection: Upgrade\r\nUpgrade: websocket";
   const method = random.pick(["GET", "GET", "GET", "POST", "CONNECT", "\0"]);
@@ -39,7 +39,7 @@ function malformedRequest(random: Chance): Buffer | string {
 }
 
 /** Most frames have a correct checksum, so that they reach the decoder. None is a valid request. */
-function malformedFrame(random: Chance): Buffer | string {
+function malformedFrame(random: DeterministicRandom): Buffer | string {
   const body = random.pick([
     Buffer.concat([Buffer.from([0x92, 0xc0]), randomBytes(random)]),
     // MessagePack: deeply nested arrays, an array of 2^32 - 1 items, and a request with fields of the wrong type.

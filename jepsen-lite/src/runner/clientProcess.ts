@@ -1,7 +1,7 @@
 /** A client process. It runs workers of every workload and sends their events to the runner. */
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
-import { chanceFrom } from "@quorate/sim";
+import { createRandom } from "@quorate/sim";
 import type { Database } from "../database.ts";
 import { databases } from "../databases/index.ts";
 import type { Completion, Invocation, Worker, Workload } from "../workload.ts";
@@ -35,7 +35,7 @@ async function open(workload: string, number: number): Promise<Slot> {
     client: await connect(),
     connect,
     worker: number,
-    random: chanceFrom(options.seed, `${workload} ${number}`),
+    random: createRandom(options.seed, `${workload} ${number}`),
     service: config.services[workload] ?? "",
     now,
     observe: (f, value) =>
@@ -67,7 +67,7 @@ async function perform({ workload, number, worker }: Slot, invocation: Invocatio
 }
 
 async function generate(slot: Slot): Promise<void> {
-  const random = chanceFrom(options.seed, `pauses ${slot.workload} ${slot.number}`);
+  const random = createRandom(options.seed, `pauses ${slot.workload} ${slot.number}`);
   while (active.includes(slot.workload)) {
     await perform(slot, slot.worker.next());
     await sleep(2 * random.fraction() * config.intervalMs);

@@ -20,7 +20,7 @@ export const mutants: Readonly<Record<string, Mutant>> = {
     options: { workload: ["set"], nemesis: ["power-loss"], time: 1 },
   },
   "no-read-quorum": {
-    patches: [["raft/dist/core/reads.js", "!hasQuorum(configurationOf(state.log), answered)", "false"]],
+    patches: [["raft/dist/core/reads.js", "!hasQuorum(configurationOf(state.log), hasEchoed)", "false"]],
     // A deposed leader serves stale reads until its election timeout expires, so a long timeout exposes more of them.
     options: { workload: ["register"], nemesis: ["partition-reset"], electionTimeout: 1_000, time: 15 },
   },

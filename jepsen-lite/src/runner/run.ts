@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { chanceFrom } from "@quorate/sim";
+import { createRandom } from "@quorate/sim";
 import type { Database } from "../database.ts";
 import { databases } from "../databases/index.ts";
 import type { History } from "../history.ts";
@@ -88,7 +88,7 @@ async function recover({ cluster, clients }: Test): Promise<void> {
 /** Runs the nemeses in shuffled rounds, until the time is up and each has had an effect. */
 async function injectFaults(test: Test, progress: Progress): Promise<void> {
   const { options, recorder } = test;
-  const random = chanceFrom(options.seed, "schedule");
+  const random = createRandom(options.seed, "schedule");
   const endTime = recorder.now() + options.time * 1_000;
   const attemptsLeft = new Map(options.nemesis.map((name) => [name, maxAttempts]));
   const isDue = (name: string): boolean => recorder.now() < endTime || (attemptsLeft.get(name) as number) > 0;
@@ -121,7 +121,7 @@ function canOverlap(first: string, second: string): boolean {
 async function injectFault(test: Test, nemesis: string, number: number): Promise<boolean> {
   const { recorder, options } = test;
   // Each fault has its own random stream, so that timing cannot change the choices of later faults.
-  const random = chanceFrom(options.seed, `fault ${number}`);
+  const random = createRandom(options.seed, `fault ${number}`);
   const event = { kind: "fault", nemesis, time: recorder.now() } as const;
   try {
     const fault = await nemesisNamed(nemesis).inject({

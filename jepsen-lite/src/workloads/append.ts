@@ -2,7 +2,7 @@
  * Transactions that read and append to lists, in the format of Elle's list-append test. Each transaction uses one
  * group of lists. If the group is linearizable as a single object, the transactions are strictly serializable.
  */
-import { appendListModel, type ListValue, unanswered } from "@quorate/sim";
+import { appendListModel, type ListValue, noResponse } from "@quorate/sim";
 import type { Cluster } from "quorate";
 import { checkLinearizable, RotatingKey, type Specification } from "../checkers/linearizable.ts";
 import { isOk, operationsOf } from "../checkers/operations.ts";
@@ -32,7 +32,7 @@ const specification: Specification<Action[], Lists, Action[], true> = {
       const lists = { ...before };
       for (const [f, key, value] of actions) {
         const state = lists[key] ?? list.initial;
-        if (f === "append") lists[key] = list.step(state, { kind: "append", value }, unanswered)!;
+        if (f === "append") lists[key] = list.step(state, { kind: "append", value }, noResponse)!;
         else if (value !== null && !list.step(state, { kind: "read" }, { kind: "list", values: value }))
           return undefined;
       }

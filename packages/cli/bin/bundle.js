@@ -1,6 +1,6 @@
 /**
- * Whether the bundle of the commands `node` and `cluster` was made of the sources as they are: in the project's own
- * checkout they may have been compiled since. The bundle of an installed package is always current.
+ * Checks whether the bundle is up to date. In a checkout, the sources may have been compiled after bundling.
+ * The bundle of an installed package is always up to date.
  */
 import { statSync } from "node:fs";
 

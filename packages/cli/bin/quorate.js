@@ -1,12 +1,11 @@
 #!/usr/bin/env node
-/** A cluster and its nodes start from the bundle where it is current, in half the time. All else runs as compiled. */
+/** `node` and `cluster` start from the bundle if it is up to date, which halves their startup time. */
 import { setFlagsFromString } from "node:v8";
 import { bundleIsCurrent } from "./bundle.js";
 
 /**
- * A node that follows for weeks leads from one moment to the next, and what a leader does is new to the engine then: it
- * would compile each function at its first call, while all writes wait. So a node's code is compiled when it is read,
- * and not thrown away for lack of use.
+ * A follower can become leader after weeks. V8 would then compile each leader function on its first call,
+ * while all writes wait. These flags compile the code at load time and keep unused bytecode.
  */
 if (process.argv[2] === "node") {
   setFlagsFromString("--no-lazy");

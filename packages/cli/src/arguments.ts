@@ -8,7 +8,7 @@ import { exitCodeMeanings } from "./exitCodes.ts";
 import { UsageError } from "./usageError.ts";
 
 /** Text for options that take a value, `true` for switches. */
-export type GivenOptions = Readonly<Partial<Record<OptionName, string | true>>>;
+export type ParsedOptions = Readonly<Partial<Record<OptionName, string | true>>>;
 
 export type Invocation =
   | { readonly kind: "help"; readonly text: string }
@@ -18,16 +18,16 @@ export type Invocation =
       readonly command: string;
       /** Starts with the name of the subcommand, if there is one. */
       readonly positionals: readonly string[];
-      readonly options: GivenOptions;
+      readonly options: ParsedOptions;
     };
 
-/** What decides how errors are told, also of words that cannot be read otherwise. */
-export interface Outline {
+/** The arguments that determine how errors are reported. They are available even if parsing fails. */
+export interface ErrorContext {
   readonly command: string | undefined;
   readonly json: boolean;
 }
 
-export function outlineOf(args: readonly string[]): Outline {
+export function errorContextOf(args: readonly string[]): ErrorContext {
   const tokens = tokensOf(args);
   const command = tokens.find((token) => token.kind === "positional");
   return {
@@ -148,11 +148,11 @@ function addCommand(
 }
 
 /** Returns an object that receives the options during parsing. */
-function addOptions(command: Command, spec: CommandSpec, args: readonly string[]): GivenOptions {
+function addOptions(command: Command, spec: CommandSpec, args: readonly string[]): ParsedOptions {
   const given: Partial<Record<OptionName, string | true>> = {};
   for (const name of spec.options ?? []) {
     const { value, about } = optionTable[name];
-    command.option(value ? `--${name} <${value}>` : `--${name}`, spec.abouts?.[name] ?? about);
+    command.option(value ? `--${name} <${value}>` : `--${name}`, spec.optionDescriptions?.[name] ?? about);
     command.on(`option:${name}`, (text?: string) => {
       if (name in given) command.error(`--${name} is given twice.`);
       // Both cases usually come from an unset shell variable.

@@ -87,7 +87,7 @@ export interface CommandSpec {
   readonly about: string;
   readonly options?: readonly OptionName[];
   /** Option descriptions that replace those in `optionTable`. */
-  readonly abouts?: Readonly<Partial<Record<OptionName, string>>>;
+  readonly optionDescriptions?: Readonly<Partial<Record<OptionName, string>>>;
   readonly notes?: string;
   /** Example arguments. A group shows the examples of its subcommands. */
   readonly example?: string;
@@ -103,7 +103,7 @@ export const commandTable: readonly CommandSpec[] = [
     options: ["nodes", "base-port", "data-dir", "ephemeral", "min-revision", "json", "no-table", "log-level"],
     example: "--nodes 5 --ephemeral",
     notes: "Crashed nodes restart, except after a storage fault. Press Ctrl-C to stop.",
-    abouts: { "data-dir": "data directory (default: quorate-data)" },
+    optionDescriptions: { "data-dir": "data directory (default: quorate-data)" },
   },
   {
     usage: "node",
@@ -326,7 +326,7 @@ export const commandTable: readonly CommandSpec[] = [
         about: "List sessions, oldest first",
         options: ["limit", ...connection],
         example: "--json",
-        abouts: { limit: "maximum count, 1 to 10000 (default: all)" },
+        optionDescriptions: { limit: "maximum count, 1 to 10000 (default: all)" },
       },
       {
         usage: "close <ID>",
@@ -355,7 +355,7 @@ export const commandTable: readonly CommandSpec[] = [
     ],
     example: "--seeds 1..20 --profile partitions",
     notes: "A failing schedule is saved as quorate-sim-SEED.json. Shrink it with --replay FILE --minimize.",
-    abouts: { nodes: "3, 5 or 7 (default: 5)" },
+    optionDescriptions: { nodes: "3, 5 or 7 (default: 5)" },
   },
   {
     usage: "demo <STORY>",

@@ -1,6 +1,6 @@
 /**
- * What the command's exit codes mean, and which error leads to which. Scripts rely on them: a code never changes its
- * meaning. Errors are recognised by their fields, so that no other package is loaded for it.
+ * Maps errors to exit codes. Scripts depend on the codes, so their meanings must not change. Errors are
+ * recognized by their fields to avoid loading other packages.
  */
 import type { ErrorCode, Outcome } from "@quorate/raft";
 import { UsageError } from "./usageError.ts";
@@ -58,11 +58,11 @@ const exitCodeOfError: Partial<Record<ErrorCode, number>> = {
   GRACE_PERIOD: exitCodes.unavailable,
   INVALID_ARGUMENT: exitCodes.usage,
   INVALID_OPTIONS: exitCodes.usage,
-  NEWER_VERSION: exitCodes.storageFault,
+  UNSUPPORTED_VERSION: exitCodes.storageFault,
   NOT_LEADER: exitCodes.unavailable,
   OVERLOADED: exitCodes.unavailable,
   REMOVED: exitCodes.removed,
-  PROPOSAL_LOST: exitCodes.unavailable,
+  PROPOSAL_DROPPED: exitCodes.unavailable,
   STALE_TERM: exitCodes.conflict,
   STORAGE_FAILED: exitCodes.storageFault,
   TRANSFER_FAILED: exitCodes.unavailable,
@@ -71,7 +71,7 @@ const exitCodeOfError: Partial<Record<ErrorCode, number>> = {
   UPGRADE_PENDING: exitCodes.unavailable,
 };
 
-/** The fields of a `QuorateError`, whichever copy of the class made it. */
+/** The fields of a `QuorateError` from any copy of the class. */
 export interface ErrorFields {
   readonly code: ErrorCode;
   readonly message: string;
@@ -85,7 +85,7 @@ export function quorateError(error: unknown): ErrorFields | undefined {
   return typeof error.code === "string" ? (error as Error & ErrorFields) : undefined;
 }
 
-/** An error that carries the exit code to end with. */
+/** An error with a specific exit code. */
 export class CommandFailure extends Error {
   readonly exitCode: number;
   readonly code: string;
@@ -122,34 +122,32 @@ export function outcomeOf(error: unknown): Outcome {
   return quorateError(error)?.outcome ?? (withoutEffect.includes(exitCodeOf(error)) ? "none" : "unknown");
 }
 
-/** Of a command that runs another one: all failures of its own are one code. */
+/** `lock` and `elect` use one code for their own failures, to distinguish them from the child's exit codes. */
 export function runnerExitCodeOf(error: unknown): number {
   return error instanceof CommandFailure ? error.exitCode : exitCodes.runnerFailed;
 }
 
-/** What to look at before a command whose outcome is unknown is given again. */
-const looks: Readonly<Record<string, string>> = {
-  put:
-    "read the key before you try again, or repeat it with --if-revision or --if-absent, which cannot take effect " +
-    "twice",
-  delete:
-    "read the key before you try again, or repeat it with --if-revision, which cannot take effect twice",
-  txn: "read its keys before you try again, or have it compare what it changes, so that it cannot take effect twice",
-  limits: "quorate limits shows what holds now",
-  member:
-    "look at quorate member list before you try again, or repeat it with --if-index, which cannot take effect twice",
-  node: "quorate member list shows whether this node was taken in; start it again, which asks for nothing twice",
-  transfer: "quorate status shows who leads now",
-  lease: "quorate lease show and list tell how it stands",
-  session: "quorate session list shows who is there still",
+/** Advice for each command after an unknown outcome. */
+const retryAdvice: Readonly<Record<string, string>> = {
+  put: "read the key before retrying, or use --if-revision or --if-absent so that the write cannot apply twice",
+  delete: "read the key before retrying, or use --if-revision so that the deletion cannot apply twice",
+  txn: "read its keys before retrying the transaction, or add a comparison so that it cannot apply twice",
+  limits: "run quorate limits to see the current limits",
+  member: "run quorate member list before retrying, or use --if-index so that the change cannot apply twice",
+  node: "run quorate member list to see whether this node joined. Restarting the node is safe",
+  transfer: "run quorate status to see the current leader",
+  lease: "run quorate lease show to see the current state",
+  session: "run quorate session list to see the open sessions",
 };
 
-/** One or two sentences for people. What is unknown is always called unknown. */
-export function sentenceOf(error: unknown, command = ""): string {
+/** Returns the error message, with advice if the outcome is unknown. */
+export function errorMessage(error: unknown, command = ""): string {
   const fields = quorateError(error);
   if (fields?.outcome === "unknown") {
-    const look = Object.hasOwn(looks, command) ? looks[command] : "look how it stands before you try again";
-    return `${fields.message} The outcome is unknown: ${look}.`;
+    const advice = Object.hasOwn(retryAdvice, command)
+      ? retryAdvice[command]
+      : "check the current state before retrying";
+    return `${fields.message} The outcome is unknown: ${advice}.`;
   }
   return error instanceof Error ? error.message : String(error);
 }

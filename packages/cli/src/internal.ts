@@ -1,7 +1,7 @@
-/** For the tests of this repository alone. */
-export { type GivenOptions, type Invocation, outlineOf, parseInvocation } from "./arguments.ts";
+/** Exports for this repository's tests. Not a public API. */
+export { errorContextOf, type Invocation, type ParsedOptions, parseInvocation } from "./arguments.ts";
 export { clusterOptions, nodeSpecs } from "./cluster/clusterOptions.ts";
-export { settleNodeCount } from "./cluster/clusterRecord.ts";
+export { resolveNodeCount } from "./cluster/clusterRecord.ts";
 export { expectFreePorts } from "./cluster/freePorts.ts";
 export { jsonReporter } from "./cluster/jsonReporter.ts";
 export { lineReporter, type ReporterOutput, readableLog } from "./cluster/lineReporter.ts";
@@ -26,19 +26,19 @@ export { valueFrom, writeCondition } from "./commands/putCommand.ts";
 export { statusAsJson, statusLines } from "./commands/statusCommand.ts";
 export { parseDescription } from "./commands/txnCommand.ts";
 export { commandTable, type OptionName, optionTable } from "./commandTable.ts";
-export { chapters, type Outcome as ChapterOutcome } from "./demo/billing/chapters.ts";
+export { type Outcome as ScenarioOutcome, scenarios } from "./demo/billing/chapters.ts";
 export { type TimelineEvent, timelineLines } from "./demo/billing/timeline.ts";
 export {
   CommandFailure,
+  errorMessage,
   exitCodeMeanings,
   exitCodeOf,
   exitCodes,
   outcomeOf,
-  sentenceOf,
 } from "./exitCodes.ts";
-export { type Holding, runGuarded } from "./lease/guardedChild.ts";
+export { type GuardedLease, runGuarded } from "./lease/guardedChild.ts";
 export { parseConfig, readConfigFile } from "./node/configFile.ts";
-export { collectOnOwnThread, collectorFlags, nodeExecArgv } from "./node/garbageCollection.ts";
+export { collectorFlags, nodeExecArgv, tuneGarbageCollector } from "./node/garbageCollection.ts";
 export { nodeEnvironment } from "./node/memoryAllocation.ts";
 export { summarize } from "./node/nodeCommand.ts";
 export { nodeLogger } from "./node/nodeLogger.ts";
@@ -50,7 +50,7 @@ export { failureLines } from "./sim/failureReport.ts";
 export { runSeeds } from "./sim/seedPool.ts";
 export type { SeedOutcome } from "./sim/seedRun.ts";
 export { listLines } from "./sim/simList.ts";
-export { requireOwnOperations, simOptions } from "./sim/simOptions.ts";
+export { requireBuiltInOperations, simOptions } from "./sim/simOptions.ts";
 export { SimTally } from "./sim/simTally.ts";
 export { textTable } from "./textTable.ts";
 export { UsageError } from "./usageError.ts";

@@ -1,20 +1,25 @@
 /**
- * The `quorate` command's first steps: words → invocation → the one command's file, loaded only now, for a node must
- * be up in a fraction of a second. Must import nothing else statically. All errors end here, as a sentence on
- * standard error and an exit code.
+ * The entry point of `quorate`. Commands must be imported lazily, so that a node starts quickly. Every error
+ * becomes a message on standard error and an exit code.
  */
 
 import { closeSync, fstatSync, readFileSync, writeFileSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
-import { type Invocation, type Outline, outlineOf, parseInvocation, requireUtf8 } from "./arguments.ts";
+import {
+  type ErrorContext,
+  errorContextOf,
+  type Invocation,
+  parseInvocation,
+  requireUtf8,
+} from "./arguments.ts";
 import {
   errorCodeOf,
+  errorMessage,
   exitCodeOf,
   exitCodes,
   outcomeOf,
   quorateError,
   runnerExitCodeOf,
-  sentenceOf,
 } from "./exitCodes.ts";
 
 async function run(invocation: Invocation): Promise<number> {
@@ -87,44 +92,44 @@ function readVersion(): string {
   return (JSON.parse(text) as { version: string }).version;
 }
 
-function report(error: unknown, { command, json }: Outline): void {
-  const sentence = sentenceOf(error, command);
+function report(error: unknown, { command, json }: ErrorContext): void {
+  const message = errorMessage(error, command);
   if (json) {
     const fields = quorateError(error);
     const code = errorCodeOf(error);
     const retryable = fields?.retryable ?? false;
     // A failed request of `elect` may follow a term in which the command ran.
     const outcome = command === "elect" && fields !== undefined ? "unknown" : outcomeOf(error);
-    process.stderr.write(`${JSON.stringify({ error: { code, message: sentence, retryable, outcome } })}\n`);
+    process.stderr.write(`${JSON.stringify({ error: { code, message: message, retryable, outcome } })}\n`);
     return;
   }
-  // A programming fault is worth its stack; what Quorate says of itself is not.
+  // Print a stack trace only for programming errors.
   const isFault = !(error instanceof Error) || /^(Type|Range|Reference|Syntax)Error$/.test(error.name);
-  process.stderr.write(`quorate: ${isFault && error instanceof Error ? error.stack : sentence}\n`);
+  process.stderr.write(`quorate: ${isFault && error instanceof Error ? error.stack : message}\n`);
 }
 
 async function main(args: readonly string[]): Promise<void> {
-  const outline = outlineOf(args);
-  if (outline.command === "node") showAs(["quorate", ...args]);
+  const errorContext = errorContextOf(args);
+  if (errorContext.command === "node") setProcessTitle(["quorate", ...args]);
   // This also covers the files of LevelDB. A user's command keeps the user's mask.
-  if (!runsCommand(outline)) process.umask(0o077);
+  if (!runsCommand(errorContext)) process.umask(0o077);
   process.once("exit", detachClosedTerminal);
-  // Who reads our output may go away (`| head`): no reason to fail.
-  process.stdout.on("error", endUnlessReaderLeft);
-  process.stderr.on("error", endUnlessReaderLeft);
-  // The library's timers keep no process alive: this one does, until the command has ended one way or the other.
+  // A closed pipe (`| head`) is not a failure.
+  process.stdout.on("error", onOutputError);
+  process.stderr.on("error", onOutputError);
+  // The library's timers do not keep the process alive, so this timer does until the command finishes.
   const alive = setInterval(() => {}, 60_000);
   try {
     requireUtf8(args);
     process.exitCode = await run(parseInvocation(args));
   } catch (error) {
-    process.exitCode = runsCommand(outline) ? runnerExitCodeOf(error) : exitCodeOf(error);
-    report(error, outline);
+    process.exitCode = runsCommand(errorContext) ? runnerExitCodeOf(error) : exitCodeOf(error);
+    report(error, errorContext);
   } finally {
     clearInterval(alive);
   }
   // A server must exit even if nobody reads its output or a part of it did not close in time.
-  if (outline.command === "node" || outline.command === "cluster") {
+  if (errorContext.command === "node" || errorContext.command === "cluster") {
     await (await import("./serverOutput.ts")).flushAndExit();
   }
 }
@@ -140,29 +145,29 @@ function detachClosedTerminal(): void {
   }
 }
 
-/** What runs another command keeps its own failures apart from that one's. */
-function runsCommand({ command }: Outline): boolean {
+/** Returns true for commands that pass on the exit code of a child process. */
+function runsCommand({ command }: ErrorContext): boolean {
   return command === "lock" || command === "elect";
 }
 
-/** `ps` then shows a node as what was typed, whatever started it. */
-function showAs(words: readonly string[]): void {
+/** Sets the command line that `ps` shows, regardless of how the node was started. */
+function setProcessTitle(words: readonly string[]): void {
   process.title = words.join(" ");
   try {
-    // The title also became the process's short name, blanks and all, which confuses readers of /proc/PID/stat.
+    // Setting the title also sets the short name. Spaces in that name confuse parsers of /proc/PID/stat.
     writeFileSync("/proc/self/comm", "quorate");
   } catch {
-    // There is no such file here, nor a short name to set right.
+    // This system has no /proc.
   }
 }
 
-/** A full disk, say: what was to be told is lost, and what was to be done may be done. */
-function endUnlessReaderLeft(error: NodeJS.ErrnoException): void {
+/** Exits after an output error such as a full disk. The command may already have taken effect. */
+function onOutputError(error: NodeJS.ErrnoException): void {
   if (error.code === "EPIPE" || error.code === "EIO") return;
   try {
-    writeSync(2, `quorate: The output cannot be written (${error.message}); what it tells of may be done.\n`);
+    writeSync(2, `quorate: Cannot write the output (${error.message}). The command may have taken effect.\n`);
   } catch {
-    // It is standard error that cannot be written, and the exit code is all that is left to tell by.
+    // Standard error is not writable, so only the exit code reports the failure.
   }
   process.exit(exitCodes.failed);
 }

@@ -1,21 +1,18 @@
-/**
- * Reads the values of options: numbers, durations, addresses, lists of peers. Each refuses with a sentence that names
- * the option, what was given and what would be right.
- */
+/** Parses option values. Each error names the option, the expected format and the actual value. */
 
 import { readFileSync } from "node:fs";
 import { maxStartRevision } from "@quorate/client/protocol";
-import type { GivenOptions } from "./arguments.ts";
+import type { ParsedOptions } from "./arguments.ts";
 import type { OptionName } from "./commandTable.ts";
 import { UsageError } from "./usageError.ts";
 
-export function textOption(options: GivenOptions, name: OptionName): string | undefined {
+export function textOption(options: ParsedOptions, name: OptionName): string | undefined {
   const value = options[name];
   return typeof value === "string" ? value : undefined;
 }
 
 export function integerOption(
-  options: GivenOptions,
+  options: ParsedOptions,
   name: OptionName,
   bounds: { readonly from: number; readonly to: number },
 ): number | undefined {
@@ -26,14 +23,14 @@ export function integerOption(
   throw new UsageError(`--${name} must be an integer from ${bounds.from} to ${bounds.to}, but is "${text}".`);
 }
 
-export function minRevisionOption(options: GivenOptions): number | undefined {
+export function minRevisionOption(options: ParsedOptions): number | undefined {
   return integerOption(options, "min-revision", { from: 0, to: maxStartRevision });
 }
 
 const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000 };
 
-/** `500ms`, `5s`, `1.5s`, `1m`; from 1 ms to an hour. */
-export function durationOption(options: GivenOptions, name: OptionName): number | undefined {
+/** Parses a duration such as `500ms`, `1.5s` or `1m` into milliseconds. The range is 1 ms to 1 hour. */
+export function durationOption(options: ParsedOptions, name: OptionName): number | undefined {
   const text = textOption(options, name);
   if (text === undefined) return undefined;
   const match = /^(\d+(?:\.\d+)?)(ms|s|m)$/.exec(text);
@@ -43,8 +40,8 @@ export function durationOption(options: GivenOptions, name: OptionName): number 
   throw new UsageError(`--${name} must be a time from 1ms to 60m such as 500ms, 5s or 1m, but is "${text}".`);
 }
 
-/** The address without a trailing slash; `where` names what it was given as. */
-export function checkAddress(text: string, where: string): string {
+/** Validates an address and removes any trailing slash. `source` names the option in errors. */
+export function checkAddress(text: string, source: string): string {
   let url: URL | undefined;
   try {
     url = new URL(text);
@@ -53,55 +50,59 @@ export function checkAddress(text: string, where: string): string {
   }
   const hasScheme = url?.protocol === "ws:" || url?.protocol === "wss:";
   const isBare = url?.pathname === "/" && url.search === "" && url.hash === "" && url.username === "";
-  // URL drops the scheme's default port; it must be written all the same, so that nobody listens at 80 by mistake.
+  // Require an explicit port to avoid using port 80 by mistake. Check the text, because URL drops default
+  // ports.
   if (url !== undefined && hasScheme && isBare && /:\d+\/?$/.test(text)) return text.replace(/\/$/, "");
-  throw new UsageError(`${where} must be ws://host:port or wss://host:port, but is "${text}".`);
+  throw new UsageError(`${source} must be ws://host:port or wss://host:port, but is "${text}".`);
 }
 
 /** Parses comma-separated addresses. If `scheme` is given, a bare `host:port` uses it. */
-export function parseEndpoints(text: string, where: string, scheme?: string): readonly string[] {
+export function parseEndpoints(text: string, source: string, scheme?: string): readonly string[] {
   const endpoints = text
     .split(",")
     .map((part) => part.trim())
     .filter((part) => part !== "")
-    .map((part) => checkAddress(scheme && /^[^/]+:\d+$/.test(part) ? `${scheme}://${part}` : part, where));
-  if (endpoints.length === 0) throw new UsageError(`${where} is empty: give ws://host:port,… .`);
+    .map((part) => checkAddress(scheme && /^[^/]+:\d+$/.test(part) ? `${scheme}://${part}` : part, source));
+  if (endpoints.length === 0)
+    throw new UsageError(`${source} is empty. Specify at least one ws://host:port address.`);
   return endpoints;
 }
 
-/** `a=ws://h:p,b=ws://h:p` */
-export function parsePeers(text: string, where: string): Readonly<Record<string, string>> {
+/** Parses `a=ws://host:port,b=ws://host:port`. */
+export function parsePeers(text: string, source: string): Readonly<Record<string, string>> {
   const peers: Record<string, string> = {};
   for (const part of text.split(",").map((piece) => piece.trim())) {
     const equals = part.indexOf("=");
-    if (equals < 1) throw new UsageError(`${where} must be a=ws://host:port,b=… , but has "${part}" in it.`);
+    if (equals < 1)
+      throw new UsageError(
+        `${source} must have the form a=ws://host:port,b=ws://host:port, but contains "${part}".`,
+      );
     const id = part.slice(0, equals).trim();
-    if (Object.hasOwn(peers, id)) throw new UsageError(`${where} names the node ${id} twice.`);
-    peers[id] = checkAddress(part.slice(equals + 1).trim(), `${where}, at node ${id},`);
+    if (Object.hasOwn(peers, id)) throw new UsageError(`${source} names the node ${id} twice.`);
+    peers[id] = checkAddress(part.slice(equals + 1).trim(), `The address of node ${id} in ${source}`);
   }
   return peers;
 }
 
-/** The text of a file that an option names. */
-export function readOptionFile(path: string, where: string): string {
+export function readOptionFile(path: string, source: string): string {
   try {
     return readFileSync(path, "utf8");
   } catch (error) {
-    throw new UsageError(`${where}: cannot read ${path} (${(error as Error).message}).`);
+    throw new UsageError(`${source}: cannot read ${path} (${(error as Error).message}).`);
   }
 }
 
-/** The secret of `file`, without the line break at its end; else that of the environment. */
+/** Reads the secret from `file`, without the trailing newline. Defaults to `QUORATE_SECRET`. */
 export function readSecret(
   file: string | undefined,
   environment: NodeJS.ProcessEnv,
-  where: string,
+  source: string,
 ): string | undefined {
   if (file === undefined) {
     const secret = environment.QUORATE_SECRET;
     return secret === undefined || secret === "" ? undefined : secret;
   }
-  const secret = readOptionFile(file, where).replace(/\r?\n$/, "");
-  if (secret === "") throw new UsageError(`${where}: ${file} is empty; it must hold the shared secret.`);
+  const secret = readOptionFile(file, source).replace(/\r?\n$/, "");
+  if (secret === "") throw new UsageError(`${source}: ${file} is empty; it must hold the shared secret.`);
   return secret;
 }

@@ -1,6 +1,4 @@
-/** Rows of words under a header, in columns as wide as they must be. Pure. */
-
-/** No line is longer than `width`; nothing follows the last word of a line. */
+/** Aligns rows in columns. Lines are truncated to `width` and have no trailing spaces. */
 export function textTable(
   header: readonly string[],
   rows: readonly (readonly string[])[],

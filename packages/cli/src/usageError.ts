@@ -1,4 +1,4 @@
-/** A command that was typed wrongly: exit code 2. The message says what is wrong and what would be right. */
+/** Invalid command-line usage (exit code 2). */
 export class UsageError extends Error {
   constructor(message: string) {
     super(message);

@@ -1,19 +1,19 @@
 import type { Cancel, Clock } from "@quorate/raft";
 
-export interface TurnOptions<Answer> {
+export interface HedgeOptions<Result> {
   readonly clock: Clock;
   readonly candidates: readonly string[];
   /** Number of candidates to try in parallel at the start. Default: 1. */
-  readonly together?: number;
+  readonly parallel?: number;
   /** How long to wait for an endpoint before also trying the next one. */
   readonly staggerMs: number;
   /** Overall time limit. Requests in flight are not cancelled, so a later round can reuse them. */
   readonly limitMs: number;
   /** Must not reject. */
-  readonly ask: (endpoint: string) => Promise<Answer>;
-  readonly isGood: (answer: Answer) => boolean;
+  readonly send: (endpoint: string) => Promise<Result>;
+  readonly accept: (response: Result) => boolean;
   /** Returns the endpoint that a response redirects to. That endpoint is tried next. */
-  readonly hintOf?: (answer: Answer) => string | undefined;
+  readonly hintOf?: (response: Result) => string | undefined;
 }
 
 /**
@@ -22,22 +22,22 @@ export interface TurnOptions<Answer> {
  * The next endpoint is tried only if an earlier one fails or is slow. This avoids both waiting for a dead
  * node and contacting every node.
  */
-export function askInTurn<Answer>(options: TurnOptions<Answer>): Promise<Answer | undefined> {
-  const { clock, ask, isGood, staggerMs, limitMs, together = 1 } = options;
+export function hedge<Result>(options: HedgeOptions<Result>): Promise<Result | undefined> {
+  const { clock, send, accept, staggerMs, limitMs, parallel = 1 } = options;
   const waiting = [...options.candidates];
-  const asked = new Set<string>();
-  let underWay = 0;
+  const tried = new Set<string>();
+  let inFlight = 0;
   let isOver = false;
   let cancelStagger: Cancel | undefined;
 
   return new Promise((resolve) => {
     const cancelLimit = clock.after(limitMs, () => finish(undefined));
 
-    function finish(answer: Answer | undefined): void {
+    function finish(response: Result | undefined): void {
       isOver = true;
       cancelLimit();
       cancelStagger?.();
-      resolve(answer);
+      resolve(response);
     }
 
     function next(): void {
@@ -45,36 +45,36 @@ export function askInTurn<Answer>(options: TurnOptions<Answer>): Promise<Answer 
       cancelStagger = undefined;
       const endpoint = waiting.shift();
       if (endpoint !== undefined) start(endpoint);
-      else if (underWay === 0) finish(undefined);
+      else if (inFlight === 0) finish(undefined);
     }
 
     function start(endpoint: string): void {
-      if (asked.has(endpoint)) {
+      if (tried.has(endpoint)) {
         next();
         return;
       }
-      asked.add(endpoint);
-      underWay += 1;
-      void ask(endpoint).then((answer) => answered(answer));
+      tried.add(endpoint);
+      inFlight += 1;
+      void send(endpoint).then((response) => onResponse(response));
       if (waiting.length > 0) {
         cancelStagger?.();
         cancelStagger = clock.after(staggerMs, next);
       }
     }
 
-    function answered(answer: Answer): void {
-      underWay -= 1;
+    function onResponse(response: Result): void {
+      inFlight -= 1;
       if (isOver) return;
-      if (isGood(answer)) {
-        finish(answer);
+      if (accept(response)) {
+        finish(response);
         return;
       }
-      const hint = options.hintOf?.(answer);
-      if (hint !== undefined && !asked.has(hint)) waiting.unshift(hint);
+      const hint = options.hintOf?.(response);
+      if (hint !== undefined && !tried.has(hint)) waiting.unshift(hint);
       next();
     }
 
     next();
-    for (let more = together - 1; more > 0 && waiting.length > 0; more -= 1) next();
+    for (let more = parallel - 1; more > 0 && waiting.length > 0; more -= 1) next();
   });
 }

@@ -8,7 +8,7 @@ import { type ErrorCode, errorCodes, type Outcome, QuorateError } from "@quorate
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { Attempt, Connection } from "./connection.ts";
 import { clusterChanged } from "./historyErrors.ts";
-import { type Patience, pause } from "./patience.ts";
+import { type CallContext, pause } from "./patience.ts";
 import type { Failure, RequestBody, ResponseBody } from "./protocol/index.ts";
 import type { Router, Target } from "./router.ts";
 import { type RequestCounter, RequestCounts } from "./seen/requestCounts.ts";
@@ -28,10 +28,10 @@ export interface CallPolicy {
   readonly clusterId?: string | undefined;
 }
 
-export type Answer = Exclude<ResponseBody, { readonly kind: "failed" }>;
+export type SuccessBody = Exclude<ResponseBody, { readonly kind: "failed" }>;
 
-export interface Answered {
-  readonly body: Answer;
+export interface CallResult {
+  readonly body: SuccessBody;
   /** True if an earlier attempt got no response and may have been executed. */
   readonly earlierUnanswered: boolean;
   /** A lower bound for the send time of the successful attempt, in `bootMs`. */
@@ -40,12 +40,16 @@ export interface Answered {
   readonly clusterId: string;
 }
 
-const lookAtKey = "read the key to check";
+const defaultAdvice = "read the key to check";
 /** Transient errors that are retried on the same node. */
-const passing: ReadonlySet<string> = new Set(["OVERLOADED", "CHANGE_REFUSED", "UPGRADE_PENDING"]);
-const pauses: BackoffOptions = { firstMs: 10, factor: 2, capMs: 500 };
+const transientCodes: ReadonlySet<string> = new Set([
+  "OVERLOADED",
+  "MEMBERSHIP_CHANGE_REJECTED",
+  "UPGRADE_PENDING",
+]);
+const backoff: BackoffOptions = { firstMs: 10, factor: 2, capMs: 500 };
 
-export class Caller {
+export class Retrier {
   readonly counts: RequestCounts = new RequestCounts();
   readonly #router: Router;
 
@@ -58,62 +62,62 @@ export class Caller {
     return this.#router.clusterId;
   }
 
-  async call(body: RequestBody, policy: CallPolicy, patience: Patience): Promise<Answered> {
+  async call(body: RequestBody, policy: CallPolicy, context: CallContext): Promise<CallResult> {
     const { clock } = this.#router;
     const counter = this.counts.of(body);
-    if (counter === undefined) return this.#untilAnswered(body, policy, patience, undefined);
+    if (counter === undefined) return this.#retryLoop(body, policy, context, undefined);
     const startMs = clock.nowMs();
-    counter.underWay += 1;
+    counter.inFlight += 1;
     try {
-      const answered = await this.#untilAnswered(body, policy, patience, counter);
-      counter.note(clock.nowMs() - startMs);
-      return answered;
+      const reply = await this.#retryLoop(body, policy, context, counter);
+      counter.record(clock.nowMs() - startMs);
+      return reply;
     } catch (error) {
       this.counts.failed(counter, error instanceof QuorateError ? error.code : "INTERNAL");
       throw error;
     } finally {
-      counter.underWay -= 1;
+      counter.inFlight -= 1;
     }
   }
 
-  async #untilAnswered(
+  async #retryLoop(
     body: RequestBody,
     policy: CallPolicy,
-    patience: Patience,
+    context: CallContext,
     counter: RequestCounter | undefined,
-  ): Promise<Answered> {
+  ): Promise<CallResult> {
     const { target } = policy;
     let { clusterId } = policy;
     let unanswered = false;
     /** The latest transient error. */
-    let refusal: Failure | undefined;
+    let lastFailure: Failure | undefined;
     for (let tries = 0; ; tries += 1) {
       if (tries > 1) {
         const { clock, random } = this.#router;
-        await pause(clock, backoffMs(random, pauses, tries - 2), patience);
+        await pause(clock, backoffMs(random, backoff, tries - 2), context);
       }
-      const connection = await this.#pick(target, patience, unanswered && policy.hasEffect);
-      if (connection === undefined) throw this.#endedWith(refusal, patience, policy, unanswered);
+      const connection = await this.#pick(target, context, unanswered && policy.hasEffect);
+      if (connection === undefined) throw this.#finalError(lastFailure, context, policy, unanswered);
       requireCluster(clusterId, connection, unanswered && policy.hasEffect);
-      requireCluster(patience.clusterId, connection, unanswered && policy.hasEffect);
+      requireCluster(context.clusterId, connection, unanswered && policy.hasEffect);
       if (tries > 0 && counter !== undefined) counter.retries += 1;
-      const sentMs = this.#router.recentBoot.readMs();
-      const attempt = await connection.request(body, patience);
+      const sentMs = this.#router.coarseClock.readMs();
+      const attempt = await connection.request(body, context);
       if (attempt.kind === "answered" && attempt.body.kind !== "failed") {
         this.#router.servedBy(connection);
         return { body: attempt.body, earlierUnanswered: unanswered, sentMs, clusterId: connection.clusterId };
       }
-      const failure = this.#learn(attempt, target, connection);
+      const failure = this.#handleFailure(attempt, target, connection);
       if (failure.code === "NOT_LEADER" && counter !== undefined) counter.redirects += 1;
       unanswered ||= failure.outcome === "unknown";
-      if (passing.has(failure.code)) refusal = failure;
+      if (transientCodes.has(failure.code)) lastFailure = failure;
       // A cancelled attempt must not hide the previous error.
-      else if (patience.ended === undefined) refusal = undefined;
+      else if (context.ended === undefined) lastFailure = undefined;
       const outcome = unanswered && policy.hasEffect ? "unknown" : "none";
       // Only the cluster that may have executed the request can recognize a duplicate.
       if (outcome === "unknown") clusterId = connection.clusterId;
       // The next iteration throws the error that matches the cancel reason.
-      if (patience.ended !== undefined) continue;
+      if (context.ended !== undefined) continue;
       // An upgrade can take a long time, so the caller decides whether to wait for it.
       if (!failure.retryable || failure.code === "UPGRADE_PENDING")
         throw errorOf(failure, outcome, policy.advice);
@@ -121,9 +125,9 @@ export class Caller {
     }
   }
 
-  async #pick(target: Target, patience: Patience, isUnknown: boolean): Promise<Connection | undefined> {
+  async #pick(target: Target, context: CallContext, isUnknown: boolean): Promise<Connection | undefined> {
     try {
-      return await this.#router.pick(target, patience);
+      return await this.#router.pick(target, context);
     } catch (error) {
       if (!isUnknown || !(error instanceof QuorateError)) throw error;
       throw new QuorateError(error.code, error.message, { outcome: "unknown", cause: error });
@@ -131,12 +135,12 @@ export class Caller {
   }
 
   /** Converts an unsuccessful attempt to a failure, and reports an unsuitable node to the router. */
-  #learn(attempt: Attempt, target: Target, connection: Connection): Failure {
+  #handleFailure(attempt: Attempt, target: Target, connection: Connection): Failure {
     if (attempt.kind === "answered") {
       if (attempt.body.kind !== "failed") throw new Error("Expected a failure response.");
       const { failure } = attempt.body;
-      if (!passing.has(failure.code) && failure.retryable) {
-        this.#router.blame(target, connection, failure.message, failure.leaderEndpoint);
+      if (!transientCodes.has(failure.code) && failure.retryable) {
+        this.#router.reportFailure(target, connection, failure.message, failure.leaderEndpoint);
       }
       return failure;
     }
@@ -150,40 +154,42 @@ export class Caller {
   }
 
   /** Returns the error for a cancelled call. A timeout reports the latest transient error, which explains it. */
-  #endedWith(
-    refusal: Failure | undefined,
-    patience: Patience,
-    { hasEffect, advice }: CallPolicy,
+  #finalError(
+    lastFailure: Failure | undefined,
+    context: CallContext,
+    { hasEffect, advice: hint }: CallPolicy,
     unanswered: boolean,
   ): QuorateError {
     const isUnknown = unanswered && hasEffect;
-    const { ended } = patience;
-    if (ended?.kind !== "timedOut" || refusal === undefined) return this.ended(patience, isUnknown, advice);
-    const asked = ` The request was retried for ${ended.timeoutMs} ms.`;
-    if (!isUnknown) return errorOf({ ...refusal, message: refusal.message + asked }, "none");
-    const { code, message, outcome, retryable } = this.ended(patience, true, advice);
-    return new QuorateError(code, `${message} Last error: ${refusal.message}`, { outcome, retryable });
+    const { ended } = context;
+    if (ended?.kind !== "timedOut" || lastFailure === undefined) return this.ended(context, isUnknown, hint);
+    const detail = ` The request was retried for ${ended.timeoutMs} ms.`;
+    if (!isUnknown) return errorOf({ ...lastFailure, message: lastFailure.message + detail }, "none");
+    const { code, message, outcome, retryable } = this.ended(context, true, hint);
+    return new QuorateError(code, `${message} Last error: ${lastFailure.message}`, { outcome, retryable });
   }
 
   /** Returns the error that matches the cancel reason of the context. */
-  ended(patience: Patience, isUnknown: boolean, look: string = lookAtKey): QuorateError {
+  ended(context: CallContext, isUnknown: boolean, advice: string = defaultAdvice): QuorateError {
     const outcome: Outcome = isUnknown ? "unknown" : "none";
-    const advice = isUnknown ? ` The request may have taken effect: ${look}.` : "";
-    const { ended } = patience;
+    const hint = isUnknown ? ` The request may have taken effect: ${advice}.` : "";
+    const { ended } = context;
     switch (ended?.kind) {
       case "aborted":
-        return new QuorateError("ABORTED", `The request was aborted.${advice}`, {
+        return new QuorateError("ABORTED", `The request was aborted.${hint}`, {
           outcome,
           cause: ended.reason,
         });
       case "timedOut":
         return new QuorateError(
           "TIMED_OUT",
-          `Timed out after ${ended.timeoutMs} ms.${advice} Endpoints: ${this.#router.book.report()}.`,
+          `Timed out after ${ended.timeoutMs} ms.${hint} Endpoints: ${this.#router.endpointSet.report()}.`,
           { outcome, retryable: true },
         );
       default:
-        return new QuorateError("CLOSED", `${ended?.reason ?? "The request was cancelled."}${advice}`, { outcome });
+        return new QuorateError("CLOSED", `${ended?.reason ?? "The request was cancelled."}${hint}`, {
+          outcome,
+        });
     }
   }
 }
@@ -199,15 +205,15 @@ function mayRunTwice({ code, outcome }: Failure): boolean {
 }
 
 /** Returns the error for a response of the wrong kind, which indicates a faulty or incompatible node. */
-export function senseless(asked: string, answer: Answer, outcome: Outcome): QuorateError {
-  const sentence = `Unexpected response "${answer.kind}" to ${asked}.`;
-  return new QuorateError("REFUSED", sentence, { outcome });
+export function unexpectedResponse(detail: string, response: SuccessBody, outcome: Outcome): QuorateError {
+  const message = `Unexpected response "${response.kind}" to ${detail}.`;
+  return new QuorateError("REFUSED", message, { outcome });
 }
 
 /** Converts a failure response to an error. Unknown codes become `REFUSED`. */
-export function errorOf(failure: Failure, outcome: Outcome, look: string = lookAtKey): QuorateError {
+export function errorOf(failure: Failure, outcome: Outcome, advice: string = defaultAdvice): QuorateError {
   const isKnown = (errorCodes as readonly string[]).includes(failure.code);
   const code: ErrorCode = isKnown ? (failure.code as ErrorCode) : "REFUSED";
-  const advice = outcome === "unknown" ? ` The request may have taken effect: ${look}.` : "";
-  return new QuorateError(code, `${failure.message}${advice}`, { outcome, retryable: failure.retryable });
+  const hint = outcome === "unknown" ? ` The request may have taken effect: ${advice}.` : "";
+  return new QuorateError(code, `${failure.message}${hint}`, { outcome, retryable: failure.retryable });
 }

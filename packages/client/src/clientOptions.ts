@@ -27,9 +27,7 @@ const maxEndpoints = 64;
 export function resolveClientOptions(options: ClientOptions): ResolvedClientOptions {
   const { endpoints, requestTimeoutMs = 5_000, sessionTtlMs = defaultSessionTtlMs, session = true } = options;
   if (!Array.isArray(endpoints) || endpoints.length < 1 || endpoints.length > maxEndpoints) {
-    throw invalid(
-      `endpoints must list 1 to ${maxEndpoints} node addresses, such as ws://127.0.0.1:7101`,
-    );
+    throw invalid(`endpoints must list 1 to ${maxEndpoints} node addresses, such as ws://127.0.0.1:7101`);
   }
   for (const endpoint of endpoints) {
     if (!/^wss?:\/\/[^\s/?#]+\/?$/.test(endpoint)) {
@@ -39,9 +37,7 @@ export function resolveClientOptions(options: ClientOptions): ResolvedClientOpti
     }
   }
   if (!(requestTimeoutMs >= 1 && requestTimeoutMs <= maxRequestTimeoutMs)) {
-    throw invalid(
-      `requestTimeoutMs is ${requestTimeoutMs}; it must be from 1 to ${maxRequestTimeoutMs} ms`,
-    );
+    throw invalid(`requestTimeoutMs is ${requestTimeoutMs}; it must be from 1 to ${maxRequestTimeoutMs} ms`);
   }
   if (!isFiniteTtl(sessionTtlMs)) {
     throw invalid(`sessionTtlMs is ${sessionTtlMs}; it must be an integer from 1 to ${maxSessionTtlMs} ms`);
@@ -50,6 +46,6 @@ export function resolveClientOptions(options: ClientOptions): ResolvedClientOpti
   return Object.freeze({ endpoints: Object.freeze(trimmed), requestTimeoutMs, sessionTtlMs, session });
 }
 
-function invalid(sentence: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", `${sentence}.`);
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_OPTIONS", `${message}.`);
 }

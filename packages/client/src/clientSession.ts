@@ -7,16 +7,16 @@
  */
 import { type Logger, QuorateError } from "@quorate/raft";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
-import type { Caller, CallPolicy } from "./caller.ts";
-import { certainMs } from "./leaseDeadline.ts";
-import { Patience, pause } from "./patience.ts";
+import type { CallPolicy, Retrier } from "./caller.ts";
+import { guaranteedMs } from "./leaseDeadline.ts";
+import { CallContext, pause } from "./patience.ts";
 import {
-  answerBytes,
   type Command,
   encodeProposal,
   type LeaseSet,
   type Origin,
   type RequestBody,
+  resultBytes,
   type SessionLease,
 } from "./protocol/index.ts";
 import { type Renewable, type Renewals, renewing } from "./renewals.ts";
@@ -25,7 +25,7 @@ import { SequenceWindow } from "./sequenceWindow.ts";
 import { type Executed, executedOf } from "./writer.ts";
 
 export interface SessionPorts {
-  readonly caller: Caller;
+  readonly retrier: Retrier;
   readonly router: Router;
   readonly logger: Logger;
   readonly renewals: Renewals;
@@ -38,7 +38,7 @@ export interface ClientSessionOptions {
   /** The cluster that opened the session. Another cluster may use the same session id for another client. */
   readonly clusterId: string;
   readonly ttlMs: number;
-  readonly renewEveryMs: number;
+  readonly renewIntervalMs: number;
   readonly requestTimeoutMs: number;
   /** Maximum number of commands that may wait for a sequence number. */
   readonly maxWaiting: number;
@@ -54,7 +54,7 @@ export interface ClientSessionOptions {
 }
 
 /** Receives updates about one acquire, which is identified by its sequence number. */
-export interface SessionMember {
+export interface LeaseSubscriber {
   /** Reports the latest state. `lease` is undefined if the session has no entry for this acquire. */
   changed(lease: SessionLease | undefined): void;
   /** Reports that a renewal sent at `sentMs` (`bootMs`) was confirmed and included this lease. */
@@ -63,19 +63,19 @@ export interface SessionMember {
 }
 
 /** Advice for resolving an unknown outcome, for commands that do not write a key. */
-const looks: Readonly<Partial<Record<Command["kind"], string>>> = {
+const adviceByCommand: Readonly<Partial<Record<Command["kind"], string>>> = {
   acquireLease: "the acquire is being cancelled in the background",
   claimLease: "the acquire is being cancelled in the background",
-  describeLease: "read the lease to check",
+  updateLease: "read the lease to check",
   breakLease: "read the lease to check",
   requestHandover: "read the lease to check",
 };
-const lookAtKey = "read the key to check";
+const defaultAdvice = "read the key to check";
 /** Timeout of one long poll for lease changes. The next renewal reports any change that a poll misses. */
-const waitMs = 120_000;
+const pollTimeoutMs = 120_000;
 /** An idle session leaves at most this many bytes of responses stored in the cluster. */
-const maxIdleAnswerBytes = 16_384;
-const pauses: BackoffOptions = { firstMs: 50, factor: 2, capMs: 1_000 };
+const maxIdleResponseBytes = 16_384;
+const backoff: BackoffOptions = { firstMs: 50, factor: 2, capMs: 1_000 };
 
 export class ClientSession implements Renewable {
   readonly id: number;
@@ -84,11 +84,11 @@ export class ClientSession implements Renewable {
   hasEnded = false;
   readonly #ports: SessionPorts;
   readonly #renewing: CallPolicy;
-  readonly #members: Map<number, SessionMember> = new Map();
+  readonly #subscribers: Map<number, LeaseSubscriber> = new Map();
   /** The session's background calls. */
-  readonly #own: Set<Patience> = new Set();
+  readonly #background: Set<CallContext> = new Set();
   #set: LeaseSet = { version: 0, leases: [] };
-  #following: Patience | undefined;
+  #pollContext: CallContext | undefined;
   #isClosing = false;
   #closing: Promise<void> | undefined;
   /** True once the client has stopped trying to send `closeSession`. */
@@ -112,7 +112,7 @@ export class ClientSession implements Renewable {
     return this.#set;
   }
 
-  get isEndless(): boolean {
+  get hasInfiniteTtl(): boolean {
     return this.options.ttlMs === Number.POSITIVE_INFINITY;
   }
 
@@ -120,16 +120,16 @@ export class ClientSession implements Renewable {
   get remainingMs(): number {
     const { clock } = this.#ports.router;
     if (this.hasEnded) return 0;
-    return Math.max(0, this.#confirmedMs + certainMs(this.options.ttlMs, clock) - clock.bootMs());
+    return Math.max(0, this.#confirmedMs + guaranteedMs(this.options.ttlMs, clock) - clock.bootMs());
   }
 
   /**
    * Sends a command with a sequence number from `window`. Retries while the server has no space to store the
    * result. Rejects if no result arrives.
    */
-  async send(sequence: number, command: Command, patience: Patience): Promise<Executed> {
-    const { caller, router } = this.#ports;
-    const advice = looks[command.kind] ?? lookAtKey;
+  async send(sequence: number, command: Command, context: CallContext): Promise<Executed> {
+    const { retrier, router } = this.#ports;
+    const advice = adviceByCommand[command.kind] ?? defaultAdvice;
     // Safe to resend, because the server deduplicates by sequence number.
     const repeatable: CallPolicy = { ...this.#renewing, hasEffect: true, advice };
     for (let tries = 0, unanswered = false; ; tries += 1) {
@@ -137,19 +137,19 @@ export class ClientSession implements Renewable {
       const { ackedBelow } = this.window;
       const origin: Origin = { kind: "session", session: this.id, sequence, ackedBelow };
       const proposal = encodeProposal({ origin, command });
-      const executed = await caller
-        .call({ kind: "execute", proposal }, repeatable, patience)
+      const executed = await retrier
+        .call({ kind: "execute", proposal }, repeatable, context)
         .then(executedOf, (error: unknown) => this.#endedWithCluster(error));
       unanswered ||= executed.earlierUnanswered;
       if (sequence === ackedBelow) this.#unacknowledgedBytes = 0;
-      this.#unacknowledgedBytes += answerBytes(executed.result);
+      this.#unacknowledgedBytes += resultBytes(executed.result);
       const { kind } = executed.result;
-      if (kind !== "answersFull" && kind !== "beyondWindow")
+      if (kind !== "responsesFull" && kind !== "beyondWindow")
         return { ...executed, earlierUnanswered: unanswered };
-      await pause(router.clock, backoffMs(router.random, pauses, tries), patience);
-      if (patience.ended !== undefined) {
-        const roomless = `the session had no space to store the response; ${advice}`;
-        throw caller.ended(patience, unanswered, roomless);
+      await pause(router.clock, backoffMs(router.random, backoff, tries), context);
+      if (context.ended !== undefined) {
+        const message = `the session had no space to store the response; ${advice}`;
+        throw retrier.ended(context, unanswered, message);
       }
     }
   }
@@ -165,18 +165,19 @@ export class ClientSession implements Renewable {
   }
 
   /** Executes a command. Returns undefined if the session ended and the command definitely had no effect. */
-  async execute(command: Command, patience: Patience): Promise<Executed | undefined> {
-    const sequence = await this.window.take(patience);
-    if (sequence === undefined) throw this.#ports.caller.ended(patience, false);
+  async execute(command: Command, context: CallContext): Promise<Executed | undefined> {
+    const sequence = await this.window.take(context);
+    if (sequence === undefined) throw this.#ports.retrier.ended(context, false);
     try {
       if (this.hasEnded) return undefined;
-      const executed = await this.send(sequence, command, patience);
+      const executed = await this.send(sequence, command, context);
       if (executed.result.kind !== "sessionEnded") return executed;
       this.end();
       if (!executed.earlierUnanswered) return undefined;
       throw new QuorateError(
         "SESSION_ENDED",
-        "The session ended while the command was in flight. The command may have taken effect: " + `${looks[command.kind] ?? lookAtKey}.`,
+        "The session ended while the command was in flight. The command may have taken effect: " +
+          `${adviceByCommand[command.kind] ?? defaultAdvice}.`,
         { outcome: "unknown" },
       );
     } finally {
@@ -185,122 +186,121 @@ export class ClientSession implements Renewable {
   }
 
   /** Retries the command until it is executed or the session ends. Never rejects. */
-  insist(command: Command): Promise<void> {
+  executeEventually(command: Command): Promise<void> {
     const isOver = (): boolean => this.hasEnded || this.#isClosing;
-    return this.#until(isOver, (patience) => this.execute(command, patience));
+    return this.#retryUntil(isOver, (context) => this.execute(command, context));
   }
 
   /** Retries an operation until it succeeds or is no longer needed. */
-  async #until(isOver: () => boolean, act: (patience: Patience) => Promise<unknown>): Promise<void> {
+  async #retryUntil(
+    isOver: () => boolean,
+    operation: (context: CallContext) => Promise<unknown>,
+  ): Promise<void> {
     const { clock, random } = this.#ports.router;
     for (let tries = 0; !isOver(); tries += 1) {
       try {
-        await this.withOwn(this.options.requestTimeoutMs, act);
+        await this.inBackground(this.options.requestTimeoutMs, operation);
         return;
       } catch (error) {
-        this.#ports.logger.debug(
-          { session: this.id, error: String(error) },
-          "Retrying a session command.",
-        );
+        this.#ports.logger.debug({ session: this.id, error: String(error) }, "Retrying a session command.");
       }
       if (isOver()) return;
-      const delayMs = backoffMs(random, pauses, tries);
-      await this.withOwn(waitMs, (patience) => pause(clock, delayMs, patience));
+      const delayMs = backoffMs(random, backoff, tries);
+      await this.inBackground(pollTimeoutMs, (context) => pause(clock, delayMs, context));
     }
   }
 
   /** Subscribes to updates about the acquire with this sequence number. */
-  join(sequence: number, member: SessionMember): void {
-    this.#members.set(sequence, member);
-    if (this.hasEnded) member.ended("expired");
-    else void this.#follow();
+  join(sequence: number, subscriber: LeaseSubscriber): void {
+    this.#subscribers.set(sequence, subscriber);
+    if (this.hasEnded) subscriber.ended("expired");
+    else void this.#pollLeases();
   }
 
-  leave(sequence: number, member: SessionMember): void {
-    if (this.#members.get(sequence) === member) this.#members.delete(sequence);
-    if (this.#members.size === 0) this.#following?.end({ kind: "closed", reason: "The session has no subscribers." });
+  leave(sequence: number, subscriber: LeaseSubscriber): void {
+    if (this.#subscribers.get(sequence) === subscriber) this.#subscribers.delete(sequence);
+    if (this.#subscribers.size === 0)
+      this.#pollContext?.end({ kind: "closed", reason: "The session has no subscribers." });
   }
 
   /** Renews the session now and waits for the response. */
-  async refresh(patience: Patience): Promise<void> {
+  async refresh(context: CallContext): Promise<void> {
     const known = this.#set;
     // A session that had leases earlier must learn that they are gone before it can use batched renewals.
-    const hasLeases = this.#members.size > 0 || known.version > 0;
+    const hasLeases = this.#subscribers.size > 0 || known.version > 0;
     const body: RequestBody = hasLeases
       ? { kind: "renew", session: this.id, version: known.version }
       : { kind: "keepAlive", session: this.id };
-    const answered = await this.#ports.caller.call(body, this.#renewing, patience);
+    const reply = await this.#ports.retrier.call(body, this.#renewing, context);
     if (this.hasEnded) return;
-    if (answered.body.kind === "keptAlive") {
-      if (answered.body.alive) this.#confirm(answered.sentMs);
+    if (reply.body.kind === "keptAlive") {
+      if (reply.body.alive) this.#confirm(reply.sentMs);
       else this.end();
     }
-    if (answered.body.kind !== "sessionState") return;
-    if (!answered.body.alive) {
+    if (reply.body.kind !== "sessionState") return;
+    if (!reply.body.alive) {
       this.end();
       return;
     }
     // Use the set that this response confirms. The current set may already be newer.
-    const set = answered.body.set ?? known;
-    this.renewed(answered.sentMs, set);
-    this.#learn(set);
+    const set = reply.body.set ?? known;
+    this.renewed(reply.sentMs, set);
+    this.#updateLeases(set);
   }
 
   renewed(sentMs: number, { leases }: LeaseSet): void {
     if (this.hasEnded) return;
     this.#confirm(sentMs);
-    for (const lease of leases) this.#members.get(lease.sequence)?.renewed(sentMs, lease);
+    for (const lease of leases) this.#subscribers.get(lease.sequence)?.renewed(sentMs, lease);
   }
 
   #confirm(sentMs: number): void {
     this.#confirmedMs = Math.max(this.#confirmedMs, sentMs);
     // Only a command acknowledges responses. Without this empty one, idle clients could use up the space for them.
-    if (this.#unacknowledgedBytes > maxIdleAnswerBytes && this.window.isIdle) {
+    if (this.#unacknowledgedBytes > maxIdleResponseBytes && this.window.isIdle) {
       this.#unacknowledgedBytes = 0;
-      void this.insist({ kind: "transaction", compares: [], onSuccess: [], onFailure: [] });
+      void this.executeEventually({ kind: "transaction", compares: [], onSuccess: [], onFailure: [] });
     }
   }
 
-  async renewAlone(timeoutMs: number): Promise<void> {
+  async renewIndividually(timeoutMs: number): Promise<void> {
     if (this.hasEnded || this.#isClosing) return;
     try {
-      await this.withOwn(timeoutMs, (patience) => this.refresh(patience));
+      await this.inBackground(timeoutMs, (context) => this.refresh(context));
     } catch (error) {
       // Not fatal: only the server decides that a session has expired, and the next renewal may succeed.
-      this.#ports.logger.debug(
-        { session: this.id, error: String(error) },
-        "Failed to renew the session.",
-      );
+      this.#ports.logger.debug({ session: this.id, error: String(error) }, "Failed to renew the session.");
     }
   }
 
   /** Stops renewing and lets the session expire, which the cluster treats as an unclean end. */
   giveUp(): void {
-    this.#goStill();
+    this.#stopRenewing();
     this.end("released");
   }
 
-  #goStill(): void {
+  #stopRenewing(): void {
     this.#ports.renewals.remove(this);
     this.#isClosing = true;
-    for (const patience of [...this.#own])
-      patience.end({ kind: "closed", reason: "The session was abandoned." });
+    for (const context of [...this.#background])
+      context.end({ kind: "closed", reason: "The session was abandoned." });
   }
 
   end(why: SessionEnd = "expired"): void {
     if (this.hasEnded) return;
-    this.#endHere(why);
+    this.#endLocally(why);
     this.options.onSettled();
   }
 
-  #endHere(why: SessionEnd): void {
+  #endLocally(why: SessionEnd): void {
     this.hasEnded = true;
     this.#ports.renewals.remove(this);
     this.window.release();
-    for (const patience of [...this.#own]) patience.end({ kind: "closed", reason: "The session has ended." });
-    const members = [...this.#members.values()];
-    this.#members.clear();
-    for (const member of members) member.ended(why);
+    for (const context of [...this.#background])
+      context.end({ kind: "closed", reason: "The session has ended." });
+    const subscribers = [...this.#subscribers.values()];
+    this.#subscribers.clear();
+    for (const subscriber of subscribers) subscriber.ended(why);
     this.options.onEnd(why);
   }
 
@@ -310,89 +310,92 @@ export class ClientSession implements Renewable {
    */
   async close(): Promise<void> {
     if (!this.hasEnded) {
-      this.#goStill();
-      this.#endHere("released");
-      this.#closing = this.#until(
+      this.#stopRenewing();
+      this.#endLocally("released");
+      this.#closing = this.#retryUntil(
         () => this.#isAbandoned,
-        (patience) => this.#closeOnce(patience),
+        (context) => this.#closeOnce(context),
       ).finally(() => this.options.onSettled());
     }
     await this.#closing;
   }
 
   /** Like `close`, but gives up after `closeTimeoutMs`. The limit also applies to a `close` in progress. */
-  async closeSoon(): Promise<void> {
+  async closeWithTimeout(): Promise<void> {
     const cancelTimer = this.#ports.router.clock.after(this.options.closeTimeoutMs, () => {
       this.#isAbandoned = true;
-      for (const patience of [...this.#own])
-        patience.end({ kind: "closed", reason: "Timed out closing the session. It will expire after its TTL." });
+      for (const context of [...this.#background])
+        context.end({
+          kind: "closed",
+          reason: "Timed out closing the session. It will expire after its TTL.",
+        });
     });
     await this.close();
     cancelTimer();
   }
 
-  async #closeOnce(patience: Patience): Promise<void> {
+  async #closeOnce(context: CallContext): Promise<void> {
     // Commands in flight free their slots in the window as they finish.
-    const sequence = await this.window.take(patience);
-    if (sequence === undefined) throw this.#ports.caller.ended(patience, false);
+    const sequence = await this.window.take(context);
+    if (sequence === undefined) throw this.#ports.retrier.ended(context, false);
     try {
-      await this.send(sequence, { kind: "closeSession", session: this.id }, patience);
+      await this.send(sequence, { kind: "closeSession", session: this.id }, context);
     } finally {
       this.window.finish(sequence);
     }
   }
 
-  async withOwn<T>(timeoutMs: number, body: (patience: Patience) => Promise<T>): Promise<T> {
-    const patience = new Patience(this.#ports.router.clock, { timeoutMs });
-    this.#own.add(patience);
+  async inBackground<T>(timeoutMs: number, body: (context: CallContext) => Promise<T>): Promise<T> {
+    const context = new CallContext(this.#ports.router.clock, { timeoutMs });
+    this.#background.add(context);
     try {
-      return await body(patience);
+      return await body(context);
     } finally {
-      this.#own.delete(patience);
-      patience.dispose();
+      this.#background.delete(context);
+      context.dispose();
     }
   }
 
   /** Applies a lease set, unless it is stale. */
-  #learn(set: LeaseSet): void {
+  #updateLeases(set: LeaseSet): void {
     if (set.version <= this.#set.version) return;
     this.#set = set;
     const bySequence = new Map(set.leases.map((lease) => [lease.sequence, lease]));
-    for (const [sequence, member] of [...this.#members]) member.changed(bySequence.get(sequence));
+    for (const [sequence, subscriber] of [...this.#subscribers]) subscriber.changed(bySequence.get(sequence));
   }
 
   /** Keeps one long poll for lease changes open while there are subscribers. */
-  async #follow(): Promise<void> {
-    if (this.#following !== undefined) return;
+  async #pollLeases(): Promise<void> {
+    if (this.#pollContext !== undefined) return;
     const { clock, random } = this.#ports.router;
     let failures = 0;
-    while (this.#members.size > 0 && !this.hasEnded && !this.#isClosing) {
-      await this.withOwn(waitMs, async (patience) => {
-        this.#following = patience;
+    while (this.#subscribers.size > 0 && !this.hasEnded && !this.#isClosing) {
+      await this.inBackground(pollTimeoutMs, async (context) => {
+        this.#pollContext = context;
         try {
-          await this.#askForChange(patience);
+          await this.#pollOnce(context);
           failures = 0;
         } catch (error) {
           if (!(error instanceof QuorateError)) throw error;
           if (error.code !== "TIMED_OUT") failures += 1;
-          if (failures > 0) await pause(clock, backoffMs(random, pauses, failures - 1), patience);
+          if (failures > 0) await pause(clock, backoffMs(random, backoff, failures - 1), context);
         }
       });
     }
-    this.#following = undefined;
+    this.#pollContext = undefined;
   }
 
-  async #askForChange(patience: Patience): Promise<void> {
+  async #pollOnce(context: CallContext): Promise<void> {
     const { version } = this.#set;
     const body: RequestBody = { kind: "awaitSession", session: this.id, version };
-    const answered = await this.#ports.caller.call(body, this.#renewing, patience);
-    if (this.hasEnded || answered.body.kind !== "sessionState") return;
-    const { alive, set } = answered.body;
-    if (set !== undefined) this.#learn(set);
+    const reply = await this.#ports.retrier.call(body, this.#renewing, context);
+    if (this.hasEnded || reply.body.kind !== "sessionState") return;
+    const { alive, set } = reply.body;
+    if (set !== undefined) this.#updateLeases(set);
     // A new leader may have stale state, so only a renewal can prove that the session has ended.
     if (!alive || (set !== undefined && set.version < version)) {
-      await this.refresh(patience);
-      await pause(this.#ports.router.clock, pauses.firstMs, patience);
+      await this.refresh(context);
+      await pause(this.#ports.router.clock, backoff.firstMs, context);
     }
   }
 }

@@ -119,7 +119,7 @@ export interface KeyValueStore {
   list(keys: KeySet, options?: ListOptions): Promise<Page>;
   /** Returns the number of matching keys. */
   count(keys: KeySet, options?: ReadOptions): Promise<{ readonly count: number; readonly revision: number }>;
-  /** In one revision, at most 2,048 keys and 4 MiB: otherwise `TOO_LARGE`, and nothing is deleted. */
+  /** Deletes the keys atomically. Above 2,048 keys or 4 MiB, rejects with `TOO_LARGE` and deletes nothing. */
   deleteRange(
     keys: KeySet,
     options?: RequestOptions,
@@ -139,13 +139,13 @@ export interface NodeReport {
   readonly pid: number | null;
   /** Null if the node is unreachable or does not belong to a cluster yet. */
   readonly clusterId: string | null;
-  readonly role: "leader" | "follower" | "candidate" | "mute" | "unborn" | "unreachable";
+  readonly role: "leader" | "follower" | "candidate" | "recovering" | "uninitialized" | "unreachable";
   readonly term: number | null;
   readonly commitIndex: number | null;
   readonly appliedIndex: number | null;
   readonly endpoint: string;
   /** Problems that prevent the node from working normally. */
-  readonly complaints: readonly string[];
+  readonly warnings: readonly string[];
 }
 
 export interface ClusterStatus {
@@ -163,7 +163,7 @@ export interface TransferOptions extends RequestOptions {
 }
 
 /** The leader and its Raft term after a leadership transfer. */
-export interface Succession {
+export interface TransferResult {
   readonly leader: string;
   readonly term: number;
 }
@@ -226,7 +226,7 @@ export interface SessionInfo {
   /** `Infinity` if the session does not expire. */
   readonly ttlMs: number;
   /** Time without a renewal, as last recorded in the log. Short idle times are reported as 0. */
-  readonly silentMs: number;
+  readonly idleMs: number;
   /** The number of granted acquires. `waiting` is the number of queued ones. */
   readonly held: number;
   readonly waiting: number;
@@ -325,7 +325,7 @@ export interface Cluster extends AsyncDisposable {
    * with `TRANSFER_FAILED` if there is no other voter, or the target does not take over within an election
    * timeout.
    */
-  transferLeadership(options?: TransferOptions): Promise<Succession>;
+  transferLeadership(options?: TransferOptions): Promise<TransferResult>;
   /**
    * Takes a backup for `quorate snapshot restore`. It includes every write acknowledged before the call, and
    * the node keeps serving requests. The options apply to each underlying request.

@@ -18,18 +18,18 @@ export function clusterStatus(
 ): ClusterStatus {
   const all = replies.map((reply) => reply.status).filter((status) => status !== undefined);
   // Nodes of a replaced cluster may still run. Their terms and revisions cannot be compared with the new cluster's.
-  const led = all.filter(({ leader }) => leader !== "");
+  const withLeader = all.filter(({ leader }) => leader !== "");
   const main =
-    led.find(({ clusterId }) => clusterId === currentId) ??
-    led[0] ??
+    withLeader.find(({ clusterId }) => clusterId === currentId) ??
+    withLeader[0] ??
     all.find(({ clusterId }) => clusterId !== "");
-  const told = all.filter(({ clusterId }) => clusterId === (main?.clusterId ?? ""));
-  const newestTerm = Math.max(0, ...told.map((status) => status.term));
+  const statuses = all.filter(({ clusterId }) => clusterId === (main?.clusterId ?? ""));
+  const newestTerm = Math.max(0, ...statuses.map((status) => status.term));
   return {
     clusterId: main?.clusterId ?? null,
-    leader: leaderOf(told.filter((status) => status.term === newestTerm)),
+    leader: leaderOf(statuses.filter((status) => status.term === newestTerm)),
     term: newestTerm,
-    revision: Math.max(0, ...told.map((status) => status.revision)),
+    revision: Math.max(0, ...statuses.map((status) => status.revision)),
     nodes: reports(replies, members).sort((a, b) => (a.id < b.id ? -1 : 1)),
   };
 }
@@ -50,15 +50,15 @@ function reports(replies: readonly StatusReply[], members: readonly ReportedMemb
   for (const { endpoint, status } of replies) {
     if (status !== undefined && !byId.has(status.id)) byId.set(status.id, reportOf(endpoint, status));
   }
-  const silent: NodeReport[] = [];
+  const unreachable: NodeReport[] = [];
   for (const { endpoint, status, problem } of replies) {
     if (status !== undefined) continue;
     const id = members.find((member) => member.endpoint === endpoint)?.id ?? unknownId;
-    if (!byId.has(id) && !silent.some((report) => report.id === id && id !== unknownId)) {
-      silent.push(unreachableReport(id, endpoint, problem));
+    if (!byId.has(id) && !unreachable.some((report) => report.id === id && id !== unknownId)) {
+      unreachable.push(unreachableReport(id, endpoint, problem));
     }
   }
-  return [...byId.values(), ...silent];
+  return [...byId.values(), ...unreachable];
 }
 
 function reportOf(endpoint: string, status: ReportedStatus): NodeReport {
@@ -71,14 +71,14 @@ function reportOf(endpoint: string, status: ReportedStatus): NodeReport {
     commitIndex: status.commitIndex,
     appliedIndex: status.appliedIndex,
     endpoint,
-    complaints: status.complaints,
+    warnings: status.warnings,
   };
 }
 
 function roleOf(status: ReportedStatus): NodeReport["role"] {
-  if (status.standing === "closed") return "unreachable";
-  if (status.standing === "unborn") return "unborn";
-  if (status.standing === "lost" || status.mute) return "mute";
+  if (status.lifecycle === "closed") return "unreachable";
+  if (status.lifecycle === "uninitialized") return "uninitialized";
+  if (status.lifecycle === "metadataLost" || status.recovering) return "recovering";
   return status.role === "preCandidate" ? "candidate" : status.role;
 }
 
@@ -92,6 +92,6 @@ function unreachableReport(id: string, endpoint: string, problem: string): NodeR
     commitIndex: null,
     appliedIndex: null,
     endpoint,
-    complaints: [problem],
+    warnings: [problem],
   };
 }

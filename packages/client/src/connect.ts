@@ -12,7 +12,7 @@ import { type ClientOptions, resolveClientOptions } from "./clientOptions.ts";
 import type { Cluster } from "./cluster.ts";
 import { createCluster } from "./createCluster.ts";
 import { holdProcess } from "./holdProcess.ts";
-import { taken } from "./optionNames.ts";
+import { checkOptions } from "./optionNames.ts";
 
 export interface ConnectOptions extends ClientOptions {
   /** The cluster's shared secret, if it has one. */
@@ -34,7 +34,7 @@ export interface ConnectOptions extends ClientOptions {
  * Call `close()` or use `await using` to end the client's session. Throws `INVALID_OPTIONS`.
  */
 export function connect(options: ConnectOptions): Cluster {
-  const { secret, tls } = taken("connect", options);
+  const { secret, tls } = checkOptions("connect", options);
   const logger = guardLogger(options.logger);
   const resolved = resolveClientOptions(options);
   const network =

@@ -6,8 +6,8 @@
  */
 import type { Cancel, Channel, Clock, Network } from "@quorate/raft";
 import { readResponses, requestBytes, requestFrames } from "./frames.ts";
-import { clientHello, judgeServer } from "./hello.ts";
-import type { Patience } from "./patience.ts";
+import { clientHello, validateServerHello } from "./hello.ts";
+import type { CallContext } from "./patience.ts";
 import { maxRequestTimeoutMs, type Request, type RequestBody, type ResponseBody } from "./protocol/index.ts";
 
 export type Attempt =
@@ -50,9 +50,9 @@ interface Pending {
 }
 
 /** Long polls are cheap, so their limit is this multiple of `maxRequests`. */
-const waitsForOneRequest = 8;
+const longPollFactor = 8;
 /** These requests wait for an event, so a delayed response does not indicate a stalled node. */
-const patient: ReadonlySet<RequestBody["kind"]> = new Set(["awaitSession", "awaitLease"]);
+const longPollKinds: ReadonlySet<RequestBody["kind"]> = new Set(["awaitSession", "awaitLease"]);
 
 /** Rejects like `Network.dial`. If the server's hello is invalid, returns a closed connection. */
 export async function dialNode(
@@ -65,10 +65,10 @@ export async function dialNode(
     signal,
     timeoutMs: limits.dialTimeoutMs,
   });
-  const judged = judgeServer(hello);
+  const negotiated = validateServerHello(hello);
   const connection = new Connection(ports.clock, endpoint, channel, limits);
   connection.clusterId = hello.cluster ?? "";
-  if (typeof judged === "string") connection.close(`${endpoint} is incompatible: ${judged}`);
+  if (typeof negotiated === "string") connection.close(`${endpoint} is incompatible: ${negotiated}`);
   return connection;
 }
 
@@ -91,12 +91,12 @@ export class Connection {
   #outgoingBytes = 0;
   #flushDeferred = false;
   #nextId = 1;
-  #closedBecause: string | undefined;
+  #closeReason: string | undefined;
   readonly #lateListeners: Set<() => void> = new Set();
-  #heardMs = 0;
+  #lastReceivedMs = 0;
   #isLate = false;
   #probed = false;
-  #cancelWatch: Cancel | undefined;
+  #cancelIdleTimer: Cancel | undefined;
 
   constructor(clock: Clock, endpoint: string, channel: Channel, limits: ConnectionLimits) {
     this.endpoint = endpoint;
@@ -109,24 +109,24 @@ export class Connection {
     });
   }
 
-  get closedBecause(): string | undefined {
-    return this.#closedBecause;
+  get closeReason(): string | undefined {
+    return this.#closeReason;
   }
 
   /** Includes open streams. */
-  get requestsUnderWay(): number {
+  get requestsInFlight(): number {
     return this.#pending.size + this.#streams.size;
   }
 
   /** Calls `fn` once when the connection ends. */
   onClosed(fn: () => void): void {
-    if (this.#closedBecause === undefined) this.#closeListeners.add(fn);
+    if (this.#closeReason === undefined) this.#closeListeners.add(fn);
     else fn();
   }
 
   /** True if a response is expected and nothing has arrived for `lateMs`. */
   get isLate(): boolean {
-    return this.#isLate && this.#due > 0 && this.#closedBecause === undefined;
+    return this.#isLate && this.#due > 0 && this.#closeReason === undefined;
   }
 
   /** Calls `fn` each time the connection becomes late. */
@@ -134,44 +134,44 @@ export class Connection {
     this.#lateListeners.add(fn);
   }
 
-  request(body: RequestBody, patience: Patience): Promise<Attempt> {
-    if (this.#closedBecause !== undefined) {
-      return Promise.resolve({ kind: "unsent", reason: this.#closedBecause });
+  request(body: RequestBody, context: CallContext): Promise<Attempt> {
+    if (this.#closeReason !== undefined) {
+      return Promise.resolve({ kind: "unsent", reason: this.#closeReason });
     }
     const bytes = requestBytes(body);
     const { maxRequests, maxBufferedBytes } = this.#limits;
     const isFull =
-      (patient.has(body.kind)
-        ? this.#pending.size - this.#due >= waitsForOneRequest * maxRequests
+      (longPollKinds.has(body.kind)
+        ? this.#pending.size - this.#due >= longPollFactor * maxRequests
         : this.#due >= maxRequests) ||
       this.#channel.bufferedBytes + this.#outgoingBytes + bytes > maxBufferedBytes;
     if (isFull) {
       const reason = `${this.endpoint} has too many requests in flight on this connection`;
       return Promise.resolve({ kind: "unsent", reason });
     }
-    return this.#enqueue(body, bytes, patience);
+    return this.#enqueue(body, bytes, context);
   }
 
   /** Sends a request that returns a stream of responses. */
   openStream(body: RequestBody, stream: Stream): OpenedStream {
-    if (this.#closedBecause !== undefined) return { kind: "unsent", reason: this.#closedBecause };
+    if (this.#closeReason !== undefined) return { kind: "unsent", reason: this.#closeReason };
     const id = this.#nextId++;
-    if (this.#pending.size + this.#streams.size === 0) this.#noteSignOfLife();
+    if (this.#pending.size + this.#streams.size === 0) this.#recordActivity();
     this.#streams.set(id, stream);
     this.#post({ id, timeoutMs: 1, body });
-    this.#watch();
+    this.#armIdleTimer();
     return {
       kind: "open",
-      credit: (consumedBytes) => this.#tell({ kind: "watchCredit", watch: id, consumedBytes }),
+      credit: (consumedBytes) => this.#notify({ kind: "watchCredit", watch: id, consumedBytes }),
       close: () => {
-        if (this.#streams.delete(id)) this.#tell({ kind: "unwatch", watch: id });
+        if (this.#streams.delete(id)) this.#notify({ kind: "unwatch", watch: id });
       },
     };
   }
 
   /** Sends a request that has no response. */
-  #tell(body: RequestBody): void {
-    if (this.#closedBecause === undefined) this.#post({ id: this.#nextId++, timeoutMs: 1, body });
+  #notify(body: RequestBody): void {
+    if (this.#closeReason === undefined) this.#post({ id: this.#nextId++, timeoutMs: 1, body });
   }
 
   #post(request: Request): void {
@@ -181,14 +181,14 @@ export class Connection {
   }
 
   close(reason: string): void {
-    if (this.#closedBecause !== undefined) return;
+    if (this.#closeReason !== undefined) return;
     this.#end(reason);
     this.#channel.close(reason.slice(0, 120));
   }
 
-  #enqueue(body: RequestBody, bytes: number, patience: Patience): Promise<Attempt> {
+  #enqueue(body: RequestBody, bytes: number, context: CallContext): Promise<Attempt> {
     const id = this.#nextId++;
-    const due = patient.has(body.kind) ? 0 : 1;
+    const due = longPollKinds.has(body.kind) ? 0 : 1;
     return new Promise((resolve) => {
       let cancelEnd: Cancel | undefined;
       let isOver = false;
@@ -199,23 +199,23 @@ export class Connection {
         resolve(attempt);
       };
       if (this.#due === 0) {
-        this.#noteSignOfLife();
-        this.#cancelWatch?.();
-        this.#cancelWatch = undefined;
+        this.#recordActivity();
+        this.#cancelIdleTimer?.();
+        this.#cancelIdleTimer = undefined;
       }
       this.#pending.set(id, { finish });
       this.#due += due;
-      this.#outgoing.push({ id, timeoutMs: Math.min(patience.remainingMs, maxRequestTimeoutMs), body });
+      this.#outgoing.push({ id, timeoutMs: Math.min(context.remainingMs, maxRequestTimeoutMs), body });
       this.#outgoingBytes += bytes;
-      cancelEnd = patience.onEnd(() => finish(this.#withdraw(id)));
+      cancelEnd = context.onEnd(() => finish(this.#cancel(id)));
       if (isOver) return;
       this.#deferFlush();
-      this.#watch();
+      this.#armIdleTimer();
     });
   }
 
   /** Cancels a request, and removes it from the send queue if it is still there. */
-  #withdraw(id: number): Attempt {
+  #cancel(id: number): Attempt {
     const at = this.#outgoing.findIndex((request) => request.id === id);
     if (at < 0) return { kind: "unanswered", reason: `${this.endpoint} did not respond in time` };
     const [request] = this.#outgoing.splice(at, 1);
@@ -231,7 +231,7 @@ export class Connection {
 
   #flush(): void {
     this.#flushDeferred = false;
-    if (this.#closedBecause !== undefined) return;
+    if (this.#closeReason !== undefined) return;
     const requests = this.#outgoing;
     this.#outgoing = [];
     this.#outgoingBytes = 0;
@@ -239,8 +239,8 @@ export class Connection {
   }
 
   #receive(bytes: Uint8Array): void {
-    if (this.#closedBecause !== undefined) return;
-    this.#noteSignOfLife();
+    if (this.#closeReason !== undefined) return;
+    this.#recordActivity();
     const responses = readResponses(bytes);
     if (responses === undefined) {
       this.close(`${this.endpoint} sent a malformed frame`);
@@ -255,22 +255,22 @@ export class Connection {
     }
   }
 
-  #noteSignOfLife(): void {
-    this.#heardMs = this.#clock.nowMs();
+  #recordActivity(): void {
+    this.#lastReceivedMs = this.#clock.nowMs();
     this.#isLate = false;
     this.#probed = false;
   }
 
   /** Keeps one timer running while requests or streams are open. */
-  #watch(): void {
-    if (this.#cancelWatch !== undefined || this.requestsUnderWay === 0) return;
+  #armIdleTimer(): void {
+    if (this.#cancelIdleTimer !== undefined || this.requestsInFlight === 0) return;
     const { lateMs, silenceMs } = this.#limits;
     const dueMs = this.#isLate ? silenceMs / 2 : Math.min(lateMs, silenceMs / 2);
-    const patienceMs = this.#due > 0 ? dueMs : this.#quietLimitMs;
-    const quietMs = this.#probed ? 0 : this.#clock.nowMs() - this.#heardMs;
-    this.#cancelWatch = this.#clock.after(Math.max(1, patienceMs - quietMs), () => {
+    const limitMs = this.#due > 0 ? dueMs : this.#quietLimitMs;
+    const quietMs = this.#probed ? 0 : this.#clock.nowMs() - this.#lastReceivedMs;
+    this.#cancelIdleTimer = this.#clock.after(Math.max(1, limitMs - quietMs), () => {
       // Check after the poll phase, so that data received while this process was stalled is read first.
-      this.#clock.defer(() => this.#judgeSilence());
+      this.#clock.defer(() => this.#checkIdle());
     });
   }
 
@@ -280,19 +280,19 @@ export class Connection {
     return this.#due > 0 || this.#probed ? silenceMs / 2 : streamQuietMs;
   }
 
-  #judgeSilence(): void {
-    this.#cancelWatch = undefined;
-    if (this.#closedBecause !== undefined || this.requestsUnderWay === 0) return;
-    const quietMs = this.#clock.nowMs() - this.#heardMs;
+  #checkIdle(): void {
+    this.#cancelIdleTimer = undefined;
+    if (this.#closeReason !== undefined || this.requestsInFlight === 0) return;
+    const quietMs = this.#clock.nowMs() - this.#lastReceivedMs;
     if (this.#due > 0 && quietMs >= this.#limits.lateMs && !this.#isLate) {
       this.#isLate = true;
       for (const listener of this.#lateListeners) listener();
     }
-    if (quietMs >= this.#quietLimitMs) this.#doubt();
-    this.#watch();
+    if (quietMs >= this.#quietLimitMs) this.#probeOrClose();
+    this.#armIdleTimer();
   }
 
-  #doubt(): void {
+  #probeOrClose(): void {
     if (this.#probed) {
       this.close(`${this.endpoint} did not respond for ${this.#limits.silenceMs} ms`);
       return;
@@ -303,10 +303,10 @@ export class Connection {
   }
 
   #end(reason: string): void {
-    if (this.#closedBecause !== undefined) return;
-    this.#closedBecause = reason;
-    this.#cancelWatch?.();
-    this.#cancelWatch = undefined;
+    if (this.#closeReason !== undefined) return;
+    this.#closeReason = reason;
+    this.#cancelIdleTimer?.();
+    this.#cancelIdleTimer = undefined;
     this.#lateListeners.clear();
     const unsent = new Set(this.#outgoing.map((request) => request.id));
     this.#outgoing = [];

@@ -3,22 +3,22 @@
  * simulator a virtual network.
  */
 import { type Cancel, type Clock, type Logger, type Network, QuorateError, type Random } from "@quorate/raft";
-import { Caller, errorOf } from "./caller.ts";
+import { errorOf, Retrier } from "./caller.ts";
 import type { ResolvedClientOptions } from "./clientOptions.ts";
 import type { Cluster, ClusterStatus, MemberList, RequestOptions } from "./cluster.ts";
 import { clusterStatus, type StatusReply } from "./clusterStatus.ts";
 import type { ConnectionLimits } from "./connection.ts";
 import { FencedCalls } from "./fencedCalls.ts";
-import { keyValueStore, patienceOptions } from "./kv.ts";
+import { callOptions, keyValueStore } from "./kv.ts";
 import { leaseStore } from "./leaseStore.ts";
 import { clusterMembers, type JoinRequest, requestJoin } from "./members.ts";
-import { taken } from "./optionNames.ts";
-import { Calls, type Patience, within } from "./patience.ts";
+import { checkOptions } from "./optionNames.ts";
+import { type CallContext, CallTracker, within } from "./patience.ts";
 import { recipesOf } from "./recipes/recipes.ts";
 import { Router } from "./router.ts";
 import { type ClusterHealth, healthOf } from "./seen/health.ts";
-import { Observed } from "./seen/observed.ts";
-import { Session } from "./session.ts";
+import { MetricsCollector } from "./seen/observed.ts";
+import { SessionWriter } from "./session.ts";
 import { SessionLossReporter } from "./sessionLoss.ts";
 import { clusterSessions } from "./sessions.ts";
 import { takeSnapshot } from "./storeSnapshot.ts";
@@ -66,17 +66,17 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const { clock, hold = () => () => {} } = ports;
   const { requestTimeoutMs, sessionTtlMs, endpoints, preferredEndpoint } = options;
   const router = new Router(ports, { endpoints, preferred: preferredEndpoint, limits });
-  const calls = new Calls(clock, maxCalls, hold);
-  const caller = new Caller(router);
+  const calls = new CallTracker(clock, maxCalls, hold);
+  const retrier = new Retrier(router);
   const losses = new SessionLossReporter(clock, ports.logger);
   const sessions = options.session
-    ? new Session(
-        { caller, router, logger: ports.logger },
+    ? new SessionWriter(
+        { retrier, router, logger: ports.logger },
         { ttlMs: sessionTtlMs, requestTimeoutMs, maxWaiting: maxWaitingWrites, closeTimeoutMs },
         losses,
       )
     : undefined;
-  const writer = sessions ?? sessionlessWriter(caller);
+  const writer = sessions ?? sessionlessWriter(retrier);
   const watches = new Watches({
     router,
     clock,
@@ -96,27 +96,31 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     release();
   }
 
-  const seen = new Observed({ caller, router, sessions });
-  const asking = { calls, caller, requestTimeoutMs };
+  const collector = new MetricsCollector({ retrier, router, sessions });
+  const requestPorts = { calls, retrier, requestTimeoutMs };
   const fenced = new FencedCalls(clock, requestTimeoutMs);
-  const kv = keyValueStore({ ...asking, fenced, writer, watches });
+  const kv = keyValueStore({ ...requestPorts, fenced, writer, watches });
   const cluster: ClientCluster = {
     kv,
-    lease: leaseStore({ ...asking, fenced, router, sessions, writer, kv, counts: seen.leases }),
-    ...recipesOf(() => cluster, seen.works),
-    members: clusterMembers(asking),
-    sessions: clusterSessions(asking),
+    lease: leaseStore({ ...requestPorts, fenced, router, sessions, writer, kv, counts: collector.leases }),
+    ...recipesOf(() => cluster, collector.workTracker),
+    members: clusterMembers(requestPorts),
+    sessions: clusterSessions(requestPorts),
     onSessionLost: (listener) => losses.subscribe(listener),
-    requestJoin: async (request, joinOptions) => requestJoin(asking, request, joinOptions),
+    requestJoin: async (request, joinOptions) => requestJoin(requestPorts, request, joinOptions),
     clock,
-    status: async (statusOptions = {}) => askAll(router, calls, taken("cluster.status", statusOptions)),
-    metrics: () => seen.metrics(),
+    status: async (statusOptions = {}) =>
+      fetchClusterStatus(router, calls, checkOptions("cluster.status", statusOptions)),
+    metrics: () => collector.metrics(),
     health: async (healthOptions = {}) =>
-      askHealth(cluster, losses, { timeoutMs: statusTimeoutMs, ...taken("cluster.health", healthOptions) }),
+      checkHealth(cluster, losses, {
+        timeoutMs: statusTimeoutMs,
+        ...checkOptions("cluster.health", healthOptions),
+      }),
     snapshot: async (snapshotOptions = {}) =>
-      takeSnapshot(asking, taken("cluster.snapshot", snapshotOptions)),
+      takeSnapshot(requestPorts, checkOptions("cluster.snapshot", snapshotOptions)),
     transferLeadership: async (transferOptions = {}) =>
-      transferLeadership(asking, taken("cluster.transferLeadership", transferOptions)),
+      transferLeadership(requestPorts, checkOptions("cluster.transferLeadership", transferOptions)),
     stop(reason) {
       closing ??= end(reason);
       return closing;
@@ -127,7 +131,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   return cluster;
 }
 
-async function askHealth(
+async function checkHealth(
   cluster: ClientCluster,
   losses: SessionLossReporter,
   options: RequestOptions,
@@ -146,28 +150,34 @@ function problemIn(error: unknown): { readonly problem: string } {
 }
 
 /** Queries the known endpoints, then any new members that they report. */
-async function askAll(router: Router, calls: Calls, options: RequestOptions): Promise<ClusterStatus> {
-  const patient = patienceOptions({ timeoutMs: statusTimeoutMs, ...options }, statusTimeoutMs);
-  return calls.run(patient, async (patience) => {
+async function fetchClusterStatus(
+  router: Router,
+  calls: CallTracker,
+  options: RequestOptions,
+): Promise<ClusterStatus> {
+  const contextOptions = callOptions({ timeoutMs: statusTimeoutMs, ...options }, statusTimeoutMs);
+  return calls.run(contextOptions, async (context) => {
     const replies = new Map<string, StatusReply>();
     for (let wave = 0; wave < 2; wave += 1) {
-      const unasked = router.book.all.filter((endpoint) => !replies.has(endpoint));
-      const answers = await Promise.all(unasked.map((endpoint) => askOne(router, endpoint, patience)));
-      for (const answer of answers) replies.set(answer.endpoint, answer);
+      const remaining = router.endpointSet.all.filter((endpoint) => !replies.has(endpoint));
+      const responses = await Promise.all(
+        remaining.map((endpoint) => fetchNodeStatus(router, endpoint, context)),
+      );
+      for (const response of responses) replies.set(response.endpoint, response);
     }
     router.trim();
-    if (patience.ended?.kind === "aborted") {
+    if (context.ended?.kind === "aborted") {
       throw new QuorateError("ABORTED", "The request was aborted.", {
-        cause: patience.ended.reason,
+        cause: context.ended.reason,
       });
     }
-    return clusterStatus([...replies.values()], router.book.members, router.clusterId);
+    return clusterStatus([...replies.values()], router.endpointSet.members, router.clusterId);
   });
 }
 
-async function askOne(router: Router, endpoint: string, patience: Patience): Promise<StatusReply> {
-  const answer = await within(router.askStatus(endpoint), patience);
-  if (answer?.kind === "answered") return { endpoint, status: answer.status, problem: "" };
-  const problem = answer?.reason ?? `${endpoint} did not respond within ${patience.timeoutMs} ms`;
+async function fetchNodeStatus(router: Router, endpoint: string, context: CallContext): Promise<StatusReply> {
+  const response = await within(router.fetchStatus(endpoint), context);
+  if (response?.kind === "answered") return { endpoint, status: response.status, problem: "" };
+  const problem = response?.reason ?? `${endpoint} did not respond within ${context.timeoutMs} ms`;
   return { endpoint, status: undefined, problem };
 }

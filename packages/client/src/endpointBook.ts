@@ -6,17 +6,17 @@
  */
 import { maxReportedMembers, type ReportedMember } from "./protocol/index.ts";
 
-interface Note {
-  readonly sentence: string;
+interface LastResult {
+  readonly message: string;
   /** True if the node rejected this client permanently. */
   readonly isRefusal: boolean;
 }
 
-export class EndpointBook {
+export class EndpointSet {
   readonly configured: readonly string[];
   #members: readonly ReportedMember[] = [];
   #all: readonly string[];
-  readonly #notes: Map<string, Note> = new Map();
+  readonly #lastResults: Map<string, LastResult> = new Map();
 
   constructor(configured: readonly string[]) {
     this.configured = configured;
@@ -32,12 +32,12 @@ export class EndpointBook {
     return this.#members;
   }
 
-  learn(members: readonly ReportedMember[]): void {
+  setMembers(members: readonly ReportedMember[]): void {
     if (members.length === 0 || members.length > maxReportedMembers) return;
     this.#members = members;
     this.#all = [...new Set([...this.configured, ...members.map((member) => member.endpoint)])];
-    for (const endpoint of this.#notes.keys()) {
-      if (!this.#all.includes(endpoint)) this.#notes.delete(endpoint);
+    for (const endpoint of this.#lastResults.keys()) {
+      if (!this.#all.includes(endpoint)) this.#lastResults.delete(endpoint);
     }
   }
 
@@ -45,27 +45,27 @@ export class EndpointBook {
     return this.#members.find((member) => member.id === nodeId)?.endpoint;
   }
 
-  note(endpoint: string, sentence: string, isRefusal: boolean = false): void {
-    if (this.#all.includes(endpoint)) this.#notes.set(endpoint, { sentence, isRefusal });
+  record(endpoint: string, message: string, isRefusal: boolean = false): void {
+    if (this.#all.includes(endpoint)) this.#lastResults.set(endpoint, { message, isRefusal });
   }
 
   /** True if every endpoint rejected this client permanently. */
-  get isHopeless(): boolean {
-    return this.#all.every((endpoint) => this.#notes.get(endpoint)?.isRefusal === true);
+  get isRefusedByAll(): boolean {
+    return this.#all.every((endpoint) => this.#lastResults.get(endpoint)?.isRefusal === true);
   }
 
   /** Returns a one-line summary of the last result from each endpoint. */
   report(): string {
     const parts = this.#all.map((endpoint) => {
-      const note = this.#notes.get(endpoint);
-      return `${endpoint}: ${note === undefined ? "not tried" : clauseOf(note.sentence, endpoint)}`;
+      const note = this.#lastResults.get(endpoint);
+      return `${endpoint}: ${note === undefined ? "not tried" : formatResult(note.message, endpoint)}`;
     });
     return parts.join("; ");
   }
 }
 
 /** Collapses a message to one line, and strips a leading endpoint and the final period. */
-function clauseOf(sentence: string, endpoint: string): string {
-  const line = sentence.replace(/\s+/g, " ").replace(/[ .]+$/, "");
+function formatResult(message: string, endpoint: string): string {
+  const line = message.replace(/\s+/g, " ").replace(/[ .]+$/, "");
   return line.startsWith(`${endpoint} `) ? line.slice(endpoint.length + 1) : line;
 }

@@ -6,8 +6,8 @@ import { type Cancel, type Clock, QuorateError } from "@quorate/raft";
 import type { HeldLease } from "./heldLease.ts";
 import { LeaseLostError } from "./leaseLostError.ts";
 import { leaseName } from "./leasePlan.ts";
-import type { Patience } from "./patience.ts";
-import type { Command, LeaseAt } from "./protocol/index.ts";
+import type { CallContext } from "./patience.ts";
+import type { Command, LeaseRef } from "./protocol/index.ts";
 
 export class FencedCalls {
   readonly #clock: Clock;
@@ -47,8 +47,8 @@ export class FencedCalls {
    */
   async whileHeld<T>(
     leases: readonly HeldLease[],
-    call: Patience,
-    body: (call: Patience) => Promise<T>,
+    call: CallContext,
+    body: (call: CallContext) => Promise<T>,
   ): Promise<T> {
     let cancelTimer: Cancel | undefined;
     let endedBy: LeaseLostError | undefined;
@@ -71,11 +71,11 @@ export class FencedCalls {
   }
 }
 
-function keyOf({ name, term }: LeaseAt): string {
+function keyOf({ name, term }: LeaseRef): string {
   return `${term}/${name}`;
 }
 
-function fencesOf(command: Command): readonly LeaseAt[] {
+function fencesOf(command: Command): readonly LeaseRef[] {
   if (command.kind === "transaction") {
     return command.compares.flatMap((compare) => (compare.kind === "holds" ? compare.lease : []));
   }

@@ -7,10 +7,10 @@
 import type { Cancel, Clock, QuorateError, Random } from "@quorate/raft";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { Connection } from "./connection.ts";
-import type { Patience } from "./patience.ts";
+import type { CallContext } from "./patience.ts";
 
 /** The result of one round. An error is permanent and rejects all waiters. */
-export type Found = Connection | QuorateError | undefined;
+export type DiscoveryResult = Connection | QuorateError | undefined;
 
 interface Waiter {
   readonly resolve: (connection: Connection | undefined) => void;
@@ -18,27 +18,27 @@ interface Waiter {
 }
 
 /** The backoff grows slowly, so that a new leader is found soon after its election. */
-const pauses: BackoffOptions = { firstMs: 4, factor: 1.25, capMs: 500 };
+const searchBackoff: BackoffOptions = { firstMs: 4, factor: 1.25, capMs: 500 };
 /** Rounds before the delay starts to grow. A crashed leader is usually replaced within tens of milliseconds. */
 const eagerRounds = 8;
 
-export class Finder {
+export class Discovery {
   readonly #clock: Clock;
   readonly #random: Random;
   /** Must not reject. */
-  readonly #round: () => Promise<Found>;
+  readonly #round: () => Promise<DiscoveryResult>;
   readonly #waiters: Set<Waiter> = new Set();
   #isSearching = false;
   #cancelPause: Cancel | undefined;
 
-  constructor(clock: Clock, random: Random, round: () => Promise<Found>) {
+  constructor(clock: Clock, random: Random, round: () => Promise<DiscoveryResult>) {
     this.#clock = clock;
     this.#random = random;
     this.#round = round;
   }
 
   /** Returns undefined if the call is cancelled first. */
-  find(patience: Patience): Promise<Connection | undefined> {
+  find(context: CallContext): Promise<Connection | undefined> {
     return new Promise((resolve, reject) => {
       let cancelEnd: Cancel | undefined;
       const waiter: Waiter = {
@@ -52,7 +52,7 @@ export class Finder {
         },
       };
       this.#waiters.add(waiter);
-      cancelEnd = patience.onEnd(() => {
+      cancelEnd = context.onEnd(() => {
         this.#waiters.delete(waiter);
         resolve(undefined);
         if (this.#waiters.size === 0) this.#stopPausing();
@@ -66,7 +66,7 @@ export class Finder {
     for (let tries = 0; this.#waiters.size > 0; tries += 1) {
       const found = await this.#round();
       if (found !== undefined) this.#settle(found);
-      else await this.#pause(backoffMs(this.#random, pauses, Math.max(0, tries - eagerRounds)));
+      else await this.#pause(backoffMs(this.#random, searchBackoff, Math.max(0, tries - eagerRounds)));
     }
     this.#isSearching = false;
   }

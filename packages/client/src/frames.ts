@@ -4,10 +4,9 @@
  */
 import { frameTargetBytes, pack, unpack, unpackBatches } from "@quorate/transport/links";
 import {
-  answerBytes,
   changeBytes,
   type LeaseReport,
-  maxRenewalsAtOnce,
+  maxRenewalsPerRequest,
   maxRequestBytes,
   type Request,
   type RequestBody,
@@ -17,6 +16,7 @@ import {
   requestsToWire,
   responsesFromWire,
   responsesToWire,
+  resultBytes,
   unreachable,
 } from "./protocol/index.ts";
 
@@ -44,7 +44,7 @@ export function readRequests(frame: Uint8Array): readonly Request[] | undefined 
 /** A frame up to this size is decoded at once. */
 const smallFrameBytes = 16_384;
 /** No valid request is larger. */
-const maxRequest = { values: 4 * maxRenewalsAtOnce, bytes: maxRequestBytes + overheadBytes };
+const maxRequest = { values: 4 * maxRenewalsPerRequest, bytes: maxRequestBytes + overheadBytes };
 
 /**
  * Returns the requests of a frame, with undefined in place of a malformed part. A large frame is copied and then
@@ -112,8 +112,8 @@ export function responseBytes(body: ResponseBody): number {
       return bytes;
     }
     case "status": {
-      const { members, complaints } = body.status;
-      return overheadBytes * (4 + 2 * members.length) + complaints.join().length;
+      const { members, warnings } = body.status;
+      return overheadBytes * (4 + 2 * members.length) + warnings.join().length;
     }
     case "snapshotPart":
       return overheadBytes + body.bytes.length;
@@ -123,7 +123,7 @@ export function responseBytes(body: ResponseBody): number {
     case "sessionState":
       return overheadBytes + overheadBytes * (body.set?.leases.length ?? 0);
     case "renewedAll":
-      return overheadBytes + renewalBytes * body.apart.length;
+      return overheadBytes + renewalBytes * body.excluded.length;
     case "lease":
       return overheadBytes + leaseBytes(body.lease);
     case "leaseHistory":
@@ -140,7 +140,7 @@ export function responseBytes(body: ResponseBody): number {
     case "failed":
       return overheadBytes + body.failure.message.length;
     case "executed":
-      return overheadBytes + answerBytes(body.result);
+      return overheadBytes + resultBytes(body.result);
     case "changed": {
       let bytes = overheadBytes;
       for (const change of body.changes) bytes += overheadBytes + changeBytes(change);

@@ -5,16 +5,16 @@
  * lease. `check()` throws as soon as a release starts.
  */
 import { type Cancel, type Clock, callListener, QuorateError } from "@quorate/raft";
-import type { ClientSession, SessionEnd, SessionMember } from "./clientSession.ts";
+import type { ClientSession, LeaseSubscriber, SessionEnd } from "./clientSession.ts";
 import type { RequestOptions, Value } from "./cluster.ts";
 import type { Lease, LeaseCheck, LeaseStatus } from "./leaseApi.ts";
 import { LeaseLostError, type LossReason, lostDuringWork } from "./leaseLostError.ts";
-import { taken } from "./optionNames.ts";
+import { checkOptions } from "./optionNames.ts";
 import type { LeaseEnding, SessionLease } from "./protocol/index.ts";
 import { sequencerOf } from "./sequencer.ts";
 
 /** The cluster operations that a held lease needs. */
-export interface LeaseActs {
+export interface LeaseOperations {
   /** Resolves when the renewal's response arrives. */
   renew(lease: HeldLease, options: RequestOptions): Promise<void>;
   release(lease: HeldLease, options: RequestOptions): Promise<void>;
@@ -25,7 +25,7 @@ export interface LeaseActs {
   lastCheckpoint(lease: HeldLease, options: RequestOptions): Promise<unknown>;
 }
 
-export interface HeldLeaseFacts {
+export interface HeldLeaseParams {
   readonly names: readonly string[];
   readonly term: number;
   readonly sequence: number;
@@ -36,7 +36,7 @@ export interface HeldLeaseFacts {
   /** True if automatic renewal is disabled. */
   readonly isManual: boolean;
   /** A cached `bootMs`. `check()` reads the real clock instead. */
-  readonly recentBootMs: () => number;
+  readonly coarseBootMs: () => number;
 }
 
 /** The signal aborts this long before the deadline, unless the event loop is blocked. */
@@ -44,14 +44,14 @@ const leadMs = 20;
 /** A timer that fires this late indicates that the process was paused or busy. */
 const lateMs = 100;
 
-export class HeldLease implements Lease, SessionMember {
+export class HeldLease implements Lease, LeaseSubscriber {
   readonly name: string;
   readonly names: readonly string[];
   readonly term: number;
   readonly clusterId: string;
-  readonly facts: HeldLeaseFacts;
+  readonly params: HeldLeaseParams;
   readonly #clock: Clock;
-  readonly #acts: LeaseActs;
+  readonly #operations: LeaseOperations;
   readonly #controller = new AbortController();
   readonly #handover = new AbortController();
   readonly #jeopardyListeners: Set<() => unknown> = new Set();
@@ -62,7 +62,7 @@ export class HeldLease implements Lease, SessionMember {
   #sleptMs: number;
   #ending: LeaseEnding = "none";
   /** The number of explicit `renew()` calls in flight. */
-  #asking = 0;
+  #explicitRenewals = 0;
   /** True once a lease set has included this lease. Until then, a set without it may predate the grant. */
   #isKnown = false;
   #progressedMs: number;
@@ -72,14 +72,14 @@ export class HeldLease implements Lease, SessionMember {
   #timerSleptMs = 0;
   #releasing: Promise<void> | undefined;
 
-  constructor(clock: Clock, acts: LeaseActs, facts: HeldLeaseFacts) {
+  constructor(clock: Clock, operations: LeaseOperations, params: HeldLeaseParams) {
     this.#clock = clock;
-    this.#acts = acts;
-    this.facts = facts;
-    this.names = Object.freeze([...facts.names]);
-    this.name = facts.names[0] ?? "";
-    this.term = facts.term;
-    this.clusterId = facts.session.options.clusterId;
+    this.#operations = operations;
+    this.params = params;
+    this.names = Object.freeze([...params.names]);
+    this.name = params.names[0] ?? "";
+    this.term = params.term;
+    this.clusterId = params.session.options.clusterId;
     this.#sleptMs = clock.bootMs() - clock.nowMs();
     this.#progressedMs = clock.bootMs();
   }
@@ -130,13 +130,13 @@ export class HeldLease implements Lease, SessionMember {
 
   /** False if the work has not reported progress within `progressMs`. */
   get hasProgressed(): boolean {
-    const { progressMs } = this.facts;
+    const { progressMs } = this.params;
     return progressMs === undefined || this.#clock.bootMs() - this.#progressedMs < progressMs;
   }
 
   /** Undefined if `progressMs` is not set. */
   get sinceProgressMs(): number | undefined {
-    return this.facts.progressMs === undefined ? undefined : this.#clock.bootMs() - this.#progressedMs;
+    return this.params.progressMs === undefined ? undefined : this.#clock.bootMs() - this.#progressedMs;
   }
 
   onJeopardy(fn: () => unknown): () => void {
@@ -147,7 +147,7 @@ export class HeldLease implements Lease, SessionMember {
   async proclaim(data: Value, options: RequestOptions = {}): Promise<void> {
     this.check();
     try {
-      await this.#acts.proclaim(this, data, taken("lease.proclaim", options));
+      await this.#operations.proclaim(this, data, checkOptions("lease.proclaim", options));
     } catch (error) {
       throw error instanceof LeaseLostError && error.outcome === "none" ? (this.#loss ?? error) : error;
     }
@@ -155,31 +155,31 @@ export class HeldLease implements Lease, SessionMember {
 
   async checkpoint(data: Value, options: RequestOptions = {}): Promise<void> {
     this.check();
-    await this.#acts.checkpoint(this, data, taken("lease.checkpoint", options));
+    await this.#operations.checkpoint(this, data, checkOptions("lease.checkpoint", options));
   }
 
   async lastCheckpoint(options: RequestOptions = {}): Promise<unknown> {
-    return this.#acts.lastCheckpoint(this, taken("lease.lastCheckpoint", options));
+    return this.#operations.lastCheckpoint(this, checkOptions("lease.lastCheckpoint", options));
   }
 
   async renew(options: RequestOptions = {}): Promise<LeaseCheck> {
-    taken("lease.renew", options);
+    checkOptions("lease.renew", options);
     this.check();
     this.progress();
-    this.#asking += 1;
+    this.#explicitRenewals += 1;
     try {
-      await this.#acts.renew(this, options);
+      await this.#operations.renew(this, options);
     } catch (error) {
       throw this.#loss ?? error;
     } finally {
-      this.#asking -= 1;
+      this.#explicitRenewals -= 1;
     }
     return this.check();
   }
 
   async ensure(ms: number, options: RequestOptions = {}): Promise<LeaseCheck> {
-    taken("lease.ensure", options);
-    const { allowanceMs } = this.facts;
+    checkOptions("lease.ensure", options);
+    const { allowanceMs } = this.params;
     if (!(ms >= 0 && ms < allowanceMs)) {
       throw new QuorateError(
         "INVALID_ARGUMENT",
@@ -193,7 +193,8 @@ export class HeldLease implements Lease, SessionMember {
     const why = this.#ending === "none" ? "a renewal took too long" : `it was ${this.#ending}`;
     throw new QuorateError(
       "REFUSED",
-      `The lease ${JSON.stringify(this.name)} has ${Math.floor(after.remainingMs)} ms left, not ${ms}: ${why}. ` + "Start only work that fits in the remaining time.",
+      `The lease ${JSON.stringify(this.name)} has ${Math.floor(after.remainingMs)} ms left, not ${ms}: ${why}. ` +
+        "Start only work that fits in the remaining time.",
     );
   }
 
@@ -202,10 +203,10 @@ export class HeldLease implements Lease, SessionMember {
   }
 
   async release(options: RequestOptions = {}): Promise<void> {
-    taken("lease.release", options);
+    checkOptions("lease.release", options);
     if (this.#loss === undefined) {
       this.#finish("released", "released");
-      this.#releasing = this.#acts.release(this, options);
+      this.#releasing = this.#operations.release(this, options);
     }
     await this.#releasing;
   }
@@ -227,7 +228,7 @@ export class HeldLease implements Lease, SessionMember {
 
   /** Rechecks the deadline before the caller gets the lease, in case the machine was suspended. */
   handOut(): void {
-    if (this.#loss === undefined) this.#look();
+    if (this.#loss === undefined) this.#updateStatus();
   }
 
   /** Called after a renewal sent after the grant. If the lease is still unlisted, it was revoked. */
@@ -241,45 +242,45 @@ export class HeldLease implements Lease, SessionMember {
       if (this.#isKnown) this.#lose(this.#ending === "none" ? "revoked" : this.#ending);
       return;
     }
-    this.#learn(lease);
-    this.#look();
+    this.#recordState(lease);
+    this.#updateStatus();
   }
 
   renewed(sentMs: number, lease: SessionLease): void {
     if (this.#loss !== undefined || lease.term !== this.term) return;
-    this.#learn(lease);
+    this.#recordState(lease);
     if (lease.ending !== "none") return;
-    const nowMs = this.facts.recentBootMs();
+    const nowMs = this.params.coarseBootMs();
     if (this.#deadlineMs !== undefined && nowMs >= this.#deadlineMs) {
       this.#lose(this.#reasonAt(nowMs));
       return;
     }
-    const deadlineMs = sentMs + this.facts.allowanceMs;
+    const deadlineMs = sentMs + this.params.allowanceMs;
     if (nowMs >= deadlineMs) return;
     this.#sleptMs = nowMs - this.#clock.nowMs();
     this.#deadlineMs = Math.max(deadlineMs, this.#deadlineMs ?? deadlineMs);
-    this.#look();
+    this.#updateStatus();
   }
 
   ended(why: SessionEnd): void {
     if (this.#loss !== undefined) return;
     // A session with an infinite TTL cannot expire, so the lease must have been broken.
-    const isBroken = why === "expired" && this.facts.allowanceMs === Number.POSITIVE_INFINITY;
+    const isBroken = why === "expired" && this.params.allowanceMs === Number.POSITIVE_INFINITY;
     if (why === "released") this.#finish("released", "closed");
     else this.#finish("lost", isBroken ? "revoked" : why);
   }
 
   /** Revocations and handover requests are irreversible. */
-  #learn(lease: SessionLease): void {
+  #recordState(lease: SessionLease): void {
     this.#isKnown = true;
     if (lease.ending !== "none") this.#ending = lease.ending;
     if (lease.handover || lease.ending !== "none") this.#handover.abort();
   }
 
   /** Updates the status and schedules the next transition. */
-  #look(): void {
-    const nowMs = this.facts.recentBootMs();
-    const { allowanceMs } = this.facts;
+  #updateStatus(): void {
+    const nowMs = this.params.coarseBootMs();
+    const { allowanceMs } = this.params;
     if (this.#deadlineMs === undefined) return;
     const endMs = this.#deadlineMs - leadMs;
     if (nowMs >= endMs) {
@@ -309,20 +310,20 @@ export class HeldLease implements Lease, SessionMember {
     this.#timerSleptMs = sleptMs;
     this.#cancelTimer = this.#clock.after(Math.max(1, dueMs - this.#clock.bootMs()), () => {
       this.#cancelTimer = undefined;
-      this.#look();
+      this.#updateStatus();
     });
   }
 
   #reasonAt(nowMs: number): LossReason {
     if (this.#ending !== "none") return this.#ending;
     if (nowMs - this.#clock.nowMs() - this.#sleptMs > lateMs) return "suspended";
-    if (!this.hasProgressed || (this.facts.isManual && this.#asking === 0)) return "no-progress";
+    if (!this.hasProgressed || (this.params.isManual && this.#explicitRenewals === 0)) return "no-progress";
     return nowMs - this.#timerDueMs > lateMs ? "stalled" : "unreachable";
   }
 
   #lose(reason: LossReason): LeaseLostError {
     const loss = this.#finish("lost", reason);
-    this.#acts.giveUp(this);
+    this.#operations.giveUp(this);
     return loss;
   }
 
@@ -331,7 +332,7 @@ export class HeldLease implements Lease, SessionMember {
     this.#status = status;
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
-    this.facts.session.leave(this.facts.sequence, this);
+    this.params.session.leave(this.params.sequence, this);
     this.#controller.abort(this.#loss);
     return this.#loss;
   }

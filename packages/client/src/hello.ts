@@ -18,7 +18,7 @@ export function machineOf({ machine = "" }: Hello): number {
 }
 
 /** Returns the negotiated version, or a rejection that includes both version ranges. */
-export function judgeClient(hello: Hello): Negotiated {
+export function validateClientHello(hello: Hello): Negotiated {
   return negotiate(clientVersions, hello.protocol);
 }
 
@@ -29,7 +29,7 @@ export function serverHello(node: string, clusterId: string | undefined): Hello 
 }
 
 /** Returns the negotiated version, or the reason why the server is incompatible. */
-export function judgeServer(hello: Hello): number | string {
+export function validateServerHello(hello: Hello): number | string {
   if (hello.role !== "node") return "not a Quorate node";
   const negotiated = negotiate(clientVersions, hello.protocol);
   return negotiated.kind === "refuse" ? negotiated.reason : negotiated.version;

@@ -17,15 +17,16 @@ export function clusterChanged(expected: string, actual: string, outcome: Outcom
 /** Thrown if the requested revision has been compacted. Code `COMPACTED`, outcome `none`. */
 export class CompactedError extends QuorateError {
   /** The oldest readable revision. A watch can start at the revision after it. */
-  readonly floor: number;
+  readonly oldestRevision: number;
 
-  constructor(wanted: string, floor: number) {
+  constructor(wanted: string, oldestRevision: number) {
     super(
       "COMPACTED",
-      `History before revision ${floor} has been compacted, but ${wanted}. ` + "Read the current state and continue from its revision.",
+      `History before revision ${oldestRevision} has been compacted, but ${wanted}. ` +
+        "Read the current state and continue from its revision.",
     );
     this.name = "CompactedError";
-    this.floor = floor;
+    this.oldestRevision = oldestRevision;
   }
 }
 
@@ -37,7 +38,8 @@ export class OverflowError extends QuorateError {
   constructor(resumeFrom: number) {
     super(
       "OVERFLOW",
-      "The watch fell too far behind, and its next events are about to be compacted. " + `Resume from revision ${resumeFrom} and read faster, or keep more history.`,
+      "The watch fell too far behind, and its next events are about to be compacted. " +
+        `Resume from revision ${resumeFrom} and read faster, or keep more history.`,
       { retryable: true },
     );
     this.name = "OverflowError";

@@ -16,12 +16,12 @@ export {
   responseBytes,
   responseFrames,
 } from "./frames.ts";
-export { HeldLease, type HeldLeaseFacts, type LeaseActs } from "./heldLease.ts";
-export { clientHello, clientRole, judgeClient, machineOf, serverHello } from "./hello.ts";
+export { HeldLease, type HeldLeaseParams, type LeaseOperations } from "./heldLease.ts";
+export { clientHello, clientRole, machineOf, serverHello, validateClientHello } from "./hello.ts";
 export { CompactedError, clusterChanged, OverflowError } from "./historyErrors.ts";
 export { holdProcess } from "./holdProcess.ts";
 export { allowanceMs } from "./leaseDeadline.ts";
-export { clientOptions, type OptionsByCall, takenIn } from "./optionNames.ts";
+export { checkOptionsIn, clientOptions, type OptionsByCall } from "./optionNames.ts";
 export { pauseFor } from "./recipes/pause.ts";
 export { type ClusterMetrics, metricsOf } from "./seen/clusterMetrics.ts";
 export { type Metric, metricsText, metricsType, type Sample } from "./seen/metric.ts";

@@ -1,4 +1,4 @@
-import { QuorateError, refuseUnknownOptions } from "@quorate/raft";
+import { QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import type { Key, KeySet } from "./cluster.ts";
 import {
   type ByteString,
@@ -24,7 +24,7 @@ export function rangeOf(keys: KeySet): KeyRange {
   if (typeof keys !== "object" || keys === null) throw noSet();
   const isWhole = "prefix" in keys ? !("from" in keys || "to" in keys) : "from" in keys && "to" in keys;
   if (!isWhole) throw noSet();
-  refuseUnknownOptions(keys, { call: "a key set", names: keySetNames });
+  rejectUnknownOptions(keys, { call: "a key set", names: keySetNames });
   return "prefix" in keys ? prefixRange(keyBytes(keys.prefix, "prefix", 0)) : between(keys.from, keys.to);
 }
 
@@ -37,7 +37,10 @@ export function requireListOptions(order: unknown, keysOnly: unknown): void {
     );
   }
   if (typeof keysOnly === "boolean") return;
-  throw new QuorateError("INVALID_ARGUMENT", `keysOnly must be true or false, not ${JSON.stringify(keysOnly)}.`);
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `keysOnly must be true or false, not ${JSON.stringify(keysOnly)}.`,
+  );
 }
 
 export function cursorAfter(lastKey: ByteString, order: Order, clusterId: string): string {
@@ -74,8 +77,5 @@ function between(from: Key, to: Key): KeyRange {
 }
 
 function noSet(): QuorateError {
-  return new QuorateError(
-    "INVALID_ARGUMENT",
-    "A key set must be a key, { prefix } or { from, to }.",
-  );
+  return new QuorateError("INVALID_ARGUMENT", "A key set must be a key, { prefix } or { from, to }.");
 }

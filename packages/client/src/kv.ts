@@ -1,6 +1,6 @@
 /** Implements `cluster.kv`: validates arguments, builds requests, and converts responses to results or errors. */
-import { QuorateError, refuseUnknownOptions } from "@quorate/raft";
-import { type Answered, type Caller, type CallPolicy, senseless } from "./caller.ts";
+import { QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import { type CallPolicy, type CallResult, type Retrier, unexpectedResponse } from "./caller.ts";
 import type {
   Key,
   KeySet,
@@ -21,8 +21,8 @@ import type { HeldLease } from "./heldLease.ts";
 import { CompactedError } from "./historyErrors.ts";
 import { cursorAfter, rangeFrom, rangeOf, requireListOptions } from "./keySets.ts";
 import { leaseName } from "./leasePlan.ts";
-import { taken } from "./optionNames.ts";
-import type { Calls, Patience, PatienceOptions } from "./patience.ts";
+import { checkOptions } from "./optionNames.ts";
+import type { CallContext, CallOptions, CallTracker } from "./patience.ts";
 import {
   type ByteString,
   type Command,
@@ -30,7 +30,7 @@ import {
   type Condition,
   type Consistency,
   defaultListLimit,
-  type LeaseAt,
+  type LeaseRef,
   maxListLimit,
   maxRequestTimeoutMs,
   type RequestBody,
@@ -40,37 +40,37 @@ import {
   type Transaction,
 } from "./protocol/index.ts";
 import { transactionBuilder } from "./transaction.ts";
-import { encodeValue, keyBytes, keyValueOf, shown } from "./values.ts";
+import { encodeValue, formatKey, keyBytes, keyValueOf } from "./values.ts";
 import type { Watches } from "./watches.ts";
 import type { WatchOptions } from "./watching.ts";
 import { type Executed, unexpected, type Writer } from "./writer.ts";
 
 /** The dependencies that every request needs. */
-export interface AskPorts {
-  readonly calls: Calls;
-  readonly caller: Caller;
+export interface RequestPorts {
+  readonly calls: CallTracker;
+  readonly retrier: Retrier;
   readonly requestTimeoutMs: number;
 }
 
-export interface StorePorts extends AskPorts {
+export interface StorePorts extends RequestPorts {
   readonly writer: Writer;
   readonly watches: Watches;
   readonly fenced: FencedCalls;
 }
 
-type BoundOptions = RequestOptions & Pick<PatienceOptions, "clusterId">;
+type BoundOptions = RequestOptions & Pick<CallOptions, "clusterId">;
 
 const reading: CallPolicy = { target: "home", resend: "always", hasEffect: false };
 
 export function keyValueStore(ports: StorePorts): KeyValueStore {
   return {
-    get: async (key, options = {}) => get(ports, key, taken("kv.get", options)),
-    put: async (key, value, options = {}) => put(ports, key, value, taken("kv.put", options)),
-    delete: async (key, options = {}) => remove(ports, key, taken("kv.delete", options)),
-    list: async (keys, options = {}) => list(ports, keys, taken("kv.list", options)),
+    get: async (key, options = {}) => get(ports, key, checkOptions("kv.get", options)),
+    put: async (key, value, options = {}) => put(ports, key, value, checkOptions("kv.put", options)),
+    delete: async (key, options = {}) => remove(ports, key, checkOptions("kv.delete", options)),
+    list: async (keys, options = {}) => list(ports, keys, checkOptions("kv.list", options)),
     count: async (keys, options = {}) => {
       const { count = 0, revision } = await list(ports, keys, {
-        ...taken("kv.count", options),
+        ...checkOptions("kv.count", options),
         limit: 1,
         keysOnly: true,
         count: true,
@@ -78,7 +78,7 @@ export function keyValueStore(ports: StorePorts): KeyValueStore {
       return { count, revision };
     },
     deleteRange: async (keys, options = {}) => {
-      taken("kv.deleteRange", options);
+      checkOptions("kv.deleteRange", options);
       const command: Transaction = {
         kind: "transaction",
         compares: [],
@@ -91,8 +91,8 @@ export function keyValueStore(ports: StorePorts): KeyValueStore {
     },
     txn: () => transactionBuilder((transaction, options) => transact(ports, transaction, options)),
     watch: ((keys: KeySet, options?: WatchOptions) =>
-      ports.watches.open(keys, taken("kv.watch", options))) as KeyValueStore["watch"],
-    limit: async (limits, options = {}) => limitStore(ports, limits, taken("kv.limit", options)),
+      ports.watches.open(keys, checkOptions("kv.watch", options))) as KeyValueStore["watch"],
+    limit: async (limits, options = {}) => setLimits(ports, limits, checkOptions("kv.limit", options)),
   };
 }
 
@@ -106,20 +106,20 @@ async function transact(
   throw unexpected(result, earlierUnanswered);
 }
 
-async function limitStore(
+async function setLimits(
   ports: StorePorts,
   limits: Partial<StoreLimits>,
   options: RequestOptions,
 ): Promise<StoreLimits> {
-  refuseUnknownOptions(limits, { call: "the limits of kv.limit()", names: storeLimitBounds });
+  rejectUnknownOptions(limits, { call: "the limits of kv.limit()", names: storeLimitBounds });
   const problem = storeLimitProblem(limits);
   if (problem !== undefined) {
     throw new QuorateError("INVALID_ARGUMENT", `Invalid store limits: ${problem}.`);
   }
-  const { result, earlierUnanswered } = await run(ports, options, (patience) =>
-    ports.writer.execute({ kind: "limitStore", limits: { ...limits } }, patience),
+  const { result, earlierUnanswered } = await run(ports, options, (context) =>
+    ports.writer.execute({ kind: "setLimits", limits: { ...limits } }, context),
   );
-  if (result.kind === "storeLimited") return result.limits;
+  if (result.kind === "limitsSet") return result.limits;
   throw unexpected(result, earlierUnanswered);
 }
 
@@ -128,11 +128,11 @@ async function get(ports: StorePorts, key: Key, options: ReadOptions): Promise<K
     kind: "get",
     key: keyBytes(key, "key"),
     consistency: consistencyOf(options),
-    ...pastOf(options),
+    ...revisionOption(options),
   };
-  const { body: answer } = await read(ports, body, options);
-  if (answer.kind !== "got") throw senseless("a read", answer, "none");
-  return answer.pair === undefined ? undefined : keyValueOf(answer.pair, false);
+  const { body: response } = await read(ports, body, options);
+  if (response.kind !== "got") throw unexpectedResponse("a read", response, "none");
+  return response.pair === undefined ? undefined : keyValueOf(response.pair, false);
 }
 
 async function put(
@@ -160,10 +160,7 @@ async function remove(
   const target = keyBytes(key, "key");
   const condition = conditionOf(options);
   if (condition.kind === "absent") {
-    throw new QuorateError(
-      "INVALID_ARGUMENT",
-      "ifAbsent cannot be used with delete.",
-    );
+    throw new QuorateError("INVALID_ARGUMENT", "ifAbsent cannot be used with delete.");
   }
   const command: Command = { kind: "delete", key: target, condition, ...fenceOf(options) };
   const { result, earlierUnanswered } = await write(ports, command, options);
@@ -187,7 +184,7 @@ async function list(ports: StorePorts, keys: KeySet, options: ListOptions): Prom
   const range = resumed?.range ?? whole;
   const reverse = order === "descending";
   const consistency = consistencyOf(options);
-  const past = pastOf(options);
+  const past = revisionOption(options);
   const body: RequestBody = { kind: "list", range, limit, reverse, keysOnly, consistency, ...past };
   if (count && cursor !== undefined) {
     throw new QuorateError(
@@ -196,24 +193,21 @@ async function list(ports: StorePorts, keys: KeySet, options: ListOptions): Prom
     );
   }
   const request = count ? { ...body, count } : body;
-  const { body: answer, clusterId } = await read(ports, request, options, resumed?.clusterId);
-  if (answer.kind !== "listed") throw senseless("a read", answer, "none");
-  const last = answer.pairs.at(-1);
+  const { body: response, clusterId } = await read(ports, request, options, resumed?.clusterId);
+  if (response.kind !== "listed") throw unexpectedResponse("a read", response, "none");
+  const last = response.pairs.at(-1);
   return {
-    entries: answer.pairs.map((pair) => keyValueOf(pair, keysOnly)),
-    cursor: answer.more && last !== undefined ? cursorAfter(last.key, order, clusterId) : undefined,
-    revision: answer.revision,
-    ...(answer.count === undefined ? {} : { count: answer.count }),
+    entries: response.pairs.map((pair) => keyValueOf(pair, keysOnly)),
+    cursor: response.more && last !== undefined ? cursorAfter(last.key, order, clusterId) : undefined,
+    revision: response.revision,
+    ...(response.count === undefined ? {} : { count: response.count }),
   };
 }
 
-function pastOf({ revision }: ReadOptions): { readonly revision?: number } {
+function revisionOption({ revision }: ReadOptions): { readonly revision?: number } {
   if (revision === undefined) return {};
   if (Number.isSafeInteger(revision) && revision >= 1) return { revision };
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `revision is ${revision}; it must be a positive integer.`,
-  );
+  throw new QuorateError("INVALID_ARGUMENT", `revision is ${revision}; it must be a positive integer.`);
 }
 
 async function read(
@@ -221,13 +215,13 @@ async function read(
   body: RequestBody,
   options: ReadOptions,
   cursorCluster?: string,
-): Promise<Answered> {
+): Promise<CallResult> {
   const { revision } = options;
-  const clusterId = cursorCluster ?? (revision === undefined ? undefined : ports.caller.clusterId);
+  const clusterId = cursorCluster ?? (revision === undefined ? undefined : ports.retrier.clusterId);
   const policy = clusterId === undefined ? reading : { ...reading, clusterId };
-  const answered = await run(ports, options, (patience) => ports.caller.call(body, policy, patience));
-  if (answered.body.kind !== "compacted") return answered;
-  throw new CompactedError(`the read needs revision ${revision}`, answered.body.floor);
+  const reply = await run(ports, options, (context) => ports.retrier.call(body, policy, context));
+  if (reply.body.kind !== "compacted") return reply;
+  throw new CompactedError(`the read needs revision ${revision}`, reply.body.oldestRevision);
 }
 
 /** Terms and revisions have a meaning in one cluster only, so a write that compares them is bound to that cluster. */
@@ -237,20 +231,20 @@ function write(ports: StorePorts, command: Command, given: BoundOptions & WriteO
       ? command.compares.length > 0
       : (given.fence ?? given.ifRevision) !== undefined;
   const options = compares
-    ? { ...given, clusterId: given.clusterId ?? given.fence?.clusterId ?? ports.caller.clusterId }
+    ? { ...given, clusterId: given.clusterId ?? given.fence?.clusterId ?? ports.retrier.clusterId }
     : given;
   const leases = ports.fenced.leasesOf(command);
   return runFenced(ports, leases, options, (call) =>
-    ports.writer.execute(command, call, leases[0]?.facts.session.id),
+    ports.writer.execute(command, call, leases[0]?.params.session.id),
   );
 }
 
 /** Runs a call that depends on `leases`. Without an explicit timeout, it waits as long as all of them are valid. */
 export function runFenced<T>(
-  ports: AskPorts & Pick<StorePorts, "fenced">,
+  ports: RequestPorts & Pick<StorePorts, "fenced">,
   leases: readonly HeldLease[],
   options: RequestOptions,
-  body: (call: Patience) => Promise<T>,
+  body: (call: CallContext) => Promise<T>,
 ): Promise<T> {
   const areHeld = leases.length > 0 && leases.every((lease) => !lease.isOver);
   if (!areHeld || options.timeoutMs !== undefined) return run(ports, options, body);
@@ -260,14 +254,14 @@ export function runFenced<T>(
 }
 
 function run<T>(
-  ports: AskPorts,
+  ports: RequestPorts,
   options: RequestOptions,
-  body: (patience: Patience) => Promise<T>,
+  body: (context: CallContext) => Promise<T>,
 ): Promise<T> {
-  return ports.calls.run(patienceOptions(options, ports.requestTimeoutMs), body);
+  return ports.calls.run(callOptions(options, ports.requestTimeoutMs), body);
 }
 
-export function patienceOptions(options: BoundOptions, defaultTimeoutMs: number): PatienceOptions {
+export function callOptions(options: BoundOptions, defaultTimeoutMs: number): CallOptions {
   const timeoutMs = options.timeoutMs ?? defaultTimeoutMs;
   if (!(timeoutMs >= 1 && timeoutMs <= maxRequestTimeoutMs)) {
     throw new QuorateError(
@@ -301,11 +295,11 @@ function conditionOf({ ifRevision, ifAbsent = false }: WriteOptions): Condition 
   );
 }
 
-function guardOf(options: PutOptions): { readonly attached?: true; readonly fence?: LeaseAt } {
+function guardOf(options: PutOptions): { readonly attached?: true; readonly fence?: LeaseRef } {
   return { ...(options.attached === true ? { attached: true } : {}), ...fenceOf(options) };
 }
 
-function fenceOf({ fence }: WriteOptions): { readonly fence?: LeaseAt } {
+function fenceOf({ fence }: WriteOptions): { readonly fence?: LeaseRef } {
   if (fence === undefined) return {};
   const { term } = fence;
   if (Number.isSafeInteger(term) && term >= 1) return { fence: { name: leaseName(fence.name), term } };
@@ -315,17 +309,17 @@ function fenceOf({ fence }: WriteOptions): { readonly fence?: LeaseAt } {
   );
 }
 
-function stale({ fence }: WriteOptions, termInForce: number): StaleTermError {
+function stale({ fence }: WriteOptions, currentTerm: number): StaleTermError {
   const { name = "", term = 0 } = fence ?? {};
-  const why = termInForce === 0 ? "the lease is not held" : `the lease is held in term ${termInForce}`;
-  return new StaleTermError(name, term, termInForce, why);
+  const why = currentTerm === 0 ? "the lease is not held" : `the lease is held in term ${currentTerm}`;
+  return new StaleTermError(name, term, currentTerm, why);
 }
 
 function conflict(key: ByteString, condition: Condition, currentRevision: number): ConflictError {
   const found = currentRevision === 0 ? "does not exist" : `is at revision ${currentRevision}`;
   const expected = condition.kind === "revision" ? `at revision ${condition.revision}` : "absent";
   return new ConflictError(
-    `The key ${shown(key)} ${found}, but the write expected it to be ${expected}. Read it again before retrying.`,
+    `The key ${formatKey(key)} ${found}, but the write expected it to be ${expected}. Read it again before retrying.`,
     currentRevision,
   );
 }

@@ -37,12 +37,12 @@ export interface LeaseOptions extends RequestOptions {
   /** An integer from 0 to 1,023 that is compared before `priority`. Higher values are served first. Default: 0. */
   readonly preference?: number;
   /** Asks a lower-ranked holder to release the lease. Default: false. */
-  readonly asksHandover?: boolean;
+  readonly requestHandover?: boolean;
   /**
    * Takes the lease from a lower-ranked holder. That holder has up to one TTL to finish, and then loses the
    * lease with reason `preempted`. Default: false.
    */
-  readonly preempts?: boolean;
+  readonly preempt?: boolean;
   /** `version` and `zone` are labels shown by `candidates()`, at most 64 bytes each. Default: "". */
   readonly version?: string;
   readonly zone?: string;
@@ -54,7 +54,7 @@ export interface LeaseOptions extends RequestOptions {
    * Time between renewals. Default: a quarter of the TTL. With `Infinity`, only `renew()` and `ensure()`
    * renew the held lease. A lease with an infinite TTL is renewed at least every 15 s.
    */
-  readonly renewEveryMs?: number;
+  readonly renewIntervalMs?: number;
   /** Limits how long the lease is valid after a confirmed renewal was sent. By default, only the TTL limits it. */
   readonly renewDeadlineMs?: number;
 }
@@ -131,7 +131,7 @@ export interface LeaseInfo {
 }
 
 /** One grant of a lease. */
-export interface LeaseTenure {
+export interface LeaseGrant {
   /** The fencing token, which is also the store revision of the grant. */
   readonly term: number;
   readonly holder: string;
@@ -139,11 +139,15 @@ export interface LeaseTenure {
   /** The store revision at which the grant ended, or null if it is current. */
   readonly toRevision: number | null;
   /**
-   * How it ended; null where it is in force. `released`, `closed` and `cancelled` by its own process; `lost`: by its
-   * holder's own deadline, while its session lived on;
-   * `expired`: the cluster had not heard of it for its time to live; `revoked`: broken, and over
-   * when its holder could not believe in it any more; `preempted`: the same, by one that comes first; `forced`: by a
-   * break, at once; `unclaimed`: its holder never learnt of it.
+   * How the grant ended, or null if it is current.
+   *
+   * - `released`, `closed`, `cancelled`: the holder ended it.
+   * - `lost`: the holder's local deadline passed while its session was still alive.
+   * - `expired`: the session was not renewed within its TTL.
+   * - `revoked`: a break ended it after the holder's deadline.
+   * - `preempted`: a higher-ranked waiter ended it after the holder's deadline.
+   * - `forced`: a forced break ended it immediately.
+   * - `unclaimed`: the waiter never claimed it.
    */
   readonly end: GrantEnd | null;
 }
@@ -210,7 +214,7 @@ export interface LeaseStore {
    */
   verify(sequencer: string, options?: RequestOptions): Promise<Sequencer>;
   /** Returns up to 16 past grants, oldest first, followed by the current grant. */
-  history(name: string, options?: RequestOptions): Promise<readonly LeaseTenure[]>;
+  history(name: string, options?: RequestOptions): Promise<readonly LeaseGrant[]>;
   /** Yields the current state, then each change until `signal` aborts. Rapid changes may be coalesced. */
   watch(name: string, options?: { readonly signal?: AbortSignal }): AsyncIterable<LeaseInfo>;
   /** Revokes a lease as an administrator. Returns false if it was not held. */
@@ -219,7 +223,7 @@ export interface LeaseStore {
    * Ends the grace period after a restore, so that leases can be granted immediately. Call it only if no
    * process still uses a lease from the old cluster. Returns false if no grace period was running.
    */
-  grantAtOnce(options?: RequestOptions): Promise<boolean>;
+  skipGracePeriod(options?: RequestOptions): Promise<boolean>;
   /** Asks the holder to finish and release the lease. Returns false if it was not held. */
   requestHandover(name: string, options?: RequestOptions): Promise<boolean>;
 }

@@ -16,7 +16,7 @@ export function marginMs(ttlMs: number, { bootLagMs = 0 }: Pick<Clock, "bootLagM
 }
 
 /** Returns how long a session is guaranteed to live after a confirmed renewal was sent. */
-export function certainMs(ttlMs: number, clock: Pick<Clock, "bootLagMs">): number {
+export function guaranteedMs(ttlMs: number, clock: Pick<Clock, "bootLagMs">): number {
   if (ttlMs === Number.POSITIVE_INFINITY) return ttlMs;
   return ttlMs * (1 - clockDrift) - marginMs(ttlMs, clock);
 }
@@ -33,6 +33,7 @@ export function allowanceMs(
   if (allowance >= ttlMs / 4) return Math.min(allowance, renewDeadlineMs);
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `A TTL of ${ttlMs} ms is too short. After the clock safety margin of ${Math.ceil(marginOfTtlMs)} ms, only ` + `${Math.floor(allowance)} ms remain, which is less than a quarter. Use a longer TTL.`,
+    `A TTL of ${ttlMs} ms is too short. After the clock safety margin of ${Math.ceil(marginOfTtlMs)} ms, only ` +
+      `${Math.floor(allowance)} ms remain, which is less than a quarter. Use a longer TTL.`,
   );
 }

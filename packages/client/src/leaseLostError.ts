@@ -1,4 +1,4 @@
-import { type ErrorFacts, QuorateError } from "@quorate/raft";
+import { type ErrorInfo, QuorateError } from "@quorate/raft";
 
 /** Why a lease is no longer held. */
 export type LossReason =
@@ -38,12 +38,13 @@ export class LeaseLostError extends QuorateError {
     lease: string,
     term: number,
     reason: LossReason,
-    facts: Pick<ErrorFacts, "cause" | "outcome"> = {},
+    options: Pick<ErrorInfo, "cause" | "outcome"> = {},
   ) {
     super(
       "LEASE_LOST",
-      `The lease ${JSON.stringify(lease)} (term ${term}) is no longer held: ${words[reason]}. ` + "Stop the work, and acquire the lease again to continue.",
-      facts,
+      `The lease ${JSON.stringify(lease)} (term ${term}) is no longer held: ${lossMessages[reason]}. ` +
+        "Stop the work, and acquire the lease again to continue.",
+      options,
     );
     this.name = "LeaseLostError";
     this.lease = lease;
@@ -57,7 +58,7 @@ export function lostDuringWork(loss: LeaseLostError, cause?: unknown): LeaseLost
   return new LeaseLostError(loss.lease, loss.term, loss.reason, { outcome: "unknown", cause });
 }
 
-const words: Readonly<Record<LossReason, string>> = {
+const lossMessages: Readonly<Record<LossReason, string>> = {
   expired: "its session expired",
   "cluster-changed": "the cluster that granted it was replaced",
   released: "this client released it",

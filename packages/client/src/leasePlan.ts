@@ -8,12 +8,12 @@ import {
   emptySessionTtlMs,
   isPlainCandidacy,
   isSessionTtl,
-  maxCandidateWordBytes,
+  maxCandidateLabelBytes,
   maxHolderBytes,
   maxLeaseDataBytes,
   maxLeaseNameBytes,
   maxLockDelayMs,
-  maxNamesAtOnce,
+  maxNamesPerAcquire,
   maxPreference,
   maxPriority,
   maxSessionTtlMs,
@@ -22,11 +22,11 @@ import {
 import { encodeValue, keyBytes } from "./values.ts";
 
 export interface AcquirePlan {
-  readonly shownNames: readonly string[];
+  readonly displayNames: readonly string[];
   readonly names: readonly ByteString[];
   readonly command: Extract<Command, { kind: "acquireLease" }>;
   readonly ttlMs: number;
-  readonly renewEveryMs: number;
+  readonly renewIntervalMs: number;
   readonly progressMs: number | undefined;
   /** True if automatic renewal stops once the lease is held. */
   readonly isManual: boolean;
@@ -44,37 +44,45 @@ export function planOf(
   sessionTtlMs: number,
 ): AcquirePlan {
   const { ttlMs = sessionTtlMs, progressMs, lockDelayMs = 0 } = options;
-  const isEndless = ttlMs === Number.POSITIVE_INFINITY;
-  const usualMs = (isEndless ? sessionTtlMs : ttlMs) / 4;
-  const { renewEveryMs = usualMs } = options;
-  const shownNames = typeof given === "string" ? [given] : [...given];
-  if (shownNames.length < 1 || shownNames.length > maxNamesAtOnce) {
-    throw invalid(`An acquire must name 1 to ${maxNamesAtOnce} leases, not ${shownNames.length}.`);
+  const hasInfiniteTtl = ttlMs === Number.POSITIVE_INFINITY;
+  const defaultIntervalMs = (hasInfiniteTtl ? sessionTtlMs : ttlMs) / 4;
+  const { renewIntervalMs = defaultIntervalMs } = options;
+  const displayNames = typeof given === "string" ? [given] : [...given];
+  if (displayNames.length < 1 || displayNames.length > maxNamesPerAcquire) {
+    throw invalid(`An acquire must name 1 to ${maxNamesPerAcquire} leases, not ${displayNames.length}.`);
   }
-  const names = shownNames.map(leaseName);
-  if (new Set(names).size < names.length) throw invalid(`Lease names must be unique: ${shownNames.join(", ")}.`);
+  const names = displayNames.map(leaseName);
+  if (new Set(names).size < names.length)
+    throw invalid(`Lease names must be unique: ${displayNames.join(", ")}.`);
   if (!isSessionTtl(ttlMs)) {
     throw invalid(`ttlMs is ${ttlMs}; it must be an integer from 1 to ${maxSessionTtlMs} ms, or Infinity.`);
   }
   if (progressMs !== undefined) requireNumber("progressMs", progressMs, 1, maxSessionTtlMs);
   requireRenewDeadline(options);
-  const isManual = renewEveryMs === Number.POSITIVE_INFINITY;
-  if (isEndless && (isManual || progressMs !== undefined || options.renewDeadlineMs !== undefined)) {
+  const isManual = renewIntervalMs === Number.POSITIVE_INFINITY;
+  if (hasInfiniteTtl && (isManual || progressMs !== undefined || options.renewDeadlineMs !== undefined)) {
     throw invalid(
       "An infinite ttlMs cannot be combined with progressMs, renewDeadlineMs or an infinite renewIntervalMs.",
     );
   }
-  if (!isManual) requireNumber("renewEveryMs", renewEveryMs, 1, 0.9 * (isEndless ? maxSessionTtlMs : ttlMs));
+  if (!isManual)
+    requireNumber("renewIntervalMs", renewIntervalMs, 1, 0.9 * (hasInfiniteTtl ? maxSessionTtlMs : ttlMs));
   return {
-    shownNames,
+    displayNames,
     names,
     command: commandOf(names, options, wait),
     ttlMs,
-    renewEveryMs: Math.min(isManual ? usualMs : renewEveryMs, isEndless ? emptySessionTtlMs / 4 : ttlMs),
+    renewIntervalMs: Math.min(
+      isManual ? defaultIntervalMs : renewIntervalMs,
+      hasInfiniteTtl ? emptySessionTtlMs / 4 : ttlMs,
+    ),
     progressMs,
     isManual,
     ownsSession:
-      ttlMs !== sessionTtlMs || progressMs !== undefined || lockDelayMs > 0 || renewEveryMs !== usualMs,
+      ttlMs !== sessionTtlMs ||
+      progressMs !== undefined ||
+      lockDelayMs > 0 ||
+      renewIntervalMs !== defaultIntervalMs,
   };
 }
 
@@ -97,8 +105,8 @@ function commandOf(
     holder = "",
     data,
     priority = 0,
-    asksHandover = false,
-    preempts = false,
+    requestHandover = false,
+    preempt = false,
     lockDelayMs = 0,
   } = options;
   const holderBytes = utf8ByteString(holder);
@@ -116,12 +124,12 @@ function commandOf(
     names,
     wait,
     priority,
-    asksHandover,
+    requestHandover,
     holder: holderBytes,
     data: bytes,
     format,
     lockDelayMs,
-    ...(preempts ? { preempts } : {}),
+    ...(preempt ? { preempt } : {}),
     ...candidateOf(options),
   };
 }
@@ -130,17 +138,16 @@ function commandOf(
 function candidateOf({ preference = 0, version = "", zone = "" }: LeaseOptions): {
   readonly candidate?: Candidacy;
 } {
-  if (!Number.isSafeInteger(preference))
-    throw invalid(`preference is ${preference}; it must be an integer.`);
+  if (!Number.isSafeInteger(preference)) throw invalid(`preference is ${preference}; it must be an integer.`);
   requireNumber("preference", preference, 0, maxPreference);
-  const candidate = { preference, version: word("version", version), zone: word("zone", zone) };
+  const candidate = { preference, version: encodeLabel("version", version), zone: encodeLabel("zone", zone) };
   return isPlainCandidacy(candidate) ? {} : { candidate };
 }
 
-function word(what: string, text: string): ByteString {
+function encodeLabel(label: string, text: string): ByteString {
   const bytes = utf8ByteString(text);
-  if (bytes !== undefined && bytes.length <= maxCandidateWordBytes) return bytes;
-  throw invalid(`The ${what} must be text of at most ${maxCandidateWordBytes} bytes.`);
+  if (bytes !== undefined && bytes.length <= maxCandidateLabelBytes) return bytes;
+  throw invalid(`The ${label} must be text of at most ${maxCandidateLabelBytes} bytes.`);
 }
 
 export function leaseData(data: Parameters<typeof encodeValue>[0]): ReturnType<typeof encodeValue> {
@@ -163,6 +170,6 @@ function requireNumber(name: string, value: number, min: number, max: number): v
   throw invalid(`${name} is ${value}; it must be from ${min} to ${max}.`);
 }
 
-function invalid(sentence: string): QuorateError {
-  return new QuorateError("INVALID_ARGUMENT", sentence);
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_ARGUMENT", message);
 }

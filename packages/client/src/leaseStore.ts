@@ -1,26 +1,26 @@
 /** Implements `cluster.lease`. */
 import { afterEffect, QuorateError } from "@quorate/raft";
 import { backoffMs } from "./backoff.ts";
-import { type Answer, type CallPolicy, senseless } from "./caller.ts";
+import { type CallPolicy, type SuccessBody, unexpectedResponse } from "./caller.ts";
 import type { KeyValueStore, RequestOptions } from "./cluster.ts";
 import type { FencedCalls } from "./fencedCalls.ts";
 import { StaleTermError } from "./fencing/staleTermError.ts";
-import type { HeldLease, LeaseActs } from "./heldLease.ts";
-import { type AskPorts, patienceOptions, runFenced } from "./kv.ts";
+import type { HeldLease, LeaseOperations } from "./heldLease.ts";
+import { callOptions, type RequestPorts, runFenced } from "./kv.ts";
 import type {
   BreakOptions,
   CandidateOptions,
   LeaseCandidate,
+  LeaseGrant,
   LeaseInfo,
   LeaseListOptions,
   LeaseStore,
-  LeaseTenure,
 } from "./leaseApi.ts";
 import { LeaseLostError } from "./leaseLostError.ts";
 import { leaseData, leaseName } from "./leasePlan.ts";
 import { LeaseAcquirer } from "./leases.ts";
-import { taken } from "./optionNames.ts";
-import { Patience, pause, within } from "./patience.ts";
+import { checkOptions } from "./optionNames.ts";
+import { CallContext, pause, within } from "./patience.ts";
 import {
   type CandidateReport,
   type Command,
@@ -36,14 +36,14 @@ import {
 import type { Router } from "./router.ts";
 import type { LeaseCounts } from "./seen/leaseCounts.ts";
 import { parseSequencer, type Sequencer } from "./sequencer.ts";
-import type { Session } from "./session.ts";
+import type { SessionWriter } from "./session.ts";
 import { decodeValue, keyBytes } from "./values.ts";
 import { unexpected, type Writer } from "./writer.ts";
 
-export interface LeaseStorePorts extends AskPorts {
+export interface LeaseStorePorts extends RequestPorts {
   readonly router: Router;
   /** Undefined with `session: false`. Such a client cannot hold leases. */
-  readonly sessions: Session | undefined;
+  readonly sessions: SessionWriter | undefined;
   readonly writer: Writer;
   readonly kv: KeyValueStore;
   readonly counts: LeaseCounts;
@@ -52,7 +52,7 @@ export interface LeaseStorePorts extends AskPorts {
 
 const reading: CallPolicy = { target: "home", resend: "always", hasEffect: false };
 const watchMs = 30_000;
-const pauses = { firstMs: 50, factor: 2, capMs: 1_000 };
+const backoff = { firstMs: 50, factor: 2, capMs: 1_000 };
 const checkpointPrefix = "quorate/checkpoint/";
 
 export function leaseStore(ports: LeaseStorePorts): LeaseStore {
@@ -60,8 +60,8 @@ export function leaseStore(ports: LeaseStorePorts): LeaseStore {
   const acquirer =
     sessions === undefined
       ? undefined
-      : new LeaseAcquirer({ calls, router, sessions, acts: actsOf(ports), counts, fenced });
-  const able = (): LeaseAcquirer => {
+      : new LeaseAcquirer({ calls, router, sessions, operations: leaseOperations(ports), counts, fenced });
+  const requireAcquirer = (): LeaseAcquirer => {
     if (acquirer !== undefined) return acquirer;
     throw new QuorateError(
       "INVALID_ARGUMENT",
@@ -70,40 +70,55 @@ export function leaseStore(ports: LeaseStorePorts): LeaseStore {
   };
   return {
     async acquire(names, options = {}) {
-      const lease = await able().acquire(names, taken("cluster.lease.acquire", options), true);
+      const lease = await requireAcquirer().acquire(
+        names,
+        checkOptions("cluster.lease.acquire", options),
+        true,
+      );
       if (lease === undefined) throw new Error("A waiting acquire must return a lease.");
       return lease;
     },
     tryAcquire: async (names, options = {}) =>
-      able().acquire(names, taken("cluster.lease.tryAcquire", options), false),
-    get: async (name, options = {}) => infoOf(await read(ports, name, taken("cluster.lease.get", options))),
-    list: async (options = {}) => list(ports, taken("cluster.lease.list", options)),
+      requireAcquirer().acquire(names, checkOptions("cluster.lease.tryAcquire", options), false),
+    get: async (name, options = {}) =>
+      infoOf(await read(ports, name, checkOptions("cluster.lease.get", options))),
+    list: async (options = {}) => list(ports, checkOptions("cluster.lease.list", options)),
     candidates: async (name, options = {}) =>
-      candidates(ports, name, taken("cluster.lease.candidates", options)),
+      candidates(ports, name, checkOptions("cluster.lease.candidates", options)),
     verify: async (sequencer, options = {}) =>
-      verify(ports, sequencer, taken("cluster.lease.verify", options)),
-    history: async (name, options = {}) => history(ports, name, taken("cluster.lease.history", options)),
-    watch: (name, options = {}) => watch(ports, name, taken("cluster.lease.watch", options).signal),
-    break: async (name, options = {}) => breakLease(ports, name, taken("cluster.lease.break", options)),
-    grantAtOnce: async (options = {}) =>
-      didAnything(await execute(ports, { kind: "grantAtOnce" }, taken("cluster.lease.skipGracePeriod", options))),
+      verify(ports, sequencer, checkOptions("cluster.lease.verify", options)),
+    history: async (name, options = {}) =>
+      history(ports, name, checkOptions("cluster.lease.history", options)),
+    watch: (name, options = {}) => watch(ports, name, checkOptions("cluster.lease.watch", options).signal),
+    break: async (name, options = {}) =>
+      breakLease(ports, name, checkOptions("cluster.lease.break", options)),
+    skipGracePeriod: async (options = {}) =>
+      hadEffect(
+        await execute(
+          ports,
+          { kind: "skipGracePeriod" },
+          checkOptions("cluster.lease.skipGracePeriod", options),
+        ),
+      ),
     requestHandover: async (name, options = {}) => {
-      const asked: Command = { kind: "requestHandover", name: leaseName(name) };
-      return didAnything(await execute(ports, asked, taken("cluster.lease.requestHandover", options)));
+      const requested: Command = { kind: "requestHandover", name: leaseName(name) };
+      return hadEffect(
+        await execute(ports, requested, checkOptions("cluster.lease.requestHandover", options)),
+      );
     },
   };
 }
 
-function actsOf(ports: LeaseStorePorts): LeaseActs {
+function leaseOperations(ports: LeaseStorePorts): LeaseOperations {
   return {
     renew: async (lease, options) => renew(ports, lease, options),
     release: async (lease, options) => release(ports, lease, options),
     giveUp: (lease) => giveUp(ports, lease),
     async proclaim(lease, data, options) {
       const { bytes, format } = leaseData(data);
-      const command: Command = { kind: "describeLease", lease: leaseAt(lease), data: bytes, format };
-      const executed = await runFenced(ports, [lease], options, (patience) =>
-        lease.facts.session.execute(command, patience),
+      const command: Command = { kind: "updateLease", lease: refOf(lease), data: bytes, format };
+      const executed = await runFenced(ports, [lease], options, (context) =>
+        lease.params.session.execute(command, context),
       );
       if (executed === undefined || executed.result.kind === "leaseNotHeld")
         throw new LeaseLostError(lease.name, lease.term, "revoked");
@@ -115,9 +130,9 @@ function actsOf(ports: LeaseStorePorts): LeaseActs {
     async lastCheckpoint(lease, options) {
       const key = keyBytes(checkpointPrefix + lease.name, "key");
       const { body } = await runFenced(ports, [lease], options, (call) =>
-        ports.caller.call({ kind: "get", key, consistency: "linearizable" }, reading, call),
+        ports.retrier.call({ kind: "get", key, consistency: "linearizable" }, reading, call),
       );
-      if (body.kind !== "got") throw senseless("a read", body, "none");
+      if (body.kind !== "got") throw unexpectedResponse("a read", body, "none");
       return body.pair === undefined ? undefined : decodeValue(body.pair);
     },
   };
@@ -126,12 +141,12 @@ function actsOf(ports: LeaseStorePorts): LeaseActs {
 /** Stops waiting when the lease is lost. */
 async function renew(ports: LeaseStorePorts, lease: HeldLease, options: RequestOptions): Promise<void> {
   const { signal } = lease;
-  await runFenced(ports, [lease], options, async (patience) => {
+  await runFenced(ports, [lease], options, async (context) => {
     // In Node.js 20, `AbortSignal.any` leaks memory if a source signal is long-lived.
-    const end = (): void => patience.end({ kind: "aborted", reason: signal.reason });
+    const end = (): void => context.end({ kind: "aborted", reason: signal.reason });
     signal.addEventListener("abort", end, { once: true });
     try {
-      await lease.facts.session.refresh(patience);
+      await lease.params.session.refresh(context);
     } finally {
       signal.removeEventListener("abort", end);
     }
@@ -140,15 +155,14 @@ async function renew(ports: LeaseStorePorts, lease: HeldLease, options: RequestO
 
 /** If the call is cancelled, the release continues in the background. */
 async function release(ports: LeaseStorePorts, lease: HeldLease, options: RequestOptions): Promise<void> {
-  const { session } = lease.facts;
+  const { session } = lease.params;
   const released = ownsSession(ports, lease)
     ? session.close()
-    : session.insist({ kind: "releaseLease", lease: leaseAt(lease) });
+    : session.executeEventually({ kind: "releaseLease", lease: refOf(lease) });
   try {
-    await run(ports, options, async (patience) => {
-      await within(released, patience);
-      if (patience.ended !== undefined)
-        throw ports.caller.ended(patience, true, "read the lease to check");
+    await run(ports, options, async (context) => {
+      await within(released, context);
+      if (context.ended !== undefined) throw ports.retrier.ended(context, true, "read the lease to check");
     });
   } catch (error) {
     throw afterEffect(error, "The release continues in the background.");
@@ -157,28 +171,28 @@ async function release(ports: LeaseStorePorts, lease: HeldLease, options: Reques
 
 /** Frees a lease that was lost locally. Otherwise a live session would keep it forever. */
 function giveUp(ports: LeaseStorePorts, lease: HeldLease): void {
-  const { session } = lease.facts;
+  const { session } = lease.params;
   if (session.hasEnded) return;
   // Let a dedicated session expire. That is an unclean end, so the lock delay applies.
   if (ownsSession(ports, lease)) {
-    if (session.isEndless) void session.close();
+    if (session.hasInfiniteTtl) void session.close();
     else session.giveUp();
   } else {
-    void session.insist({ kind: "loseLease", lease: leaseAt(lease) });
+    void session.executeEventually({ kind: "loseLease", lease: refOf(lease) });
   }
 }
 
 function ownsSession({ sessions }: LeaseStorePorts, lease: HeldLease): boolean {
-  return sessions?.isShared(lease.facts.session) === false;
+  return sessions?.isShared(lease.params.session) === false;
 }
 
-function leaseAt(lease: HeldLease): { readonly name: string; readonly term: number } {
+function refOf(lease: HeldLease): { readonly name: string; readonly term: number } {
   return { name: leaseName(lease.name), term: lease.term };
 }
 
 async function read(ports: LeaseStorePorts, name: string, options: RequestOptions): Promise<LeaseReport> {
   const body: RequestBody = { kind: "getLease", name: leaseName(name), consistency: "linearizable" };
-  return reportIn(await ask(ports, body, options));
+  return reportIn(await query(ports, body, options));
 }
 
 /** Uses the same rule as a fenced write: a claimed grant is valid, even while it is being revoked. */
@@ -187,11 +201,11 @@ async function verify(
   sequencer: string,
   options: RequestOptions,
 ): Promise<Sequencer> {
-  const asked = parseSequencer(sequencer);
-  const { state, session, term } = await read(ports, asked.name, options);
-  if (term === asked.term && (state === "held" || state === "ending")) return asked;
+  const requested = parseSequencer(sequencer);
+  const { state, session, term } = await read(ports, requested.name, options);
+  if (term === requested.term && (state === "held" || state === "ending")) return requested;
   const why = session === 0 ? "the lease is not held" : `the lease is held in term ${term}`;
-  throw new StaleTermError(asked.name, asked.term, session === 0 ? 0 : term, why);
+  throw new StaleTermError(requested.name, requested.term, session === 0 ? 0 : term, why);
 }
 
 async function candidates(
@@ -206,9 +220,9 @@ async function candidates(
     limit,
     consistency: "linearizable",
   };
-  const answer = await ask(ports, body, options);
-  if (answer.kind !== "candidates") throw senseless("a read", answer, "none");
-  return answer.candidates.map(candidateOf);
+  const response = await query(ports, body, options);
+  if (response.kind !== "candidates") throw unexpectedResponse("a read", response, "none");
+  return response.candidates.map(candidateOf);
 }
 
 function candidateOf({ holder, version, zone, ...rest }: CandidateReport): LeaseCandidate {
@@ -222,10 +236,7 @@ function candidateOf({ holder, version, zone, ...rest }: CandidateReport): Lease
 
 function limitIn({ limit = 1_000 }: { readonly limit?: number }): number {
   if (Number.isInteger(limit) && limit >= 1 && limit <= maxListLimit) return limit;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `The limit is ${limit}; it must be from 1 to ${maxListLimit}.`,
-  );
+  throw new QuorateError("INVALID_ARGUMENT", `The limit is ${limit}; it must be from 1 to ${maxListLimit}.`);
 }
 
 async function list(ports: LeaseStorePorts, options: LeaseListOptions): Promise<readonly LeaseInfo[]> {
@@ -237,14 +248,14 @@ async function list(ports: LeaseStorePorts, options: LeaseListOptions): Promise<
   for (;;) {
     const page = { range, limit: limit - found.length } as const;
     const body: RequestBody = { kind: "listLeases", ...page, consistency: "linearizable" };
-    const { body: answer, clusterId } = await run(ports, options, (patience) =>
-      ports.caller.call(body, policy, patience),
+    const { body: response, clusterId } = await run(ports, options, (context) =>
+      ports.retrier.call(body, policy, context),
     );
     policy = { ...reading, clusterId };
-    if (answer.kind !== "leases") throw senseless("a read", answer, "none");
-    found.push(...answer.leases);
-    const last = answer.leases.at(-1);
-    if (!answer.more || last === undefined || found.length >= limit) return found.map(infoOf);
+    if (response.kind !== "leases") throw unexpectedResponse("a read", response, "none");
+    found.push(...response.leases);
+    const last = response.leases.at(-1);
+    if (!response.more || last === undefined || found.length >= limit) return found.map(infoOf);
     range = { from: keyAfter(last.name), to: range.to };
   }
 }
@@ -253,12 +264,12 @@ async function history(
   ports: LeaseStorePorts,
   name: string,
   options: RequestOptions,
-): Promise<readonly LeaseTenure[]> {
+): Promise<readonly LeaseGrant[]> {
   const body: RequestBody = { kind: "leaseHistory", name: leaseName(name), consistency: "linearizable" };
-  const answer = await ask(ports, body, options);
-  if (answer.kind !== "leaseHistory") throw senseless("a read", answer, "none");
-  const past = answer.past.map((grant) => ({ ...grant, holder: textOfByteString(grant.holder) }));
-  const { session, term, holder } = answer.lease;
+  const response = await query(ports, body, options);
+  if (response.kind !== "leaseHistory") throw unexpectedResponse("a read", response, "none");
+  const past = response.past.map((grant) => ({ ...grant, holder: textOfByteString(grant.holder) }));
+  const { session, term, holder } = response.lease;
   if (session === 0) return past;
   return [...past, { term, session, holder: textOfByteString(holder), toRevision: null, end: null }];
 }
@@ -297,17 +308,17 @@ async function nextReport(
   last: WatchedReport | undefined,
   signal: AbortSignal | undefined,
 ): Promise<WatchedReport> {
-  const { caller, calls, requestTimeoutMs } = ports;
-  const { body, clusterId } = await (last === undefined || last.clusterId !== caller.clusterId
-    ? calls.run({ timeoutMs: requestTimeoutMs, signal }, (patience) =>
-        caller.call(
+  const { retrier, calls, requestTimeoutMs } = ports;
+  const { body, clusterId } = await (last === undefined || last.clusterId !== retrier.clusterId
+    ? calls.run({ timeoutMs: requestTimeoutMs, signal }, (context) =>
+        retrier.call(
           { kind: "getLease", name: leaseName(name), consistency: "linearizable" },
           reading,
-          patience,
+          context,
         ),
       )
-    : calls.wait({ timeoutMs: watchMs, signal, clusterId: last.clusterId }, (patience) =>
-        caller.call({ kind: "awaitLease", name: leaseName(name), changed: last.changed }, reading, patience),
+    : calls.wait({ timeoutMs: watchMs, signal, clusterId: last.clusterId }, (context) =>
+        retrier.call({ kind: "awaitLease", name: leaseName(name), changed: last.changed }, reading, context),
       ));
   return { ...reportIn(body), clusterId };
 }
@@ -317,9 +328,9 @@ async function pauseAfter(
   failures: number,
   signal: AbortSignal | undefined,
 ): Promise<void> {
-  const patience = new Patience(clock, { timeoutMs: watchMs, signal });
-  await pause(clock, backoffMs(random, pauses, failures), patience);
-  patience.dispose();
+  const context = new CallContext(clock, { timeoutMs: watchMs, signal });
+  await pause(clock, backoffMs(random, backoff, failures), context);
+  context.dispose();
 }
 
 async function breakLease(ports: LeaseStorePorts, name: string, options: BreakOptions): Promise<boolean> {
@@ -331,7 +342,7 @@ async function breakLease(ports: LeaseStorePorts, name: string, options: BreakOp
     );
   }
   const command: Command = { kind: "breakLease", name: leaseName(name), afterMs, force };
-  return didAnything(await execute(ports, command, options));
+  return hadEffect(await execute(ports, command, options));
 }
 
 async function execute(
@@ -339,32 +350,36 @@ async function execute(
   command: Command,
   options: RequestOptions,
 ): Promise<CommandResult> {
-  const { result } = await run(ports, options, (patience) => ports.writer.execute(command, patience));
+  const { result } = await run(ports, options, (context) => ports.writer.execute(command, context));
   return result;
 }
 
-function didAnything(result: CommandResult): boolean {
+function hadEffect(result: CommandResult): boolean {
   if (result.kind === "leaseDone") return true;
   if (result.kind === "leaseNotHeld") return false;
   if (result.kind === "gracePeriod") return result.forMs > 0;
   throw unexpected(result, false);
 }
 
-async function ask(ports: LeaseStorePorts, body: RequestBody, options: RequestOptions): Promise<Answer> {
-  return (await run(ports, options, (patience) => ports.caller.call(body, reading, patience))).body;
+async function query(
+  ports: LeaseStorePorts,
+  body: RequestBody,
+  options: RequestOptions,
+): Promise<SuccessBody> {
+  return (await run(ports, options, (context) => ports.retrier.call(body, reading, context))).body;
 }
 
 function run<T>(
   ports: LeaseStorePorts,
   options: RequestOptions,
-  body: (patience: Patience) => Promise<T>,
+  body: (context: CallContext) => Promise<T>,
 ): Promise<T> {
-  return ports.calls.run(patienceOptions(options, ports.requestTimeoutMs), body);
+  return ports.calls.run(callOptions(options, ports.requestTimeoutMs), body);
 }
 
-function reportIn(answer: Answer): LeaseReport {
-  if (answer.kind === "lease") return answer.lease;
-  throw senseless("a read", answer, "none");
+function reportIn(response: SuccessBody): LeaseReport {
+  if (response.kind === "lease") return response.lease;
+  throw unexpectedResponse("a read", response, "none");
 }
 
 function infoOf(report: LeaseReport): LeaseInfo {

@@ -11,24 +11,24 @@ import { afterEffect, QuorateError } from "@quorate/raft";
 import { backoffMs } from "./backoff.ts";
 import type { ClientSession } from "./clientSession.ts";
 import type { FencedCalls } from "./fencedCalls.ts";
-import { HeldLease, type LeaseActs } from "./heldLease.ts";
-import { patienceOptions } from "./kv.ts";
+import { HeldLease, type LeaseOperations } from "./heldLease.ts";
+import { callOptions } from "./kv.ts";
 import type { Lease, LeaseOptions } from "./leaseApi.ts";
-import { LeaseBid } from "./leaseBid.ts";
+import { PendingAcquire } from "./leaseBid.ts";
 import { allowanceMs } from "./leaseDeadline.ts";
 import { type AcquirePlan, planOf } from "./leasePlan.ts";
-import { type Calls, type Patience, pause } from "./patience.ts";
+import { type CallContext, type CallTracker, pause } from "./patience.ts";
 import { type CommandResult, maxRequestTimeoutMs } from "./protocol/index.ts";
 import type { Router } from "./router.ts";
 import type { LeaseCounts } from "./seen/leaseCounts.ts";
-import type { Session } from "./session.ts";
+import type { SessionWriter } from "./session.ts";
 import { unexpected } from "./writer.ts";
 
 export interface LeasePorts {
-  readonly calls: Calls;
+  readonly calls: CallTracker;
   readonly router: Router;
-  readonly sessions: Session;
-  readonly acts: LeaseActs;
+  readonly sessions: SessionWriter;
+  readonly operations: LeaseOperations;
   readonly counts: LeaseCounts;
   readonly fenced: FencedCalls;
 }
@@ -40,7 +40,7 @@ interface Grant {
   readonly isClaimed: boolean;
 }
 
-const pauses = { firstMs: 20, factor: 2, capMs: 500 };
+const backoff = { firstMs: 20, factor: 2, capMs: 500 };
 
 export class LeaseAcquirer {
   readonly #ports: LeasePorts;
@@ -57,41 +57,41 @@ export class LeaseAcquirer {
   ): Promise<Lease | undefined> {
     const plan = planOf(names, options, wait, this.#ports.sessions.ttlMs);
     const allowance = allowanceMs(plan.ttlMs, this.#ports.router.clock, options.renewDeadlineMs);
-    const patient = patienceOptions(
+    const contextOptions = callOptions(
       options,
       wait ? maxRequestTimeoutMs : this.#ports.sessions.requestTimeoutMs,
     );
-    return this.#ports.calls.run(patient, async (patience) => {
+    return this.#ports.calls.run(contextOptions, async (context) => {
       for (let tries = 0; ; tries += 1) {
-        const attempt = await this.#attempt(plan, allowance, patience);
+        const attempt = await this.#attempt(plan, allowance, context);
         if (attempt === "unavailable") return undefined;
         if (attempt !== "again") {
-          this.#ports.counts.taken(attempt);
+          this.#ports.counts.track(attempt);
           this.#ports.fenced.add(attempt);
           return attempt;
         }
         const { clock, random } = this.#ports.router;
-        await pause(clock, backoffMs(random, pauses, tries), patience);
+        await pause(clock, backoffMs(random, backoff, tries), context);
       }
     });
   }
 
-  async #attempt(plan: AcquirePlan, allowance: number, patience: Patience): Promise<Attempt> {
+  async #attempt(plan: AcquirePlan, allowance: number, context: CallContext): Promise<Attempt> {
     if (!plan.ownsSession) {
-      const session = await this.#ports.sessions.opened(patience);
-      return session === undefined ? "again" : this.#acquireIn(session, plan, allowance, patience);
+      const session = await this.#ports.sessions.opened(context);
+      return session === undefined ? "again" : this.#acquireIn(session, plan, allowance, context);
     }
     let lease: HeldLease | undefined;
     const session = await this.#ports.sessions.open(
       {
         ttlMs: plan.ttlMs,
-        renewEveryMs: plan.renewEveryMs,
+        renewIntervalMs: plan.renewIntervalMs,
         mayRenew: () => lease === undefined || (lease.hasProgressed && !plan.isManual),
       },
-      patience,
+      context,
     );
     try {
-      const attempt = await this.#acquireIn(session, plan, allowance, patience);
+      const attempt = await this.#acquireIn(session, plan, allowance, context);
       if (attempt instanceof HeldLease) lease = attempt;
       return attempt;
     } finally {
@@ -103,12 +103,12 @@ export class LeaseAcquirer {
     session: ClientSession,
     plan: AcquirePlan,
     allowance: number,
-    patience: Patience,
+    context: CallContext,
   ): Promise<Attempt> {
-    const sequence = await session.window.take(patience);
-    if (sequence === undefined) throw this.#ports.sessions.ended(patience);
-    const bid = new LeaseBid();
-    session.join(sequence, bid);
+    const sequence = await session.window.take(context);
+    if (sequence === undefined) throw this.#ports.sessions.ended(context);
+    const pending = new PendingAcquire();
+    session.join(sequence, pending);
     let lease: HeldLease | undefined;
     let outcome: Attempt | undefined;
     try {
@@ -116,55 +116,55 @@ export class LeaseAcquirer {
         session.window.finish(sequence);
         return "again";
       }
-      const granted = await this.#granted(session, sequence, plan, bid, patience);
+      const granted = await this.#requestGrant(session, sequence, plan, pending, context);
       if (typeof granted === "string") {
         outcome = granted;
         return granted;
       }
-      lease = new HeldLease(this.#ports.router.clock, this.#ports.acts, {
-        names: plan.shownNames,
+      lease = new HeldLease(this.#ports.router.clock, this.#ports.operations, {
+        names: plan.displayNames,
         term: granted.term,
         sequence,
         session,
         allowanceMs: allowance,
         progressMs: plan.progressMs,
         isManual: plan.isManual,
-        recentBootMs: () => this.#ports.router.recentBoot.readMs(),
+        coarseBootMs: () => this.#ports.router.coarseClock.readMs(),
       });
       session.join(sequence, lease);
-      const isOurs = granted.isClaimed || (await this.#claimed(session, plan, granted.term, patience));
-      outcome = isOurs ? await this.#confirmed(session, lease, patience) : "again";
+      const isOurs = granted.isClaimed || (await this.#claim(session, plan, granted.term, context));
+      outcome = isOurs ? await this.#confirm(session, lease, context) : "again";
       return outcome;
     } catch (error) {
       throw lease === undefined ? error : afterEffect(error, "The lease was granted and is being released.");
     } finally {
-      session.leave(sequence, bid);
+      session.leave(sequence, pending);
       if (outcome !== lease) lease?.discard();
-      if (outcome === undefined) void session.insist({ kind: "cancelAcquire", sequence });
+      if (outcome === undefined) void session.executeEventually({ kind: "cancelAcquire", sequence });
     }
   }
 
-  async #granted(
+  async #requestGrant(
     session: ClientSession,
     sequence: number,
     plan: AcquirePlan,
-    bid: LeaseBid,
-    patience: Patience,
+    pending: PendingAcquire,
+    context: CallContext,
   ): Promise<Grant | "unavailable" | "again"> {
-    const result = await this.#sent(session, sequence, plan, patience);
+    const result = await this.#sendAcquire(session, sequence, plan, context);
     switch (result.kind) {
       case "leaseGranted":
         return { term: result.term, isClaimed: true };
       case "leaseUnavailable":
         return "unavailable";
       case "gracePeriod":
-        throw new QuorateError("GRACE_PERIOD", graceSentence(plan.shownNames, result.forMs), {
+        throw new QuorateError("GRACE_PERIOD", graceMessage(plan.displayNames, result.forMs), {
           retryable: true,
         });
       case "leaseQueued":
-        return this.#waited(session, plan, bid, patience).catch((error: unknown) => {
-          const { preempts, asksHandover } = plan.command;
-          throw preempts || asksHandover
+        return this.#waitInQueue(session, plan, pending, context).catch((error: unknown) => {
+          const { preempt, requestHandover } = plan.command;
+          throw preempt || requestHandover
             ? afterEffect(error, "The current holder may have been asked to release the lease.")
             : error;
         });
@@ -179,38 +179,38 @@ export class LeaseAcquirer {
     }
   }
 
-  async #sent(
+  async #sendAcquire(
     session: ClientSession,
     sequence: number,
     plan: AcquirePlan,
-    patience: Patience,
+    context: CallContext,
   ): Promise<CommandResult> {
     try {
-      return (await session.send(sequence, plan.command, patience)).result;
+      return (await session.send(sequence, plan.command, context)).result;
     } finally {
       session.window.finish(sequence);
     }
   }
 
-  async #waited(
+  async #waitInQueue(
     session: ClientSession,
     plan: AcquirePlan,
-    bid: LeaseBid,
-    patience: Patience,
+    pending: PendingAcquire,
+    context: CallContext,
   ): Promise<Grant | "again"> {
-    await session.refresh(patience);
-    if (!session.hasEnded) bid.refreshed();
-    const state = await bid.outcome(patience);
+    await session.refresh(context);
+    if (!session.hasEnded) pending.refreshed();
+    const state = await pending.outcome(context);
     switch (state.kind) {
       case "waiting":
-        if (patience.ended?.kind === "timedOut") throw notInTime(plan.shownNames, patience.timeoutMs);
-        throw this.#ports.sessions.ended(patience);
+        if (context.ended?.kind === "timedOut") throw timeoutError(plan.displayNames, context.timeoutMs);
+        throw this.#ports.sessions.ended(context);
       case "ended":
         // The cluster ends such a session if it misses a grant. A waiter that is still alive queues again.
-        if (session.isEndless && patience.ended === undefined) return "again";
+        if (session.hasInfiniteTtl && context.ended === undefined) return "again";
         throw new QuorateError(
           "SESSION_ENDED",
-          `The session ended while waiting for ${plan.shownNames.join(", ")}. Acquire the lease again to rejoin the queue.`,
+          `The session ended while waiting for ${plan.displayNames.join(", ")}. Acquire the lease again to rejoin the queue.`,
           { retryable: true },
         );
       case "gone":
@@ -221,33 +221,33 @@ export class LeaseAcquirer {
   }
 
   /** Sends the claim and the confirming renewal in parallel. A renewal also lists unclaimed grants. */
-  async #claimed(
+  async #claim(
     session: ClientSession,
     plan: AcquirePlan,
     term: number,
-    patience: Patience,
+    context: CallContext,
   ): Promise<boolean> {
     const lease = { name: plan.names[0] ?? "", term };
     try {
       const [executed] = await Promise.all([
-        session.execute({ kind: "claimLease", lease }, patience),
-        session.refresh(patience),
+        session.execute({ kind: "claimLease", lease }, context),
+        session.refresh(context),
       ]);
       return executed?.result.kind === "leaseDone";
     } catch (error) {
       // The grant ended with the session, whether or not the claim was applied.
-      if (session.hasEnded && patience.ended === undefined) return false;
+      if (session.hasEnded && context.ended === undefined) return false;
       throw error;
     }
   }
 
   /** Waits until a renewal sent after the grant confirms the lease. */
-  async #confirmed(session: ClientSession, lease: HeldLease, patience: Patience): Promise<Attempt> {
+  async #confirm(session: ClientSession, lease: HeldLease, context: CallContext): Promise<Attempt> {
     for (let tries = 0; !lease.isConfirmed && !lease.isOver; tries += 1) {
-      if (patience.ended !== undefined) throw this.#ports.sessions.ended(patience);
+      if (context.ended !== undefined) throw this.#ports.sessions.ended(context);
       const { clock, random } = this.#ports.router;
-      if (tries > 0) await pause(clock, backoffMs(random, pauses, tries - 1), patience);
-      await session.refresh(patience);
+      if (tries > 0) await pause(clock, backoffMs(random, backoff, tries - 1), context);
+      await session.refresh(context);
       lease.refreshed();
     }
     lease.handOut();
@@ -255,14 +255,16 @@ export class LeaseAcquirer {
   }
 }
 
-function notInTime(names: readonly string[], timeoutMs: number): QuorateError {
-  const sentence =
-    `Timed out after ${timeoutMs} ms waiting for lease ${names.map((name) => JSON.stringify(name)).join(", ")}. ` + "Another client may hold it or be ahead in the queue.";
-  return new QuorateError("TIMED_OUT", sentence, { retryable: true });
+function timeoutError(names: readonly string[], timeoutMs: number): QuorateError {
+  const message =
+    `Timed out after ${timeoutMs} ms waiting for lease ${names.map((name) => JSON.stringify(name)).join(", ")}. ` +
+    "Another client may hold it or be ahead in the queue.";
+  return new QuorateError("TIMED_OUT", message, { retryable: true });
 }
 
-function graceSentence(names: readonly string[], forMs: number): string {
+function graceMessage(names: readonly string[], forMs: number): string {
   return (
-    `Cannot grant ${names.join(", ")} for up to ${forMs} ms: the cluster was restored, and leases from the ` + "previous cluster may still be in use. Call acquire() to wait for the end of the grace period."
+    `Cannot grant ${names.join(", ")} for up to ${forMs} ms: the cluster was restored, and leases from the ` +
+    "previous cluster may still be in use. Call acquire() to wait for the end of the grace period."
   );
 }

@@ -1,6 +1,6 @@
 /** Administrative calls: members, sessions, leadership transfer and snapshots. */
 import { QuorateError } from "@quorate/raft";
-import { type Answered, type CallPolicy, senseless } from "./caller.ts";
+import { type CallPolicy, type CallResult, unexpectedResponse } from "./caller.ts";
 import type {
   ClusterMembers,
   MemberAction,
@@ -8,8 +8,8 @@ import type {
   MemberList,
   RequestOptions,
 } from "./cluster.ts";
-import { type AskPorts, patienceOptions } from "./kv.ts";
-import { taken } from "./optionNames.ts";
+import { callOptions, type RequestPorts } from "./kv.ts";
+import { checkOptions } from "./optionNames.ts";
 import type { MembershipReport, RequestBody } from "./protocol/index.ts";
 
 export interface JoinRequest {
@@ -19,33 +19,34 @@ export interface JoinRequest {
 }
 
 const advice = "list the members to check";
-const asking: CallPolicy = { target: "leader", resend: "always", hasEffect: false, advice };
+const listing: CallPolicy = { target: "leader", resend: "always", hasEffect: false, advice };
 const once: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: true, advice };
 /** Joining is idempotent. */
 const joining: CallPolicy = { target: "leader", resend: "always", hasEffect: true, advice };
 
-export function clusterMembers(ports: AskPorts): ClusterMembers {
+export function clusterMembers(ports: RequestPorts): ClusterMembers {
   const change = async (
     name: keyof ClusterMembers,
     actions: readonly MemberAction[],
     options: MemberChangeOptions = {},
   ): Promise<MemberList> => {
-    const { ifIndex = -1 } = taken(`members.${name}`, options);
+    const { ifIndex = -1 } = checkOptions(`members.${name}`, options);
     if (!Number.isSafeInteger(ifIndex) || ifIndex < -1) {
       throw new QuorateError(
         "INVALID_ARGUMENT",
         `ifIndex is ${ifIndex}; it must be the index returned by members.list().`,
       );
     }
-    return ask(
+    return requestMembers(
       ports,
       { kind: "changeMembers", changes: actions.map((action) => ({ ...action })), ifIndex },
-      { ...once, clusterId: ports.caller.clusterId },
+      { ...once, clusterId: ports.retrier.clusterId },
       options,
     );
   };
   return {
-    list: async (options = {}) => ask(ports, { kind: "listMembers" }, asking, taken("members.list", options)),
+    list: async (options = {}) =>
+      requestMembers(ports, { kind: "listMembers" }, listing, checkOptions("members.list", options)),
     promote: (member, options) => change("promote", [{ kind: "promote", member }], options),
     demote: (member, options) => change("demote", [{ kind: "demote", member }], options),
     remove: (member, options) => change("remove", [{ kind: "remove", member }], options),
@@ -56,25 +57,25 @@ export function clusterMembers(ports: AskPorts): ClusterMembers {
 
 /** Asks the leader to add a new node. */
 export function requestJoin(
-  ports: AskPorts,
+  ports: RequestPorts,
   request: JoinRequest,
   options: RequestOptions,
 ): Promise<MemberList> {
-  return ask(ports, { kind: "joinCluster", ...request }, joining, options);
+  return requestMembers(ports, { kind: "joinCluster", ...request }, joining, options);
 }
 
-async function ask(
-  { calls, caller, requestTimeoutMs }: AskPorts,
+async function requestMembers(
+  { calls, retrier, requestTimeoutMs }: RequestPorts,
   body: RequestBody,
   policy: CallPolicy,
   options: RequestOptions,
 ): Promise<MemberList> {
-  const patient = patienceOptions(options, requestTimeoutMs);
-  return listOf(await calls.run(patient, (patience) => caller.call(body, policy, patience)));
+  const contextOptions = callOptions(options, requestTimeoutMs);
+  return listOf(await calls.run(contextOptions, (context) => retrier.call(body, policy, context)));
 }
 
-function listOf({ body }: Answered): MemberList {
-  if (body.kind !== "members") throw senseless("a membership request", body, "unknown");
+function listOf({ body }: CallResult): MemberList {
+  if (body.kind !== "members") throw unexpectedResponse("a membership request", body, "unknown");
   return memberList(body.membership);
 }
 

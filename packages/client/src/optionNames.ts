@@ -3,7 +3,7 @@
  *
  * The compiler checks each list against its options type, and a test checks it against the options reference.
  */
-import { invariant, type OptionNames, QuorateError, refuseUnknownOptions } from "@quorate/raft";
+import { invariant, type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import type {
   ListOptions,
   MemberChangeOptions,
@@ -52,13 +52,13 @@ const lease: OptionNames<LeaseOptions> = {
   data: true,
   priority: true,
   preference: true,
-  asksHandover: true,
-  preempts: true,
+  requestHandover: true,
+  preempt: true,
   version: true,
   zone: true,
   lockDelayMs: true,
   progressMs: true,
-  renewEveryMs: true,
+  renewIntervalMs: true,
   renewDeadlineMs: true,
 };
 const work: OptionNames<WorkOptions> = { exitOnLossMs: true, exit: true };
@@ -162,7 +162,7 @@ export const clientOptions: OptionsByCall = {
 };
 
 /** Options that have the same meaning under different names. */
-const sameThing: readonly (readonly string[])[] = [
+const synonyms: readonly (readonly string[])[] = [
   ["ttlMs", "leaseDurationMs", "sessionTtlMs"],
   ["renewIntervalMs", "retryPeriodMs"],
   ["holder", "candidate"],
@@ -180,15 +180,15 @@ const optionTypes: ReadonlyMap<string, string> = new Map(
 );
 
 /** Returns a copy of a call's options. Throws `INVALID_OPTIONS` if one is unknown or has the wrong type. */
-export function taken<Options>(call: string, given: Options): Options {
-  return takenIn(clientOptions, call, given);
+export function checkOptions<Options>(call: string, given: Options): Options {
+  return checkOptionsIn(clientOptions, call, given);
 }
 
 /** Like `checkOptions`, with a custom table. */
-export function takenIn<Options>(table: OptionsByCall, call: string, given: Options): Options {
+export function checkOptionsIn<Options>(table: OptionsByCall, call: string, given: Options): Options {
   const names = table[call];
   invariant(names !== undefined, "every call with options is listed in the options table", { call });
-  refuseUnknownOptions(given, { call: `${call}()`, names, placeOf: (name) => placeOf(table, call, name) });
+  rejectUnknownOptions(given, { call: `${call}()`, names, hintFor: (name) => hintFor(table, call, name) });
   if (given === undefined) return given;
   const copy: Record<string, unknown> = {};
   for (const name of Object.keys(names)) {
@@ -213,22 +213,22 @@ export function requireOptionType(call: string, name: string, value: unknown): v
 }
 
 /** Returns a hint for an unknown option. Prefers a synonym, then a related call that accepts it, then any call. */
-function placeOf(table: OptionsByCall, call: string, name: string): string | undefined {
-  const words = sameThing.find((same) => same.includes(name)) ?? [];
-  const takes = (taker: string, word: string): boolean => Object.hasOwn(table[taker] ?? {}, word);
-  const own = words.find((word) => takes(call, word));
+function hintFor(table: OptionsByCall, call: string, name: string): string | undefined {
+  const aliases = synonyms.find((same) => same.includes(name)) ?? [];
+  const accepts = (target: string, alias: string): boolean => Object.hasOwn(table[target] ?? {}, alias);
+  const own = aliases.find((alias) => accepts(call, alias));
   if (own !== undefined) return `use ${own} instead`;
   const others = Object.keys(table).filter((other) => other !== call);
-  const beside = others.filter((other) => subjectOf(other) === subjectOf(call));
-  const exact = (from: readonly string[]): string | undefined => from.find((other) => takes(other, name));
-  const taker = exact(beside);
-  if (taker !== undefined) return `pass it to ${taker}()`;
-  for (const word of words) {
-    const namer = beside.find((other) => takes(other, word));
-    if (namer !== undefined) return `pass it to ${namer}() as ${word}`;
+  const related = others.filter((other) => subjectOf(other) === subjectOf(call));
+  const exact = (from: readonly string[]): string | undefined => from.find((other) => accepts(other, name));
+  const target = exact(related);
+  if (target !== undefined) return `pass it to ${target}()`;
+  for (const alias of aliases) {
+    const aliasTarget = related.find((other) => accepts(other, alias));
+    if (aliasTarget !== undefined) return `pass it to ${aliasTarget}() as ${alias}`;
   }
-  const stranger = exact(others);
-  return stranger === undefined ? undefined : `pass it to ${stranger}()`;
+  const unrelated = exact(others);
+  return unrelated === undefined ? undefined : `pass it to ${unrelated}()`;
 }
 
 /** Returns `election` for both `cluster.election` and `election.lead`. */

@@ -6,19 +6,19 @@
  */
 import { type Cancel, type Clock, QuorateError } from "@quorate/raft";
 
-export type Ending =
+export type CancelReason =
   | { readonly kind: "timedOut"; readonly timeoutMs: number }
   | { readonly kind: "aborted"; readonly reason: unknown }
   | { readonly kind: "closed"; readonly reason: string };
 
-export interface PatienceOptions {
+export interface CallOptions {
   readonly timeoutMs: number;
   readonly signal?: AbortSignal | undefined;
   /** If set, the call fails with `CLUSTER_CHANGED` instead of being sent to another cluster. */
   readonly clusterId?: string | undefined;
 }
 
-export class Patience {
+export class CallContext {
   readonly clusterId: string | undefined;
   readonly timeoutMs: number;
   readonly #clock: Clock;
@@ -27,9 +27,9 @@ export class Patience {
   readonly #signal: AbortSignal | undefined;
   readonly #abort: () => void;
   #cancelTimer: Cancel;
-  #ended: Ending | undefined;
+  #ended: CancelReason | undefined;
 
-  constructor(clock: Clock, options: PatienceOptions) {
+  constructor(clock: Clock, options: CallOptions) {
     const { timeoutMs, signal } = options;
     this.timeoutMs = timeoutMs;
     this.clusterId = options.clusterId;
@@ -45,7 +45,7 @@ export class Patience {
     else signal?.addEventListener("abort", this.#abort, { once: true });
   }
 
-  get ended(): Ending | undefined {
+  get ended(): CancelReason | undefined {
     return this.#ended;
   }
 
@@ -66,7 +66,7 @@ export class Patience {
     };
   }
 
-  end(ending: Ending): void {
+  end(ending: CancelReason): void {
     if (this.#ended !== undefined) return;
     this.#ended = ending;
     this.#release();
@@ -89,13 +89,13 @@ export class Patience {
 }
 
 /** Tracks a client's calls in flight, limits their number, and cancels them on close. */
-export class Calls {
+export class CallTracker {
   readonly #clock: Clock;
   readonly #maxCalls: number;
   readonly #hold: () => Cancel;
-  readonly #open: Set<Patience> = new Set();
-  readonly #waits: Set<Patience> = new Set();
-  #closedBecause: string | undefined;
+  readonly #open: Set<CallContext> = new Set();
+  readonly #waits: Set<CallContext> = new Set();
+  #closeReason: string | undefined;
   #release: Cancel | undefined;
 
   /** `hold` is called when the first call starts. The function that it returns is called when the last one ends. */
@@ -110,8 +110,8 @@ export class Calls {
   }
 
   /** Runs `body` with a new context, which is also cancelled when the client closes. */
-  async run<T>(options: PatienceOptions, body: (patience: Patience) => Promise<T>): Promise<T> {
-    if (this.#closedBecause === undefined && this.#open.size >= this.#maxCalls) {
+  async run<T>(options: CallOptions, body: (context: CallContext) => Promise<T>): Promise<T> {
+    if (this.#closeReason === undefined && this.#open.size >= this.#maxCalls) {
       throw new QuorateError(
         "OVERLOADED",
         `Too many calls in flight (limit: ${this.#maxCalls}). Wait for some to finish.`,
@@ -122,24 +122,24 @@ export class Calls {
   }
 
   /** Like `run`, for long polls. They do not count towards the limit, so they cannot starve other calls. */
-  async wait<T>(options: PatienceOptions, body: (patience: Patience) => Promise<T>): Promise<T> {
+  async wait<T>(options: CallOptions, body: (context: CallContext) => Promise<T>): Promise<T> {
     return this.#within(this.#waits, options, body);
   }
 
   async #within<T>(
-    among: Set<Patience>,
-    options: PatienceOptions,
-    body: (patience: Patience) => Promise<T>,
+    among: Set<CallContext>,
+    options: CallOptions,
+    body: (context: CallContext) => Promise<T>,
   ): Promise<T> {
-    if (this.#closedBecause !== undefined) throw new QuorateError("CLOSED", this.#closedBecause);
-    const patience = new Patience(this.#clock, options);
-    among.add(patience);
+    if (this.#closeReason !== undefined) throw new QuorateError("CLOSED", this.#closeReason);
+    const context = new CallContext(this.#clock, options);
+    among.add(context);
     this.#release ??= this.#hold();
     try {
-      return await body(patience);
+      return await body(context);
     } finally {
-      among.delete(patience);
-      patience.dispose();
+      among.delete(context);
+      context.dispose();
       if (this.#open.size + this.#waits.size === 0) {
         this.#release?.();
         this.#release = undefined;
@@ -149,13 +149,13 @@ export class Calls {
 
   /** Pending and later calls reject with `reason` as their message. */
   close(reason: string): void {
-    this.#closedBecause ??= reason;
-    for (const patience of [...this.#open, ...this.#waits]) patience.end({ kind: "closed", reason });
+    this.#closeReason ??= reason;
+    for (const context of [...this.#open, ...this.#waits]) context.end({ kind: "closed", reason });
   }
 }
 
 /** Resolves after `delayMs`, or earlier if the context is cancelled. */
-export function pause(clock: Clock, delayMs: number, patience: Patience): Promise<void> {
+export function pause(clock: Clock, delayMs: number, context: CallContext): Promise<void> {
   return new Promise((resolve) => {
     const finish = (): void => {
       cancelTimer();
@@ -164,14 +164,14 @@ export function pause(clock: Clock, delayMs: number, patience: Patience): Promis
     };
     const cancelTimer = clock.after(delayMs, () => finish());
     let cancelEnd: Cancel = () => {};
-    cancelEnd = patience.onEnd(finish);
+    cancelEnd = context.onEnd(finish);
   });
 }
 
 /** Returns the result of `promise`, or undefined if the context is cancelled first. */
-export function within<T>(promise: Promise<T>, patience: Patience): Promise<T | undefined> {
+export function within<T>(promise: Promise<T>, context: CallContext): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
-    const cancel = patience.onEnd(() => resolve(undefined));
+    const cancel = context.onEnd(() => resolve(undefined));
     promise.then(
       (value) => {
         cancel();

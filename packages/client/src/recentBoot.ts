@@ -4,7 +4,7 @@
  */
 import type { Clock } from "@quorate/raft";
 
-export class RecentBoot {
+export class CoarseClock {
   readonly #clock: Clock;
   #bootMs = 0;
   #readAtMs: number = Number.NEGATIVE_INFINITY;

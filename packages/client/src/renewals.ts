@@ -6,29 +6,29 @@
  * through the log. That session then renews individually.
  */
 import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/raft";
-import { type Caller, type CallPolicy, senseless } from "./caller.ts";
-import { Patience } from "./patience.ts";
-import { type LeaseSet, maxRenewalsAtOnce } from "./protocol/index.ts";
+import { type CallPolicy, type Retrier, unexpectedResponse } from "./caller.ts";
+import { CallContext } from "./patience.ts";
+import { type LeaseSet, maxRenewalsPerRequest } from "./protocol/index.ts";
 
 export interface Renewable {
   readonly id: number;
   readonly options: {
     readonly clusterId: string;
     readonly ttlMs: number;
-    readonly renewEveryMs: number;
+    readonly renewIntervalMs: number;
     /** Renewals are skipped while this returns false. */
     readonly mayRenew: () => boolean;
   };
   /** The last known lease set. */
   readonly leases: LeaseSet;
   /** Renews this session outside a batch. Never rejects. */
-  renewAlone(timeoutMs: number): Promise<void>;
+  renewIndividually(timeoutMs: number): Promise<void>;
   /** Reports that a renewal sent at `sentMs` (`bootMs`) confirmed these leases. */
   renewed(sentMs: number, leases: LeaseSet): void;
 }
 
 export interface RenewalPorts {
-  readonly caller: Caller;
+  readonly retrier: Retrier;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -38,7 +38,7 @@ export const renewing: CallPolicy = { target: "leader", resend: "always", hasEff
 /** Due times are rounded down to this many slots per renewal interval. */
 const renewalSteps = 16;
 /** Caps the renewal timeout for long or infinite TTLs. */
-const longestMs = 60_000;
+const maxTimeoutMs = 60_000;
 
 export class Renewals {
   readonly #ports: RenewalPorts;
@@ -46,7 +46,7 @@ export class Renewals {
   readonly #dueAt: Map<number, Set<Renewable>> = new Map();
   /** The keys of `#dueAt`, in descending order. */
   readonly #instants: number[] = [];
-  readonly #underWay: Set<Patience> = new Set();
+  readonly #inFlight: Set<CallContext> = new Set();
   #cancel: Cancel | undefined;
   #armedMs: number = Number.POSITIVE_INFINITY;
 
@@ -56,16 +56,16 @@ export class Renewals {
 
   /** Schedules the session's next renewal. */
   add(session: Renewable): void {
-    const { renewEveryMs } = session.options;
+    const { renewIntervalMs } = session.options;
     // Renew slightly early, so that sessions can share one frame and one quorum check.
-    const stepMs = renewEveryMs / renewalSteps;
-    const dueMs = Math.floor((this.#ports.clock.nowMs() + renewEveryMs) / stepMs) * stepMs;
+    const stepMs = renewIntervalMs / renewalSteps;
+    const dueMs = Math.floor((this.#ports.clock.nowMs() + renewIntervalMs) / stepMs) * stepMs;
     this.#dueMs.set(session, dueMs);
     const others = this.#dueAt.get(dueMs);
     if (others !== undefined) others.add(session);
     else {
       this.#dueAt.set(dueMs, new Set([session]));
-      this.#instants.splice(this.#placeOf(dueMs), 0, dueMs);
+      this.#instants.splice(this.#indexOf(dueMs), 0, dueMs);
     }
     this.#arm();
   }
@@ -79,18 +79,18 @@ export class Renewals {
     others?.delete(session);
     if (others?.size !== 0) return;
     this.#dueAt.delete(dueMs);
-    this.#instants.splice(this.#placeOf(dueMs), 1);
+    this.#instants.splice(this.#indexOf(dueMs), 1);
     this.#arm();
   }
 
   close(): void {
-    for (const patience of [...this.#underWay]) {
-      patience.end({ kind: "closed", reason: "The sessions were closed." });
+    for (const context of [...this.#inFlight]) {
+      context.end({ kind: "closed", reason: "The sessions were closed." });
     }
   }
 
   /** Returns the index or insertion point in `#instants`. */
-  #placeOf(instantMs: number): number {
+  #indexOf(instantMs: number): number {
     let [low, high] = [0, this.#instants.length];
     while (low < high) {
       const middle = Math.floor((low + high) / 2);
@@ -129,8 +129,8 @@ export class Renewals {
     this.#arm();
     const renewed = due.filter(({ options }) => options.mayRenew());
     for (const [ttlMs, some] of byTtl(renewed)) {
-      for (let from = 0; from < some.length; from += maxRenewalsAtOnce) {
-        void this.#renew(some.slice(from, from + maxRenewalsAtOnce), timeoutOf(ttlMs));
+      for (let from = 0; from < some.length; from += maxRenewalsPerRequest) {
+        void this.#renew(some.slice(from, from + maxRenewalsPerRequest), timeoutOf(ttlMs));
       }
     }
   }
@@ -138,28 +138,28 @@ export class Renewals {
   async #renew(sessions: readonly Renewable[], timeoutMs: number): Promise<void> {
     const [first] = sessions;
     if (first !== undefined && sessions.length === 1) {
-      await first.renewAlone(timeoutMs);
+      await first.renewIndividually(timeoutMs);
       return;
     }
-    const patience = new Patience(this.#ports.clock, { timeoutMs });
-    this.#underWay.add(patience);
+    const context = new CallContext(this.#ports.clock, { timeoutMs });
+    this.#inFlight.add(context);
     try {
-      await this.#renewTogether(sessions, patience);
+      await this.#renewBatch(sessions, context);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       // Not fatal: only the server decides that a session has expired, and the next renewal may succeed.
-      const facts = { sessions: sessions.length, error: String(error) };
-      this.#ports.logger.debug(facts, "Failed to renew a batch of sessions.");
+      const fields = { sessions: sessions.length, error: String(error) };
+      this.#ports.logger.debug(fields, "Failed to renew a batch of sessions.");
     } finally {
-      this.#underWay.delete(patience);
-      patience.dispose();
+      this.#inFlight.delete(context);
+      context.dispose();
     }
   }
 
-  async #renewTogether(sessions: readonly Renewable[], patience: Patience): Promise<void> {
+  async #renewBatch(sessions: readonly Renewable[], context: CallContext): Promise<void> {
     // Capture the sets now, because they may change before the response arrives.
     const known = sessions.map(({ leases }) => leases);
-    const { body, sentMs } = await this.#ports.caller.call(
+    const { body, sentMs } = await this.#ports.retrier.call(
       {
         kind: "renewAll",
         sessions: sessions.map(({ id }) => id),
@@ -167,12 +167,12 @@ export class Renewals {
       },
       // All sessions end when the cluster changes, so the open ones belong to one cluster.
       { ...renewing, clusterId: sessions[0]?.options.clusterId },
-      patience,
+      context,
     );
-    if (body.kind !== "renewedAll") throw senseless("a renewal", body, "none");
-    const apart = new Set(body.apart);
+    if (body.kind !== "renewedAll") throw unexpectedResponse("a renewal", body, "none");
+    const excluded = new Set(body.excluded);
     for (const [at, session] of sessions.entries()) {
-      if (apart.has(session.id)) void session.renewAlone(patience.remainingMs);
+      if (excluded.has(session.id)) void session.renewIndividually(context.remainingMs);
       else session.renewed(sentMs, known[at] as LeaseSet);
     }
   }
@@ -180,7 +180,7 @@ export class Renewals {
 
 /** A renewal times out after half the TTL, by which time later renewals have superseded it. */
 function timeoutOf(ttlMs: number): number {
-  return Math.min(ttlMs / 2, longestMs);
+  return Math.min(ttlMs / 2, maxTimeoutMs);
 }
 
 function byTtl(sessions: readonly Renewable[]): Map<number, Renewable[]> {

@@ -10,17 +10,17 @@
  * endpoint belongs to another cluster that has one, as happens after a restore.
  */
 import { type Clock, ConnectionRefusedError, type Logger, QuorateError, type Random } from "@quorate/raft";
-import { askInTurn } from "./askInTurn.ts";
+import { hedge } from "./askInTurn.ts";
 import { type BackoffOptions, backoffMs, shuffle } from "./backoff.ts";
 import { type Connection, type ConnectionLimits, type ConnectionPorts, dialNode } from "./connection.ts";
-import { EndpointBook } from "./endpointBook.ts";
-import { Finder, type Found } from "./finder.ts";
-import { Patience } from "./patience.ts";
+import { EndpointSet } from "./endpointBook.ts";
+import { Discovery, type DiscoveryResult } from "./finder.ts";
+import { CallContext } from "./patience.ts";
 import type { ReportedStatus } from "./protocol/index.ts";
-import { RecentBoot } from "./recentBoot.ts";
-import { Standbys, standbyEndpoints } from "./standbys.ts";
-import { saidIn } from "./statusWords.ts";
-import { leads, nearest } from "./successor.ts";
+import { CoarseClock } from "./recentBoot.ts";
+import { WarmConnections, warmEndpoints } from "./standbys.ts";
+import { formatStatus } from "./statusWords.ts";
+import { leads, likelySuccessor } from "./successor.ts";
 
 export interface RouterPorts extends ConnectionPorts {
   readonly random: Random;
@@ -36,42 +36,42 @@ export interface RouterOptions {
 
 export type Target = "leader" | "home";
 
-export type StatusAnswer =
+export type StatusResult =
   | { readonly kind: "answered"; readonly connection: Connection; readonly status: ReportedStatus }
   | { readonly kind: "failed"; readonly endpoint: string; readonly reason: string };
 
-type LeaderAnswer = Extract<StatusAnswer, { kind: "answered" }>;
+type NodeStatus = Extract<StatusResult, { kind: "answered" }>;
 
 /** How long to wait for an endpoint before also trying the next one. */
 const staggerMs = 50;
 /** Limits a search round, because other nodes may elect a leader while the round waits for a slow one. */
 const roundMs = 200;
 /** Backoff between searches for a newer leader while the current one is late. */
-const doubtPauses: BackoffOptions = { firstMs: 25, factor: 1.5, capMs: 250 };
+const leaderCheckBackoff: BackoffOptions = { firstMs: 25, factor: 1.5, capMs: 250 };
 /** How long reads avoid the preferred node after it fails one. */
-const detourMs = 2_000;
+const fallbackMs = 2_000;
 /** How long a node that failed a read is tried last. A removed node can look healthy but fail every read. */
-const blameMs = 60_000;
+const penaltyMs = 60_000;
 /**
  * How long the client waits for a leader of its cluster before it switches, if nodes of that cluster may still be
  * running. An ordinary election must not move the client to a misconfigured node.
  */
 const clusterSwitchMs = 2_000;
 /** Transient handshake rejections. All others last until the configuration changes. */
-const passingRefusals: ReadonlySet<string> = new Set(["BUSY", "CLOSING", "STARTING"]);
+const transientRefusals: ReadonlySet<string> = new Set(["BUSY", "CLOSING", "STARTING"]);
 
 export class Router {
-  readonly book: EndpointBook;
-  readonly recentBoot: RecentBoot;
+  readonly endpointSet: EndpointSet;
+  readonly coarseClock: CoarseClock;
   readonly #ports: RouterPorts;
   readonly #options: RouterOptions;
   readonly #open: Map<string, Connection> = new Map();
   readonly #dialing: Map<string, Promise<Connection>> = new Map();
-  readonly #asking: Map<string, Promise<StatusAnswer>> = new Map();
+  readonly #statusRequests: Map<string, Promise<StatusResult>> = new Map();
   readonly #dials = new AbortController();
-  readonly #leaderFinder: Finder;
-  readonly #homeFinder: Finder;
-  readonly #standbys: Standbys;
+  readonly #leaderDiscovery: Discovery;
+  readonly #homeDiscovery: Discovery;
+  readonly #warmConnections: WarmConnections;
   readonly #changeListeners: (() => void)[] = [];
   #clusterId: string | undefined;
   /** When a search first found another cluster and no leader of the current one. */
@@ -81,22 +81,22 @@ export class Router {
   #hint: string | undefined;
   #avoided: string | undefined;
   /** When each endpoint last failed as the home node. */
-  readonly #blamedMs: Map<string, number> = new Map();
-  #detourUntilMs = 0;
+  readonly #failedAtMs: Map<string, number> = new Map();
+  #fallbackUntilMs = 0;
   #newestTerm = 0;
   /** The term after which the router last guessed a successor. */
-  #presumedAfter = 0;
-  #isDoubting = false;
-  #endDoubtPause: () => void = () => {};
+  #guessedAfterTerm = 0;
+  #isCheckingLeader = false;
+  #cancelLeaderCheck: () => void = () => {};
 
   constructor(ports: RouterPorts, options: RouterOptions) {
     this.#ports = ports;
     this.#options = options;
-    this.book = new EndpointBook(options.endpoints);
-    this.recentBoot = new RecentBoot(ports.clock);
-    this.#leaderFinder = new Finder(ports.clock, ports.random, () => this.#searchLeader());
-    this.#homeFinder = new Finder(ports.clock, ports.random, () => this.#searchHome());
-    this.#standbys = new Standbys(ports, (endpoints) => this.#openAll(endpoints));
+    this.endpointSet = new EndpointSet(options.endpoints);
+    this.coarseClock = new CoarseClock(ports.clock);
+    this.#leaderDiscovery = new Discovery(ports.clock, ports.random, () => this.#searchLeader());
+    this.#homeDiscovery = new Discovery(ports.clock, ports.random, () => this.#searchHome());
+    this.#warmConnections = new WarmConnections(ports, (endpoints) => this.#openAll(endpoints));
   }
 
   get clock(): Clock {
@@ -135,30 +135,30 @@ export class Router {
   }
 
   #isUsable(connection: Connection): boolean {
-    return connection.closedBecause === undefined && this.#isInCluster(connection);
+    return connection.closeReason === undefined && this.#isInCluster(connection);
   }
 
   /** Undefined if no leader is known. */
   get leaderEndpoint(): string | undefined {
-    return this.#leader?.closedBecause === undefined ? this.#leader?.endpoint : undefined;
+    return this.#leader?.closeReason === undefined ? this.#leader?.endpoint : undefined;
   }
 
   /**
    * Returns a connection, or undefined if the call is cancelled first. Rejects if every node refuses this
    * client.
    */
-  pick(target: Target, patience: Patience): Promise<Connection | undefined> {
-    if (patience.ended !== undefined) return Promise.resolve(undefined);
+  pick(target: Target, context: CallContext): Promise<Connection | undefined> {
+    if (context.ended !== undefined) return Promise.resolve(undefined);
     const known = target === "leader" ? this.#leader : this.#home;
     const isUsable = known !== undefined && this.#isUsable(known);
-    if (isUsable && !(target === "home" && this.#isDetourOver(known))) return Promise.resolve(known);
-    return (target === "leader" ? this.#leaderFinder : this.#homeFinder).find(patience);
+    if (isUsable && !(target === "home" && this.#shouldRetryPreferred(known))) return Promise.resolve(known);
+    return (target === "leader" ? this.#leaderDiscovery : this.#homeDiscovery).find(context);
   }
 
-  #isDetourOver(home: Connection): boolean {
+  #shouldRetryPreferred(home: Connection): boolean {
     const { preferred } = this.#options;
     return (
-      preferred !== undefined && home.endpoint !== preferred && this.clock.nowMs() >= this.#detourUntilMs
+      preferred !== undefined && home.endpoint !== preferred && this.clock.nowMs() >= this.#fallbackUntilMs
     );
   }
 
@@ -166,26 +166,26 @@ export class Router {
    * Records that `connection` failed a request for `target`. The next pick tries other nodes, starting with
    * `hint`.
    */
-  blame(target: Target, connection: Connection, reason: string, hint: string = ""): void {
-    this.book.note(connection.endpoint, reason);
+  reportFailure(target: Target, connection: Connection, reason: string, hint: string = ""): void {
+    this.endpointSet.record(connection.endpoint, reason);
     if (target === "home") {
       if (this.#home === connection) this.#home = undefined;
       this.#avoided = connection.endpoint;
-      this.#blamedMs.set(connection.endpoint, this.clock.nowMs());
+      this.#failedAtMs.set(connection.endpoint, this.clock.nowMs());
       return;
     }
     if (hint !== "" && hint !== connection.endpoint) this.#hint = hint;
     if (this.#leader !== connection) return;
     this.#leader = undefined;
     const hinted = this.#hint === undefined ? undefined : this.#open.get(this.#hint);
-    if (hinted !== undefined && this.#isUsable(hinted)) this.#presume(hinted);
+    if (hinted !== undefined && this.#isUsable(hinted)) this.#assumeLeader(hinted);
   }
 
   /**
    * Uses a node as the leader before confirming it, which saves a round trip. A candidate buffers writes
    * until its election is decided.
    */
-  #presume(connection: Connection): Connection {
+  #assumeLeader(connection: Connection): Connection {
     this.#leader = connection;
     this.#hint = undefined;
     void this.#confirm(connection);
@@ -193,89 +193,96 @@ export class Router {
   }
 
   async #confirm(connection: Connection): Promise<void> {
-    const answer = await this.askStatus(connection.endpoint);
-    if (answer.kind !== "answered" || connection !== this.#leader || connection !== answer.connection) return;
-    if (leads(answer.status) && answer.status.term >= this.#newestTerm) this.#follow(answer);
+    const response = await this.fetchStatus(connection.endpoint);
+    if (response.kind !== "answered" || connection !== this.#leader || connection !== response.connection)
+      return;
+    if (leads(response.status) && response.status.term >= this.#newestTerm) this.#follow(response);
   }
 
   /** Fetches a node's status. Concurrent calls share one request. Never rejects. */
-  askStatus(endpoint: string): Promise<StatusAnswer> {
-    const asking = this.#asking.get(endpoint);
-    if (asking !== undefined) return asking;
-    const answer = this.#ask(endpoint).finally(() => this.#asking.delete(endpoint));
-    this.#asking.set(endpoint, answer);
-    return answer;
+  fetchStatus(endpoint: string): Promise<StatusResult> {
+    const pending = this.#statusRequests.get(endpoint);
+    if (pending !== undefined) return pending;
+    const response = this.#requestStatus(endpoint).finally(() => this.#statusRequests.delete(endpoint));
+    this.#statusRequests.set(endpoint, response);
+    return response;
   }
 
   /** Closes idle connections, except to the leader, the home node and the warm endpoints. */
   trim(): void {
-    const kept = standbyEndpoints(this.book);
+    const kept = warmEndpoints(this.endpointSet);
     for (const connection of this.#open.values()) {
       const isInUse =
         connection === this.#leader || connection === this.#home || kept.includes(connection.endpoint);
-      if (!isInUse && connection.requestsUnderWay === 0) connection.close("the client closed an idle connection");
+      if (!isInUse && connection.requestsInFlight === 0)
+        connection.close("the client closed an idle connection");
     }
   }
 
   close(): void {
     this.#dials.abort();
-    this.#standbys.stop();
-    this.#endDoubtPause();
+    this.#warmConnections.stop();
+    this.#cancelLeaderCheck();
     for (const connection of [...this.#open.values()]) connection.close("the client closed");
   }
 
-  async #ask(endpoint: string): Promise<StatusAnswer> {
-    const patience = new Patience(this.clock, { timeoutMs: this.#options.limits.silenceMs });
+  async #requestStatus(endpoint: string): Promise<StatusResult> {
+    const context = new CallContext(this.clock, { timeoutMs: this.#options.limits.silenceMs });
     try {
       const connection = await this.#connect(endpoint);
-      const attempt = await connection.request({ kind: "status" }, patience);
+      const attempt = await connection.request({ kind: "status" }, context);
       if (attempt.kind !== "answered") return this.#failed(endpoint, attempt.reason);
-      if (attempt.body.kind !== "status") return this.#failed(endpoint, "unexpected response to a status request");
+      if (attempt.body.kind !== "status")
+        return this.#failed(endpoint, "unexpected response to a status request");
       const { status } = attempt.body;
       connection.clusterId ||= status.clusterId;
       if (this.#isInOtherCluster(connection)) {
-        this.book.note(endpoint, `belongs to cluster ${status.clusterId}, not to ${this.#clusterId}`);
+        this.endpointSet.record(
+          endpoint,
+          `belongs to cluster ${status.clusterId}, not to ${this.#clusterId}`,
+        );
       } else {
-        if (status.term >= this.#newestTerm) this.book.learn(status.members);
-        this.book.note(endpoint, saidIn(status));
+        if (status.term >= this.#newestTerm) this.endpointSet.setMembers(status.members);
+        this.endpointSet.record(endpoint, formatStatus(status));
       }
       return { kind: "answered", connection, status };
     } catch (error) {
       return this.#failed(endpoint, messageOf(error));
     } finally {
-      patience.dispose();
+      context.dispose();
     }
   }
 
-  #failed(endpoint: string, reason: string): StatusAnswer {
+  #failed(endpoint: string, reason: string): StatusResult {
     return { kind: "failed", endpoint, reason };
   }
 
-  async #searchLeader(): Promise<Found> {
-    const leaders: LeaderAnswer[] = [];
-    const others: LeaderAnswer[] = [];
-    let replacement: LeaderAnswer | undefined;
-    const answer = await this.#askForLeader(this.#candidates([this.#hint]), (given) => {
-      if (!this.#isInCluster(given.connection)) {
+  async #searchLeader(): Promise<DiscoveryResult> {
+    const leaders: NodeStatus[] = [];
+    const others: NodeStatus[] = [];
+    let replacement: NodeStatus | undefined;
+    const response = await this.#queryForLeader(this.#candidates([this.#hint]), (result) => {
+      if (!this.#isInCluster(result.connection)) {
         // A learned address may have been reassigned to an unrelated cluster.
-        const isConfigured = this.book.configured.includes(given.connection.endpoint);
-        if (isConfigured && given.status.leader !== "") replacement = given;
+        const isConfigured = this.endpointSet.configured.includes(result.connection.endpoint);
+        if (isConfigured && result.status.leader !== "") replacement = result;
         return false;
       }
-      const isLeader = leads(given.status);
-      (isLeader ? leaders : others).push(given);
-      return isLeader && given.status.term >= this.#newestTerm;
+      const isLeader = leads(result.status);
+      (isLeader ? leaders : others).push(result);
+      return isLeader && result.status.term >= this.#newestTerm;
     });
     this.#hint = undefined;
     // The highest known term may have been lost with the cluster's data. Fall back to the newest leader
     // found.
-    const found = answer ?? leaders.sort((a, b) => b.status.term - a.status.term)[0];
+    const found = response ?? leaders.sort((a, b) => b.status.term - a.status.term)[0];
     if (found !== undefined && this.#isUsable(found.connection)) return this.#follow(found);
-    if (replacement !== undefined) this.#considerSwitch(replacement, others.length + this.#asking.size > 0);
-    return this.#successor(others) ?? this.#hopeless();
+    if (replacement !== undefined)
+      this.#considerSwitch(replacement, others.length + this.#statusRequests.size > 0);
+    return this.#successor(others) ?? this.#refusedByAll();
   }
 
-  #considerSwitch({ connection, status }: LeaderAnswer, mayStillRun: boolean): void {
+  #considerSwitch({ connection, status }: NodeStatus, mayStillRun: boolean): void {
     const previous = this.#clusterId;
     if (previous === undefined || !this.#isInOtherCluster(connection)) return;
     this.#otherClusterSinceMs ??= this.clock.nowMs();
@@ -284,8 +291,8 @@ export class Router {
     this.#clusterId = clusterId;
     this.#otherClusterSinceMs = undefined;
     this.#newestTerm = 0;
-    this.#presumedAfter = 0;
-    this.book.learn(status.members);
+    this.#guessedAfterTerm = 0;
+    this.endpointSet.setMembers(status.members);
     this.#ports.logger.warn(
       { previous, clusterId },
       "The cluster was replaced. Sessions, leases and watches of the previous cluster have ended.",
@@ -297,38 +304,39 @@ export class Router {
   }
 
   /** Guesses the next leader, once per lost leader. If the guess is wrong, the normal search continues. */
-  #successor(others: readonly LeaderAnswer[]): Connection | undefined {
-    if (this.#presumedAfter >= this.#newestTerm) return undefined;
-    const candidate = nearest(others.filter(({ connection }) => this.#isUsable(connection)));
+  #successor(others: readonly NodeStatus[]): Connection | undefined {
+    if (this.#guessedAfterTerm >= this.#newestTerm) return undefined;
+    const candidate = likelySuccessor(others.filter(({ connection }) => this.#isUsable(connection)));
     if (candidate === undefined) return undefined;
-    this.#presumedAfter = this.#newestTerm;
-    return this.#presume(candidate.connection);
+    this.#guessedAfterTerm = this.#newestTerm;
+    return this.#assumeLeader(candidate.connection);
   }
 
   /** Returns the first acceptable status from `candidates` or from the leaders that they report. */
-  async #askForLeader(
+  async #queryForLeader(
     candidates: readonly string[],
-    isGood: (given: LeaderAnswer) => boolean,
-  ): Promise<LeaderAnswer | undefined> {
-    const answer = await askInTurn<StatusAnswer>({
+    accept: (result: NodeStatus) => boolean,
+  ): Promise<NodeStatus | undefined> {
+    const response = await hedge<StatusResult>({
       clock: this.clock,
       candidates,
-      together: this.#connectedAtFront(candidates),
+      parallel: this.#connectedAtFront(candidates),
       staggerMs,
       limitMs: roundMs,
-      ask: (endpoint) => this.askStatus(endpoint),
-      isGood: (given) => given.kind === "answered" && isGood(given),
-      hintOf: (given) => (given.kind === "failed" ? undefined : this.book.endpointOf(given.status.leader)),
+      send: (endpoint) => this.fetchStatus(endpoint),
+      accept: (result) => result.kind === "answered" && accept(result),
+      hintOf: (result) =>
+        result.kind === "failed" ? undefined : this.endpointSet.endpointOf(result.status.leader),
     });
-    return answer?.kind === "answered" ? answer : undefined;
+    return response?.kind === "answered" ? response : undefined;
   }
 
-  #follow({ connection, status }: LeaderAnswer): Connection {
+  #follow({ connection, status }: NodeStatus): Connection {
     this.servedBy(connection);
     this.#otherClusterSinceMs = undefined;
     this.#newestTerm = status.term;
     this.#leader = connection;
-    this.#standbys.keep(standbyEndpoints(this.book));
+    this.#warmConnections.keep(warmEndpoints(this.endpointSet));
     this.trim();
     return connection;
   }
@@ -338,13 +346,13 @@ export class Router {
    * although it may already have been replaced. Stops when the leader responds or a node leads in a higher
    * term.
    */
-  async #doubtLeader(): Promise<void> {
-    if (this.#isDoubting) return;
-    this.#isDoubting = true;
+  async #checkLateLeader(): Promise<void> {
+    if (this.#isCheckingLeader) return;
+    this.#isCheckingLeader = true;
     for (let tries = 0; this.#leader?.isLate === true; tries += 1) {
       const suspect = this.#leader;
       const others = this.#candidates([]).filter((endpoint) => endpoint !== suspect.endpoint);
-      const found = await this.#askForLeader(
+      const found = await this.#queryForLeader(
         others,
         ({ connection, status }) =>
           connection !== suspect &&
@@ -356,23 +364,25 @@ export class Router {
       if (found !== undefined && this.#isUsable(found.connection)) {
         const { endpoint } = this.#follow(found);
         const { term } = found.status;
-        suspect.close(`${suspect.endpoint} stopped responding, and ${endpoint} is the leader in the newer term ${term}`);
-      } else await this.#pauseDoubt(backoffMs(this.random, doubtPauses, tries));
+        suspect.close(
+          `${suspect.endpoint} stopped responding, and ${endpoint} is the leader in the newer term ${term}`,
+        );
+      } else await this.#delayLeaderCheck(backoffMs(this.random, leaderCheckBackoff, tries));
     }
-    this.#isDoubting = false;
+    this.#isCheckingLeader = false;
   }
 
-  #pauseDoubt(delayMs: number): Promise<void> {
+  #delayLeaderCheck(delayMs: number): Promise<void> {
     return new Promise((resolve) => {
       const cancel = this.clock.after(delayMs, resolve);
-      this.#endDoubtPause = () => {
+      this.#cancelLeaderCheck = () => {
         cancel();
         resolve();
       };
     });
   }
 
-  async #searchHome(): Promise<Found> {
+  async #searchHome(): Promise<DiscoveryResult> {
     const avoided = this.#avoided;
     this.#avoided = undefined;
     const first = [this.#options.preferred, this.#leader?.endpoint].filter(
@@ -380,25 +390,25 @@ export class Router {
     );
     const nowMs = this.clock.nowMs();
     // Nodes that failed recently go last, so that nodes without an open connection are tried too.
-    const placeOf = (endpoint: string): number => {
+    const rankOf = (endpoint: string): number => {
       if (first.includes(endpoint)) return -1;
-      const blamedMs = this.#blamedMs.get(endpoint) ?? Number.NEGATIVE_INFINITY;
-      return nowMs - blamedMs < blameMs ? blamedMs : 0;
+      const failedAtMs = this.#failedAtMs.get(endpoint) ?? Number.NEGATIVE_INFINITY;
+      return nowMs - failedAtMs < penaltyMs ? failedAtMs : 0;
     };
     const candidates = this.#candidates(first);
-    const connection = await askInTurn<Connection | undefined>({
+    const connection = await hedge<Connection | undefined>({
       clock: this.clock,
-      candidates: candidates.sort((a, b) => placeOf(a) - placeOf(b)),
+      candidates: candidates.sort((a, b) => rankOf(a) - rankOf(b)),
       staggerMs,
       limitMs: roundMs,
-      ask: (endpoint) => this.#identify(endpoint),
-      isGood: (given) => given !== undefined && this.#isUsable(given),
+      send: (endpoint) => this.#identify(endpoint),
+      accept: (result) => result !== undefined && this.#isUsable(result),
     });
     // A client that only reads must also find out that its cluster was replaced.
     if ([...this.#open.values()].some((open) => this.#isInOtherCluster(open))) await this.#searchLeader();
-    if (connection === undefined || !this.#isUsable(connection)) return this.#hopeless();
+    if (connection === undefined || !this.#isUsable(connection)) return this.#refusedByAll();
     this.#home = connection;
-    this.#detourUntilMs = this.clock.nowMs() + detourMs;
+    this.#fallbackUntilMs = this.clock.nowMs() + fallbackMs;
     this.trim();
     return connection;
   }
@@ -406,14 +416,14 @@ export class Router {
   /** Connects, and asks for the cluster id if the node had none in the handshake. Never rejects. */
   async #identify(endpoint: string): Promise<Connection | undefined> {
     const connection = await this.#connect(endpoint).catch(() => undefined);
-    if (connection?.clusterId === "") await this.askStatus(endpoint);
+    if (connection?.clusterId === "") await this.fetchStatus(endpoint);
     return connection;
   }
 
   /** Returns `first`, then the connected endpoints, then the rest. The last two groups are shuffled. */
   #candidates(first: readonly (string | undefined)[]): string[] {
     const named = first.filter((endpoint) => endpoint !== undefined);
-    const known = shuffle(this.random, [...this.book.all]);
+    const known = shuffle(this.random, [...this.endpointSet.all]);
     const open = known.filter((endpoint) => this.#open.has(endpoint));
     return [...new Set([...named, ...open, ...known])];
   }
@@ -428,9 +438,9 @@ export class Router {
     return first < 0 ? candidates.length : Math.max(1, first);
   }
 
-  #hopeless(): QuorateError | undefined {
-    if (!this.book.isHopeless) return undefined;
-    return new QuorateError("REFUSED", `Every node refused this client: ${this.book.report()}.`);
+  #refusedByAll(): QuorateError | undefined {
+    if (!this.endpointSet.isRefusedByAll) return undefined;
+    return new QuorateError("REFUSED", `Every node refused this client: ${this.endpointSet.report()}.`);
   }
 
   #connect(endpoint: string): Promise<Connection> {
@@ -457,9 +467,9 @@ export class Router {
       this.#adopt(connection);
       return connection;
     } catch (error) {
-      const isRefusal = error instanceof ConnectionRefusedError && !passingRefusals.has(error.refusal.code);
+      const isRefusal = error instanceof ConnectionRefusedError && !transientRefusals.has(error.refusal.code);
       const reason = error instanceof ConnectionRefusedError ? error.refusal.reason : messageOf(error);
-      if (!signal.aborted) this.book.note(endpoint, reason, isRefusal);
+      if (!signal.aborted) this.endpointSet.record(endpoint, reason, isRefusal);
       throw error;
     }
   }
@@ -467,16 +477,16 @@ export class Router {
   #adopt(connection: Connection): void {
     const { endpoint } = connection;
     this.#open.set(endpoint, connection);
-    this.book.note(endpoint, "connected");
+    this.endpointSet.record(endpoint, "connected");
     connection.onLate(() => {
-      if (connection === this.#leader) void this.#doubtLeader();
+      if (connection === this.#leader) void this.#checkLateLeader();
     });
     connection.onClosed(() => {
       this.#open.delete(endpoint);
-      this.#standbys.lost();
-      this.book.note(endpoint, connection.closedBecause ?? "closed");
+      this.#warmConnections.lost();
+      this.endpointSet.record(endpoint, connection.closeReason ?? "closed");
       this.#ports.logger.debug(
-        { endpoint, reason: connection.closedBecause },
+        { endpoint, reason: connection.closeReason },
         "A connection to a node closed.",
       );
     });

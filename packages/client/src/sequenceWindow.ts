@@ -6,7 +6,7 @@
  * server rejects late copies of the command.
  */
 import { type Cancel, QuorateError } from "@quorate/raft";
-import type { Patience } from "./patience.ts";
+import type { CallContext } from "./patience.ts";
 import { sessionWindow } from "./protocol/index.ts";
 
 type Waiter = (sequence: number) => void;
@@ -40,16 +40,17 @@ export class SequenceWindow {
    * Returns the next sequence number in FIFO order, or undefined if the call is cancelled first. Rejects with
    * `OVERLOADED` if too many calls are waiting. The caller must `finish` the number.
    */
-  async take(patience: Patience): Promise<number | undefined> {
-    if (this.#waiters.size === 0 && !this.#isFull) return this.#draw();
+  async take(context: CallContext): Promise<number | undefined> {
+    if (this.#waiters.size === 0 && !this.#isFull) return this.#allocate();
     if (this.#waiters.size >= this.#maxWaiting) {
       throw new QuorateError(
         "OVERLOADED",
-        `Too many writes in this session: ${sessionWindow} in flight and ${this.#maxWaiting} queued. ` + "Wait for some to finish.",
+        `Too many writes in this session: ${sessionWindow} in flight and ${this.#maxWaiting} queued. ` +
+          "Wait for some to finish.",
         { retryable: true },
       );
     }
-    return this.#wait(patience);
+    return this.#wait(context);
   }
 
   finish(sequence: number): void {
@@ -57,26 +58,26 @@ export class SequenceWindow {
     while (this.#finished.delete(this.#ackedBelow)) this.#ackedBelow += 1;
     for (const waiter of this.#waiters) {
       if (this.#isFull) return;
-      waiter(this.#draw());
+      waiter(this.#allocate());
     }
   }
 
   /** Wakes all waiters after the session has ended. */
   release(): void {
-    for (const waiter of this.#waiters) waiter(this.#draw());
+    for (const waiter of this.#waiters) waiter(this.#allocate());
   }
 
   get #isFull(): boolean {
     return this.#next >= this.#ackedBelow + sessionWindow;
   }
 
-  #draw(): number {
+  #allocate(): number {
     const sequence = this.#next;
     this.#next += 1;
     return sequence;
   }
 
-  #wait(patience: Patience): Promise<number | undefined> {
+  #wait(context: CallContext): Promise<number | undefined> {
     return new Promise((resolve) => {
       let cancelEnd: Cancel | undefined;
       const waiter: Waiter = (sequence) => {
@@ -85,7 +86,7 @@ export class SequenceWindow {
         resolve(sequence);
       };
       this.#waiters.add(waiter);
-      cancelEnd = patience.onEnd(() => {
+      cancelEnd = context.onEnd(() => {
         this.#waiters.delete(waiter);
         resolve(undefined);
       });

@@ -11,7 +11,7 @@ import { QuorateError } from "@quorate/raft";
 import type { CallPolicy } from "./caller.ts";
 import { ClientSession, type ClientSessionOptions, type SessionPorts } from "./clientSession.ts";
 import { clusterChanged } from "./historyErrors.ts";
-import { Patience, within } from "./patience.ts";
+import { CallContext, within } from "./patience.ts";
 import { type Command, encodeProposal, maxRequestTimeoutMs } from "./protocol/index.ts";
 import { Renewals } from "./renewals.ts";
 import type { ClusterMetrics } from "./seen/clusterMetrics.ts";
@@ -24,11 +24,11 @@ export type SessionOptions = Pick<
 >;
 
 /** Options for a session that is dedicated to one lease. */
-export type OwnSessionOptions = Pick<ClientSessionOptions, "ttlMs" | "renewEveryMs" | "mayRenew">;
+export type DedicatedSessionOptions = Pick<ClientSessionOptions, "ttlMs" | "renewIntervalMs" | "mayRenew">;
 
 const opening: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
 
-export class Session implements Writer {
+export class SessionWriter implements Writer {
   readonly #ports: SessionPorts;
   readonly #options: SessionOptions;
   readonly #losses: SessionLossReporter;
@@ -37,15 +37,15 @@ export class Session implements Writer {
   readonly #openById: Map<number, ClientSession> = new Map();
   #current: ClientSession | undefined;
   #opening: Promise<ClientSession> | undefined;
-  readonly #own: Set<Patience> = new Set();
+  readonly #background: Set<CallContext> = new Set();
   readonly #shared: WeakSet<ClientSession> = new WeakSet();
   #isClosed = false;
   #openedCount = 0;
   #expiredCount = 0;
 
   constructor(ports: Omit<SessionPorts, "renewals">, options: SessionOptions, losses: SessionLossReporter) {
-    const { caller, router, logger } = ports;
-    this.#ports = { ...ports, renewals: new Renewals({ caller, clock: router.clock, logger }) };
+    const { retrier, router, logger } = ports;
+    this.#ports = { ...ports, renewals: new Renewals({ retrier, clock: router.clock, logger }) };
     this.#options = options;
     this.#losses = losses;
     router.onClusterChanged(() => {
@@ -73,15 +73,15 @@ export class Session implements Writer {
   }
 
   /** Returns the error for a call that was cancelled before it sent anything. */
-  ended(patience: Patience): QuorateError {
-    return this.#ports.caller.ended(patience, false);
+  ended(context: CallContext): QuorateError {
+    return this.#ports.retrier.ended(context, false);
   }
 
-  async execute(command: Command, patience: Patience, leaseSession?: number): Promise<Executed> {
+  async execute(command: Command, context: CallContext, leaseSession?: number): Promise<Executed> {
     for (;;) {
-      const shared = await this.opened(patience);
+      const shared = await this.opened(context);
       const session = this.#fencedSession(command, leaseSession) ?? shared;
-      const executed = await session?.execute(command, patience);
+      const executed = await session?.execute(command, context);
       if (session === undefined || executed === undefined) continue;
       this.#losses.recordWrite(command, executed.result, session.hasEnded);
       return executed;
@@ -103,70 +103,74 @@ export class Session implements Writer {
   /** Closes all sessions within `closeTimeoutMs`. Never rejects. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    for (const patience of [...this.#own])
-      patience.end({ kind: "closed", reason: "The session was closed." });
+    for (const context of [...this.#background])
+      context.end({ kind: "closed", reason: "The session was closed." });
     this.#ports.renewals.close();
-    await Promise.all([...this.#sessions].map((session) => session.closeSoon()));
+    await Promise.all([...this.#sessions].map((session) => session.closeWithTimeout()));
   }
 
   /** Returns the shared session, opening it if necessary. Returns undefined if the caller should try again. */
-  async opened(patience: Patience): Promise<ClientSession | undefined> {
-    if (patience.ended !== undefined) throw this.ended(patience);
+  async opened(context: CallContext): Promise<ClientSession | undefined> {
+    if (context.ended !== undefined) throw this.ended(context);
     if (this.#current !== undefined) return this.#current;
     this.#opening ??= this.#openCurrent().finally(() => {
       this.#opening = undefined;
     });
     try {
-      const session = await within(this.#opening, patience);
-      if (session === undefined) throw this.ended(patience);
+      const session = await within(this.#opening, context);
+      if (session === undefined) throw this.ended(context);
       return session;
     } catch (error) {
       // Opening uses the default timeout, but this caller may be willing to wait longer.
-      if (patience.ended !== undefined || !isTimeout(error)) throw error;
+      if (context.ended !== undefined || !isTimeout(error)) throw error;
       return undefined;
     }
   }
 
   /** Opens a new session. The caller must close it. */
-  async open(options: OwnSessionOptions, patience: Patience): Promise<ClientSession> {
+  async open(options: DedicatedSessionOptions, context: CallContext): Promise<ClientSession> {
     const { ttlMs } = options;
-    if (ttlMs === Number.POSITIVE_INFINITY) return this.#openEndless(options, patience);
+    if (ttlMs === Number.POSITIVE_INFINITY) return this.#openInfinite(options, context);
     const proposal = encodeProposal({
       origin: { kind: "anonymous" },
       command: { kind: "openSession", ttlMs },
     });
-    const answered = await this.#ports.caller.call({ kind: "execute", proposal }, opening, patience);
-    return this.#made(executedOf(answered), options, answered.sentMs);
+    const reply = await this.#ports.retrier.call({ kind: "execute", proposal }, opening, context);
+    return this.#register(executedOf(reply), options, reply.sentMs);
   }
 
   /**
    * Opens a session with an infinite TTL. To avoid orphans, the command goes through the shared session,
    * which deduplicates it. If the caller has given up by then, the new session is closed.
    */
-  async #openEndless(options: OwnSessionOptions, patience: Patience): Promise<ClientSession> {
+  async #openInfinite(options: DedicatedSessionOptions, context: CallContext): Promise<ClientSession> {
     const { clock } = this.#ports.router;
     const command: Command = { kind: "openSession", ttlMs: options.ttlMs };
-    const made = this.#onOwnBehalf(maxRequestTimeoutMs, async (own) => {
+    const opened = this.#inBackground(maxRequestTimeoutMs, async (background) => {
       for (;;) {
         try {
-          return this.#made(await this.execute(command, own), options, clock.bootMs());
+          return this.#register(await this.execute(command, background), options, clock.bootMs());
         } catch (error) {
           // The shared session ended. Retry instead of failing the call, although this may leave an orphan.
           if (!(error instanceof QuorateError) || error.code !== "SESSION_ENDED") throw error;
         }
       }
     });
-    const session = await within(made, patience);
+    const session = await within(opened, context);
     if (session !== undefined) return session;
-    made.then(
+    opened.then(
       (late) => late.close(),
       (error: unknown) =>
         this.#ports.logger.debug({ error: String(error) }, "Failed to open a session for a cancelled call."),
     );
-    throw this.ended(patience);
+    throw this.ended(context);
   }
 
-  #made({ result, clusterId }: Executed, options: OwnSessionOptions, openedMs: number): ClientSession {
+  #register(
+    { result, clusterId }: Executed,
+    options: DedicatedSessionOptions,
+    openedMs: number,
+  ): ClientSession {
     if (result.kind === "refused") throw new QuorateError("OVERLOADED", result.reason, { retryable: true });
     if (result.kind !== "sessionOpened") throw unexpected(result, false);
     if (this.#isClosed) throw new QuorateError("CLOSED", "The client was closed.");
@@ -194,23 +198,23 @@ export class Session implements Writer {
 
   #openCurrent(): Promise<ClientSession> {
     const { ttlMs, requestTimeoutMs } = this.#options;
-    return this.#onOwnBehalf(requestTimeoutMs, async (patience) => {
-      const options = { ttlMs, renewEveryMs: ttlMs / 4, mayRenew: () => true };
-      const session = await this.open(options, patience);
+    return this.#inBackground(requestTimeoutMs, async (context) => {
+      const options = { ttlMs, renewIntervalMs: ttlMs / 4, mayRenew: () => true };
+      const session = await this.open(options, context);
       this.#shared.add(session);
       this.#current = session;
       return session;
     });
   }
 
-  async #onOwnBehalf<T>(timeoutMs: number, body: (patience: Patience) => Promise<T>): Promise<T> {
-    const patience = new Patience(this.#ports.router.clock, { timeoutMs });
-    this.#own.add(patience);
+  async #inBackground<T>(timeoutMs: number, body: (context: CallContext) => Promise<T>): Promise<T> {
+    const context = new CallContext(this.#ports.router.clock, { timeoutMs });
+    this.#background.add(context);
     try {
-      return await body(patience);
+      return await body(context);
     } finally {
-      this.#own.delete(patience);
-      patience.dispose();
+      this.#background.delete(context);
+      context.dispose();
     }
   }
 }

@@ -5,11 +5,11 @@ import {
   type Command,
   type CommandResult,
   type KeyRange,
-  maxKeysOfSession,
+  maxKeysPerSession,
   type TransactionOp,
   textOfByteString,
 } from "./protocol/index.ts";
-import { shown } from "./values.ts";
+import { formatKey } from "./values.ts";
 
 /** The argument of an `onSessionLost` listener. */
 export interface SessionLostEvent {
@@ -86,7 +86,7 @@ export class SessionLossReporter {
     const [key] = this.#missing;
     if (key === undefined) return this.#clock.nowMs() - atMs < warningMs ? [message] : [];
     const more = this.#missing.size > 1 ? ` and ${this.#missing.size - 1} more` : "";
-    return [`${message} This client has not written these keys again: ${shown(key)}${more}.`];
+    return [`${message} This client has not written these keys again: ${formatKey(key)}${more}.`];
   }
 }
 
@@ -100,5 +100,5 @@ function appliedOps(command: Command, result: CommandResult): readonly (Command 
 /** Drops the oldest key at the limit. The set could grow forever, because it misses deletes by other clients. */
 function addBounded(keys: Set<ByteString>, key: ByteString): void {
   keys.add(key);
-  if (keys.size > maxKeysOfSession) keys.delete(keys.values().next().value as ByteString);
+  if (keys.size > maxKeysPerSession) keys.delete(keys.values().next().value as ByteString);
 }

@@ -1,26 +1,26 @@
 import type { Cancel, Clock, Random } from "@quorate/raft";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
-import type { EndpointBook } from "./endpointBook.ts";
+import type { EndpointSet } from "./endpointBook.ts";
 
 /** The initial delay lets short-lived clients, such as CLI commands, finish without extra connections. */
-const openingPauses: BackoffOptions = { firstMs: 1_000, factor: 2, capMs: 30_000 };
+const connectBackoff: BackoffOptions = { firstMs: 1_000, factor: 2, capMs: 30_000 };
 /** Retries quickly at first, because a restarted node is back within a second and may soon become leader. */
-const reopeningPauses: BackoffOptions = { firstMs: 150, factor: 1.15, capMs: 30_000 };
-const maxStandbys = 8;
+const reconnectBackoff: BackoffOptions = { firstMs: 150, factor: 1.15, capMs: 30_000 };
+const maxWarmConnections = 8;
 
 /** Returns the members' advertised endpoints, or the configured ones until the members are known. */
-export function standbyEndpoints({ members, configured }: EndpointBook): readonly string[] {
+export function warmEndpoints({ members, configured }: EndpointSet): readonly string[] {
   const known = members.length > 0 ? members.map(({ endpoint }) => endpoint) : configured;
-  return known.slice(0, maxStandbys);
+  return known.slice(0, maxWarmConnections);
 }
 
-export class Standbys {
+export class WarmConnections {
   readonly #clock: Clock;
   readonly #random: Random;
   /** Returns true if all endpoints are connected. Must not reject. */
   readonly #open: (endpoints: readonly string[]) => Promise<boolean>;
   #endpoints: readonly string[] = [];
-  #pauses: BackoffOptions = openingPauses;
+  #backoff: BackoffOptions = connectBackoff;
   /** Attempts since a connection was last lost. */
   #tries = 0;
   #isMissing = false;
@@ -39,24 +39,24 @@ export class Standbys {
 
   /** Sets the endpoints to stay connected to. */
   keep(endpoints: readonly string[]): void {
-    const pauses = this.#endpoints.length > 0 ? reopeningPauses : openingPauses;
+    const backoff = this.#endpoints.length > 0 ? reconnectBackoff : connectBackoff;
     this.#endpoints = endpoints;
-    this.#miss(pauses);
+    this.#scheduleReconnect(backoff);
   }
 
   /** Schedules a reconnect after a connection has closed. */
   lost(): void {
-    this.#miss(reopeningPauses);
+    this.#scheduleReconnect(reconnectBackoff);
   }
 
   /** Resets the backoff. It may have grown because of another node, while this one may be back soon. */
-  #miss(pauses: BackoffOptions): void {
+  #scheduleReconnect(backoff: BackoffOptions): void {
     const hasTried = this.#tries > 0;
     this.#isMissing = true;
-    this.#pauses = pauses;
+    this.#backoff = backoff;
     this.#tries = 0;
     if (this.#isBusy && hasTried) this.#cancelPause?.();
-    else if (!this.#isBusy && this.#endpoints.length > 0) void this.#tend();
+    else if (!this.#isBusy && this.#endpoints.length > 0) void this.#reconnectLoop();
   }
 
   stop(): void {
@@ -64,10 +64,10 @@ export class Standbys {
     this.#cancelPause?.();
   }
 
-  async #tend(): Promise<void> {
+  async #reconnectLoop(): Promise<void> {
     this.#isBusy = true;
     while (this.#isMissing && !this.#isStopped) {
-      if (!(await this.#pause(backoffMs(this.#random, this.#pauses, this.#tries)))) continue;
+      if (!(await this.#pause(backoffMs(this.#random, this.#backoff, this.#tries)))) continue;
       this.#tries += 1;
       this.#isMissing = false;
       if (!this.#isStopped && !(await this.#open(this.#endpoints))) this.#isMissing = true;

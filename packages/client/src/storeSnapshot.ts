@@ -1,32 +1,33 @@
-import { type Answer, type CallPolicy, senseless } from "./caller.ts";
+import { type CallPolicy, type SuccessBody, unexpectedResponse } from "./caller.ts";
 import type { RequestOptions, StoreSnapshot } from "./cluster.ts";
-import { type AskPorts, patienceOptions } from "./kv.ts";
+import { callOptions, type RequestPorts } from "./kv.ts";
 import { memberList } from "./members.ts";
 import type { RequestBody } from "./protocol/index.ts";
 
-const policy: CallPolicy = {
+const snapshotPolicy: CallPolicy = {
   target: "home",
   resend: "always",
   hasEffect: false,
   advice: "take another snapshot",
 };
 
-export async function takeSnapshot(ports: AskPorts, options: RequestOptions): Promise<StoreSnapshot> {
-  const taken = await ask(ports, { kind: "takeSnapshot" }, options);
-  if (taken.kind !== "snapshotTaken") throw senseless("a snapshot request", taken, "none");
-  const { snapshot, index, term, revision, membership } = taken;
-  let isBegun = false;
+export async function takeSnapshot(ports: RequestPorts, options: RequestOptions): Promise<StoreSnapshot> {
+  const header = await requestSnapshot(ports, { kind: "takeSnapshot" }, options);
+  if (header.kind !== "snapshotTaken") throw unexpectedResponse("a snapshot request", header, "none");
+  const { snapshot, index, term, revision, membership } = header;
+  let isStarted = false;
   async function* parts(): AsyncGenerator<Uint8Array, void> {
     for (let part = 0; ; part += 1) {
-      const answer = await ask(
+      const response = await requestSnapshot(
         ports,
         { kind: "snapshotPart", snapshot, part },
         options,
         membership.clusterId,
       );
-      if (answer.kind !== "snapshotPart") throw senseless("a snapshot chunk request", answer, "none");
-      if (answer.bytes.length === 0) return;
-      yield answer.bytes;
+      if (response.kind !== "snapshotPart")
+        throw unexpectedResponse("a snapshot chunk request", response, "none");
+      if (response.bytes.length === 0) return;
+      yield response.bytes;
     }
   }
   return {
@@ -35,19 +36,23 @@ export async function takeSnapshot(ports: AskPorts, options: RequestOptions): Pr
     revision,
     members: memberList(membership),
     content() {
-      if (isBegun) throw new Error("The content of a snapshot can be read only once.");
-      isBegun = true;
+      if (isStarted) throw new Error("The content of a snapshot can be read only once.");
+      isStarted = true;
       return parts();
     },
   };
 }
 
-async function ask(
-  { calls, caller, requestTimeoutMs }: AskPorts,
+async function requestSnapshot(
+  { calls, retrier, requestTimeoutMs }: RequestPorts,
   body: RequestBody,
   options: RequestOptions,
   clusterId?: string,
-): Promise<Answer> {
-  const patient = patienceOptions(options, requestTimeoutMs);
-  return (await calls.run(patient, (patience) => caller.call(body, { ...policy, clusterId }, patience))).body;
+): Promise<SuccessBody> {
+  const contextOptions = callOptions(options, requestTimeoutMs);
+  return (
+    await calls.run(contextOptions, (context) =>
+      retrier.call(body, { ...snapshotPolicy, clusterId }, context),
+    )
+  ).body;
 }

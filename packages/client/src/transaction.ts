@@ -1,8 +1,8 @@
 /** The transaction builder behind `kv.txn()`. */
-import { type OptionNames, QuorateError, refuseUnknownOptions } from "@quorate/raft";
+import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import type { Key, KeySet, KeyValue, RequestOptions, Value } from "./cluster.ts";
 import { rangeOf, requireListOptions } from "./keySets.ts";
-import { requireOptionType, taken } from "./optionNames.ts";
+import { checkOptions, requireOptionType } from "./optionNames.ts";
 import {
   type CommandResult,
   type Compare,
@@ -150,29 +150,34 @@ function builder<Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(
       })),
     // biome-ignore lint/suspicious/noThenProperty: etcd users expect if/then/else; see rejectAwait.
     then: (...ops) => {
-      refuseAwait(ops);
+      rejectAwait(ops);
       return extend(() => ({ onSuccess: [...parts.onSuccess, ...ops.map(encodeOp)] }));
     },
     else: (...ops) => extend(() => ({ onFailure: [...parts.onFailure, ...ops.map(encodeOp)] })),
     commit: async (options = {}) => {
-      taken("txn.commit", options);
+      checkOptions("txn.commit", options);
       const transaction = encodeTransaction(parts);
       const { succeeded, revision, results } = await commit(transaction, {
         ...options,
         clusterId: parts.clusterId,
       });
       const ops = succeeded ? transaction.onSuccess : transaction.onFailure;
-      const told = results.map((result, at) => resultOf(result, ops[at]));
-      return { succeeded, revision, results: told } as TxnResult<Then, Else>;
+      const decoded = results.map((result, at) => resultOf(result, ops[at]));
+      return { succeeded, revision, results: decoded } as TxnResult<Then, Else>;
     },
   };
 }
 
 /** The builder has a `then` method, so awaiting it by mistake would otherwise hang. */
-function refuseAwait(ops: readonly unknown[]): void {
+function rejectAwait(ops: readonly unknown[]): void {
   const [, reject] = ops;
   if (typeof reject !== "function") return;
-  reject(new QuorateError("INVALID_ARGUMENT", "Cannot await a transaction builder. Call commit() and await the result."));
+  reject(
+    new QuorateError(
+      "INVALID_ARGUMENT",
+      "Cannot await a transaction builder. Call commit() and await the result.",
+    ),
+  );
 }
 
 function commonCluster(known: string | undefined, compare: TxnCompare): string | undefined {
@@ -194,8 +199,8 @@ function encodeTransaction({ failure, clusterId: _, ...parts }: Parts): Transact
   }
   const { length } = encodeProposal({ origin: { kind: "anonymous" }, command: transaction });
   if (length > maxRequestBytes - maxOriginBytes) {
-    const sentence = `The transaction has ${length} bytes; the limit is about ${maxRequestBytes}. Split it into smaller ones.`;
-    throw new QuorateError("TOO_LARGE", sentence);
+    const message = `The transaction has ${length} bytes; the limit is about ${maxRequestBytes}. Split it into smaller ones.`;
+    throw new QuorateError("TOO_LARGE", message);
   }
   return transaction;
 }
@@ -215,7 +220,7 @@ const holdsNames: OptionNames<TxnHolds> = { holds: true };
 const compareNames = { key: true, is: true, ...Object.fromEntries(targets.map((target) => [target, true])) };
 
 /** Returns a hint for condition options, which apply only to standalone writes. */
-function placeOf(name: string): string | undefined {
+function hintFor(name: string): string | undefined {
   return name === "ifRevision" || name === "ifAbsent" || name === "fence"
     ? "put conditions in if()"
     : undefined;
@@ -223,7 +228,7 @@ function placeOf(name: string): string | undefined {
 
 function encodeCompare(compare: TxnCompare): Compare {
   const names = "holds" in compare ? holdsNames : compareNames;
-  refuseUnknownOptions(compare, { call: "a compare", names });
+  rejectUnknownOptions(compare, { call: "a compare", names });
   if ("holds" in compare) {
     const { name, term } = compare.holds;
     return { kind: "holds", lease: { name: keyBytes(name, "lease name"), term } };
@@ -255,7 +260,7 @@ function encodeOp(op: TxnOp): TransactionOp {
     );
   }
   const [name = "get"] = names;
-  refuseUnknownOptions(op, { call: `a ${name} in a transaction`, names: opNames[name], placeOf });
+  rejectUnknownOptions(op, { call: `a ${name} in a transaction`, names: opNames[name], hintFor: hintFor });
   if ("put" in op) {
     const { bytes, format } = encodeValue(op.value);
     requireOptionType("a put in a transaction", "attached", op.attached);

@@ -1,18 +1,18 @@
-import { senseless } from "./caller.ts";
-import type { Succession, TransferOptions } from "./cluster.ts";
-import { type AskPorts, patienceOptions } from "./kv.ts";
+import { unexpectedResponse } from "./caller.ts";
+import type { TransferOptions, TransferResult } from "./cluster.ts";
+import { callOptions, type RequestPorts } from "./kv.ts";
 
 export function transferLeadership(
-  { calls, caller, requestTimeoutMs }: AskPorts,
+  { calls, retrier, requestTimeoutMs }: RequestPorts,
   options: TransferOptions,
-): Promise<Succession> {
+): Promise<TransferResult> {
   const { target = "" } = options;
-  return calls.run(patienceOptions(options, requestTimeoutMs), async (patience) => {
+  return calls.run(callOptions(options, requestTimeoutMs), async (context) => {
     // Not idempotent: a duplicate could move leadership away from the new leader.
     const advice = "check the cluster status for the current leader";
     const policy = { target: "leader", resend: "ifNone", hasEffect: true, advice } as const;
-    const { body } = await caller.call({ kind: "transfer", target }, policy, patience);
+    const { body } = await retrier.call({ kind: "transfer", target }, policy, context);
     if (body.kind === "transferred") return { leader: body.leader, term: body.term };
-    throw senseless("a leadership transfer", body, "unknown");
+    throw unexpectedResponse("a leadership transfer", body, "unknown");
   });
 }

@@ -10,7 +10,7 @@ import {
   type Format,
   maxKeyBytes,
   maxValueBytes,
-  type StoredPair,
+  type StoredKeyValue,
   textOfByteString,
   utf8ByteString,
 } from "./protocol/index.ts";
@@ -20,28 +20,31 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
 
 /** Encodes a key. `label` names the argument in errors. Pass `minBytes` 0 for a range bound, which may be empty. */
-export function keyBytes(key: Key, what: string, minBytes: 0 | 1 = 1): ByteString {
-  const bytes = typeof key === "string" ? utf8ByteString(key) : bytesOfKey(key, what);
+export function keyBytes(key: Key, label: string, minBytes: 0 | 1 = 1): ByteString {
+  const bytes = typeof key === "string" ? utf8ByteString(key) : bytesOfKey(key, label);
   if (bytes === undefined) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `The ${what} ${JSON.stringify(key)} has a lone surrogate and cannot be encoded as UTF-8. Pass a Uint8Array instead.`,
+      `The ${label} ${JSON.stringify(key)} has a lone surrogate and cannot be encoded as UTF-8. Pass a Uint8Array instead.`,
     );
   }
   if (bytes.length < minBytes) {
-    throw new QuorateError("INVALID_ARGUMENT", `The ${what} is empty; it must have 1 to ${maxKeyBytes} bytes.`);
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `The ${label} is empty; it must have 1 to ${maxKeyBytes} bytes.`,
+    );
   }
   if (bytes.length > maxKeyBytes) {
     throw new QuorateError(
       "TOO_LARGE",
-      `The ${what} has ${bytes.length} bytes; at most ${maxKeyBytes} are allowed.`,
+      `The ${label} has ${bytes.length} bytes; at most ${maxKeyBytes} are allowed.`,
     );
   }
   return bytes;
 }
 
 /** Quotes and truncates a key for use in messages. */
-export function shown(key: ByteString): string {
+export function formatKey(key: ByteString): string {
   const text = textOfByteString(key);
   return JSON.stringify(text.length > 100 ? `${text.slice(0, 100)}…` : text);
 }
@@ -69,7 +72,7 @@ export function copyValue(value: Value, name: string): unknown {
   return decodeValue({ value: bytes, format });
 }
 
-export function keyValueOf(pair: StoredPair, keysOnly: boolean): KeyValue {
+export function keyValueOf(pair: StoredKeyValue, keysOnly: boolean): KeyValue {
   const { createRevision, modRevision, version, format } = pair;
   return {
     key: textOfByteString(pair.key),
@@ -84,11 +87,11 @@ export function keyValueOf(pair: StoredPair, keysOnly: boolean): KeyValue {
   };
 }
 
-function bytesOfKey(key: unknown, what: string): ByteString {
+function bytesOfKey(key: unknown, label: string): ByteString {
   if (types.isUint8Array(key)) return byteStringOf(key);
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `The ${what} is of type ${typeof key}; pass a string or a Uint8Array.`,
+    `The ${label} is of type ${typeof key}; pass a string or a Uint8Array.`,
   );
 }
 
@@ -106,7 +109,7 @@ function encode(value: Value, name: string): EncodedValue {
 }
 
 /** Decodes a stored value. If another client stored invalid JSON, returns it as text. */
-export function decodeValue({ value, format }: Pick<StoredPair, "value" | "format">): unknown {
+export function decodeValue({ value, format }: Pick<StoredKeyValue, "value" | "format">): unknown {
   if (format === "bytes") return value;
   const text = decoder.decode(value);
   if (format === "text") return text;

@@ -10,8 +10,8 @@ import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/raf
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { Connection } from "./connection.ts";
 import { CompactedError, clusterChanged, OverflowError } from "./historyErrors.ts";
-import { taken } from "./optionNames.ts";
-import { Patience, pause } from "./patience.ts";
+import { checkOptions } from "./optionNames.ts";
+import { CallContext, pause } from "./patience.ts";
 import {
   bytesOf,
   changeBytes,
@@ -55,7 +55,7 @@ type StreamEnd =
   | { readonly kind: "failed"; readonly failure: Failure }
   | { readonly kind: "over"; readonly error: unknown };
 
-const pauses: BackoffOptions = { firstMs: 10, factor: 2, capMs: 1_000 };
+const backoff: BackoffOptions = { firstMs: 10, factor: 2, capMs: 1_000 };
 
 export class KeyWatch implements Watch<WatchEvent> {
   readonly #ports: WatchPorts;
@@ -71,11 +71,11 @@ export class KeyWatch implements Watch<WatchEvent> {
   #part: WatchedChange[] = [];
   #isOver = false;
   #error: unknown;
-  #patience: Patience | undefined;
+  #context: CallContext | undefined;
   #finishStream: (end: StreamEnd) => void = () => {};
   #sendCredit: (consumedBytes: number) => void = () => {};
   #stream = 0;
-  #hasBegun = false;
+  #hasStarted = false;
   #consumedBytes = 0;
   #creditedBytes = 0;
   #release: Cancel | undefined;
@@ -85,11 +85,11 @@ export class KeyWatch implements Watch<WatchEvent> {
     this.#plan = plan;
     this.#next = plan.from;
     this.#clusterId = plan.from === 0 ? undefined : ports.router.clusterId;
-    this.#queue = new WatchQueue((item) => this.#taken(item));
+    this.#queue = new WatchQueue((item) => this.#onConsumed(item));
     const { signal } = plan;
     this.#abort = (): void => {
-      const facts = { cause: signal?.reason };
-      this.finish(new QuorateError("ABORTED", "The watch was aborted.", facts));
+      const options = { cause: signal?.reason };
+      this.finish(new QuorateError("ABORTED", "The watch was aborted.", options));
     };
     if (signal?.aborted) this.#abort();
     else signal?.addEventListener("abort", this.#abort, { once: true });
@@ -124,28 +124,32 @@ export class KeyWatch implements Watch<WatchEvent> {
   }
 
   async started(options: { readonly timeoutMs?: number } = {}): Promise<{ readonly revision: number }> {
-    taken("watch.started", options);
+    checkOptions("watch.started", options);
     const { clock, hold, router } = this.#ports;
     const { timeoutMs = this.#ports.requestTimeoutMs } = options;
-    const patience = new Patience(clock, { timeoutMs });
+    const context = new CallContext(clock, { timeoutMs });
     const release = hold();
     try {
-      while (this.#startedAfter === undefined && !this.#isOver && patience.ended === undefined) {
+      while (this.#startedAfter === undefined && !this.#isOver && context.ended === undefined) {
         await new Promise<void>((resolve) => {
           this.#startWaiters.add(resolve);
-          patience.onEnd(resolve);
+          context.onEnd(resolve);
         });
       }
     } finally {
-      patience.dispose();
+      context.dispose();
       release();
     }
     if (this.#startedAfter !== undefined) return { revision: this.#startedAfter };
     if (this.#isOver) throw this.#error ?? new QuorateError("CLOSED", "The watch was closed.");
-    const asked = `Endpoints: ${router.book.report()}.`;
-    throw new QuorateError("TIMED_OUT", `Timed out after ${timeoutMs} ms waiting for the watch to start. ${asked}`, {
-      retryable: true,
-    });
+    const endpoints = `Endpoints: ${router.endpointSet.report()}.`;
+    throw new QuorateError(
+      "TIMED_OUT",
+      `Timed out after ${timeoutMs} ms waiting for the watch to start. ${endpoints}`,
+      {
+        retryable: true,
+      },
+    );
   }
 
   /** Ends the watch. If `error` is defined, the consumer receives it. Idempotent. */
@@ -156,7 +160,7 @@ export class KeyWatch implements Watch<WatchEvent> {
     this.#plan.signal?.removeEventListener("abort", this.#abort);
     this.#queue.end(error);
     this.#finishStream({ kind: "over", error });
-    this.#patience?.end({ kind: "closed", reason: "The watch has ended." });
+    this.#context?.end({ kind: "closed", reason: "The watch has ended." });
     this.#wakeStarters();
     this.#ports.ended(this);
   }
@@ -166,30 +170,33 @@ export class KeyWatch implements Watch<WatchEvent> {
       const { clock, router, logger } = this.#ports;
       await this.#queue.room();
       if (this.#isOver) return;
-      const pauseMs = tries > 1 ? backoffMs(router.random, pauses, tries - 2) : 0;
+      const pauseMs = tries > 1 ? backoffMs(router.random, backoff, tries - 2) : 0;
       // The backoff must not use up the time for finding a node.
-      const patience = new Patience(clock, { timeoutMs: pauseMs + this.#ports.requestTimeoutMs });
-      this.#patience = patience;
+      const context = new CallContext(clock, { timeoutMs: pauseMs + this.#ports.requestTimeoutMs });
+      this.#context = context;
       try {
-        if (pauseMs > 0) await pause(clock, pauseMs, patience);
-        const connection = await router.pick("home", patience);
+        if (pauseMs > 0) await pause(clock, pauseMs, context);
+        const connection = await router.pick("home", context);
         if (connection === undefined || this.#isOver) continue;
         if (this.#clusterId !== undefined && this.#clusterId !== connection.clusterId) {
           throw clusterChanged(this.#clusterId, connection.clusterId);
         }
         const end = await this.#streamFrom(connection);
-        if (this.#hasBegun) tries = 0;
+        if (this.#hasStarted) tries = 0;
         if (end.kind === "failed") {
           if (!end.failure.retryable) this.finish(this.#ports.errorOf(end.failure));
-          else router.blame("home", connection, end.failure.message);
+          else router.reportFailure("home", connection, end.failure.message);
         } else if (end.kind === "lost") {
-          logger.debug({ endpoint: connection.endpoint, reason: end.reason }, "Resuming a watch after a lost connection.");
+          logger.debug(
+            { endpoint: connection.endpoint, reason: end.reason },
+            "Resuming a watch after a lost connection.",
+          );
         }
       } catch (error) {
         // All nodes refuse this client, or the cluster was replaced.
         this.finish(error);
       } finally {
-        patience.dispose();
+        context.dispose();
       }
     }
   }
@@ -198,7 +205,7 @@ export class KeyWatch implements Watch<WatchEvent> {
   #streamFrom(connection: Connection): Promise<StreamEnd> {
     const { range, previous, filter } = this.#plan;
     this.#stream += 1;
-    this.#hasBegun = false;
+    this.#hasStarted = false;
     this.#part = [];
     this.#consumedBytes = 0;
     this.#creditedBytes = 0;
@@ -228,7 +235,7 @@ export class KeyWatch implements Watch<WatchEvent> {
       case "watching":
         this.#clusterId = connection.clusterId;
         this.#ports.router.servedBy(connection);
-        this.#begun(body.revision);
+        this.#onStarted(body.revision);
         return;
       case "changed":
         this.#changed(body.revision, body.changes, body.more);
@@ -237,7 +244,7 @@ export class KeyWatch implements Watch<WatchEvent> {
         this.#progressed(body.revision);
         return;
       case "compacted":
-        this.finish(new CompactedError(`the watch needs revision ${this.#next}`, body.floor));
+        this.finish(new CompactedError(`the watch needs revision ${this.#next}`, body.oldestRevision));
         return;
       case "overflowed":
         this.finish(new OverflowError(body.revision));
@@ -246,14 +253,14 @@ export class KeyWatch implements Watch<WatchEvent> {
         this.#finishStream({ kind: "failed", failure: body.failure });
         return;
       default: {
-        const sentence = `Unexpected response "${body.kind}" to a watch.`;
-        this.finish(new QuorateError("REFUSED", sentence));
+        const message = `Unexpected response "${body.kind}" to a watch.`;
+        this.finish(new QuorateError("REFUSED", message));
       }
     }
   }
 
-  #begun(revision: number): void {
-    this.#hasBegun = true;
+  #onStarted(revision: number): void {
+    this.#hasStarted = true;
     this.#next = Math.max(this.#next, revision + 1);
     this.#startedAfter ??= revision;
     this.#wakeStarters();
@@ -275,13 +282,13 @@ export class KeyWatch implements Watch<WatchEvent> {
   }
 
   #progressed(revision: number): void {
-    if (!this.#hasBegun || revision < this.#next) return;
+    if (!this.#hasStarted || revision < this.#next) return;
     this.#next = revision + 1;
     if (!this.#plan.progress) return;
     this.#queue.push({ event: { kind: "progress", revision }, bytes: 0, stream: this.#stream });
   }
 
-  #taken({ bytes, stream }: QueuedEvent): void {
+  #onConsumed({ bytes, stream }: QueuedEvent): void {
     if (stream !== this.#stream) return;
     this.#consumedBytes += bytes;
     if (this.#consumedBytes - this.#creditedBytes < watchWindowBytes / 4) return;

@@ -14,16 +14,16 @@ interface Waiter {
 }
 
 export class WatchQueue {
-  readonly #taken: (item: QueuedEvent) => void;
+  readonly #onConsumed: (item: QueuedEvent) => void;
   #items: QueuedEvent[] = [];
   #at = 0;
   readonly #waiters: Waiter[] = [];
   #end: { readonly error: unknown } | undefined;
   #waitingBytes = 0;
-  #giveRoom: () => void = () => {};
+  #signalRoom: () => void = () => {};
 
-  constructor(taken: (item: QueuedEvent) => void) {
-    this.#taken = taken;
+  constructor(onConsumed: (item: QueuedEvent) => void) {
+    this.#onConsumed = onConsumed;
   }
 
   get isAwaited(): boolean {
@@ -34,7 +34,7 @@ export class WatchQueue {
   room(): Promise<void> {
     if (this.#end !== undefined || this.#waitingBytes < watchWindowBytes) return Promise.resolve();
     return new Promise((resolve) => {
-      this.#giveRoom = resolve;
+      this.#signalRoom = resolve;
     });
   }
 
@@ -42,7 +42,7 @@ export class WatchQueue {
     if (this.#end !== undefined) return;
     const waiter = this.#waiters.shift();
     if (waiter !== undefined) {
-      this.#taken(item);
+      this.#onConsumed(item);
       waiter.resolve({ done: false, value: item.event });
       return;
     }
@@ -56,8 +56,8 @@ export class WatchQueue {
   end(error: unknown): void {
     if (this.#end !== undefined) return;
     this.#end = { error };
-    this.#giveRoom();
-    for (const waiter of this.#waiters.splice(0)) this.#give(waiter);
+    this.#signalRoom();
+    for (const waiter of this.#waiters.splice(0)) this.#deliver(waiter);
   }
 
   /** Ends the queue and discards buffered events. */
@@ -65,21 +65,21 @@ export class WatchQueue {
     this.#items = [];
     this.#at = 0;
     this.#end = { error: undefined };
-    this.#giveRoom();
-    for (const waiter of this.#waiters.splice(0)) this.#give(waiter);
+    this.#signalRoom();
+    for (const waiter of this.#waiters.splice(0)) this.#deliver(waiter);
   }
 
   next(): Promise<IteratorResult<WatchEvent, undefined>> {
-    return new Promise((resolve, reject) => this.#give({ resolve, reject }));
+    return new Promise((resolve, reject) => this.#deliver({ resolve, reject }));
   }
 
-  #give(waiter: Waiter): void {
+  #deliver(waiter: Waiter): void {
     const item = this.#items[this.#at];
     if (item !== undefined) {
       this.#advance();
       this.#waitingBytes -= item.bytes;
-      if (this.#waitingBytes < watchWindowBytes) this.#giveRoom();
-      this.#taken(item);
+      if (this.#waitingBytes < watchWindowBytes) this.#signalRoom();
+      this.#onConsumed(item);
       waiter.resolve({ done: false, value: item.event });
     } else if (this.#end === undefined) {
       this.#waiters.push(waiter);

@@ -9,7 +9,7 @@ const maxWatches = 65_536;
 export class Watches {
   readonly #ports: Omit<WatchPorts, "ended">;
   readonly #open: Set<KeyWatch> = new Set();
-  #closedBecause: string | undefined;
+  #closeReason: string | undefined;
 
   constructor(ports: Omit<WatchPorts, "ended">) {
     this.#ports = ports;
@@ -19,10 +19,7 @@ export class Watches {
   open(keys: KeySet, options: WatchOptions = {}): Watch<WatchEvent> {
     const { from = 0, prevKv = false, filter, progress = false, signal } = options;
     if (options.from !== undefined && !(Number.isSafeInteger(from) && from >= 1)) {
-      throw new QuorateError(
-        "INVALID_ARGUMENT",
-        `from must be a positive integer revision, not ${from}.`,
-      );
+      throw new QuorateError("INVALID_ARGUMENT", `from must be a positive integer revision, not ${from}.`);
     }
     if (filter !== undefined && filter !== "puts" && filter !== "deletes") {
       throw new QuorateError(
@@ -31,11 +28,15 @@ export class Watches {
       );
     }
     const range = rangeOf(keys);
-    if (this.#closedBecause !== undefined) throw new QuorateError("CLOSED", this.#closedBecause);
+    if (this.#closeReason !== undefined) throw new QuorateError("CLOSED", this.#closeReason);
     if (this.#open.size >= maxWatches) {
-      throw new QuorateError("OVERLOADED", `Too many open watches (limit: ${maxWatches}). Close some first.`, {
-        retryable: true,
-      });
+      throw new QuorateError(
+        "OVERLOADED",
+        `Too many open watches (limit: ${maxWatches}). Close some first.`,
+        {
+          retryable: true,
+        },
+      );
     }
     const watch = new KeyWatch(
       { ...this.#ports, ended: (ended) => this.#open.delete(ended) },
@@ -46,7 +47,7 @@ export class Watches {
   }
 
   close(reason: string): void {
-    this.#closedBecause ??= reason;
+    this.#closeReason ??= reason;
     for (const watch of [...this.#open]) watch.finish(new QuorateError("CLOSED", reason));
   }
 }

@@ -3,8 +3,8 @@
  * write is retried only if no earlier attempt can have taken effect.
  */
 import { QuorateError } from "@quorate/raft";
-import { type Answered, type Caller, type CallPolicy, senseless } from "./caller.ts";
-import type { Patience } from "./patience.ts";
+import { type CallPolicy, type CallResult, type Retrier, unexpectedResponse } from "./caller.ts";
+import type { CallContext } from "./patience.ts";
 import { type Command, type CommandResult, encodeProposal } from "./protocol/index.ts";
 
 export interface Executed {
@@ -17,26 +17,26 @@ export interface Executed {
 
 export interface Writer {
   /** Rejects if no result arrives and retrying is no longer possible. `leaseSession` holds the command's fence. */
-  execute(command: Command, patience: Patience, leaseSession?: number): Promise<Executed>;
+  execute(command: Command, context: CallContext, leaseSession?: number): Promise<Executed>;
   /** Never rejects. */
   close(): Promise<void>;
 }
 
 const once: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: true };
 
-export function sessionlessWriter(caller: Caller): Writer {
+export function sessionlessWriter(retrier: Retrier): Writer {
   return {
-    async execute(command, patience) {
+    async execute(command, context) {
       const proposal = encodeProposal({ origin: { kind: "anonymous" }, command });
-      return executedOf(await caller.call({ kind: "execute", proposal }, once, patience));
+      return executedOf(await retrier.call({ kind: "execute", proposal }, once, context));
     },
     close: () => Promise.resolve(),
   };
 }
 
-export function executedOf({ body, earlierUnanswered, clusterId }: Answered): Executed {
+export function executedOf({ body, earlierUnanswered, clusterId }: CallResult): Executed {
   if (body.kind === "executed") return { result: body.result, earlierUnanswered, clusterId };
-  throw senseless("a write", body, "unknown");
+  throw unexpectedResponse("a write", body, "unknown");
 }
 
 /** Converts an unsuccessful command result to an error. */
@@ -51,10 +51,10 @@ export function unexpected(result: CommandResult, earlierUnanswered: boolean): Q
       return new QuorateError("TOO_LARGE", result.reason, { outcome });
     case "quotaExceeded": {
       const { neededBytes, quotaBytes } = result;
-      const sentence =
+      const message =
         `The store would hold ${neededBytes} bytes, above its quota of ${quotaBytes}. ` +
         "Delete keys, release leases, or raise the quota.";
-      return new QuorateError("QUOTA_EXCEEDED", sentence, { outcome });
+      return new QuorateError("QUOTA_EXCEEDED", message, { outcome });
     }
     default:
       return new QuorateError("REFUSED", `Unexpected result "${result.kind}" for a write.`, { outcome });

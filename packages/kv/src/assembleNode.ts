@@ -12,9 +12,9 @@ import type { Cluster } from "@quorate/client";
 import { createCluster, pauseFor, type ResolvedClientOptions } from "@quorate/client/internal";
 import type { CommandResult } from "@quorate/client/protocol";
 import {
-  type Answer,
   type Cancel,
   type Clock,
+  type HandshakeResult,
   type Hello,
   type Listener,
   type Logger,
@@ -28,16 +28,16 @@ import {
   type Random,
   type StartOptions,
   type StateMachine,
-  type Succession,
   startNode,
   type TransferOptions,
+  type TransferResult,
   type Transport,
 } from "@quorate/raft";
 import { createTransport, memoryNetwork, peerRole } from "@quorate/transport/links";
-import { taken } from "./optionNames.ts";
+import { checkNodeOptions } from "./optionNames.ts";
 import { type ClientServer, createClientServer } from "./server/clientServer.ts";
 import { createMachineHost, type MachineHost } from "./server/machineHost.ts";
-import { commitIndexIn, OwnRemoval, type ToldMembership } from "./server/ownRemoval.ts";
+import { commitIndexIn, type RemoteMembership, RemovalDetector } from "./server/ownRemoval.ts";
 import { defaultServerLimits, type ServerLimits } from "./server/serverLimits.ts";
 
 export interface NodePorts {
@@ -69,7 +69,7 @@ export interface NodeOptions {
     RaftOptions;
   readonly client: Omit<ResolvedClientOptions, "endpoints">;
   /** Members of a running cluster. An uninitialized node sends them a join request before it starts. */
-  readonly via?: {
+  readonly seeds?: {
     readonly endpoints: readonly string[];
     readonly votes: boolean;
     readonly advertise?: string;
@@ -93,7 +93,7 @@ export interface NodeControl {
   readonly address: string;
   status(): NodeStatus;
   /** Transfers leadership from this node to another. See `RaftNode.transferLeadership`. */
-  transferLeadership(options?: TransferOptions): Promise<Succession>;
+  transferLeadership(options?: TransferOptions): Promise<TransferResult>;
   /**
    * Resolves when the node is closed. Rejects with the cause if the node stops on its own, for example with
    * `REMOVED` if it is no longer a member.
@@ -116,23 +116,23 @@ export interface AssembledNode extends NodeCluster {
 const inProcessAddress = "ws://in-process:1";
 
 export async function assembleNode(ports: NodePorts, options: NodeOptions): Promise<AssembledNode> {
-  const door = new Door();
+  const acceptor = new Acceptor();
   let listener: Listener | undefined;
   try {
     if (options.listen !== undefined) {
-      listener = await listenWithRetry(ports, options.listen, door, options.signal);
+      listener = await listenWithRetry(ports, options.listen, acceptor, options.signal);
     }
     const address =
-      options.peers?.[options.id] ?? options.via?.advertise ?? listener?.address ?? inProcessAddress;
+      options.peers?.[options.id] ?? options.seeds?.advertise ?? listener?.address ?? inProcessAddress;
     const loopback = memoryNetwork({ defer: (fn) => ports.clock.defer(fn) });
-    const near = await loopback.listen(address, (hello) => door.answer(hello));
-    const joins = await joinedCluster(ports, options, address);
+    const local = await loopback.listen(address, (hello) => acceptor.accept(hello));
+    const joins = await joinThroughSeeds(ports, options, address);
     return assemble(ports, options, {
       joins,
-      door,
+      acceptor,
       address,
       loopback,
-      listeners: listener ? [near, listener] : [near],
+      listeners: listener ? [local, listener] : [local],
     });
   } catch (error) {
     await listener?.close();
@@ -148,13 +148,13 @@ const listenRetryMs = 250;
 async function listenWithRetry(
   { network, clock, logger, hold }: NodePorts,
   address: string,
-  door: Door,
+  acceptor: Acceptor,
   signal: AbortSignal | undefined,
 ): Promise<Listener> {
   const deadlineMs = clock.nowMs() + listenTimeoutMs;
   for (let attempt = 0; signal?.aborted !== true; attempt += 1) {
     try {
-      return await network.listen(address, (hello) => door.answer(hello));
+      return await network.listen(address, (hello) => acceptor.accept(hello));
     } catch (error) {
       if (!(error instanceof QuorateError && error.retryable) || clock.nowMs() >= deadlineMs) throw error;
       if (attempt === 0) logger.warn({ address }, `${error.message} Retrying for ${listenTimeoutMs} ms.`);
@@ -174,16 +174,16 @@ const joinTimeoutMs = 30_000;
  * Sends a join request to the seeds and returns the cluster id. Returns undefined if the node has no seeds or
  * is already initialized.
  */
-async function joinedCluster(
+async function joinThroughSeeds(
   { network, clock, random, logger, log, hold }: NodePorts,
-  { via, client, signal }: NodeOptions,
+  { seeds, client, signal }: NodeOptions,
   address: string,
 ): Promise<string | undefined> {
-  if (via === undefined || log.standing.kind !== "unborn") return undefined;
+  if (seeds === undefined || log.lifecycle.kind !== "uninitialized") return undefined;
   const ports = { network, clock, random, logger, ...(hold === undefined ? {} : { hold }) };
-  const cluster = createCluster(ports, { ...client, session: false, endpoints: via.endpoints });
+  const cluster = createCluster(ports, { ...client, session: false, endpoints: seeds.endpoints });
   const { nodeId, incarnation } = log.identity;
-  const request = { member: memberId(nodeId, incarnation), endpoint: address, votes: via.votes };
+  const request = { member: memberId(nodeId, incarnation), endpoint: address, votes: seeds.votes };
   try {
     return (
       await cluster.requestJoin(request, {
@@ -196,17 +196,17 @@ async function joinedCluster(
   }
 }
 
-interface Entrance {
+interface Endpoints {
   readonly joins: string | undefined;
-  readonly door: Door;
+  readonly acceptor: Acceptor;
   readonly address: string;
   readonly loopback: Network;
   readonly listeners: readonly Listener[];
 }
 
-function assemble(ports: NodePorts, options: NodeOptions, entrance: Entrance): AssembledNode {
+function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints): AssembledNode {
   const { clock, random, logger, network, log, observer, hold, wrap } = ports;
-  const { door, address, loopback, joins } = entrance;
+  const { acceptor, address, loopback, joins } = listening;
   const { id, raft: raftOptions } = options;
   const peers = options.peers ?? { [id]: address };
   const host = createMachineHost(options.machineVersion);
@@ -237,10 +237,10 @@ function assemble(ports: NodePorts, options: NodeOptions, entrance: Entrance): A
       limits: { ...defaultServerLimits, ...options.limits },
     },
   );
-  door.open((hello) => (hello.role === peerRole ? transport.accept(hello) : server.accept(hello)));
+  acceptor.open((hello) => (hello.role === peerRole ? transport.accept(hello) : server.accept(hello)));
   const client = createCluster(
     {
-      network: shortcut(address, loopback, network),
+      network: withLoopback(address, loopback, network),
       clock,
       random,
       logger,
@@ -248,34 +248,40 @@ function assemble(ports: NodePorts, options: NodeOptions, entrance: Entrance): A
     },
     {
       ...options.client,
-      endpoints: endpointsOf(address, [...Object.values(peers), ...(options.via?.endpoints ?? [])]),
+      endpoints: endpointsOf(address, [...Object.values(peers), ...(options.seeds?.endpoints ?? [])]),
       preferredEndpoint: address,
     },
   );
-  const removal = (removed: (error: QuorateError) => void): OwnRemoval => {
-    const known = endpointsOf(address, [...Object.values(peers), ...(options.via?.endpoints ?? [])]).slice(1);
-    return new OwnRemoval({
+  const removal = (removed: (error: QuorateError) => void): RemovalDetector => {
+    const known = endpointsOf(address, [...Object.values(peers), ...(options.seeds?.endpoints ?? [])]).slice(
+      1,
+    );
+    return new RemovalDetector({
       node: raft,
       clock,
       logger,
-      lookEveryMs: looksForLeader * raftOptions.electionTimeoutMaxMs,
+      checkIntervalMs: removalCheckTimeouts * raftOptions.electionTimeoutMaxMs,
       graceMs: raftOptions.electionTimeoutMaxMs,
-      ask: (endpoints, signal) =>
-        askMembers(ports, { ...options.client, endpoints: [...new Set([...known, ...endpoints])] }, signal),
+      queryMembers: (endpoints, signal) =>
+        fetchMembership(
+          ports,
+          { ...options.client, endpoints: [...new Set([...known, ...endpoints])] },
+          signal,
+        ),
       removed,
     });
   };
-  return handle({ id, address, raft, host, server, client, removal, listeners: entrance.listeners });
+  return createHandle({ id, address, raft, host, server, client, removal, listeners: listening.listeners });
 }
 
 /** The interval between removal checks, in election timeouts. */
-const looksForLeader = 10;
+const removalCheckTimeouts = 10;
 
-async function askMembers(
+async function fetchMembership(
   { network, clock, random, logger }: NodePorts,
   client: ResolvedClientOptions,
   signal: AbortSignal,
-): Promise<ToldMembership> {
+): Promise<RemoteMembership> {
   const cluster = createCluster({ network, clock, random, logger }, { ...client, session: false });
   try {
     const { nodes } = await cluster.status({ signal });
@@ -292,7 +298,7 @@ function endpointsOf(address: string, others: readonly string[]): readonly strin
 }
 
 /** Routes connections to the local node's address through the in-memory network. */
-function shortcut(address: string, loopback: Network, network: Network): Network {
+function withLoopback(address: string, loopback: Network, network: Network): Network {
   return {
     dial: (to, hello, options) => (to === address ? loopback : network).dial(to, hello, options),
     listen: (at, accept) => network.listen(at, accept),
@@ -306,17 +312,17 @@ interface Parts {
   readonly host: MachineHost;
   readonly server: ClientServer;
   readonly client: ReturnType<typeof createCluster>;
-  readonly removal: (removed: (error: QuorateError) => void) => OwnRemoval;
+  readonly removal: (removed: (error: QuorateError) => void) => RemovalDetector;
   readonly listeners: readonly Listener[];
 }
 
-function handle(parts: Parts): AssembledNode {
+function createHandle(parts: Parts): AssembledNode {
   const { raft, host, server, client, listeners } = parts;
   let closing: Promise<void> | undefined;
   let removed: QuorateError | undefined;
   const removal = parts.removal((error) => {
     removed = error;
-    void close(hadToStop(error.message));
+    void close(stoppedMessage(error.message));
   });
 
   /**
@@ -327,7 +333,7 @@ function handle(parts: Parts): AssembledNode {
   async function end(reason: string): Promise<void> {
     removal.stop();
     await raft.retire();
-    await server.answered();
+    await server.drain();
     await client.stop(reason);
     server.close("this node is closing");
     await raft.close();
@@ -345,7 +351,7 @@ function handle(parts: Parts): AssembledNode {
     },
     async (error: unknown) => {
       server.close("this node stopped after an error");
-      await close(hadToStop(error instanceof QuorateError ? error.message : String(error)));
+      await close(stoppedMessage(error instanceof QuorateError ? error.message : String(error)));
       throw error;
     },
   );
@@ -384,28 +390,29 @@ function nodeControl({ id, address, raft }: Parts, closed: Promise<void>): NodeC
     address,
     // The status refers to the configuration that Raft uses.
     status: () => structuredClone(raft.status()),
-    transferLeadership: async (options) => raft.transferLeadership(taken("node.transferLeadership", options)),
+    transferLeadership: async (options) =>
+      raft.transferLeadership(checkNodeOptions("node.transferLeadership", options)),
     closed,
   };
 }
 
-function hadToStop(why: string): string {
-  return `The embedded node stopped: ${why}`;
+function stoppedMessage(reason: string): string {
+  return `The embedded node stopped: ${reason}`;
 }
 
 /** The listener opens before the node is ready. Until then, connections are rejected with `STARTING`. */
-class Door {
-  #answer: (hello: Hello) => Answer = () => ({
+class Acceptor {
+  #accept: (hello: Hello) => HandshakeResult = () => ({
     kind: "refuse",
     code: "STARTING",
     reason: "This node is starting. Try again.",
   });
 
-  open(answer: (hello: Hello) => Answer): void {
-    this.#answer = answer;
+  open(accept: (hello: Hello) => HandshakeResult): void {
+    this.#accept = accept;
   }
 
-  answer(hello: Hello): Answer {
-    return this.#answer(hello);
+  accept(hello: Hello): HandshakeResult {
+    return this.#accept(hello);
   }
 }

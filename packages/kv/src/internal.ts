@@ -6,22 +6,22 @@ export {
   type NodePorts,
 } from "./assembleNode.ts";
 export { nodeOptions } from "./optionNames.ts";
-export { NodePages } from "./pages/nodePages.ts";
-export { bearNewCluster, replayLog, type StoreAt } from "./recovery/newCluster.ts";
+export { NodeRoutes } from "./pages/nodePages.ts";
+export { bootstrapFromStore, replayLog, type StoreAt } from "./recovery/newCluster.ts";
 export {
   type ClientServer,
   createClientServer,
   type ServerOptions,
   type ServerPorts,
 } from "./server/clientServer.ts";
-export { LeaseClock, type LeaseClockPorts } from "./server/leaseClock.ts";
+export { LeaseTimers, type LeaseTimersPorts } from "./server/leaseClock.ts";
 export { createMachineHost, type MachineHost } from "./server/machineHost.ts";
-export { answerMemberRequest } from "./server/memberRequests.ts";
-export { Office, type Verdict } from "./server/office.ts";
-export { commitIndexIn, OwnRemoval, type ToldMembership } from "./server/ownRemoval.ts";
+export { handleMemberRequest } from "./server/memberRequests.ts";
+export { type KeepAliveResult, SessionTracker } from "./server/office.ts";
+export { commitIndexIn, type RemoteMembership, RemovalDetector } from "./server/ownRemoval.ts";
 export { defaultServerLimits, type ServerLimits } from "./server/serverLimits.ts";
 export {
-  SessionClock,
-  type SessionClockOptions,
-  type SessionClockPorts,
+  SessionExpirer,
+  type SessionExpirerOptions,
+  type SessionExpirerPorts,
 } from "./server/sessionClock.ts";

@@ -1,4 +1,3 @@
-
 import { holdProcess } from "@quorate/client/internal";
 import {
   guardLogger,
@@ -14,7 +13,7 @@ import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "
 import { websocketNetwork } from "@quorate/transport";
 import { assembleNode, type NodeCluster } from "./assembleNode.ts";
 import { type JoinOptions, resolveJoinOptions } from "./joinOptions.ts";
-import { NodePages } from "./pages/nodePages.ts";
+import { NodeRoutes } from "./pages/nodePages.ts";
 
 /**
  * Starts a node in this process and returns a client for its cluster. Without other options, `join({ id: "a"
@@ -32,19 +31,19 @@ export async function join(options: JoinOptions): Promise<NodeCluster> {
   const logger = guardLogger(options.logger);
   const { clock = systemClock(), random = systemRandom() } = options;
   const { secret, tls } = options;
-  const pages = new NodePages();
+  const routes = new NodeRoutes();
   const network =
     options.network ??
     websocketNetwork({
       logger,
       allowedHosts,
-      pages: (request) => pages.answer(request),
+      routes: (request) => routes.handle(request),
       ...(secret === undefined ? {} : { secret }),
       ...(tls === undefined ? {} : { tls }),
     });
   const log = await openStorage(dataDir, nodeId, random, logger);
   const assembled = await assembleNode({ log, network, clock, random, logger, hold: holdProcess }, node);
-  pages.open({ ...assembled, clock });
+  routes.open({ ...assembled, clock });
   return assembled;
 }
 

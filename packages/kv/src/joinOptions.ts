@@ -16,7 +16,7 @@ import {
 import { checkListenAddress, type TlsOptions } from "@quorate/transport";
 import { formatAddress, parseAddress } from "@quorate/transport/links";
 import type { NodeOptions } from "./assembleNode.ts";
-import { taken, takenWithin } from "./optionNames.ts";
+import { checkNestedOptions, checkNodeOptions } from "./optionNames.ts";
 
 export interface JoinOptions {
   /** The node's name, which must stay the same across restarts. It may contain letters, digits, `-` and `_`. */
@@ -30,7 +30,7 @@ export interface JoinOptions {
    * Addresses of members of a running cluster to join. Use it instead of `peers`. A node whose data directory
    * was wiped replaces the member with the same id. It is safe to keep this option after the node has joined.
    */
-  readonly via?: readonly string[];
+  readonly seeds?: readonly string[];
   /** With `seeds`: joins as a learner, which replicates the log but does not vote. */
   readonly learner?: boolean;
   /**
@@ -107,7 +107,7 @@ export interface SnapshotOptions {
   /** Takes a snapshot after this many bytes of log entries. Default 64 MiB. */
   readonly everyBytes?: number | undefined;
   /** The number of entries that compaction keeps for slow followers. Default 10,000. */
-  readonly keptEntries?: number | undefined;
+  readonly trailingEntries?: number | undefined;
   /** The rate limit for sending a snapshot to a follower. Default 64 MiB per second. */
   readonly maxBytesPerSecond?: number | undefined;
 }
@@ -121,38 +121,39 @@ export interface ResolvedJoin {
 }
 
 export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
-  const { id, dataDir, memory = false } = taken("join", options);
+  const { id, dataDir, memory = false } = checkNodeOptions("join", options);
   if (typeof id !== "string" || !isNodeId(id)) {
     throw invalid(
       `Invalid node id ${JSON.stringify(id)}. Use 1 to 63 letters, digits, - and _, starting with a letter or digit`,
     );
   }
   const peers = resolvePeers(id, options.peers);
-  const isAlone = peers === undefined || Object.keys(peers).length === 1;
+  const isSingleNode = peers === undefined || Object.keys(peers).length === 1;
   if (memory && dataDir !== undefined) {
     throw invalid(`memory and dataDir (${dataDir}) cannot be used together`);
   }
-  if (!isAlone && !memory && dataDir === undefined) {
+  if (!isSingleNode && !memory && dataDir === undefined) {
     throw invalid(
-      `Node ${id} requires dataDir because the cluster has ${Object.keys(peers ?? {}).length} nodes. ` + "In tests, set memory: true instead",
+      `Node ${id} requires dataDir because the cluster has ${Object.keys(peers ?? {}).length} nodes. ` +
+        "In tests, set memory: true instead",
     );
   }
   const raft = resolveRaft(options);
-  const via = resolveVia(options);
+  const seeds = resolveSeeds(options);
   const node: NodeOptions = {
     id,
     listen: resolveListen(id, options, peers),
     peers,
     raft,
     client: resolveClient(options, raft.electionTimeoutMaxMs),
-    ...(via === undefined ? {} : { via }),
+    ...(seeds === undefined ? {} : { seeds }),
     pid: process.pid,
     minRevision: resolveMinRevision(options),
     signal: options.signal,
   };
   const { allowedHosts: hosts = [] } = options;
   if (!Array.isArray(hosts)) throw invalid("allowedHosts must be an array");
-  const advertised = peers?.[id] ?? via?.advertise;
+  const advertised = peers?.[id] ?? seeds?.advertise;
   const allowedHosts = advertised === undefined ? hosts : [...hosts, parseAddress(advertised).host];
   return Object.freeze({ node: Object.freeze(node), nodeId: id, allowedHosts, dataDir });
 }
@@ -179,29 +180,37 @@ function resolvePeers(
     if (!isNodeId(name)) throw invalid(`peers contains the invalid node id ${JSON.stringify(name)}`);
     const parsed = parseAddress(address);
     if (parsed.port === 0 && names.length > 1) {
-      throw invalid(`The address of ${name} in peers (${address}) cannot use port 0, because other nodes must know the port`);
+      throw invalid(
+        `The address of ${name} in peers (${address}) cannot use port 0, because other nodes must know the port`,
+      );
     }
-    const twin = Object.entries(peers).find(([, other]) => other === formatAddress(parsed));
-    if (twin !== undefined) throw invalid(`peers gives ${twin[0]} and ${name} the same address, ${address}`);
+    const duplicate = Object.entries(peers).find(([, other]) => other === formatAddress(parsed));
+    if (duplicate !== undefined)
+      throw invalid(`peers gives ${duplicate[0]} and ${name} the same address, ${address}`);
     peers[name] = formatAddress(parsed);
   }
   return Object.freeze(peers);
 }
 
-function resolveVia(options: JoinOptions): NodeOptions["via"] {
-  const { id, via, learner, peers, listen, advertise, dataDir, memory } = options;
-  if (via === undefined) {
-    if (advertise !== undefined) throw invalid("advertise requires seeds. Otherwise, set the address in peers");
+function resolveSeeds(options: JoinOptions): NodeOptions["seeds"] {
+  const { id, seeds, learner, peers, listen, advertise, dataDir, memory } = options;
+  if (seeds === undefined) {
+    if (advertise !== undefined)
+      throw invalid("advertise requires seeds. Otherwise, set the address in peers");
     if (learner) throw invalid("learner requires seeds, because a learner can only join a running cluster");
     return undefined;
   }
   if (peers !== undefined) {
-    throw invalid("peers and seeds cannot be used together. Use peers for a new cluster and seeds to join a running one");
+    throw invalid(
+      "peers and seeds cannot be used together. Use peers for a new cluster and seeds to join a running one",
+    );
   }
   if (listen === undefined)
     throw invalid(`seeds requires listen, so that the other members can reach node ${id}`);
   if (parseAddress(listen).port === 0) {
-    throw invalid(`listen (${listen}) cannot use port 0 with seeds, because a member must keep its port across restarts`);
+    throw invalid(
+      `listen (${listen}) cannot use port 0 with seeds, because a member must keep its port across restarts`,
+    );
   }
   const address = formatAddress(parseAddress(advertise ?? listen));
   if (/^wss?:\/\/(0\.0\.0\.0|\[::\]):|:0$/.test(address)) {
@@ -212,7 +221,7 @@ function resolveVia(options: JoinOptions): NodeOptions["via"] {
   if (dataDir === undefined && memory !== true) {
     throw invalid(`Node ${id} requires dataDir to join a cluster`);
   }
-  const { endpoints } = resolveClientOptions({ endpoints: via });
+  const { endpoints } = resolveClientOptions({ endpoints: seeds });
   return Object.freeze({
     endpoints,
     votes: learner !== true,
@@ -244,7 +253,7 @@ function resolveListen(
 
 function resolveRaft(options: JoinOptions): NodeOptions["raft"] {
   const { heartbeatMs = 50, electionTimeoutMs = { min: 150, max: 300 } } = options;
-  const { min, max } = takenWithin("electionTimeoutMs", electionTimeoutMs);
+  const { min, max } = checkNestedOptions("electionTimeoutMs", electionTimeoutMs);
   const { priority = 1, diskStallMs = 2_000 } = options;
   for (const [name, value] of Object.entries({
     heartbeatMs,
@@ -258,12 +267,14 @@ function resolveRaft(options: JoinOptions): NodeOptions["raft"] {
   }
   if (min >= max) {
     throw invalid(
-      `electionTimeoutMs.min (${min}) must be less than electionTimeoutMs.max (${max}), ` + "because equal timeouts cause split votes",
+      `electionTimeoutMs.min (${min}) must be less than electionTimeoutMs.max (${max}), ` +
+        "because equal timeouts cause split votes",
     );
   }
   if (heartbeatMs * 2 > min) {
     throw invalid(
-      `heartbeatMs (${heartbeatMs}) must be at most half of electionTimeoutMs.min (${min}). ` + "Otherwise one late heartbeat starts an election",
+      `heartbeatMs (${heartbeatMs}) must be at most half of electionTimeoutMs.min (${min}). ` +
+        "Otherwise one late heartbeat starts an election",
     );
   }
   if (priority > maxPriority) throw invalid(`priority must be from 1 to ${maxPriority}, but is ${priority}`);
@@ -281,15 +292,15 @@ function resolveSnapshots(options: SnapshotOptions): RaftOptions {
   const names = {
     everyEntries: "snapshotEntries",
     everyBytes: "snapshotBytes",
-    keptEntries: "compactionTailEntries",
+    trailingEntries: "compactionTailEntries",
     maxBytesPerSecond: "maxSnapshotBytesPerSecond",
   } as const satisfies Record<keyof SnapshotOptions, keyof RaftOptions>;
   const resolved: Partial<Record<keyof RaftOptions, number>> = {};
-  for (const [name, value] of Object.entries(takenWithin("snapshots", options))) {
+  for (const [name, value] of Object.entries(checkNestedOptions("snapshots", options))) {
     if (value === undefined) continue;
-    const least = name === "keptEntries" ? 0 : 1;
-    if (!Number.isSafeInteger(value) || value < least) {
-      throw invalid(`snapshots.${name} must be an integer of at least ${least}, but is ${value}`);
+    const minimum = name === "trailingEntries" ? 0 : 1;
+    if (!Number.isSafeInteger(value) || value < minimum) {
+      throw invalid(`snapshots.${name} must be an integer of at least ${minimum}, but is ${value}`);
     }
     resolved[names[name as keyof SnapshotOptions]] = value;
   }
@@ -306,12 +317,13 @@ function resolveClient(options: JoinOptions, electionTimeoutMaxMs: number): Node
   const minTtlMs = 4 * electionTimeoutMaxMs;
   if (client.sessionTtlMs < minTtlMs) {
     throw invalid(
-      `sessionTtlMs (${client.sessionTtlMs}) must be at least ${minTtlMs}, four times electionTimeoutMs.max ` + `(${electionTimeoutMaxMs}), so that sessions survive a leader change`,
+      `sessionTtlMs (${client.sessionTtlMs}) must be at least ${minTtlMs}, four times electionTimeoutMs.max ` +
+        `(${electionTimeoutMaxMs}), so that sessions survive a leader change`,
     );
   }
   return Object.freeze(client);
 }
 
-function invalid(sentence: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", `${sentence}.`);
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_OPTIONS", `${message}.`);
 }

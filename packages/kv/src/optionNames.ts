@@ -1,11 +1,11 @@
-import { clientOptions, type OptionsByCall, takenIn } from "@quorate/client/internal";
-import { type OptionNames, refuseUnknownOptions, type TransferOptions } from "@quorate/raft";
+import { checkOptionsIn, clientOptions, type OptionsByCall } from "@quorate/client/internal";
+import { type OptionNames, rejectUnknownOptions, type TransferOptions } from "@quorate/raft";
 import type { JoinOptions, SnapshotOptions } from "./joinOptions.ts";
 
 const join: OptionNames<JoinOptions> = {
   id: true,
   peers: true,
-  via: true,
+  seeds: true,
   learner: true,
   listen: true,
   advertise: true,
@@ -32,7 +32,7 @@ const join: OptionNames<JoinOptions> = {
 const snapshots: OptionNames<SnapshotOptions> = {
   everyEntries: true,
   everyBytes: true,
-  keptEntries: true,
+  trailingEntries: true,
   maxBytesPerSecond: true,
 };
 const electionTimeoutMs: OptionNames<NonNullable<JoinOptions["electionTimeoutMs"]>> = {
@@ -43,17 +43,20 @@ const transfer: OptionNames<TransferOptions> = { target: true, signal: true };
 
 export const nodeOptions: OptionsByCall = { join, "node.transferLeadership": transfer };
 /** The nested options of `join()`. */
-const within: Readonly<Record<"snapshots" | "electionTimeoutMs", OptionsByCall[string]>> = {
+const nestedOptions: Readonly<Record<"snapshots" | "electionTimeoutMs", OptionsByCall[string]>> = {
   snapshots,
   electionTimeoutMs,
 };
 
 /** Returns the options unchanged. Throws `INVALID_OPTIONS` if `call` does not accept one of them. */
-export function taken<Options>(call: string, given: Options): Options {
-  return takenIn({ ...nodeOptions, ...clientOptions }, call, given);
+export function checkNodeOptions<Options>(call: string, given: Options): Options {
+  return checkOptionsIn({ ...nodeOptions, ...clientOptions }, call, given);
 }
 
-export function takenWithin<Options>(option: "snapshots" | "electionTimeoutMs", given: Options): Options {
-  refuseUnknownOptions(given, { call: `${option} of join()`, names: within[option] });
+export function checkNestedOptions<Options>(
+  option: "snapshots" | "electionTimeoutMs",
+  given: Options,
+): Options {
+  rejectUnknownOptions(given, { call: `${option} of join()`, names: nestedOptions[option] });
   return given;
 }

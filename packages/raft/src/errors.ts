@@ -6,7 +6,6 @@ export type Outcome = "none" | "unknown";
 export const errorCodes = [
   "ABORTED",
   "ADDRESS_IN_USE",
-  "CHANGE_REFUSED",
   "CLOSED",
   "CLUSTER_CHANGED",
   "COMPACTED",
@@ -18,32 +17,33 @@ export const errorCodes = [
   "GRACE_PERIOD",
   "INVALID_ARGUMENT",
   "INVALID_OPTIONS",
-  "INVARIANT_BROKEN",
+  "INVARIANT_VIOLATED",
   "LEASE_LOST",
-  "MACHINE_FAILED",
-  "NEWER_VERSION",
+  "MEMBERSHIP_CHANGE_REJECTED",
   "NOT_LEADER",
   "OVERFLOW",
   "OVERLOADED",
-  "PROPOSAL_LOST",
+  "PROPOSAL_DROPPED",
   "QUOTA_EXCEEDED",
   "REFUSED",
   "REMOVED",
   "SESSION_ENDED",
-  "SNAPSHOT_DAMAGED",
+  "SNAPSHOT_CORRUPT",
   "STALE_TERM",
+  "STATE_MACHINE_FAILED",
   "STORAGE_FAILED",
   "TIMED_OUT",
   "TOO_LARGE",
   "TRANSFER_FAILED",
   "UNAVAILABLE",
+  "UNSUPPORTED_VERSION",
   "UPGRADE_PENDING",
   "WRONG_DIRECTORY",
 ] as const;
 
 export type ErrorCode = (typeof errorCodes)[number];
 
-export interface ErrorFacts {
+export interface ErrorInfo {
   /** Whether the same request may succeed if it is retried. Default: false. */
   readonly retryable?: boolean;
   /** Default: `none`. */
@@ -57,12 +57,12 @@ export class QuorateError extends Error {
   readonly retryable: boolean;
   readonly outcome: Outcome;
 
-  constructor(code: ErrorCode, message: string, facts: ErrorFacts = {}) {
-    super(message, facts.cause === undefined ? undefined : { cause: facts.cause });
+  constructor(code: ErrorCode, message: string, info: ErrorInfo = {}) {
+    super(message, info.cause === undefined ? undefined : { cause: info.cause });
     this.name = "QuorateError";
     this.code = code;
-    this.retryable = facts.retryable ?? false;
-    this.outcome = facts.outcome ?? "none";
+    this.retryable = info.retryable ?? false;
+    this.outcome = info.outcome ?? "none";
   }
 }
 

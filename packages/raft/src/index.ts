@@ -3,7 +3,7 @@ export * from "./core/index.ts";
 export {
   afterEffect,
   type ErrorCode,
-  type ErrorFacts,
+  type ErrorInfo,
   errorCodes,
   type Outcome,
   QuorateError,
@@ -18,13 +18,13 @@ export type {
   PeerStatus,
   RaftNode,
   ReadPoint,
-  Succession,
   TransferOptions,
+  TransferResult,
   WaitOptions,
 } from "./node/raftNode.ts";
 export { Scheduler, type Steps, scheduled, type WorkClass, type WorkQueue } from "./node/scheduler.ts";
 export { type StartOptions, startNode } from "./node/start.ts";
 export { systemClock } from "./node/systemClock.ts";
 export { systemRandom } from "./node/systemRandom.ts";
-export { type OptionNames, refuseUnknownOptions, type TakenOptions } from "./optionNames.ts";
+export { type AcceptedOptions, type OptionNames, rejectUnknownOptions } from "./optionNames.ts";
 export * from "./ports/index.ts";

@@ -7,19 +7,19 @@ import { QuorateError } from "./errors.ts";
 /** The option names of a type. The compiler checks that the list is complete. */
 export type OptionNames<Options> = Readonly<Record<keyof Options & string, true>>;
 
-export interface TakenOptions {
+export interface AcceptedOptions {
   /** Name of the call in error messages, such as `election.lead()`. */
   readonly call: string;
   /** An object whose keys are the valid option names. */
   readonly names: object;
   /** Returns a hint for the error message if the option belongs to another call. */
-  readonly placeOf?: (name: string) => string | undefined;
+  readonly hintFor?: (name: string) => string | undefined;
 }
 
 /** Throws `INVALID_OPTIONS` for the first unknown option, with a suggestion. */
-export function refuseUnknownOptions(
+export function rejectUnknownOptions(
   given: unknown,
-  { call, names, placeOf = () => undefined }: TakenOptions,
+  { call, names, hintFor = () => undefined }: AcceptedOptions,
 ): void {
   if (given === undefined) return;
   if (typeof given !== "object" || given === null || Array.isArray(given)) {
@@ -31,7 +31,7 @@ export function refuseUnknownOptions(
     const known = Object.keys(names);
     const near = nearestOf(name, known);
     const all = known.length === 0 ? "it accepts no options" : `valid options are ${known.join(", ")}`;
-    const advice = placeOf(name) ?? (near === undefined ? all : `the closest match is ${near}`);
+    const advice = hintFor(name) ?? (near === undefined ? all : `the closest match is ${near}`);
     throw invalid(`Unknown option ${name} for ${call}: ${advice}`);
   }
 }
@@ -59,6 +59,6 @@ function edits(from: string, to: string): number {
   return row[to.length] as number;
 }
 
-function invalid(sentence: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", `${sentence}.`);
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_OPTIONS", `${message}.`);
 }

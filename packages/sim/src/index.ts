@@ -4,7 +4,7 @@
  */
 export { explain } from "./checker/explanation.ts";
 export { assertLinearizable, type CheckOptions, checkLinearizability } from "./checker/linearizability.ts";
-export { type Model, perKey, type Unanswered, unanswered } from "./checker/model.ts";
+export { type Model, type NoResponse, noResponse, perKey } from "./checker/model.ts";
 export {
   type AppendListInput,
   type AppendListOutput,
@@ -46,7 +46,7 @@ export {
 } from "./checker/models/sessionCounter.ts";
 export type { Operation, OperationEnd } from "./checker/operation.ts";
 export { type OpenOperation, OperationRecorder } from "./checker/operationRecorder.ts";
-export { type KnownEffect, settledOperations } from "./checker/settledOperations.ts";
+export { type KnownEffect, resolveOutcomes } from "./checker/settledOperations.ts";
 export type {
   CheckEffort,
   IllegalVerdict,
@@ -55,7 +55,7 @@ export type {
   UnknownVerdict,
   Verdict,
 } from "./checker/verdict.ts";
-export type { Assembly, RunningNode } from "./cluster/assembly.ts";
+export type { NodeFactory, RunningNode } from "./cluster/assembly.ts";
 export { SimulatedCluster, SimulatedHost } from "./cluster/cluster.ts";
 export type { Fault, FaultKind, PartitionShape, ScheduledFault } from "./faults/fault.ts";
 export type { Damage, FaultyCluster, FaultyHost } from "./faults/faultyCluster.ts";
@@ -68,15 +68,15 @@ export {
 } from "./faults/namedProfiles.ts";
 export type { Nemesis } from "./faults/nemesis.ts";
 export { cutsBetween } from "./faults/partitions.ts";
-export { calmProfile, drawProfile, type Profile } from "./faults/profile.ts";
-export { invariants, marksRequiredOf, requiredMarks, seedsForMarks } from "./invariants/catalogue.ts";
+export { generateProfile, healthyProfile, type Profile } from "./faults/profile.ts";
+export { invariants, minSeedsForProbes, requiredProbes, requiredProbesFor } from "./invariants/catalogue.ts";
 export type { History, InvariantName, LivenessName, Violation } from "./invariants/history.ts";
 export { type Layer, layers } from "./layer.ts";
-export { type Core, chooseCore, coreOf } from "./liveness/core.ts";
-export { checkCore } from "./liveness/coreChecks.ts";
+export { chooseHealthySet, type HealthySet, healthySetOf } from "./liveness/core.ts";
+export { checkHealthySet } from "./liveness/coreChecks.ts";
 export { restartAll, restartOne } from "./liveness/drills.ts";
 export { checkLeases } from "./liveness/leases.ts";
-export { checkLiveness, healCore } from "./liveness/liveness.ts";
+export { checkLiveness, healSet } from "./liveness/liveness.ts";
 export { checkRecovery } from "./liveness/recovery.ts";
 export type {
   AnyMachineUnderTest,
@@ -84,8 +84,8 @@ export type {
   MachineStart,
   MachineUnderTest,
 } from "./machine/machineUnderTest.ts";
-export { calmWire, type HealMode, type WireTemper } from "./network/paths.ts";
-export { eventCount, type RunRecording } from "./page/browser/recording.ts";
+export { type HealMode, healthyLink, type LinkProfile } from "./network/paths.ts";
+export { type RunRecording, rowCount } from "./page/browser/recording.ts";
 export { renderPage } from "./page/renderPage.ts";
 export type { Recordable } from "./recording/recordable.ts";
 export { type RecorderOptions, RunRecorder, recordRun } from "./recording/runRecorder.ts";
@@ -120,6 +120,6 @@ export { type VirtualClusterOptions, type VirtualRun, virtualCluster } from "./v
 export type { VirtualClientOptions, VirtualWorld } from "./virtual/virtualWorld.ts";
 export type { ClientOperation, ScheduledOperation } from "./workload/operation.ts";
 export { StoreWorkload } from "./workload/storeClients.ts";
-export type { Happening, Workload, WorkloadStats } from "./workload/workload.ts";
-export { type Chance, chanceFrom } from "./world/chance.ts";
+export type { Workload, WorkloadEvent, WorkloadStats } from "./workload/workload.ts";
+export { createRandom, type DeterministicRandom } from "./world/chance.ts";
 export { World } from "./world/world.ts";

@@ -3,7 +3,7 @@
  * ignored.
  */
 import { inspect } from "node:util";
-import { QuorateError, refuseUnknownOptions } from "@quorate/raft";
+import { QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import { layers } from "./layer.ts";
 import type { ReplayOptions, SimulationOptions } from "./simulate.ts";
 import type { WorldOptions } from "./simulation.ts";
@@ -47,12 +47,12 @@ export function requireSimulationOptions(options: SimulationOptions | ReplayOpti
   }
   requireNames(options, Object.keys(runNames));
   const { durationMs = 0, maxEvents = 1 } = options;
-  refuseUnless(durationMs >= 0 && durationMs < 1e9, "durationMs", durationMs, "a number of milliseconds");
-  refuseUnless(maxEvents >= 0, "maxEvents", maxEvents, "a number of events");
+  requireOption(durationMs >= 0 && durationMs < 1e9, "durationMs", durationMs, "a number of milliseconds");
+  requireOption(maxEvents >= 0, "maxEvents", maxEvents, "a number of events");
 }
 
 export function requireNames(options: object, names: readonly string[]): void {
-  refuseUnknownOptions(options, {
+  rejectUnknownOptions(options, {
     call: "this call",
     names: Object.fromEntries(names.toSorted().map((name) => [name, true])),
   });
@@ -60,14 +60,14 @@ export function requireNames(options: object, names: readonly string[]): void {
 
 export function requireInteger(name: string, value: number, from: number, to: number): void {
   const fits = Number.isInteger(value) && value >= from && value <= to;
-  refuseUnless(fits, name, value, `an integer from ${from} to ${to}`);
+  requireOption(fits, name, value, `an integer from ${from} to ${to}`);
 }
 
 function requireOneOf(name: string, value: string, values: readonly string[]): void {
-  refuseUnless(values.includes(value), name, value, `one of ${values.join(", ")}`);
+  requireOption(values.includes(value), name, value, `one of ${values.join(", ")}`);
 }
 
-export function refuseUnless(fits: boolean, name: string, value: unknown, expected: string): void {
+export function requireOption(fits: boolean, name: string, value: unknown, expected: string): void {
   if (fits) return;
   const given = typeof value === "string" ? value : inspect(value, { depth: 1, breakLength: 200 });
   throw new QuorateError("INVALID_OPTIONS", `${name} must be ${expected}, but is ${given}.`);

@@ -110,12 +110,13 @@ export async function send<Command, M extends StateMachine<unknown>>(
   command: Command,
   { client = 0, timeoutMs = 2_000 }: SendOptions = {},
 ): Promise<ResultOf<M>> {
-  const answer = await commandsOf(simulation, "send").send({ kind: "command", client, command, timeoutMs });
-  if (answer.kind === "ok") return answer.result as ResultOf<M>;
-  const isUnknown = answer.kind === "unknown";
+  const response = await commandsOf(simulation, "send").send({ kind: "command", client, command, timeoutMs });
+  if (response.kind === "ok") return response.result as ResultOf<M>;
+  const isUnknown = response.kind === "unknown";
   throw new QuorateError(
     "TIMED_OUT",
-    `The command timed out after ${timeoutMs} ms of virtual time and ` + `${isUnknown ? "may have been applied" : "was not applied"}: ${answer.reason}.`,
+    `The command timed out after ${timeoutMs} ms of virtual time and ` +
+      `${isUnknown ? "may have been applied" : "was not applied"}: ${response.reason}.`,
     { retryable: true, outcome: isUnknown ? "unknown" : "none" },
   );
 }
@@ -146,15 +147,15 @@ export function assertNoViolation(
   const violation = violations[0];
   if (violation === undefined) return;
   throw new QuorateError(
-    "INVARIANT_BROKEN",
-    `Seed ${seed} violates "${violation.invariant}" at ${violation.atMs} ms: ${violation.sentence}\n\n` +
+    "INVARIANT_VIOLATED",
+    `Seed ${seed} violates "${violation.invariant}" at ${violation.atMs} ms: ${violation.message}\n\n` +
       lines.slice(-shownLines).join("\n"),
   );
 }
 
 function isFollowed(cluster: SimulatedCluster, host: SimulatedHost): boolean {
   const state = host.member?.state;
-  if (state?.leading === undefined || state.commitIndex < state.leading.noopIndex) return false;
+  if (state?.leaderState === undefined || state.commitIndex < state.leaderState.noopIndex) return false;
   return hasQuorum(configurationOf(state.log), (id) =>
     cluster.hosts.some(({ member }) => member?.member === id && member.state?.leader === state.options.self),
   );

@@ -6,7 +6,7 @@
  * The same seed and options, or the resulting schedule, always give the same trace hash.
  */
 import { QuorateError } from "@quorate/raft";
-import { drawFault } from "./faults/draw.ts";
+import { generateFault } from "./faults/draw.ts";
 import type { Profile } from "./faults/profile.ts";
 import type { Violation } from "./invariants/history.ts";
 import { checkLiveness } from "./liveness/liveness.ts";
@@ -16,8 +16,8 @@ import { requireSimulationOptions } from "./requirements.ts";
 import { type Schedule, scheduleVersion } from "./schedule/schedule.ts";
 import { type FaultySimulation, openSimulation, runFor, type WorldOptions } from "./simulation.ts";
 import type { ClientOperation, ScheduledOperation } from "./workload/operation.ts";
-import type { Happening, WorkloadStats } from "./workload/workload.ts";
-import type { Chance } from "./world/chance.ts";
+import type { WorkloadEvent, WorkloadStats } from "./workload/workload.ts";
+import type { DeterministicRandom } from "./world/chance.ts";
 
 export interface SimulationOptions extends WorldOptions {
   /** Virtual time of the safety phase. Default 8,000. */
@@ -43,14 +43,14 @@ export interface SimulationResult {
   readonly violations: readonly Violation[];
   readonly stats: WorkloadStats;
   /** The hit count of each coverage probe. */
-  readonly marks: ReadonlyMap<string, number>;
+  readonly probes: ReadonlyMap<string, number>;
   /** The number of operations checked for linearizability, or 0 if the check did not run. */
   readonly checkedOperations: number;
   /** Replays this run with the same trace hash. */
   readonly schedule: Schedule;
   readonly lastLines: readonly string[];
   /** The custom commands that clients resent, and where each copy was applied, in time order. */
-  readonly repetitions: readonly Happening[];
+  readonly retries: readonly WorkloadEvent[];
 }
 
 /** Runs one simulation from a seed or a schedule. Throws `INVALID_OPTIONS` if an option is invalid. */
@@ -61,18 +61,18 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   const simulation = openSimulation(settings);
   const { cluster, history, profile, world } = simulation;
   cluster.startAll();
-  if (!profile.faultsAtBirth && given === undefined) {
+  if (!profile.faultsDuringBootstrap && given === undefined) {
     await runFor(simulation, 20_000, () => cluster.leader() !== undefined);
   }
   const operations: ScheduledOperation[] = [];
-  if (given === undefined) drawFaults(simulation);
+  if (given === undefined) generateFaults(simulation);
   else arrangeFaults(simulation, given);
-  if (given?.operations === undefined) drawAllOperations(simulation, operations);
+  if (given?.operations === undefined) generateWorkload(simulation, operations);
   else arrangeOperations(simulation, given.operations, operations);
   const maxEvents = settings.maxEvents ?? Number.POSITIVE_INFINITY;
-  const untilMs = world.timeline.nowMs + (settings.durationMs ?? 8_000);
-  const enough = await runFor(simulation, untilMs - world.timeline.nowMs, () => world.events >= maxEvents);
-  const durationMs = enough ? world.timeline.nowMs : untilMs;
+  const untilMs = world.scheduler.nowMs + (settings.durationMs ?? 8_000);
+  const enough = await runFor(simulation, untilMs - world.scheduler.nowMs, () => world.events >= maxEvents);
+  const durationMs = enough ? world.scheduler.nowMs : untilMs;
   const recovers = settings.recovers ?? true;
   // A custom machine does not affect Raft's liveness, and its run should contain only the scheduled faults.
   const check = settings.machine === undefined ? checkLiveness : checkRecovery;
@@ -81,7 +81,7 @@ export async function simulate(options: SimulationOptions | ReplayOptions): Prom
   const { seed, nodes, layer = settings.machine === undefined ? "store" : "raft" } = settings;
   if (history.violations.length === 0 && recovers && layer === "store") await checkReplacements(simulation);
   const version: typeof scheduleVersion = scheduleVersion;
-  const faults = simulation.nemesis.struck;
+  const faults = simulation.nemesis.injected;
   const schedule = { version, seed, nodes, layer, profile, durationMs, recovers, faults, operations };
   return { ...resultOf(simulation, schedule), checkedOperations };
 }
@@ -107,23 +107,24 @@ function settingsOf(options: SimulationOptions | ReplayOptions): SimulationOptio
 function withoutCommands(): QuorateError {
   return new QuorateError(
     "INVALID_OPTIONS",
-    "simulate cannot generate commands for a custom state machine. Pass a schedule that contains commands, " + "use checkSafety from @quorate/sim/property, or use openSimulation and send.",
+    "simulate cannot generate commands for a custom state machine. Pass a schedule that contains commands, " +
+      "use checkSafety from @quorate/sim/property, or use openSimulation and send.",
   );
 }
 
 function arrangeFaults({ world, nemesis }: FaultySimulation, { faults }: Schedule): void {
   for (const { atMs, fault } of faults) {
-    world.timeline.script(0, atMs - world.timeline.nowMs, () => nemesis.strike(fault));
+    world.scheduler.script(0, atMs - world.scheduler.nowMs, () => nemesis.inject(fault));
   }
 }
 
-function drawFaults({ world, cluster, nemesis, profile }: FaultySimulation): void {
-  const chance = world.chance("faults");
+function generateFaults({ world, cluster, nemesis, profile }: FaultySimulation): void {
+  const random = world.random("faults");
   const next = (): void => {
-    world.timeline.script(0, chance.exponential(profile.meanFaultGapMs), () => {
+    world.scheduler.script(0, random.exponential(profile.meanFaultGapMs), () => {
       if (nemesis.isOver) return;
-      const fault = drawFault(cluster, profile, chance);
-      if (fault !== undefined) nemesis.strike(fault);
+      const fault = generateFault(cluster, profile, random);
+      if (fault !== undefined) nemesis.inject(fault);
       next();
     });
   };
@@ -136,7 +137,7 @@ function arrangeOperations(
   performed: ScheduledOperation[],
 ): void {
   for (const scheduled of given) {
-    world.timeline.script(1, scheduled.atMs - world.timeline.nowMs, () => {
+    world.scheduler.script(1, scheduled.atMs - world.scheduler.nowMs, () => {
       if (nemesis.isOver) return;
       performed.push(scheduled);
       workload.perform(scheduled.operation);
@@ -147,28 +148,34 @@ function arrangeOperations(
 /** Much rarer than reads and writes, because the effects of a lease operation take a TTL to unfold. */
 const meanLeaseGapMs = 120;
 
-function drawAllOperations(simulation: FaultySimulation, performed: ScheduledOperation[]): void {
+function generateWorkload(simulation: FaultySimulation, performed: ScheduledOperation[]): void {
   const { profile, workload, world } = simulation;
-  const pace = world.chance("workload pace");
-  drawOperations(simulation, pace, profile.meanOperationGapMs, () => workload.draw(), performed);
-  const leasePace = world.chance("lease pace");
-  if ((profile.leaseClients ?? 0) === 0 || workload.drawLease === undefined) return;
-  drawOperations(simulation, leasePace, meanLeaseGapMs, () => workload.drawLease?.(), performed);
+  const pace = world.random("workload pace");
+  generateOperations(simulation, pace, profile.meanOperationGapMs, () => workload.generate(), performed);
+  const leasePace = world.random("lease pace");
+  if ((profile.leaseClients ?? 0) === 0 || workload.generateLeaseOperation === undefined) return;
+  generateOperations(
+    simulation,
+    leasePace,
+    meanLeaseGapMs,
+    () => workload.generateLeaseOperation?.(),
+    performed,
+  );
 }
 
-function drawOperations(
+function generateOperations(
   { world, workload, nemesis }: FaultySimulation,
-  chance: Chance,
+  random: DeterministicRandom,
   meanGapMs: number,
-  draw: () => ClientOperation | undefined,
+  generate: () => ClientOperation | undefined,
   performed: ScheduledOperation[],
 ): void {
   const next = (): void => {
-    world.timeline.script(1, chance.exponential(meanGapMs), () => {
+    world.scheduler.script(1, random.exponential(meanGapMs), () => {
       if (nemesis.isOver) return;
-      const operation = draw();
+      const operation = generate();
       if (operation !== undefined) {
-        performed.push({ atMs: world.timeline.nowMs, operation });
+        performed.push({ atMs: world.scheduler.nowMs, operation });
         workload.perform(operation);
       }
       next();
@@ -187,12 +194,12 @@ function resultOf(
     nodes: schedule.nodes,
     traceHash: world.trace.hashText(),
     events: world.events,
-    virtualMs: world.timeline.nowMs,
+    virtualMs: world.scheduler.nowMs,
     violations: history.violations,
     stats: workload.stats,
-    marks: history.marks,
+    probes: history.probes,
     schedule,
     lastLines: world.trace.lastLines(),
-    repetitions: (workload.repetitions?.() ?? []).toSorted((one, other) => one.atMs - other.atMs),
+    retries: (workload.retries?.() ?? []).toSorted((one, other) => one.atMs - other.atMs),
   };
 }

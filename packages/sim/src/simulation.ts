@@ -1,5 +1,5 @@
 import { QuorateError, type StateMachine } from "@quorate/raft";
-import { machineAssembly, raftAssembly, storeAssembly } from "./cluster/assembly.ts";
+import { machineNodeFactory, raftNodeFactory, storeNodeFactory } from "./cluster/assembly.ts";
 import { SimulatedCluster } from "./cluster/cluster.ts";
 import { CoreCluster } from "./core/coreCluster.ts";
 import { coreProfile } from "./core/coreFaults.ts";
@@ -7,10 +7,10 @@ import { CoreWorkload } from "./core/coreWorkload.ts";
 import type { FaultyCluster } from "./faults/faultyCluster.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import {
-  drawLeaseClients,
-  drawProfile,
-  drawSnapshots,
+  generateLeaseClients,
+  generateProfile,
   generateReplacements,
+  generateSnapshotOptions,
   type Profile,
 } from "./faults/profile.ts";
 import { Checks } from "./invariants/checks.ts";
@@ -18,7 +18,7 @@ import { History } from "./invariants/history.ts";
 import type { Layer } from "./layer.ts";
 import type { AnyMachineUnderTest, MachineUnderTest } from "./machine/machineUnderTest.ts";
 import { Replicas } from "./machine/replicas.ts";
-import { calmWire } from "./network/paths.ts";
+import { healthyLink } from "./network/paths.ts";
 import type { RunRecorder } from "./recording/runRecorder.ts";
 import { requireWorldOptions } from "./requirements.ts";
 import { ClientHistory } from "./workload/clientHistory.ts";
@@ -88,34 +88,34 @@ export function openSimulation(options: WorldOptions): FaultySimulation {
   const { seed, layer, keptLines = 200, onLine } = options;
   const followsPromises = layer !== "core";
   const world = new World(seed, { keptLines, followsPromises, ...(onLine === undefined ? {} : { onLine }) });
-  const leaseClients = drawLeaseClients(world.chance("lease clients"));
+  const leaseClients = generateLeaseClients(world.random("lease clients"));
   const replacements =
-    options.profile?.faults === undefined ? generateReplacements(world.chance("replacements")) : [];
+    options.profile?.faults === undefined ? generateReplacements(world.random("replacements")) : [];
   const chosen: Profile = {
     leaseClients,
     replacements,
-    ...drawProfile(world.chance("profile")),
+    ...generateProfile(world.random("profile")),
     ...options.profile,
   };
   const given = {
     ...chosen,
-    options: { ...drawSnapshots(world.chance("snapshots"), chosen), ...chosen.options },
+    options: { ...generateSnapshotOptions(world.random("snapshots"), chosen), ...chosen.options },
   };
   // Only membership faults use spares.
   const spares = given.faults.member === undefined ? (options.profile?.spares ?? 0) : given.spares;
-  const drawn = { ...given, spares };
-  const profile = layer === "core" ? coreProfile(drawn) : drawn;
-  const history = new History(world.timeline, world.trace);
+  const generated = { ...given, spares };
+  const profile = layer === "core" ? coreProfile(generated) : generated;
+  const history = new History(world.scheduler, world.trace);
   const checks = new Checks(history);
   const { machine } = options;
   const { cluster, workload } =
     machine === undefined
       ? populate(world, checks, options, profile)
       : populateWith(machine, world, checks, options, profile);
-  world.paths.temper = { ...calmWire, ...profile.wire };
-  const clocks = world.chance("clock rates");
+  world.paths.link = { ...healthyLink, ...profile.link };
+  const clocks = world.random("clock rates");
   for (const host of cluster.hosts) host.clockRate += (profile.clockDrift ?? 0) * (2 * clocks.fraction() - 1);
-  for (const host of cluster.hosts) host.temper.meanLatencyMs = profile.meanDiskLatencyMs;
+  for (const host of cluster.hosts) host.diskProfile.meanLatencyMs = profile.meanDiskLatencyMs;
   const nemesis = new Nemesis(cluster, profile.meanDiskLatencyMs);
   const bare = { world, cluster, history, nemesis, workload, profile };
   const simulation = machine === undefined ? bare : { ...bare, machine };
@@ -135,14 +135,14 @@ function populate(
   const { nodes, layer = "store" } = given;
   switch (layer) {
     case "store": {
-      const cluster = new SimulatedCluster(world, checks, nodes, storeAssembly(options), spares);
+      const cluster = new SimulatedCluster(world, checks, nodes, storeNodeFactory(options), spares);
       return {
         cluster,
         workload: new StoreWorkload(cluster, readShare, recordedOf(given, cluster), leaseClients),
       };
     }
     case "raft": {
-      const cluster = new SimulatedCluster(world, checks, nodes, raftAssembly(options), spares);
+      const cluster = new SimulatedCluster(world, checks, nodes, raftNodeFactory(options), spares);
       return { cluster, workload: new SerialWorkload(cluster, readShare) };
     }
     case "core": {
@@ -167,7 +167,7 @@ function populateWith(
     );
   }
   const replicas = new Replicas(machine, checks.history);
-  const cluster = new SimulatedCluster(world, checks, nodes, machineAssembly(options, replicas), spares);
+  const cluster = new SimulatedCluster(world, checks, nodes, machineNodeFactory(options, replicas), spares);
   return { cluster, workload: new CommandWorkload(cluster, machine, replicas) };
 }
 
@@ -176,7 +176,7 @@ function recordedOf(
   { linearizability = "sample" }: WorldOptions,
   { world }: SimulatedCluster,
 ): ClientHistory | undefined {
-  const isSample = world.chance("linearizability").below(checkedOneIn) === 0;
+  const isSample = world.random("linearizability").below(checkedOneIn) === 0;
   const isChecked = linearizability === "sample" ? isSample : linearizability === "always";
   return isChecked ? new ClientHistory() : undefined;
 }
@@ -193,23 +193,20 @@ export async function runFor(
   durationMs: number,
   isDone: () => boolean = () => false,
 ): Promise<boolean> {
-  const { timeline } = world;
-  let atMs = timeline.nowMs;
+  const { scheduler } = world;
+  let atMs = scheduler.nowMs;
   let eventsAt = 0;
-  await world.run(timeline.nowMs + durationMs, () => {
-    if (timeline.nowMs === atMs) {
+  await world.run(scheduler.nowMs + durationMs, () => {
+    if (scheduler.nowMs === atMs) {
       eventsAt += 1;
       if (eventsAt > maxEventsAtOnce) {
-        history.fail(
-          "L14 no busy loop",
-          `more than ${maxEventsAtOnce} events ran without time advancing`,
-        );
+        history.fail("L14 no busy loop", `more than ${maxEventsAtOnce} events ran without time advancing`);
       }
     } else {
-      atMs = timeline.nowMs;
+      atMs = scheduler.nowMs;
       eventsAt = 0;
     }
-    workload?.look?.();
+    workload?.afterEvent?.();
     return history.violations.length > 0 || isDone();
   });
   return history.violations.length === 0 && isDone();

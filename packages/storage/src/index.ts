@@ -1,11 +1,11 @@
 /** @quorate/storage: a Raft log on LevelDB that detects lost and corrupt data. */
-export { examine } from "./directory/examine.ts";
+export { inspectDirectory } from "./directory/examine.ts";
 export { type DirectoryOptions, openDirectory } from "./directory/openDirectory.ts";
-export type { LogReport, Prognosis, Report, SnapshotReport } from "./directory/report.ts";
+export type { LogReport, Report, SnapshotReport, StartupOutcome } from "./directory/report.ts";
 export type { DescribedSnapshot } from "./snapshots/snapshotFile.ts";
 export {
-  contentOfSnapshotFile,
   inspectSnapshotFile,
-  type SnapshotFacts,
+  readSnapshotFile,
+  type SnapshotMetadata,
   writeSnapshotFile,
 } from "./snapshots/snapshotFileAt.ts";

@@ -1,14 +1,14 @@
 /** @quorate/transport: links between members, and the networks that carry them. */
 export {
   createTransport,
-  defaultPace,
+  defaultLinkSettings,
+  type LinkSettings,
   type MemoryNetworkOptions,
   memoryNetwork,
-  type Pace,
   type PeerTransport,
   peerRole,
   type TransportOptions,
 } from "./links.ts";
 export { checkListenAddress, type TlsOptions, type WebSocketNetworkOptions } from "./websocket/options.ts";
-export type { Page, PageRequest, Pages } from "./websocket/pages.ts";
+export type { HttpRequest, HttpResponse, HttpRoutes } from "./websocket/pages.ts";
 export { websocketNetwork } from "./websocket/websocketNetwork.ts";

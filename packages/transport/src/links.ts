@@ -22,7 +22,7 @@ export { isPositional, type Positional, pack, unpack, unpackBatches } from "./co
 export { FrameDecoder, FrameEncoder } from "./codec/repeatedFrames.ts";
 export * from "./limits.ts";
 export { createTransport, type PeerTransport, type TransportOptions } from "./links/createTransport.ts";
-export { defaultPace, type Pace } from "./links/pace.ts";
+export { defaultLinkSettings, type LinkSettings } from "./links/pace.ts";
 export { peerRole, readPeerHello, writePeerHello } from "./links/peerHello.ts";
 export {
   formatVersions,
@@ -34,6 +34,6 @@ export {
 } from "./links/versions.ts";
 export { type Address, formatAddress, isLoopback, parseAddress } from "./network/address.ts";
 export { type NetworkCase, type NetworkUnderTest, networkConformance } from "./network/conformance.ts";
-export { checkHello, helloFault } from "./network/helloFields.ts";
+export { checkHello, validateHello } from "./network/helloFields.ts";
 export { type MemoryNetworkOptions, memoryNetwork } from "./network/memoryNetwork.ts";
-export { seal, unseal } from "./websocket/sealedFrame.ts";
+export { addChecksum, verifyChecksum } from "./websocket/sealedFrame.ts";

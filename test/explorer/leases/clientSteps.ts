@@ -1,7 +1,7 @@
 /** The transitions of the two clients. They model the real client's acquire and session logic. */
 import type { Command } from "@quorate/client/protocol";
 import { acquireCommand } from "../../machine/party.ts";
-import { applyNext, confirmed, heard, isSameFlight, withClient } from "./entries.ts";
+import { applyNext, confirmed, isSameFlight, seen, withClient } from "./entries.ts";
 import type { Add } from "./leaderSteps.ts";
 import type { Model } from "./model.ts";
 import { name } from "./stores.ts";
@@ -16,9 +16,9 @@ export function acquireBy(client: number): Command {
 export function addClientSteps(model: Model, world: World, add: Add): void {
   for (const [at, client] of world.clients.entries()) {
     addRenewal(world, at, client, add);
-    addAnswer(model, world, at, client, add);
+    addResponse(model, world, at, client, add);
     addGrant(model, world, at, client, add);
-    addOwnActs(model, world, at, client, add);
+    addClientActions(model, world, at, client, add);
     for (const command of client.outbox) {
       if (!world.leader.isSettled) continue;
       const { label } = model.stores.commands[command]!;
@@ -29,7 +29,7 @@ export function addClientSteps(model: Model, world: World, add: Add): void {
       });
     }
   }
-  for (const answer of world.answers) addDelivery(model, world, answer, add);
+  for (const response of world.responses) addDelivery(model, world, response, add);
 }
 
 function addRenewal(world: World, at: number, client: Client, add: Add): void {
@@ -45,20 +45,20 @@ function addRenewal(world: World, at: number, client: Client, add: Add): void {
 }
 
 /** The client receives the response to its acquire or claim. */
-function addAnswer(model: Model, world: World, at: number, client: Client, add: Add): void {
-  const { answered, phase } = client;
-  if (answered === undefined || (phase !== "acquiring" && phase !== "claiming")) return;
-  add(`${clientNames[at]} learns: ${answered.kind}`, () => {
-    const rest = { awaits: 0, answered: undefined };
-    if (answered.kind === "leaseQueued") return withClient(world, at, { ...rest, phase: "waiting" });
-    const isIts = answered.kind === "leaseGranted" || answered.kind === "leaseDone";
-    if (!isIts) return withClient(world, at, { ...rest, ...nothing });
-    model.marks.add(`a grant that was ${phase === "claiming" ? "claimed" : "acquired"}`);
-    return withClient(world, at, { ...rest, phase: "holding", term: answered.term, base: -1 });
+function addResponse(model: Model, world: World, at: number, client: Client, add: Add): void {
+  const { reply, phase } = client;
+  if (reply === undefined || (phase !== "acquiring" && phase !== "claiming")) return;
+  add(`${clientNames[at]} learns: ${reply.kind}`, () => {
+    const rest = { awaits: 0, reply: undefined };
+    if (reply.kind === "leaseQueued") return withClient(world, at, { ...rest, phase: "waiting" });
+    const isGranted = reply.kind === "leaseGranted" || reply.kind === "leaseDone";
+    if (!isGranted) return withClient(world, at, { ...rest, ...nothing });
+    model.probes.add(`a grant that was ${phase === "claiming" ? "claimed" : "acquired"}`);
+    return withClient(world, at, { ...rest, phase: "holding", term: reply.term, base: -1 });
   });
 }
 
-const nothing: Partial<Client> = { phase: "idle", term: 0, base: -1, awaits: 0, answered: undefined };
+const nothing: Partial<Client> = { phase: "idle", term: 0, base: -1, awaits: 0, reply: undefined };
 
 /** A waiting client learns of its grant. */
 function addGrant(model: Model, world: World, at: number, client: Client, add: Add): void {
@@ -70,14 +70,19 @@ function addGrant(model: Model, world: World, at: number, client: Client, add: A
     addPromptClaim(model, world, at, client, term, add);
     return;
   }
-  const believes = model.breaks("used before it is claimed");
+  const usesUnclaimed = model.breaks("used before it is claimed");
   add(`${clientNames[at]} hears of its grant of term ${term}`, () => {
-    const phase = believes ? "holding" : "claiming";
+    const phase = usesUnclaimed ? "holding" : "claiming";
     const claimed = sendCommand(model, world, at, `claim of term ${term}`, {
       kind: "claimLease",
       lease: { name, term },
     });
-    return withClient(claimed, at, { phase, term, base: -1, awaits: believes ? 0 : client.nextSequence });
+    return withClient(claimed, at, {
+      phase,
+      term,
+      base: -1,
+      awaits: usesUnclaimed ? 0 : client.nextSequence,
+    });
   });
 }
 
@@ -91,7 +96,7 @@ function addPromptClaim(
   add: Add,
 ): void {
   const { leader, now } = world;
-  if (!leader.isSettled || world.pending.length > 0 || leader.accounts[at]!.expiring) return;
+  if (!leader.isSettled || world.pending.length > 0 || leader.tracked[at]!.expiring) return;
   add(`${clientNames[at]} claims term ${term} and is confirmed`, () => {
     const sent = sendCommand(model, world, at, `claim of term ${term}`, {
       kind: "claimLease",
@@ -100,24 +105,24 @@ function addPromptClaim(
     const command = sent.clients[at]!.outbox.at(-1)!;
     const emptied = withClient(sent, at, { outbox: client.outbox, awaits: client.nextSequence });
     const applied = applyNext(model, emptied, { command, term: leader.term });
-    if (applied.clients[at]!.answered?.kind !== "leaseDone") return withClient(applied, at, nothing);
-    model.marks.add("a grant that was claimed");
-    const kept = { ...applied, leader: heard(model, applied.leader, at, now) };
-    const told = confirmed(model, kept, applied.store, at, now);
+    if (applied.clients[at]!.reply?.kind !== "leaseDone") return withClient(applied, at, nothing);
+    model.probes.add("a grant that was claimed");
+    const kept = { ...applied, leader: seen(model, applied.leader, at, now) };
+    const renewed = confirmed(model, kept, applied.store, at, now);
     const isNamed = model.stores.lease(applied.store, at, client.sequence)?.ending === "none";
-    const answers = told.answers.filter((one) => one.client !== at);
+    const responses = renewed.responses.filter((one) => one.client !== at);
     const base = isNamed ? model.holders[at]!.renewed(-1, now, now) : -1;
-    return withClient({ ...told, answers }, at, {
+    return withClient({ ...renewed, responses }, at, {
       phase: "holding",
       term,
       base,
       awaits: 0,
-      answered: undefined,
+      reply: undefined,
     });
   });
 }
 
-function addOwnActs(model: Model, world: World, at: number, client: Client, add: Add): void {
+function addClientActions(model: Model, world: World, at: number, client: Client, add: Add): void {
   const { budget } = world;
   if (client.phase === "idle" && budget.acquires > 0) {
     add(`${clientNames[at]} acquires`, () => {
@@ -151,8 +156,8 @@ function sendCommand(model: Model, world: World, at: number, label: string, comm
 }
 
 /** Responses stay in the network, so each may arrive late, repeatedly or never. */
-function addDelivery(model: Model, world: World, answer: Flight, add: Add): void {
-  const { client: at, sent, term } = answer;
+function addDelivery(model: Model, world: World, response: Flight, add: Add): void {
+  const { client: at, sent, term } = response;
   const client = world.clients[at]!;
   if (client.phase !== "holding" || client.term !== term) return;
   const base = model.holders[at]!.renewed(client.base, sent, world.now);

@@ -4,7 +4,7 @@
  */
 
 import { LeaseViolation, type Model } from "./model.ts";
-import { officeOf, withAccount, withOffice } from "./office.ts";
+import { trackerOf, withTracked, withTracker } from "./office.ts";
 import type { Client, Flight, Leader, World } from "./world.ts";
 
 export interface Pending {
@@ -22,11 +22,11 @@ export function applyNext(model: Model, world: World, entry: Pending): World {
   let next: World = { ...world, store, storeBefore: beforeOf(model, world) };
   if (client >= 0 && world.clients[client]!.awaits === sequence) {
     const term = "term" in result ? result.term : 0;
-    next = withClient(next, client, { answered: { kind: result.kind, term } });
+    next = withClient(next, client, { reply: { kind: result.kind, term } });
   }
   if (entry.term !== world.leader.term) return next;
   if (command.kind === "renewSessions") next = logged(model, next, command.sessions);
-  return { ...next, leader: lookAtLease(model, afterOwn(model, next, command), store, next.now) };
+  return { ...next, leader: updateLeaseTimer(model, afterOwn(model, next, command), store, next.now) };
 }
 
 /** Only one deliberately broken rule needs the previous store. */
@@ -36,18 +36,21 @@ function beforeOf(model: Model, { store, storeBefore }: World): number {
 
 function afterOwn(model: Model, world: World, command: { readonly kind: string }): Leader {
   const { leader, now, store } = world;
-  if (command.kind !== "expireSessions" && command.kind !== "markSilence") return leader;
+  if (command.kind !== "expireSessions" && command.kind !== "checkpointSessions") return leader;
   const { sessions } = command as unknown as { sessions: readonly { session: number }[] };
   const client = model.stores.sessions.indexOf(sessions[0]!.session);
-  if (command.kind === "markSilence") {
-    model.marks.add("a checkpoint");
-    return withAccount(leader, client, { marking: -1, marked: leader.accounts[client]!.marking });
+  if (command.kind === "checkpointSessions") {
+    model.probes.add("a checkpoint");
+    return withTracked(leader, client, {
+      checkpointing: -1,
+      checkpointed: leader.tracked[client]!.checkpointing,
+    });
   }
-  const office = officeOf(model, withAccount(leader, client, { expiring: false }));
+  const tracker = trackerOf(model, withTracked(leader, client, { expiring: false }));
   const isGone = model.stores.session(store, client) === undefined;
-  if (isGone || model.breaks("expired despite a pending keep-alive")) office.forget(sessions[0]!.session);
-  else office.hear(sessions[0]!.session, now * model.tickMs);
-  return withOffice(model, leader, office);
+  if (isGone || model.breaks("expired despite a pending keep-alive")) tracker.forget(sessions[0]!.session);
+  else tracker.touch(sessions[0]!.session, now * model.tickMs);
+  return withTracker(model, leader, tracker);
 }
 
 /** Confirms the keep-alives that waited for this logged renewal, as of their arrival times. */
@@ -56,13 +59,13 @@ function logged(model: Model, world: World, sessions: readonly number[]): World 
   for (const keeping of world.leader.keeping) {
     if (keeping.stage !== "logged" || !sessions.includes(model.stores.sessions[keeping.client]!)) continue;
     const { client, sent, arrived } = keeping;
-    model.marks.add("a logged renewal");
+    model.probes.add("a logged renewal");
     const leader = { ...next.leader, keeping: next.leader.keeping.filter((one) => one !== keeping) };
     next = { ...next, leader };
     if (model.stores.session(next.store, client) === undefined) continue;
     next = confirmed(
       model,
-      { ...next, leader: heard(model, leader, client, arrived) },
+      { ...next, leader: seen(model, leader, client, arrived) },
       next.store,
       client,
       sent,
@@ -71,10 +74,10 @@ function logged(model: Model, world: World, sessions: readonly number[]): World 
   return next;
 }
 
-export function heard(model: Model, leader: Leader, client: number, arrived: number): Leader {
-  const office = officeOf(model, leader);
-  office.hear(model.stores.sessions[client]!, arrived * model.tickMs);
-  return withOffice(model, leader, office);
+export function seen(model: Model, leader: Leader, client: number, arrived: number): Leader {
+  const tracker = trackerOf(model, leader);
+  tracker.touch(model.stores.sessions[client]!, arrived * model.tickMs);
+  return withTracker(model, leader, tracker);
 }
 
 /** Confirms the keep-alive sent at `sent`. The response reports the session's lease in `store`. */
@@ -86,10 +89,10 @@ export function confirmed(model: Model, world: World, store: number, client: num
   const before = world.clients[client]!;
   const lease = model.stores.lease(store, client, before.sequence);
   const term = lease?.ending === "none" ? lease.term : 0;
-  const answer: Flight = { client, sent, term };
-  const isNews = term > 0 && !world.answers.some((one) => isSameFlight(one, answer));
-  const answers = isNews ? [...world.answers, answer] : world.answers;
-  return withClient({ ...world, answers }, client, { confirmed: Math.max(sent, before.confirmed) });
+  const response: Flight = { client, sent, term };
+  const isNews = term > 0 && !world.responses.some((one) => isSameFlight(one, response));
+  const responses = isNews ? [...world.responses, response] : world.responses;
+  return withClient({ ...world, responses }, client, { confirmed: Math.max(sent, before.confirmed) });
 }
 
 export function isSameFlight(one: Flight, other: Flight): boolean {
@@ -102,10 +105,10 @@ export function withClient(world: World, at: number, changes: Partial<Client>): 
 }
 
 /** Models how `LeaseTimers` updates a timer: one of the same kind and term keeps running. */
-export function lookAtLease(model: Model, leader: Leader, store: number, now: number): Leader {
-  const office = officeOf(model, leader);
-  const heardMs = model.stores.sessions.map((session) => office.silentSinceMs(session));
-  const next = model.timers.started(store, leader.term, now, heardMs);
+export function updateLeaseTimer(model: Model, leader: Leader, store: number, now: number): Leader {
+  const tracker = trackerOf(model, leader);
+  const lastSeenMs = model.stores.sessions.map((session) => tracker.idleSinceMs(session));
+  const next = model.timers.started(store, leader.term, now, lastSeenMs);
   const { timer } = leader;
   if (next?.what === timer?.what && next?.term === timer?.term) return leader;
   return { ...leader, timer: next };
@@ -123,7 +126,7 @@ function checkEnds(model: Model, world: World, after: number): void {
   for (const [client, { confirmed: sent }] of world.clients.entries()) {
     const { session } = { session: model.stores.session(after, client) };
     if (session !== undefined || model.stores.session(world.store, client) === undefined) continue;
-    model.marks.add("an expiry");
+    model.probes.add("an expiry");
     if (sent >= 0 && model.holders[client]!.passes(sent, world.now)) {
       throw new LeaseViolation("an expiry ends no session whose confirmed deadline has not passed");
     }

@@ -3,10 +3,10 @@
  * never both pass `check()`. The transitions check further invariants.
  */
 import { acquireBy, addClientSteps } from "./clientSteps.ts";
-import { lookAtLease } from "./entries.ts";
+import { updateLeaseTimer } from "./entries.ts";
 import { addLeaderSteps } from "./leaderSteps.ts";
 import { type BrokenRule, createModel, type LeaseBound, LeaseViolation, type Model } from "./model.ts";
-import { never, newAccount } from "./office.ts";
+import { never, untracked } from "./office.ts";
 import type { Subject } from "./subject.ts";
 import { type Client, type Flight, Keys, type Leader, type World } from "./world.ts";
 
@@ -16,8 +16,8 @@ export interface LeaseExploration {
   /** The number of distinct store states. */
   readonly stores: number;
   readonly isComplete: boolean;
-  readonly marks: ReadonlySet<string>;
-  readonly violation: { readonly sentence: string; readonly trace: readonly string[] } | undefined;
+  readonly probes: ReadonlySet<string>;
+  readonly violation: { readonly description: string; readonly trace: readonly string[] } | undefined;
 }
 
 interface Step {
@@ -43,9 +43,9 @@ export function exploreLeases(subject: Subject, bound: LeaseBound, broken?: Brok
     }
     transitions += 1;
     const { label, next } = step;
-    const broke = next instanceof LeaseViolation ? next.message : believers(model, next);
+    const broke = next instanceof LeaseViolation ? next.message : checkMutualExclusion(model, next);
     if (broke !== undefined) {
-      violation = { sentence: broke, trace: [...path.slice(1).map((each) => each.label), label] };
+      violation = { description: broke, trace: [...path.slice(1).map((each) => each.label), label] };
       break;
     }
     const world = next as World;
@@ -54,9 +54,9 @@ export function exploreLeases(subject: Subject, bound: LeaseBound, broken?: Brok
     visited.add(key);
     path.push({ label, steps: stepsOf(model, world) });
   }
-  const { marks, stores } = model;
+  const { probes, stores } = model;
   const isComplete = path.length === 0;
-  return { states: visited.size, transitions, stores: stores.size, isComplete, marks, violation };
+  return { states: visited.size, transitions, stores: stores.size, isComplete, probes, violation };
 }
 
 /** A transition that violates an invariant leads to the violation instead of a state. */
@@ -80,7 +80,7 @@ function stepsOf(model: Model, world: World): Step[] {
 function ticked(model: Model, world: World): World {
   const now = world.now + 1;
   const isUseful = ({ client, sent }: Flight): boolean => sent + model.holders[client]!.allowedTicks > now;
-  const { requests, answers } = world;
+  const { requests, responses } = world;
   const clients = world.clients.map((client, at) => {
     const isOver = client.confirmed !== never && !model.holders[at]!.passes(client.confirmed, now);
     return isOver ? { ...client, confirmed: never } : client;
@@ -91,7 +91,7 @@ function ticked(model: Model, world: World): World {
     clients: clients as unknown as World["clients"],
     deposed: remaining(model, world.deposed, isUseful),
     requests: requests.every(isUseful) ? requests : requests.filter(isUseful),
-    answers: answers.every(isUseful) ? answers : answers.filter(isUseful),
+    responses: responses.every(isUseful) ? responses : responses.filter(isUseful),
   };
 }
 
@@ -106,12 +106,12 @@ function remaining(
   return { ...deposed, leader: { ...deposed.leader, keeping } };
 }
 
-function believers(model: Model, { clients, now }: World): string | undefined {
-  const believe = clients.filter(({ phase, base }, at) => {
+function checkMutualExclusion(model: Model, { clients, now }: World): string | undefined {
+  const holders = clients.filter(({ phase, base }, at) => {
     return phase === "holding" && base !== never && model.holders[at]!.passes(base, now);
   });
-  if (believe.length > 0) model.marks.add("a holder");
-  return believe.length > 1 ? "two clients pass check() at once" : undefined;
+  if (holders.length > 0) model.probes.add("a holder");
+  return holders.length > 1 ? "two clients pass check() at once" : undefined;
 }
 
 const idle: Client = {
@@ -121,7 +121,7 @@ const idle: Client = {
   term: 0,
   base: never,
   awaits: 0,
-  answered: undefined,
+  reply: undefined,
   outbox: [],
   confirmed: never,
 };
@@ -129,12 +129,12 @@ const idle: Client = {
 /** Both sessions were just opened. */
 function startOf(model: Model): World {
   const { bound, stores } = model;
-  const account = bound.hasShortTerms ? newAccount : { ...newAccount, heard: 0 };
+  const account = bound.hasShortTerms ? untracked : { ...untracked, seen: 0 };
   const leader: Leader = {
     term: 1,
     since: 0,
     isSettled: true,
-    accounts: [account, account],
+    tracked: [account, account],
     keeping: [],
     timer: undefined,
   };
@@ -147,7 +147,7 @@ function startOf(model: Model): World {
     deposed: undefined,
     clients: [idle, idle],
     requests: [],
-    answers: [],
+    responses: [],
     budget: bound.budget,
   };
   if (bound.from === "free") return world;
@@ -160,5 +160,5 @@ function startOf(model: Model): World {
   const { term } = stores.grant(store);
   const holding: Client = { ...acquired, phase: "holding", term, base: 0, confirmed: 0 };
   const clients = [holding, { ...acquired, phase: "waiting" } as const] as const;
-  return { ...world, store, storeBefore: store, clients, leader: lookAtLease(model, leader, store, 0) };
+  return { ...world, store, storeBefore: store, clients, leader: updateLeaseTimer(model, leader, store, 0) };
 }

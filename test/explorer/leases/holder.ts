@@ -3,7 +3,7 @@
  * fire, as in a process that is frozen until it calls `check()`.
  */
 
-import type { HeldLease, HeldLeaseFacts, LeaseActs } from "@quorate/client/internal";
+import type { HeldLease, HeldLeaseParams, LeaseOperations } from "@quorate/client/internal";
 import type { Clock } from "@quorate/raft";
 import { name } from "./stores.ts";
 import type { Subject } from "./subject.ts";
@@ -16,7 +16,7 @@ export interface HolderOptions {
   readonly rate: number;
 }
 
-const acts: LeaseActs = {
+const operations: LeaseOperations = {
   renew: () => Promise.resolve(),
   release: () => Promise.resolve(),
   giveUp: () => {},
@@ -24,7 +24,7 @@ const acts: LeaseActs = {
   checkpoint: () => Promise.resolve(),
   lastCheckpoint: () => Promise.resolve(undefined),
 };
-const session = { options: { clusterId: "c" }, leave: () => {} } as unknown as HeldLeaseFacts["session"];
+const session = { options: { clusterId: "c" }, leave: () => {} } as unknown as HeldLeaseParams["session"];
 
 export class Holder {
   /** How long a renewal is valid, in ticks, rounded up. */
@@ -77,11 +77,11 @@ export class Holder {
 
   #held(base: number): { lease: HeldLease; clock: SetClock } {
     const clock = setClock(this.#localMs(Math.max(0, base)));
-    const facts = { names: [name], term: 1, sequence: 1, session, progressMs: undefined, isManual: false };
-    const lease = new this.#subject.client.HeldLease(clock, acts, {
-      ...facts,
+    const params = { names: [name], term: 1, sequence: 1, session, progressMs: undefined, isManual: false };
+    const lease = new this.#subject.client.HeldLease(clock, operations, {
+      ...params,
       allowanceMs: this.#allowanceMs,
-      recentBootMs: () => clock.bootMs(),
+      coarseBootMs: () => clock.bootMs(),
     });
     if (base >= 0) lease.renewed(clock.ms, named);
     return { lease, clock };

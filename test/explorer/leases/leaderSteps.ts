@@ -2,11 +2,11 @@
  * The transitions of the leader and the deposed leader. They model `SessionExpirer`, and `mirrored` lists the
  * corresponding source lines.
  */
-import { applyNext, confirmed, heard, isSameFlight, lookAtLease } from "./entries.ts";
+import { applyNext, confirmed, isSameFlight, seen, updateLeaseTimer } from "./entries.ts";
 import type { Model } from "./model.ts";
-import { never, newAccount, officeOf, withAccount } from "./office.ts";
+import { never, trackerOf, untracked, withTracked } from "./office.ts";
 import { name } from "./stores.ts";
-import { type Keeping, type Leader, leaderText, type World } from "./world.ts";
+import { type Leader, leaderText, type PendingKeepAlive, type World } from "./world.ts";
 
 export type Add = (label: string, make: () => World) => void;
 
@@ -15,7 +15,7 @@ const clientNames = ["A", "B"];
 export function addLeaderSteps(model: Model, world: World, add: Add): void {
   const { leader, pending } = world;
   addArrivals(model, world, add);
-  for (const keeping of leader.keeping) addVerdicts(model, world, keeping, add);
+  for (const keeping of leader.keeping) addKeepAliveResults(model, world, keeping, add);
   if (leader.isSettled) {
     if (pending.length > 0) {
       const [first, ...rest] = pending;
@@ -30,14 +30,14 @@ export function addLeaderSteps(model: Model, world: World, add: Add): void {
     add(`the leader of term ${leader.term} has applied its no-op`, () => settled(model, world));
   }
   addElection(model, world, add);
-  for (const keeping of world.deposed?.leader.keeping ?? []) addDeposedVerdict(model, world, keeping, add);
+  for (const keeping of world.deposed?.leader.keeping ?? []) addDeposedResult(model, world, keeping, add);
 }
 
 function addArrivals(model: Model, world: World, add: Add): void {
   for (const request of world.requests) {
     const { client, sent } = request;
     const arrive = (leader: Leader): Leader => {
-      const keeping: Keeping = { client, sent, arrived: world.now, stage: "arrived" };
+      const keeping: PendingKeepAlive = { client, sent, arrived: world.now, stage: "arrived" };
       return { ...leader, keeping: [...leader.keeping, keeping] };
     };
     const rest = world.requests.filter((one) => !isSameFlight(one, request));
@@ -60,7 +60,7 @@ function addArrivals(model: Model, world: World, add: Add): void {
   }
 }
 
-function addVerdicts(model: Model, world: World, keeping: Keeping, add: Add): void {
+function addKeepAliveResults(model: Model, world: World, keeping: PendingKeepAlive, add: Add): void {
   const { leader } = world;
   const { client, sent, arrived, stage } = keeping;
   const label = `${clientNames[client]}'s keep-alive of ${sent}`;
@@ -68,21 +68,21 @@ function addVerdicts(model: Model, world: World, keeping: Keeping, add: Add): vo
   if (stage === "logged" || !leader.isSettled) return;
   add(`${label} passes its quorum check and is handled`, () => {
     const found = model.stores.session(world.store, client);
-    const { expiring, marking } = leader.accounts[client]!;
+    const { expiring, checkpointing } = leader.tracked[client]!;
     const without = { ...world, leader: { ...leader, keeping: others } };
     if (expiring && !model.breaks("confirmed while it expires")) return without;
     if (found === undefined) return without;
-    const isMarked = found.silentMs > 0 || marking !== never;
-    if (isMarked && !model.breaks("renewed outside the log")) {
+    const hasCheckpoint = found.idleMs > 0 || checkpointing !== never;
+    if (hasCheckpoint && !model.breaks("renewed outside the log")) {
       return withLoggedRenewal(model, without, { client, sent, arrived, stage: "logged" });
     }
-    model.marks.add("a renewal outside the log");
-    const after = { ...without, leader: heard(model, without.leader, client, arrived) };
+    model.probes.add("a renewal outside the log");
+    const after = { ...without, leader: seen(model, without.leader, client, arrived) };
     return confirmed(model, after, world.store, client, sent);
   });
 }
 
-function withLoggedRenewal(model: Model, world: World, keeping: Keeping): World {
+function withLoggedRenewal(model: Model, world: World, keeping: PendingKeepAlive): World {
   const session = model.stores.sessions[keeping.client]!;
   const label = `a renewal of ${clientNames[keeping.client]}`;
   const command = model.stores.command(label, { kind: "renewSessions", sessions: [session] });
@@ -93,20 +93,20 @@ function withLoggedRenewal(model: Model, world: World, keeping: Keeping): World 
 }
 
 /** A deposed leader responds to a keep-alive whose quorum check succeeded before the election. */
-function addDeposedVerdict(model: Model, world: World, keeping: Keeping, add: Add): void {
+function addDeposedResult(model: Model, world: World, keeping: PendingKeepAlive, add: Add): void {
   const { client, sent } = keeping;
   const { leader, store } = world.deposed!;
   add(`${clientNames[client]}'s keep-alive of ${sent} is handled by the deposed leader`, () => {
     const found = model.stores.session(store, client);
-    const { expiring, marking } = leader.accounts[client]!;
+    const { expiring, checkpointing } = leader.tracked[client]!;
     const keeps = leader.keeping.filter((one) => one !== keeping);
     const stays = keeps.length > 0 || model.breaks("no quorum check");
     const deposed = stays ? { store, leader: { ...leader, keeping: keeps } } : undefined;
     const without = { ...world, deposed };
     // A deposed leader cannot commit a logged renewal.
-    const isMarked = found !== undefined && (found.silentMs > 0 || marking !== never);
-    if (expiring || found === undefined || isMarked) return without;
-    model.marks.add("a renewal by a deposed leader");
+    const hasCheckpoint = found !== undefined && (found.idleMs > 0 || checkpointing !== never);
+    if (expiring || found === undefined || hasCheckpoint) return without;
+    model.probes.add("a renewal by a deposed leader");
     return confirmed(model, without, store, client, sent);
   });
 }
@@ -114,55 +114,66 @@ function addDeposedVerdict(model: Model, world: World, keeping: Keeping, add: Ad
 function addSweeps(model: Model, world: World, add: Add): void {
   const { leader, now, store } = world;
   const nowMs = now * model.tickMs;
-  for (const [client, { expiryMs, markMs, isAwaited }] of duesOf(model, leader).entries()) {
+  for (const [client, { expiryMs, checkpointMs, hasPendingKeepAlive }] of deadlinesOf(
+    model,
+    leader,
+  ).entries()) {
     const found = model.stores.session(store, client);
-    const { expiring } = leader.accounts[client]!;
-    if (found === undefined || expiring || (isAwaited && !model.breaks("expired despite a pending keep-alive")))
+    const { expiring } = leader.tracked[client]!;
+    if (
+      found === undefined ||
+      expiring ||
+      (hasPendingKeepAlive && !model.breaks("expired despite a pending keep-alive"))
+    )
       continue;
-    const kind = expiryMs <= nowMs ? "expireSessions" : "markSilence";
-    if (kind === "markSilence" && markMs > nowMs) continue;
+    const kind = expiryMs <= nowMs ? "expireSessions" : "checkpointSessions";
+    if (kind === "checkpointSessions" && checkpointMs > nowMs) continue;
     // Checkpoints of a session that outlives the exploration only multiply the states.
     if (model.ttlsMs[client]! > model.bound.ticks * model.tickMs) continue;
     const { renewals } = found;
     const session = model.stores.sessions[client]!;
-    const silentMs = kind === "markSilence" ? officeOf(model, leader).idleMs(session, nowMs) : 0;
-    if (silentMs === model.tickMs) model.marks.add("an early checkpoint");
-    const what = kind === "markSilence" ? `a checkpoint of ${silentMs} ms` : "an expiry";
+    const idleMs = kind === "checkpointSessions" ? trackerOf(model, leader).idleMs(session, nowMs) : 0;
+    if (idleMs === model.tickMs) model.probes.add("an early checkpoint");
+    const what = kind === "checkpointSessions" ? `a checkpoint of ${idleMs} ms` : "an expiry";
     const label = `${what} of ${clientNames[client]} after ${renewals} renewals, by the leader of ${leader.term}`;
-    const sessions = [{ session, renewals, silentMs }];
+    const sessions = [{ session, renewals, idleMs }];
     const command = model.stores.command(
       label,
-      kind === "markSilence"
-        ? { kind, office: leader.term, sessions }
-        : { kind, office: leader.term, sessions: [{ session, renewals }] },
+      kind === "checkpointSessions"
+        ? { kind, leaderTerm: leader.term, sessions }
+        : { kind, leaderTerm: leader.term, sessions: [{ session, renewals }] },
     );
     add(`${label} is proposed`, () => {
       const pending = [...world.pending, { command, term: leader.term }];
-      const changes = kind === "expireSessions" ? { expiring: true } : { marking: now };
-      return { ...world, leader: withAccount(leader, client, changes), pending };
+      const changes = kind === "expireSessions" ? { expiring: true } : { checkpointing: now };
+      return { ...world, leader: withTracked(leader, client, changes), pending };
     });
   }
 }
 
 /** The deadlines of one session according to the leader's tracker. */
-export interface Dues {
+export interface Deadlines {
   readonly expiryMs: number;
-  readonly markMs: number;
-  readonly isAwaited: boolean;
+  readonly checkpointMs: number;
+  readonly hasPendingKeepAlive: boolean;
 }
 
-function duesOf(model: Model, leader: Leader): readonly Dues[] {
+function deadlinesOf(model: Model, leader: Leader): readonly Deadlines[] {
   const text = leaderText(leader);
-  const known = model.dues.get(text);
+  const known = model.deadlines.get(text);
   if (known !== undefined) return known;
-  const office = officeOf(model, leader);
-  const dues = model.stores.sessions.map((session, client): Dues => {
+  const tracker = trackerOf(model, leader);
+  const deadlines = model.stores.sessions.map((session, client): Deadlines => {
     const ttlMs = model.ttlsMs[client]!;
-    const expiryMs = office.expiryMs(session, ttlMs);
-    return { expiryMs, markMs: office.markMs(session, ttlMs), isAwaited: office.isAwaited(session) };
+    const expiryMs = tracker.expiryMs(session, ttlMs);
+    return {
+      expiryMs,
+      checkpointMs: tracker.checkpointMs(session, ttlMs),
+      hasPendingKeepAlive: tracker.hasPendingKeepAlive(session),
+    };
   });
-  model.dues.set(text, dues);
-  return dues;
+  model.deadlines.set(text, deadlines);
+  return deadlines;
 }
 
 function addTimer(model: Model, world: World, add: Add): void {
@@ -171,7 +182,7 @@ function addTimer(model: Model, world: World, add: Add): void {
   if (timer === undefined || timer.isProposed || timer.due > now) return;
   const next = { ...leader, timer: { ...timer, isProposed: true } };
   const entry = { command: timer.command, term };
-  model.marks.add(timer.what);
+  model.probes.add(timer.what);
   add(`${model.stores.commands[timer.command]!.label} is proposed`, () => {
     return { ...world, leader: next, pending: [...pending, entry] };
   });
@@ -182,8 +193,9 @@ function addTimerProgress(model: Model, world: World, add: Add): void {
   const { leader, now, pending, budget } = world;
   const command = leader.timer?.progress.get(now);
   if (budget.elections === 0 || command === undefined) return;
-  if (pending.some((entry) => model.stores.commands[entry.command]!.command.kind === "markTimers")) return;
-  model.marks.add("timer progress");
+  if (pending.some((entry) => model.stores.commands[entry.command]!.command.kind === "checkpointTimers"))
+    return;
+  model.probes.add("timer progress");
   add(`${model.stores.commands[command]!.label} is proposed`, () => {
     return { ...world, pending: [...pending, { command, term: leader.term }] };
   });
@@ -205,15 +217,15 @@ function settled(model: Model, world: World): World {
   for (const entry of world.pending) next = applyNext(model, next, entry);
   const { leader, now, store } = next;
   const begun = leader.since === never ? begin(model, leader, now, store) : leader;
-  return { ...next, leader: lookAtLease(model, { ...begun, isSettled: true }, store, now) };
+  return { ...next, leader: updateLeaseTimer(model, { ...begun, isSettled: true }, store, now) };
 }
 
 /** Models `SessionTracker.begin`, which reads the recorded idle times from the store. */
 function begin(model: Model, leader: Leader, now: number, store: number): Leader {
-  const accounts = leader.accounts.map((account, client) => {
-    return { ...account, silentBeforeMs: model.stores.session(store, client)?.silentMs ?? 0 };
+  const tracked = leader.tracked.map((account, client) => {
+    return { ...account, inheritedIdleMs: model.stores.session(store, client)?.idleMs ?? 0 };
   });
-  return { ...leader, since: now, accounts: accounts as unknown as Leader["accounts"] };
+  return { ...leader, since: now, tracked: tracked as unknown as Leader["tracked"] };
 }
 
 /**
@@ -228,7 +240,7 @@ function addElection(model: Model, world: World, add: Add): void {
     term,
     since: never,
     isSettled: false,
-    accounts: [newAccount, newAccount],
+    tracked: [untracked, untracked],
     keeping: [],
     timer: undefined,
   };
@@ -251,15 +263,19 @@ function addElection(model: Model, world: World, add: Add): void {
  * to.
  */
 function deposedBy(model: Model, leader: Leader, store: number): World["deposed"] {
-  const asksNobody = model.breaks("no quorum check");
+  const skipsQuorum = model.breaks("no quorum check");
   const keeping = leader.keeping.filter(({ client, stage }) => {
-    const { expiring, marking } = leader.accounts[client]!;
-    return stage === "arrived" && (asksNobody || (!expiring && marking === never));
+    const { expiring, checkpointing } = leader.tracked[client]!;
+    return stage === "arrived" && (skipsQuorum || (!expiring && checkpointing === never));
   });
-  if (keeping.length === 0 && !asksNobody) return undefined;
-  const accounts = leader.accounts.map(({ expiring, marking }) => ({ ...newAccount, expiring, marking }));
+  if (keeping.length === 0 && !skipsQuorum) return undefined;
+  const tracked = leader.tracked.map(({ expiring, checkpointing }) => ({
+    ...untracked,
+    expiring,
+    checkpointing,
+  }));
   return {
-    leader: { ...leader, accounts: accounts as unknown as Leader["accounts"], keeping, timer: undefined },
+    leader: { ...leader, tracked: tracked as unknown as Leader["tracked"], keeping, timer: undefined },
     store,
   };
 }

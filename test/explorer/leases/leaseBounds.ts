@@ -16,7 +16,7 @@ const nothing = {
 } as const;
 
 /** The first client holds the lease and may stop renewing. The second waits, and uses a grant immediately. */
-const silence: Omit<LeaseBound, "name" | "budget" | "marks"> = {
+const silence: Omit<LeaseBound, "name" | "budget" | "probes"> = {
   from: "held",
   ticks: 7,
   ttlsMs: [1_000, foreverMs],
@@ -24,7 +24,7 @@ const silence: Omit<LeaseBound, "name" | "budget" | "marks"> = {
   maxStates: 3_000_000,
 };
 /** No session expires, and each message of the second client is a separate step. */
-const handover: Omit<LeaseBound, "name" | "budget" | "marks"> = {
+const handover: Omit<LeaseBound, "name" | "budget" | "probes"> = {
   ...silence,
   ticks: 1,
   ttlsMs: [foreverMs, foreverMs],
@@ -32,7 +32,12 @@ const handover: Omit<LeaseBound, "name" | "budget" | "marks"> = {
 };
 /** A checkpoint is possible at every tick, so a TTL of three ticks keeps the number of states small. */
 const shortTerms: typeof silence = { ...silence, ticks: 4, ttlsMs: [600, foreverMs], hasShortTerms: true };
-const expired: readonly string[] = ["a checkpoint", "a logged renewal", "an expiry", "a grant that was claimed"];
+const expired: readonly string[] = [
+  "a checkpoint",
+  "a logged renewal",
+  "an expiry",
+  "a grant that was claimed",
+];
 const handedOver: readonly string[] = ["passOn", "a grant that was claimed", "a renewal outside the log"];
 
 export const quickLeaseBounds: readonly LeaseBound[] = [
@@ -40,43 +45,43 @@ export const quickLeaseBounds: readonly LeaseBound[] = [
     ...silence,
     name: "a holder that is renewed once, an election",
     budget: { ...nothing, renewals: [1, 0], elections: 1 },
-    marks: [...expired, "a renewal by a deposed leader"],
+    probes: [...expired, "a renewal by a deposed leader"],
   },
   {
     ...silence,
     name: "a holder that is renewed once, a duplicate keep-alive",
     budget: { ...nothing, renewals: [1, 0], duplicates: 1 },
-    marks: expired,
+    probes: expired,
   },
   {
     ...silence,
     name: "a break, a holder that is renewed once",
     budget: { ...nothing, renewals: [1, 0], breaks: 1 },
-    marks: [...expired, "finish"],
+    probes: [...expired, "finish"],
   },
   {
     ...handover,
     name: "a release, a claim, an unclaimed grant, a reacquire",
     budget: { ...nothing, renewals: [1, 1], releases: 1, acquires: 1 },
-    marks: [...handedOver, "a grant that was acquired"],
+    probes: [...handedOver, "a grant that was acquired"],
   },
   {
     ...shortTerms,
     name: "short terms, a holder that is renewed once, an election",
     budget: { ...nothing, renewals: [1, 0], elections: 1 },
-    marks: [...expired, "an early checkpoint"],
+    probes: [...expired, "an early checkpoint"],
   },
   {
     ...shortTerms,
     name: "short terms, two elections",
     budget: { ...nothing, elections: 2 },
-    marks: ["an early checkpoint", "an expiry"],
+    probes: ["an early checkpoint", "an expiry"],
   },
   {
     ...shortTerms,
     name: "short terms, a break, an election",
     budget: { ...nothing, breaks: 1, elections: 1 },
-    marks: ["timer progress", "finish"],
+    probes: ["timer progress", "finish"],
   },
 ];
 
@@ -85,26 +90,26 @@ export const deepLeaseBounds: readonly LeaseBound[] = [
     ...shortTerms,
     name: "short terms, a break, a holder that is renewed once, two elections",
     budget: { ...nothing, renewals: [1, 0], breaks: 1, elections: 2 },
-    marks: ["an early checkpoint", "finish"],
+    probes: ["an early checkpoint", "finish"],
   },
   {
     ...silence,
     name: "a holder that is renewed twice, an election, a duplicate keep-alive",
     ticks: 8,
     budget: { ...nothing, renewals: [2, 0], elections: 1, duplicates: 1 },
-    marks: [...expired, "a renewal by a deposed leader"],
+    probes: [...expired, "a renewal by a deposed leader"],
   },
   {
     ...silence,
     name: "a holder that is renewed once, two elections",
     budget: { ...nothing, renewals: [1, 0], elections: 2 },
-    marks: [...expired, "a renewal by a deposed leader"],
+    probes: [...expired, "a renewal by a deposed leader"],
   },
   {
     ...silence,
     name: "a break, a holder that is renewed once, an election",
     budget: { ...nothing, renewals: [1, 0], elections: 1, breaks: 1 },
-    marks: [...expired, "finish"],
+    probes: [...expired, "finish"],
   },
   {
     ...silence,
@@ -114,12 +119,12 @@ export const deepLeaseBounds: readonly LeaseBound[] = [
     ttlsMs: [1_000, 1_000],
     isSecondPrompt: false,
     budget: { ...nothing, renewals: [2, 2], acquires: 2, elections: 1 },
-    marks: ["a grant that was acquired"],
+    probes: ["a grant that was acquired"],
   },
   {
     ...handover,
     name: "a release, a claim, an unclaimed grant, a reacquire, an election",
     budget: { ...nothing, renewals: [1, 1], releases: 1, acquires: 1, elections: 1 },
-    marks: [...handedOver, "a grant that was acquired"],
+    probes: [...handedOver, "a grant that was acquired"],
   },
 ];

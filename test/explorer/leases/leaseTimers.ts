@@ -14,7 +14,7 @@ export interface LeaseTimerOptions {
   readonly recordsProgress: boolean;
 }
 
-export class LeaseTimers {
+export class TimerModel {
   readonly #subject: Subject;
   readonly #stores: Stores;
   readonly #options: LeaseTimerOptions;
@@ -27,24 +27,24 @@ export class LeaseTimers {
   }
 
   /** `lastSeenMs` has one item per session. */
-  started(store: number, office: number, now: number, heardMs: readonly number[]): Timer | undefined {
-    const key = `${store}/${office}/${now}/${heardMs.join()}`;
-    if (!this.#known.has(key)) this.#known.set(key, this.#start(store, office, now, heardMs));
+  started(store: number, leaderTerm: number, now: number, lastSeenMs: readonly number[]): Timer | undefined {
+    const key = `${store}/${leaderTerm}/${now}/${lastSeenMs.join()}`;
+    if (!this.#known.has(key)) this.#known.set(key, this.#start(store, leaderTerm, now, lastSeenMs));
     return this.#known.get(key);
   }
 
-  #start(store: number, office: number, now: number, heardMs: readonly number[]): Timer | undefined {
+  #start(store: number, leaderTerm: number, now: number, lastSeenMs: readonly number[]): Timer | undefined {
     const progress = new Map<number, number>();
     for (let tick = now; ; tick += 1) {
-      const command = this.#proposalAt(tick, store, office, now, heardMs);
+      const command = this.#proposalAt(tick, store, leaderTerm, now, lastSeenMs);
       if (command === "no timer") return undefined;
-      if (command?.kind === "markTimers" && this.#options.recordsProgress) {
+      if (command?.kind === "checkpointTimers" && this.#options.recordsProgress) {
         const { what, term, remainingMs } = command.timers[0]!;
-        const label = `${remainingMs} ms until ${what} of term ${term}, by the leader of ${office}`;
+        const label = `${remainingMs} ms until ${what} of term ${term}, by the leader of ${leaderTerm}`;
         progress.set(tick, this.#stores.command(label, command));
       } else if (command?.kind === "leasesDue") {
         const { what, term } = command.due[0]!;
-        const label = `${what} of term ${term}, by the leader of ${office}`;
+        const label = `${what} of term ${term}, by the leader of ${leaderTerm}`;
         return {
           what,
           term,
@@ -61,15 +61,15 @@ export class LeaseTimers {
   #proposalAt(
     tick: number,
     store: number,
-    office: number,
+    leaderTerm: number,
     now: number,
-    heardMs: readonly number[],
+    lastSeenMs: readonly number[],
   ): Command | "no timer" | undefined {
     const { tickMs, claimWindowMs } = this.#options;
     let nowMs = now * tickMs;
     let armed: { readonly dueMs: number; readonly fn: () => void } | undefined;
     let proposed: Uint8Array | undefined;
-    const clock = new this.#subject.server.LeaseClock(
+    const clock = new this.#subject.server.LeaseTimers(
       {
         node: {
           scheduler: new Scheduler({ nowMs: () => nowMs, defer: (fn) => fn() }, (error) => {
@@ -91,11 +91,11 @@ export class LeaseTimers {
         },
         logger: silentLogger,
         store: this.#stores.state(store),
-        heardMs: (session) => heardMs[this.#stores.sessions.indexOf(session)]!,
+        lastSeenMs: (session) => lastSeenMs[this.#stores.sessions.indexOf(session)]!,
       },
       { claimWindowMs, retryMs: 1_000_000_000 },
     );
-    clock.begin(office);
+    clock.begin(leaderTerm);
     if (armed === undefined) return "no timer";
     nowMs = tick * tickMs;
     if (armed.dueMs > nowMs) return undefined;

@@ -1,6 +1,6 @@
 import { Holder } from "./holder.ts";
-import type { Dues } from "./leaderSteps.ts";
-import { LeaseTimers } from "./leaseTimers.ts";
+import type { Deadlines } from "./leaderSteps.ts";
+import { TimerModel } from "./leaseTimers.ts";
 import { Stores } from "./stores.ts";
 import type { Subject } from "./subject.ts";
 import type { Budget } from "./world.ts";
@@ -37,7 +37,7 @@ export interface LeaseBound {
   /** Every leader follows a short term, so it records idle time and timer progress early. */
   readonly hasShortTerms?: true;
   /** Coverage points that the exploration must reach to be meaningful. */
-  readonly marks: readonly string[];
+  readonly probes: readonly string[];
   readonly maxStates: number;
 }
 
@@ -47,11 +47,11 @@ export interface Model {
   readonly tickMs: number;
   readonly ttlsMs: readonly [number, number];
   readonly stores: Stores;
-  readonly timers: LeaseTimers;
+  readonly timers: TimerModel;
   readonly holders: readonly [Holder, Holder];
-  readonly marks: Set<string>;
+  readonly probes: Set<string>;
   /** Memoized deadlines of each client, by `leaderText`. */
-  readonly dues: Map<string, readonly Dues[]>;
+  readonly deadlines: Map<string, readonly Deadlines[]>;
   breaks(rule: BrokenRule): boolean;
 }
 
@@ -72,7 +72,7 @@ export function createModel(subject: Subject, bound: LeaseBound, broken?: Broken
     tickMs,
     ttlsMs,
     stores,
-    timers: new LeaseTimers(subject, stores, {
+    timers: new TimerModel(subject, stores, {
       tickMs,
       claimWindowMs: tickMs,
       recordsProgress: bound.hasShortTerms === true,
@@ -81,8 +81,8 @@ export function createModel(subject: Subject, bound: LeaseBound, broken?: Broken
       new Holder(subject, { ttlMs: ttlsMs[0], tickMs, rate: slowest }),
       new Holder(subject, { ttlMs: ttlsMs[1], tickMs, rate: slowest }),
     ],
-    marks: new Set(),
-    dues: new Map(),
+    probes: new Set(),
+    deadlines: new Map(),
     breaks: (rule) => rule === broken,
   };
 }

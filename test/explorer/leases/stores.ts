@@ -22,9 +22,9 @@ export interface ExploredCommand {
   readonly data: Uint8Array;
 }
 
-export interface SessionFacts {
+export interface SessionInfo {
   readonly renewals: number;
-  readonly silentMs: number;
+  readonly idleMs: number;
   readonly leases: readonly SessionLease[];
 }
 
@@ -32,7 +32,7 @@ interface Known {
   readonly state: StoreState;
   readonly index: number;
   /** By client. Undefined if the session has ended. */
-  readonly sessions: readonly (SessionFacts | undefined)[];
+  readonly sessions: readonly (SessionInfo | undefined)[];
   readonly term: number;
   readonly holder: number;
 }
@@ -74,7 +74,7 @@ export class Stores {
   }
 
   /** Returns undefined if the client's session has ended. */
-  session(store: number, client: number): SessionFacts | undefined {
+  session(store: number, client: number): SessionInfo | undefined {
     return this.#at(store).sessions[client];
   }
 
@@ -131,8 +131,8 @@ export class Stores {
     const sessions = this.sessions.map((id) => {
       const found = state.sessions.get(id);
       if (found === undefined) return undefined;
-      const { renewals, silentMs } = found;
-      return { renewals, silentMs, leases: machine.leaseSetOf(state, id)?.leases ?? [] };
+      const { renewals, idleMs } = found;
+      return { renewals, idleMs, leases: machine.leaseSetOf(state, id)?.leases ?? [] };
     });
     this.#ids.set(key, this.#known.length);
     return this.#known.push({ state, index, sessions, term, holder: session }) - 1;

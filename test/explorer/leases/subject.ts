@@ -8,7 +8,7 @@ export interface Subject {
     typeof machine,
     "applyEntry" | "createStore" | "getLease" | "hashState" | "leaseSetOf" | "viewOf"
   >;
-  readonly server: Pick<typeof server, "LeaseClock" | "Office">;
+  readonly server: Pick<typeof server, "LeaseTimers" | "SessionTracker">;
   readonly client: Pick<typeof client, "HeldLease" | "allowanceMs">;
 }
 

@@ -4,7 +4,7 @@
  */
 
 /** A keep-alive that a leader has read and not answered yet. */
-export interface Keeping {
+export interface PendingKeepAlive {
   readonly client: number;
   readonly sent: number;
   readonly arrived: number;
@@ -24,13 +24,13 @@ export interface Timer {
 }
 
 /** A leader's tracking state for one client. A time of -1 means never. */
-export interface Account {
-  readonly heard: number;
+export interface TrackedSession {
+  readonly seen: number;
   /** The idle time that earlier leaders recorded. */
-  readonly silentBeforeMs: number;
+  readonly inheritedIdleMs: number;
   /** The times of the last applied checkpoint and of the checkpoint in flight. */
-  readonly marked: number;
-  readonly marking: number;
+  readonly checkpointed: number;
+  readonly checkpointing: number;
   readonly expiring: boolean;
 }
 
@@ -40,8 +40,8 @@ export interface Leader {
   readonly since: number;
   /** Whether the leader has applied its no-op. */
   readonly isSettled: boolean;
-  readonly accounts: readonly [Account, Account];
-  readonly keeping: readonly Keeping[];
+  readonly tracked: readonly [TrackedSession, TrackedSession];
+  readonly keeping: readonly PendingKeepAlive[];
   readonly timer: Timer | undefined;
 }
 
@@ -58,7 +58,7 @@ export interface Client {
   /** The sequence number of the pending acquire or claim, or 0. */
   readonly awaits: number;
   /** The response to that command, until the client reads it. */
-  readonly answered: { readonly kind: string; readonly term: number } | undefined;
+  readonly reply: { readonly kind: string; readonly term: number } | undefined;
   /** Interned commands in flight. */
   readonly outbox: readonly number[];
   /** The send time of the latest renewal that a leader confirmed, even if the response has not arrived, or -1. */
@@ -96,15 +96,15 @@ export interface World {
   readonly deposed: { readonly leader: Leader; readonly store: number } | undefined;
   readonly clients: readonly [Client, Client];
   readonly requests: readonly Flight[];
-  readonly answers: readonly Flight[];
+  readonly responses: readonly Flight[];
   readonly budget: Budget;
 }
 
 /** Returns a key that is equal for equivalent leader states. */
-export function leaderText({ term, since, isSettled, accounts, keeping, timer }: Leader): string {
+export function leaderText({ term, since, isSettled, tracked, keeping, timer }: Leader): string {
   let text = `${term},${since},${isSettled}`;
-  for (const { heard, silentBeforeMs, marked, marking, expiring } of accounts) {
-    text += `;${heard},${silentBeforeMs},${marked},${marking},${expiring}`;
+  for (const { seen, inheritedIdleMs, checkpointed, checkpointing, expiring } of tracked) {
+    text += `;${seen},${inheritedIdleMs},${checkpointed},${checkpointing},${expiring}`;
   }
   if (timer !== undefined)
     text += `;${timer.command},${timer.due},${timer.isProposed},${timer.progress.size}`;
@@ -113,10 +113,10 @@ export function leaderText({ term, since, isSettled, accounts, keeping, timer }:
 }
 
 function clientText(client: Client): string {
-  const { phase, sequence, nextSequence, term, base, awaits, answered, outbox, confirmed } = client;
-  const answer = answered === undefined ? "" : `${answered.kind}${answered.term}`;
+  const { phase, sequence, nextSequence, term, base, awaits, reply, outbox, confirmed } = client;
+  const response = reply === undefined ? "" : `${reply.kind}${reply.term}`;
   const commands = outbox.length < 2 ? outbox[0] : outbox.join();
-  return `${phase},${sequence},${nextSequence},${term},${base},${awaits}${answer},${confirmed},${commands}`;
+  return `${phase},${sequence},${nextSequence},${term},${base},${awaits}${response},${confirmed},${commands}`;
 }
 
 function flightsText(flights: readonly Flight[]): string {
@@ -134,7 +134,7 @@ export class Keys {
   readonly #ids: Map<string, string> = new Map();
 
   of(world: World): string {
-    const { now, store, storeBefore, pending, leader, deposed, clients, requests, answers, budget } = world;
+    const { now, store, storeBefore, pending, leader, deposed, clients, requests, responses, budget } = world;
     const numbers = String.fromCharCode(
       now,
       store,
@@ -143,9 +143,9 @@ export class Keys {
       ...pending.map(({ command, term }) => command * 8 + term),
     );
     const old = deposed === undefined ? "\0\0" : this.#id(leaderText(deposed.leader));
-    const people = this.#id(clientText(clients[0])) + this.#id(clientText(clients[1]));
-    const flights = this.#id(flightsText(requests)) + this.#id(flightsText(answers));
-    return this.#id(leaderText(leader)) + people + flights + this.#id(budgetText(budget)) + old + numbers;
+    const clientIds = this.#id(clientText(clients[0])) + this.#id(clientText(clients[1]));
+    const flights = this.#id(flightsText(requests)) + this.#id(flightsText(responses));
+    return this.#id(leaderText(leader)) + clientIds + flights + this.#id(budgetText(budget)) + old + numbers;
   }
 
   /** Returns a two-character id. */

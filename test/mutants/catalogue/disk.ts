@@ -3,7 +3,7 @@ import { type Mutant, type Search, unsearched } from "../mutant.ts";
 
 const log = "packages/storage/src/log";
 const logStore = "test/storage/logStore.test.ts";
-const openingRule = "test/storage/openingRule.test.ts";
+const recovery = "test/storage/openingRule.test.ts";
 
 const writeOrder = "test/storage/writeOrder.test.ts";
 
@@ -56,8 +56,8 @@ export const disk: readonly Mutant[] = [
     name: "the log store does not wait for the superblock",
     source: "the superblock must be durable before an acknowledgement",
     file: `${log}/witness.ts`,
-    find: "await slots.write(slotOf(made.record.k), encodeSlot(made.value));",
-    replace: "slots.write(slotOf(made.record.k), encodeSlot(made.value)).catch(() => {});",
+    find: "await slots.write(slotOf(encoded.record.sequence), encodeSlot(encoded.value));",
+    replace: "slots.write(slotOf(encoded.record.sequence), encodeSlot(encoded.value)).catch(() => {});",
     killedBy: writeOrder,
     search: { ...raft, durationMs: 20_000, profile: "disks", as: [...lost, "identity"] },
   },
@@ -66,24 +66,20 @@ export const disk: readonly Mutant[] = [
     name: "the hard state comes from a database that lost its last batches",
     source: "etcd#13509 and related bugs",
     file: `${log}/judgement.ts`,
-    find: 'return { kind: "open", record: witness, lostBatches: witness.k - database.k, unwitnessed: false };',
-    replace: 'return { kind: "open", record: database, lostBatches: 0, unwitnessed: false };',
-    killedBy: openingRule,
-    search: unsearched(
-      "it needs a lost vote and a second candidate in that term, which is too rare",
-    ),
+    find: 'return { kind: "open", record: superblock, lostBatches: superblock.sequence - database.sequence, isSuperblockBehind: false };',
+    replace: 'return { kind: "open", record: database, lostBatches: 0, isSuperblockBehind: false };',
+    killedBy: recovery,
+    search: unsearched("it needs a lost vote and a second candidate in that term, which is too rare"),
   },
   {
     id: "single-slot-open",
     name: "a node starts from one superblock slot although a vote may be lost",
     source: "a node must not start if its last vote is unknown",
     file: `${log}/judgement.ts`,
-    find: "if (oneBad && (database === undefined || database.k <= witness.k))",
-    replace: "if (oneBad && database === undefined && witness.k < 0)",
+    find: "if (isOneSlotCorrupt && (database === undefined || database.sequence <= superblock.sequence))",
+    replace: "if (isOneSlotCorrupt && database === undefined && superblock.sequence < 0)",
     killedBy: logStore,
-    search: unsearched(
-      "the simulator tears a slot only after its batch is durable",
-    ),
+    search: unsearched("the simulator tears a slot only after its batch is durable"),
   },
   {
     id: "no-entry-checksum",
@@ -102,7 +98,7 @@ export const disk: readonly Mutant[] = [
     file: `${log}/scan.ts`,
     find: "if (stored.previous !== previous) return",
     replace: "if (stored.previous !== previous && index < 0) return",
-    killedBy: openingRule,
+    killedBy: recovery,
     search: unsearched("the simulator's disks lose whole batches, but do not return stale values"),
   },
   {
@@ -110,7 +106,7 @@ export const disk: readonly Mutant[] = [
     name: "truncated entries stay on disk",
     source: "openraft#561",
     file: `${log}/chainedLog.ts`,
-    find: "        doomed.push(...deletions(truncateFrom, kept.index));\n",
+    find: "        obsolete.push(...deletions(truncateFrom, kept.index));\n",
     replace: "",
     killedBy: "test/storage/writeOrder.test.ts",
     search: unsearched("recovery deletes entries after the recorded end of the log"),

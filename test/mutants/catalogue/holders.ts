@@ -1,9 +1,9 @@
 /** Bugs in lease holders and their sessions. */
 import { leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../mutant.ts";
 
-const played = "test/scenarios/coordination.test.ts";
+const scenarios = "test/scenarios/coordination.test.ts";
 
-const together = "test/kv/renewals.test.ts";
+const batchRenewals = "test/kv/renewals.test.ts";
 
 const search: Search = {
   ...leaseRuns,
@@ -18,7 +18,7 @@ export const holders: readonly Mutant[] = [
     file: "packages/client/src/heldLease.ts",
     find: "if (this.#deadlineMs !== undefined && nowMs >= this.#deadlineMs) {",
     replace: "if (this.#deadlineMs !== undefined && nowMs < 0) {",
-    killedBy: played,
+    killedBy: scenarios,
     search,
   },
   {
@@ -28,7 +28,7 @@ export const holders: readonly Mutant[] = [
     file: "packages/client/src/heldLease.ts",
     find: "    const endMs = this.#deadlineMs - leadMs;\n",
     replace: "    const endMs = Number.POSITIVE_INFINITY;\n",
-    killedBy: played,
+    killedBy: scenarios,
     search,
   },
   {
@@ -38,7 +38,7 @@ export const holders: readonly Mutant[] = [
     file: "packages/client/src/heldLease.ts",
     find: "const leadMs = 20;",
     replace: "const leadMs = -20;",
-    killedBy: played,
+    killedBy: scenarios,
     search,
   },
   {
@@ -48,7 +48,7 @@ export const holders: readonly Mutant[] = [
     file: "packages/client/src/heldLease.ts",
     find: "    const nowMs = this.#clock.bootMs();\n    if (this.#loss !== undefined) throw this.#loss;",
     replace: "    const nowMs = this.#clock.nowMs();\n    if (this.#loss !== undefined) throw this.#loss;",
-    killedBy: played,
+    killedBy: scenarios,
     search,
   },
   {
@@ -76,7 +76,7 @@ export const holders: readonly Mutant[] = [
     name: "a renewal does not clear the checkpointed idle time",
     source: "etcd#2660, #13491",
     file: "packages/kv/src/machine/sessions.ts",
-    find: "    session.silentMs = 0;\n",
+    find: "    session.idleMs = 0;\n",
     replace: "",
     killedBy: "test/machine/leaseEnds.test.ts",
     search,
@@ -86,8 +86,8 @@ export const holders: readonly Mutant[] = [
     name: "an expiry that failed is not proposed again",
     source: "etcd#9935, #10686",
     file: "packages/kv/src/server/sessionClock.ts",
-    find: "      office.expiring.delete(session);\n",
-    replace: '      if (outcome === "applied") office.expiring.delete(session);\n',
+    find: "      tracker.expiring.delete(session);\n",
+    replace: '      if (outcome === "applied") tracker.expiring.delete(session);\n',
     killedBy: "test/kv/sessionClock.test.ts",
     search: unsearched("a stable leader's proposal fails only under overload"),
   },
@@ -96,9 +96,9 @@ export const holders: readonly Mutant[] = [
     name: "a batch renewal confirms a session with checkpointed idle time",
     source: "the next leader must learn of the renewal",
     file: "packages/kv/src/server/office.ts",
-    find: "return silentMs === 0 && !this.expiring.has(session)",
-    replace: "return silentMs >= 0 && !this.expiring.has(session)",
-    killedBy: together,
+    find: "return idleMs === 0 && !this.expiring.has(session)",
+    replace: "return idleMs >= 0 && !this.expiring.has(session)",
+    killedBy: batchRenewals,
     search,
   },
   {
@@ -106,9 +106,9 @@ export const holders: readonly Mutant[] = [
     name: "a batch renewal confirms a session whose expiry is in flight",
     source: "no renewal may succeed after the expiry is proposed",
     file: "packages/kv/src/server/office.ts",
-    find: "return silentMs === 0 && !this.expiring.has(session) &&",
-    replace: "return silentMs === 0 &&",
-    killedBy: together,
+    find: "return idleMs === 0 && !this.expiring.has(session) &&",
+    replace: "return idleMs === 0 &&",
+    killedBy: batchRenewals,
     search: narrowRace,
   },
   {
@@ -116,8 +116,8 @@ export const holders: readonly Mutant[] = [
     name: "a batch renewal extends sessions that the response excludes",
     source: "a response extends only the leases that it confirms",
     file: "packages/client/src/renewals.ts",
-    find: "if (apart.has(session.id)) void session.renewAlone(patience.remainingMs);",
-    replace: "if (apart.has(-session.id)) void session.renewAlone(patience.remainingMs);",
+    find: "if (excluded.has(session.id)) void session.renewIndividually(context.remainingMs);",
+    replace: "if (excluded.has(-session.id)) void session.renewIndividually(context.remainingMs);",
     killedBy: "test/client/renewals.test.ts",
     search,
   },

@@ -1,7 +1,7 @@
 import { type Mutant, unsearched } from "../mutant.ts";
 
 const machine = "packages/kv/src/machine";
-const asInMap = "test/machine/keyIndex.test.ts";
+const indexModel = "test/machine/keyIndex.test.ts";
 const byBytes = "keys compare by bytes";
 const everywhere = unsearched("all replicas make the same error, and runs use few keys");
 
@@ -13,7 +13,7 @@ export const keyIndex: readonly Mutant[] = [
     file: `${machine}/keyIndex.ts`,
     find: "    // What both have now is of neither any more.\n    this.owner = {};\n",
     replace: "",
-    killedBy: asInMap,
+    killedBy: indexModel,
     search: unsearched("a small snapshot completes before the next entry is applied"),
   },
   {
@@ -23,7 +23,7 @@ export const keyIndex: readonly Mutant[] = [
     file: `${machine}/keyLeaf.ts`,
     find: "return -1 - (beginsAsAll(leaf, slabs, key) ? low : endFor(leaf, slabs, key));",
     replace: "return -1 - (beginsAsAll(leaf, slabs, key) ? low : Math.min(low, leaf.places.length));",
-    killedBy: asInMap,
+    killedBy: indexModel,
     search: everywhere,
   },
   {
@@ -33,7 +33,7 @@ export const keyIndex: readonly Mutant[] = [
     file: `${machine}/packedKey.ts`,
     find: "const signBit = -0x8000_0000;",
     replace: "const signBit = 0;",
-    killedBy: asInMap,
+    killedBy: indexModel,
     search: everywhere,
   },
   {
@@ -43,7 +43,7 @@ export const keyIndex: readonly Mutant[] = [
     file: `${machine}/keyNodes.ts`,
     find: "if ((separators[middle] as ByteString) <= key) low = middle + 1;",
     replace: "if ((separators[middle] as ByteString) < key) low = middle + 1;",
-    killedBy: asInMap,
+    killedBy: indexModel,
     search: everywhere,
   },
   {
@@ -53,7 +53,7 @@ export const keyIndex: readonly Mutant[] = [
     file: `${machine}/keyCursor.ts`,
     find: "this.slot = step > 0 ? from : from - 1;",
     replace: "this.slot = step > 0 || found >= 0 ? from : from - 1;",
-    killedBy: asInMap,
+    killedBy: indexModel,
     search: everywhere,
   },
 ];

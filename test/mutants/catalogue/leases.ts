@@ -3,18 +3,16 @@ import { leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../
 
 const machine = "test/machine/leases.test.ts";
 const ends = "test/machine/leaseEnds.test.ts";
-const leaseClock = "test/kv/leaseClock.test.ts";
-const sessionClock = "test/kv/sessionClock.test.ts";
-const believers = "test/sim/believers.test.ts";
+const leaseTimers = "test/kv/leaseClock.test.ts";
+const sessionExpirer = "test/kv/sessionClock.test.ts";
+const mutualExclusion = "test/sim/believers.test.ts";
 const holders = "test/sim/leases.test.ts";
 
 const search: Search = {
   ...leaseRuns,
   as: ["lease exclusion", "lease deadline", "lease terms rise", "fencing"],
 };
-const costsTime = unsearched(
-  "it only delays the next grant by one TTL",
-);
+const costsTime = unsearched("it only delays the next grant by one TTL");
 
 export const leases: readonly Mutant[] = [
   {
@@ -22,7 +20,7 @@ export const leases: readonly Mutant[] = [
     name: "a grant to a waiter counts before it was claimed",
     source: "etcd#19597, #11456",
     file: "packages/kv/src/machine/leaseQueues.ts",
-    find: "claimed: first.ticket === change.index,",
+    find: "claimed: first.ticket === context.index,",
     replace: "claimed: true,",
     killedBy: machine,
     search: costsTime,
@@ -52,16 +50,15 @@ export const leases: readonly Mutant[] = [
     name: "a new grant does not get a higher term",
     source: "Chubby, §2.4",
     file: "packages/kv/src/machine/leaseQueues.ts",
-    find: "term: raisedRevision(change),",
-    replace: "term: Math.max(1, change.state.revision),",
+    find: "term: entryRevision(context),",
+    replace: "term: Math.max(1, context.state.revision),",
     killedBy: machine,
     search,
   },
   {
     id: "no-grace-period",
     name: "a restored cluster grants leases without a grace period",
-    source:
-      "the grace period covers the largest finite TTL; RFC 8881, §8.4.2.1",
+    source: "the grace period covers the largest finite TTL; RFC 8881, §8.4.2.1",
     file: "packages/kv/src/machine/leaseQueues.ts",
     find: "if (state.graceMs > 0) return false;",
     replace: "if (state.graceMs < 0) return false;",
@@ -73,7 +70,7 @@ export const leases: readonly Mutant[] = [
     name: "a waiter preempts a holder with a higher priority",
     source: "strategies are decided in the state machine",
     file: "packages/kv/src/machine/leases.ts",
-    find: "if (!grants.every((grant) => isBetter(rank, grant))) return;",
+    find: "if (!grants.every((grant) => outranks(rank, grant))) return;",
     replace: "",
     killedBy: machine,
     search: unsearched("simulated clients do not preempt"),
@@ -83,7 +80,7 @@ export const leases: readonly Mutant[] = [
     name: "a cancel that comes before its acquire is forgotten",
     source: "a cancel must store the result of its acquire",
     file: "packages/kv/src/machine/leases.ts",
-    find: "if (sequence >= ackedBelow && !answers.has(sequence))\n    keepAnswer(change.state, sender.session, sequence, cancelled);",
+    find: "if (sequence >= ackedBelow && !responses.has(sequence))\n    storeResponse(context.state, sender.session, sequence, cancelled);",
     replace: "",
     killedBy: machine,
     search: costsTime,
@@ -106,18 +103,16 @@ export const leases: readonly Mutant[] = [
     find: "return found?.renewals === renewals && effectiveTtlMs(found) < Number.POSITIVE_INFINITY;",
     replace: "return found !== undefined && renewals >= 0;",
     killedBy: ends,
-    search: unsearched(
-      "the check is redundant: a leader proposes no expiry while a renewal is in flight",
-    ),
+    search: unsearched("the check is redundant: a leader proposes no expiry while a renewal is in flight"),
   },
   {
     id: "immediate-break",
     name: "a break completes before the holder's deadline",
     source: "a break waits one TTL after the last renewal that did not report it",
     file: "packages/kv/src/server/leaseClock.ts",
-    find: "dueMs: this.#ports.heardMs(grant.session) + ttlMs };",
+    find: "dueMs: this.#ports.lastSeenMs(grant.session) + ttlMs };",
     replace: "dueMs: Math.min(nowMs, ttlMs + nowMs) };",
-    killedBy: leaseClock,
+    killedBy: leaseTimers,
     search,
   },
   {
@@ -125,9 +120,9 @@ export const leases: readonly Mutant[] = [
     name: "the renewal of a session with checkpointed idle time is not logged",
     source: "the next leader must learn of the renewal",
     file: "packages/kv/src/server/sessionClock.ts",
-    find: "} else if (!office.confirms(session, found)) {",
-    replace: "} else if (found.silentMs < 0) {",
-    killedBy: sessionClock,
+    find: "} else if (!tracker.canRenewLocally(session, found)) {",
+    replace: "} else if (found.idleMs < 0) {",
+    killedBy: sessionExpirer,
     search,
   },
   {
@@ -135,10 +130,10 @@ export const leases: readonly Mutant[] = [
     name: "idle time is lost in short terms",
     source: "leader changes must not keep a dead session alive",
     file: "packages/kv/src/server/office.ts",
-    find: "    if (this.#marksEarly(session, ttlMs)) return nextMarkMs(sinceMs, lastMs);\n",
+    find: "    if (this.#checkpointsEarly(session, ttlMs)) return nextCheckpointMs(sinceMs, lastMs);\n",
     replace: "",
     killedBy: "test/sim/leaseSessions.test.ts",
-    search: { ...search, as: ["L17 leases pass on"] },
+    search: { ...search, as: ["L17 lease failover"] },
   },
   {
     id: "lease-timers-restart",
@@ -147,7 +142,7 @@ export const leases: readonly Mutant[] = [
     file: "packages/kv/src/server/leaseClock.ts",
     find: "const isResumed = timer?.what === next.what && timer.term === term;",
     replace: "const isResumed = false;",
-    killedBy: leaseClock,
+    killedBy: leaseTimers,
     search: unsearched("random runs check lease timers only under a stable leader"),
   },
   {
@@ -155,9 +150,9 @@ export const leases: readonly Mutant[] = [
     name: "a holder counts its deadline from the response instead of the request",
     source: "redlock#296",
     file: "packages/client/src/heldLease.ts",
-    find: "const deadlineMs = sentMs + this.facts.allowanceMs;",
-    replace: "const deadlineMs = Math.max(sentMs, nowMs) + this.facts.allowanceMs;",
-    killedBy: believers,
+    find: "const deadlineMs = sentMs + this.params.allowanceMs;",
+    replace: "const deadlineMs = Math.max(sentMs, nowMs) + this.params.allowanceMs;",
+    killedBy: mutualExclusion,
     search,
   },
   {
@@ -167,7 +162,7 @@ export const leases: readonly Mutant[] = [
     file: "packages/client/src/leaseDeadline.ts",
     find: "const allowance = ttlMs * (1 - clockDrift) - marginOfTtlMs;",
     replace: "const allowance = ttlMs * (2 - clockDrift) - marginOfTtlMs;",
-    killedBy: believers,
+    killedBy: mutualExclusion,
     search,
   },
   {
@@ -177,7 +172,7 @@ export const leases: readonly Mutant[] = [
     file: "packages/client/src/heldLease.ts",
     find: '    if (lease.ending !== "none") return;\n',
     replace: "",
-    killedBy: believers,
+    killedBy: mutualExclusion,
     search,
   },
   {

@@ -5,9 +5,9 @@ const core = "packages/raft/src/core";
 const limits = "test/core/membershipLimits.test.ts";
 const transfer = "test/core/transfer.test.ts";
 const changes = "test/core/membership.test.ts";
-const ownRemoval = "packages/kv/src/server/ownRemoval.ts";
+const removalDetector = "packages/kv/src/server/ownRemoval.ts";
 const removal = "test/kv/ownRemoval.test.ts";
-const noAnswers = unsearched(
+const needsRareRejoin = unsearched(
   "it needs an immediate rejoin or two clusters at one address, which random runs do not produce",
 );
 
@@ -31,7 +31,7 @@ export const membership: readonly Mutant[] = [
     name: "a leader changes the membership before it has committed in its term",
     source: "the single-server membership bug (raft-dev, 2015)",
     file: `${core}/membership.ts`,
-    find: 'if (commitIndex < leading.noopIndex) return "notReady";',
+    find: 'if (commitIndex < leaderState.noopIndex) return "notReady";',
     replace: 'if (commitIndex < 0) return "notReady";',
     killedBy: limits,
     search: { ...run, as: ["membership"] },
@@ -80,7 +80,7 @@ export const membership: readonly Mutant[] = [
     name: "a joint configuration is never left",
     source: "etcd#12136",
     file: `${core}/membership.ts`,
-    find: "if (isJoint(configuration)) appendConfiguration(state, leading, leaveJoint(configuration));",
+    find: "if (isJoint(configuration)) appendConfiguration(state, leaderState, leaveJoint(configuration));",
     replace: "if (isJoint(configuration)) leaveJoint(configuration);",
     killedBy: changes,
     search: { ...run, as: ["L10 membership settles", "liveness"] },
@@ -93,17 +93,16 @@ export const membership: readonly Mutant[] = [
     find: "if (peer.match !== log.lastIndex || state.commitIndex !== log.lastIndex) return;",
     replace: "if (peer.match !== log.lastIndex) return;",
     killedBy: transfer,
-    search: unsearched(
-      "it only causes unknown outcomes, which clients retry safely",
-    ),
+    search: unsearched("it only causes unknown outcomes, which clients retry safely"),
   },
   {
     id: "live-voters-removed",
     name: "removing a live voter may leave no reachable quorum",
     source: "etcd's strict reconfiguration check; the simulator, seed 535 of the profile churn",
     file: `${core}/membership.ts`,
-    find: "if (!keepsVoters && !hasQuorum(next, (id) => isHeard(state, leading, id)))",
-    replace: "if (!keepsVoters && !hasQuorum(next, (id) => isHeard(state, leading, id) || id !== undefined))",
+    find: "if (!keepsVoters && !hasQuorum(next, (id) => isResponsive(state, leaderState, id)))",
+    replace:
+      "if (!keepsVoters && !hasQuorum(next, (id) => isResponsive(state, leaderState, id) || id !== undefined))",
     killedBy: "test/core/membershipLimits.test.ts",
     search: unsearched("it needs a sequence of faults that only one seed in hundreds produces"),
   },
@@ -111,31 +110,31 @@ export const membership: readonly Mutant[] = [
     id: "removal-from-own-log",
     name: "a node concludes from its own log alone that it was removed",
     source: "found in this project: a rejoined node stopped while it replayed its log",
-    file: ownRemoval,
+    file: removalDetector,
     find: "if (told.list.members.some(({ member }) => member === node.member)) return;",
     replace:
       "if (node.status().removedAt === undefined && told.list.members.some(({ member }) => member === node.member)) return;",
     killedBy: removal,
-    search: noAnswers,
+    search: needsRareRejoin,
   },
   {
     id: "removal-uncommitted",
     name: "a node acts on an uncommitted removal",
     source: "the dissertation, §4.1: a configuration is in force before it is committed",
-    file: ownRemoval,
+    file: removalDetector,
     find: "if (told.list.index > Math.max(told.commitIndex, commitIndex)) return;",
     replace: "if (told.list.index > Math.max(told.list.index, commitIndex)) return;",
     killedBy: removal,
-    search: noAnswers,
+    search: needsRareRejoin,
   },
   {
     id: "removal-other-cluster",
     name: "a node trusts the commit index of another cluster's node with a member's name",
     source: "found in this project: a new cluster at the addresses of an old one",
-    file: ownRemoval,
+    file: removalDetector,
     find: "(node) => node.clusterId === clusterId && members.some(({ id }) => id === node.id),",
     replace: "(node) => clusterId !== node.id && members.some(({ id }) => id === node.id),",
     killedBy: removal,
-    search: noAnswers,
+    search: needsRareRejoin,
   },
 ];

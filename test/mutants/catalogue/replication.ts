@@ -46,8 +46,8 @@ export const replication: readonly Mutant[] = [
     name: "an append is acknowledged before its sync",
     source: "NATS#7567, yugabyte#32875",
     file: `${core}/follower.ts`,
-    find: "const matchIndex = asIndex(Math.min(following.verified, disk.durableIndex));",
-    replace: "const matchIndex = following.verified;",
+    find: "const matchIndex = asIndex(Math.min(followerState.verified, disk.durableIndex));",
+    replace: "const matchIndex = followerState.verified;",
     killedBy: "test/scenarios/scenarios.test.ts",
     search: { ...threeNodes, as: ["persisted before sent"] },
   },
@@ -56,19 +56,17 @@ export const replication: readonly Mutant[] = [
     name: "a follower acknowledges its last index instead of its verified index",
     source: "CCF#6016",
     file: `${core}/follower.ts`,
-    find: "const matchIndex = asIndex(Math.min(following.verified, disk.durableIndex));",
+    find: "const matchIndex = asIndex(Math.min(followerState.verified, disk.durableIndex));",
     replace: "const matchIndex = disk.durableIndex;",
     killedBy: durability,
-    search: unsearched(
-      "a probe starts at the conflict and truncates it, unless appends are very small",
-    ),
+    search: unsearched("a probe starts at the conflict and truncates it, unless appends are very small"),
   },
   {
     id: "append-always-truncates",
     name: "every append truncates later entries, even committed ones",
     source: "openraft#511",
     file: `${core}/follower.ts`,
-    find: `  while (at < entries.length && isHeld(state, entries[at]!)) at += 1;
+    find: `  while (at < entries.length && hasEntry(state, entries[at]!)) at += 1;
   const first = entries[at];
   if (first === undefined) return;
   if (first.index <= log.lastIndex) {
@@ -76,7 +74,7 @@ export const replication: readonly Mutant[] = [
     replace: `  const first = entries[at];
   if (first === undefined) return;
   if (first.index <= log.lastIndex) {
-    invariant(commitIndex >= 0 || isHeld(state, first), `,
+    invariant(commitIndex >= 0 || hasEntry(state, first), `,
     killedBy: follower,
     search: { ...fiveNodes, as: cut },
   },
@@ -128,7 +126,7 @@ export const replication: readonly Mutant[] = [
     name: "an append response from an older epoch is accepted",
     source: "raft-rs#571, etcd-io/raft#349",
     file: `${core}/replication.ts`,
-    find: "  if (response.session !== peer.session) return;\n  const { result } = response;",
+    find: "  if (response.epoch !== peer.epoch) return;\n  const { result } = response;",
     replace: "  const { result } = response;",
     killedBy: "test/core/sessions.test.ts",
     search: unsearched("it needs a member that loses its log within a term"),
@@ -141,6 +139,6 @@ export const replication: readonly Mutant[] = [
     find: '  if (peer.mode === "probe") clearInflight(peer);\n',
     replace: '  if (peer.mode === "probe") return;\n',
     killedBy: "test/core/progress.test.ts",
-    search: { ...threeNodes, as: ["L2 service", "L3 convergence", "L11 quiet catch-up", "liveness"] },
+    search: { ...threeNodes, as: ["L2 service", "L3 convergence", "L11 idle catch-up", "liveness"] },
   },
 ];

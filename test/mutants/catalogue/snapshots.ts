@@ -2,7 +2,7 @@ import { type Mutant, type Search, unsearched } from "../mutant.ts";
 
 const core = "packages/raft/src/core";
 const sending = "test/core/snapshotSending.test.ts";
-const taker = "test/node/snapshotTaker.test.ts";
+const builder = "test/node/snapshotTaker.test.ts";
 const receiving = "test/core/snapshotReceiving.test.ts";
 
 const run = { kind: "seeds", layer: "core", nodes: 5, durationMs: 8_000, profile: "churn" } as const;
@@ -15,8 +15,8 @@ export const snapshots: readonly Mutant[] = [
     name: "an append is sent although its previous entry is compacted",
     source: "etcd-io/raft#31, #36",
     file: `${core}/snapshotSending.ts`,
-    find: 'return peer.mode !== "snapshot" && peer.next <= log.boundary.index;',
-    replace: 'return peer.mode !== "snapshot" && peer.next < 0 * log.boundary.index;',
+    find: 'return peer.mode !== "snapshot" && peer.next <= log.lastIncluded.index;',
+    replace: 'return peer.mode !== "snapshot" && peer.next < 0 * log.lastIncluded.index;',
     killedBy: sending,
     search: { ...run, as: stops },
   },
@@ -25,7 +25,7 @@ export const snapshots: readonly Mutant[] = [
     name: "entries are sent that were compacted during the read",
     source: "found by the simulator",
     file: `${core}/replication.ts`,
-    find: "if (needsSnapshot(state, peer)) return; // what it was read for was compacted meanwhile",
+    find: "if (needsSnapshot(state, peer)) return; // The entries were compacted during the read.",
     replace: "if (peer.next < 0) return;",
     killedBy: sending,
     search: { ...run, as: stops },
@@ -90,7 +90,7 @@ export const snapshots: readonly Mutant[] = [
     file: "packages/raft/src/node/snapshotTaker.ts",
     find: "while (disk.durableIndex < index && !this.#isCancelled) {",
     replace: "while (disk.durableIndex < 0 && !this.#isCancelled) {",
-    killedBy: taker,
+    killedBy: builder,
     search: unsearched("the log store rejects the snapshot, because it needs the entry's checksum"),
   },
   {
@@ -98,9 +98,9 @@ export const snapshots: readonly Mutant[] = [
     name: "a snapshot is written without yielding to the event loop",
     source: "a snapshot must not block the event loop",
     file: "packages/raft/src/node/snapshotTaker.ts",
-    find: "await pace.rest();\n      if (this.#isCancelled) return false;",
+    find: "await throttle.rest();\n      if (this.#isCancelled) return false;",
     replace: "if (this.#isCancelled) return false;",
-    killedBy: taker,
+    killedBy: builder,
     search: unsearched("it only causes pauses"),
   },
   {
@@ -108,7 +108,7 @@ export const snapshots: readonly Mutant[] = [
     name: "the last term of an empty log is 0",
     source: "NuRaft#668",
     file: `${core}/log.ts`,
-    find: "return log.runs.length === 0 ? log.boundary.term : log.runs[log.runs.length - 1]!.term;",
+    find: "return log.runs.length === 0 ? log.lastIncluded.term : log.runs[log.runs.length - 1]!.term;",
     replace: "return (log.runs.length === 0 ? 0 : log.runs[log.runs.length - 1]!.term) as Term;",
     killedBy: receiving,
     search: {
@@ -131,20 +131,18 @@ export const snapshots: readonly Mutant[] = [
     name: "appends are accepted during snapshot installation",
     source: "the log must not change during snapshot installation",
     file: `${core}/follower.ts`,
-    find: "if (isPending(state.snapshots.incoming)) return; // the log stands still",
+    find: "if (isPending(state.snapshots.incoming)) return;",
     replace: "if (state.commitIndex < 0) return;",
     killedBy: receiving,
-    search: unsearched(
-      "only delayed duplicate appends can arrive during a transfer",
-    ),
+    search: unsearched("only delayed duplicate appends can arrive during a transfer"),
   },
   {
     id: "campaign-during-install",
     name: "a node campaigns while it installs a snapshot",
     source: "etcd's promotable()",
     file: `${core}/roles.ts`,
-    find: "if (floor !== undefined || isPending(snapshots.incoming)) return false;",
-    replace: "if (floor !== undefined) return false;",
+    find: "if (recoveryTarget !== undefined || isPending(snapshots.incoming)) return false;",
+    replace: "if (recoveryTarget !== undefined) return false;",
     killedBy: receiving,
     search: unsearched("the node's log is too short to win"),
   },
@@ -153,8 +151,8 @@ export const snapshots: readonly Mutant[] = [
     name: "compaction removes the entries that follow a snapshot in transfer",
     source: "hashicorp/raft#697, #704",
     file: `${core}/snapshots.ts`,
-    find: "if (leading !== undefined) upTo = heldBack(leading, upTo);",
-    replace: "if (leading !== undefined) upTo = Math.max(upTo, 0);",
+    find: "if (leaderState !== undefined) upTo = limitForFollowers(leaderState, upTo);",
+    replace: "if (leaderState !== undefined) upTo = Math.max(upTo, 0);",
     killedBy: sending,
     search: unsearched("repeated snapshots are slow but safe"),
   },
@@ -163,7 +161,7 @@ export const snapshots: readonly Mutant[] = [
     name: "a snapshot response from another epoch is accepted",
     source: "scylla#29092",
     file: `${core}/snapshotSending.ts`,
-    find: "if (transfer === undefined || response.session !== peer.session) return;",
+    find: "if (transfer === undefined || response.epoch !== peer.epoch) return;",
     replace: "if (transfer === undefined) return;",
     killedBy: sending,
     search: unsearched("the offset must still match, so the only effect is an extra chunk"),

@@ -2,7 +2,7 @@
 import { leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../mutant.ts";
 
 const sessions = "test/machine/sessions.test.ts";
-const sessionClock = "test/kv/sessionClock.test.ts";
+const sessionExpirer = "test/kv/sessionClock.test.ts";
 const rollingUpgrade = "test/sim/rollingUpgrade.test.ts";
 
 const store = { kind: "seeds", layer: "store", nodes: 3, durationMs: 4_000 } as const;
@@ -16,7 +16,7 @@ export const keyValueStore: readonly Mutant[] = [
     name: "the state machine version is raised before all members support it",
     source: "etcd's cluster version",
     file: "packages/kv/src/server/machineUpgrade.ts",
-    find: "const version = Math.min(known, ...shown.map((one) => one.version ?? 0));",
+    find: "const version = Math.min(known, ...members.map((one) => one.version ?? 0));",
     replace: "const version = known;",
     killedBy: rollingUpgrade,
     search: noReleases,
@@ -66,21 +66,19 @@ export const keyValueStore: readonly Mutant[] = [
     name: "a deposed leader's expiry ends a session",
     source: "etcd#12528, #15247",
     file: "packages/kv/src/machine/sessions.ts",
-    find: "  if (term !== change.term) return nothing;\n",
-    replace: "  if (term > change.term) return nothing;\n",
+    find: "  if (term !== context.term) return nothing;\n",
+    replace: "  if (term > context.term) return nothing;\n",
     killedBy: sessions,
-    search: unsearched(
-      "an expiry is normally appended in the term that proposed it",
-    ),
+    search: unsearched("an expiry is normally appended in the term that proposed it"),
   },
   {
     id: "idle-before-leadership",
     name: "a new leader counts idle time from before its election",
     source: "etcd#2660",
     file: "packages/kv/src/server/office.ts",
-    find: "return Math.max(this.sinceMs ?? Number.POSITIVE_INFINITY, this.heardMs.get(session) ?? 0);",
-    replace: "return Math.max(0, this.heardMs.get(session) ?? 0);",
-    killedBy: sessionClock,
+    find: "return Math.max(this.sinceMs ?? Number.POSITIVE_INFINITY, this.lastSeenMs.get(session) ?? 0);",
+    replace: "return Math.max(0, this.lastSeenMs.get(session) ?? 0);",
+    killedBy: sessionExpirer,
     search: { ...leaseRuns, as: ["lease exclusion"] },
   },
   {
@@ -88,9 +86,9 @@ export const keyValueStore: readonly Mutant[] = [
     name: "a keep-alive is confirmed while the expiry is in flight",
     source: "etcd#14758",
     file: "packages/kv/src/server/sessionClock.ts",
-    find: '    else if (office.expiring.has(session)) end("notNow");\n',
+    find: '    else if (tracker.expiring.has(session)) end("notNow");\n',
     replace: "",
-    killedBy: sessionClock,
+    killedBy: sessionExpirer,
     search: narrowRace,
   },
   {
@@ -111,7 +109,7 @@ export const keyValueStore: readonly Mutant[] = [
     find: "      if (index <= commitIndex) continue;\n",
     replace:
       "      if (index <= commitIndex) continue;\n" +
-      '      if (index > 0) waiter.reject(new QuorateError("PROPOSAL_LOST", "", { retryable: true, outcome: "none" }));\n',
+      '      if (index > 0) waiter.reject(new QuorateError("PROPOSAL_DROPPED", "", { retryable: true, outcome: "none" }));\n',
     killedBy: "test/node/waiters.test.ts",
     search: { kind: "seeds", layer: "raft", nodes: 3, durationMs: 8_000, profile: "transfers", as: once },
   },

@@ -46,7 +46,7 @@ async function flipAt(file: Awaited<ReturnType<typeof open>>, position: number):
 
 /** Each slot has two copies of its record. `copies` is how many of them to corrupt. */
 async function flipSlots(directory: string, slots: readonly number[], copies: 1 | 2): Promise<void> {
-  const file = await open(join(directory, "witness"), "r+");
+  const file = await open(join(directory, "superblock"), "r+");
   try {
     for (const slot of slots) {
       for (let copy = 0; copy < copies; copy += 1) {
@@ -87,7 +87,7 @@ export const damages: readonly (readonly [title: string, damage: Damage])[] = [
   ["the first superblock slot destroyed", async ({ own }) => flipSlots(own, [0], 2)],
   ["the second superblock slot destroyed", async ({ own }) => flipSlots(own, [1], 2)],
   ["both superblock slots destroyed", async ({ own }) => flipSlots(own, [0, 1], 2)],
-  ["the superblock deleted", async ({ own }) => rm(join(own, "witness"))],
+  ["the superblock deleted", async ({ own }) => rm(join(own, "superblock"))],
   ["the directory wiped", async ({ own }) => rm(own, { recursive: true })],
   ["the directory restored from an older copy", async ({ own, older }) => replaceBy(older, own)],
   ["another node's directory in its place", async ({ own, others }) => replaceBy(others, own)],

@@ -32,39 +32,39 @@ function acknowledged(records: readonly WriteRecord[]): { record: WriteRecord; r
 }
 
 /** Returns up to ten differences between the history and one node's data. */
-export function durabilityComplaints(
+export function durabilityViolations(
   records: readonly WriteRecord[],
   found: ReadonlyMap<string, FoundPair>,
 ): string[] {
-  const complaints: string[] = [];
+  const violations: string[] = [];
   const written = new Set(records.map((record) => record.key));
   for (const { key, value, outcome } of records) {
     const pair = found.get(key);
     if (outcome.kind === "acknowledged") {
       if (pair === undefined)
-        complaints.push(`${key}: acknowledged at revision ${outcome.revision}, but missing`);
+        violations.push(`${key}: acknowledged at revision ${outcome.revision}, but missing`);
       else if (pair.modRevision !== outcome.revision) {
-        complaints.push(`${key}: acknowledged at ${outcome.revision}, read back at ${pair.modRevision}`);
+        violations.push(`${key}: acknowledged at ${outcome.revision}, read back at ${pair.modRevision}`);
       }
     } else if (outcome.outcome === "none" && pair !== undefined) {
-      complaints.push(`${key}: definitely failed (${outcome.code}), but is present`);
+      violations.push(`${key}: definitely failed (${outcome.code}), but is present`);
     }
     if (pair !== undefined && pair.value !== value)
-      complaints.push(`${key}: ${String(pair.value)}, not ${value}`);
-    if (pair !== undefined && pair.version !== 1) complaints.push(`${key}: executed ${pair.version} times`);
+      violations.push(`${key}: ${String(pair.value)}, not ${value}`);
+    if (pair !== undefined && pair.version !== 1) violations.push(`${key}: executed ${pair.version} times`);
   }
-  for (const key of found.keys()) if (!written.has(key)) complaints.push(`${key}: never written`);
-  return complaints.slice(0, 10);
+  for (const key of found.keys()) if (!written.has(key)) violations.push(`${key}: never written`);
+  return violations.slice(0, 10);
 }
 
 /** Checks that acknowledged revisions are unique and follow real-time order. */
-export function orderComplaints(records: readonly WriteRecord[]): string[] {
-  const complaints: string[] = [];
+export function orderViolations(records: readonly WriteRecord[]): string[] {
+  const violations: string[] = [];
   const byRevision = new Map<number, string>();
   for (const { record, revision } of acknowledged(records)) {
     const other = byRevision.get(revision);
     if (other !== undefined)
-      complaints.push(`${record.key} and ${other} were both given revision ${revision}`);
+      violations.push(`${record.key} and ${other} were both given revision ${revision}`);
     byRevision.set(revision, record.key);
   }
   const byCompletion = acknowledged(records).sort((a, b) => a.record.completedMs - b.record.completedMs);
@@ -78,12 +78,12 @@ export function orderComplaints(records: readonly WriteRecord[]): string[] {
       highest = Math.max(highest, earlier.revision);
     }
     if (revision <= highest) {
-      complaints.push(
+      violations.push(
         `${record.key}: revision ${revision}, but ${highest} was acknowledged before this write started`,
       );
     }
   }
-  return complaints.slice(0, 10);
+  return violations.slice(0, 10);
 }
 
 /** Returns the longest gap between acknowledged writes that overlaps [fromMs, toMs]. */

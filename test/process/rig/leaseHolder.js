@@ -14,41 +14,41 @@ function nowMs() {
   return Number(process.hrtime.bigint()) / 1e6;
 }
 
-function tell(line) {
+function report(line) {
   process.stdout.write(`${JSON.stringify(line)}\n`);
 }
 
-tell({ kind: "waiting" });
+report({ kind: "waiting" });
 const lease = await cluster.lease.acquire(name);
 lease.check();
-tell({ kind: "held", atMs: nowMs(), term: lease.term });
+report({ kind: "held", atMs: nowMs(), term: lease.term });
 let lastMs = nowMs();
 let isOver = false;
 
 /** Reads the time first, so that the lease is known to be valid at or after that time. */
-function look() {
+function check() {
   if (isOver) return;
   const readMs = nowMs();
   try {
     lease.check();
     lastMs = readMs;
-    setImmediate(look);
+    setImmediate(check);
   } catch (error) {
     isOver = true;
-    tell({ kind: "over", lastMs, reason: error.reason });
+    report({ kind: "over", lastMs, reason: error.reason });
   }
 }
-look();
+check();
 
 createInterface({ input: process.stdin }).on("line", async (line) => {
   const [command, ms] = line.split(" ");
   if (command === "block") {
     const endMs = nowMs() + Number(ms);
     while (nowMs() < endMs);
-    look();
+    check();
     return;
   }
-  tell({ kind: "releasing", atMs: nowMs() });
+  report({ kind: "releasing", atMs: nowMs() });
   await lease.release();
   await cluster.close();
   process.exit(0);

@@ -12,20 +12,20 @@ export interface LoadOptions {
   /** Default 10 s. */
   readonly requestTimeoutMs?: number;
   /** Maximum writes in flight per client. Further writes are skipped. Default: 256. */
-  readonly maxUnderWay?: number;
+  readonly maxInFlight?: number;
 }
 
 export class Load {
   readonly records: WriteRecord[] = [];
   readonly #options: Required<LoadOptions>;
-  readonly #underWay = new Set<Promise<void>>();
+  readonly #inFlight = new Set<Promise<void>>();
   readonly #timer: NodeJS.Timeout;
   readonly #startMs = performance.now();
   #sent = 0;
   #ticks = 0;
 
   constructor(options: LoadOptions) {
-    this.#options = { requestTimeoutMs: 10_000, maxUnderWay: 256, ...options };
+    this.#options = { requestTimeoutMs: 10_000, maxInFlight: 256, ...options };
     this.#timer = setInterval(() => this.#tick(), 1);
   }
 
@@ -44,18 +44,18 @@ export class Load {
   /** Stops sending and waits for the writes in flight. */
   async stop(): Promise<readonly WriteRecord[]> {
     clearInterval(this.#timer);
-    await Promise.all(this.#underWay);
+    await Promise.all(this.#inFlight);
     return this.records;
   }
 
   #tick(): void {
     const due = ((performance.now() - this.#startMs) / 1_000) * this.#options.perSecond;
     for (; this.#ticks < due; this.#ticks += 1) {
-      if (this.#underWay.size >= this.#options.maxUnderWay * this.#options.clients.length) continue;
+      if (this.#inFlight.size >= this.#options.maxInFlight * this.#options.clients.length) continue;
       const write = this.#write(this.#sent);
       this.#sent += 1;
-      this.#underWay.add(write);
-      void write.finally(() => this.#underWay.delete(write));
+      this.#inFlight.add(write);
+      void write.finally(() => this.#inFlight.delete(write));
     }
   }
 

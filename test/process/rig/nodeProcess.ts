@@ -1,7 +1,7 @@
 /** Runs `quorate node` as a child process. Nodes that are still running are killed when the test process exits. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { join } from "node:path";
-import { within, witnesses } from "./waiting.ts";
+import { diagnostics, within } from "./waiting.ts";
 
 const root = join(import.meta.dirname, "..", "..", "..");
 
@@ -27,9 +27,9 @@ export interface NodeSpec {
   readonly wrap?: (commandLine: readonly string[]) => readonly string[];
 }
 
-const living = new Set<ChildProcess>();
+const children = new Set<ChildProcess>();
 process.once("exit", () => {
-  for (const child of living) child.kill("SIGKILL");
+  for (const child of children) child.kill("SIGKILL");
 });
 
 const maxLogLines = 2_000;
@@ -78,8 +78,8 @@ export class NodeProcess {
     const peers = Object.entries(spec.peers).map(([id, address]) => `${id}=${address}`);
     const cluster = spec.join === undefined ? ["--peers", peers.join(",")] : ["--join", spec.join.join(",")];
     const options = ["--id", spec.id, "--listen", spec.listen, ...cluster];
-    const wrap = spec.wrap ?? ((words: readonly string[]) => words);
-    const [command, ...words] = wrap([
+    const wrap = spec.wrap ?? ((args: readonly string[]) => args);
+    const [command, ...args] = wrap([
       process.execPath,
       quorateCommand,
       "node",
@@ -88,7 +88,7 @@ export class NodeProcess {
       ...(spec.moreArguments ?? []),
     ]);
     this.#log = [];
-    const child = spawn(command as string, words, {
+    const child = spawn(command as string, args, {
       stdio: ["ignore", "ignore", "pipe"],
       env: { ...process.env, NODE_ENV: "", ...spec.environment },
     });
@@ -97,11 +97,11 @@ export class NodeProcess {
 
   #follow(child: ChildProcess): void {
     this.#child = child;
-    living.add(child);
+    children.add(child);
     const log = this.#log;
     let end = "";
-    const tell = (): string => `--- ${this.id}${end}\n${log.slice(-shownLogLines).join("\n")}`;
-    witnesses.add(tell);
+    const report = (): string => `--- ${this.id}${end}\n${log.slice(-shownLogLines).join("\n")}`;
+    diagnostics.add(report);
     this.#exitExpected = false;
     let rest = "";
     child.stderr?.setEncoding("utf8").on("data", (text: string) => {
@@ -112,9 +112,9 @@ export class NodeProcess {
     });
     this.#exited = new Promise((resolve) => {
       child.once("close", (code, signal) => {
-        living.delete(child);
+        children.delete(child);
         // Keep the log of an unexpected exit, so that a failing test can show the cause.
-        if (this.#exitExpected) witnesses.delete(tell);
+        if (this.#exitExpected) diagnostics.delete(report);
         else end = `, exited with code ${code}, signal ${signal}`;
         if (this.#child === child) this.#child = undefined;
         if (rest !== "") this.#log.push(rest);

@@ -15,7 +15,7 @@ import {
   type ResponseBody,
   requestsToWire,
   responsesFromWire,
-  type StoredPair,
+  type StoredKeyValue,
 } from "@quorate/client/protocol";
 import { Packr } from "msgpackr";
 import { WebSocket } from "ws";
@@ -25,11 +25,11 @@ import { within } from "./waiting.ts";
 export type NodeView = ReportedStatus;
 
 const packr = new Packr({ useRecords: false });
-const defaultAnswerMs = 2_000;
+const defaultTimeoutMs = 2_000;
 /** A page may be large, and the machine busy. */
-const pageAnswerMs = 20_000;
+const pageTimeoutMs = 20_000;
 
-export class NodeSpeaker {
+export class DirectClient {
   readonly #address: string;
   readonly #pending = new Map<number, (body: ResponseBody) => void>();
   #socket: WebSocket | undefined;
@@ -42,7 +42,7 @@ export class NodeSpeaker {
   /** Returns the node's status, or undefined if it does not respond. */
   async view(): Promise<NodeView | undefined> {
     try {
-      const body = await this.ask({ kind: "status" });
+      const body = await this.request({ kind: "status" });
       return body.kind === "status" ? body.status : undefined;
     } catch {
       return undefined;
@@ -54,11 +54,12 @@ export class NodeSpeaker {
     const found = new Map<string, FoundPair>();
     let range: KeyRange = prefixRange(prefix);
     for (;;) {
-      const body = await this.ask(
+      const body = await this.request(
         { kind: "list", range, limit: 10_000, reverse: false, keysOnly: false, consistency: "local" },
-        pageAnswerMs,
+        pageTimeoutMs,
       );
-      if (body.kind !== "listed") throw new Error(`Unexpected response from ${this.#address}: ${JSON.stringify(body)}`);
+      if (body.kind !== "listed")
+        throw new Error(`Unexpected response from ${this.#address}: ${JSON.stringify(body)}`);
       for (const pair of body.pairs) found.set(pair.key, asFound(pair));
       const last = body.pairs.at(-1);
       if (!body.more || last === undefined) return found;
@@ -72,7 +73,7 @@ export class NodeSpeaker {
   }
 
   /** Sends a write once, without a session. */
-  put(key: string, value: string, answerMs?: number): Promise<ResponseBody> {
+  put(key: string, value: string, timeoutMs?: number): Promise<ResponseBody> {
     const proposal = encodeProposal({
       origin: { kind: "anonymous" },
       command: {
@@ -83,22 +84,22 @@ export class NodeSpeaker {
         condition: { kind: "none" },
       },
     });
-    return this.ask({ kind: "execute", proposal }, answerMs);
+    return this.request({ kind: "execute", proposal }, timeoutMs);
   }
 
   /** A linearizable read. */
-  get(key: string, answerMs?: number): Promise<ResponseBody> {
-    return this.ask({ kind: "get", key, consistency: "linearizable" }, answerMs);
+  get(key: string, timeoutMs?: number): Promise<ResponseBody> {
+    return this.request({ kind: "get", key, consistency: "linearizable" }, timeoutMs);
   }
 
   /** Rejects on a timeout. */
-  async ask(body: RequestBody, answerMs: number = defaultAnswerMs): Promise<ResponseBody> {
-    const socket = await within(`a connection to ${this.#address}`, this.#connected(), answerMs);
+  async request(body: RequestBody, timeoutMs: number = defaultTimeoutMs): Promise<ResponseBody> {
+    const socket = await within(`a connection to ${this.#address}`, this.#connected(), timeoutMs);
     const id = this.#nextId++;
-    const answer = new Promise<ResponseBody>((resolve) => this.#pending.set(id, resolve));
-    socket.send(sealed(packr.pack(requestsToWire([{ id, timeoutMs: answerMs, body }]))));
+    const response = new Promise<ResponseBody>((resolve) => this.#pending.set(id, resolve));
+    socket.send(withChecksum(packr.pack(requestsToWire([{ id, timeoutMs: timeoutMs, body }]))));
     try {
-      return await within(`a response from ${this.#address}`, answer, answerMs);
+      return await within(`a response from ${this.#address}`, response, timeoutMs);
     } finally {
       this.#pending.delete(id);
     }
@@ -112,7 +113,7 @@ export class NodeSpeaker {
     const socket = new WebSocket(this.#address, {
       headers,
       perMessageDeflate: false,
-      handshakeTimeout: defaultAnswerMs,
+      handshakeTimeout: defaultTimeoutMs,
     });
     this.#socket = socket;
     socket.on("message", (data: Buffer) => {
@@ -128,13 +129,13 @@ export class NodeSpeaker {
 }
 
 /** Prepends the frame's checksum. */
-export function sealed(frame: Uint8Array): Buffer {
+export function withChecksum(frame: Uint8Array): Buffer {
   const bytes = Buffer.alloc(4 + frame.length);
   bytes.writeUInt32BE(crc32(frame), 0);
   bytes.set(frame, 4);
   return bytes;
 }
 
-function asFound(pair: StoredPair): FoundPair {
+function asFound(pair: StoredKeyValue): FoundPair {
   return { value: decodeUtf8(pair.value), modRevision: pair.modRevision, version: pair.version };
 }

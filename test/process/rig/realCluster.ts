@@ -7,7 +7,7 @@ import { LinkProxy } from "@quorate/jepsen-lite/runner/linkProxy";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import type { FoundPair } from "./history.ts";
 import { NodeProcess } from "./nodeProcess.ts";
-import { NodeSpeaker, type NodeView } from "./nodeSpeaker.ts";
+import { DirectClient, type NodeView } from "./nodeSpeaker.ts";
 import { until, within } from "./waiting.ts";
 
 export interface RealClusterOptions {
@@ -23,7 +23,7 @@ export class RealCluster implements AsyncDisposable {
   readonly nodes: readonly NodeProcess[];
   readonly directory: string;
   readonly #proxies: ReadonlyMap<string, LinkProxy>;
-  readonly #speakers: ReadonlyMap<string, NodeSpeaker>;
+  readonly #directClients: ReadonlyMap<string, DirectClient>;
   readonly #clients: Cluster[] = [];
 
   private constructor(
@@ -34,7 +34,7 @@ export class RealCluster implements AsyncDisposable {
     this.nodes = nodes;
     this.directory = directory;
     this.#proxies = proxies;
-    this.#speakers = new Map(nodes.map((node) => [node.id, new NodeSpeaker(node.spec.listen)]));
+    this.#directClients = new Map(nodes.map((node) => [node.id, new DirectClient(node.spec.listen)]));
   }
 
   /** Starts the cluster and waits until all nodes follow one leader. */
@@ -102,7 +102,7 @@ export class RealCluster implements AsyncDisposable {
 
   /** Returns a node's own status, or undefined if it does not respond. */
   async view(id: string): Promise<NodeView | undefined> {
-    return this.speaker(id).view();
+    return this.directClient(id).view();
   }
 
   async views(): Promise<readonly NodeView[]> {
@@ -170,8 +170,8 @@ export class RealCluster implements AsyncDisposable {
   #describe(id: string, view: NodeView | undefined): string {
     const node = this.node(id);
     if (view !== undefined) {
-      const { members: _, ...facts } = view;
-      return `${id}: ${JSON.stringify(facts)}`;
+      const { members: _, ...info } = view;
+      return `${id}: ${JSON.stringify(info)}`;
     }
     const state = node.isRunning ? "not responding" : "not running";
     return `${id}: ${state}; last log lines:\n${node.log.split("\n").slice(-8).join("\n")}`;
@@ -179,11 +179,11 @@ export class RealCluster implements AsyncDisposable {
 
   /** Reads all keys with `prefix` from one node's local state. */
   async readAll(id: string, prefix: string): Promise<ReadonlyMap<string, FoundPair>> {
-    return this.speaker(id).readAll(prefix);
+    return this.directClient(id).readAll(prefix);
   }
 
   async dispose(): Promise<void> {
-    for (const speaker of this.#speakers.values()) speaker.close();
+    for (const directClient of this.#directClients.values()) directClient.close();
     await Promise.allSettled(
       this.#clients.map((client) => within("a client to close", client.close(), 5_000)),
     );
@@ -197,10 +197,10 @@ export class RealCluster implements AsyncDisposable {
   }
 
   /** Returns a direct client for one node, which bypasses its proxy. */
-  speaker(id: string): NodeSpeaker {
-    const speaker = this.#speakers.get(id);
-    if (speaker === undefined) throw new Error(`There is no node ${id}`);
-    return speaker;
+  directClient(id: string): DirectClient {
+    const directClient = this.#directClients.get(id);
+    if (directClient === undefined) throw new Error(`There is no node ${id}`);
+    return directClient;
   }
 }
 
@@ -209,6 +209,9 @@ function followOneLeader(views: readonly NodeView[]): boolean {
   if (first === undefined || first.leader === "") return false;
   return views.every(
     (view) =>
-      view.standing === "born" && !view.mute && view.term === first.term && view.leader === first.leader,
+      view.lifecycle === "initialized" &&
+      !view.recovering &&
+      view.term === first.term &&
+      view.leader === first.leader,
   );
 }

@@ -27,8 +27,8 @@ export class SupervisorProcess implements AsyncDisposable {
   #isOver = false;
 
   constructor(options: readonly string[]) {
-    const words = [quorateCommand, "cluster", "--json", ...options];
-    this.#child = spawn(process.execPath, words, { stdio: ["ignore", "pipe", "pipe"], detached: true });
+    const args = [quorateCommand, "cluster", "--json", ...options];
+    this.#child = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "pipe"], detached: true });
     let rest = "";
     this.#child.stdout?.setEncoding("utf8").on("data", (text: string) => {
       const lines = (rest + text).split("\n");

@@ -1,18 +1,18 @@
 import { expect } from "vitest";
-import { durabilityComplaints, orderComplaints, type WriteRecord } from "./history.ts";
+import { durabilityViolations, orderViolations, type WriteRecord } from "./history.ts";
 import type { RealCluster } from "./realCluster.ts";
 
 /** Waits until the nodes (default: all) converge, and checks each node's data against the history. */
-export async function expectKept(
+export async function expectDurable(
   cluster: RealCluster,
   records: readonly WriteRecord[],
   prefix: string,
   ids: readonly string[] = cluster.nodes.map((node) => node.id),
 ): Promise<void> {
-  expect(orderComplaints(records)).toEqual([]);
+  expect(orderViolations(records)).toEqual([]);
   await cluster.agree(ids);
   const [first, ...others] = await Promise.all(ids.map((id) => cluster.readAll(id, prefix)));
-  expect(durabilityComplaints(records, first ?? new Map())).toEqual([]);
+  expect(durabilityViolations(records, first ?? new Map())).toEqual([]);
   // Compare as text, because printing a diff of two large maps takes minutes.
   const asText = JSON.stringify([...(first ?? [])]);
   for (const other of others)

@@ -6,7 +6,7 @@ export interface Deadline {
 }
 
 /** Sources of extra text for timeout errors, such as the last log lines of each node. */
-export const witnesses: Set<() => string> = new Set();
+export const diagnostics: Set<() => string> = new Set();
 
 /** Sleeps. Use only between polls or if the duration is part of the test. */
 export function pause(ms: number): Promise<void> {
@@ -34,17 +34,23 @@ export async function until<T>(
     }
     await pause(15);
   } while (performance.now() < endMs);
-  const said = [...witnesses].map((tell) => `\n${tell()}`).join("");
-  throw new Error(`Timed out after ${withinMs} ms waiting until ${what}; last result: ${String(last)}${said}`, {
-    cause: last,
-  });
+  const output = [...diagnostics].map((report) => `\n${report()}`).join("");
+  throw new Error(
+    `Timed out after ${withinMs} ms waiting until ${what}; last result: ${String(last)}${output}`,
+    {
+      cause: last,
+    },
+  );
 }
 
 /** Adds a timeout to `promise`. */
 export async function within<T>(what: string, promise: Promise<T>, withinMs = 20_000): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
   const late = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`Timed out after ${withinMs} ms waiting for ${what}`)), withinMs);
+    timer = setTimeout(
+      () => reject(new Error(`Timed out after ${withinMs} ms waiting for ${what}`)),
+      withinMs,
+    );
   });
   try {
     return await Promise.race([promise, late]);

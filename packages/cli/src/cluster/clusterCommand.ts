@@ -1,34 +1,34 @@
-/**
- * `quorate cluster`: a supervisor of real node processes on this machine. Checks what can be checked, starts the
- * nodes, and only then loads what shows them. Ends when no node is left.
- */
+/** `quorate cluster` supervises local node processes. The reporters load after the nodes start, to save time. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import { serverStderr, serverStdout } from "../serverOutput.ts";
 import { type ClusterOptions, clusterOptions, defaultNodeCount, nodeSpecs } from "./clusterOptions.ts";
-import { settleNodeCount } from "./clusterRecord.ts";
+import { resolveNodeCount } from "./clusterRecord.ts";
 import { expectFreePorts } from "./freePorts.ts";
 import { type NodeSpec, startNodeProcess } from "./nodeProcess.ts";
 import { Supervisor } from "./supervisor.ts";
 import type { SupervisorEvent } from "./supervisorEvents.ts";
 import { lockDataDir } from "./supervisorLock.ts";
 
-/** pnpm passes the terminal's Ctrl-C on, so that one comes twice: what follows this closely is the same. */
+/** pnpm forwards Ctrl-C, so the signal arrives twice. Signals within this interval count as one. */
 const sameSignalMs = 250;
 
-export async function runCluster(given: GivenOptions): Promise<number> {
+export async function runCluster(given: ParsedOptions): Promise<number> {
   const options = clusterOptions(given);
   const dataDir = options.dataDir ?? mkdtempSync(join(tmpdir(), "quorate-"));
   try {
-    const count = settleNodeCount(dataDir, options.nodes ?? (options.dataDir ? undefined : defaultNodeCount));
+    const count = resolveNodeCount(
+      dataDir,
+      options.nodes ?? (options.dataDir ? undefined : defaultNodeCount),
+    );
     const lock = lockDataDir(dataDir);
     try {
       const specs = nodeSpecs(count, options.basePort, dataDir, options.logLevel, options.minRevision);
       await expectFreePorts(
         specs.map((_, index) => options.basePort + index),
-        lock.wasLeftBehind,
+        lock.wasStale,
       );
       return await supervise(specs, dataDir, options);
     } finally {
@@ -86,13 +86,13 @@ async function openReporter(options: ClusterOptions): Promise<(event: Supervisor
 /** A second signal kills the nodes, except SIGHUP: a closed terminal sends that more than once. */
 function stopOnSignals(supervisor: Supervisor): void {
   let firstMs: number | undefined;
-  const asked = (signal: NodeJS.Signals): void => {
+  const onSignal = (signal: NodeJS.Signals): void => {
     const nowMs = performance.now();
     if (firstMs === undefined) {
       firstMs = nowMs;
       void supervisor.stop();
-    } else if (signal !== "SIGHUP" && nowMs - firstMs > sameSignalMs) supervisor.stopAtOnce();
+    } else if (signal !== "SIGHUP" && nowMs - firstMs > sameSignalMs) supervisor.forceStop();
   };
   const signals = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
-  for (const signal of signals) process.on(signal, asked);
+  for (const signal of signals) process.on(signal, onSignal);
 }

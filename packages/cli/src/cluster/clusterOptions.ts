@@ -1,6 +1,5 @@
-/** What `quorate cluster` was asked for, resolved once; what contradicts itself is refused. */
 import { resolve } from "node:path";
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import { chooseLogLevel } from "../node/nodeOptions.ts";
 import { integerOption, minRevisionOption, textOption } from "../optionValues.ts";
 import { UsageError } from "../usageError.ts";
@@ -9,10 +8,10 @@ import type { NodeSpec } from "./nodeProcess.ts";
 export type NodeCount = 1 | 3 | 5;
 
 export interface ClusterOptions {
-  /** Undefined: as many as the data has, else three. */
+  /** Defaults to the size of the existing cluster, or 3. */
   readonly nodes: NodeCount | undefined;
   readonly basePort: number;
-  /** Absolute; undefined for a temporary directory. */
+  /** An absolute path, or undefined for a temporary directory. */
   readonly dataDir: string | undefined;
   readonly minRevision: number | undefined;
   readonly json: boolean;
@@ -24,15 +23,13 @@ export const defaultBasePort = 7101;
 export const defaultNodeCount: NodeCount = 3;
 const defaultDataDir = "quorate-data";
 
-/** Nodes are called by letters, in the order of their ports. */
+/** Node IDs in port order. */
 export const nodeNames: readonly string[] = ["a", "b", "c", "d", "e"];
 
-export function clusterOptions(given: GivenOptions): ClusterOptions {
+export function clusterOptions(given: ParsedOptions): ClusterOptions {
   const dataDir = textOption(given, "data-dir");
   if (given.ephemeral && dataDir !== undefined) {
-    throw new UsageError(
-      `--ephemeral and --data-dir ${dataDir} contradict each other: ephemeral data has a directory of its own.`,
-    );
+    throw new UsageError("--ephemeral cannot be used with --data-dir.");
   }
   return Object.freeze({
     nodes: nodeCount(given),
@@ -45,16 +42,14 @@ export function clusterOptions(given: GivenOptions): ClusterOptions {
   });
 }
 
-function nodeCount(given: GivenOptions): NodeCount | undefined {
+function nodeCount(given: ParsedOptions): NodeCount | undefined {
   const text = textOption(given, "nodes");
   if (text === undefined) return undefined;
   if (text === "1" || text === "3" || text === "5") return Number(text) as NodeCount;
-  throw new UsageError(
-    `--nodes must be 1, 3 or 5, but is "${text}": an even number bears no more failures than the odd one below it.`,
-  );
+  throw new UsageError(`--nodes must be 1, 3 or 5, but is "${text}".`);
 }
 
-/** The nodes' command lines. */
+/** Builds the command line of each node. */
 export function nodeSpecs(
   count: NodeCount,
   basePort: number,
@@ -67,8 +62,8 @@ export function nodeSpecs(
   const peers = ids.map((id, index) => `${id}=${endpointOf(index)}`).join(",");
   return ids.map((id, index) => {
     const endpoint = endpointOf(index);
-    const words = ["--id", id, "--listen", endpoint, "--peers", peers, "--data-dir", resolve(dataDir, id)];
-    if (minRevision !== undefined) words.push("--min-revision", String(minRevision));
-    return { id, endpoint, args: ["node", ...words, "--log-level", logLevel] };
+    const flags = ["--id", id, "--listen", endpoint, "--peers", peers, "--data-dir", resolve(dataDir, id)];
+    if (minRevision !== undefined) flags.push("--min-revision", String(minRevision));
+    return { id, endpoint, args: ["node", ...flags, "--log-level", logLevel] };
   });
 }

@@ -1,6 +1,6 @@
 /**
- * `cluster.json` in a cluster's data directory: how many nodes its data has. Written before the first node starts, so
- * that a later run with another number is refused instead of founding half a cluster beside the old one.
+ * `cluster.json` records the node count before the first node starts. A later run with a different count is
+ * rejected, because it would bootstrap part of a second cluster.
  */
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -10,18 +10,21 @@ import { defaultNodeCount, type NodeCount, nodeNames } from "./clusterOptions.ts
 
 const formatVersion = 1;
 
-/** The number of nodes to run; refuses one that the data contradicts. Creates directory and record as needed. */
-export function settleNodeCount(dataDir: string, asked: NodeCount | undefined): NodeCount {
+/**
+ * Returns the node count, creating the directory and record if needed. Throws if existing data has another
+ * count.
+ */
+export function resolveNodeCount(dataDir: string, requested: NodeCount | undefined): NodeCount {
   mkdirSync(dataDir, { recursive: true });
   const recorded = readRecord(dataDir);
-  const held = recorded ?? countNodeDirectories(dataDir);
-  if (held !== undefined && asked !== undefined && asked !== held) {
+  const existing = recorded ?? countNodeDirectories(dataDir);
+  if (existing !== undefined && requested !== undefined && requested !== existing) {
     throw new UsageError(
-      `${dataDir} holds the data of ${held} ${held === 1 ? "node" : "nodes"}, but --nodes is ${asked}. ` +
-        `Run it with --nodes ${held}, or give another --data-dir.`,
+      `${dataDir} holds the data of ${existing} ${existing === 1 ? "node" : "nodes"}, but --nodes is ${requested}. ` +
+        `Run it with --nodes ${existing}, or give another --data-dir.`,
     );
   }
-  const count = held ?? asked ?? defaultNodeCount;
+  const count = existing ?? requested ?? defaultNodeCount;
   if (count !== 1 && count !== 3 && count !== 5) {
     throw new UsageError(`${dataDir} holds the data of ${count} nodes; quorate cluster runs 1, 3 or 5.`);
   }
@@ -29,7 +32,7 @@ export function settleNodeCount(dataDir: string, asked: NodeCount | undefined): 
   return count;
 }
 
-/** Undefined where there is none. */
+/** Returns undefined if the record does not exist. */
 export function readRecord(dataDir: string): number | undefined {
   const path = join(dataDir, "cluster.json");
   let content: string;
@@ -44,8 +47,8 @@ export function readRecord(dataDir: string): number | undefined {
     return Number(record.nodes);
   throw new CommandFailure(
     exitCodes.failed,
-    `${path} is not a record that this version understands. It should read ` +
-      `{"formatVersion":${formatVersion},"nodes":3}, with the number of nodes whose data is beside it.`,
+    `${path} has an unsupported format. ` +
+      `Expected {"formatVersion":${formatVersion},"nodes":N}, where N is the number of nodes.`,
   );
 }
 
@@ -58,7 +61,7 @@ function parseRecord(content: string): { formatVersion?: unknown; nodes?: unknow
   }
 }
 
-/** Data without a record, its file lost perhaps, is still not to be mixed with that of another number of nodes. */
+/** Recovers the node count if the record was lost. */
 function countNodeDirectories(dataDir: string): number | undefined {
   const count = nodeNames.filter((name) => existsSync(join(dataDir, name))).length;
   return count === 0 ? undefined : count;

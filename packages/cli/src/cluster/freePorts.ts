@@ -1,15 +1,15 @@
-/** Are the nodes' ports free? Asked before anything is started, for one clear sentence instead of one a node. */
+/** Checks ports before any node starts, so that a conflict produces one error instead of one per node. */
 import { randomInt } from "node:crypto";
 import { createServer } from "node:net";
 import { CommandFailure, exitCodes } from "../exitCodes.ts";
 
-/** Nodes of a supervisor that was killed are gone by then. */
-const leftBehindMs = 2_500;
+/** The nodes of a killed supervisor exit within this time. */
+const orphanExitMs = 2_500;
 const retryMs = 50;
 
-/** Rejects with a sentence that names the ports in use. Waits for them only after a supervisor was killed. */
-export async function expectFreePorts(ports: readonly number[], wasLeftBehind: boolean): Promise<void> {
-  const deadlineMs = performance.now() + (wasLeftBehind ? leftBehindMs : 0);
+/** Rejects if a port is in use. If the previous supervisor was killed, first waits for its nodes to exit. */
+export async function expectFreePorts(ports: readonly number[], wasStale: boolean): Promise<void> {
+  const deadlineMs = performance.now() + (wasStale ? orphanExitMs : 0);
   for (;;) {
     const taken = await takenPorts(ports);
     if (taken.length === 0) return;
@@ -23,7 +23,7 @@ async function takenPorts(ports: readonly number[]): Promise<readonly number[]> 
   return ports.filter((_, index) => !free[index]);
 }
 
-/** A port that we may not use (below 1024 perhaps) is left to its node, which says why. */
+/** Only EADDRINUSE counts. The node itself reports other errors, such as a privileged port. */
 function isFree(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const server = createServer();
@@ -36,22 +36,22 @@ function portsTaken(taken: readonly number[]): CommandFailure {
   const [what, them] = taken.length === 1 ? ["Port", "it"] : ["Ports", "them"];
   return new CommandFailure(
     exitCodes.failed,
-    `${what} ${taken.join(", ")} of 127.0.0.1 ${taken.length === 1 ? "is" : "are"} in use by another process. ` +
-      `Stop what uses ${them}, or choose other ports with --base-port.`,
+    `${what} ${taken.join(", ")} on 127.0.0.1 ${taken.length === 1 ? "is" : "are"} in use by another process. ` +
+      `Free ${them}, or choose other ports with --base-port.`,
   );
 }
 
-/** Below the range from which the system takes the ports of outgoing connections. */
+/** This range is below the system's ephemeral ports. */
 const blockFrom = 10_000;
 const blockTo = 32_000;
 const attempts = 200;
 
-/** The first of `count` consecutive free ports, found by trying. */
+/** Finds `count` consecutive free ports and returns the first. */
 export async function freePortBlock(count: number): Promise<number> {
   for (let attempt = 0; attempt < attempts; attempt += 1) {
     const first = randomInt(blockFrom, blockTo - count);
     const ports = Array.from({ length: count }, (_, index) => first + index);
     if ((await takenPorts(ports)).length === 0) return first;
   }
-  throw new CommandFailure(exitCodes.failed, `No ${count} consecutive ports of 127.0.0.1 are free.`);
+  throw new CommandFailure(exitCodes.failed, `Cannot find ${count} consecutive free ports on 127.0.0.1.`);
 }

@@ -1,4 +1,3 @@
-/** `--json`: each event as one object on one line of standard output; the nodes' own log lines on standard error. */
 import type { SupervisorEvent } from "./supervisorEvents.ts";
 
 interface Output {

@@ -1,14 +1,14 @@
-/** For people: each event that matters as a sentence, what went wrong on standard error. Pure but for its output. */
+/** Prints supervisor events as text or JSON lines. Node logs go to standard error. */
 import { existsSync } from "node:fs";
 import { join, relative } from "node:path";
 import { defaultBasePort } from "./clusterOptions.ts";
 import type { NodeView, SupervisorEvent } from "./supervisorEvents.ts";
 
 export interface ReporterOutput {
-  /** One line, or several that belong together. */
+  /** Prints one or more lines. */
   line(text: string): void;
   problem(text: string): void;
-  /** The nodes as they are now; undefined when they go. */
+  /** Updates the node table. `undefined` removes it. */
   table(nodes: readonly NodeView[] | undefined): void;
 }
 
@@ -39,7 +39,7 @@ export function lineReporter(
       case "status":
         out.table(event.nodes);
         break;
-      case "complaint":
+      case "warning":
         out.problem(`${event.id}: ${event.message}`);
         break;
       case "log":
@@ -49,17 +49,15 @@ export function lineReporter(
         reportExit(event, out);
         break;
       case "restart":
-        out.line(`${event.id} started again as process ${event.pid ?? "(none)"}, attempt ${event.attempt}`);
+        out.line(`${event.id} restarted as process ${event.pid ?? "(none)"}, attempt ${event.attempt}`);
         break;
       case "failed":
-        out.problem(`${event.id} is not started again: ${event.message}`);
-        out.problem(
-          `${event.nodesLeft} of the nodes are left. Stop and start the cluster once the cause is gone.`,
-        );
+        out.problem(`${event.id} will not be restarted: ${event.message}`);
+        out.problem(`Nodes remaining: ${event.nodesLeft}. Fix the cause, then restart the cluster.`);
         break;
       case "stopping":
         out.table(undefined);
-        out.line("Stopping the nodes in turn; Ctrl-C again stops them at once");
+        out.line("Stopping the nodes one at a time. Press Ctrl-C again to kill them.");
         break;
       case "stopped":
         out.table(undefined);
@@ -76,10 +74,10 @@ function unreachable(event: never): never {
 }
 
 function reportExit(event: Extract<SupervisorEvent, { kind: "exit" }>, out: ReporterOutput): void {
-  const how = event.signal === null ? `ended with exit code ${event.code}` : `was ended by ${event.signal}`;
-  const words = `${event.id} (process ${event.pid ?? "none"}) ${how}`;
-  if (event.code === 0) out.line(words);
-  else out.problem(event.message === null ? words : `${words}: ${readableLog(event.message)}`);
+  const how = event.signal === null ? `exited with code ${event.code}` : `was killed by ${event.signal}`;
+  const text = `${event.id} (process ${event.pid ?? "none"}) ${how}`;
+  if (event.code === 0) out.line(text);
+  else out.problem(event.message === null ? text : `${text}: ${readableLog(event.message)}`);
 }
 
 function readyLines(
@@ -98,7 +96,7 @@ function readyLines(
   ];
 }
 
-/** How the command is called from this directory. */
+/** Returns the command that runs quorate from `cwd`. */
 function commandName(cwd: string): string {
   return existsSync(join(cwd, "node_modules", ".bin", "quorate")) ? "node_modules/.bin/quorate" : "quorate";
 }
@@ -108,7 +106,7 @@ function shortPath(path: string, { cwd }: ReporterContext): string {
   return short === "" || short.startsWith("..") ? path : short;
 }
 
-/** A node's JSON log line as words; any other line as it is. */
+/** Extracts the message from a JSON log line. Returns other lines unchanged. */
 export function readableLog(line: string): string {
   if (!line.startsWith("{")) return line;
   try {

@@ -1,7 +1,3 @@
-/**
- * Where the cluster's lines go: plainly to the two outputs, or on a terminal above a table of the nodes that is drawn
- * again in place. Nothing is written while nothing changes.
- */
 import { textTable } from "../textTable.ts";
 import type { ReporterOutput } from "./lineReporter.ts";
 import type { NodeView } from "./supervisorEvents.ts";
@@ -15,7 +11,7 @@ export interface Terminal extends Output {
   readonly rows?: number;
 }
 
-/** No table: what is no terminal gets lines that stay true. */
+/** Prints lines without a table, for output that cannot be redrawn. */
 export function outWriter(out: Output, errors: Output): ReporterOutput {
   return {
     line: (text) => out.write(`${text}\n`),
@@ -27,7 +23,7 @@ export function outWriter(out: Output, errors: Output): ReporterOutput {
 export function liveTable(terminal: Terminal): ReporterOutput {
   let drawn: readonly string[] = [];
   const redraw = (above: string, table: readonly string[]): void => {
-    // Up to the table's first line, and clear from there to the end of the screen.
+    // Move to the first line of the table and clear the rest of the screen.
     const clear = drawn.length === 0 ? "" : `\u001b[${drawn.length}A\r\u001b[J`;
     terminal.write(`${clear}${above}${table.map((line) => `${line}\n`).join("")}`);
     drawn = table;
@@ -57,6 +53,6 @@ export function nodeTable(nodes: readonly NodeView[], width: number): readonly s
     show(node.pid),
     node.endpoint,
   ]);
-  // The last column stays free: a terminal that wraps there would shift every later line.
+  // Leave the last column empty, because some terminals wrap there and shift all later lines.
   return textTable(["NODE", "ROLE", "TERM", "COMMIT", "APPLIED", "LAG", "PID", "ENDPOINT"], rows, width - 1);
 }

@@ -1,6 +1,6 @@
 /**
- * A node's operating system process: started in a group of its own, so that the terminal's Ctrl-C reaches the
- * supervisor alone, and tied to it by a channel whose end the node takes as its own.
+ * Each node runs in its own process group, so Ctrl-C reaches only the supervisor. A node exits when its IPC
+ * channel closes.
  */
 import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
@@ -11,7 +11,7 @@ import { type NodeMessage, supervisedVariable } from "../node/nodeMessages.ts";
 export interface NodeSpec {
   readonly id: string;
   readonly endpoint: string;
-  /** What follows `quorate` on its command line. */
+  /** The arguments after `quorate`. */
   readonly args: readonly string[];
 }
 
@@ -22,16 +22,15 @@ export interface NodeProcess {
 
 export interface NodeProcessHandlers {
   message(message: NodeMessage): void;
-  /** A line of its standard error. */
+  /** Receives each line of standard error. */
   line(text: string): void;
-  /** Called once, last. */
+  /** Called once, after all other handlers. */
   exited(code: number | null, signal: string | null): void;
 }
 
-/** `args` are those after `quorate`. */
 export type StartNode = (args: readonly string[], handlers: NodeProcessHandlers) => NodeProcess;
 
-/** Characters of one line that are kept. */
+/** Longer lines are truncated. */
 const lineLengthMax = 16_384;
 
 const command = fileURLToPath(new URL("../../bin/quorate.js", import.meta.url));
@@ -53,7 +52,7 @@ export const startNodeProcess: StartNode = (args, handlers) => {
     handlers.line(error.message);
     if (child.pid === undefined) end(null, null);
   });
-  // "close" comes after the last line was read, "exit" may come before it.
+  // Unlike "exit", "close" is emitted after the last line has been read.
   child.on("close", end);
   child.stderr?.setEncoding("utf8");
   child.stderr?.on("data", lineReader(handlers.line));
@@ -65,7 +64,7 @@ export const startNodeProcess: StartNode = (args, handlers) => {
   };
 };
 
-/** Cuts text into lines; a line that never ends is passed on in pieces. */
+/** Splits a stream into lines. An unterminated line is emitted when it reaches the length limit. */
 export function lineReader(line: (text: string) => void): (chunk: string) => void {
   let rest = "";
   return (chunk) => {

@@ -1,4 +1,3 @@
-/** The supervisor's state: a slot for each node, whatever process fills it now; and how slots are shown. */
 import type { NodeMessage, NodeSummary } from "../node/nodeMessages.ts";
 import type { NodeProcess, NodeSpec } from "./nodeProcess.ts";
 import type { NodeView } from "./supervisorEvents.ts";
@@ -6,18 +5,18 @@ import type { NodeView } from "./supervisorEvents.ts";
 export interface Slot {
   readonly spec: NodeSpec;
   phase: "running" | "restarting" | "stopped" | "failed";
-  /** Undefined while no process is there. */
+  /** Undefined while the node is not running. */
   process: NodeProcess | undefined;
-  /** A linearizable read went through this process. */
+  /** Whether this process has served a linearizable read. */
   isReady: boolean;
   summary: NodeSummary | undefined;
   failure: Extract<NodeMessage, { kind: "failed" }> | undefined;
-  /** Its last line of standard error. */
-  lastWords: string | undefined;
+  /** The last line of standard error. */
+  lastLogLine: string | undefined;
   startedMs: number;
-  /** Starts since it last ran for long. */
+  /** The number of restarts since the backoff was reset. */
   attempt: number;
-  /** Of a node that is not started again. */
+  /** Set if the node will not be restarted. */
   exitCode: number | undefined;
   cancelRestart: () => void;
 }

@@ -1,7 +1,6 @@
 /**
- * Keeps a cluster's node processes: starts them, starts again what crashed, stops them in turn. Everything outside
- * (processes, time, who is told) comes in through its parameters. Must never start a node again that a storage fault
- * stopped, and never leave one behind.
+ * Starts, restarts and stops the node processes of a local cluster. It must never restart a node after a
+ * storage fault, or leave a node running.
  */
 import type { Clock } from "@quorate/raft";
 import { exitCodes } from "../exitCodes.ts";
@@ -11,15 +10,15 @@ import { restartDelayMs, stableAfterMs } from "./restartDelay.ts";
 import { nodeViews, type Slot } from "./slots.ts";
 import type { SupervisorEvent } from "./supervisorEvents.ts";
 
-/** A node that is asked to stop may take this long before the next one's turn. */
+/** How long to wait for one node to stop before stopping the next. */
 const turnMs = 1_000;
-/** After this long, all that are left are killed. */
+/** Nodes that still run after this time are killed. */
 const stopDeadlineMs = 3_000;
 /** How long to wait for a killed node. A process that is blocked in the kernel may never exit. */
 const killTimeoutMs = 2_000;
-/** Reports of the nodes within this time make one status event. */
+/** Node reports within this interval are combined into one status event. */
 const gatherMs = 100;
-/** A majority that serves is called ready this long after it could be, even if another node is not. */
+/** How long to wait for the remaining nodes after a majority is ready. */
 const readyGraceMs = 2_000;
 
 export interface SupervisorOptions {
@@ -51,7 +50,7 @@ export class Supervisor {
     });
   }
 
-  /** Starts every node. Nothing is reported before the first turn of the event loop is over. */
+  /** Starts every node. No event is reported synchronously. */
   start(): void {
     for (const slot of this.#slots) this.#startNode(slot);
     queueMicrotask(() => {
@@ -60,7 +59,7 @@ export class Supervisor {
     });
   }
 
-  /** Asks the nodes to stop, followers first, so that the others keep their leader as long as they can use one. */
+  /** Stops the nodes. The leader stops last, to avoid an election. */
   async stop(): Promise<void> {
     if (this.#stopping) return;
     this.#stopping = true;
@@ -83,8 +82,8 @@ export class Supervisor {
     this.#finish(hasStopped ? exitCodes.done : exitCodes.failed);
   }
 
-  /** Kills every node; acknowledged data survives that. */
-  stopAtOnce(): void {
+  /** Kills every node. Acknowledged data is not lost. */
+  forceStop(): void {
     void this.stop();
     this.#killAll();
   }
@@ -113,12 +112,12 @@ export class Supervisor {
     slot.phase = "running";
     slot.isReady = false;
     slot.summary = undefined;
-    slot.lastWords = undefined;
+    slot.lastLogLine = undefined;
     slot.startedMs = this.#options.clock.nowMs();
     slot.process = this.#options.startNode(slot.spec.args, {
       message: (message) => this.#received(slot, message),
       line: (line) => {
-        slot.lastWords = line;
+        slot.lastLogLine = line;
         this.#options.report({ kind: "log", id: slot.spec.id, line });
       },
       exited: (code, signal) => this.#exited(slot, code, signal),
@@ -128,7 +127,7 @@ export class Supervisor {
   #received(slot: Slot, message: NodeMessage): void {
     switch (message.kind) {
       case "status":
-        this.#reportComplaints(slot, message.summary);
+        this.#reportWarnings(slot, message.summary);
         slot.summary = message.summary;
         this.#reportLeader(message.summary);
         break;
@@ -139,17 +138,17 @@ export class Supervisor {
         slot.failure = message;
         break;
       default:
-        // A node of this very version speaks; another message is none of ours.
+        // The node runs the same version, so an unknown message did not come from Quorate.
         return;
     }
     this.#scheduleStatus();
     this.#considerReady();
   }
 
-  #reportComplaints(slot: Slot, summary: NodeSummary): void {
-    const known = slot.summary?.complaints ?? [];
-    for (const message of summary.complaints) {
-      if (!known.includes(message)) this.#options.report({ kind: "complaint", id: slot.spec.id, message });
+  #reportWarnings(slot: Slot, summary: NodeSummary): void {
+    const known = slot.summary?.warnings ?? [];
+    for (const message of summary.warnings) {
+      if (!known.includes(message)) this.#options.report({ kind: "warning", id: slot.spec.id, message });
     }
   }
 
@@ -197,7 +196,7 @@ export class Supervisor {
 
   #exited(slot: Slot, code: number | null, signal: string | null): void {
     const pid = slot.process?.pid ?? null;
-    const message = slot.failure?.message ?? slot.lastWords ?? null;
+    const message = slot.failure?.message ?? slot.lastLogLine ?? null;
     slot.process = undefined;
     slot.isReady = false;
     slot.phase = "stopped";
@@ -210,9 +209,9 @@ export class Supervisor {
     for (const wake of waiters) wake();
   }
 
-  /** Starts a crashed node again, later each time; what would only fail again is left. */
+  /** Restarts a crashed node with backoff, unless the failure is permanent. */
   #replace(slot: Slot, code: number | null): void {
-    if (isHopeless(code, slot.failure?.code)) {
+    if (isPermanentFailure(code, slot.failure?.code)) {
       this.#giveUp(slot, code);
       return;
     }
@@ -229,7 +228,7 @@ export class Supervisor {
   #giveUp(slot: Slot, code: number | null): void {
     slot.phase = "failed";
     slot.exitCode = code ?? exitCodes.failed;
-    const message = slot.failure?.message ?? slot.lastWords ?? `It ended with exit code ${code}.`;
+    const message = slot.failure?.message ?? slot.lastLogLine ?? `The process exited with code ${code}.`;
     const left = this.#slots.filter(({ phase }) => phase !== "failed");
     this.#options.report({ kind: "failed", id: slot.spec.id, message, nodesLeft: left.length });
     if (left.length > 0) {
@@ -243,8 +242,8 @@ export class Supervisor {
   }
 }
 
-/** Another start would end the same way: what is wrong must be seen to first. */
-function isHopeless(exitCode: number | null, errorCode: string | undefined): boolean {
+/** Returns true if a restart would fail in the same way. */
+function isPermanentFailure(exitCode: number | null, errorCode: string | undefined): boolean {
   if (exitCode === exitCodes.storageFault || exitCode === exitCodes.usage) return true;
   return errorCode === "WRONG_DIRECTORY" || errorCode === "REMOVED";
 }
@@ -257,7 +256,7 @@ function newSlot(spec: NodeSpec): Slot {
     isReady: false,
     summary: undefined,
     failure: undefined,
-    lastWords: undefined,
+    lastLogLine: undefined,
     startedMs: 0,
     attempt: 0,
     exitCode: undefined,

@@ -1,6 +1,6 @@
 /**
- * What happens to a cluster that a supervisor runs, as data. `--json` prints each as one line, `kind` as "event"; the
- * other reporters make sentences of them. A field once printed keeps its meaning.
+ * Supervisor events. `--json` prints them with `kind` renamed to `event`, so their fields are a public
+ * interface.
  */
 import type { NodeRole } from "../node/nodeMessages.ts";
 
@@ -10,13 +10,13 @@ export interface StartedNode {
   readonly endpoint: string;
 }
 
-/** A node as the supervisor sees it: its own last report, or what became of its process. */
+/** A node's latest report, or the state of its process. */
 export interface NodeView extends StartedNode {
   readonly role: NodeRole | "starting" | "restarting" | "stopped" | "failed";
   readonly term: number | null;
   readonly commitIndex: number | null;
   readonly appliedIndex: number | null;
-  /** Committed entries that it has not applied yet, by the highest commit index reported. */
+  /** The highest commit index of any node, minus this node's applied index. */
   readonly lag: number | null;
 }
 
@@ -33,8 +33,8 @@ export type SupervisorEvent =
     }
   | { readonly kind: "leader"; readonly id: string; readonly term: number }
   | { readonly kind: "status"; readonly nodes: readonly NodeView[] }
-  /** What keeps a running node from taking part. */
-  | { readonly kind: "complaint"; readonly id: string; readonly message: string }
+  /** A problem that prevents a running node from participating. */
+  | { readonly kind: "warning"; readonly id: string; readonly message: string }
   | { readonly kind: "log"; readonly id: string; readonly line: string }
   | {
       readonly kind: "exit";
@@ -42,11 +42,11 @@ export type SupervisorEvent =
       readonly pid: number | null;
       readonly code: number | null;
       readonly signal: string | null;
-      /** The node's last words, if it had any. */
+      /** The node's failure message or last log line. */
       readonly message: string | null;
     }
   | { readonly kind: "restart"; readonly id: string; readonly pid: number | null; readonly attempt: number }
-  /** The node is not started again: it would only fail again. */
+  /** The failure is permanent, so the node will not be restarted. */
   | { readonly kind: "failed"; readonly id: string; readonly message: string; readonly nodesLeft: number }
   | { readonly kind: "stopping" }
   | { readonly kind: "stopped" };

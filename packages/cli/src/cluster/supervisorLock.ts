@@ -1,21 +1,20 @@
 /**
- * `supervisor.lock` in a cluster's data directory: one supervisor at a time. Names the process that holds it, so that
- * the lock of one that was killed is told from that of a living one. The nodes' own locks guard the data; this one is
- * for a clear sentence before anything is started.
+ * `supervisor.lock` allows one supervisor per data directory. It identifies the owner's process, so a stale
+ * lock can be detected. Its purpose is an early, clear error: the nodes' own locks protect the data.
  */
 import { constants, copyFileSync, linkSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { CommandFailure, exitCodes } from "../exitCodes.ts";
 
 export interface SupervisorLock {
-  /** The last supervisor did not end by itself: its nodes may still be on their way out. */
-  readonly wasLeftBehind: boolean;
+  /** The previous supervisor did not exit cleanly, so its nodes may still be shutting down. */
+  readonly wasStale: boolean;
   release(): void;
 }
 
 interface Holder {
   readonly pid: number;
-  /** Tells a process from a later one with the same number; null where the system does not say. */
+  /** Detects PID reuse. Null if the system does not report start times. */
   readonly startedAt: string | null;
 }
 
@@ -25,8 +24,8 @@ export function lockDataDir(dataDir: string): SupervisorLock {
   const own: Holder = { pid: process.pid, startedAt: startOf(process.pid) };
   writeFileSync(draft, JSON.stringify(own));
   try {
-    for (let wasLeftBehind = false; ; wasLeftBehind = true) {
-      if (linked(draft, path)) return { wasLeftBehind, release: () => rmSync(path, { force: true }) };
+    for (let wasStale = false; ; wasStale = true) {
+      if (tryLink(draft, path)) return { wasStale, release: () => rmSync(path, { force: true }) };
       const holder = readHolder(path);
       if (holder !== undefined && isAlive(holder)) throw inUse(dataDir, holder.pid);
       removeStale(path, holder);
@@ -36,8 +35,8 @@ export function lockDataDir(dataDir: string): SupervisorLock {
   }
 }
 
-/** A link appears with its content, and only if nothing has the name. */
-function linked(draft: string, path: string): boolean {
+/** Creates the lock and its content atomically. Returns false if the lock exists. */
+function tryLink(draft: string, path: string): boolean {
   try {
     linkOrCopy(draft, path);
     return true;
@@ -57,7 +56,7 @@ function linkOrCopy(from: string, to: string): void {
   }
 }
 
-/** Of several that find a stale lock, one removes it; the others must not remove that one's new lock. */
+/** Several processes may find the same stale lock. None of them may remove the new lock of another. */
 function removeStale(path: string, stale: Holder | undefined): void {
   const aside = `${path}.stale.${process.pid}`;
   try {
@@ -67,7 +66,7 @@ function removeStale(path: string, stale: Holder | undefined): void {
     throw error;
   }
   const moved = readHolder(aside);
-  if (moved?.pid !== stale?.pid && moved !== undefined && isAlive(moved)) linked(aside, path);
+  if (moved?.pid !== stale?.pid && moved !== undefined && isAlive(moved)) tryLink(aside, path);
   rmSync(aside, { force: true });
 }
 
@@ -80,7 +79,7 @@ function readHolder(path: string): Holder | undefined {
       startedAt: typeof value.startedAt === "string" ? value.startedAt : null,
     };
   } catch {
-    // Gone meanwhile, or no lock of ours: nobody living is known to hold it.
+    // A missing or malformed lock has no known owner.
     return undefined;
   }
 }
@@ -94,11 +93,12 @@ function isAlive({ pid, startedAt }: Holder): boolean {
   return startedAt === null || startOf(pid) === startedAt;
 }
 
-/** When a process started, in the kernel's ticks; null where unknown, and for one that only waits to be reaped. */
+/** Returns the start time of a process in clock ticks, or null if it is unknown or the process is a zombie. */
 function startOf(pid: number): string | null {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
-    // The name, in parentheses, may hold anything; the state follows it, the start is 19 fields later.
+    // The name in parentheses can contain any character. The state follows it, and the start time is 19
+    // fields later.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     return fields[0] === "Z" ? null : (fields[19] ?? null);
   } catch {
@@ -109,6 +109,6 @@ function startOf(pid: number): string | null {
 function inUse(dataDir: string, pid: number): CommandFailure {
   return new CommandFailure(
     exitCodes.failed,
-    `Another quorate cluster (process ${pid}) runs on ${dataDir}. Stop it first, or give this one another --data-dir.`,
+    `Another quorate cluster (process ${pid}) is using ${dataDir}. Stop it, or use a different --data-dir.`,
   );
 }

@@ -1,9 +1,9 @@
 /**
- * The one-shot commands' way to a cluster: their common options, a connection without a session, and its end. Without
- * a session a write that got no answer is not sent again blindly; the command then says that its outcome is unknown.
+ * Connects client commands to a cluster. By default there is no session, so a write that gets no response is
+ * not retried and its outcome is reported as unknown.
  */
 import type { Cluster } from "@quorate/client";
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import { durationOption, parseEndpoints, readOptionFile, readSecret, textOption } from "../optionValues.ts";
 
 /** The endpoints of `quorate cluster` with its default ports and number of nodes. */
@@ -13,12 +13,12 @@ export interface ConnectionOptions {
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
   readonly secret: string | undefined;
-  /** PEM. */
+  /** CA certificates in PEM format. */
   readonly ca: string | undefined;
 }
 
 export function connectionOptions(
-  options: GivenOptions,
+  options: ParsedOptions,
   environment: NodeJS.ProcessEnv = process.env,
 ): ConnectionOptions {
   const caFile = textOption(options, "tls-ca");
@@ -44,7 +44,7 @@ function chooseEndpoints(
   return localEndpoints;
 }
 
-/** Runs `use` with a connection and ends it, whatever happens. Leases need a session. */
+/** Calls `use` with a connection and always closes it afterwards. Leases require a session. */
 export async function withCluster<Result>(
   options: ConnectionOptions,
   use: (cluster: Cluster) => Promise<Result>,

@@ -1,18 +1,17 @@
-/** `quorate get KEY`: the value's bytes, exactly; with --json also its revisions. */
 import { isUtf8 } from "node:buffer";
 import type { KeyValue } from "@quorate/client";
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import { CommandFailure, exitCodes } from "../exitCodes.ts";
 import { integerOption } from "../optionValues.ts";
 import { connectionOptions, withCluster } from "./clusterConnection.ts";
 
-export async function runGet(positionals: readonly string[], options: GivenOptions): Promise<number> {
+export async function runGet(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [key = ""] = positionals;
   const pair = await withCluster(connectionOptions(options), (cluster) =>
     cluster.kv.get(key, revisionOption(options)),
   );
   if (pair === undefined)
-    throw new CommandFailure(exitCodes.notFound, `There is no key ${JSON.stringify(key)}.`, "KEY_NOT_FOUND");
+    throw new CommandFailure(exitCodes.notFound, `Key ${JSON.stringify(key)} not found.`, "KEY_NOT_FOUND");
   if (options.json) {
     process.stdout.write(`${JSON.stringify(pairAsJson(pair))}\n`);
   } else {
@@ -22,13 +21,12 @@ export async function runGet(positionals: readonly string[], options: GivenOptio
   return exitCodes.done;
 }
 
-/** The revision that is to be read, as an option of the read. */
-export function revisionOption(options: GivenOptions): { readonly revision?: number } {
+export function revisionOption(options: ParsedOptions): { readonly revision?: number } {
   const revision = integerOption(options, "revision", { from: 1, to: Number.MAX_SAFE_INTEGER });
   return revision === undefined ? {} : { revision };
 }
 
-/** Bytes are written in base64; `format` tells. */
+/** The value is base64-encoded if `format` is "bytes". */
 export function pairAsJson(pair: KeyValue): object {
   const { format, createRevision, modRevision, version } = pair;
   const value = format === "bytes" ? Buffer.from(pair.bytes).toString("base64") : pair.value;

@@ -1,12 +1,11 @@
-/** `quorate list [PREFIX]`: one page, in byte order of the keys. */
 import type { KeyValue, Page } from "@quorate/client";
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import { exitCodes } from "../exitCodes.ts";
 import { integerOption, textOption } from "../optionValues.ts";
 import { connectionOptions, withCluster } from "./clusterConnection.ts";
 import { keyAsJson, pairAsJson, revisionOption } from "./getCommand.ts";
 
-export async function runList(positionals: readonly string[], options: GivenOptions): Promise<number> {
+export async function runList(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [prefix = ""] = positionals;
   const keysOnly = options["keys-only"] === true;
   const limit = integerOption(options, "limit", { from: 1, to: 10_000 });
@@ -41,20 +40,20 @@ function printLines(page: Page, keysOnly: boolean): void {
   const lines = page.entries.map((pair) => `${pairAsLine(pair, keysOnly)}\n`);
   process.stdout.write(lines.join(""));
   if (page.cursor === undefined) return;
-  process.stderr.write(`quorate: there are more; for the next page add --cursor ${page.cursor}\n`);
+  process.stderr.write(`quorate: More keys exist. For the next page, add --cursor ${page.cursor}\n`);
 }
 
-/** Key, tab, value on one line, whatever is in them. */
+/** Formats the key and value as one tab-separated line, with control characters escaped. */
 export function pairAsLine(pair: KeyValue, keysOnly: boolean): string {
-  const key = onOneLine(pair.key);
+  const key = escapeControls(pair.key);
   if (keysOnly) return key;
   const text = pair.format === "bytes" ? Buffer.from(pair.bytes).toString("latin1") : undefined;
-  if (text !== undefined) return `${key}\t${onOneLine(text)}`;
-  return `${key}\t${onOneLine(Buffer.from(pair.bytes).toString("utf8"))}`;
+  if (text !== undefined) return `${key}\t${escapeControls(text)}`;
+  return `${key}\t${escapeControls(Buffer.from(pair.bytes).toString("utf8"))}`;
 }
 
-export function onOneLine(text: string): string {
-  // biome-ignore lint/suspicious/noControlCharactersInRegex: it is these that would spoil the line
+export function escapeControls(text: string): string {
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters must be escaped
   return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (char) => {
     const json = JSON.stringify(char).slice(1, -1);
     return json === char ? `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}` : json;

@@ -1,9 +1,5 @@
-/**
- * `quorate member ACTION`: who belongs to the cluster, and changes of that. Every action prints the members as they
- * then are.
- */
 import type { Cluster, ClusterMember, MemberChangeOptions, MemberList } from "@quorate/client";
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import { exitCodes } from "../exitCodes.ts";
 import { checkAddress, textOption } from "../optionValues.ts";
 import { textTable } from "../textTable.ts";
@@ -12,7 +8,7 @@ import { connectionOptions, withCluster } from "./clusterConnection.ts";
 
 type Action = (cluster: Cluster) => Promise<MemberList>;
 
-export async function runMember(positionals: readonly string[], given: GivenOptions): Promise<number> {
+export async function runMember(positionals: readonly string[], given: ParsedOptions): Promise<number> {
   const action = actionOf(positionals, given);
   const list = await withCluster(connectionOptions(given), action);
   if (given.json) process.stdout.write(`${JSON.stringify(list)}\n`);
@@ -20,7 +16,7 @@ export async function runMember(positionals: readonly string[], given: GivenOpti
   return exitCodes.done;
 }
 
-function actionOf(positionals: readonly string[], given: GivenOptions): Action {
+function actionOf(positionals: readonly string[], given: ParsedOptions): Action {
   const [name, id = "", endpoint = ""] = positionals;
   const options = changeOptions(given);
   if (name === "list") return (cluster) => cluster.members.list();
@@ -30,11 +26,11 @@ function actionOf(positionals: readonly string[], given: GivenOptions): Action {
   return (cluster) => cluster.members.move(id, address, options);
 }
 
-function changeOptions(given: GivenOptions): MemberChangeOptions {
+function changeOptions(given: ParsedOptions): MemberChangeOptions {
   const text = textOption(given, "if-index");
   if (text === undefined) return {};
   if (!/^\d{1,15}$/.test(text)) {
-    throw new UsageError(`--if-index is "${text}"; it is the number that member list shows.`);
+    throw new UsageError(`--if-index must be the index shown by quorate member list, but is "${text}".`);
   }
   return { ifIndex: Number(text) };
 }
@@ -42,20 +38,20 @@ function changeOptions(given: GivenOptions): MemberChangeOptions {
 export function memberLines({ clusterId, index, members }: MemberList): readonly string[] {
   const rows = members.map((member) => [
     member.id,
-    roleWords(member, members),
+    formatRole(member, members),
     member.endpoint,
     member.member,
   ]);
   return [
-    `cluster ${clusterId}, membership of index ${index}`,
+    `cluster ${clusterId}, membership index ${index}`,
     "",
     ...textTable(["ID", "ROLE", "ENDPOINT", "MEMBER"], rows),
   ];
 }
 
-function roleWords(member: ClusterMember, members: readonly ClusterMember[]): string {
+function formatRole(member: ClusterMember, members: readonly ClusterMember[]): string {
   if (member.leaving) return "voter, leaving";
   if (!member.promotes) return member.role;
   const replaced = members.find((other) => other.member === member.replaces);
-  return replaced === undefined ? "learner, to be a voter" : `learner, to replace ${replaced.id}`;
+  return replaced === undefined ? "learner, awaiting promotion" : `learner, replacing ${replaced.id}`;
 }

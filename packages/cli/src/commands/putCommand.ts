@@ -1,16 +1,15 @@
-/** `quorate put KEY VALUE|-`. Text stays text; what is not UTF-8 is stored as bytes. */
 import type { Value, WriteOptions } from "@quorate/client";
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import { exitCodes } from "../exitCodes.ts";
 import { integerOption } from "../optionValues.ts";
 import { UsageError } from "../usageError.ts";
 import { connectionOptions, withCluster } from "./clusterConnection.ts";
 import { readStandardInput } from "./standardInput.ts";
 
-/** The store's bound of a value; more need not be read. */
+/** The store's maximum value size. */
 const valueBytesMax = 1024 * 1024;
 
-export async function runPut(positionals: readonly string[], options: GivenOptions): Promise<number> {
+export async function runPut(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [key = "", given = ""] = positionals;
   const connection = connectionOptions(options);
   const condition = writeCondition(options);
@@ -20,18 +19,16 @@ export async function runPut(positionals: readonly string[], options: GivenOptio
   return exitCodes.done;
 }
 
-export function writeCondition(options: GivenOptions): WriteOptions {
+export function writeCondition(options: ParsedOptions): WriteOptions {
   const ifRevision = integerOption(options, "if-revision", { from: 1, to: Number.MAX_SAFE_INTEGER });
   if (options["if-absent"] && ifRevision !== undefined) {
-    throw new UsageError(
-      `--if-absent and --if-revision ${ifRevision} contradict each other: a key that does not exist has no revision.`,
-    );
+    throw new UsageError("--if-absent cannot be used with --if-revision.");
   }
   if (options["if-absent"]) return { ifAbsent: true };
   return ifRevision === undefined ? {} : { ifRevision };
 }
 
-/** Text where the bytes are UTF-8, a byte order mark included; else the bytes. */
+/** Decodes valid UTF-8 as text, keeping any byte order mark. Returns other input as bytes. */
 export function valueFrom(bytes: Uint8Array): Value {
   try {
     return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);

@@ -1,39 +1,35 @@
-/**
- * `quorate recover DIR`: the way back from a lost majority. It says what may be lost, and does nothing until it is told
- * the node's name.
- */
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import { exitCodes } from "../exitCodes.ts";
 import { checkAddress, minRevisionOption, textOption } from "../optionValues.ts";
 import { UsageError } from "../usageError.ts";
 import { requireOneNode } from "./doctorCommand.ts";
 
-export async function runRecover(positionals: readonly string[], given: GivenOptions): Promise<number> {
+export async function runRecover(positionals: readonly string[], given: ParsedOptions): Promise<number> {
   const [directory = ""] = positionals;
   requireOneNode(directory);
   const listen = textOption(given, "listen");
   const address = listen === undefined ? undefined : checkAddress(listen, "--listen");
-  const { lossSentences, newClusterSentences, readDirectoryStore, recoverDirectory } = await import(
+  const { formatRecoveryRisks, formatNewCluster, readDirectoryStore, recoverDirectory } = await import(
     "@quorate/kv/recovery"
   );
   const found = await readDirectoryStore(directory);
   const { nodeId } = found.identity;
   const confirmed = textOption(given, "confirm");
   if (confirmed !== nodeId) {
-    const given = confirmed === undefined ? "" : ` (it is not "${confirmed}")`;
+    const given = confirmed === undefined ? "" : `, not "${confirmed}"`;
     throw new UsageError(
       [
-        `${directory} holds the data of node ${nodeId}${given}. Nothing was done.`,
-        ...lossSentences(found),
-        "Use it only where a majority of the members is gone for good. To make this node the only member of a new " +
-          `cluster all the same: quorate recover ${directory} --confirm ${nodeId}`,
+        `${directory} holds the data of node ${nodeId}${given}. Nothing was changed.`,
+        ...formatRecoveryRisks(found),
+        "Continue only if a majority of the members is permanently lost. To make this node the only member of a new " +
+          `cluster, run: quorate recover ${directory} --confirm ${nodeId}`,
       ].join("\n"),
     );
   }
-  const grantsAtOnce = given["skip-grace-period"] === true;
+  const skipGracePeriod = given["skip-grace-period"] === true;
   const options = {
     now: new Date(),
-    grantsAtOnce,
+    skipGracePeriod,
     minRevision: minRevisionOption(given),
     ...(address === undefined ? {} : { address }),
   };
@@ -42,8 +38,8 @@ export async function runRecover(positionals: readonly string[], given: GivenOpt
   else {
     const lines = [
       `Node ${nodeId} is the only member of a new cluster, ${cluster.clusterId}, with entries up to ${record.from.index}.`,
-      ...newClusterSentences(cluster),
-      `The old directory is kept as ${record.from.directory}; what was done is in recovered.json.`,
+      ...formatNewCluster(cluster),
+      `The old directory is kept as ${record.from.directory}. See recovered.json for details.`,
       "Start the node as before. Add the others again with empty directories: quorate node --join …",
     ];
     process.stdout.write(`${lines.join("\n")}\n`);

@@ -1,8 +1,6 @@
-/** `quorate snapshot ACTION FILE`: a backup of the store, a look at it, and a new cluster made of it. */
-
 import type { SnapshotSummary } from "@quorate/kv/recovery";
 import { isNodeId } from "@quorate/raft";
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import type { OptionName } from "../commandTable.ts";
 import { exitCodes } from "../exitCodes.ts";
 import { checkAddress, minRevisionOption, textOption } from "../optionValues.ts";
@@ -12,13 +10,13 @@ import { requireOneNode } from "./doctorCommand.ts";
 
 const connectionOptionNames: readonly OptionName[] = ["endpoints", "timeout", "secret-file", "tls-ca"];
 
-export async function runSnapshot(positionals: readonly string[], given: GivenOptions): Promise<number> {
+export async function runSnapshot(positionals: readonly string[], given: ParsedOptions): Promise<number> {
   const [action = "", file = ""] = positionals;
   if (action === "save") return save(file, given);
   return action === "inspect" ? inspect(file, given) : restore(file, given);
 }
 
-async function save(file: string, given: GivenOptions): Promise<number> {
+async function save(file: string, given: ParsedOptions): Promise<number> {
   const directory = textOption(given, "data-dir");
   const { saveDirectory, saveStoreSnapshot } = await import("@quorate/kv/recovery");
   if (directory !== undefined) {
@@ -34,25 +32,25 @@ async function save(file: string, given: GivenOptions): Promise<number> {
   return exitCodes.done;
 }
 
-async function inspect(file: string, given: GivenOptions): Promise<number> {
+async function inspect(file: string, given: ParsedOptions): Promise<number> {
   const { inspectSnapshot } = await import("@quorate/kv/recovery");
   printSummary(await inspectSnapshot(file), given);
   return exitCodes.done;
 }
 
-async function restore(file: string, given: GivenOptions): Promise<number> {
+async function restore(file: string, given: ParsedOptions): Promise<number> {
   const usage = "restore FILE --data-dir DIR --id ID --listen ADDRESS";
   const dataDir = requiredOption(given, "data-dir", usage);
   const nodeId = requiredOption(given, "id", usage);
   const address = checkAddress(requiredOption(given, "listen", usage), "--listen");
-  if (!isNodeId(nodeId)) throw new UsageError(`--id is "${nodeId}", which is no name of a node.`);
-  const grantsAtOnce = given["skip-grace-period"] === true;
-  const { newClusterSentences, restoreSnapshot } = await import("@quorate/kv/recovery");
+  if (!isNodeId(nodeId)) throw new UsageError(`--id must be a valid node ID, but is "${nodeId}".`);
+  const skipGracePeriod = given["skip-grace-period"] === true;
+  const { formatNewCluster, restoreSnapshot } = await import("@quorate/kv/recovery");
   const cluster = await restoreSnapshot(file, {
     dataDir,
     nodeId,
     address,
-    grantsAtOnce,
+    skipGracePeriod,
     minRevision: minRevisionOption(given),
   });
   if (given.json) {
@@ -60,8 +58,8 @@ async function restore(file: string, given: GivenOptions): Promise<number> {
     return exitCodes.done;
   }
   const lines = [
-    `${dataDir} is the directory of the first member of a new cluster, ${cluster.clusterId}.`,
-    ...newClusterSentences(cluster),
+    `Restored to ${dataDir} as the first member of a new cluster, ${cluster.clusterId}.`,
+    ...formatNewCluster(cluster),
     `Start it:  quorate node --id ${nodeId} --listen ${address} --peers ${nodeId}=${address} --data-dir ${dataDir}`,
     `Add other nodes with empty directories:  quorate node --join ${address} …`,
   ];
@@ -69,7 +67,7 @@ async function restore(file: string, given: GivenOptions): Promise<number> {
   return exitCodes.done;
 }
 
-export function printSummary(summary: SnapshotSummary, given: GivenOptions): void {
+export function printSummary(summary: SnapshotSummary, given: ParsedOptions): void {
   const lines = given.json ? [JSON.stringify(summary)] : summaryLines(summary);
   process.stdout.write(`${lines.join("\n")}\n`);
 }
@@ -79,20 +77,19 @@ function summaryLines(summary: SnapshotSummary): readonly string[] {
     summary;
   return [
     `${path}: verified, ${bytes} bytes, checksum ${checksum.toString(16).padStart(8, "0")}`,
-    `  of cluster ${clusterId}, members ${members.join(", ")}`,
+    `  cluster ${clusterId}, members ${members.join(", ")}`,
     `  up to entry ${index} of term ${term}, revision ${revision}`,
-    `  ${pairs} pairs, ${sessions} sessions, ${leases} leases`,
+    `  ${pairs} keys, ${sessions} sessions, ${leases} leases`,
   ];
 }
 
-function requiredOption(given: GivenOptions, name: OptionName, usage: string): string {
+function requiredOption(given: ParsedOptions, name: OptionName, usage: string): string {
   const value = textOption(given, name);
-  if (value === undefined)
-    throw new UsageError(`--${name} is missing. Use it so: quorate snapshot ${usage}.`);
+  if (value === undefined) throw new UsageError(`--${name} is missing. Usage: quorate snapshot ${usage}.`);
   return value;
 }
 
-function refuseOptions(given: GivenOptions, names: readonly OptionName[], action: string): void {
+function refuseOptions(given: ParsedOptions, names: readonly OptionName[], action: string): void {
   const wrong = names.find((name) => given[name] !== undefined);
   if (wrong !== undefined) throw new UsageError(`quorate snapshot ${action} does not take --${wrong}.`);
 }

@@ -1,7 +1,6 @@
-/** Standard input, whole and within a bound. */
 import { UsageError } from "../usageError.ts";
 
-/** `what` begins the sentence where there is too much of it. */
+/** Reads all of standard input. Throws `UsageError` if it exceeds `maxBytes`. */
 export async function readStandardInput(what: string, maxBytes: number): Promise<Uint8Array> {
   const chunks: Uint8Array[] = [];
   let length = 0;
@@ -11,7 +10,7 @@ export async function readStandardInput(what: string, maxBytes: number): Promise
     if (length > maxBytes) {
       const mebibytes = maxBytes / 1024 / 1024;
       throw new UsageError(
-        `${what} on standard input has more than ${maxBytes} bytes (${mebibytes} MiB), the limit.`,
+        `${what} on standard input exceeds the limit of ${maxBytes} bytes (${mebibytes} MiB).`,
       );
     }
   }

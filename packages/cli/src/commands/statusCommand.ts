@@ -1,28 +1,27 @@
-/** `quorate status`: what each node says of itself. Ends with "unavailable" where nobody answers or nobody leads. */
 import type { ClusterStatus } from "@quorate/client";
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import { CommandFailure, exitCodes } from "../exitCodes.ts";
 import { textTable } from "../textTable.ts";
 import { connectionOptions, withCluster } from "./clusterConnection.ts";
 
-export async function runStatus(options: GivenOptions): Promise<number> {
+export async function runStatus(options: ParsedOptions): Promise<number> {
   const connection = connectionOptions(options);
   const status = await withCluster(connection, (cluster) => cluster.status());
   if (options.json) process.stdout.write(`${JSON.stringify(statusAsJson(status))}\n`);
   else process.stdout.write(`${statusLines(status).join("\n")}\n`);
-  const lack = whatIsLacking(status, connection.endpoints);
-  if (lack !== undefined) throw new CommandFailure(exitCodes.unavailable, lack);
+  const reason = unavailableReason(status, connection.endpoints);
+  if (reason !== undefined) throw new CommandFailure(exitCodes.unavailable, reason);
   return exitCodes.done;
 }
 
 /** A linearizable read succeeds only if a leader can reach a quorum. The key need not exist. */
-export async function runHealth(options: GivenOptions): Promise<number> {
+export async function runHealth(options: ParsedOptions): Promise<number> {
   await withCluster(connectionOptions(options), (cluster) => cluster.kv.get("health"));
   process.stdout.write(options.json ? '{"healthy":true}\n' : "healthy\n");
   return exitCodes.done;
 }
 
-/** Exactly these fields: scripts and monitors read them. */
+/** Scripts and monitors depend on exactly these fields. */
 export function statusAsJson(status: ClusterStatus): object {
   const { clusterId, leader, term, revision } = status;
   const nodes = status.nodes.map((node) => {
@@ -42,22 +41,22 @@ export function statusLines(status: ClusterStatus): readonly string[] {
     String(node.pid ?? "-"),
     node.endpoint,
   ]);
-  const complaints = status.nodes.flatMap((node) => node.complaints.map((words) => `${node.id}: ${words}`));
+  const warnings = status.nodes.flatMap((node) => node.warnings.map((text) => `${node.id}: ${text}`));
   return [
     `cluster ${status.clusterId ?? "(unknown)"}, leader ${status.leader ?? "(none)"}, term ${status.term}, ` +
       `revision ${status.revision}`,
     "",
     ...textTable(["NODE", "ROLE", "TERM", "COMMIT", "APPLIED", "PID", "ENDPOINT"], rows),
-    ...(complaints.length === 0 ? [] : ["", ...complaints]),
+    ...(warnings.length === 0 ? [] : ["", ...warnings]),
   ];
 }
 
-function whatIsLacking(status: ClusterStatus, endpoints: readonly string[]): string | undefined {
+function unavailableReason(status: ClusterStatus, endpoints: readonly string[]): string | undefined {
   if (status.nodes.every((node) => node.role === "unreachable")) {
-    return `No node answers at ${endpoints.join(", ")}. Is the cluster running? Other addresses go into --endpoints.`;
+    return `Cannot reach any node at ${endpoints.join(", ")}. Check that the cluster is running, or set --endpoints.`;
   }
   if (status.leader === null) {
-    return "No node leads now: a majority must be up and reach each other. What keeps a node out is said above.";
+    return "The cluster has no leader. A majority of the voters must be running and able to reach each other.";
   }
   return undefined;
 }

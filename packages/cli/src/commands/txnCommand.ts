@@ -1,10 +1,10 @@
 /**
- * `quorate txn FILE|-`: a transaction described in JSON, `{"if": […], "then": […], "else": […]}`, in the words of
- * `kv.txn()`. Its values are JSON: a string is stored as text, everything else as JSON.
+ * `quorate txn` reads the arguments of `kv.txn()` from JSON. Strings are stored as text, and other values as
+ * JSON.
  */
 import { readFileSync } from "node:fs";
 import type { KeyValue, TxnCompare, TxnOp } from "@quorate/client";
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import { exitCodes } from "../exitCodes.ts";
 import { UsageError } from "../usageError.ts";
 import { connectionOptions, withCluster } from "./clusterConnection.ts";
@@ -12,7 +12,7 @@ import { pairAsJson } from "./getCommand.ts";
 import { pairAsLine } from "./listCommand.ts";
 import { readStandardInput } from "./standardInput.ts";
 
-/** What the store takes of a transaction, with room for how JSON writes it. */
+/** The store's maximum transaction size, plus room for JSON overhead. */
 const maxDescriptionBytes: number = 8 * 1024 * 1024;
 
 interface Description {
@@ -28,7 +28,7 @@ interface OpResult {
   readonly more?: boolean;
 }
 
-export async function runTxn(positionals: readonly string[], options: GivenOptions): Promise<number> {
+export async function runTxn(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [file = "-"] = positionals;
   const connection = connectionOptions(options);
   const description = parseDescription(await readDescription(file));
@@ -56,22 +56,23 @@ async function readDescription(file: string): Promise<string> {
   try {
     return new TextDecoder("utf-8", { fatal: true }).decode(piped ?? readFileSync(file));
   } catch (error) {
-    throw new UsageError(`The transaction cannot be read: ${(error as Error).message}.`);
+    throw new UsageError(`Cannot read the transaction: ${(error as Error).message}.`);
   }
 }
 
-/** Its shape; what is in the lists is checked as the arguments of `kv.txn()` are. */
+/** Validates only the outer structure. `kv.txn()` validates the comparisons and operations. */
 export function parseDescription(text: string): Description {
   let value: unknown;
   try {
     value = JSON.parse(text);
   } catch (error) {
-    throw new UsageError(`The transaction is no JSON: ${(error as Error).message}.`);
+    throw new UsageError(`The transaction is not valid JSON: ${(error as Error).message}.`);
   }
   requireExactIntegers(text);
-  const shape = 'The transaction is an object {"if": […], "then": […], "else": […]}; each may be left out.';
+  const shape =
+    'The transaction must be an object {"if": […], "then": […], "else": […]}. Each field is optional.';
   if (typeof value !== "object" || value === null || Array.isArray(value)) throw new UsageError(shape);
-  // biome-ignore lint/suspicious/noThenProperty: a list, which nobody takes for a promise.
+  // biome-ignore lint/suspicious/noThenProperty: an array does not make the object thenable.
   const parts: Record<string, unknown> = { if: [], then: [], else: [], ...value };
   for (const [name, items] of Object.entries(parts)) {
     const isList = Array.isArray(items) && items.every((item) => typeof item === "object" && item !== null);
@@ -98,7 +99,7 @@ function resultAsJson(result: OpResult): object {
   return "entry" in result ? { entry: entry === undefined ? null : pairAsJson(entry) } : {};
 }
 
-/** What reads have found, one pair a line. */
+/** Formats the result of a read, one key per line. */
 function resultAsLines({ entry, entries }: OpResult): string[] {
   const pairs = entries ?? (entry === undefined ? [] : [entry]);
   return pairs.map((pair) => pairAsLine(pair, false));

@@ -1,7 +1,3 @@
-/**
- * A cluster of three real node processes for as long as a demo: system-chosen ports, a temporary directory, ended and
- * removed with it.
- */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -21,13 +17,13 @@ export interface LocalCluster {
   stop(): Promise<void>;
 }
 
-/** Rejects with a sentence where the cluster does not come up. */
+/** Starts three node processes on free ports. `stop` also deletes their temporary data directory. */
 export async function startLocalCluster(): Promise<LocalCluster> {
   const dataDir = mkdtempSync(join(tmpdir(), "quorate-demo-"));
   const basePort = await freePortBlock(nodeCount);
-  let tell = (_event: SupervisorEvent): void => {};
+  let emit = (_event: SupervisorEvent): void => {};
   const ready = new Promise<readonly string[]>((resolve, reject) => {
-    tell = (event) => {
+    emit = (event) => {
       if (event.kind === "ready") resolve(event.endpoints);
       if (event.kind === "failed") reject(new CommandFailure(exitCodes.failed, event.message));
     };
@@ -37,7 +33,7 @@ export async function startLocalCluster(): Promise<LocalCluster> {
     dataDir,
     startNode: startNodeProcess,
     clock: { nowMs: () => performance.now(), after: afterDelay },
-    report: (event) => tell(event),
+    report: (event) => emit(event),
   });
   const stop = async (): Promise<void> => {
     await supervisor.stop();
@@ -46,7 +42,7 @@ export async function startLocalCluster(): Promise<LocalCluster> {
   };
   supervisor.start();
   try {
-    return { endpoints: await within("the cluster is ready", ready, readyMs), stop };
+    return { endpoints: await within("the cluster to start", ready, readyMs), stop };
   } catch (error) {
     await stop();
     throw error;

@@ -1,2 +1,2 @@
-/** quorate/fencing: what a resource outside the store needs to refuse a holder that lost its lease. */
+/** Lets an external resource reject a client that has lost its lease. */
 export * from "@quorate/client/fencing";

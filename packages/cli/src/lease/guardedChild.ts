@@ -1,35 +1,36 @@
 /**
- * A command that runs as long as a lease is held: started in a process group of its own, given the signals that this
- * process is given, asked to end when the lease is in danger and killed at its deadline, with all that it started.
+ * Runs a command in its own process group while a lease is held, and forwards signals to it. The group
+ * receives SIGTERM when the lease is at risk and SIGKILL at the deadline.
  *
- * The deadline is earlier than any grant to another holder. Both this process and a watchdog process enforce it, so
- * either of them can be killed or stopped. If the whole machine is paused, only fencing with `QUORATE_TERM` helps.
+ * The deadline is earlier than any grant to another holder. Both this process and a watchdog process enforce
+ * it, so either of them can be killed or stopped. If the whole machine is paused, only fencing with
+ * `QUORATE_TERM` helps.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
-import { passedOn } from "./interruption.ts";
+import { forwardedSignals } from "./interruption.ts";
 import { signalGroup, waitUntilEmpty } from "./processGroup.ts";
 import {
+  type CommandResult,
   deadlineAfter,
-  type Ending,
   type GuardedCommand,
   type WatchdogEvent,
   type WatchdogRequest,
 } from "./watchdogProtocol.ts";
 
-/** What the command needs of the lease. */
-export interface Holding {
+/** The part of a lease that the guard uses. */
+export interface GuardedLease {
   readonly term: number;
-  /** Until the deadline, by this process's clock; grows with each renewal; 0 where it is lost. */
+  /** Returns the time until the deadline on the local clock, or 0 if the lease is lost. Renewals increase it. */
   remainingMs(): number;
-  /** Aborts when it is lost. */
+  /** Aborts when the lease is lost. */
   readonly signal: AbortSignal;
-  /** Aborts when somebody asks for it, or it was broken: it is to be given back, and no time is set. */
+  /** Aborts when a handover is requested or the lease is revoked. It does not set a deadline. */
   readonly handoverSignal: AbortSignal;
 }
 
-/** The kill is sent so long before the deadline: a timer may be late, and a process takes a moment to go. */
+/** SIGKILL is sent this long before the deadline, because timers can be late and a process takes time to exit. */
 const killMs = 25;
 
 /** The longest time between two deadlines that are sent to the watchdog. */
@@ -43,33 +44,33 @@ const watchdogPath = fileURLToPath(new URL("../../dist/lease/watchdog.js", impor
  *
  * Rejects if the watchdog cannot start or dies. The command is killed in that case.
  */
-export async function runGuarded(holding: Holding, command: GuardedCommand): Promise<Ending> {
+export async function runGuarded(holding: GuardedLease, command: GuardedCommand): Promise<CommandResult> {
   const guard = new Guard(holding, command);
-  for (const signal of passedOn) process.on(signal, guard.signal);
+  for (const signal of forwardedSignals) process.on(signal, guard.signal);
   process.on("SIGTSTP", guard.suspend);
   try {
     return await guard.run();
   } finally {
-    for (const signal of passedOn) process.off(signal, guard.signal);
+    for (const signal of forwardedSignals) process.off(signal, guard.signal);
     process.off("SIGTSTP", guard.suspend);
   }
 }
 
 class Guard {
-  readonly #holding: Holding;
+  readonly #holding: GuardedLease;
   readonly #command: GuardedCommand;
   /** Signals that arrived before the command started. */
   readonly #pendingSignals = new Set<NodeJS.Signals>();
   #groupId: number | undefined;
   #watch: DeadlineWatch | undefined;
-  #ending: Ending | undefined;
+  #result: CommandResult | undefined;
 
-  constructor(holding: Holding, command: GuardedCommand) {
+  constructor(holding: GuardedLease, command: GuardedCommand) {
     this.#holding = holding;
     this.#command = command;
   }
 
-  async run(): Promise<Ending> {
+  async run(): Promise<CommandResult> {
     const watchdog = spawn(process.execPath, [watchdogPath], {
       stdio: ["ignore", "ignore", "ignore", "ipc", 0, 1, 2],
       // In its own session, it does not receive signals that are sent to this process group.
@@ -83,7 +84,7 @@ class Guard {
       clearInterval(resuming);
       this.#watch?.stop();
     });
-    if (this.#ending === undefined) {
+    if (this.#result === undefined) {
       this.signal("SIGKILL");
       if (this.#groupId !== undefined) await waitUntilEmpty(this.#groupId);
       throw new Error(
@@ -91,7 +92,7 @@ class Guard {
       );
     }
     const isLost = this.#watch?.hasActed === true || heldMs(this.#holding) <= 0;
-    return this.#ending.kind === "exited" && isLost ? { kind: "lost" } : this.#ending;
+    return this.#result.kind === "exited" && isLost ? { kind: "lost" } : this.#result;
   }
 
   readonly signal = (signal: NodeJS.Signals): void => {
@@ -99,10 +100,12 @@ class Guard {
       this.#pendingSignals.add(signal);
       return;
     }
-    // The group may belong to another user (sudo). Then only fencing protects what it does.
+    // The group may belong to another user (sudo). In that case, only fencing protects the resource.
     const error = signalGroup(this.#groupId, signal);
     if (error)
-      process.stderr.write(`quorate: The command cannot be sent ${signal} (${error.message}) and goes on.\n`);
+      process.stderr.write(
+        `quorate: Cannot send ${signal} (${error.message}). The command is still running.\n`,
+      );
   };
 
   /** Ctrl-Z suspends the command with this process. The command continues only if the lease is still valid. */
@@ -132,7 +135,7 @@ class Guard {
         );
         break;
       default:
-        this.#ending = event;
+        this.#result = event;
         this.#groupId = undefined;
         this.#watch?.stop();
     }
@@ -145,24 +148,24 @@ class Guard {
   }
 }
 
-function heldMs(holding: Holding): number {
+function heldMs(holding: GuardedLease): number {
   return holding.signal.aborted ? 0 : holding.remainingMs();
 }
 
-/** Looks at the deadline again whenever it could have come near, since every renewal moves it. */
+/** Rechecks the deadline periodically, because every renewal moves it. */
 class DeadlineWatch {
-  /** Whether the command was told to end. */
+  /** Whether the command was sent SIGTERM or SIGKILL. */
   hasActed = false;
-  readonly #holding: Holding;
+  readonly #holding: GuardedLease;
   readonly #graceMs: number;
   readonly #act: (signal: "SIGTERM" | "SIGKILL") => void;
   readonly #feed: () => void;
   #timer: NodeJS.Timeout | undefined;
-  /** Once asked to end, it has until the deadline as it was: no renewal takes that back, for it may be half ended. */
+  /** Fixed once the lease is at risk. Renewals do not extend it, because the command may be partly shut down. */
   #killAtMs: number = Number.POSITIVE_INFINITY;
 
   constructor(
-    holding: Holding,
+    holding: GuardedLease,
     graceMs: number,
     act: (signal: "SIGTERM" | "SIGKILL") => void,
     feed: () => void,
@@ -171,18 +174,18 @@ class DeadlineWatch {
     this.#graceMs = Math.max(graceMs, killMs);
     this.#act = act;
     this.#feed = feed;
-    holding.signal.addEventListener("abort", this.#look);
-    holding.handoverSignal.addEventListener("abort", this.#look);
-    this.#look();
+    holding.signal.addEventListener("abort", this.#check);
+    holding.handoverSignal.addEventListener("abort", this.#check);
+    this.#check();
   }
 
   stop(): void {
     clearTimeout(this.#timer);
-    this.#holding.signal.removeEventListener("abort", this.#look);
-    this.#holding.handoverSignal.removeEventListener("abort", this.#look);
+    this.#holding.signal.removeEventListener("abort", this.#check);
+    this.#holding.handoverSignal.removeEventListener("abort", this.#check);
   }
 
-  readonly #look = (): void => {
+  readonly #check = (): void => {
     clearTimeout(this.#timer);
     this.#feed();
     const nowMs = performance.now();
@@ -192,13 +195,13 @@ class DeadlineWatch {
       this.#act("SIGKILL");
       return;
     }
-    const isInDanger = remainingMs <= this.#graceMs;
-    if (isInDanger) this.#killAtMs = Math.min(this.#killAtMs, nowMs + remainingMs);
-    if ((isInDanger || this.#holding.handoverSignal.aborted) && !this.hasActed) {
+    const isAtRisk = remainingMs <= this.#graceMs;
+    if (isAtRisk) this.#killAtMs = Math.min(this.#killAtMs, nowMs + remainingMs);
+    if ((isAtRisk || this.#holding.handoverSignal.aborted) && !this.hasActed) {
       this.hasActed = true;
       this.#act("SIGTERM");
     }
-    const waitMs = Math.max(1, remainingMs - (isInDanger ? killMs : this.#graceMs));
-    this.#timer = setTimeout(this.#look, Math.min(waitMs, maxFeedIntervalMs));
+    const waitMs = Math.max(1, remainingMs - (isAtRisk ? killMs : this.#graceMs));
+    this.#timer = setTimeout(this.#check, Math.min(waitMs, maxFeedIntervalMs));
   };
 }

@@ -1,41 +1,41 @@
 /**
- * The signals that this process is sent from its first wait for a lease to the last release: none of them ends it in
- * between, for the lease, or its place in the queue, would be nobody's until its time is over.
+ * Handles signals from the first acquire to the last release. If a signal killed the process, its lease or
+ * queue position would stay occupied until the TTL expired.
  */
 
-/** Those that a command under a lease is sent, too. */
-export const passedOn = [
+/** Signals that are forwarded to the command. */
+export const forwardedSignals = [
   "SIGINT",
   "SIGTERM",
   "SIGHUP",
   "SIGQUIT",
-  // Node.js would open its debugger's port in our name.
+  // Without a handler, Node.js would open its debugger port.
   "SIGUSR1",
   "SIGUSR2",
   "SIGWINCH",
 ] as const;
 
-type PassedOn = (typeof passedOn)[number];
+type PassedOn = (typeof forwardedSignals)[number];
 
 export class Interruption implements Disposable {
   readonly #controller = new AbortController();
-  /** To many programs SIGHUP means to read their settings again: it is the end of a wait, and not of what runs. */
+  /** Many programs reload their settings on SIGHUP, so SIGHUP only interrupts while no command is running. */
   isCommandRunning = false;
 
   constructor() {
-    for (const signal of passedOn) process.on(signal, this.#hear);
+    for (const signal of forwardedSignals) process.on(signal, this.#onSignal);
   }
 
-  /** Aborts when this process is asked to end. */
+  /** Aborts when this process receives a termination signal. */
   get signal(): AbortSignal {
     return this.#controller.signal;
   }
 
   [Symbol.dispose](): void {
-    for (const signal of passedOn) process.off(signal, this.#hear);
+    for (const signal of forwardedSignals) process.off(signal, this.#onSignal);
   }
 
-  readonly #hear = (signal: PassedOn): void => {
+  readonly #onSignal = (signal: PassedOn): void => {
     const isEnd =
       signal === "SIGINT" ||
       signal === "SIGTERM" ||

@@ -1,74 +1,74 @@
 /**
- * `quorate lock NAME -- CMD…` and `quorate elect NAME -- CMD…`: a command under a lease. Exit codes of their own are
- * kept apart from the command's: 120 not acquired, 121 lost, 125 for every failure of ours, 126 and 127 as of `env`.
+ * `quorate lock` and `quorate elect` run a command under a lease. They pass on its exit code and reserve
+ * these: 120 (not acquired), 121 (lost), 125 (quorate failed), and 126 and 127 (as in `env`).
  */
 import { hostname } from "node:os";
 import type { Cluster, Lease } from "@quorate/client";
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import { connectionOptions, withCluster } from "../commands/clusterConnection.ts";
 import { CommandFailure, exitCodes, quorateError } from "../exitCodes.ts";
 import { durationOption } from "../optionValues.ts";
 import { UsageError } from "../usageError.ts";
 import { runGuarded } from "./guardedChild.ts";
 import { Interruption } from "./interruption.ts";
-import { SilenceNotice } from "./silenceNotice.ts";
-import type { Ending } from "./watchdogProtocol.ts";
+import { UnreachableWarning } from "./silenceNotice.ts";
+import type { CommandResult } from "./watchdogProtocol.ts";
 
 export const defaultTtlMs = 15_000;
 
-/** The command is asked to end when two renewals have failed: a quarter of the time is left then. */
+/** The command receives SIGTERM after two failed renewals, when a quarter of the TTL remains. */
 const graceOfTtl = 0.25;
-const mostGraceMs = 5_000;
+const maxGraceMs = 5_000;
 
-/** How long the cluster may take to say whether it is there, when a wait is over. */
-const answerMs = 1_000;
+/** The timeout of the reachability check that follows an unsuccessful wait. */
+const probeTimeoutMs = 1_000;
 
-export interface Waiting {
+export interface WaitOptions {
   readonly ttlMs: number;
-  /** 0: not at all; undefined: as long as it takes. */
+  /** 0 does not wait. Undefined waits indefinitely. */
   readonly waitMs: number | undefined;
 }
 
-export async function runLock(positionals: readonly string[], options: GivenOptions): Promise<number> {
+export async function runLock(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const waiting = waitingOptions(options);
   return withLeases(waiting.ttlMs, options, async (cluster, interruption) => {
-    const [name = "", ...words] = positionals;
-    const lease = await acquired(cluster, name, waiting, interruption);
-    return exitCodeOfEnding(await runUnder(lease, words, waiting.ttlMs, interruption));
+    const [name = "", ...argv] = positionals;
+    const lease = await acquireLease(cluster, name, waiting, interruption);
+    return exitCodeOfResult(await runUnder(lease, argv, waiting.ttlMs, interruption));
   });
 }
 
-export async function runElect(positionals: readonly string[], options: GivenOptions): Promise<number> {
+export async function runElect(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const ttlMs = durationOption(options, "ttl") ?? defaultTtlMs;
   return withLeases(ttlMs, options, async (cluster, interruption) => {
-    const [name = "", ...words] = positionals;
+    const [name = "", ...argv] = positionals;
     for (;;) {
-      const lease = await acquired(cluster, name, { ttlMs, waitMs: undefined }, interruption);
-      const ending = await runUnder(lease, words, ttlMs, interruption);
-      // Who was asked to end, and lost the lease as well, does not begin anew.
-      const isOver = ending.kind !== "lost" || options.once === true || interruption.signal.aborted;
-      if (isOver) return exitCodeOfEnding(ending);
+      const lease = await acquireLease(cluster, name, { ttlMs, waitMs: undefined }, interruption);
+      const result = await runUnder(lease, argv, ttlMs, interruption);
+      // Do not campaign again after a termination signal, even if the lease was also lost.
+      const isOver = result.kind !== "lost" || options.once === true || interruption.signal.aborted;
+      if (isOver) return exitCodeOfResult(result);
       process.stderr.write(
-        `quorate: gave up or lost ${JSON.stringify(name)} of term ${lease.term}; standing again.\n`,
+        `quorate: Released or lost lease ${JSON.stringify(name)} (term ${lease.term}); campaigning again.\n`,
       );
     }
   });
 }
 
-export function waitingOptions(options: GivenOptions): Waiting {
+export function waitingOptions(options: ParsedOptions): WaitOptions {
   const waitMs = durationOption(options, "wait");
   if (options.try && waitMs !== undefined) {
-    throw new UsageError("--try and --wait contradict each other: --try does not wait.");
+    throw new UsageError("--try cannot be used with --wait.");
   }
   return { ttlMs: durationOption(options, "ttl") ?? defaultTtlMs, waitMs: options.try ? 0 : waitMs };
 }
 
 export async function withLeases(
   ttlMs: number,
-  options: GivenOptions,
+  options: ParsedOptions,
   use: (cluster: Cluster, interruption: Interruption) => Promise<number>,
 ): Promise<number> {
-  // To the end of the session: what is not given back stays taken for its time.
+  // Handle signals until the session is closed. An unreleased lease stays held until it expires.
   using interruption = new Interruption();
   return await withCluster(connectionOptions(options), (cluster) => use(cluster, interruption), {
     session: true,
@@ -76,11 +76,11 @@ export async function withLeases(
   });
 }
 
-/** Rejects with exit code 120 where somebody else has it for as long as we may wait. */
-export async function acquired(
+/** Acquires the lease. Rejects with exit code 120 if another client holds it for the whole wait. */
+export async function acquireLease(
   cluster: Cluster,
   name: string,
-  { waitMs }: Waiting,
+  { waitMs }: WaitOptions,
   { signal: interrupted }: Interruption,
 ): Promise<Lease> {
   const holder = `${hostname()}/${process.pid}`;
@@ -89,27 +89,27 @@ export async function acquired(
   const signal = AbortSignal.any([interrupted, late.signal]);
   try {
     if (waitMs === 0) {
-      const lease = await tried(cluster, name, { holder, signal });
+      const lease = await tryAcquire(cluster, name, { holder, signal });
       if (lease !== undefined) return lease;
-      throw notAcquired(`Somebody else has ${JSON.stringify(name)}.`);
+      throw notAcquired(`Lease ${JSON.stringify(name)} is held by another client.`);
     }
-    using _notice = new SilenceNotice(cluster, name);
+    using _notice = new UnreachableWarning(cluster, name);
     return await cluster.lease.acquire(name, { holder, signal });
   } catch (error) {
     if (quorateError(error)?.code !== "ABORTED") throw error;
-    // Of a cluster that does not answer nobody knows who has what: that is a failure, and no lock of somebody else's.
-    await cluster.lease.get(name, { timeoutMs: answerMs });
+    // Report an unreachable cluster as a failure, not as a lease that another client holds.
+    await cluster.lease.get(name, { timeoutMs: probeTimeoutMs });
     const why = interrupted.aborted
-      ? `still waited for when ${interrupted.reason} came`
-      : `not free within ${waitMs} ms`;
-    throw notAcquired(`${JSON.stringify(name)} was ${why}.`);
+      ? `Interrupted by ${interrupted.reason} while`
+      : `Timed out after ${waitMs} ms`;
+    throw notAcquired(`${why} waiting for lease ${JSON.stringify(name)}.`);
   } finally {
     clearTimeout(timer);
   }
 }
 
-/** A cluster that grants nothing yet is no failure of ours. */
-async function tried(
+/** Reports a grace period as "not acquired" instead of as a failure. */
+async function tryAcquire(
   cluster: Cluster,
   name: string,
   options: { readonly holder: string; readonly signal: AbortSignal },
@@ -124,62 +124,62 @@ async function tried(
 
 async function runUnder(
   lease: Lease,
-  words: readonly string[],
+  argv: readonly string[],
   ttlMs: number,
   interruption: Interruption,
-): Promise<Ending> {
+): Promise<CommandResult> {
   interruption.isCommandRunning = true;
   try {
     return await runGuarded(lease, {
-      words: words as [string, ...string[]],
+      argv: argv as [string, ...string[]],
       environment: {
         ...process.env,
         QUORATE_TERM: String(lease.term),
-        // Renewals move it on: it is the earliest that it can be.
+        // This is a lower bound, because renewals extend the deadline.
         QUORATE_DEADLINE: String(Math.floor(wallNowMs() + lease.remainingMs())),
       },
-      graceMs: Math.min(mostGraceMs, ttlMs * graceOfTtl),
+      graceMs: Math.min(maxGraceMs, ttlMs * graceOfTtl),
     });
   } finally {
     interruption.isCommandRunning = false;
-    await released(lease);
+    await releaseLease(lease);
   }
 }
 
-/** The command's end is what counts; a lease that cannot be given back ends by its time. */
-async function released(lease: Lease): Promise<void> {
+/** A failed release does not change the exit code, because the lease expires anyway. */
+async function releaseLease(lease: Lease): Promise<void> {
   try {
     await lease.release();
   } catch (error) {
-    process.stderr.write(`quorate: ${(error as Error).message} The lease ends by its time.\n`);
+    process.stderr.write(`quorate: ${(error as Error).message} The lease will expire after its TTL.\n`);
   }
 }
 
-function exitCodeOfEnding(ending: Ending): number {
-  switch (ending.kind) {
+function exitCodeOfResult(result: CommandResult): number {
+  switch (result.kind) {
     case "exited":
-      return ending.code;
+      return result.code;
     case "lost":
       process.stderr.write(
-        "quorate: the lease was asked for, in danger or lost, and the command was ended.\n",
+        "quorate: The command was stopped because the lease was lost, at risk or requested by another client.\n",
       );
       return exitCodes.leaseLost;
     case "notStarted":
-      throw new CommandFailure(ending.code, `The command cannot be run: ${ending.message}.`);
+      throw new CommandFailure(result.code, `Cannot run the command: ${result.message}.`);
     default:
-      return unknownEnding(ending);
+      return unknownResult(result);
   }
 }
 
-function unknownEnding(ending: never): never {
-  throw new Error(`unreachable: ${JSON.stringify(ending)}`);
+function unknownResult(result: never): never {
+  throw new Error(`unreachable: ${JSON.stringify(result)}`);
 }
 
-function notAcquired(sentence: string): CommandFailure {
-  return new CommandFailure(exitCodes.notAcquired, sentence);
+function notAcquired(message: string): CommandFailure {
+  return new CommandFailure(exitCodes.notAcquired, message);
 }
 
-/** The environment of another program speaks of wall time, in ms since 1970. */
+/** Returns milliseconds since the Unix epoch, which another process can interpret. */
 function wallNowMs(): number {
   return performance.timeOrigin + performance.now();
 }

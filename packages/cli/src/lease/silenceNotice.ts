@@ -1,11 +1,11 @@
-/** Says once, while a lease is waited for, that the cluster does not answer: such a wait looks like any other. */
+/** Warns once if the cluster is unreachable during an acquire, which would otherwise look like a normal wait. */
 import type { Cluster } from "@quorate/client";
 import { quorateError } from "../exitCodes.ts";
 
-/** A wait that is shorter asks nothing. */
-const patienceMs = 1_000;
+/** Shorter waits do not trigger the check. */
+const warnAfterMs = 1_000;
 
-export class SilenceNotice implements Disposable {
+export class UnreachableWarning implements Disposable {
   readonly #cluster: Cluster;
   readonly #name: string;
   readonly #over = new AbortController();
@@ -14,7 +14,7 @@ export class SilenceNotice implements Disposable {
   constructor(cluster: Cluster, name: string) {
     this.#cluster = cluster;
     this.#name = name;
-    this.#timer = setTimeout(() => void this.#ask(), patienceMs);
+    this.#timer = setTimeout(() => void this.#probe(), warnAfterMs);
   }
 
   [Symbol.dispose](): void {
@@ -22,14 +22,14 @@ export class SilenceNotice implements Disposable {
     this.#over.abort();
   }
 
-  async #ask(): Promise<void> {
+  async #probe(): Promise<void> {
     try {
       await this.#cluster.lease.get(this.#name, { signal: this.#over.signal });
     } catch (error) {
       if (this.#over.signal.aborted) return;
       const why = quorateError(error)?.message ?? String(error);
       process.stderr.write(
-        `quorate: still waiting for ${JSON.stringify(this.#name)}, and the cluster does not answer: ${why}\n`,
+        `quorate: Still waiting for ${JSON.stringify(this.#name)}. The cluster is not responding: ${why}\n`,
       );
     }
   }

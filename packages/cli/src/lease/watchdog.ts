@@ -8,12 +8,12 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { constants } from "node:os";
-import { passedOn } from "./interruption.ts";
+import { forwardedSignals } from "./interruption.ts";
 import { signalGroup, waitUntilEmpty } from "./processGroup.ts";
 import {
+  type CommandResult,
   type Deadline,
   deadlineAfter,
-  type Ending,
   type GuardedCommand,
   msUntil,
   type WatchdogEvent,
@@ -43,7 +43,11 @@ function checkDeadline(): void {
   if (groupId !== undefined) signalGroup(groupId, "SIGKILL");
 }
 
-async function run({ words: [program, ...args], environment, graceMs }: GuardedCommand): Promise<Ending> {
+async function run({
+  argv: [program, ...args],
+  environment,
+  graceMs,
+}: GuardedCommand): Promise<CommandResult> {
   if (msUntil(killAt) <= 0 || !process.connected) return { kind: "lost" };
   let child: ChildProcess;
   try {
@@ -77,7 +81,7 @@ function send(event: WatchdogEvent): Promise<void> {
 // A command that kills every process named "node" or "quorate" must not kill both guards.
 process.title = "lease-watchdog";
 // A service manager signals every process of a service. The parent forwards these signals to the command.
-for (const signal of passedOn) process.on(signal, () => {});
+for (const signal of forwardedSignals) process.on(signal, () => {});
 process.on("message", (request: WatchdogRequest) => {
   killAt = request.killAt;
   setImmediate(checkDeadline);

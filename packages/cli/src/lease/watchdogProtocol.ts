@@ -2,13 +2,13 @@
 import { uptime } from "node:os";
 
 export interface GuardedCommand {
-  readonly words: readonly [command: string, ...args: string[]];
+  readonly argv: readonly [command: string, ...args: string[]];
   readonly environment: NodeJS.ProcessEnv;
   /** The time between SIGTERM and the deadline. */
   readonly graceMs: number;
 }
 
-export type Ending =
+export type CommandResult =
   | { readonly kind: "exited"; readonly code: number }
   /** The command was stopped because the lease was lost or about to expire. */
   | { readonly kind: "lost" }
@@ -27,12 +27,12 @@ export interface WatchdogRequest {
   readonly command?: GuardedCommand;
 }
 
-/** An `Ending` is the last message. It means that the group is empty. */
+/** A `CommandResult` is the last message. It means that the group is empty. */
 export type WatchdogEvent =
   | { readonly kind: "ready" }
   | { readonly kind: "started"; readonly groupId: number }
   | { readonly kind: "waitingForGroup" }
-  | Ending;
+  | CommandResult;
 
 /** Some systems report the uptime in whole seconds. */
 const uptimeResolutionMs = 1_000;

@@ -1,6 +1,6 @@
 /**
- * The `--config` file of `quorate node`, checked field by field by valibot. Loaded only where such a file is given.
- * Paths in it are relative to the file, so that a node starts the same from any directory.
+ * Validates the `--config` file of `quorate node`. This module is loaded on demand. Paths are relative to the
+ * file, so the working directory does not matter.
  */
 import { dirname, resolve } from "node:path";
 import type { SnapshotOptions } from "@quorate/kv";
@@ -39,15 +39,15 @@ const milliseconds = v.pipe(
   v.minValue(1, "must be at least 1 ms"),
 );
 
-function wholeNumber(least: number) {
+function wholeNumber(min: number) {
   return v.pipe(
     v.number("must be a number"),
     v.integer("must be a whole number"),
-    v.minValue(least, `must be at least ${least}`),
+    v.minValue(min, `must be at least ${min}`),
   );
 }
 
-/** valibot takes an array for an object. */
+/** valibot accepts arrays as objects, so they need a separate check. */
 function plainObject(what: string) {
   const isPlain = (value: unknown): boolean =>
     typeof value === "object" && value !== null && !Array.isArray(value);
@@ -56,7 +56,7 @@ function plainObject(what: string) {
 
 const fields = v.strictObject(
   {
-    id: v.optional(text("this node's name, a text")),
+    id: v.optional(text("a non-empty string")),
     listen: v.optional(text("an address like ws://10.0.0.1:7101")),
     advertise: v.optional(text("an address like ws://10.0.0.1:7101")),
     peers: v.optional(
@@ -72,17 +72,17 @@ const fields = v.strictObject(
       ),
     ),
     learner: v.optional(v.boolean("must be true or false")),
-    dataDir: v.optional(text("a directory's path")),
+    dataDir: v.optional(text("a directory path")),
     logLevel: v.optional(v.picklist(logLevels, `must be one of ${logLevels.join(", ")}`)),
-    secretFile: v.optional(text("a file's path")),
+    secretFile: v.optional(text("a file path")),
     tls: v.optional(
       v.strictObject(
         {
-          cert: text("a file's path"),
-          key: text("a file's path"),
-          ca: v.optional(text("a file's path")),
+          cert: text("a file path"),
+          key: text("a file path"),
+          ca: v.optional(text("a file path")),
         },
-        wrongObject("an object with cert, key and perhaps ca, the paths of PEM files"),
+        wrongObject("an object with cert, key and optionally ca (paths of PEM files)"),
       ),
     ),
     insecure: v.optional(v.boolean("must be true or false")),
@@ -105,10 +105,10 @@ const fields = v.strictObject(
         {
           everyEntries: v.optional(wholeNumber(1)),
           everyBytes: v.optional(wholeNumber(1)),
-          keptEntries: v.optional(wholeNumber(0)),
+          trailingEntries: v.optional(wholeNumber(0)),
           maxBytesPerSecond: v.optional(wholeNumber(1)),
         },
-        wrongObject("an object with everyEntries, everyBytes, keptEntries or maxBytesPerSecond"),
+        wrongObject("an object with everyEntries, everyBytes, trailingEntries or maxBytesPerSecond"),
       ),
     ),
   },
@@ -117,10 +117,10 @@ const fields = v.strictObject(
 
 const schema = v.pipe(plainObject("an object"), fields);
 
-/** The message of an object that is none, lacks a field, or has one that it should not have. */
+/** Builds the message for a wrong type, a missing field or an unknown field. */
 function wrongObject(what: string): (issue: v.StrictObjectIssue) => string {
   return (issue) => {
-    if (issue.expected === "never") return "is not an option that there is";
+    if (issue.expected === "never") return "is not a known option";
     return issue.received === "undefined" ? "is missing" : `must be ${what}`;
   };
 }
@@ -140,7 +140,7 @@ export function readConfigFile(path: string): ConfigFile {
   };
 }
 
-/** `path` is for the message alone. */
+/** `path` is used only in error messages. */
 export function parseConfig(content: string, path: string): ConfigFile {
   let data: unknown;
   try {
@@ -150,11 +150,11 @@ export function parseConfig(content: string, path: string): ConfigFile {
   }
   const result = v.safeParse(schema, data);
   if (!result.success) {
-    const sentences = result.issues.map((issue) => `${v.getDotPath(issue) ?? "the file"} ${issue.message}`);
-    throw new UsageError(`--config: in ${path} ${sentences.join("; ")}.`);
+    const messages = result.issues.map((issue) => `${v.getDotPath(issue) ?? "the file"} ${issue.message}`);
+    throw new UsageError(`--config: ${path}: ${messages.join("; ")}.`);
   }
   for (const [id, address] of Object.entries(result.output.peers ?? {})) {
-    checkAddress(address, `--config: in ${path} peers.${id}`);
+    checkAddress(address, `--config: ${path}: peers.${id}`);
   }
   return result.output;
 }

@@ -1,31 +1,32 @@
-/**
- * How the process of a node collects its garbage: often, in small pieces, and mostly on its own thread.
- *
- * Under load most of what a node has made is still under way when the young generation is full, and is copied: a small
- * one bounds that by 4 MiB. V8 would have helper threads copy with it, and waits for all of them; where nodes share few
- * processors, a helper may not get one for a tenth of a second. A service that embeds a node decides for itself.
- */
+/** Memory tuning for node processes. It does not apply to embedded nodes. */
 import { setFlagsFromString } from "node:v8";
 
 const youngGeneration = "--max-semi-space-size";
 
-/** For the start of the process: later is too late. Nothing where its user has decided. */
+/**
+ * Returns startup flags that limit the young generation to 4 MiB, unless the user has set its size. Under
+ * load, most young objects are still in use and must be copied, so a small generation keeps pauses short.
+ */
 export function nodeExecArgv(nodeOptions: string | undefined): readonly string[] {
   return nodeOptions?.replaceAll("_", "-").includes(youngGeneration) ? [] : [`${youngGeneration}=4`];
 }
 
-/** Marking still goes on beside the node, on threads that nobody waits for. */
+/**
+ * V8 waits for all helper threads of a parallel collection. On a busy machine, a helper may not be scheduled
+ * for 100 ms. Concurrent marking stays enabled, because the main thread does not wait for it.
+ */
 export const collectorFlags: readonly string[] = [
   "--no-parallel-scavenge",
   "--no-parallel-compaction",
   "--no-parallel-pointer-update",
-  // The next collection of the young generation waits until a helper has freed what the one before found.
+  // Otherwise, a young-generation collection waits until a helper has finished the previous sweep.
   "--no-concurrent-array-buffer-sweeping",
-  // Arrays go with the objects that hold them, and weigh more than these: the heap may grow by 60 percent, not by 100.
+  // Buffers are freed with the smaller objects that own them, so collect after 60% heap growth instead of
+  // 100%.
   "--heap-growing-percent=60",
 ];
 
-/** Of this process. Called first. */
-export function collectOnOwnThread(): void {
+/** Applies `collectorFlags` to this process. Call it before starting the node. */
+export function tuneGarbageCollector(): void {
   for (const flag of collectorFlags) setFlagsFromString(flag);
 }

@@ -1,19 +1,15 @@
 /**
- * How the process of a node takes memory from the system, where the C library is glibc: others read none of this.
- *
- * Left to itself, glibc learns from the first large piece that is freed to cut such pieces out of its heap from then
- * on, and keeps the gaps that they leave: the memory that a restored snapshot or a time of many writes took stays with
- * the process, and comes on top of what it needs later. A service that embeds a node decides for itself.
+ * By default, glibc raises its mmap threshold when a large block is freed. Later blocks then fragment the
+ * heap, and memory from a snapshot restore or a burst of writes is never returned to the system. A fixed
+ * threshold of 512 KiB covers most of the store's slabs. Other C libraries ignore these variables.
  */
-
-/** Pieces of half a MiB, which most slabs of a store are larger than, come from the system and go back to it. */
-const settings: Readonly<Record<string, string>> = {
+const allocatorSettings: Readonly<Record<string, string>> = {
   MALLOC_MMAP_THRESHOLD_: "524288",
   MALLOC_TRIM_THRESHOLD_: "4194304",
 };
 
-/** For the start of the process: later is too late. What its user has decided stays. */
+/** Adds the allocator settings, which glibc reads only at startup. The user's settings take precedence. */
 export function nodeEnvironment(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
   const { GLIBC_TUNABLES: tunables } = environment;
-  return tunables?.includes("glibc.malloc") ? environment : { ...settings, ...environment };
+  return tunables?.includes("glibc.malloc") ? environment : { ...allocatorSettings, ...environment };
 }

@@ -1,50 +1,50 @@
 /**
- * `quorate node`: one node in this process until a signal, its supervisor's end or a fault stops it. Only here does a
- * node's fault end a process; the library itself never exits.
+ * `quorate node` runs a node until a signal arrives, the supervisor exits or a fault occurs. The library
+ * itself never exits the process.
  */
 import type { NodeCluster } from "@quorate/kv";
 import type { Logger, NodeStatus } from "@quorate/raft";
-import type { GivenOptions } from "../arguments.ts";
-import { exitCodeOf, exitCodes, quorateError, sentenceOf } from "../exitCodes.ts";
+import type { ParsedOptions } from "../arguments.ts";
+import { errorMessage, exitCodeOf, exitCodes, quorateError } from "../exitCodes.ts";
 import { flushAndExit } from "../serverOutput.ts";
-import { collectOnOwnThread } from "./garbageCollection.ts";
+import { tuneGarbageCollector } from "./garbageCollection.ts";
 import { nodeLogger } from "./nodeLogger.ts";
 import type { NodeSummary } from "./nodeMessages.ts";
 import { type NodeOptions, nodeOptions } from "./nodeOptions.ts";
 import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorLink.ts";
 
-/** What a node may take to close before the process ends without it; its data is safe all the same. */
+/** The process exits after this time even if the node has not closed. No data is lost. */
 const closeTimeoutMs = 2_500;
-/** The same, once the supervisor is gone: none of its nodes may be left two seconds later. */
+/** Nodes must exit within two seconds of their supervisor. */
 const orphanedCloseTimeoutMs = 600;
-/** While a cluster starts, and only then. */
+/** Polling happens only during startup. */
 const leaderPollMs = 20;
 
-type Ending =
+type StopReason =
   | { readonly kind: "stop"; readonly why: string; readonly withinMs: number }
   | { readonly kind: "fault"; readonly error: unknown };
 
-export async function runNode(given: GivenOptions): Promise<number> {
-  collectOnOwnThread();
+export async function runNode(given: ParsedOptions): Promise<number> {
+  tuneGarbageCollector();
   const link = supervisorLink();
   try {
     const stop = stopRequested(link);
     const options = await nodeOptions(given);
     return await runUntilStopped(options, stop, link);
   } catch (error) {
-    // Words typed wrongly are told as every command tells them.
-    await link?.send({ kind: "failed", code: "INVALID_OPTIONS", message: sentenceOf(error) });
+    // Rethrow, so that usage errors are printed as they are for other commands.
+    await link?.send({ kind: "failed", code: "INVALID_OPTIONS", message: errorMessage(error) });
     throw error;
   }
 }
 
 async function runUntilStopped(
   options: NodeOptions,
-  stop: Promise<Ending>,
+  stop: Promise<StopReason>,
   link: SupervisorLink | undefined,
 ): Promise<number> {
   const logger = nodeLogger(options.logLevel, options.id);
-  let ending: Ending | undefined;
+  let reason: StopReason | undefined;
   try {
     logger.info({ listen: options.listen, dataDir: options.dataDir, pid: process.pid }, "starting");
     const starting = openNode(options, logger);
@@ -53,37 +53,37 @@ async function runUntilStopped(
       await closeWithin(starting, first, logger);
       return exitCodes.done;
     }
-    ending = await Promise.race([stop, faultOf(first), ...serve(first, link)]);
-    await closeWithin(starting, ending, logger);
+    reason = await Promise.race([stop, faultOf(first), ...serve(first, link)]);
+    await closeWithin(starting, reason, logger);
     return exitCodes.done;
   } catch (error) {
-    // Of a fault the node has said in its log why it stops; a supervisor is told all the same.
-    if (ending?.kind !== "fault" || link !== undefined) await tellFailure(error, logger, link);
+    // The node has already logged a fault, but a supervisor still needs the report.
+    if (reason?.kind !== "fault" || link !== undefined) await reportFailure(error, logger, link);
     return exitCodeOf(error);
   }
 }
 
-function stopRequested(link: SupervisorLink | undefined): Promise<Ending> {
+function stopRequested(link: SupervisorLink | undefined): Promise<StopReason> {
   return new Promise((resolve) => {
-    let asked = false;
+    let isStopping = false;
     for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
       process.on(signal, () => {
         // A closed terminal sends SIGHUP twice: once from the shell and once from the kernel.
-        if (asked && signal !== "SIGHUP") void flushAndExit();
-        asked = true;
+        if (isStopping && signal !== "SIGHUP") void flushAndExit();
+        isStopping = true;
         resolve({ kind: "stop", why: signal, withinMs: closeTimeoutMs });
       });
     }
     void link?.gone.then(() => {
-      // Whatever the node is doing, it ends.
+      // Exit even if the shutdown hangs.
       setTimeout(() => process.exit(exitCodes.done), orphanedCloseTimeoutMs + 250).unref();
-      resolve({ kind: "stop", why: "the supervisor is gone", withinMs: orphanedCloseTimeoutMs });
+      resolve({ kind: "stop", why: "the supervisor exited", withinMs: orphanedCloseTimeoutMs });
     });
   });
 }
 
 async function openNode(options: NodeOptions, logger: Logger): Promise<NodeCluster> {
-  const { id, listen, peers, via, learner, dataDir, secret, tls, insecure } = options;
+  const { id, listen, peers, seeds, learner, dataDir, secret, tls, insecure } = options;
   const { electionTimeoutMs, heartbeatMs, priority, snapshots } = options;
   const { join } = await import("@quorate/kv");
   return join({
@@ -94,7 +94,7 @@ async function openNode(options: NodeOptions, logger: Logger): Promise<NodeClust
     insecure,
     allowedHosts: options.allowedHosts,
     ...(peers === undefined ? {} : { peers }),
-    ...(via === undefined ? {} : { via, learner }),
+    ...(seeds === undefined ? {} : { seeds, learner }),
     ...(options.advertise === undefined ? {} : { advertise: options.advertise }),
     ...(secret === undefined ? {} : { secret }),
     ...(tls === undefined ? {} : { tls }),
@@ -106,30 +106,37 @@ async function openNode(options: NodeOptions, logger: Logger): Promise<NodeClust
   });
 }
 
-/** Never resolves with a stop: the node closes only after one was asked for. */
-function faultOf(cluster: NodeCluster): Promise<Ending> {
+/** Resolves only on a fault. A clean close always follows a stop request, which is handled separately. */
+function faultOf(cluster: NodeCluster): Promise<StopReason> {
   return cluster.node.closed.then(
-    () => new Promise<Ending>(() => {}),
+    () => new Promise<StopReason>(() => {}),
     (error: unknown) => ({ kind: "fault", error }),
   );
 }
 
-/** Starts telling the supervisor; the list is empty, or holds a promise that never ends, to be raced with others. */
-function serve(cluster: NodeCluster, link: SupervisorLink | undefined): readonly Promise<Ending>[] {
+/**
+ * Starts reporting to the supervisor, if there is one. The returned promise resolves only if the node closes
+ * early.
+ */
+function serve(cluster: NodeCluster, link: SupervisorLink | undefined): readonly Promise<StopReason>[] {
   if (link === undefined) return [];
-  const lookNow = reportStatus(link, () => summarize(cluster.node.status()), Date.now, cluster.clock);
-  return [tellReady(cluster, link, lookNow)];
+  const pollNow = reportStatus(link, () => summarize(cluster.node.status()), Date.now, cluster.clock);
+  return [reportReady(cluster, link, pollNow)];
 }
 
-async function tellReady(cluster: NodeCluster, link: SupervisorLink, lookNow: () => void): Promise<Ending> {
+async function reportReady(
+  cluster: NodeCluster,
+  link: SupervisorLink,
+  pollNow: () => void,
+): Promise<StopReason> {
   for (;;) {
     try {
-      // Asked before there is a leader, a read would come back with the growing pauses of a client that searches one.
+      // Wait for a leader first. Otherwise, the client's retry backoff would delay the read.
       while (isLeaderless(cluster.node.status())) await afterMs(leaderPollMs);
       await cluster.kv.get("quorate", { timeoutMs: 60_000 });
-      lookNow();
+      pollNow();
       await link.send({ kind: "ready" });
-      return await new Promise<Ending>(() => {});
+      return await new Promise<StopReason>(() => {});
     } catch (error) {
       if (quorateError(error)?.code === "CLOSED") return { kind: "stop", why: "closed", withinMs: 0 };
       await afterMs(100);
@@ -137,12 +144,12 @@ async function tellReady(cluster: NodeCluster, link: SupervisorLink, lookNow: ()
   }
 }
 
-function isLeaderless({ leader, standing }: NodeStatus): boolean {
-  return leader === undefined && standing !== "closed";
+function isLeaderless({ leader, lifecycle }: NodeStatus): boolean {
+  return leader === undefined && lifecycle !== "closed";
 }
 
 export function summarize(status: NodeStatus): NodeSummary {
-  const { clusterId, term, leader, commitIndex, appliedIndex, complaints } = status;
+  const { clusterId, term, leader, commitIndex, appliedIndex, warnings } = status;
   return {
     clusterId: clusterId ?? null,
     role: roleOf(status),
@@ -150,30 +157,34 @@ export function summarize(status: NodeStatus): NodeSummary {
     leader: leader === undefined ? null : leader.slice(0, leader.indexOf(".")),
     commitIndex,
     appliedIndex,
-    complaints,
+    warnings,
   };
 }
 
 function roleOf(status: NodeStatus): NodeSummary["role"] {
-  if (status.standing === "unborn" || status.standing === "lost") return "unborn";
-  if (status.floor !== undefined) return "mute";
+  if (status.lifecycle === "uninitialized" || status.lifecycle === "metadataLost") return "uninitialized";
+  if (status.recoveryTarget !== undefined) return "recovering";
   return status.role === "preCandidate" ? "candidate" : status.role;
 }
 
-/** One line on standard error, and to the supervisor, which shows it by itself. */
-async function tellFailure(error: unknown, logger: Logger, link: SupervisorLink | undefined): Promise<void> {
+/** Sends the failure to the supervisor, or logs it if there is no supervisor. */
+async function reportFailure(
+  error: unknown,
+  logger: Logger,
+  link: SupervisorLink | undefined,
+): Promise<void> {
   const code = quorateError(error)?.code;
-  const message = sentenceOf(error, "node");
+  const message = errorMessage(error, "node");
   if (link === undefined) logger.error({ code, ...(code === undefined ? { err: error } : {}) }, message);
   else await link.send({ kind: "failed", code: code ?? "FAILED", message });
 }
 
-/** Also while it starts: what was opened is closed before the process ends, if it can be in time. */
-async function closeWithin(cluster: Promise<NodeCluster>, ending: Ending, logger: Logger): Promise<void> {
-  if (ending.kind === "fault") throw ending.error;
-  logger.info({ why: ending.why }, "stopping");
+/** Closes the node within the timeout, even if it is still starting. */
+async function closeWithin(cluster: Promise<NodeCluster>, reason: StopReason, logger: Logger): Promise<void> {
+  if (reason.kind === "fault") throw reason.error;
+  logger.info({ why: reason.why }, "stopping");
   const closing = cluster.then((opened) => opened.close());
-  await Promise.race([closing, afterMs(ending.withinMs)]);
+  await Promise.race([closing, afterMs(reason.withinMs)]);
 }
 
 function afterMs(delayMs: number): Promise<void> {

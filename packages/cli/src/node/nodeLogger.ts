@@ -1,7 +1,6 @@
 /**
- * A node's log on standard error: pino's JSON lines, or lines for people on a terminal. pino is loaded by the first
- * line that is to be written, so that a quiet node starts without it. Must never stop or fail the node: a reader that
- * has gone or is slow costs log lines.
+ * Logs to standard error: JSON lines, or plain text on a terminal. pino loads on first use to speed up
+ * startup. If the reader is slow or gone, lines are dropped so that logging never blocks or fails the node.
  */
 import { createRequire } from "node:module";
 import type { Logger } from "@quorate/raft";

@@ -1,26 +1,24 @@
-/** What a node process tells the supervisor that started it, over their channel. Data only; small; seldom. */
+export type NodeRole = "leader" | "follower" | "candidate" | "recovering" | "uninitialized";
 
-export type NodeRole = "leader" | "follower" | "candidate" | "mute" | "unborn";
-
-/** A node's own view, as the supervisor shows it. */
+/** The status that a node reports to its supervisor. */
 export interface NodeSummary {
   readonly clusterId: string | null;
   readonly role: NodeRole;
   readonly term: number;
-  /** The leader's node id, as this node believes. */
+  /** The ID of the last leader known to this node. */
   readonly leader: string | null;
   readonly commitIndex: number;
   readonly appliedIndex: number;
-  readonly complaints: readonly string[];
+  readonly warnings: readonly string[];
 }
 
 export type NodeMessage =
-  /** Sent when something in it changed, twice a second at most. */
+  /** Sent when the summary changes, at most twice per second. */
   | { readonly kind: "status"; readonly summary: NodeSummary }
-  /** A linearizable read went through this node for the first time. */
+  /** The node has served its first linearizable read. */
   | { readonly kind: "ready" }
-  /** The last message of a node that cannot go on; `message` says why and what to do. */
+  /** The last message of a failed node. `message` gives the cause and the remedy. */
   | { readonly kind: "failed"; readonly code: string; readonly message: string };
 
-/** In a node's environment where a supervisor listens on its channel; other parents' channels are left alone. */
+/** The supervisor sets this environment variable. Without it, a node does not use its parent's IPC channel. */
 export const supervisedVariable = "QUORATE_SUPERVISED";

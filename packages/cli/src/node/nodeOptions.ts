@@ -1,10 +1,10 @@
 /**
- * A node's options: those of the command line before those of the `--config` file, resolved once into a full, frozen
- * object. Contradictions are refused here in the command's own words; what the library checks is left to it.
+ * Merges the command line over the `--config` file and rejects conflicting options. The library validates the
+ * rest.
  */
 import { resolve } from "node:path";
 import { maxPriority } from "@quorate/raft";
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import {
   checkAddress,
   integerOption,
@@ -20,7 +20,7 @@ import type { ConfigFile } from "./configFile.ts";
 import { isLogLevel, type LogLevel, logLevels } from "./nodeLogger.ts";
 
 export interface TlsOptions {
-  /** PEM, all three. Without `ca` the authorities that Node.js trusts have to have signed the others' certificates. */
+  /** All three fields are PEM text. `ca` defaults to the authorities that Node.js trusts. */
   readonly cert: string;
   readonly key: string;
   readonly ca?: string;
@@ -29,10 +29,10 @@ export interface TlsOptions {
 export interface NodeOptions {
   readonly id: string;
   readonly listen: string;
-  /** Undefined: it joins a running cluster. */
+  /** Undefined if the node joins a running cluster. */
   readonly peers: Readonly<Record<string, string>> | undefined;
   /** Addresses of members of the cluster to join. */
-  readonly via: readonly string[] | undefined;
+  readonly seeds: readonly string[] | undefined;
   readonly advertise: string | undefined;
   readonly learner: boolean;
   readonly dataDir: string;
@@ -49,7 +49,7 @@ export interface NodeOptions {
 }
 
 export async function nodeOptions(
-  given: GivenOptions,
+  given: ParsedOptions,
   environment: NodeJS.ProcessEnv = process.env,
 ): Promise<NodeOptions> {
   const path = textOption(given, "config");
@@ -59,26 +59,25 @@ export async function nodeOptions(
     required(textOption(given, "listen") ?? file.listen, "--listen", "listen"),
     "--listen",
   );
-  const via = chooseVia(given, file);
-  const peers = via === undefined ? choosePeers(given, file, id, listen) : undefined;
+  const seeds = chooseSeeds(given, file);
+  const peers = seeds === undefined ? choosePeers(given, file, id, listen) : undefined;
   const learner = given.learner === true || file.learner === true;
-  if (learner && via === undefined)
-    throw new UsageError("--learner is for a node that joins: give --join too.");
+  if (learner && seeds === undefined) throw new UsageError("--learner requires --join.");
   const tls = chooseTls(given, file);
   checkScheme(listen, "--listen", tls);
   const advertise = textOption(given, "advertise") ?? file.advertise;
   if (advertise !== undefined) {
-    if (via === undefined)
+    if (seeds === undefined)
       throw new UsageError("--advertise requires --join. Otherwise, set the address in --peers.");
     checkScheme(checkAddress(advertise, "--advertise"), "--advertise", tls);
   }
   for (const [peer, address] of Object.entries(peers ?? {})) checkScheme(address, `the peer ${peer}`, tls);
-  for (const address of via ?? []) checkScheme(address, "--join", tls);
+  for (const address of seeds ?? []) checkScheme(address, "--join", tls);
   return Object.freeze({
     id,
     listen,
     peers,
-    via,
+    seeds,
     advertise,
     learner,
     dataDir: resolve(required(textOption(given, "data-dir") ?? file.dataDir, "--data-dir", "dataDir")),
@@ -108,32 +107,34 @@ export function chooseLogLevel(text: string): LogLevel {
   throw new UsageError(`--log-level must be one of ${logLevels.join(", ")}, but is "${text}".`);
 }
 
-function chooseVia(given: GivenOptions, file: ConfigFile): readonly string[] | undefined {
+function chooseSeeds(given: ParsedOptions, file: ConfigFile): readonly string[] | undefined {
   const text = textOption(given, "join");
-  const via = text === undefined ? file.join : parseEndpoints(text, "--join");
-  if (via === undefined) return undefined;
+  const seeds = text === undefined ? file.join : parseEndpoints(text, "--join");
+  if (seeds === undefined) return undefined;
   if (textOption(given, "peers") !== undefined || file.peers !== undefined) {
-    throw new UsageError("--peers founds a cluster and --join joins one that runs: give one of them.");
+    throw new UsageError(
+      "Specify either --peers to bootstrap a cluster or --join to join one, but not both.",
+    );
   }
-  return via;
+  return seeds;
 }
 
 function choosePeers(
-  given: GivenOptions,
+  given: ParsedOptions,
   file: ConfigFile,
   id: string,
   listen: string,
 ): Readonly<Record<string, string>> {
   const text = textOption(given, "peers");
   const peers = text === undefined ? file.peers : parsePeers(text, "--peers");
-  // A cluster of one needs no list.
+  // Default to a single-node cluster.
   if (peers === undefined) return { [id]: listen };
   if (Object.hasOwn(peers, id)) return peers;
   const names = Object.keys(peers).join(", ");
-  throw new UsageError(`--peers names ${names}, but not this node, ${id}: list every node, this one too.`);
+  throw new UsageError(`--peers must include this node (${id}), but lists only ${names}.`);
 }
 
-function chooseTls(given: GivenOptions, file: ConfigFile): TlsOptions | undefined {
+function chooseTls(given: ParsedOptions, file: ConfigFile): TlsOptions | undefined {
   const cert = textOption(given, "tls-cert") ?? file.tls?.cert;
   const key = textOption(given, "tls-key") ?? file.tls?.key;
   const ca = textOption(given, "tls-ca") ?? file.tls?.ca;
@@ -154,7 +155,7 @@ function checkScheme(address: string, what: string, tls: TlsOptions | undefined)
   const isSecure = address.startsWith("wss:");
   if (isSecure && tls === undefined) {
     throw new UsageError(
-      `${what} is ${address}, which needs TLS: give --tls-cert and --tls-key, or use ws://.`,
+      `${what} is ${address}, which needs TLS. Set --tls-cert and --tls-key, or use ws://.`,
     );
   }
   if (!isSecure && tls !== undefined) {

@@ -1,11 +1,10 @@
 /**
- * A node's side of the channel to its supervisor: tells it what the node says of itself, and stops the node when the
- * channel closes, for then the supervisor is gone, however it went. Must cost an idle node next to nothing.
+ * The IPC channel from a node to its supervisor. The channel closes whenever the supervisor exits, which
+ * stops the node. Reporting must stay cheap for an idle node.
  */
 import type { Clock } from "@quorate/raft";
 import { type NodeMessage, type NodeSummary, supervisedVariable } from "./nodeMessages.ts";
 
-/** Between two looks at the node's status. */
 const reportIntervalMs = 500;
 /** A suspended supervisor does not read its channel, and must not keep a node from exiting. */
 const sendTimeoutMs = 1_000;
@@ -13,11 +12,11 @@ const sendTimeoutMs = 1_000;
 export interface SupervisorLink {
   /** Resolves when the supervisor is gone. */
   readonly gone: Promise<void>;
-  /** Resolves when the message is on its way, or cannot be. */
+  /** Resolves when the message has been sent or sending has failed. */
   send(message: NodeMessage): Promise<void>;
 }
 
-/** Undefined where no supervisor started this process. */
+/** Returns undefined if this process has no supervisor. */
 export function supervisorLink(): SupervisorLink | undefined {
   if (process.env[supervisedVariable] === undefined || process.send === undefined) return undefined;
   const gone = new Promise<void>((resolve) => {
@@ -28,13 +27,13 @@ export function supervisorLink(): SupervisorLink | undefined {
     new Promise((resolve) => {
       setTimeout(resolve, sendTimeoutMs).unref();
       if (!process.connected || process.send === undefined) resolve();
-      // An error here means that the channel is closing, which `gone` tells.
+      // An error means that the channel is closing, which `gone` reports.
       else process.send(message, undefined, {}, () => resolve());
     });
   return { gone, send };
 }
 
-/** Sends each change of the summary from now on; the returned function looks at once. */
+/** Polls the summary and sends each change. The returned function polls immediately. */
 export function reportStatus(
   link: SupervisorLink,
   read: () => NodeSummary,
@@ -42,17 +41,17 @@ export function reportStatus(
   clock: Pick<Clock, "after">,
 ): () => void {
   let last = "";
-  const look = (): void => {
+  const poll = (): void => {
     const summary = read();
     const text = JSON.stringify(summary);
     if (text !== last) void link.send({ kind: "status", summary });
     last = text;
   };
-  const lookAgain = (): void => {
-    look();
-    // All nodes of the machine look at the same instants, so that their indexes can be compared.
-    clock.after(reportIntervalMs - (wallNowMs() % reportIntervalMs), lookAgain);
+  const pollAndReschedule = (): void => {
+    poll();
+    // All local nodes poll at the same instants, so that their indexes are comparable.
+    clock.after(reportIntervalMs - (wallNowMs() % reportIntervalMs), pollAndReschedule);
   };
-  lookAgain();
-  return look;
+  pollAndReschedule();
+  return poll;
 }

@@ -1,7 +1,3 @@
-/**
- * What is told of a violation: the invariant, the last lines of the trace, the schedule in a file, made small if that
- * was asked for, and the command that replays it.
- */
 import { writeFileSync } from "node:fs";
 import type { Schedule } from "@quorate/sim";
 import type { SeedFailure } from "./seedRun.ts";
@@ -9,18 +5,18 @@ import type { SimOptions } from "./simOptions.ts";
 
 const shownLines = 40;
 
-/** Gives back the schedule that it wrote. */
-export async function reportFailure(failure: SeedFailure, asked: SimOptions): Promise<Schedule> {
+/** Prints the violation and saves its schedule, minimized if requested. Returns the saved schedule. */
+export async function reportFailure(failure: SeedFailure, settings: SimOptions): Promise<Schedule> {
   const { readSchedule, writeSchedule } = await import("@quorate/sim");
   const found = readSchedule(failure.schedule);
-  const schedule = asked.minimize ? await smallest(failure) : found;
-  const file = `quorate-sim-${found.seed}${asked.minimize ? "-minimal" : ""}.json`;
+  const schedule = settings.minimize ? await minimizeFailure(failure) : found;
+  const file = `quorate-sim-${found.seed}${settings.minimize ? "-minimal" : ""}.json`;
   writeFileSync(file, writeSchedule(schedule));
-  process.stderr.write(`${failureLines(failure, asked, found.seed, file).join("\n")}\n`);
+  process.stderr.write(`${failureLines(failure, settings, found.seed, file).join("\n")}\n`);
   return schedule;
 }
 
-async function smallest(failure: SeedFailure): Promise<Schedule> {
+async function minimizeFailure(failure: SeedFailure): Promise<Schedule> {
   const { firstViolation, minimize, readSchedule, sizeOf } = await import("@quorate/sim");
   const schedule = readSchedule(failure.schedule);
   const small = await minimize(schedule, firstViolation, {
@@ -34,22 +30,22 @@ async function smallest(failure: SeedFailure): Promise<Schedule> {
   return small?.schedule ?? schedule;
 }
 
-/** For people; a program finds the violation in the seed's line of `--json`. */
+/** Formats a violation as text. With `--json`, it also appears in the seed's JSON line. */
 export function failureLines(
   { violation, lastLines }: SeedFailure,
-  asked: SimOptions,
+  settings: SimOptions,
   seed: number,
   file: string,
 ): readonly string[] {
-  const { nodes, profile, layer, durationMs, maxEvents } = asked;
+  const { nodes, profile, layer, durationMs, maxEvents } = settings;
   const events = maxEvents === undefined ? "" : ` --events ${maxEvents}`;
   const again = `quorate sim --seed ${seed} --nodes ${nodes} --profile ${profile} --layer ${layer} --time ${durationMs}ms${events}`;
   return [
     ...lastLines.slice(-shownLines),
     "",
-    `seed ${seed} violates "${violation.invariant}" at ${violation.atMs} ms: ${violation.sentence}`,
-    ...(asked.replay === undefined ? [`the same seed again: ${again}`] : []),
-    `its schedule with all of its trace: quorate sim --replay ${file}`,
-    ...(asked.minimize ? [] : [`a smaller one: quorate sim --replay ${file} --minimize`]),
+    `seed ${seed} violates "${violation.invariant}" at ${violation.atMs} ms: ${violation.message}`,
+    ...(settings.replay === undefined ? [`Rerun the seed: ${again}`] : []),
+    `Print the full trace: quorate sim --replay ${file}`,
+    ...(settings.minimize ? [] : [`Shrink the schedule: quorate sim --replay ${file} --minimize`]),
   ];
 }

@@ -1,23 +1,22 @@
-/** One seed, run to its end, and what of it is worth telling. Runs in a worker thread or in this one. */
 import type { SimulationOptions, Violation } from "@quorate/sim";
 
 export type SeedTask = SimulationOptions;
 
-/** Plain data: it crosses between threads. */
+/** Plain data, so that it can be sent between threads. */
 export interface SeedOutcome {
   readonly seed: number;
   readonly events: number;
   readonly traceHash: string;
-  readonly marks: readonly string[];
-  /** Operations held against the checker of linearizability; 0: this run was not. */
+  readonly probes: readonly string[];
+  /** The number of operations checked for linearizability. */
   readonly checkedOperations: number;
-  /** What was violated first, with all that is needed to look into it. */
+  /** The first violation and the data to reproduce it. */
   readonly failure: SeedFailure | undefined;
 }
 
 export interface SeedFailure {
   readonly violation: Violation;
-  /** As text, see `readSchedule`. */
+  /** The serialized schedule. See `readSchedule`. */
   readonly schedule: string;
   readonly lastLines: readonly string[];
 }
@@ -30,7 +29,7 @@ export async function runSeed(task: SeedTask): Promise<SeedOutcome> {
     seed: result.seed,
     events: result.events,
     traceHash: result.traceHash,
-    marks: [...result.marks.keys()],
+    probes: [...result.probes.keys()],
     checkedOperations: result.checkedOperations,
     failure:
       violation === undefined

@@ -1,4 +1,4 @@
-/** A worker thread of `quorate sim`: runs the seeds that it is told to. An error that is no violation ends it. */
+/** A worker thread of `quorate sim`. Any error other than an invariant violation terminates it. */
 import { parentPort } from "node:worker_threads";
 import { runSeed, type SeedTask } from "./seedRun.ts";
 
@@ -6,7 +6,7 @@ parentPort?.on("message", (task: SeedTask) => {
   runSeed(task).then(
     (outcome) => parentPort?.postMessage(outcome),
     (error: unknown) => {
-      // Out of the promise, so that it reaches who started this thread.
+      // Throw outside the promise, so that the parent receives an "error" event.
       setImmediate(() => {
         throw error;
       });

@@ -1,96 +1,93 @@
-/**
- * `quorate sim`: whole clusters in virtual time. One seed or many on all cores, or one schedule from a file; what is
- * violated is told with all that is needed to see it again.
- */
+/** `quorate sim` runs a range of seeds or replays a saved schedule. */
 import type { ReplayOptions, SimulationOptions, SimulationResult } from "@quorate/sim";
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import { exitCodes } from "../exitCodes.ts";
 import { readOptionFile } from "../optionValues.ts";
 import { reportFailure } from "./failureReport.ts";
-import { writeRunPage } from "./runPage.ts";
+import { writeTimeline } from "./runPage.ts";
 import { runSeeds } from "./seedPool.ts";
 import { runSeed, type SeedFailure, type SeedOutcome, type SeedTask } from "./seedRun.ts";
-import { requireOwnOperations, type SimOptions, simOptions } from "./simOptions.ts";
+import { requireBuiltInOperations, type SimOptions, simOptions } from "./simOptions.ts";
 import { SimTally } from "./simTally.ts";
 
-export async function runSim(options: GivenOptions): Promise<number> {
+export async function runSim(options: ParsedOptions): Promise<number> {
   const sim = await import("@quorate/sim");
   if (options.list) {
     const { listLines } = await import("./simList.ts");
     process.stdout.write(`${listLines(sim, options.json === true).join("\n")}\n`);
     return exitCodes.done;
   }
-  const asked = simOptions(options, sim.profileNames);
-  return asked.replay === undefined ? runRange(asked) : replay(asked, asked.replay);
+  const settings = simOptions(options, sim.profileNames);
+  return settings.replay === undefined ? runRange(settings) : replay(settings, settings.replay);
 }
 
-async function runRange(asked: SimOptions): Promise<number> {
-  const { namedProfiles, marksRequiredOf } = await import("@quorate/sim");
-  const { from, to, nodes, layer, durationMs, maxEvents } = asked;
-  const { profile } = namedProfiles[asked.profile];
+async function runRange(settings: SimOptions): Promise<number> {
+  const { namedProfiles, requiredProbesFor } = await import("@quorate/sim");
+  const { from, to, nodes, layer, durationMs, maxEvents } = settings;
+  const { profile } = namedProfiles[settings.profile];
   const limit = maxEvents === undefined ? {} : { maxEvents };
   const tasks = Array.from(
     { length: to - from + 1 },
     (_, at): SeedTask => ({ seed: from + at, nodes, layer, durationMs, profile, ...limit }),
   );
   const tally = new SimTally(() => performance.now());
-  const showsProgress = process.stderr.isTTY && !asked.json;
+  const showsProgress = process.stderr.isTTY && !settings.json;
   let failure: SeedFailure | undefined;
-  const tell = (outcome: SeedOutcome): void => {
+  const report = (outcome: SeedOutcome): void => {
     tally.add(outcome);
     failure = outcome.failure;
-    if (asked.json) process.stdout.write(`${JSON.stringify(outcomeAsJson(outcome))}\n`);
+    if (settings.json) process.stdout.write(`${JSON.stringify(outcomeAsJson(outcome))}\n`);
     if (showsProgress) process.stderr.write(`\r\u001b[K${tally.progress(tasks.length)}`);
   };
   const [only, ...more] = tasks;
-  if (only !== undefined && more.length === 0) tell(await runSeed(only));
-  else await runSeeds(tasks, tell);
+  if (only !== undefined && more.length === 0) report(await runSeed(only));
+  else await runSeeds(tasks, report);
   if (showsProgress) process.stderr.write("\r\u001b[K");
-  if (only !== undefined) await show(failure, only, asked);
-  const required = marksRequiredOf({ seeds: tasks.length, profile: asked.profile, layer, nodes });
+  if (only !== undefined) await show(failure, only, settings);
+  const required = requiredProbesFor({ seeds: tasks.length, profile: settings.profile, layer, nodes });
   const missing = failure === undefined ? tally.missing(required) : [];
   if (missing.length > 0) {
-    process.stderr.write(`quorate: required marks that no seed reached: ${missing.join(", ")}\n`);
+    process.stderr.write(`quorate: No seed reached these required probes: ${missing.join(", ")}\n`);
   }
-  conclude(tally, asked);
+  conclude(tally, settings);
   return failure === undefined && missing.length === 0 ? exitCodes.done : exitCodes.failed;
 }
 
-async function replay(asked: SimOptions, file: string): Promise<number> {
+async function replay(settings: SimOptions, file: string): Promise<number> {
   const { readSchedule, simulate, writeSchedule } = await import("@quorate/sim");
   const schedule = readSchedule(readOptionFile(file, "--replay"), file);
-  requireOwnOperations(schedule, file);
+  requireBuiltInOperations(schedule, file);
   const onLine = (line: string): void => {
     process.stdout.write(`${line}\n`);
   };
   const tally = new SimTally(() => performance.now());
-  const result = await simulate({ schedule, ...(asked.json ? {} : { onLine }) });
+  const result = await simulate({ schedule, ...(settings.json ? {} : { onLine }) });
   const violation = result.violations[0];
   const failure =
     violation === undefined
       ? undefined
       : { violation, schedule: writeSchedule(result.schedule), lastLines: [] };
   tally.add(outcomeOf(result, failure));
-  await show(failure, { schedule }, asked);
-  conclude(tally, asked);
+  await show(failure, { schedule }, settings);
+  conclude(tally, settings);
   return failure === undefined ? exitCodes.done : exitCodes.failed;
 }
 
-/** Tells what was violated, and writes the page: of the schedule that was written, where there is one. */
+/** Reports any violation and writes the HTML timeline. After a violation, the timeline shows the saved schedule. */
 async function show(
   failure: SeedFailure | undefined,
   run: SimulationOptions | ReplayOptions,
-  asked: SimOptions,
+  settings: SimOptions,
 ): Promise<void> {
-  const written = failure === undefined ? undefined : await reportFailure(failure, asked);
-  if (asked.html !== undefined) {
-    await writeRunPage(written === undefined ? run : { schedule: written }, asked.html);
+  const written = failure === undefined ? undefined : await reportFailure(failure, settings);
+  if (settings.html !== undefined) {
+    await writeTimeline(written === undefined ? run : { schedule: written }, settings.html);
   }
 }
 
 function outcomeOf(result: SimulationResult, failure: SeedFailure | undefined): SeedOutcome {
-  const { seed, events, traceHash, marks, checkedOperations } = result;
-  return { seed, events, traceHash, marks: [...marks.keys()], checkedOperations, failure };
+  const { seed, events, traceHash, probes, checkedOperations } = result;
+  return { seed, events, traceHash, probes: [...probes.keys()], checkedOperations, failure };
 }
 
 function conclude(tally: SimTally, { json }: SimOptions): void {

@@ -1,6 +1,5 @@
-/** What `quorate sim` was asked to do, checked. */
 import type { Layer, ProfileName, Schedule } from "@quorate/sim";
-import type { GivenOptions } from "../arguments.ts";
+import type { ParsedOptions } from "../arguments.ts";
 import type { OptionName } from "../commandTable.ts";
 import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import { UsageError } from "../usageError.ts";
@@ -21,20 +20,19 @@ export interface SimOptions {
 
 const lastSeed = 0xffff_ffff;
 
-/** `profiles`: the names that there are. */
-export function simOptions(options: GivenOptions, profiles: readonly ProfileName[]): SimOptions {
+/** `profiles` lists the valid profile names. */
+export function simOptions(options: ParsedOptions, profiles: readonly ProfileName[]): SimOptions {
   if (options.replay !== undefined) {
     const decided: OptionName[] = ["seed", "seeds", "nodes", "profile", "layer", "events", "time"];
     const given = decided.find((name) => options[name] !== undefined);
-    if (given !== undefined)
-      throw new UsageError(`--${given} does not go with --replay: the file decides it.`);
+    if (given !== undefined) throw new UsageError(`--${given} cannot be used with --replay.`);
   }
   const seed = integerOption(options, "seed", { from: 0, to: lastSeed });
   if (seed !== undefined && options.seeds !== undefined) {
-    throw new UsageError("--seed and --seeds do not go together: one seed, or a range of them.");
+    throw new UsageError("--seed cannot be used with --seeds.");
   }
   if (options.html !== undefined && seed === undefined && options.replay === undefined) {
-    throw new UsageError("--html shows one run: give --seed or --replay with it.");
+    throw new UsageError("--html requires --seed or --replay.");
   }
   const [from, to] = seed === undefined ? seedRange(textOption(options, "seeds") ?? "1..100") : [seed, seed];
   return {
@@ -52,12 +50,15 @@ export function simOptions(options: GivenOptions, profiles: readonly ProfileName
   };
 }
 
-/** A state machine of somebody's own is code, and no file holds it. */
-export function requireOwnOperations({ operations = [] }: Pick<Schedule, "operations">, file: string): void {
+/** Rejects a schedule for a custom state machine, because the file does not contain that machine's code. */
+export function requireBuiltInOperations(
+  { operations = [] }: Pick<Schedule, "operations">,
+  file: string,
+): void {
   if (operations.every(({ operation }) => operation.kind !== "command")) return;
   throw new UsageError(
-    `${file} holds commands for a state machine of its own, which only a program has: replay it from there, with ` +
-      "simulate({ schedule: readSchedule(text), machine }) of @quorate/sim.",
+    `${file} contains commands for a custom state machine. Replay it with ` +
+      "simulate({ schedule: readSchedule(text), machine }) from @quorate/sim.",
   );
 }
 
@@ -66,11 +67,13 @@ function seedRange(text: string): readonly [from: number, to: number] {
   const from = Number(match?.[1]);
   const to = Number(match?.[2]);
   if (match !== null && from <= to && to <= lastSeed && to - from < 1_000_000) return [from, to];
-  throw new UsageError(`--seeds must be a range such as 1..1000, a million seeds at most, but is "${text}".`);
+  throw new UsageError(
+    `--seeds must be a range of at most a million seeds, such as 1..1000, but is "${text}".`,
+  );
 }
 
 function oneOf<T extends string>(
-  options: GivenOptions,
+  options: ParsedOptions,
   name: OptionName,
   values: readonly T[],
 ): T | undefined {

@@ -1,4 +1,3 @@
-/** What a range of seeds adds up to, and how it is told. Pure but for the clock that it is given. */
 import { createHash } from "node:crypto";
 import type { SeedOutcome } from "./seedRun.ts";
 
@@ -8,11 +7,11 @@ export interface SimSummary {
   readonly events: number;
   readonly eventsPerS: number;
   readonly violations: number;
-  /** Seeds whose client operations were held against the checker of linearizability. */
+  /** The number of seeds that were checked for linearizability. */
   readonly checkedHistories: number;
-  /** In how many seeds each was reached. */
-  readonly marks: Readonly<Record<string, number>>;
-  /** Of one seed its trace hash, of more the hash of theirs in order. */
+  /** The number of seeds that reached each probe. */
+  readonly probes: Readonly<Record<string, number>>;
+  /** The trace hash of a single seed, or the hash of all trace hashes in seed order. */
   readonly traceHash: string;
 }
 
@@ -21,7 +20,7 @@ export class SimTally {
   private events = 0;
   private violations = 0;
   private checkedHistories = 0;
-  private readonly marks = new Map<string, number>();
+  private readonly probes = new Map<string, number>();
   private readonly hashes = createHash("sha256");
   private lastHash = "";
   private readonly nowMs: () => number;
@@ -37,7 +36,7 @@ export class SimTally {
     this.events += outcome.events;
     if (outcome.failure !== undefined) this.violations += 1;
     if (outcome.checkedOperations > 0) this.checkedHistories += 1;
-    for (const mark of outcome.marks) this.marks.set(mark, (this.marks.get(mark) ?? 0) + 1);
+    for (const probe of outcome.probes) this.probes.set(probe, (this.probes.get(probe) ?? 0) + 1);
     this.hashes.update(outcome.traceHash);
     this.lastHash = outcome.traceHash;
   }
@@ -50,33 +49,33 @@ export class SimTally {
       eventsPerS: Math.round(this.events / this.seconds()),
       violations: this.violations,
       checkedHistories: this.checkedHistories,
-      marks: Object.fromEntries([...this.marks].sort(([one], [other]) => (one < other ? -1 : 1))),
+      probes: Object.fromEntries([...this.probes].sort(([one], [other]) => (one < other ? -1 : 1))),
       traceHash: hash,
     };
   }
 
   progress(all: number): string {
-    const { seeds, eventsPerS, marks } = this.summary();
+    const { seeds, eventsPerS, probes } = this.summary();
     const perS = (seeds / this.seconds()).toFixed(1);
-    return `${seeds} of ${all} seeds, ${perS} seeds/s, ${eventsPerS} events/s, ${Object.keys(marks).length} marks`;
+    return `${seeds} of ${all} seeds, ${perS} seeds/s, ${eventsPerS} events/s, ${Object.keys(probes).length} probes`;
   }
 
   lines(): readonly string[] {
-    const { seeds, events, eventsPerS, violations, checkedHistories, marks, traceHash } = this.summary();
+    const { seeds, events, eventsPerS, violations, checkedHistories, probes, traceHash } = this.summary();
     const verdict = violations === 0 ? "no violation" : "a violation";
     return [
       `${seeds} seed${seeds === 1 ? "" : "s"}, ${events} events, ${eventsPerS} events/s: ${verdict}`,
-      `histories of clients checked for linearizability: ${checkedHistories}`,
-      `marks, and in how many seeds: ${Object.entries(marks)
-        .map(([mark, count]) => `${mark} ${count}`)
+      `client histories checked for linearizability: ${checkedHistories}`,
+      `seeds per probe: ${Object.entries(probes)
+        .map(([probe, count]) => `${probe} ${count}`)
         .join(", ")}`,
       `trace hash ${traceHash}`,
     ];
   }
 
-  /** Of the required ones. */
+  /** Returns the required probes that no seed reached. */
   missing(required: readonly string[]): readonly string[] {
-    return required.filter((mark) => !this.marks.has(mark));
+    return required.filter((probe) => !this.probes.has(probe));
   }
 
   private seconds(): number {

@@ -4,7 +4,7 @@
  */
 import { QuorateError } from "@quorate/raft";
 
-export interface FencedAct {
+export interface FencedOperation {
   /** The protected resource, usually the lease name: 1 to 255 printable ASCII characters. */
   readonly resource: string;
   /** The lease's term, an integer from 1 to 2^53 - 1. */
@@ -18,37 +18,37 @@ export function requireResource(resource: unknown): asserts resource is string {
   if (typeof resource === "string" && /^[\x20-\x7e]{1,255}$/.test(resource)) return;
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `Invalid resource ${shown(resource)}: expected 1 to ${maxResourceLength} printable ASCII characters.`,
+    `Invalid resource ${formatValue(resource)}: expected 1 to ${maxResourceLength} printable ASCII characters.`,
   );
 }
 
 export function requireTerm(term: unknown): asserts term is number {
   if (Number.isSafeInteger(term) && (term as number) >= 1) return;
-  throw noTerm(
-    `Invalid term ${shown(term)}: expected an integer from 1 to 2^53 - 1. Pass lease.term.`,
+  throw invalidTermError(
+    `Invalid term ${formatValue(term)}: expected an integer from 1 to 2^53 - 1. Pass lease.term.`,
   );
 }
 
-const withoutTerm = new WeakSet<QuorateError>();
+const invalidTermErrors = new WeakSet<QuorateError>();
 
 /** Returns the error for a missing or invalid term. */
-export function noTerm(message: string): QuorateError {
+export function invalidTermError(message: string): QuorateError {
   const error = new QuorateError("INVALID_ARGUMENT", message);
-  withoutTerm.add(error);
+  invalidTermErrors.add(error);
   return error;
 }
 
 /** Distinguishes an invalid term from other `INVALID_ARGUMENT` errors, which the operation itself may throw. */
-export function saysNoTerm(error: unknown): error is QuorateError {
-  return error instanceof QuorateError && withoutTerm.has(error);
+export function isInvalidTermError(error: unknown): error is QuorateError {
+  return error instanceof QuorateError && invalidTermErrors.has(error);
 }
 
-export function requireAct({ resource, term }: FencedAct): void {
+export function requireOperation({ resource, term }: FencedOperation): void {
   requireResource(resource);
   requireTerm(term);
 }
 
-function shown(value: unknown): string {
+function formatValue(value: unknown): string {
   if (typeof value !== "string") return String(value);
   return JSON.stringify(value.length > 100 ? `${value.slice(0, 100)}…` : value);
 }

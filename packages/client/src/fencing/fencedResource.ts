@@ -7,7 +7,7 @@
  *
  * A term must be durable before its first operation runs. Otherwise a restart would admit older terms again.
  */
-import { type OptionNames, QuorateError, refuseUnknownOptions } from "@quorate/raft";
+import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import { requireResource, requireTerm } from "./fencedAct.ts";
 import { StaleTermError } from "./staleTermError.ts";
 
@@ -40,7 +40,7 @@ export class FencedResource {
   #highest: number;
   /** The highest term passed to `run`, and at least `#highest`. Lower terms are rejected. */
   #announced: number;
-  #acting = 0;
+  #running = 0;
   #waiting = 0;
   /** Resolves when no operation is running. */
   #idle: PromiseWithResolve | undefined;
@@ -56,14 +56,11 @@ export class FencedResource {
 
   /** Loads the highest term from the store. Rejects with `INVALID_ARGUMENT` or the store's error. */
   static async open(options: FencedResourceOptions): Promise<FencedResource> {
-    refuseUnknownOptions(options, { call: "FencedResource.open()", names: optionNames });
+    rejectUnknownOptions(options, { call: "FencedResource.open()", names: optionNames });
     const { resource, store, maxWaiting = 1_024 } = options;
     requireResource(resource);
     if (!Number.isInteger(maxWaiting) || maxWaiting < 1 || maxWaiting > 100_000) {
-      throw new QuorateError(
-        "INVALID_ARGUMENT",
-        `maxWaiting is ${maxWaiting}; it must be from 1 to 100000.`,
-      );
+      throw new QuorateError("INVALID_ARGUMENT", `maxWaiting is ${maxWaiting}; it must be from 1 to 100000.`);
     }
     const highest = await store.read();
     if (highest !== 0) requireTerm(highest);
@@ -83,7 +80,7 @@ export class FencedResource {
    */
   async run<Result>(
     term: number,
-    act: () => Result | Promise<Result>,
+    operation: () => Result | Promise<Result>,
     { signal }: { readonly signal?: AbortSignal } = {},
   ): Promise<Result> {
     requireTerm(term);
@@ -93,12 +90,12 @@ export class FencedResource {
     if (this.#highest < term) await this.#wait(() => this.#raiseTo(term), signal);
     // A newer term may have arrived during the wait.
     this.#refuseOlder(term);
-    this.#acting += 1;
+    this.#running += 1;
     try {
-      return await act();
+      return await operation();
     } finally {
-      this.#acting -= 1;
-      if (this.#acting === 0) this.#idle?.resolve();
+      this.#running -= 1;
+      if (this.#running === 0) this.#idle?.resolve();
     }
   }
 
@@ -106,7 +103,7 @@ export class FencedResource {
     if (term < this.#announced) throw new StaleTermError(this.resource, term, this.#announced);
   }
 
-  async #wait(forWhat: () => Promise<void>, signal: AbortSignal | undefined): Promise<void> {
+  async #wait(task: () => Promise<void>, signal: AbortSignal | undefined): Promise<void> {
     if (this.#waiting >= this.#maxWaiting) {
       throw new QuorateError(
         "OVERLOADED",
@@ -116,7 +113,7 @@ export class FencedResource {
     }
     this.#waiting += 1;
     try {
-      await orAborted(forWhat(), signal);
+      await orAborted(task(), signal);
     } finally {
       this.#waiting -= 1;
     }
@@ -137,7 +134,7 @@ export class FencedResource {
 
   async #raise(term: number): Promise<void> {
     try {
-      await this.#ended();
+      await this.#drain();
       await this.#store.write(term);
       this.#highest = term;
     } finally {
@@ -145,8 +142,8 @@ export class FencedResource {
     }
   }
 
-  async #ended(): Promise<void> {
-    while (this.#acting > 0) {
+  async #drain(): Promise<void> {
+    while (this.#running > 0) {
       this.#idle ??= promiseWithResolve();
       await this.#idle.promise;
       this.#idle = undefined;
@@ -168,7 +165,9 @@ function promiseWithResolve(): PromiseWithResolve {
 }
 
 function aborted(signal: AbortSignal): QuorateError {
-  return new QuorateError("ABORTED", "The operation was aborted before it started.", { cause: signal.reason });
+  return new QuorateError("ABORTED", "The operation was aborted before it started.", {
+    cause: signal.reason,
+  });
 }
 
 function throwIfAborted(signal: AbortSignal | undefined): void {

@@ -23,7 +23,8 @@ export function fileTermStore(path: string): TermStore {
       if (term !== undefined && term === again && Number.isSafeInteger(value)) return value;
       throw new QuorateError(
         "STORAGE_FAILED",
-        `${file} is corrupt or is not a term file. To repair it, write {"quorateTerm":N,"again":N} and a newline. ` + "N must be the highest term that may have been used, and at least the lease's current term.",
+        `${file} is corrupt or is not a term file. To repair it, write {"quorateTerm":N,"again":N} and a newline. ` +
+          "N must be the highest term that may have been used, and at least the lease's current term.",
       );
     },
     async write(term) {

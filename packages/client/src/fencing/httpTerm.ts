@@ -1,5 +1,5 @@
 /** Framework-independent helpers for sending and checking a term over HTTP. */
-import { noTerm, requireTerm, saysNoTerm } from "./fencedAct.ts";
+import { invalidTermError, isInvalidTermError, requireTerm } from "./fencedAct.ts";
 import { StaleTermError } from "./staleTermError.ts";
 
 /** Lowercase, as in Node.js request headers. */
@@ -19,7 +19,7 @@ export function termFrom(headers: Readonly<Record<string, string | string[] | un
   const text = headers[termHeader];
   const term = typeof text === "string" && /^[1-9]\d{0,15}$/.test(text) ? Number(text) : Number.NaN;
   if (Number.isSafeInteger(term)) return term;
-  throw noTerm(
+  throw invalidTermError(
     `The ${termHeader} header is ${text === undefined ? "missing" : JSON.stringify(text)}. Send the lease's term as an integer.`,
   );
 }
@@ -37,6 +37,6 @@ export function termRefusal(error: unknown): TermRefusal | undefined {
     const { code, message, resource, term, highest } = error;
     return { status: 409, body: JSON.stringify({ error: { code, message, resource, term, highest } }) };
   }
-  if (!saysNoTerm(error)) return undefined;
+  if (!isInvalidTermError(error)) return undefined;
   return { status: 428, body: JSON.stringify({ error: { code: error.code, message: error.message } }) };
 }

@@ -22,7 +22,8 @@ export class StaleTermError extends QuorateError {
   ) {
     super(
       "STALE_TERM",
-      `Stale term ${term} for ${JSON.stringify(resource)}: ${why}. ` + "Nothing was written. Stop the work and acquire the lease again.",
+      `Stale term ${term} for ${JSON.stringify(resource)}: ${why}. ` +
+        "Nothing was written. Stop the work and acquire the lease again.",
     );
     this.name = "StaleTermError";
     this.resource = resource;

@@ -94,48 +94,48 @@ export class ByteReader {
     this.problem ??= problem;
   }
 
-  byte(what: string): number {
+  byte(field: string): number {
     const value = this.bytes[this.at];
     if (value === undefined || this.problem !== undefined) {
-      this.fail(`it ends before its ${what}`);
+      this.fail(`it ends before its ${field}`);
       return 0;
     }
     this.at += 1;
     return value;
   }
 
-  varint(what: string): number {
+  varint(field: string): number {
     let value = 0;
     let unit = 1;
     for (let length = 1; length <= 8; length += 1) {
-      const next = this.byte(what);
+      const next = this.byte(field);
       value += (next & 0x7f) * unit;
       unit *= 0x80;
       if (next >= 0x80) continue;
-      if (next === 0 && length > 1) this.fail(`its ${what} is not minimally encoded`);
+      if (next === 0 && length > 1) this.fail(`its ${field} is not minimally encoded`);
       else if (value <= Number.MAX_SAFE_INTEGER) return value;
       break;
     }
-    this.fail(`its ${what} is above 2^53 - 1`);
+    this.fail(`its ${field} is above 2^53 - 1`);
     return 0;
   }
 
-  byteString(what: string, maxLength: number): string {
-    const from = this.runStart(what, maxLength);
+  byteString(field: string, maxLength: number): string {
+    const from = this.runStart(field, maxLength);
     return byteStringOf(this.bytes, from, this.at);
   }
 
   /** Reads a length-prefixed byte array and returns a copy. */
-  run(what: string, maxLength: number): Uint8Array {
-    const from = this.runStart(what, maxLength);
+  run(field: string, maxLength: number): Uint8Array {
+    const from = this.runStart(field, maxLength);
     const copy = new Uint8Array(this.at - from);
     copy.set(this.bytes.subarray(from, this.at));
     return copy;
   }
 
   /** Reads a length-prefixed byte array and returns a view of the input. */
-  view(what: string, maxLength: number): Uint8Array {
-    const from = this.runStart(what, maxLength);
+  view(field: string, maxLength: number): Uint8Array {
+    const from = this.runStart(field, maxLength);
     return this.bytes.subarray(from, this.at);
   }
 
@@ -144,11 +144,11 @@ export class ByteReader {
   }
 
   /** Skips a length-prefixed byte array and returns its start offset. After an error, the array is empty. */
-  private runStart(what: string, maxLength: number): number {
-    const length = this.varint(`${what}'s length`);
+  private runStart(field: string, maxLength: number): number {
+    const length = this.varint(`${field}'s length`);
     const from = this.at;
-    if (length > maxLength) this.fail(`its ${what} is longer than ${maxLength} bytes`);
-    else if (length > this.bytes.length - from) this.fail(`it ends before its ${what}`);
+    if (length > maxLength) this.fail(`its ${field} is longer than ${maxLength} bytes`);
+    else if (length > this.bytes.length - from) this.fail(`it ends before its ${field}`);
     if (this.problem === undefined) this.at = from + length;
     return from;
   }

@@ -35,7 +35,7 @@ export const pairOverheadBytes = 64;
  * Maximum size of a transaction's response, counting keys, values and overhead. The values alone are limited
  * to one page. The response is stored until the client acknowledges it.
  */
-export const maxTransactionAnswerBytes = 2_097_152;
+export const maxTransactionResponseBytes = 2_097_152;
 
 /** Maximum compares per transaction, and maximum operations per branch. */
 export const maxTransactionOps = 128;
@@ -67,10 +67,10 @@ export const maxSessions = 100_000;
  * Maximum size of a session's unacknowledged responses. At the limit, new commands are rejected until the
  * client acknowledges some. The total can exceed the limit by one response.
  */
-export const maxSessionAnswerBytes = 8_388_608;
+export const maxSessionResponseBytes = 8_388_608;
 
 /** Maximum keys attached to a session, because one log entry deletes them all. */
-export const maxKeysOfSession = 2_048;
+export const maxKeysPerSession = 2_048;
 /** Bytes of those keys and their values, counted as for `maxRangeDeleteBytes`. */
 export const maxAttachedBytes = 4_194_304;
 
@@ -79,15 +79,15 @@ export const maxLeases = 200_000;
 /** Maximum names with no holder or waiter. Above it, the names that have been idle longest are evicted. */
 export const maxIdleLeases = 10_000;
 /** Maximum past grants kept per name. */
-export const maxPastGrantsOfName = 16;
+export const maxPastGrantsPerName = 16;
 /** Maximum past grants across all names. Above it, a name keeps only its latest one. */
 export const maxPastGrants = 65_536;
 /** Maximum names per acquire. */
-export const maxNamesAtOnce = 32;
+export const maxNamesPerAcquire = 32;
 /** Maximum queue length per name. */
-export const maxPlacesOfName = 10_000;
+export const maxWaitersPerName = 10_000;
 /** Maximum names that a session holds or waits for, because one log entry removes them all. */
-export const maxAcquisitionsOfSession = 2_048;
+export const maxAcquisitionsPerSession = 2_048;
 export const maxLeaseNameBytes = 512;
 export const maxHolderBytes = 256;
 export const maxLeaseDataBytes = 65_536;
@@ -95,14 +95,14 @@ export const maxLockDelayMs = 3_600_000;
 /** Maximum `afterMs` of a break. */
 export const maxBreakAfterMs = 86_400_000;
 /** Maximum size of a candidate's `version` and of its `zone`. */
-export const maxCandidateWordBytes = 64;
+export const maxCandidateLabelBytes = 64;
 export const maxPreference = 1_023;
 /** Maximum absolute value of a priority. */
 export const maxPriority = 2_147_483_647;
 /** Maximum sessions or leases per internal command. */
 export const maxBatchedItems = 1_024;
 /** Maximum sessions per `renewAll` request. */
-export const maxRenewalsAtOnce = 1_024;
+export const maxRenewalsPerRequest = 1_024;
 
 /** The longest delay that Node.js timers support. */
 export const maxRequestTimeoutMs = 2_147_483_647;
@@ -113,7 +113,7 @@ export const maxCodeChars = 64;
 /** The sender truncates longer messages. */
 export const maxMessageChars = 4_096;
 export const maxReportedMembers = 256;
-export const maxComplaints = 256;
+export const maxWarnings = 256;
 /** Maximum membership changes per request. */
 export const maxMembershipChanges = 32;
 

@@ -15,7 +15,7 @@ export interface KeyRange {
   readonly to: ByteString;
 }
 
-export interface StoredPair {
+export interface StoredKeyValue {
   readonly key: ByteString;
   /** Empty in a keys-only result. */
   readonly value: Uint8Array;
@@ -28,7 +28,7 @@ export interface StoredPair {
 }
 
 /** Identifies one grant of a lease. */
-export interface LeaseAt {
+export interface LeaseRef {
   readonly name: ByteString;
   /** The fencing token, which is the store revision of the grant. At least 1. */
   readonly term: number;

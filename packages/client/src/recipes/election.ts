@@ -3,16 +3,16 @@ import { afterEffect, QuorateError } from "@quorate/raft";
 import type { Cluster, RequestOptions, Value } from "../cluster.ts";
 import type { Lease, LeaseCandidate, LeaseInfo } from "../leaseApi.ts";
 import type { LeaseLostError } from "../leaseLostError.ts";
-import { taken } from "../optionNames.ts";
+import { checkOptions } from "../optionNames.ts";
 import { type ElectionOptions, electionLease } from "./electionOptions.ts";
-import { tellNewLeaders } from "./newLeaders.ts";
+import { watchNewLeaders } from "./newLeaders.ts";
 import { pauseFor } from "./pause.ts";
 import {
   requireWorkOptions,
+  runWithLease,
   type Work,
   type WorkOptions,
   type WorkPorts,
-  workUnder,
 } from "./workUnderLease.ts";
 
 export interface Leader {
@@ -100,19 +100,22 @@ export function createElection(cluster: ElectionCluster, name: string, options: 
     get isLeading() {
       return current !== undefined && current.remainingMs() > 0;
     },
-    campaign: async (request) => campaign(taken("election.campaign", request)),
+    campaign: async (request) => campaign(checkOptions("election.campaign", request)),
     lead: async (work, leadOptions = {}) =>
-      lead(cluster, election, work, taken("election.lead", leadOptions)),
-    candidates: async (request) => cluster.lease.candidates(name, taken("election.candidates", request)),
-    leader: async (request) => leaderIn(await cluster.lease.get(name, taken("election.leader", request))),
-    observe: (observeOptions) => observe(cluster, name, taken("election.observe", observeOptions)?.signal),
+      lead(cluster, election, work, checkOptions("election.lead", leadOptions)),
+    candidates: async (request) =>
+      cluster.lease.candidates(name, checkOptions("election.candidates", request)),
+    leader: async (request) =>
+      leaderIn(await cluster.lease.get(name, checkOptions("election.leader", request))),
+    observe: (observeOptions) =>
+      observe(cluster, name, checkOptions("election.observe", observeOptions)?.signal),
     async proclaim(data, request) {
-      taken("election.proclaim", request);
+      checkOptions("election.proclaim", request);
       if (current === undefined || !election.isLeading) throw notLeading(name);
       await current.proclaim(data, request);
     },
     async resign(request) {
-      taken("election.resign", request);
+      checkOptions("election.resign", request);
       await current?.release(request);
     },
   };
@@ -126,17 +129,17 @@ async function lead<Result>(
   options: LeadOptions,
 ): Promise<Result> {
   requireWorkOptions(options);
-  const newLeaders = tellNewLeaders(cluster.clock, election, options.onNewLeader);
-  const leading = standAndWork(cluster, election, work, options, newLeaders.failed);
+  const newLeaders = watchNewLeaders(cluster.clock, election, options.onNewLeader);
+  const leading = campaignLoop(cluster, election, work, options, newLeaders.failed);
   const [led] = await Promise.allSettled([leading]);
   const failures = await newLeaders.end();
   const errors = [...new Set([...(led.status === "rejected" ? [led.reason] : []), ...failures])];
-  if (errors.length > 1) throw new AggregateError(errors, severalSentence(election.name, errors));
+  if (errors.length > 1) throw new AggregateError(errors, aggregateMessage(election.name, errors));
   if (failures.length > 0) throw failures[0];
   return leading;
 }
 
-async function standAndWork<Result>(
+async function campaignLoop<Result>(
   cluster: ElectionCluster,
   election: Election,
   work: Work<Result>,
@@ -146,10 +149,10 @@ async function standAndWork<Result>(
   const { signal, rejoin = true } = options;
   const stop = signal === undefined ? failed : AbortSignal.any([signal, failed]);
   for (let hasLed = false; ; hasLed = true) {
-    const lease = await campaignOn(cluster, election, stop, failed).catch((error: unknown) => {
+    const lease = await campaignWithRetry(cluster, election, stop, failed).catch((error: unknown) => {
       throw hasLed && !failed.aborted ? afterEffect(error, "The work ran in an earlier term.") : error;
     });
-    const outcome = await workUnder(cluster, lease, work, options);
+    const outcome = await runWithLease(cluster, lease, work, options);
     if (outcome.kind === "done") return outcome.result;
     if (outcome.kind === "lost") await options.onLost?.(outcome.error);
     if (outcome.kind === "failed" || !rejoin) throw outcome.error;
@@ -157,7 +160,7 @@ async function standAndWork<Result>(
 }
 
 /** Retries with no time limit after retryable errors, such as an outage or an expired session. */
-async function campaignOn(
+async function campaignWithRetry(
   { clock }: ElectionCluster,
   election: Election,
   signal: AbortSignal,
@@ -200,6 +203,6 @@ function notLeading(name: string): QuorateError {
   return new QuorateError("REFUSED", `This candidate is not the leader of ${JSON.stringify(name)}.`);
 }
 
-function severalSentence(name: string, errors: readonly unknown[]): string {
+function aggregateMessage(name: string, errors: readonly unknown[]): string {
   return `Multiple errors occurred in election ${JSON.stringify(name)}: ${errors.map(String).join("; ")}`;
 }

@@ -1,7 +1,7 @@
 import { QuorateError } from "@quorate/raft";
 import type { Value } from "../cluster.ts";
 import type { LeaseOptions } from "../leaseApi.ts";
-import { taken } from "../optionNames.ts";
+import { checkOptions } from "../optionNames.ts";
 
 export interface ElectionOptions {
   /** How long after its last renewal a leader may be replaced. Default: 15,000. */
@@ -41,7 +41,7 @@ const jitterFactor = 1.2;
 
 /** Validates election options by client-go's rules and converts them to lease options. Throws `INVALID_OPTIONS`. */
 export function electionLease(given: ElectionOptions): LeaseOptions {
-  const options = taken("cluster.election", given);
+  const options = checkOptions("cluster.election", given);
   const { leaseDurationMs = 15_000, renewDeadlineMs = 10_000, retryPeriodMs = 2_000 } = options;
   for (const [name, value] of Object.entries({ leaseDurationMs, renewDeadlineMs, retryPeriodMs })) {
     if (!(Number.isFinite(value) && value >= 1)) {
@@ -60,24 +60,22 @@ export function electionLease(given: ElectionOptions): LeaseOptions {
   }
   const { candidate, data, zone, preempt = false } = options;
   const rank = { ...rankOf(options), ...zoneRankOf(options) };
-  if (preempt && rank.asksHandover !== true) {
-    throw invalid(
-      'preempt requires preferredZones or a strategy other than "fifo"',
-    );
+  if (preempt && rank.requestHandover !== true) {
+    throw invalid('preempt requires preferredZones or a strategy other than "fifo"');
   }
   return {
     ttlMs: leaseDurationMs,
     renewDeadlineMs,
-    renewEveryMs: retryPeriodMs,
+    renewIntervalMs: retryPeriodMs,
     ...rank,
-    ...(preempt ? { preempts: true } : {}),
+    ...(preempt ? { preempt: true } : {}),
     ...(zone === undefined ? {} : { zone }),
     ...(candidate === undefined ? {} : { holder: candidate }),
     ...(data === undefined ? {} : { data }),
   };
 }
 
-type Rank = Pick<LeaseOptions, "preference" | "priority" | "asksHandover" | "version">;
+type Rank = Pick<LeaseOptions, "preference" | "priority" | "requestHandover" | "version">;
 
 function zoneRankOf({ zone, preferredZones }: ElectionOptions): Rank {
   if (preferredZones === undefined) return {};
@@ -86,7 +84,7 @@ function zoneRankOf({ zone, preferredZones }: ElectionOptions): Rank {
     throw invalid(`preferredZones must list at most ${maxZones} zones, without duplicates`);
   }
   const at = preferredZones.indexOf(zone);
-  return { preference: at < 0 ? 0 : preferredZones.length - at, asksHandover: true };
+  return { preference: at < 0 ? 0 : preferredZones.length - at, requestHandover: true };
 }
 
 function rankOf(options: ElectionOptions): Rank {
@@ -96,11 +94,11 @@ function rankOf(options: ElectionOptions): Rank {
       if (priority === undefined && version === undefined) return {};
       throw invalid('priority and version require the strategy "priority" or "oldest-version"');
     case "priority":
-      return { priority: priority ?? 0, asksHandover: true };
+      return { priority: priority ?? 0, requestHandover: true };
     case "oldest-version":
       return {
         priority: -versionNumber(version),
-        asksHandover: true,
+        requestHandover: true,
         ...(version === undefined ? {} : { version }),
       };
     default:
@@ -117,13 +115,11 @@ function versionNumber(version: string | undefined): number {
       .map(Number) ?? [];
   const [major = -1, minor = -1, patch = -1] = parts;
   if (major < 0 || major > 1_023 || minor > 1_023 || patch > 2_047) {
-    throw invalid(
-      `The version is ${String(version)}; it must be major.minor.patch, at most 1023.1023.2047`,
-    );
+    throw invalid(`The version is ${String(version)}; it must be major.minor.patch, at most 1023.1023.2047`);
   }
   return (major * 1_024 + minor) * 2_048 + patch;
 }
 
-function invalid(sentence: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", `${sentence}.`);
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_OPTIONS", `${message}.`);
 }

@@ -1,13 +1,13 @@
 /** Distributed locks on top of the public lease API. */
 import type { Cluster, RequestOptions } from "../cluster.ts";
 import type { Lease, LeaseOptions } from "../leaseApi.ts";
-import { taken } from "../optionNames.ts";
+import { checkOptions } from "../optionNames.ts";
 import {
   requireWorkOptions,
+  runWithLease,
   type Work,
   type WorkOptions,
   type WorkPorts,
-  workUnder,
 } from "./workUnderLease.ts";
 
 export interface Lock {
@@ -28,9 +28,9 @@ export type LockCluster = Pick<Cluster, "lease"> & WorkPorts;
 export function createLock(cluster: LockCluster, name: string): Lock {
   return {
     name,
-    acquire: async (options) => cluster.lease.acquire(name, taken("lock.acquire", options)),
-    tryAcquire: async (options) => cluster.lease.tryAcquire(name, taken("lock.tryAcquire", options)),
-    run: async (work, options = {}) => runLocked(cluster, name, work, taken("lock.run", options)),
+    acquire: async (options) => cluster.lease.acquire(name, checkOptions("lock.acquire", options)),
+    tryAcquire: async (options) => cluster.lease.tryAcquire(name, checkOptions("lock.tryAcquire", options)),
+    run: async (work, options = {}) => runLocked(cluster, name, work, checkOptions("lock.run", options)),
   };
 }
 
@@ -42,7 +42,7 @@ export function usingLocks<Result>(
   work: (signal: AbortSignal, lease: Lease) => Result | Promise<Result>,
   options: RequestOptions = {},
 ): Promise<Result> {
-  const request = taken("cluster.using", options);
+  const request = checkOptions("cluster.using", options);
   return runLocked(cluster, names, (lease) => work(lease.signal, lease), { ...request, ttlMs: ms });
 }
 
@@ -58,7 +58,7 @@ async function runLocked<Result>(
   };
   requireWorkOptions(workOptions);
   const lease = await cluster.lease.acquire(names, options);
-  const outcome = await workUnder(cluster, lease, work, workOptions);
+  const outcome = await runWithLease(cluster, lease, work, workOptions);
   if (outcome.kind === "done") return outcome.result;
   throw outcome.error;
 }

@@ -8,8 +8,8 @@
 import { afterEffect, QuorateError } from "@quorate/raft";
 import type { Cluster, Json, RequestOptions } from "../cluster.ts";
 import type { Lease, LeaseOptions } from "../leaseApi.ts";
-import { taken } from "../optionNames.ts";
-import { type WorkPorts, workUnder } from "./workUnderLease.ts";
+import { checkOptions } from "../optionNames.ts";
+import { runWithLease, type WorkPorts } from "./workUnderLease.ts";
 
 /** `signal` and `timeoutMs` apply until the work starts. Storing the result is retried while the lease is held. */
 export interface OnceOptions extends RequestOptions {
@@ -24,7 +24,7 @@ export interface OnceResult<Result> {
 
 const prefix = "quorate/once/";
 /** The maximum request timeout. */
-const longestMs = 2_147_483_647;
+const maxTimeoutMs = 2_147_483_647;
 
 /**
  * The value of the key `prefix + key`. "started" is written before the work and is longer than "done". It reserves
@@ -35,13 +35,13 @@ type OnceRecord<Result> = { readonly state: "started" | "done" } | { readonly re
 const rejectedResultCodes: readonly string[] = ["INVALID_ARGUMENT", "TOO_LARGE", "QUOTA_EXCEEDED"];
 
 /** `key` identifies the work, as in "charge/42/2026-11". The result is stored as JSON for later callers. */
-export async function doOnce<Result extends Json>(
+export async function runOnce<Result extends Json>(
   cluster: Pick<Cluster, "kv" | "lease"> & WorkPorts,
   key: string,
   work: (lease: Lease) => Result | Promise<Result>,
   options: OnceOptions,
 ): Promise<OnceResult<Result>> {
-  const { ttlMs, ...request } = taken("cluster.once", options);
+  const { ttlMs, ...request } = checkOptions("cluster.once", options);
   if (typeof key !== "string") {
     throw new QuorateError(
       "INVALID_ARGUMENT",
@@ -64,12 +64,12 @@ export async function doOnce<Result extends Json>(
   const before = await recorded();
   if (before !== undefined) return before;
   const lease = await cluster.lease.acquire(record, ttlMs === undefined ? request : { ...request, ttlMs });
-  const outcome = await workUnder(
+  const outcome = await runWithLease(
     cluster,
     lease,
     async (held) => {
-      const meanwhile = await (request.timeoutMs === undefined ? retryWhileHeld(held, recorded) : recorded());
-      if (meanwhile !== undefined) return meanwhile;
+      const existing = await (request.timeoutMs === undefined ? retryWhileHeld(held, recorded) : recorded());
+      if (existing !== undefined) return existing;
       await cluster.kv.put(record, { state: "started" }, { ...request, fence: held });
       const result = await held.run(work).catch(async (error: unknown) => {
         // The caller needs the work's error. If the cleanup fails, the next call overwrites the reservation.
@@ -94,7 +94,7 @@ async function recordResult(
   result: Json,
   lease: Lease,
 ): Promise<void> {
-  const options = { fence: lease, signal: lease.signal, timeoutMs: longestMs };
+  const options = { fence: lease, signal: lease.signal, timeoutMs: maxTimeoutMs };
   try {
     await kv.put(record, { result }, options);
   } catch (error) {

@@ -1,25 +1,28 @@
 import type { Cluster } from "../cluster.ts";
-import { taken } from "../optionNames.ts";
+import { checkOptions } from "../optionNames.ts";
 import { createElection } from "./election.ts";
 import { createLock, usingLocks } from "./lock.ts";
-import { doOnce } from "./once.ts";
+import { runOnce } from "./once.ts";
 import type { WorkPorts } from "./workUnderLease.ts";
 
 export type Recipes = Pick<Cluster, "election" | "lock" | "using" | "once">;
 
 /** Returns the recipe methods of a client. */
-export function recipesOf(cluster: () => Cluster, works: NonNullable<WorkPorts["works"]>): Recipes {
+export function recipesOf(
+  cluster: () => Cluster,
+  workTracker: NonNullable<WorkPorts["workTracker"]>,
+): Recipes {
   const ports = (): Pick<Cluster, "kv" | "lease"> & WorkPorts => {
     const { kv, lease, clock } = cluster();
-    return { kv, lease, clock, works };
+    return { kv, lease, clock, workTracker };
   };
   return {
     election: (name, options = {}) => createElection(ports(), name, options),
     lock: (name, ...options: readonly unknown[]) => {
-      taken("cluster.lock", options[0]);
+      checkOptions("cluster.lock", options[0]);
       return createLock(ports(), name);
     },
     using: async (names, ms, work, options) => usingLocks(ports(), names, ms, work, options),
-    once: async (key, work, options = {}) => doOnce(ports(), key, work, options),
+    once: async (key, work, options = {}) => runOnce(ports(), key, work, options),
   };
 }

@@ -6,8 +6,9 @@ import { type Clock, callListener, QuorateError } from "@quorate/raft";
 import type { Lease } from "../leaseApi.ts";
 import { LeaseLostError, lostDuringWork } from "../leaseLostError.ts";
 
-const closedUnderWay =
-  "The client was closed while work was running under one of its leases. The work may have overlapped with " + "another holder. Stop the work before closing the client.";
+const closedDuringWork =
+  "The client was closed while work was running under one of its leases. The work may have overlapped with " +
+  "another holder. Stop the work before closing the client.";
 
 export type Work<Result> = (lease: Lease) => Result | Promise<Result>;
 
@@ -24,7 +25,7 @@ export interface WorkOptions {
 export interface WorkPorts {
   readonly clock: Clock;
   /** Tracks running work for metrics and health checks. */
-  readonly works?: { began(lease: Lease): () => void };
+  readonly workTracker?: { track(lease: Lease): () => void };
 }
 
 export type WorkOutcome<Result> =
@@ -36,23 +37,20 @@ export type WorkOutcome<Result> =
 /** Throws `INVALID_OPTIONS`. Call it before acquiring the lease. */
 export function requireWorkOptions({ exitOnLossMs = 0 }: WorkOptions): void {
   if (exitOnLossMs >= 0) return;
-  throw new QuorateError(
-    "INVALID_OPTIONS",
-    `exitOnLossMs is ${exitOnLossMs}; it must be at least 0 ms.`,
-  );
+  throw new QuorateError("INVALID_OPTIONS", `exitOnLossMs is ${exitOnLossMs}; it must be at least 0 ms.`);
 }
 
-export async function workUnder<Result>(
-  { clock, works }: WorkPorts,
+export async function runWithLease<Result>(
+  { clock, workTracker }: WorkPorts,
   lease: Lease,
   work: Work<Result>,
   options: WorkOptions,
 ): Promise<WorkOutcome<Result>> {
-  const hasSettled = works?.began(lease);
+  const hasSettled = workTracker?.track(lease);
   const stopWatching = watchOverdue(clock, lease, options);
   try {
     const outcome = await settled(lease, work);
-    return judged(outcome, lossOf(lease));
+    return combineOutcome(outcome, lossOf(lease));
   } finally {
     hasSettled?.();
     stopWatching();
@@ -70,20 +68,23 @@ async function settled<Result>(lease: Lease, work: Work<Result>): Promise<WorkOu
 }
 
 /** Combines the outcome of the work with the state of its lease. */
-function judged<Result>(outcome: WorkOutcome<Result>, loss: LeaseLostError | undefined): WorkOutcome<Result> {
+function combineOutcome<Result>(
+  outcome: WorkOutcome<Result>,
+  loss: LeaseLostError | undefined,
+): WorkOutcome<Result> {
   if (loss === undefined || loss.reason === "released") return outcome;
-  const failure = outcome.kind === "failed" && !tellsOf(loss, outcome.error) ? outcome : undefined;
+  const failure = outcome.kind === "failed" && !isSameLoss(loss, outcome.error) ? outcome : undefined;
   if (loss.reason !== "closed") return { kind: "lost", error: lostDuringWork(loss, failure?.error) };
   // The work's error is more informative than `CLOSED`.
   if (failure !== undefined) return failure;
   return {
     kind: "failed",
-    error: new QuorateError("CLOSED", closedUnderWay, { outcome: "unknown", cause: loss }),
+    error: new QuorateError("CLOSED", closedDuringWork, { outcome: "unknown", cause: loss }),
   };
 }
 
 /** The loss of a different lease counts as an ordinary error of the work. */
-function tellsOf({ lease, term }: LeaseLostError, error: unknown): boolean {
+function isSameLoss({ lease, term }: LeaseLostError, error: unknown): boolean {
   return error instanceof LeaseLostError && error.lease === lease && error.term === term;
 }
 

@@ -53,13 +53,13 @@ export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
       "requests_completed_total",
       "counter",
       "Requests completed",
-      each((one) => one.answered),
+      each((one) => one.completed),
     ),
     metric(
       "requests_in_flight",
       "gauge",
       "Requests in flight",
-      each((one) => one.underWay),
+      each((one) => one.inFlight),
     ),
     metric(
       "retries_total",
@@ -105,7 +105,7 @@ export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
 
 function latencies(requests: ClusterMetrics["requests"]): Metric {
   const samples = requestKinds.flatMap((kind): Sample[] => {
-    const { answered, latency } = requests[kind];
+    const { completed, latency } = requests[kind];
     return [
       ...latency.buckets.map(
         ([boundMs, value]): Sample => ({
@@ -114,9 +114,9 @@ function latencies(requests: ClusterMetrics["requests"]): Metric {
           value,
         }),
       ),
-      { suffix: "_bucket", labels: { kind, le: "+Inf" }, value: answered },
+      { suffix: "_bucket", labels: { kind, le: "+Inf" }, value: completed },
       { suffix: "_sum", labels: { kind }, value: latency.sumMs / 1_000 },
-      { suffix: "_count", labels: { kind }, value: answered },
+      { suffix: "_count", labels: { kind }, value: completed },
     ];
   });
   return metric("request_duration_seconds", "histogram", "Request duration, including retries", samples);
@@ -129,9 +129,7 @@ function leaseMetrics({ held, acquired, jeopardies, ended }: ClusterMetrics["lea
       return found === null ? [] : [{ labels: { name: lease.name }, value: found }];
     });
   return [
-    metric("leases_acquired_total", "counter", "Leases acquired by this client", [
-      { value: acquired },
-    ]),
+    metric("leases_acquired_total", "counter", "Leases acquired by this client", [{ value: acquired }]),
     metric("lease_jeopardies_total", "counter", "Times a lease entered jeopardy", [{ value: jeopardies }]),
     metric(
       "leases_ended_total",

@@ -35,7 +35,8 @@ export function healthOf({ status, members, metrics, sessionWarnings }: HealthSo
     ...metrics.sessions.open.filter(({ remainingMs }) => remainingMs <= 0).map(sessionProblem),
     ...metrics.overdueWork.map(
       ({ name, term, overdueMs }) =>
-        `Work under lease ${JSON.stringify(name)} (term ${term}) is still running ${Math.round(overdueMs)} ms after ` + "the lease was lost. Another holder may be doing the same work. Stop the work or this process.",
+        `Work under lease ${JSON.stringify(name)} (term ${term}) is still running ${Math.round(overdueMs)} ms after ` +
+        "the lease was lost. Another holder may be doing the same work. Stop the work or this process.",
     ),
   ];
   const warnings = [
@@ -66,16 +67,18 @@ function sessionProblem({ id, ttlMs }: SessionMetrics): string {
 
 function nodeWarnings({ nodes }: ClusterStatus, members: HealthSources["members"]): readonly string[] {
   const voters = "problem" in members ? [] : members.members.filter(({ role }) => role === "voter");
-  const away = voters.filter(({ id }) =>
+  const unreachableCount = voters.filter(({ id }) =>
     nodes.some((node) => node.id === id && node.role === "unreachable"),
   ).length;
-  const spare = Math.ceil(voters.length / 2) - 1 - away;
-  const thin =
-    away > 0 && spare <= 0
-      ? [`${away} of ${voters.length} voters are unreachable. Losing one more will stop all writes.`]
+  const spare = Math.ceil(voters.length / 2) - 1 - unreachableCount;
+  const quorumWarnings =
+    unreachableCount > 0 && spare <= 0
+      ? [
+          `${unreachableCount} of ${voters.length} voters are unreachable. Losing one more will stop all writes.`,
+        ]
       : [];
   return [
-    ...thin,
-    ...nodes.flatMap(({ id, complaints }) => complaints.map((sentence) => `${id}: ${sentence}`)),
+    ...quorumWarnings,
+    ...nodes.flatMap(({ id, warnings }) => warnings.map((message) => `${id}: ${message}`)),
   ];
 }

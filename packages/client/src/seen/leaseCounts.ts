@@ -26,20 +26,20 @@ export class LeaseCounts {
     this.#nowMs = nowMs;
   }
 
-  taken(lease: HeldLease): void {
+  track(lease: HeldLease): void {
     this.acquired += 1;
     this.#held.set(lease, this.#nowMs());
     lease.onJeopardy(() => {
       this.jeopardies += 1;
     });
-    const over = (): void => {
+    const onEnd = (): void => {
       this.#held.delete(lease);
       const { reason } = lease.signal;
       if (!(reason instanceof LeaseLostError)) return;
       this.#ended.set(reason.reason, (this.#ended.get(reason.reason) ?? 0) + 1);
     };
-    if (lease.signal.aborted) over();
-    else lease.signal.addEventListener("abort", over, { once: true });
+    if (lease.signal.aborted) onEnd();
+    else lease.signal.addEventListener("abort", onEnd, { once: true });
   }
 
   /** The number of lost or released leases, by reason. */

@@ -4,10 +4,10 @@ import { type RequestBody, unreachable } from "../protocol/index.ts";
 export type RequestKind = "write" | "read" | "renewal" | "admin";
 
 export interface RequestMetrics {
-  readonly answered: number;
+  readonly completed: number;
   /** Requests that were rejected or got no response. */
   readonly failed: number;
-  readonly underWay: number;
+  readonly inFlight: number;
   /** Attempts after the first. */
   readonly retries: number;
   /** `NOT_LEADER` responses. */
@@ -27,9 +27,9 @@ export const requestKinds: readonly RequestKind[] = ["write", "read", "renewal",
 const boundsMs: readonly number[] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000];
 
 class Counter {
-  answered = 0;
+  completed = 0;
   failed = 0;
-  underWay = 0;
+  inFlight = 0;
   retries = 0;
   redirects = 0;
   sumMs = 0;
@@ -37,8 +37,8 @@ class Counter {
   /** Non-cumulative count per bucket. */
   readonly byBound: number[] = boundsMs.map(() => 0);
 
-  note(tookMs: number): void {
-    this.answered += 1;
+  record(tookMs: number): void {
+    this.completed += 1;
     this.sumMs += tookMs;
     this.maxMs = Math.max(this.maxMs, tookMs);
     const at = boundsMs.findIndex((boundMs) => tookMs <= boundMs);
@@ -46,13 +46,13 @@ class Counter {
   }
 
   read(): RequestMetrics {
-    const { answered, failed, underWay, retries, redirects, sumMs, maxMs } = this;
+    const { completed, failed, inFlight, retries, redirects, sumMs, maxMs } = this;
     let sum = 0;
     const buckets = boundsMs.map((boundMs, at) => {
       sum += this.byBound[at] ?? 0;
       return [boundMs, sum] as const;
     });
-    return { answered, failed, underWay, retries, redirects, latency: { sumMs, maxMs, buckets } };
+    return { completed: completed, failed, inFlight, retries, redirects, latency: { sumMs, maxMs, buckets } };
   }
 }
 

@@ -7,7 +7,7 @@ export interface OverdueWork {
   readonly overdueMs: number;
 }
 
-export class WorkRegister {
+export class WorkTracker {
   readonly #nowMs: () => number;
   /** When each lease was lost, or undefined if no loss has been detected. */
   readonly #running: Map<Lease, number | undefined> = new Map();
@@ -17,7 +17,7 @@ export class WorkRegister {
   }
 
   /** Starts tracking work. Call the returned function when the work has settled. */
-  began(lease: Lease): () => void {
+  track(lease: Lease): () => void {
     const onLoss = (): void => void this.#running.set(lease, this.#nowMs());
     this.#running.set(lease, undefined);
     lease.signal.addEventListener("abort", onLoss, { once: true });

@@ -13,14 +13,14 @@ import {
   type CommandResult,
   decodeProposal,
 } from "@quorate/client/protocol";
-import { type Change, changeOf, type EndedGrant, type Handlers } from "./change.ts";
-import { answerOnce } from "./exactlyOnce.ts";
+import { type ApplyContext, createContext, type EndedGrant, type Handlers } from "./change.ts";
+import { deduplicate } from "./exactlyOnce.ts";
 import { settleQueues } from "./leaseQueues.ts";
 import { leaseHandlers } from "./leases.ts";
 import { isTooNew, raiseVersion } from "./machineVersion.ts";
 import { kvHandlers } from "./pairs.ts";
 import { sessionHandlers } from "./sessions.ts";
-import { limitStore } from "./storeLimits.ts";
+import { setLimits } from "./storeLimits.ts";
 import { type AppliedEntry, bumpRevision, type StoreState } from "./storeState.ts";
 import { runTransaction } from "./transaction.ts";
 import { recordWrites } from "./writes.ts";
@@ -51,37 +51,40 @@ const handlers: Handlers<CommandKind> = {
   ...sessionHandlers,
   ...leaseHandlers,
   transaction: runTransaction,
-  limitStore: (change, { limits }) => limitStore(change, limits),
+  setLimits: (context, { limits }) => setLimits(context, limits),
   bumpRevision: ({ state }, { revision }) => bumpRevision(state, revision),
   // The server compares the digests. The state does not change.
-  compareStates: () => nothing,
+  checkHash: () => nothing,
   raiseVersion,
 };
 
 /** Applies an entry. The caller must apply each entry exactly once, in log order. */
 export function applyEntry(state: StoreState, entry: AppliedEntry): CommandResult {
-  return applyAndTell(state, entry).result;
+  return applyWithEffects(state, entry).result;
 }
 
-export function applyAndTell(state: StoreState, entry: AppliedEntry): Applied {
+export function applyWithEffects(state: StoreState, entry: AppliedEntry): Applied {
   if (entry.kind !== "command") return { result: nothing, ...untouched };
   const decoded = decodeProposal(entry.data);
   if (decoded.kind === "malformed") return { result: decoded, ...untouched };
   const { origin, command } = decoded.proposal;
   if (isTooNew(state, command)) return { result: unknownCommand, ...untouched };
-  const change = changeOf(state, entry, origin.kind === "anonymous" ? undefined : origin);
+  const context = createContext(state, entry, origin.kind === "anonymous" ? undefined : origin);
   const run = (): CommandResult => {
-    const result = runCommand(change, command);
-    settleQueues(change);
-    recordWrites(change);
+    const result = runCommand(context, command);
+    settleQueues(context);
+    recordWrites(context);
     return result;
   };
-  const result = origin.kind === "anonymous" ? run() : answerOnce(state, origin, run);
-  const { touched: leases, sessions, ended, expired } = change;
+  const result = origin.kind === "anonymous" ? run() : deduplicate(state, origin, run);
+  const { touched: leases, sessions, ended, expired } = context;
   return { result, leases, sessions, ended, expired };
 }
 
-function runCommand(change: Change, command: Command): CommandResult {
-  const handler = handlers[command.kind] as (change: Change, command: Command) => CommandResult | undefined;
-  return handler(change, command) ?? nothing;
+function runCommand(context: ApplyContext, command: Command): CommandResult {
+  const handler = handlers[command.kind] as (
+    context: ApplyContext,
+    command: Command,
+  ) => CommandResult | undefined;
+  return handler(context, command) ?? nothing;
 }

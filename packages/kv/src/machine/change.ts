@@ -7,7 +7,7 @@ export interface EndedGrant {
   readonly end: GrantEnd;
 }
 
-export interface Change {
+export interface ApplyContext {
   readonly state: StoreState;
   readonly index: number;
   /** The Raft term of the entry. */
@@ -31,7 +31,11 @@ export interface Change {
   readonly sessions: Set<number>;
 }
 
-export function changeOf(state: StoreState, { index, term }: AppliedEntry, sender: Change["sender"]): Change {
+export function createContext(
+  state: StoreState,
+  { index, term }: AppliedEntry,
+  sender: ApplyContext["sender"],
+): ApplyContext {
   return {
     state,
     index,
@@ -47,12 +51,12 @@ export function changeOf(state: StoreState, { index, term }: AppliedEntry, sende
 }
 
 /** Returns the revision for this entry's writes and grants. The first call increments the store revision. */
-export function raisedRevision(change: Change): number {
-  if (change.revision === undefined) {
-    change.state.revision += 1;
-    change.revision = change.state.revision;
+export function entryRevision(context: ApplyContext): number {
+  if (context.revision === undefined) {
+    context.state.revision += 1;
+    context.revision = context.state.revision;
   }
-  return change.revision;
+  return context.revision;
 }
 
 /** One handler per command. A handler without a return value has the result `nothing`. */
@@ -60,4 +64,4 @@ export type Handlers<Kinds extends CommandKind> = {
   readonly [Kind in Kinds]: Handler<Kind, CommandResult> | Handler<Kind, void>;
 };
 
-type Handler<Kind extends CommandKind, Result> = (change: Change, command: CommandOf<Kind>) => Result;
+type Handler<Kind extends CommandKind, Result> = (context: ApplyContext, command: CommandOf<Kind>) => Result;

@@ -8,7 +8,12 @@
  *   key hash      4 bytes
  *   previous pair as in a slab; without a value if the key did not exist
  */
-import { type ByteString, type KeyRange, pairOverheadBytes, type StoredPair } from "@quorate/client/protocol";
+import {
+  type ByteString,
+  type KeyRange,
+  pairOverheadBytes,
+  type StoredKeyValue,
+} from "@quorate/client/protocol";
 import { compareKeyAt } from "./packedKey.ts";
 import {
   contentBytesAt,
@@ -30,7 +35,7 @@ export interface ChangeBlock {
   readonly starts: number[];
   count: number;
   /** The number of leading changes that have been compacted. */
-  cut: number;
+  compacted: number;
   end: number;
   /** A closed block accepts no more changes. */
   readonly isClosed: boolean;
@@ -51,7 +56,7 @@ const noBytes = new Uint8Array(0);
 
 /** `room` is the initial capacity in bytes. */
 export function createBlock(first: number, room: number): ChangeBlock {
-  return { first, slab: createSlab(room), starts: [], count: 0, cut: 0, end: 0, isClosed: false };
+  return { first, slab: createSlab(room), starts: [], count: 0, compacted: 0, end: 0, isClosed: false };
 }
 
 /** Creates the successor of a full block. It is sized like `block`, to avoid both unused space and reallocation. */
@@ -72,7 +77,7 @@ export function isFull({ isClosed, count, end }: ChangeBlock): boolean {
 }
 
 /** Returns the packed size of a change. */
-export function neededBytes(key: ByteString, before: StoredPair | undefined): number {
+export function neededBytes(key: ByteString, before: StoredKeyValue | undefined): number {
   return headerBytes + packedBytes(key, before?.value ?? noBytes, before?.session);
 }
 
@@ -80,7 +85,7 @@ export function addChange(
   block: ChangeBlock,
   revision: number,
   key: ByteString,
-  before: StoredPair | undefined,
+  before: StoredKeyValue | undefined,
   puts: boolean,
 ): void {
   const bytes = neededBytes(key, before);
@@ -90,13 +95,13 @@ export function addChange(
   slab.view.setFloat64(end + 8, 0);
   slab.view.setUint32(end + 16, (before === undefined ? 0 : hasBefore) + (puts ? hasAfter : 0));
   slab.view.setInt32(end + 20, keyHash(key));
-  packPair(slab, end + headerBytes, before ?? nothingOf(key));
+  packPair(slab, end + headerBytes, before ?? emptyPair(key));
   block.starts[block.count] = end;
   block.count += 1;
   block.end += bytes;
 }
 
-function nothingOf(key: ByteString): StoredPair {
+function emptyPair(key: ByteString): StoredKeyValue {
   return { key, value: noBytes, format: "bytes", createRevision: 0, modRevision: 0, version: 0 };
 }
 
@@ -167,7 +172,7 @@ export function replacesLater({ slab, starts }: ChangeBlock, at: number, revisio
 }
 
 /** Returns the pair that the change replaced, or undefined if the key did not exist. */
-export function beforeAt(block: ChangeBlock, at: number): StoredPair | undefined {
+export function beforeAt(block: ChangeBlock, at: number): StoredKeyValue | undefined {
   if (!replacesPair(block, at)) return undefined;
   const { slab, starts } = block;
   const start = starts[at] as number;

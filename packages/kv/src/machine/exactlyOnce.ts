@@ -7,14 +7,14 @@
  * session are rejected too, because they may already have run.
  */
 import {
-  answerBytes,
   type CommandResult,
-  maxSessionAnswerBytes,
+  maxSessionResponseBytes,
   type Origin,
+  resultBytes,
   sessionWindow,
 } from "@quorate/client/protocol";
-import type { Change } from "./change.ts";
-import { sessionToChange } from "./sessionToChange.ts";
+import type { ApplyContext } from "./change.ts";
+import { mutableSession } from "./sessionToChange.ts";
 import type { SessionState, StoreState } from "./storeState.ts";
 
 export type SessionOrigin = Extract<Origin, { kind: "session" }>;
@@ -25,72 +25,77 @@ const sessionReserveBytes = 512;
 const sessionEnded: CommandResult = { kind: "sessionEnded" };
 const alreadyAcknowledged: CommandResult = { kind: "alreadyAcknowledged" };
 const beyondWindow: CommandResult = { kind: "beyondWindow" };
-const answersFull: CommandResult = { kind: "answersFull" };
+const responsesFull: CommandResult = { kind: "responsesFull" };
 
-export function answerOnce(
+export function deduplicate(
   state: StoreState,
   origin: SessionOrigin,
   run: () => CommandResult,
 ): CommandResult {
-  const session = sessionToChange(state, origin.session);
+  const session = mutableSession(state, origin.session);
   if (session === undefined) return sessionEnded;
   raiseAcknowledged(state, session, origin.ackedBelow);
   if (origin.sequence < session.ackedBelow) return alreadyAcknowledged;
-  const stored = session.answers.get(origin.sequence);
+  const stored = session.responses.get(origin.sequence);
   if (stored !== undefined) return stored;
   if (origin.sequence - session.ackedBelow >= sessionWindow) return beyondWindow;
-  const limitBytes = areAnswersFull(state) ? sessionReserveBytes : maxSessionAnswerBytes;
+  const limitBytes = areResponsesFull(state) ? sessionReserveBytes : maxSessionResponseBytes;
   // The oldest command always runs, because the client cannot acknowledge any response before it has that one.
-  if (session.answerBytes >= limitBytes && origin.sequence > session.ackedBelow) return answersFull;
-  const answer = run();
-  // The client retries `answersFull` with the same sequence. The command may also have ended its own session.
-  if (answer.kind === "answersFull" || !state.sessions.has(origin.session)) return answer;
-  keepAnswer(state, session, origin.sequence, answer);
-  return answer;
+  if (session.responseBytes >= limitBytes && origin.sequence > session.ackedBelow) return responsesFull;
+  const response = run();
+  // The client retries `responsesFull` with the same sequence. The command may also have ended its own session.
+  if (response.kind === "responsesFull" || !state.sessions.has(origin.session)) return response;
+  storeResponse(state, session, origin.sequence, response);
+  return response;
 }
 
 /** Returns whether the stored responses of all sessions have reached their total bound. */
-export function areAnswersFull(state: StoreState): boolean {
-  return state.answerBytes >= Math.max(maxSessionAnswerBytes, state.limits.quotaBytes / 4);
+export function areResponsesFull(state: StoreState): boolean {
+  return state.responseBytes >= Math.max(maxSessionResponseBytes, state.limits.quotaBytes / 4);
 }
 
-/** Returns `answersFull` if a command must wait because its response cannot be stored. Call it before any change. */
-export function answerRefusal({ state, sender }: Change, answer: CommandResult): CommandResult | undefined {
-  const mustWait = sender !== undefined && areAnswersFull(state) && answerBytes(answer) > sessionReserveBytes;
-  return mustWait ? answersFull : undefined;
+/** Returns `responsesFull` if a command must wait because its response cannot be stored. Call it before any change. */
+export function responseRefusal(
+  { state, sender }: ApplyContext,
+  response: CommandResult,
+): CommandResult | undefined {
+  const mustWait =
+    sender !== undefined && areResponsesFull(state) && resultBytes(response) > sessionReserveBytes;
+  return mustWait ? responsesFull : undefined;
 }
 
-export function keepAnswer(
+export function storeResponse(
   state: StoreState,
   session: SessionState,
   sequence: number,
-  answer: CommandResult,
+  response: CommandResult,
 ): void {
-  dropAnswer(state, session, sequence);
-  session.answers.set(sequence, answer);
-  const bytes = answerBytes(answer);
-  session.answerBytes += bytes;
-  state.answerBytes += bytes;
+  dropResponse(state, session, sequence);
+  session.responses.set(sequence, response);
+  const bytes = resultBytes(response);
+  session.responseBytes += bytes;
+  state.responseBytes += bytes;
 }
 
-function dropAnswer(state: StoreState, session: SessionState, sequence: number): void {
-  const answer = session.answers.get(sequence);
-  if (answer === undefined) return;
-  session.answers.delete(sequence);
-  const bytes = answerBytes(answer);
-  session.answerBytes -= bytes;
-  state.answerBytes -= bytes;
+function dropResponse(state: StoreState, session: SessionState, sequence: number): void {
+  const response = session.responses.get(sequence);
+  if (response === undefined) return;
+  session.responses.delete(sequence);
+  const bytes = resultBytes(response);
+  session.responseBytes -= bytes;
+  state.responseBytes -= bytes;
 }
 
 /** Ignores a lower `ackedBelow`, because commands can arrive out of order. */
 function raiseAcknowledged(state: StoreState, session: SessionState, ackedBelow: number): void {
-  const { answers } = session;
+  const { responses } = session;
   if (ackedBelow <= session.ackedBelow) return;
-  if (ackedBelow - session.ackedBelow <= answers.size) {
+  if (ackedBelow - session.ackedBelow <= responses.size) {
     for (let sequence = session.ackedBelow; sequence < ackedBelow; sequence += 1)
-      dropAnswer(state, session, sequence);
+      dropResponse(state, session, sequence);
   } else {
-    for (const sequence of answers.keys()) if (sequence < ackedBelow) dropAnswer(state, session, sequence);
+    for (const sequence of responses.keys())
+      if (sequence < ackedBelow) dropResponse(state, session, sequence);
   }
   session.ackedBelow = ackedBelow;
 }

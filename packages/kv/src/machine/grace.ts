@@ -7,14 +7,14 @@
  * command.
  */
 import { type CommandResult, defaultSessionTtlMs } from "@quorate/client/protocol";
-import type { Change } from "./change.ts";
+import type { ApplyContext } from "./change.ts";
 import type { StoreState } from "./storeState.ts";
 
 /**
  * Returns the longest finite session TTL. The result is at least the default TTL, to cover sessions that were
  * opened after the state was saved.
  */
-export function graceNeeded(state: StoreState): number {
+export function requiredGraceMs(state: StoreState): number {
   let longestMs = Math.max(defaultSessionTtlMs, state.graceMs);
   for (const { ttlMs } of state.sessions.values()) {
     if (ttlMs < Number.POSITIVE_INFINITY) longestMs = Math.max(longestMs, ttlMs);
@@ -28,27 +28,28 @@ export function beginGrace(state: StoreState, forMs: number): void {
 }
 
 /** Shortens the grace period to what the leader of `term` has not yet counted. */
-export function markGrace(change: Change, term: number, remainingMs: number): void {
-  if (term === change.term) change.state.graceMs = Math.min(change.state.graceMs, remainingMs);
+export function checkpointGrace(context: ApplyContext, term: number, remainingMs: number): void {
+  if (term === context.term) context.state.graceMs = Math.min(context.state.graceMs, remainingMs);
 }
 
 /** Applies only in the term of the leader that proposed it. */
-export function endGrace(change: Change, office: number): void {
-  if (office === change.term) grantAtOnce(change);
+export function endGrace(context: ApplyContext, leaderTerm: number): void {
+  if (leaderTerm === context.term) skipGracePeriod(context);
 }
 
 /** Ends the grace period early. The administrator must know that no holder from the old cluster is still active. */
-export function grantAtOnce(change: Change): CommandResult {
-  const { graceMs } = change.state;
+export function skipGracePeriod(context: ApplyContext): CommandResult {
+  const { graceMs } = context.state;
   // The leader grants the leases in batches, because thousands of grants in one entry would stall every node.
-  change.state.graceMs = 0;
+  context.state.graceMs = 0;
   return { kind: "gracePeriod", forMs: graceMs };
 }
 
 /** Returns a status warning during the grace period. */
-export function graceNotice({ graceMs }: StoreState): string | undefined {
+export function graceWarning({ graceMs }: StoreState): string | undefined {
   if (graceMs === 0) return undefined;
   return (
-    `No lease is granted for up to ${graceMs} ms more, because this cluster was restored and leases of the old ` + "cluster may still be in use. Acquire requests are queued until then."
+    `No lease is granted for up to ${graceMs} ms more, because this cluster was restored and leases of the old ` +
+    "cluster may still be in use. Acquire requests are queued until then."
   );
 }

@@ -7,7 +7,7 @@
 import {
   type ByteString,
   resultToWire,
-  type StoredPair,
+  type StoredKeyValue,
   storeLimitNames,
   ttlToWire,
 } from "@quorate/client/protocol";
@@ -41,7 +41,7 @@ interface Digest {
   second: number;
 }
 
-function addPair(digest: Digest, pair: StoredPair): void {
+function addPair(digest: Digest, pair: StoredKeyValue): void {
   addText(digest, pair.key);
   addBytes(digest, pair.value);
   addText(digest, pair.format);
@@ -50,9 +50,9 @@ function addPair(digest: Digest, pair: StoredPair): void {
 }
 
 function addHistory(digest: Digest, { history, pairs }: StoreState): void {
-  addNumber(digest, history.floor);
+  addNumber(digest, history.oldestRevision);
   addNumber(digest, history.size);
-  for (const { revision, changes } of recordsAfter(history, pairs, history.floor)) {
+  for (const { revision, changes } of recordsAfter(history, pairs, history.oldestRevision)) {
     addNumber(digest, revision);
     addNumber(digest, changes.length);
     for (const { key, before, after } of changes) {
@@ -66,12 +66,12 @@ function addHistory(digest: Digest, { history, pairs }: StoreState): void {
 }
 
 function addSession(digest: Digest, session: SessionState): void {
-  const { ttlMs, ackedBelow, renewals, silentMs, version } = session;
-  for (const number of [ttlToWire(ttlMs), ackedBelow, renewals, silentMs, version]) addNumber(digest, number);
-  addNumber(digest, session.answers.size);
-  for (const [sequence, answer] of byNumber(session.answers)) {
+  const { ttlMs, ackedBelow, renewals, idleMs, version } = session;
+  for (const number of [ttlToWire(ttlMs), ackedBelow, renewals, idleMs, version]) addNumber(digest, number);
+  addNumber(digest, session.responses.size);
+  for (const [sequence, response] of byNumber(session.responses)) {
     addNumber(digest, sequence);
-    addWire(digest, resultToWire(answer));
+    addWire(digest, resultToWire(response));
   }
 }
 
@@ -83,7 +83,7 @@ function addLease(digest: Digest, lease: LeaseState): void {
   if (lease.timer !== undefined)
     addWire(digest, [lease.timer.what, lease.timer.term, lease.timer.remainingMs]);
   addNumber(digest, lease.queue.length);
-  for (const place of lease.queue) addAcquisition(digest, place);
+  for (const waiter of lease.queue) addAcquisition(digest, waiter);
   addNumber(digest, lease.past.length);
   for (const { term, session, holder, toRevision, end } of lease.past) {
     for (const number of [term, session, toRevision]) addNumber(digest, number);

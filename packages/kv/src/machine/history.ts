@@ -5,7 +5,7 @@
  * keyspace. The history is compacted only while an entry is applied, according to replicated limits, so it is
  * the same on every node. Blocks are append-only, so a view costs one reference per block.
  */
-import type { ByteString, StoredPair, StoreLimits } from "@quorate/client/protocol";
+import type { ByteString, StoredKeyValue, StoreLimits } from "@quorate/client/protocol";
 import {
   addChange,
   beforeAt,
@@ -25,19 +25,19 @@ import {
   revisionAt,
   setNext,
 } from "./changeBlock.ts";
-import type { PairMap } from "./pairMap.ts";
+import type { Keyspace } from "./pairMap.ts";
 
 export interface PairChange {
   readonly key: ByteString;
   /** Undefined if the key did not exist. */
-  readonly before: StoredPair | undefined;
+  readonly before: StoredKeyValue | undefined;
   /** Undefined if the key was deleted. */
-  readonly after: StoredPair | undefined;
+  readonly after: StoredKeyValue | undefined;
 }
 
 export interface NewChange {
   readonly key: ByteString;
-  readonly before: StoredPair | undefined;
+  readonly before: StoredKeyValue | undefined;
   /** False for a delete. */
   readonly puts: boolean;
 }
@@ -49,7 +49,7 @@ export interface RevisionRecord {
 
 export interface History {
   /** The oldest readable revision, which is that of the last compacted record, or 0. */
-  floor: number;
+  oldestRevision: number;
   /** The number of retained revisions. */
   size: number;
   /** The size that counts towards the `historyBytes` limit. */
@@ -60,8 +60,8 @@ export interface History {
   nextChange: number;
 }
 
-export function createHistory(floor: number = 0): History {
-  return { floor, size: 0, bytes: 0, blocks: [], nextChange: 1 };
+export function createHistory(oldestRevision: number = 0): History {
+  return { oldestRevision, size: 0, bytes: 0, blocks: [], nextChange: 1 };
 }
 
 /** Appends a record. `revision` must be higher than all others, and the keys must be distinct. */
@@ -88,24 +88,24 @@ export function addRecord(history: History, revision: number, changes: readonly 
 }
 
 /** Drops the oldest records until the history is within its limits. Always keeps the newest record. */
-export function cutHistory(history: History, limits: StoreLimits): void {
+export function compactHistory(history: History, limits: StoreLimits): void {
   let emptied = 0;
   for (const block of history.blocks) {
-    while (block.cut < block.count && isAbove(history, limits)) cutRecord(history, block);
-    if (block.cut < block.count) break;
+    while (block.compacted < block.count && isAbove(history, limits)) compactRecord(history, block);
+    if (block.compacted < block.count) break;
     emptied += 1;
   }
   if (emptied > 0) history.blocks.splice(0, emptied);
 }
 
-function cutRecord(history: History, block: ChangeBlock): void {
-  const revision = revisionAt(block, block.cut);
-  while (block.cut < block.count && revisionAt(block, block.cut) === revision) {
-    history.bytes -= changeBytesAt(block, block.cut);
-    block.cut += 1;
+function compactRecord(history: History, block: ChangeBlock): void {
+  const revision = revisionAt(block, block.compacted);
+  while (block.compacted < block.count && revisionAt(block, block.compacted) === revision) {
+    history.bytes -= changeBytesAt(block, block.compacted);
+    block.compacted += 1;
   }
   history.size -= 1;
-  history.floor = revision;
+  history.oldestRevision = revision;
 }
 
 function isAbove({ size, bytes }: History, limits: StoreLimits): boolean {
@@ -115,7 +115,7 @@ function isAbove({ size, bytes }: History, limits: StoreLimits): boolean {
 /** Yields the records after `revision`, oldest first. The history must not change during iteration. */
 export function* recordsAfter(
   history: History,
-  pairs: PairMap,
+  pairs: Keyspace,
   revision: number,
 ): Generator<RevisionRecord, void> {
   let found: { revision: number; changes: PairChange[] } | undefined;
@@ -134,53 +134,53 @@ export function* recordsAfter(
 }
 
 /** The position of a change. Iterators reuse the object, so do not keep it. */
-export interface ChangePlace {
+export interface ChangePosition {
   block: ChangeBlock;
   at: number;
 }
 
 /** Yields the changes after `revision`, oldest first. The history must not change during iteration. */
-export function* changesAfter({ blocks }: History, revision: number): Generator<ChangePlace, void> {
+export function* changesAfter({ blocks }: History, revision: number): Generator<ChangePosition, void> {
   const first = Math.max(
     0,
     lastBlock(blocks, (block) => revisionAt(block, 0) <= revision),
   );
   for (let n = first; n < blocks.length; n += 1) {
     const block = blocks[n] as ChangeBlock;
-    const place: ChangePlace = { block, at: 0 };
-    for (let at = Math.max(block.cut, firstAfter(block, revision)); at < block.count; at += 1) {
-      place.at = at;
-      yield place;
+    const position: ChangePosition = { block, at: 0 };
+    for (let at = Math.max(block.compacted, firstAfter(block, revision)); at < block.count; at += 1) {
+      position.at = at;
+      yield position;
     }
   }
 }
 
 /** Yields all changes, newest revision first. Changes within a revision keep their order. */
-export function* changesBackwards({ blocks }: History): Generator<ChangePlace, void> {
+export function* changesBackwards({ blocks }: History): Generator<ChangePosition, void> {
   for (let n = blocks.length - 1; n >= 0; n -= 1) {
     const block = blocks[n] as ChangeBlock;
-    const place: ChangePlace = { block, at: 0 };
-    for (let end = block.count; end > block.cut; ) {
+    const position: ChangePosition = { block, at: 0 };
+    for (let end = block.count; end > block.compacted; ) {
       let from = end - 1;
-      while (from > block.cut && revisionAt(block, from - 1) === revisionAt(block, end - 1)) from -= 1;
-      for (place.at = from; place.at < end; place.at += 1) yield place;
+      while (from > block.compacted && revisionAt(block, from - 1) === revisionAt(block, end - 1)) from -= 1;
+      for (position.at = from; position.at < end; position.at += 1) yield position;
       end = from;
     }
   }
 }
 
 /** Returns a view that later changes do not affect. */
-export function historyView({ floor, size, bytes, blocks, nextChange }: History): History {
-  return { floor, size, bytes, blocks: blocks.map(closedBlock), nextChange };
+export function historyView({ oldestRevision, size, bytes, blocks, nextChange }: History): History {
+  return { oldestRevision, size, bytes, blocks: blocks.map(closedBlock), nextChange };
 }
 
 /** Returns the pair that the change wrote. */
 function afterOf(
   history: History,
-  pairs: PairMap,
-  { block, at }: ChangePlace,
+  pairs: Keyspace,
+  { block, at }: ChangePosition,
   key: ByteString,
-): StoredPair | undefined {
+): StoredKeyValue | undefined {
   if (!leavesPair(block, at)) return undefined;
   const next = nextOf(block, at);
   // A view shares its blocks with the live state, so ignore links to changes made after the view.
@@ -197,7 +197,7 @@ function afterOf(
 
 /** Links the key's previous change, made at `modRevision`, to the change that is being added. */
 function linkTo(history: History, key: ByteString, modRevision: number): void {
-  if (modRevision <= history.floor) return;
+  if (modRevision <= history.oldestRevision) return;
   const { blocks, nextChange } = history;
   // A block that was just created for this change is still empty.
   const block = blocks[lastBlock(blocks, (one) => one.count > 0 && revisionAt(one, 0) <= modRevision)];

@@ -2,7 +2,7 @@
  * A snapshot stores the history newest first. The builder packs it block by block, so that no long pass is
  * needed at the end.
  */
-import type { ByteString, StoredPair } from "@quorate/client/protocol";
+import type { ByteString, StoredKeyValue } from "@quorate/client/protocol";
 import {
   addChange,
   type ChangeBlock,
@@ -13,19 +13,19 @@ import {
   setNext,
 } from "./changeBlock.ts";
 import type { History } from "./history.ts";
-import type { PairMap } from "./pairMap.ts";
+import type { Keyspace } from "./pairMap.ts";
 
 /** Restored changes are numbered downwards from here, and new changes upwards. */
 const firstNumber: number = 2 ** 52;
 
 export interface ReplacedPair {
   readonly key: ByteString;
-  readonly before: StoredPair | undefined;
+  readonly before: StoredKeyValue | undefined;
 }
 
 export class HistoryBuilder {
   private readonly history: History;
-  private readonly pairs: PairMap;
+  private readonly pairs: Keyspace;
   /** The number of each key's oldest packed change. Negative if that change created the key. */
   private readonly known: Map<ByteString, number> = new Map();
   /** Records that are not packed yet, newest first. */
@@ -35,7 +35,7 @@ export class HistoryBuilder {
   private blocks: ChangeBlock[] = [];
   private next: number = firstNumber;
 
-  constructor(history: History, pairs: PairMap) {
+  constructor(history: History, pairs: Keyspace) {
     this.history = history;
     this.pairs = pairs;
     history.nextChange = firstNumber;

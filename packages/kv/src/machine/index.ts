@@ -1,32 +1,32 @@
 /** The pure, replicated state machine: keys, revisions, sessions and leases. */
-export { type Applied, applyAndTell, applyEntry } from "./applyEntry.ts";
+export { type Applied, applyEntry, applyWithEffects } from "./applyEntry.ts";
 export type { EndedGrant } from "./change.ts";
 export { type ContentRestoration, restoreContent } from "./content/restoreContent.ts";
 export { writeContent } from "./content/writeContent.ts";
-export { beginGrace, graceNeeded, graceNotice } from "./grace.ts";
+export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
 export { hashState } from "./hashState.ts";
 export { type History, type PairChange, type RevisionRecord, recordsAfter } from "./history.ts";
-export { isItsTurn } from "./leaseQueues.ts";
+export { canGrant } from "./leaseQueues.ts";
 export {
+  currentTermOf,
   getLease,
+  grantHistoryOf,
   holdsLease,
   leaseSetOf,
   listCandidates,
   listLeases,
-  pastGrantsOf,
-  termInForce,
 } from "./leaseReads.ts";
 export type { Acquisition, LeaseState } from "./leaseState.ts";
-export { NewerVersionError } from "./machineVersion.ts";
+export { UnsupportedVersionError } from "./machineVersion.ts";
 export { comparableDigest } from "./pairsDigest.ts";
 export {
   countPairsAt,
   getPairAt,
   listPairsAt,
   type ReadView,
+  type RevisionStatus,
   readView,
-  type Standing,
-  standingOf,
+  revisionStatus,
 } from "./pastReads.ts";
 export {
   getPair,

@@ -2,7 +2,7 @@
 import type { ByteString } from "@quorate/client/protocol";
 import { type KeyLeaf, slotOf } from "./keyLeaf.ts";
 import { childOf, type InnerNode, type KeyNode } from "./keyNodes.ts";
-import type { PairSlabs } from "./pairSlabs.ts";
+import type { SlabAllocator } from "./pairSlabs.ts";
 
 export class KeyCursor {
   private readonly step: 1 | -1;
@@ -13,11 +13,11 @@ export class KeyCursor {
   private slot: number;
 
   /** Ascends from `key` (inclusive) or descends from it (exclusive). Without a key, covers the whole index. */
-  constructor(root: KeyNode, slabs: PairSlabs, step: 1 | -1, key: ByteString | undefined) {
+  constructor(root: KeyNode, slabs: SlabAllocator, step: 1 | -1, key: ByteString | undefined) {
     this.step = step;
     if (key === undefined) {
       this.leaf = this.descend(root);
-      this.slot = step > 0 ? 0 : this.leaf.places.length - 1;
+      this.slot = step > 0 ? 0 : this.leaf.addresses.length - 1;
       return;
     }
     this.leaf = this.descend(root, key);
@@ -28,10 +28,10 @@ export class KeyCursor {
 
   /** Returns the next address, or undefined at the end. */
   next(): number | undefined {
-    while (this.slot < 0 || this.slot >= this.leaf.places.length) if (!this.toNextLeaf()) return undefined;
-    const place = this.leaf.places[this.slot];
+    while (this.slot < 0 || this.slot >= this.leaf.addresses.length) if (!this.toNextLeaf()) return undefined;
+    const address = this.leaf.addresses[this.slot];
     this.slot += this.step;
-    return place;
+    return address;
   }
 
   private toNextLeaf(): boolean {
@@ -42,7 +42,7 @@ export class KeyCursor {
       path.push(node);
       slots.push(slot);
       this.leaf = this.descend(node.children[slot] as KeyNode);
-      this.slot = step > 0 ? 0 : this.leaf.places.length - 1;
+      this.slot = step > 0 ? 0 : this.leaf.addresses.length - 1;
       return true;
     }
     return false;

@@ -8,11 +8,11 @@ import type { ByteString } from "@quorate/client/protocol";
 import { KeyCursor } from "./keyCursor.ts";
 import {
   createLeaf,
-  insertPlace,
+  insertAddress,
   type KeyLeaf,
   maxNodeItems,
   type Owner,
-  removePlace,
+  removeAddress,
   slotOf,
 } from "./keyLeaf.ts";
 import {
@@ -27,24 +27,24 @@ import {
 } from "./keyNodes.ts";
 import { compareKeyAt, keyPart, separatorAt } from "./packedKey.ts";
 import { packedKeyAt } from "./packedPair.ts";
-import type { PairSlabs } from "./pairSlabs.ts";
+import type { SlabAllocator } from "./pairSlabs.ts";
 
 export class KeyIndex {
   size = 0;
-  private readonly slabs: PairSlabs;
+  private readonly slabs: SlabAllocator;
   private readonly maxItems: number;
   private owner: Owner = {};
   private root: KeyNode;
 
   /** An address must stay live in `slabs` until it is replaced or deleted here. Tests pass a smaller `maxItems`. */
-  constructor(slabs: PairSlabs, maxItems: number = maxNodeItems) {
+  constructor(slabs: SlabAllocator, maxItems: number = maxNodeItems) {
     this.slabs = slabs;
     this.maxItems = maxItems;
     this.root = createLeaf(this.owner, slabs, []);
   }
 
   /** Returns an independent, writable copy. `slabs` must be a clone of this index's slabs. */
-  clone(slabs: PairSlabs): KeyIndex {
+  clone(slabs: SlabAllocator): KeyIndex {
     const copy = new KeyIndex(slabs, this.maxItems);
     copy.size = this.size;
     copy.root = this.root;
@@ -57,13 +57,13 @@ export class KeyIndex {
     let node = this.root;
     while (node.children !== undefined) node = node.children[childOf(node, key)] as KeyNode;
     const slot = slotOf(node, this.slabs, key);
-    return slot < 0 ? undefined : node.places[slot];
+    return slot < 0 ? undefined : node.addresses[slot];
   }
 
   /** Inserts or replaces `key`, which must be the key stored at `address`. */
-  put(key: ByteString, place: number): void {
+  put(key: ByteString, address: number): void {
     this.root = this.owned(this.root);
-    this.grow(this.putIn(this.root, key, place));
+    this.grow(this.putIn(this.root, key, address));
   }
 
   /** Returns whether the key existed. */
@@ -76,25 +76,25 @@ export class KeyIndex {
   }
 
   /** Bulk-loads addresses into full nodes. Their keys must be sorted and greater than all existing keys. */
-  append(places: readonly number[]): void {
+  append(addresses: readonly number[]): void {
     this.root = this.owned(this.root);
     let leaf = this.lastLeaf();
-    const [first] = places;
-    const last = leaf.places.at(-1);
+    const [first] = addresses;
+    const last = leaf.addresses.at(-1);
     if (first !== undefined && last !== undefined && !this.isBefore(last, first)) {
       throw new Error("Appended keys must be greater than all keys in the index.");
     }
     let at = 0;
-    while (at < places.length && leaf.places.length < this.maxItems) {
-      insertPlace(leaf, this.slabs, leaf.places.length, places[at] as number, this.maxItems);
+    while (at < addresses.length && leaf.addresses.length < this.maxItems) {
+      insertAddress(leaf, this.slabs, leaf.addresses.length, addresses[at] as number, this.maxItems);
       at += 1;
     }
-    for (; at < places.length; at += this.maxItems) {
-      const next = createLeaf(this.owner, this.slabs, places.slice(at, at + this.maxItems));
+    for (; at < addresses.length; at += this.maxItems) {
+      const next = createLeaf(this.owner, this.slabs, addresses.slice(at, at + this.maxItems));
       this.grow(this.appendIn(this.root, this.splitOf(leaf, next)));
       leaf = next;
     }
-    this.size += places.length;
+    this.size += addresses.length;
   }
 
   /** Returns an ascending cursor from `first` (inclusive). A write invalidates it. */
@@ -114,19 +114,19 @@ export class KeyIndex {
       throw new Error(`The index contains ${found.keys} keys, but its size is ${this.size}.`);
   }
 
-  private putIn(node: KeyNode, key: ByteString, place: number): NodeSplit | undefined {
+  private putIn(node: KeyNode, key: ByteString, address: number): NodeSplit | undefined {
     if (node.children !== undefined) {
       const slot = childOf(node, key);
-      const split = this.putIn(this.ownedChild(node, slot), key, place);
+      const split = this.putIn(this.ownedChild(node, slot), key, address);
       return split && insertChild(node, slot, split, this.maxItems);
     }
     const slot = slotOf(node, this.slabs, key);
     if (slot < 0) {
       this.size += 1;
-      const right = insertPlace(node, this.slabs, -1 - slot, place, this.maxItems);
+      const right = insertAddress(node, this.slabs, -1 - slot, address, this.maxItems);
       return right && this.splitOf(node, right);
     }
-    node.places[slot] = place;
+    node.addresses[slot] = address;
     return undefined;
   }
 
@@ -134,14 +134,14 @@ export class KeyIndex {
     if (node.children === undefined) {
       const slot = slotOf(node, this.slabs, key);
       if (slot < 0) return;
-      removePlace(node, slot);
+      removeAddress(node, slot);
       this.size -= 1;
       return;
     }
     const slot = childOf(node, key);
     const child = this.ownedChild(node, slot);
     this.deleteIn(child, key);
-    if ((child.children ?? child.places).length === 0) removeChild(node, slot);
+    if ((child.children ?? child.addresses).length === 0) removeChild(node, slot);
   }
 
   /** Adds a leaf at the end. */
@@ -178,7 +178,7 @@ export class KeyIndex {
 
   private splitOf(left: KeyLeaf, right: KeyLeaf): NodeSplit {
     const { slabs } = this;
-    const [last, first] = [left.places.at(-1) as number, right.places[0] as number];
+    const [last, first] = [left.addresses.at(-1) as number, right.addresses[0] as number];
     const separator = separatorAt(
       slabs.slabAt(last),
       slabs.byteAt(last),
@@ -192,13 +192,13 @@ export class KeyIndex {
     return compareKeyAt(this.slabs.slabAt(a), this.slabs.byteAt(a), this.keyAt(b)) < 0;
   }
 
-  private keyAt(place: number): ByteString {
-    return packedKeyAt(this.slabs.slabAt(place), this.slabs.byteAt(place));
+  private keyAt(address: number): ByteString {
+    return packedKeyAt(this.slabs.slabAt(address), this.slabs.byteAt(address));
   }
 
   /** All keys under `node` must be in [from, to). */
   private checkNode(node: KeyNode, from?: ByteString, to?: ByteString): { keys: number; depth: number } {
-    const { length } = node.children ?? node.places;
+    const { length } = node.children ?? node.addresses;
     if (length > this.maxItems || (length === 0 && node !== this.root)) {
       throw new Error(`A node of the index has ${length} items.`);
     }
@@ -218,8 +218,8 @@ export class KeyIndex {
     return { keys: parts.reduce((sum, { keys }) => sum + keys, 0), depth: depth + 1 };
   }
 
-  private checkLeaf({ places, parts, shared }: KeyLeaf, from?: ByteString, to?: ByteString): void {
-    const keys = places.map((place) => this.keyAt(place));
+  private checkLeaf({ addresses, parts, shared }: KeyLeaf, from?: ByteString, to?: ByteString): void {
+    const keys = addresses.map((address) => this.keyAt(address));
     const [first = ""] = keys;
     if (parts.length !== keys.length)
       throw new Error(`A leaf has ${parts.length} key parts for ${keys.length} keys.`);

@@ -7,7 +7,7 @@
  */
 import type { ByteString } from "@quorate/client/protocol";
 import { compareKeyAt, keyPart, keyPartAt, sharedOfKeysAt, sharedWithKeyAt } from "./packedKey.ts";
-import type { PairSlabs } from "./pairSlabs.ts";
+import type { SlabAllocator } from "./pairSlabs.ts";
 
 /** An identity token for copy-on-write. An index must copy a node that it does not own before changing it. */
 export type Owner = Readonly<Record<string, never>>;
@@ -15,7 +15,7 @@ export type Owner = Readonly<Record<string, never>>;
 export interface KeyLeaf {
   readonly owner: Owner;
   /** Sorted by key. */
-  readonly places: number[];
+  readonly addresses: number[];
   /** The `keyPart` of each key, taken after the common prefix. */
   readonly parts: number[];
   /** A lower bound for the length of the common prefix. */
@@ -26,66 +26,66 @@ export interface KeyLeaf {
 /** Wide nodes mean fewer heap objects, and doubling the width adds only one search step. */
 export const maxNodeItems = 64;
 
-export function createLeaf(owner: Owner, slabs: PairSlabs, places: number[]): KeyLeaf {
-  const leaf: KeyLeaf = { owner, places, parts: [], shared: 0, children: undefined };
+export function createLeaf(owner: Owner, slabs: SlabAllocator, addresses: number[]): KeyLeaf {
+  const leaf: KeyLeaf = { owner, addresses, parts: [], shared: 0, children: undefined };
   readParts(leaf, slabs);
   return leaf;
 }
 
-export function copyLeaf({ places, parts, shared }: KeyLeaf, owner: Owner): KeyLeaf {
-  return { owner, places: places.slice(), parts: parts.slice(), shared, children: undefined };
+export function copyLeaf({ addresses, parts, shared }: KeyLeaf, owner: Owner): KeyLeaf {
+  return { owner, addresses: addresses.slice(), parts: parts.slice(), shared, children: undefined };
 }
 
 /** Returns the slot of `key`. If the key is missing, returns `-1 - slot` for the slot where it belongs. */
-export function slotOf(leaf: KeyLeaf, slabs: PairSlabs, key: ByteString): number {
-  const { places, parts } = leaf;
+export function slotOf(leaf: KeyLeaf, slabs: SlabAllocator, key: ByteString): number {
+  const { addresses, parts } = leaf;
   const part = keyPart(key, leaf.shared);
-  let [low, high] = [0, places.length];
+  let [low, high] = [0, addresses.length];
   while (low < high) {
     const middle = (low + high) >>> 1;
     const other = parts[middle] as number;
-    const order = other === part ? compare(slabs, places[middle] as number, key) : other < part ? -1 : 1;
+    const order = other === part ? compare(slabs, addresses[middle] as number, key) : other < part ? -1 : 1;
     if (order === 0) return middle;
     if (order < 0) low = middle + 1;
     else high = middle;
   }
-  return -1 - (beginsAsAll(leaf, slabs, key) ? low : endFor(leaf, slabs, key));
+  return -1 - (hasCommonPrefix(leaf, slabs, key) ? low : endFor(leaf, slabs, key));
 }
 
 /** Key parts give the correct order only for keys that start with the leaf's common prefix. */
-function beginsAsAll({ places, shared }: KeyLeaf, slabs: PairSlabs, key: ByteString): boolean {
-  const [first] = places;
+function hasCommonPrefix({ addresses, shared }: KeyLeaf, slabs: SlabAllocator, key: ByteString): boolean {
+  const [first] = addresses;
   return first === undefined || sharedWithKeyAt(slabs.slabAt(first), slabs.byteAt(first), key) >= shared;
 }
 
 /** A key without the common prefix belongs before or after all keys of the leaf. */
-function endFor({ places }: KeyLeaf, slabs: PairSlabs, key: ByteString): number {
-  return compare(slabs, places[0] as number, key) < 0 ? places.length : 0;
+function endFor({ addresses }: KeyLeaf, slabs: SlabAllocator, key: ByteString): number {
+  return compare(slabs, addresses[0] as number, key) < 0 ? addresses.length : 0;
 }
 
 /** Inserts an address. If the leaf overflows, splits it and returns the new right leaf. */
-export function insertPlace(
+export function insertAddress(
   leaf: KeyLeaf,
-  slabs: PairSlabs,
+  slabs: SlabAllocator,
   slot: number,
-  place: number,
+  address: number,
   maxItems: number,
 ): KeyLeaf | undefined {
-  const { owner, places, parts } = leaf;
-  const shared = sharedOf(slabs, places[0] ?? place, place);
+  const { owner, addresses, parts } = leaf;
+  const shared = sharedOf(slabs, addresses[0] ?? address, address);
   if (shared < leaf.shared) readParts(leaf, slabs, shared);
-  insertAt(places, slot, place);
-  insertAt(parts, slot, keyPartAt(slabs.slabAt(place), slabs.byteAt(place), leaf.shared));
-  if (places.length <= maxItems) return undefined;
-  const from = splitPoint(places.length, slot);
-  const right = createLeaf(owner, slabs, places.splice(from));
+  insertAt(addresses, slot, address);
+  insertAt(parts, slot, keyPartAt(slabs.slabAt(address), slabs.byteAt(address), leaf.shared));
+  if (addresses.length <= maxItems) return undefined;
+  const from = splitPoint(addresses.length, slot);
+  const right = createLeaf(owner, slabs, addresses.splice(from));
   parts.length = from;
   if (from < maxItems) readParts(leaf, slabs);
   return right;
 }
 
-export function removePlace({ places, parts }: KeyLeaf, slot: number): void {
-  places.splice(slot, 1);
+export function removeAddress({ addresses, parts }: KeyLeaf, slot: number): void {
+  addresses.splice(slot, 1);
   parts.splice(slot, 1);
 }
 
@@ -101,24 +101,24 @@ export function insertAt<Item>(items: Item[], at: number, item: Item): void {
   items[at] = item;
 }
 
-function readParts(leaf: KeyLeaf, slabs: PairSlabs, shared: number = sharedOfAll(leaf, slabs)): void {
-  const { places, parts } = leaf;
+function readParts(leaf: KeyLeaf, slabs: SlabAllocator, shared: number = sharedOfAll(leaf, slabs)): void {
+  const { addresses, parts } = leaf;
   leaf.shared = shared;
-  for (let slot = 0; slot < places.length; slot += 1) {
-    const place = places[slot] as number;
-    parts[slot] = keyPartAt(slabs.slabAt(place), slabs.byteAt(place), shared);
+  for (let slot = 0; slot < addresses.length; slot += 1) {
+    const address = addresses[slot] as number;
+    parts[slot] = keyPartAt(slabs.slabAt(address), slabs.byteAt(address), shared);
   }
 }
 
-function sharedOfAll({ places }: KeyLeaf, slabs: PairSlabs): number {
-  const [first] = places;
-  return first === undefined ? 0 : sharedOf(slabs, first, places[places.length - 1] as number);
+function sharedOfAll({ addresses }: KeyLeaf, slabs: SlabAllocator): number {
+  const [first] = addresses;
+  return first === undefined ? 0 : sharedOf(slabs, first, addresses[addresses.length - 1] as number);
 }
 
-function sharedOf(slabs: PairSlabs, one: number, other: number): number {
+function sharedOf(slabs: SlabAllocator, one: number, other: number): number {
   return sharedOfKeysAt(slabs.slabAt(one), slabs.byteAt(one), slabs.slabAt(other), slabs.byteAt(other));
 }
 
-function compare(slabs: PairSlabs, place: number, key: ByteString): number {
-  return compareKeyAt(slabs.slabAt(place), slabs.byteAt(place), key);
+function compare(slabs: SlabAllocator, address: number, key: ByteString): number {
+  return compareKeyAt(slabs.slabAt(address), slabs.byteAt(address), key);
 }

@@ -6,10 +6,10 @@
  * same order, so such waiters cannot deadlock.
  */
 import { type ByteString, type GrantEnd, maxIdleLeases } from "@quorate/client/protocol";
-import { type Change, raisedRevision } from "./change.ts";
+import { type ApplyContext, entryRevision } from "./change.ts";
 import { type Acquisition, comesBefore, isSame, type LeaseState } from "./leaseState.ts";
-import { forgetPast, isUnclean, pastWith } from "./pastGrants.ts";
-import { sessionToChange } from "./sessionToChange.ts";
+import { appendGrantHistory, forgetPast, isUnclean } from "./pastGrants.ts";
+import { mutableSession } from "./sessionToChange.ts";
 import { bytesOfAcquisition, bytesOfDelay } from "./storeLimits.ts";
 import type { StoreState } from "./storeState.ts";
 
@@ -25,73 +25,73 @@ export function isFree({ grant, queue, delayMs }: LeaseState): boolean {
 }
 
 /** Adds the acquisition to the queue of each of its names. */
-export function enqueue(change: Change, acquisition: Acquisition): void {
+export function enqueue(context: ApplyContext, acquisition: Acquisition): void {
   for (const name of acquisition.names) {
-    const lease = leaseOf(change.state, name);
+    const lease = leaseOf(context.state, name);
     // This is the only way for an idle lease to become active again.
-    change.state.idleLeases.delete(idleKey(lease));
+    context.state.idleLeases.delete(idleKey(lease));
     const at = firstAfter(lease.queue, acquisition);
-    update(change, { ...lease, queue: lease.queue.toSpliced(at, 0, acquisition) });
+    update(context, { ...lease, queue: lease.queue.toSpliced(at, 0, acquisition) });
   }
-  keep(change, acquisition);
+  addToSession(context, acquisition);
 }
 
 /** Updates the fields of an existing grant. */
-export function replaceGrant(change: Change, acquisition: Acquisition): void {
+export function replaceGrant(context: ApplyContext, acquisition: Acquisition): void {
   for (const name of acquisition.names) {
-    update(change, { ...leaseOf(change.state, name), grant: acquisition });
+    update(context, { ...leaseOf(context.state, name), grant: acquisition });
   }
-  keep(change, acquisition);
+  addToSession(context, acquisition);
 }
 
 /** Removes a waiter or ends a grant. An unclean end starts the lock delay. */
-export function drop(change: Change, acquisition: Acquisition, end: GrantEnd): void {
-  forget(change, acquisition);
+export function drop(context: ApplyContext, acquisition: Acquisition, end: GrantEnd): void {
+  removeFromSession(context, acquisition);
   for (const name of acquisition.names) {
-    const lease = leaseOf(change.state, name);
+    const lease = leaseOf(context.state, name);
     if (isSame(lease.grant, acquisition)) {
       const delayMs = isUnclean(end) ? acquisition.lockDelayMs : 0;
-      const past = pastWith(change.state, lease, acquisition, end);
-      update(change, { ...lease, grant: undefined, delayMs, past });
-      change.ended.push({ name, end });
+      const past = appendGrantHistory(context.state, lease, acquisition, end);
+      update(context, { ...lease, grant: undefined, delayMs, past });
+      context.ended.push({ name, end });
     } else {
-      update(change, { ...lease, queue: lease.queue.filter((place) => !isSame(place, acquisition)) });
+      update(context, { ...lease, queue: lease.queue.filter((waiter) => !isSame(waiter, acquisition)) });
     }
   }
 }
 
 /** Like `drop` for many acquisitions, but scans each queue only once. */
-export function dropAll(change: Change, gone: readonly Acquisition[], end: GrantEnd): void {
-  const places = new Map<ByteString, Set<number>>();
+export function dropAll(context: ApplyContext, gone: readonly Acquisition[], end: GrantEnd): void {
+  const waiters = new Map<ByteString, Set<number>>();
   for (const acquisition of gone) {
     if (acquisition.term > 0) {
-      drop(change, acquisition, end);
+      drop(context, acquisition, end);
       continue;
     }
-    forget(change, acquisition);
+    removeFromSession(context, acquisition);
     for (const name of acquisition.names) {
-      const tickets = places.get(name) ?? new Set();
-      places.set(name, tickets.add(acquisition.ticket));
+      const tickets = waiters.get(name) ?? new Set();
+      waiters.set(name, tickets.add(acquisition.ticket));
     }
   }
-  for (const [name, tickets] of places) {
-    const lease = leaseOf(change.state, name);
-    update(change, { ...lease, queue: lease.queue.filter(({ ticket }) => !tickets.has(ticket)) });
+  for (const [name, tickets] of waiters) {
+    const lease = leaseOf(context.state, name);
+    update(context, { ...lease, queue: lease.queue.filter(({ ticket }) => !tickets.has(ticket)) });
   }
 }
 
-export function endDelay(change: Change, lease: LeaseState): void {
-  update(change, { ...lease, delayMs: 0 });
+export function endDelay(context: ApplyContext, lease: LeaseState): void {
+  update(context, { ...lease, delayMs: 0 });
 }
 
 /** Grants the changed leases to their next waiters if possible, and evicts the oldest idle leases. */
-export function settleQueues(change: Change): void {
-  const { state, touched } = change;
+export function settleQueues(context: ApplyContext): void {
+  const { state, touched } = context;
   if (touched.size === 0) return;
-  for (const name of [...touched].sort()) grantNext(change, leaseOf(state, name));
+  for (const name of [...touched].sort()) grantNext(context, leaseOf(state, name));
   for (const name of touched) {
     const lease = leaseOf(state, name);
-    if (isFree(lease)) rest(state, lease);
+    if (isFree(lease)) markIdle(state, lease);
   }
   while (state.idleLeases.size > maxIdleLeases) {
     const [key, name] = state.idleLeases.getPairOrNextHigher("") as [ByteString, ByteString];
@@ -107,13 +107,13 @@ export function idleKey({ name, changed }: LeaseState): ByteString {
 }
 
 /** Keeps a free lease until it is evicted. A lease that was never granted is deleted immediately. */
-function rest(state: StoreState, lease: LeaseState): void {
+function markIdle(state: StoreState, lease: LeaseState): void {
   if (lease.term > 0) state.idleLeases.set(idleKey(lease), lease.name);
   else state.leases.delete(lease.name);
 }
 
 /** Returns whether all of the waiter's names are available and it is first in each queue. */
-export function isItsTurn(state: Pick<StoreState, "leases" | "graceMs">, waiter: Acquisition): boolean {
+export function canGrant(state: Pick<StoreState, "leases" | "graceMs">, waiter: Acquisition): boolean {
   if (state.graceMs > 0) return false;
   return waiter.names.every((name) => {
     const { grant, delayMs, queue } = leaseOf(state, name);
@@ -121,18 +121,18 @@ export function isItsTurn(state: Pick<StoreState, "leases" | "graceMs">, waiter:
   });
 }
 
-function grantNext(change: Change, { queue }: LeaseState): void {
+function grantNext(context: ApplyContext, { queue }: LeaseState): void {
   const first = queue[0];
-  if (first === undefined || !isItsTurn(change.state, first)) return;
-  const leases = first.names.map((name) => leaseOf(change.state, name));
+  if (first === undefined || !canGrant(context.state, first)) return;
+  const leases = first.names.map((name) => leaseOf(context.state, name));
   // An immediate grant needs no claim, because the response to the acquire reports it.
   const grant: Acquisition = {
     ...first,
-    term: raisedRevision(change),
-    claimed: first.ticket === change.index,
+    term: entryRevision(context),
+    claimed: first.ticket === context.index,
   };
   for (const lease of leases) {
-    update(change, {
+    update(context, {
       ...lease,
       term: grant.term,
       transitions: lease.transitions + 1,
@@ -140,7 +140,7 @@ function grantNext(change: Change, { queue }: LeaseState): void {
       queue: lease.queue.slice(1),
     });
   }
-  keep(change, grant);
+  addToSession(context, grant);
 }
 
 function firstAfter(queue: readonly Acquisition[], acquisition: Acquisition): number {
@@ -153,29 +153,29 @@ function firstAfter(queue: readonly Acquisition[], acquisition: Acquisition): nu
   return low;
 }
 
-function update({ state, index, touched }: Change, lease: LeaseState): void {
+function update({ state, index, touched }: ApplyContext, lease: LeaseState): void {
   state.leaseBytes += bytesOfDelay(lease) - bytesOfDelay(leaseOf(state, lease.name));
   state.leases.set(lease.name, { ...lease, changed: index });
   touched.add(lease.name);
 }
 
-function keep(change: Change, acquisition: Acquisition): void {
-  const session = sessionToChange(change.state, acquisition.session);
+function addToSession(context: ApplyContext, acquisition: Acquisition): void {
+  const session = mutableSession(context.state, acquisition.session);
   if (session === undefined) return;
   const previous = session.acquisitions.get(acquisition.sequence);
-  if (previous !== undefined) change.state.leaseBytes -= bytesOfAcquisition(previous);
+  if (previous !== undefined) context.state.leaseBytes -= bytesOfAcquisition(previous);
   else session.leaseNames += acquisition.names.length;
-  change.state.leaseBytes += bytesOfAcquisition(acquisition);
+  context.state.leaseBytes += bytesOfAcquisition(acquisition);
   session.acquisitions.set(acquisition.sequence, acquisition);
-  session.version = change.index;
-  change.sessions.add(acquisition.session);
+  session.version = context.index;
+  context.sessions.add(acquisition.session);
 }
 
-function forget(change: Change, acquisition: Acquisition): void {
-  change.state.leaseBytes -= bytesOfAcquisition(acquisition);
-  const session = sessionToChange(change.state, acquisition.session);
+function removeFromSession(context: ApplyContext, acquisition: Acquisition): void {
+  context.state.leaseBytes -= bytesOfAcquisition(acquisition);
+  const session = mutableSession(context.state, acquisition.session);
   if (session === undefined) return;
   if (session.acquisitions.delete(acquisition.sequence)) session.leaseNames -= acquisition.names.length;
-  session.version = change.index;
-  change.sessions.add(acquisition.session);
+  session.version = context.index;
+  context.sessions.add(acquisition.session);
 }

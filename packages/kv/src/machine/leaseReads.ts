@@ -2,7 +2,7 @@ import type {
   ByteString,
   CandidateReport,
   KeyRange,
-  LeaseAt,
+  LeaseRef,
   LeaseReport,
   LeaseSet,
   PastGrant,
@@ -16,23 +16,23 @@ import type { StoreState } from "./storeState.ts";
 const noBytes = new Uint8Array(0);
 
 /** The check for a fenced write: returns whether the grant with this term is current and claimed. */
-export function holdsLease(state: StoreState, { name, term }: LeaseAt): boolean {
+export function holdsLease(state: StoreState, { name, term }: LeaseRef): boolean {
   const grant = state.leases.get(name)?.grant;
   return grant?.term === term && grant.claimed;
 }
 
 /** Returns the term of the current grant, or 0 if there is none. */
-export function termInForce(state: StoreState, name: ByteString): number {
+export function currentTermOf(state: StoreState, name: ByteString): number {
   return state.leases.get(name)?.grant?.term ?? 0;
 }
 
 /** An unknown name is reported as a free lease that was never granted. */
 export function getLease(state: StoreState, name: ByteString): LeaseReport {
-  return reportOf(state, leaseOf(state, name));
+  return leaseReport(state, leaseOf(state, name));
 }
 
 /** Returns the lease's ended grants, oldest first. */
-export function pastGrantsOf(state: StoreState, name: ByteString): readonly PastGrant[] {
+export function grantHistoryOf(state: StoreState, name: ByteString): readonly PastGrant[] {
   return state.leases.get(name)?.past ?? [];
 }
 
@@ -47,7 +47,7 @@ export function listLeases(
   let bytes = 0;
   for (const [name, lease] of state.leases.entries(range.from)) {
     if (range.to !== "" && name >= range.to) break;
-    const report = reportOf(state, lease);
+    const report = leaseReport(state, lease);
     bytes += pairOverheadBytes + name.length + report.holder.length + report.data.length;
     if (leases.length >= limit || (bytes > maxBytes && leases.length > 0)) return { leases, more: true };
     leases.push(report);
@@ -68,11 +68,11 @@ export function listCandidates(
 
 function candidateOf(acquisition: Acquisition): CandidateReport {
   const { session, holder, priority, candidate, term } = acquisition;
-  const state = term === 0 ? "waiting" : standingOf(acquisition);
+  const state = term === 0 ? "waiting" : grantState(acquisition);
   return { session, holder, priority, state, ...candidate };
 }
 
-function standingOf({
+function grantState({
   claimed,
   ending,
 }: Pick<Acquisition, "claimed" | "ending">): "granted" | "held" | "ending" {
@@ -92,7 +92,7 @@ function sessionLeaseOf({ sequence, term, claimed, ending, handover }: Acquisiti
   return { sequence, term, claimed, ending, handover };
 }
 
-function reportOf(state: StoreState, lease: LeaseState): LeaseReport {
+function leaseReport(state: StoreState, lease: LeaseState): LeaseReport {
   const { name, term, transitions, changed, grant, queue } = lease;
   return {
     name,
@@ -111,5 +111,5 @@ function reportOf(state: StoreState, lease: LeaseState): LeaseReport {
 
 function stateOf({ graceMs }: StoreState, { grant, delayMs }: LeaseState): LeaseReport["state"] {
   if (grant === undefined) return delayMs > 0 || graceMs > 0 ? "delayed" : "free";
-  return standingOf(grant);
+  return grantState(grant);
 }

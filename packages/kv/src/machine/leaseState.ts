@@ -56,11 +56,11 @@ export interface LeaseState {
 
 /** The order of all queues: by rank, then by arrival. */
 export function comesBefore(a: Acquisition, b: Acquisition): boolean {
-  return isBetter(a, b) || (a.ticket < b.ticket && !isBetter(b, a));
+  return outranks(a, b) || (a.ticket < b.ticket && !outranks(b, a));
 }
 
 /** Compares by preference, then by priority. */
-export function isBetter(a: Rank, b: Rank): boolean {
+export function outranks(a: Rank, b: Rank): boolean {
   const [preferred, other] = [a.candidate.preference, b.candidate.preference];
   return preferred === other ? a.priority > b.priority : preferred > other;
 }

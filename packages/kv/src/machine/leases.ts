@@ -7,27 +7,27 @@ import type { leaseCommands } from "@quorate/client/protocol";
 import {
   type CommandOf,
   type CommandResult,
-  type LeaseAt,
   type LeaseDue,
-  maxAcquisitionsOfSession,
+  type LeaseRef,
+  maxAcquisitionsPerSession,
   maxLeases,
-  maxPlacesOfName,
+  maxWaitersPerName,
   plainCandidacy,
   sessionWindow,
   type TimerProgress,
 } from "@quorate/client/protocol";
-import type { Change, Handlers } from "./change.ts";
-import { areAnswersFull, keepAnswer } from "./exactlyOnce.ts";
-import { endGrace, grantAtOnce, markGrace } from "./grace.ts";
+import type { ApplyContext, Handlers } from "./change.ts";
+import { areResponsesFull, storeResponse } from "./exactlyOnce.ts";
+import { checkpointGrace, endGrace, skipGracePeriod } from "./grace.ts";
 import { drop, endDelay, enqueue, isFree, leaseOf, replaceGrant, settleQueues } from "./leaseQueues.ts";
-import { type Acquisition, isBetter, type LeaseState, type Rank } from "./leaseState.ts";
-import { endBroken } from "./sessions.ts";
-import { sessionToChange } from "./sessionToChange.ts";
+import { type Acquisition, type LeaseState, outranks, type Rank } from "./leaseState.ts";
+import { endIfUnused } from "./sessions.ts";
+import { mutableSession } from "./sessionToChange.ts";
 import { bytesOfAcquisition, leaseQuotaRefusal } from "./storeLimits.ts";
 import type { SessionState } from "./storeState.ts";
 
 type Acquire = CommandOf<"acquireLease">;
-type Describe = CommandOf<"describeLease">;
+type Describe = CommandOf<"updateLease">;
 type Break = CommandOf<"breakLease">;
 interface Sender {
   readonly id: number;
@@ -40,32 +40,34 @@ const beyondWindow: CommandResult = { kind: "beyondWindow" };
 
 export const leaseHandlers: Handlers<keyof typeof leaseCommands> = {
   acquireLease,
-  cancelAcquire: (change, { sequence }) => cancelAcquire(change, sequence),
-  claimLease: (change, { lease }) => claimLease(change, lease),
-  releaseLease: (change, { lease }) => releaseLease(change, lease),
-  loseLease: (change, { lease }) => loseLease(change, lease),
-  describeLease,
+  cancelAcquire: (context, { sequence }) => cancelAcquire(context, sequence),
+  claimLease: (context, { lease }) => claimLease(context, lease),
+  releaseLease: (context, { lease }) => releaseLease(context, lease),
+  loseLease: (context, { lease }) => loseLease(context, lease),
+  updateLease,
   breakLease,
-  requestHandover: (change, { name }) => requestHandover(change, name),
-  leasesDue(change, command) {
-    if (command.office === change.term) for (const due of command.due) leaseDue(change, due);
+  requestHandover: (context, { name }) => requestHandover(context, name),
+  leasesDue(context, command) {
+    if (command.leaderTerm === context.term) for (const due of command.due) leaseDue(context, due);
   },
-  markTimers(change, command) {
-    if (command.office === change.term) for (const timer of command.timers) markTimer(change, timer);
+  checkpointTimers(context, command) {
+    if (command.leaderTerm === context.term)
+      for (const timer of command.timers) checkpointTimer(context, timer);
   },
-  markGrace: (change, { office, remainingMs }) => markGrace(change, office, remainingMs),
-  endGrace: (change, { office }) => endGrace(change, office),
-  grantAtOnce,
+  checkpointGrace: (context, { leaderTerm, remainingMs }) =>
+    checkpointGrace(context, leaderTerm, remainingMs),
+  endGrace: (context, { leaderTerm }) => endGrace(context, leaderTerm),
+  skipGracePeriod,
 };
 
-function acquireLease(change: Change, command: Acquire): CommandResult {
-  const sender = senderOf(change);
+function acquireLease(context: ApplyContext, command: Acquire): CommandResult {
+  const sender = senderOf(context);
   if (sender === undefined) return sessionNeeded;
-  const leases = command.names.map((name) => leaseOf(change.state, name));
-  const reason = fullness(change, sender.session, leases);
+  const leases = command.names.map((name) => leaseOf(context.state, name));
+  const reason = capacityProblem(context, sender.session, leases);
   if (reason !== undefined) return { kind: "refused", reason };
   if (!command.wait) {
-    if (change.state.graceMs > 0) return { kind: "gracePeriod", forMs: change.state.graceMs };
+    if (context.state.graceMs > 0) return { kind: "gracePeriod", forMs: context.state.graceMs };
     const at = leases.findIndex((lease) => !isFree(lease));
     if (at >= 0) return unavailable(at, leases[at] as LeaseState);
   }
@@ -73,7 +75,7 @@ function acquireLease(change: Change, command: Acquire): CommandResult {
   const acquisition: Acquisition = {
     session: sender.id,
     sequence: sender.sequence,
-    ticket: change.index,
+    ticket: context.index,
     names,
     priority,
     candidate,
@@ -87,83 +89,83 @@ function acquireLease(change: Change, command: Acquire): CommandResult {
     breakAfterMs: undefined,
     handover: false,
   };
-  const refusal = leaseQuotaRefusal(change.state, bytesOfAcquisition(acquisition));
+  const refusal = leaseQuotaRefusal(context.state, bytesOfAcquisition(acquisition));
   if (refusal !== undefined) return refusal;
-  enqueue(change, acquisition);
+  enqueue(context, acquisition);
   const rank = { priority, candidate };
-  if (command.preempts === true) preempt(change, names, rank);
-  settleQueues(change);
+  if (command.preempt === true) preempt(context, names, rank);
+  settleQueues(context);
   const { term } = sender.session.acquisitions.get(sender.sequence) as Acquisition;
   if (term > 0) return { kind: "leaseGranted", term };
-  if (command.asksHandover) {
-    for (const grant of grantsOf(change, names)) if (isBetter(rank, grant)) ask(change, grant);
+  if (command.requestHandover) {
+    for (const grant of grantsOf(context, names)) if (outranks(rank, grant)) markHandover(context, grant);
   }
-  return { kind: "leaseQueued", ahead: ahead(change, command) };
+  return { kind: "leaseQueued", ahead: ahead(context, command) };
 }
 
 /**
  * Cancels an acquire. If it has not arrived yet, stores `acquireCancelled` as its response so that it never
  * runs.
  */
-function cancelAcquire(change: Change, sequence: number): CommandResult {
-  const sender = senderOf(change);
+function cancelAcquire(context: ApplyContext, sequence: number): CommandResult {
+  const sender = senderOf(context);
   if (sender === undefined) return sessionNeeded;
-  const { acquisitions, answers, ackedBelow } = sender.session;
+  const { acquisitions, responses, ackedBelow } = sender.session;
   if (sequence - ackedBelow >= sessionWindow) return beyondWindow;
   // Cancelling future sequences would store responses that the session's reserve does not cover.
-  if (sequence > sender.sequence && areAnswersFull(change.state)) return { kind: "answersFull" };
-  if (sequence >= ackedBelow && !answers.has(sequence))
-    keepAnswer(change.state, sender.session, sequence, cancelled);
+  if (sequence > sender.sequence && areResponsesFull(context.state)) return { kind: "responsesFull" };
+  if (sequence >= ackedBelow && !responses.has(sequence))
+    storeResponse(context.state, sender.session, sequence, cancelled);
   const acquisition = acquisitions.get(sequence);
-  if (acquisition !== undefined) drop(change, acquisition, "cancelled");
+  if (acquisition !== undefined) drop(context, acquisition, "cancelled");
   return cancelled;
 }
 
-function claimLease(change: Change, lease: LeaseAt): CommandResult {
-  return ofHolder(change, lease, (grant) => {
-    if (!grant.claimed) replaceGrant(change, { ...grant, claimed: true });
+function claimLease(context: ApplyContext, lease: LeaseRef): CommandResult {
+  return withOwnGrant(context, lease, (grant) => {
+    if (!grant.claimed) replaceGrant(context, { ...grant, claimed: true });
   });
 }
 
-function releaseLease(change: Change, lease: LeaseAt): CommandResult {
-  return ofHolder(change, lease, (grant) => drop(change, grant, "released"));
+function releaseLease(context: ApplyContext, lease: LeaseRef): CommandResult {
+  return withOwnGrant(context, lease, (grant) => drop(context, grant, "released"));
 }
 
 /**
  * Ends a grant that its holder has lost. The end is unclean, as after a timeout, because the holder's work
  * was interrupted.
  */
-function loseLease(change: Change, lease: LeaseAt): CommandResult {
-  return ofHolder(change, lease, (grant) =>
-    drop(change, grant, grant.ending === "none" ? "lost" : grant.ending),
+function loseLease(context: ApplyContext, lease: LeaseRef): CommandResult {
+  return withOwnGrant(context, lease, (grant) =>
+    drop(context, grant, grant.ending === "none" ? "lost" : grant.ending),
   );
 }
 
-function describeLease(change: Change, { lease, data, format }: Describe): CommandResult {
+function updateLease(context: ApplyContext, { lease, data, format }: Describe): CommandResult {
   let refusal: CommandResult | undefined;
-  const result = ofHolder(change, lease, (grant) => {
-    refusal = leaseQuotaRefusal(change.state, data.length - grant.data.length);
-    if (refusal === undefined) replaceGrant(change, { ...grant, data, format });
+  const result = withOwnGrant(context, lease, (grant) => {
+    refusal = leaseQuotaRefusal(context.state, data.length - grant.data.length);
+    if (refusal === undefined) replaceGrant(context, { ...grant, data, format });
   });
   return refusal ?? result;
 }
 
-function breakLease(change: Change, { name, afterMs, force }: Break): CommandResult {
-  const lease = leaseOf(change.state, name);
+function breakLease(context: ApplyContext, { name, afterMs, force }: Break): CommandResult {
+  const lease = leaseOf(context.state, name);
   const { grant } = lease;
   if (grant === undefined) {
     if (lease.delayMs === 0) return { kind: "leaseNotHeld", term: 0 };
-    endDelay(change, lease);
+    endDelay(context, lease);
     return { kind: "leaseDone", term: lease.term };
   }
   // No client uses an unclaimed grant, so it can end immediately.
   if (force || !grant.claimed) {
-    drop(change, grant, "forced");
-    if (force) endBroken(change, grant.session);
+    drop(context, grant, "forced");
+    if (force) endIfUnused(context, grant.session);
   } else if (grant.ending === "none") {
-    if (afterMs === 0) replaceGrant(change, { ...grant, ending: "revoked" });
+    if (afterMs === 0) replaceGrant(context, { ...grant, ending: "revoked" });
     else
-      replaceGrant(change, {
+      replaceGrant(context, {
         ...grant,
         breakAfterMs: Math.min(afterMs, grant.breakAfterMs ?? afterMs),
         handover: true,
@@ -172,37 +174,37 @@ function breakLease(change: Change, { name, afterMs, force }: Break): CommandRes
   return { kind: "leaseDone", term: grant.term };
 }
 
-function requestHandover(change: Change, name: string): CommandResult {
-  const { grant } = leaseOf(change.state, name);
+function requestHandover(context: ApplyContext, name: string): CommandResult {
+  const { grant } = leaseOf(context.state, name);
   if (grant === undefined) return { kind: "leaseNotHeld", term: 0 };
-  ask(change, grant);
+  markHandover(context, grant);
   return { kind: "leaseDone", term: grant.term };
 }
 
-function leaseDue(change: Change, { what, name, term }: LeaseDue): void {
-  const lease = leaseOf(change.state, name);
+function leaseDue(context: ApplyContext, { what, name, term }: LeaseDue): void {
+  const lease = leaseOf(context.state, name);
   const { grant } = lease;
   if (what === "grant") {
-    change.touched.add(name);
+    context.touched.add(name);
     return;
   }
   if (what === "endDelay") {
-    if (lease.term === term && lease.delayMs > 0) endDelay(change, lease);
+    if (lease.term === term && lease.delayMs > 0) endDelay(context, lease);
     return;
   }
   if (grant === undefined || grant.term !== term) return;
   if (what === "passOn" && !grant.claimed) {
-    drop(change, grant, "unclaimed");
-    endBroken(change, grant.session);
+    drop(context, grant, "unclaimed");
+    endIfUnused(context, grant.session);
   }
-  if (what === "finish" && grant.ending !== "none") drop(change, grant, grant.ending);
+  if (what === "finish" && grant.ending !== "none") drop(context, grant, grant.ending);
   if (what === "revoke" && grant.breakAfterMs !== undefined && grant.ending === "none") {
-    replaceGrant(change, { ...grant, ending: "revoked" });
+    replaceGrant(context, { ...grant, ending: "revoked" });
   }
 }
 
 /** Records a timer's progress. Clients cannot see it, so the lease does not count as changed. */
-function markTimer({ state }: Change, { what, name, term, remainingMs }: TimerProgress): void {
+function checkpointTimer({ state }: ApplyContext, { what, name, term, remainingMs }: TimerProgress): void {
   const lease = state.leases.get(name);
   if (lease?.term === term) state.leases.set(name, { ...lease, timer: { what, term, remainingMs } });
 }
@@ -212,17 +214,21 @@ const sessionNeeded: CommandResult = {
   reason: "The command is malformed: lease commands require a session.",
 };
 
-function senderOf({ state, sender }: Change): Sender | undefined {
-  const session = sender === undefined ? undefined : sessionToChange(state, sender.session);
+function senderOf({ state, sender }: ApplyContext): Sender | undefined {
+  const session = sender === undefined ? undefined : mutableSession(state, sender.session);
   if (sender === undefined || session === undefined) return undefined;
   return { id: sender.session, sequence: sender.sequence, session };
 }
 
 /** Calls `run` if the sender holds the grant with this name and term. */
-function ofHolder(change: Change, { name, term }: LeaseAt, run: (grant: Acquisition) => void): CommandResult {
-  const sender = senderOf(change);
+function withOwnGrant(
+  context: ApplyContext,
+  { name, term }: LeaseRef,
+  run: (grant: Acquisition) => void,
+): CommandResult {
+  const sender = senderOf(context);
   if (sender === undefined) return sessionNeeded;
-  const { grant } = leaseOf(change.state, name);
+  const { grant } = leaseOf(context.state, name);
   if (grant === undefined || grant.term !== term || grant.session !== sender.id) {
     return { kind: "leaseNotHeld", term: grant?.term ?? 0 };
   }
@@ -230,24 +236,25 @@ function ofHolder(change: Change, { name, term }: LeaseAt, run: (grant: Acquisit
   return { kind: "leaseDone", term };
 }
 
-function ask(change: Change, grant: Acquisition): void {
-  if (!grant.handover) replaceGrant(change, { ...grant, handover: true });
+function markHandover(context: ApplyContext, grant: Acquisition): void {
+  if (!grant.handover) replaceGrant(context, { ...grant, handover: true });
 }
 
 /** Returns the distinct grants that hold any of the names. */
-function grantsOf({ state }: Change, names: Acquire["names"]): ReadonlySet<Acquisition> {
+function grantsOf({ state }: ApplyContext, names: Acquire["names"]): ReadonlySet<Acquisition> {
   const grants = names.map((name) => leaseOf(state, name).grant);
   return new Set(grants.filter((grant) => grant !== undefined));
 }
 
 /** Preempts all holders of the names or none, because preempting only some would not lead to a grant. */
-function preempt(change: Change, names: Acquire["names"], rank: Rank): void {
-  const grants = [...grantsOf(change, names)];
-  if (!grants.every((grant) => isBetter(rank, grant))) return;
+function preempt(context: ApplyContext, names: Acquire["names"], rank: Rank): void {
+  const grants = [...grantsOf(context, names)];
+  if (!grants.every((grant) => outranks(rank, grant))) return;
   for (const grant of grants) {
     // No client uses an unclaimed grant, so it can end immediately.
-    if (!grant.claimed) drop(change, grant, "unclaimed");
-    else if (grant.ending === "none") replaceGrant(change, { ...grant, ending: "preempted", handover: true });
+    if (!grant.claimed) drop(context, grant, "unclaimed");
+    else if (grant.ending === "none")
+      replaceGrant(context, { ...grant, ending: "preempted", handover: true });
   }
 }
 
@@ -256,7 +263,7 @@ function unavailable(at: number, { grant }: LeaseState): CommandResult {
 }
 
 /** Returns the largest number of holders and waiters ahead of this acquire in any of its queues. */
-function ahead({ state, index }: Change, { names }: Acquire): number {
+function ahead({ state, index }: ApplyContext, { names }: Acquire): number {
   return Math.max(
     ...names.map((name) => {
       const { grant, queue } = leaseOf(state, name);
@@ -265,20 +272,20 @@ function ahead({ state, index }: Change, { names }: Acquire): number {
   );
 }
 
-function fullness(
-  { state }: Change,
+function capacityProblem(
+  { state }: ApplyContext,
   session: SessionState,
   leases: readonly LeaseState[],
 ): string | undefined {
-  if (session.leaseNames + leases.length > maxAcquisitionsOfSession) {
-    return `A session can hold or wait for at most ${maxAcquisitionsOfSession} leases. Release some first.`;
+  if (session.leaseNames + leases.length > maxAcquisitionsPerSession) {
+    return `A session can hold or wait for at most ${maxAcquisitionsPerSession} leases. Release some first.`;
   }
   const unknown = leases.filter(({ name }) => !state.leases.has(name)).length;
   if (state.leases.size + unknown > maxLeases) {
     return `The store has ${state.leases.size} leases, and its limit is ${maxLeases}. Wait until some are released.`;
   }
-  if (leases.some(({ queue }) => queue.length >= maxPlacesOfName)) {
-    return `The lease has reached its limit of ${maxPlacesOfName} waiters. Try again later.`;
+  if (leases.some(({ queue }) => queue.length >= maxWaitersPerName)) {
+    return `The lease has reached its limit of ${maxWaitersPerName} waiters. Try again later.`;
   }
   return undefined;
 }

@@ -1,17 +1,18 @@
 /** The replicated version of the state machine. See `machineVersion` in the command table. */
 import { type Command, type CommandOf, commandSpecs } from "@quorate/client/protocol";
-import type { Change } from "./change.ts";
+import type { ApplyContext } from "./change.ts";
 import type { StoreState } from "./storeState.ts";
 
 /** Thrown if a log or snapshot has a version that this release does not support and would misread. */
-export class NewerVersionError extends Error {
+export class UnsupportedVersionError extends Error {
   readonly version: number;
 
   constructor(version: number, supported: number) {
     super(
-      `The data has state machine version ${version}, but this release supports only up to ${supported}. ` + "The data is intact. Use a newer release",
+      `The data has state machine version ${version}, but this release supports only up to ${supported}. ` +
+        "The data is intact. Use a newer release",
     );
-    this.name = "NewerVersionError";
+    this.name = "UnsupportedVersionError";
     this.version = version;
   }
 }
@@ -20,13 +21,16 @@ export class NewerVersionError extends Error {
  * Applies only in the term of the leader that checked the members. If the version is unsupported, throws
  * `UnsupportedVersionError` and changes nothing.
  */
-export function raiseVersion({ state, term }: Change, { office, version }: CommandOf<"raiseVersion">): void {
-  if (office === term) setVersion(state, Math.max(version, state.version));
+export function raiseVersion(
+  { state, term }: ApplyContext,
+  { leaderTerm, version }: CommandOf<"raiseVersion">,
+): void {
+  if (leaderTerm === term) setVersion(state, Math.max(version, state.version));
 }
 
 /** Throws `UnsupportedVersionError` if this release does not support the version. */
 export function setVersion(state: StoreState, version: number): void {
-  if (version > state.supportedVersion) throw new NewerVersionError(version, state.supportedVersion);
+  if (version > state.supportedVersion) throw new UnsupportedVersionError(version, state.supportedVersion);
   state.version = version;
 }
 

@@ -18,9 +18,9 @@ export function compareKeyAt(slab: Slab, at: number, key: ByteString): number {
 export function sharedWithKeyAt(slab: Slab, at: number, key: ByteString): number {
   const { bytes } = slab;
   const from = keyFrom(slab, at);
-  const most = Math.min(keyBytesAt(slab, at), key.length);
+  const limit = Math.min(keyBytesAt(slab, at), key.length);
   let shared = 0;
-  while (shared < most && bytes[from + shared] === key.charCodeAt(shared)) shared += 1;
+  while (shared < limit && bytes[from + shared] === key.charCodeAt(shared)) shared += 1;
   return shared;
 }
 
@@ -28,9 +28,9 @@ export function sharedWithKeyAt(slab: Slab, at: number, key: ByteString): number
 export function sharedOfKeysAt(one: Slab, oneAt: number, other: Slab, otherAt: number): number {
   const oneFrom = keyFrom(one, oneAt);
   const otherFrom = keyFrom(other, otherAt);
-  const most = Math.min(keyBytesAt(one, oneAt), keyBytesAt(other, otherAt));
+  const limit = Math.min(keyBytesAt(one, oneAt), keyBytesAt(other, otherAt));
   let shared = 0;
-  while (shared < most && one.bytes[oneFrom + shared] === other.bytes[otherFrom + shared]) shared += 1;
+  while (shared < limit && one.bytes[oneFrom + shared] === other.bytes[otherFrom + shared]) shared += 1;
   return shared;
 }
 

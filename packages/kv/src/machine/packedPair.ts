@@ -8,7 +8,7 @@
  *   session                                8 bytes, only if attached
  *   key, value                             padded together to a multiple of 8
  */
-import { type ByteString, byteStringOf, type Format, type StoredPair } from "@quorate/client/protocol";
+import { type ByteString, byteStringOf, type Format, type StoredKeyValue } from "@quorate/client/protocol";
 
 /** Two views of one buffer of packed pairs. */
 export interface Slab {
@@ -36,7 +36,7 @@ export function packedBytes(key: ByteString, value: Uint8Array, session: number 
 }
 
 /** `at` must be a multiple of 8, and the pair must fit. */
-export function packPair({ bytes, view }: Slab, at: number, pair: StoredPair): void {
+export function packPair({ bytes, view }: Slab, at: number, pair: StoredKeyValue): void {
   const { key, value, format, createRevision, modRevision, version, session } = pair;
   const attached = session === undefined ? 0 : attachedUnit;
   view.setFloat64(at, createRevision);
@@ -99,7 +99,7 @@ export function hasKeyAt(slab: Slab, at: number, key: ByteString): boolean {
 }
 
 /** The returned value is a view of the slab. Those bytes are never overwritten. */
-export function unpackPair(slab: Slab, at: number, key: ByteString): StoredPair {
+export function unpackPair(slab: Slab, at: number, key: ByteString): StoredKeyValue {
   const { bytes, view } = slab;
   const valueFrom = keyFrom(slab, at) + key.length;
   const pair = {

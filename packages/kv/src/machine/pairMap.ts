@@ -5,7 +5,7 @@
  * Each write also moves a few live pairs out of a sparsely used slab. This incremental compaction keeps
  * garbage at about a quarter of the live data, without pauses.
  */
-import { type ByteString, type KeyRange, maxPageBytes, type StoredPair } from "@quorate/client/protocol";
+import { type ByteString, type KeyRange, maxPageBytes, type StoredKeyValue } from "@quorate/client/protocol";
 import { KeyIndex } from "./keyIndex.ts";
 import { compareKeyAt } from "./packedKey.ts";
 import {
@@ -16,7 +16,7 @@ import {
   packedKeyAt,
   unpackPair,
 } from "./packedPair.ts";
-import { PairSlabs } from "./pairSlabs.ts";
+import { SlabAllocator } from "./pairSlabs.ts";
 
 /** Compaction starts when garbage exceeds a quarter of the live data by this amount. */
 const allowedBytes = 16_384;
@@ -24,17 +24,17 @@ const allowedBytes = 16_384;
 const scannedPerByte = 4;
 const maxScanned = 32_768;
 
-export class PairMap {
-  private readonly slabs: PairSlabs;
+export class Keyspace {
+  private readonly slabs: SlabAllocator;
   private readonly index: KeyIndex;
   /** The next address to scan in the slab that is being compacted. */
-  private emptying: number | undefined;
+  private compacting: number | undefined;
 
   /** Caches the last lookup, because a write looks up its key several times. */
   private lastKey: ByteString | undefined;
-  private lastPlace: number | undefined;
+  private lastAddress: number | undefined;
 
-  constructor(slabs: PairSlabs = new PairSlabs(), index: KeyIndex = new KeyIndex(slabs)) {
+  constructor(slabs: SlabAllocator = new SlabAllocator(), index: KeyIndex = new KeyIndex(slabs)) {
     this.slabs = slabs;
     this.index = index;
   }
@@ -44,89 +44,91 @@ export class PairMap {
   }
 
   /** Returns an independent, writable copy. */
-  clone(): PairMap {
+  clone(): Keyspace {
     const slabs = this.slabs.clone();
-    return new PairMap(slabs, this.index.clone(slabs));
+    return new Keyspace(slabs, this.index.clone(slabs));
   }
 
   has(key: ByteString): boolean {
     return this.find(key) !== undefined;
   }
 
-  get(key: ByteString): StoredPair | undefined {
-    const place = this.find(key);
-    return place === undefined
+  get(key: ByteString): StoredKeyValue | undefined {
+    const address = this.find(key);
+    return address === undefined
       ? undefined
-      : unpackPair(this.slabs.slabAt(place), this.slabs.byteAt(place), key);
+      : unpackPair(this.slabs.slabAt(address), this.slabs.byteAt(address), key);
   }
 
   /** Returns 0 if the key does not exist. */
   modRevisionOf(key: ByteString): number {
-    const place = this.find(key);
-    return place === undefined ? 0 : modRevisionAt(this.slabs.slabAt(place), this.slabs.byteAt(place));
+    const address = this.find(key);
+    return address === undefined ? 0 : modRevisionAt(this.slabs.slabAt(address), this.slabs.byteAt(address));
   }
 
   /** Copies the pair. */
-  set(key: ByteString, pair: StoredPair): void {
+  set(key: ByteString, pair: StoredKeyValue): void {
     const before = this.find(key);
-    const place = this.slabs.add(pair);
-    this.index.put(key, place);
-    this.lastPlace = place;
+    const address = this.slabs.add(pair);
+    this.index.put(key, address);
+    this.lastAddress = address;
     if (before !== undefined) this.release(before);
-    this.tidy(packedBytesAt(this.slabs.slabAt(place), this.slabs.byteAt(place)));
+    this.compact(packedBytesAt(this.slabs.slabAt(address), this.slabs.byteAt(address)));
   }
 
   delete(key: ByteString): boolean {
     const before = this.find(key);
     if (before === undefined) return false;
     this.index.delete(key);
-    this.lastPlace = undefined;
-    this.tidy(this.release(before));
+    this.lastAddress = undefined;
+    this.compact(this.release(before));
     return true;
   }
 
   /** Copies `pairs` into the keyspace. Their keys must be sorted and greater than all existing keys. */
-  append(pairs: readonly StoredPair[]): void {
+  append(pairs: readonly StoredKeyValue[]): void {
     this.lastKey = undefined;
     this.index.append(pairs.map((pair) => this.slabs.add(pair)));
   }
 
   /** Yields pairs in ascending order from `first`. The keyspace must not change during iteration. */
-  *pairs(first?: ByteString): Generator<StoredPair, void> {
+  *pairs(first?: ByteString): Generator<StoredKeyValue, void> {
     const cursor = this.index.from(first);
-    for (let place = cursor.next(); place !== undefined; place = cursor.next()) yield this.pairAt(place);
+    for (let address = cursor.next(); address !== undefined; address = cursor.next())
+      yield this.pairAt(address);
   }
 
   /**
    * Yields all pairs and frees their slabs along the way. This destroys the keyspace, so call it only on a
    * clone.
    */
-  *drain(): Generator<StoredPair, void> {
+  *drain(): Generator<StoredKeyValue, void> {
     const cursor = this.index.from();
-    for (let place = cursor.next(); place !== undefined; place = cursor.next()) {
-      yield this.pairAt(place);
-      this.slabs.release(place);
+    for (let address = cursor.next(); address !== undefined; address = cursor.next()) {
+      yield this.pairAt(address);
+      this.slabs.release(address);
     }
   }
 
   /** Yields the pairs before `end` in descending order. The keyspace must not change during iteration. */
-  *pairsBackwards(end?: ByteString): Generator<StoredPair, void> {
+  *pairsBackwards(end?: ByteString): Generator<StoredKeyValue, void> {
     const cursor = this.index.before(end);
-    for (let place = cursor.next(); place !== undefined; place = cursor.next()) yield this.pairAt(place);
+    for (let address = cursor.next(); address !== undefined; address = cursor.next())
+      yield this.pairAt(address);
   }
 
   /**
    * Counts up to `limit` keys in [from, to) without allocating strings. If there are more, also returns the
    * next key.
    */
-  count(from: ByteString, to: ByteString | undefined, most: number): { count: number; next?: ByteString } {
+  count(from: ByteString, to: ByteString | undefined, limit: number): { count: number; next?: ByteString } {
     const cursor = this.index.from(from);
     let count = 0;
-    for (let place = cursor.next(); place !== undefined; place = cursor.next()) {
+    for (let address = cursor.next(); address !== undefined; address = cursor.next()) {
       const isOver =
-        to !== undefined && compareKeyAt(this.slabs.slabAt(place), this.slabs.byteAt(place), to) >= 0;
+        to !== undefined && compareKeyAt(this.slabs.slabAt(address), this.slabs.byteAt(address), to) >= 0;
       if (isOver) break;
-      if (count >= most) return { count, next: this.keyAt(place) };
+      if (count >= limit) return { count, next: this.keyAt(address) };
       count += 1;
     }
     return { count };
@@ -135,18 +137,18 @@ export class PairMap {
   /** Returns the size of the first `limit` pairs of a range (the last if `reverse`). Stops after a page of keys. */
   measure(
     { from, to }: KeyRange,
-    most: number,
+    limit: number,
     reverse: boolean,
   ): { count: number; keyBytes: number; valueBytes: number } {
     const cursor = reverse ? this.index.before(to === "" ? undefined : to) : this.index.from(from);
     const size = { count: 0, keyBytes: 0, valueBytes: 0 };
     for (
-      let place = cursor.next();
-      place !== undefined && size.count < most && size.keyBytes < maxPageBytes;
-      place = cursor.next()
+      let address = cursor.next();
+      address !== undefined && size.count < limit && size.keyBytes < maxPageBytes;
+      address = cursor.next()
     ) {
-      const slab = this.slabs.slabAt(place);
-      const at = this.slabs.byteAt(place);
+      const slab = this.slabs.slabAt(address);
+      const at = this.slabs.byteAt(address);
       if (reverse ? compareKeyAt(slab, at, from) < 0 : to !== "" && compareKeyAt(slab, at, to) >= 0) break;
       size.count += 1;
       size.keyBytes += keyBytesAt(slab, at);
@@ -165,8 +167,8 @@ export class PairMap {
     this.index.checkValid();
     let live = 0;
     const cursor = this.index.from();
-    for (let place = cursor.next(); place !== undefined; place = cursor.next()) {
-      live += packedBytesAt(this.slabs.slabAt(place), this.slabs.byteAt(place));
+    for (let address = cursor.next(); address !== undefined; address = cursor.next()) {
+      live += packedBytesAt(this.slabs.slabAt(address), this.slabs.byteAt(address));
     }
     if (live !== this.slabs.live)
       throw new Error(`Live pairs use ${live} bytes, but the slabs count ${this.slabs.live}.`);
@@ -175,49 +177,49 @@ export class PairMap {
   private find(key: ByteString): number | undefined {
     if (key !== this.lastKey) {
       this.lastKey = key;
-      this.lastPlace = this.index.find(key);
+      this.lastAddress = this.index.find(key);
     }
-    return this.lastPlace;
+    return this.lastAddress;
   }
 
-  private keyAt(place: number): ByteString {
-    return packedKeyAt(this.slabs.slabAt(place), this.slabs.byteAt(place));
+  private keyAt(address: number): ByteString {
+    return packedKeyAt(this.slabs.slabAt(address), this.slabs.byteAt(address));
   }
 
-  private pairAt(place: number): StoredPair {
-    return unpackPair(this.slabs.slabAt(place), this.slabs.byteAt(place), this.keyAt(place));
+  private pairAt(address: number): StoredKeyValue {
+    return unpackPair(this.slabs.slabAt(address), this.slabs.byteAt(address), this.keyAt(address));
   }
 
-  private release(place: number): number {
-    const { emptying, slabs } = this;
-    const isOfEmptied = emptying !== undefined && slabs.slabAt(place) === slabs.slabAt(emptying);
-    const bytes = slabs.release(place);
-    if (isOfEmptied && slabs.isGone(place)) this.emptying = undefined;
+  private release(address: number): number {
+    const { compacting, slabs } = this;
+    const isInCompactedSlab = compacting !== undefined && slabs.slabAt(address) === slabs.slabAt(compacting);
+    const bytes = slabs.release(address);
+    if (isInCompactedSlab && slabs.isGone(address)) this.compacting = undefined;
     return bytes;
   }
 
   /** Does compaction work in proportion to the `bytes` that were just written or freed. */
-  private tidy(bytes: number): void {
+  private compact(bytes: number): void {
     const { slabs } = this;
-    if (this.emptying === undefined && slabs.end - slabs.live > slabs.live / 4 + allowedBytes) {
-      this.emptying = slabs.emptiest();
+    if (this.compacting === undefined && slabs.end - slabs.live > slabs.live / 4 + allowedBytes) {
+      this.compacting = slabs.emptiest();
     }
     let left = Math.min(maxScanned, scannedPerByte * bytes);
-    while (this.emptying !== undefined && left > 0) left -= this.emptyNext(this.emptying);
+    while (this.compacting !== undefined && left > 0) left -= this.compactNext(this.compacting);
   }
 
   /** Moves the pair at `address` if it is live. Returns the number of bytes scanned. */
-  private emptyNext(place: number): number {
+  private compactNext(address: number): number {
     const { slabs, index } = this;
-    const slab = slabs.slabAt(place);
-    const at = slabs.byteAt(place);
+    const slab = slabs.slabAt(address);
+    const at = slabs.byteAt(address);
     const key = packedKeyAt(slab, at);
-    this.emptying = slabs.after(place);
-    if (index.find(key) === place) {
-      const copy = slabs.copy(place);
+    this.compacting = slabs.after(address);
+    if (index.find(key) === address) {
+      const copy = slabs.copy(address);
       index.put(key, copy);
-      if (this.lastPlace === place) this.lastPlace = copy;
-      this.release(place);
+      if (this.lastAddress === address) this.lastAddress = copy;
+      this.release(address);
     }
     return packedBytesAt(slab, at);
   }

@@ -4,12 +4,12 @@
  * A released pair stays in place until its whole slab is dropped. Nothing is overwritten, so a view of a slab
  * stays valid. Addresses are local to one node, and no result depends on them.
  */
-import type { StoredPair } from "@quorate/client/protocol";
+import type { StoredKeyValue } from "@quorate/client/protocol";
 import { createSlab, packedBytes, packedBytesAt, packPair, type Slab } from "./packedPair.ts";
 
 /** An address is `slab * addressesPerSlab + byte / 8`. */
 const maxSlabBytes = 1_048_576;
-const placesOfSlab: number = maxSlabBytes / 8;
+const addressesPerSlab: number = maxSlabBytes / 8;
 const minSlabBytes = 4_096;
 /** A larger pair gets its own slab. */
 const maxSharedBytes: number = maxSlabBytes / 8;
@@ -22,7 +22,7 @@ interface Usage {
   live: number;
 }
 
-export class PairSlabs {
+export class SlabAllocator {
   /** Live bytes and written bytes across all slabs. */
   live = 0;
   end = 0;
@@ -34,8 +34,8 @@ export class PairSlabs {
   private open = -1;
 
   /** Returns an independent, writable copy. It costs one reference per slab. */
-  clone(): PairSlabs {
-    const copy = new PairSlabs();
+  clone(): SlabAllocator {
+    const copy = new SlabAllocator();
     copy.live = this.live;
     copy.end = this.end;
     copy.slabs = this.slabs.slice();
@@ -44,25 +44,25 @@ export class PairSlabs {
     return copy;
   }
 
-  slabAt(place: number): Slab {
-    return this.slabs[Math.floor(place / placesOfSlab)] as Slab;
+  slabAt(address: number): Slab {
+    return this.slabs[Math.floor(address / addressesPerSlab)] as Slab;
   }
 
-  byteAt(place: number): number {
-    return (place % placesOfSlab) * 8;
+  byteAt(address: number): number {
+    return (address % addressesPerSlab) * 8;
   }
 
-  add(pair: StoredPair): number {
+  add(pair: StoredKeyValue): number {
     const bytes = packedBytes(pair.key, pair.value, pair.session);
-    const place = this.reserve(bytes);
-    packPair(this.slabAt(place), this.byteAt(place), pair);
-    return place;
+    const address = this.reserve(bytes);
+    packPair(this.slabAt(address), this.byteAt(address), pair);
+    return address;
   }
 
   /** Copies a pair and returns its new address. */
-  copy(place: number): number {
-    const from = this.slabAt(place);
-    const at = this.byteAt(place);
+  copy(address: number): number {
+    const from = this.slabAt(address);
+    const at = this.byteAt(address);
     const bytes = packedBytesAt(from, at);
     const to = this.reserve(bytes);
     this.slabAt(to).bytes.set(from.bytes.subarray(at, at + bytes), this.byteAt(to));
@@ -70,9 +70,9 @@ export class PairSlabs {
   }
 
   /** Marks a pair as garbage and returns its packed size. */
-  release(place: number): number {
-    const id = Math.floor(place / placesOfSlab);
-    const bytes = packedBytesAt(this.slabAt(place), this.byteAt(place));
+  release(address: number): number {
+    const id = Math.floor(address / addressesPerSlab);
+    const bytes = packedBytesAt(this.slabAt(address), this.byteAt(address));
     const usage = this.usage[id] as Usage;
     usage.live -= bytes;
     this.live -= bytes;
@@ -81,17 +81,17 @@ export class PairSlabs {
   }
 
   /** Returns whether the slab of this address has been dropped. */
-  isGone(place: number): boolean {
-    return this.slabs[Math.floor(place / placesOfSlab)] === undefined;
+  isGone(address: number): boolean {
+    return this.slabs[Math.floor(address / addressesPerSlab)] === undefined;
   }
 
   /** Returns the address of the next pair in the same slab, live or not. */
-  after(place: number): number | undefined {
-    const id = Math.floor(place / placesOfSlab);
+  after(address: number): number | undefined {
+    const id = Math.floor(address / addressesPerSlab);
     const slab = this.slabs[id];
     if (slab === undefined) return undefined;
-    const next = place + packedBytesAt(slab, this.byteAt(place)) / 8;
-    return (next - id * placesOfSlab) * 8 < (this.usage[id]?.end ?? 0) ? next : undefined;
+    const next = address + packedBytesAt(slab, this.byteAt(address)) / 8;
+    return (next - id * addressesPerSlab) * 8 < (this.usage[id]?.end ?? 0) ? next : undefined;
   }
 
   /** Returns the first address of the slab with the lowest share of live data, excluding the open slab. */
@@ -102,7 +102,7 @@ export class PairSlabs {
       const { end, live } = this.usage[id] as Usage;
       if (this.slabs[id] === undefined || id === this.open || live >= least * end) continue;
       least = live / end;
-      found = id * placesOfSlab;
+      found = id * addressesPerSlab;
     }
     return found;
   }
@@ -115,7 +115,7 @@ export class PairSlabs {
     usage.live += bytes;
     this.end += bytes;
     this.live += bytes;
-    return id * placesOfSlab + at / 8;
+    return id * addressesPerSlab + at / 8;
   }
 
   private openFor(bytes: number): number {

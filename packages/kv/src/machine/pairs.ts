@@ -3,9 +3,9 @@
  * revision.
  */
 
-import type { Command, CommandResult, Condition, kvCommands, LeaseAt } from "@quorate/client/protocol";
-import type { Change, Handlers } from "./change.ts";
-import { holdsLease, termInForce } from "./leaseReads.ts";
+import type { Command, CommandResult, Condition, kvCommands, LeaseRef } from "@quorate/client/protocol";
+import type { ApplyContext, Handlers } from "./change.ts";
+import { currentTermOf, holdsLease } from "./leaseReads.ts";
 import { quotaRefusal } from "./storeLimits.ts";
 import type { StoreState } from "./storeState.ts";
 import { attachmentRefusal, growthOf, removePair, type Write, writePair } from "./writes.ts";
@@ -18,8 +18,8 @@ export const kvHandlers: Handlers<keyof typeof kvCommands> = {
   delete: deletePair,
 };
 
-function putPair(change: Change, command: Put): CommandResult {
-  const { state, sender } = change;
+function putPair(context: ApplyContext, command: Put): CommandResult {
+  const { state, sender } = context;
   const { key, value, format, condition, fence, attached = false } = command;
   if (attached && sender === undefined) return noSession;
   const before = state.pairs.get(key);
@@ -28,15 +28,15 @@ function putPair(change: Change, command: Put): CommandResult {
   const refusal =
     refusalOf(state, condition, fence, before?.modRevision ?? 0) ??
     quotaRefusal(state, growthOf(write)) ??
-    attachmentRefusal(change, [write]);
-  return refusal ?? { kind: "put", revision: writePair(change, write) };
+    attachmentRefusal(context, [write]);
+  return refusal ?? { kind: "put", revision: writePair(context, write) };
 }
 
-function deletePair(change: Change, { key, condition, fence }: Delete): CommandResult {
-  const { state } = change;
+function deletePair(context: ApplyContext, { key, condition, fence }: Delete): CommandResult {
+  const { state } = context;
   const refusal = refusalOf(state, condition, fence, state.pairs.modRevisionOf(key));
   if (refusal !== undefined) return refusal;
-  const existed = removePair(change, key);
+  const existed = removePair(context, key);
   return { kind: "deleted", revision: state.revision, existed };
 }
 
@@ -49,11 +49,11 @@ export const noSession: CommandResult = {
 function refusalOf(
   state: StoreState,
   condition: Condition,
-  fence: LeaseAt | undefined,
+  fence: LeaseRef | undefined,
   modRevision: number,
 ): CommandResult | undefined {
   if (fence !== undefined && !holdsLease(state, fence)) {
-    return { kind: "staleFence", term: termInForce(state, fence.name) };
+    return { kind: "staleFence", term: currentTermOf(state, fence.name) };
   }
   return conditionHolds(condition, modRevision) ? undefined : { kind: "conflict", modRevision };
 }

@@ -5,7 +5,7 @@
  * It keeps two 32-bit sums of a 32-bit hash with MurmurHash3 mixing. It detects accidental differences and is
  * not cryptographic.
  */
-import type { StoredPair } from "@quorate/client/protocol";
+import type { StoredKeyValue } from "@quorate/client/protocol";
 import type { StoreState } from "./storeState.ts";
 
 export interface PairsDigest {
@@ -17,13 +17,13 @@ export function createDigest(): PairsDigest {
   return { first: 0, second: 0 };
 }
 
-export function addToDigest(digest: PairsDigest, pair: StoredPair): void {
+export function addToDigest(digest: PairsDigest, pair: StoredKeyValue): void {
   const hash = hashOf(pair);
   digest.first = (digest.first + finish(hash)) | 0;
   digest.second = (digest.second + finish(hash ^ 0x5bd1e995)) | 0;
 }
 
-export function takeFromDigest(digest: PairsDigest, pair: StoredPair): void {
+export function removeFromDigest(digest: PairsDigest, pair: StoredKeyValue): void {
   const hash = hashOf(pair);
   digest.first = (digest.first - finish(hash)) | 0;
   digest.second = (digest.second - finish(hash ^ 0x5bd1e995)) | 0;
@@ -32,10 +32,19 @@ export function takeFromDigest(digest: PairsDigest, pair: StoredPair): void {
 /** Combines the digest of the pairs with the revision, the limits and the sizes of the other state. */
 export function comparableDigest(state: StoreState): readonly [number, number] {
   const { revision, bytes, pairs, digest, history, limits, sessions, leases } = state;
-  const { floor, size } = history;
+  const { oldestRevision, size } = history;
   let hash = 0;
-  const numbers = [revision, bytes, pairs.size, floor, size, history.bytes, sessions.size, leases.size];
-  numbers.push(state.leaseBytes, state.answerBytes);
+  const numbers = [
+    revision,
+    bytes,
+    pairs.size,
+    oldestRevision,
+    size,
+    history.bytes,
+    sessions.size,
+    leases.size,
+  ];
+  numbers.push(state.leaseBytes, state.responseBytes);
   for (const number of [...numbers, limits.historyRevisions, limits.historyBytes, limits.quotaBytes]) {
     hash = mix(mix(hash, number | 0), Math.floor(number / 0x1_0000_0000));
   }
@@ -51,7 +60,7 @@ function hashOf({
   modRevision,
   version,
   session = 0,
-}: StoredPair): number {
+}: StoredKeyValue): number {
   let hash = key.length;
   for (let at = 0; at < key.length; at += 1) hash = mix(hash, key.charCodeAt(at));
   hash = mix(hash, value.length);

@@ -1,4 +1,4 @@
-import { type GrantEnd, maxPastGrants, maxPastGrantsOfName, type PastGrant } from "@quorate/client/protocol";
+import { type GrantEnd, maxPastGrants, maxPastGrantsPerName, type PastGrant } from "@quorate/client/protocol";
 import type { Acquisition, LeaseState } from "./leaseState.ts";
 import type { StoreState } from "./storeState.ts";
 
@@ -11,13 +11,13 @@ export function isUnclean(end: GrantEnd): boolean {
  * Returns the lease's grant history with this grant appended. Each lease keeps its most recent grants, or
  * only this one if the store has reached `maxPastGrants`.
  */
-export function pastWith(
+export function appendGrantHistory(
   state: StoreState,
   { past }: LeaseState,
   { term, session, holder }: Acquisition,
   end: GrantEnd,
 ): readonly PastGrant[] {
-  const kept = state.pastGrants < maxPastGrants ? maxPastGrantsOfName : 1;
+  const kept = state.pastGrants < maxPastGrants ? maxPastGrantsPerName : 1;
   const next = [...past, { term, session, holder, toRevision: state.revision, end }].slice(-kept);
   state.pastGrants += next.length - past.length;
   return next;

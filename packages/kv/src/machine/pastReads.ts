@@ -9,7 +9,7 @@ import {
   type KeyRange,
   maxPageBytes,
   pairOverheadBytes,
-  type StoredPair,
+  type StoredKeyValue,
 } from "@quorate/client/protocol";
 import {
   beforeAt,
@@ -25,17 +25,17 @@ import { changesAfter } from "./history.ts";
 import { type ListedPairs, type ListSpan, pageOf, pairsIn } from "./reads.ts";
 import type { StoreState } from "./storeState.ts";
 
-export type Standing =
+export type RevisionStatus =
   | { readonly kind: "kept" }
-  | { readonly kind: "compacted"; readonly floor: number }
+  | { readonly kind: "compacted"; readonly oldestRevision: number }
   /** `revision` is the current store revision. */
   | { readonly kind: "future"; readonly revision: number };
 
 /** Returns whether the store can be read at `revision`. */
-export function standingOf(state: StoreState, revision: number): Standing {
+export function revisionStatus(state: StoreState, revision: number): RevisionStatus {
   if (revision > state.revision) return { kind: "future", revision: state.revision };
-  const { floor } = state.history;
-  return revision < floor ? { kind: "compacted", floor } : { kind: "kept" };
+  const { oldestRevision } = state.history;
+  return revision < oldestRevision ? { kind: "compacted", oldestRevision } : { kind: "kept" };
 }
 
 /** The state that a historical read uses. It must not change until the read is done. */
@@ -57,7 +57,7 @@ export function* getPairAt(
   view: ReadView,
   key: ByteString,
   revision: number,
-): Generator<void, StoredPair | undefined, void> {
+): Generator<void, StoredKeyValue | undefined, void> {
   const current = view.pairs.get(key);
   if (current !== undefined && current.modRevision <= revision) return current;
   let examined = 0;
@@ -100,7 +100,7 @@ class PageCandidates {
   /** The keys that can still be on the page. Replaced by a smaller range once the page is full. */
   range: KeyRange;
   private readonly span: ListSpan;
-  private readonly pairs: StoredPair[] = [];
+  private readonly pairs: StoredKeyValue[] = [];
   /** The amount added since the last trim. Trimming once per page keeps the cost per pair low. */
   private added = 0;
   private bytes = 0;
@@ -110,14 +110,14 @@ class PageCandidates {
     this.span = span;
   }
 
-  add(pair: StoredPair): void {
+  add(pair: StoredKeyValue): void {
     this.pairs.push(pair);
     this.added += 1;
     this.bytes += this.bytesOf(pair);
     if (this.overflows(this.added, this.bytes)) this.trim();
   }
 
-  inOrder(): StoredPair[] {
+  inOrder(): StoredKeyValue[] {
     const sign = this.span.reverse ? -1 : 1;
     return this.pairs.sort((a, b) => (a.key < b.key ? -sign : sign));
   }
@@ -128,7 +128,7 @@ class PageCandidates {
       bytes += this.bytesOf(pair);
       return this.overflows(at + 1, bytes);
     });
-    const { key } = this.pairs[last] as StoredPair;
+    const { key } = this.pairs[last] as StoredKeyValue;
     this.range = this.span.reverse ? { ...this.range, from: key } : { ...this.range, to: key };
     this.pairs.length = last + 1;
     this.added = 0;
@@ -139,7 +139,7 @@ class PageCandidates {
     return count > this.span.limit || (count > 1 && bytes > (this.span.maxBytes ?? maxPageBytes));
   }
 
-  private bytesOf({ key, value }: StoredPair): number {
+  private bytesOf({ key, value }: StoredKeyValue): number {
     return pairOverheadBytes + key.length + (this.span.keysOnly ? 0 : value.length);
   }
 }

@@ -7,7 +7,7 @@ import {
   type KeyRange,
   maxPageBytes,
   pairOverheadBytes,
-  type StoredPair,
+  type StoredKeyValue,
 } from "@quorate/client/protocol";
 import type { StoreState } from "./storeState.ts";
 
@@ -22,7 +22,7 @@ export interface ListSpan {
 }
 
 export interface ListedPairs {
-  readonly pairs: readonly StoredPair[];
+  readonly pairs: readonly StoredKeyValue[];
   /** Whether the range has more pairs after this page. */
   readonly more: boolean;
 }
@@ -38,7 +38,7 @@ export function pairCount(state: StoreState): number {
   return state.pairs.size;
 }
 
-export function getPair(state: StoreState, key: ByteString): StoredPair | undefined {
+export function getPair(state: StoreState, key: ByteString): StoredKeyValue | undefined {
   return state.pairs.get(key);
 }
 
@@ -51,9 +51,9 @@ export function listPairs(state: StoreState, range: KeyRange, span: ListSpan): L
 }
 
 /** Takes pairs from `all` until the page is full. */
-export function pageOf(all: Iterable<StoredPair>, span: ListSpan): ListedPairs {
+export function pageOf(all: Iterable<StoredKeyValue>, span: ListSpan): ListedPairs {
   const maxBytes = span.maxBytes ?? maxPageBytes;
-  const pairs: StoredPair[] = [];
+  const pairs: StoredKeyValue[] = [];
   let bytes = 0;
   for (const pair of all) {
     bytes += pairOverheadBytes + pair.key.length + (span.keysOnly ? 0 : pair.value.length);
@@ -68,7 +68,7 @@ export function* pairsIn(
   { pairs }: Pick<StoreState, "pairs">,
   { from, to }: KeyRange,
   reverse: boolean,
-): Generator<StoredPair, void> {
+): Generator<StoredKeyValue, void> {
   for (const pair of reverse ? pairs.pairsBackwards(to === "" ? undefined : to) : pairs.pairs(from)) {
     if (reverse ? pair.key < from : to !== "" && pair.key >= to) return;
     yield pair;

@@ -15,12 +15,12 @@ export function listSessions(
   return { sessions, more: false };
 }
 
-function reportOf(session: number, { ttlMs, silentMs, acquisitions, keys }: SessionState): SessionReport {
+function reportOf(session: number, { ttlMs, idleMs, acquisitions, keys }: SessionState): SessionReport {
   let held = 0;
   let holder = "";
   for (const acquisition of acquisitions.values()) {
     if (acquisition.term > 0) held += 1;
     if (holder === "") holder = acquisition.holder;
   }
-  return { session, ttlMs, silentMs, held, waiting: acquisitions.size - held, keys: keys.size, holder };
+  return { session, ttlMs, idleMs, held, waiting: acquisitions.size - held, keys: keys.size, holder };
 }

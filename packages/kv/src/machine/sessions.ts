@@ -16,32 +16,32 @@ import {
   emptySessionTtlMs,
   type GrantEnd,
   maxSessions,
-  type SessionAt,
+  type SessionRef,
 } from "@quorate/client/protocol";
-import type { Change, Handlers } from "./change.ts";
+import type { ApplyContext, Handlers } from "./change.ts";
 import { dropAll } from "./leaseQueues.ts";
 import type { Acquisition } from "./leaseState.ts";
-import { sessionToChange } from "./sessionToChange.ts";
+import { mutableSession } from "./sessionToChange.ts";
 import { createSession, type SessionState, type StoreState } from "./storeState.ts";
 import { removePair } from "./writes.ts";
 
 type Expire = CommandOf<"expireSession">;
 type Expiries = CommandOf<"expireSessions">;
-type IdleMarks = CommandOf<"markSilence">;
+type IdleMarks = CommandOf<"checkpointSessions">;
 
 const nothing: CommandResult = { kind: "nothing" };
 
 export const sessionHandlers: Handlers<keyof typeof sessionCommands> = {
-  openSession: (change, { ttlMs }) => openSession(change, ttlMs),
-  closeSession: (change, { session }) => closeSession(change, session),
+  openSession: (context, { ttlMs }) => openSession(context, ttlMs),
+  closeSession: (context, { session }) => closeSession(context, session),
   expireSession,
   expireSessions,
-  markSilence,
-  renewSessions: (change, { sessions }) => renewSessions(change, sessions),
+  checkpointSessions,
+  renewSessions: (context, { sessions }) => renewSessions(context, sessions),
 };
 
 /** The session id is the log index of the entry, so it is never reused. */
-function openSession({ state, index }: Change, ttlMs: number): CommandResult {
+function openSession({ state, index }: ApplyContext, ttlMs: number): CommandResult {
   if (state.sessions.size >= maxSessions) {
     const reason = `The store has reached its limit of ${maxSessions} sessions. Close some, or wait until some expire.`;
     return { kind: "refused", reason };
@@ -54,32 +54,32 @@ function openSession({ state, index }: Change, ttlMs: number): CommandResult {
  * Closes a session. If it holds or waits for leases, only its owner may close it, because the owner would
  * otherwise keep using them.
  */
-function closeSession(change: Change, session: number): CommandResult {
-  const found = change.state.sessions.get(session);
+function closeSession(context: ApplyContext, session: number): CommandResult {
+  const found = context.state.sessions.get(session);
   if (found === undefined) return { kind: "sessionClosed", existed: false };
-  if (change.sender?.session !== session && found.acquisitions.size > 0) {
+  if (context.sender?.session !== session && found.acquisitions.size > 0) {
     const reason =
       `Session ${session} holds or waits for ${found.acquisitions.size} leases, so only its own process may close it. ` +
       "Break the leases, or wait until they are released.";
     return { kind: "refused", reason };
   }
-  endSessions(change, [session], "closed");
+  endSessions(context, [session], "closed");
   return { kind: "sessionClosed", existed: true };
 }
 
-function expireSession(change: Change, { session, term }: Expire): CommandResult {
-  if (term !== change.term) return nothing;
-  const existed = change.state.sessions.has(session);
-  endSessions(change, [session], "expired");
+function expireSession(context: ApplyContext, { session, term }: Expire): CommandResult {
+  if (term !== context.term) return nothing;
+  const existed = context.state.sessions.has(session);
+  endSessions(context, [session], "expired");
   return { kind: "sessionClosed", existed };
 }
 
-function expireSessions(change: Change, { office, sessions }: Expiries): void {
-  if (office !== change.term) return;
-  const silent = sessions.filter((one) => isUpToDate(change.state, one));
+function expireSessions(context: ApplyContext, { leaderTerm, sessions }: Expiries): void {
+  if (leaderTerm !== context.term) return;
+  const idle = sessions.filter((one) => canExpire(context.state, one));
   endSessions(
-    change,
-    silent.map(({ session }) => session),
+    context,
+    idle.map(({ session }) => session),
     "expired",
   );
 }
@@ -95,51 +95,51 @@ export function effectiveTtlMs({ ttlMs, acquisitions, keys }: SessionState): num
   return emptySessionTtlMs;
 }
 
-function markSilence({ state, term }: Change, { office, sessions }: IdleMarks): void {
-  if (office !== term) return;
+function checkpointSessions({ state, term }: ApplyContext, { leaderTerm, sessions }: IdleMarks): void {
+  if (leaderTerm !== term) return;
   for (const one of sessions) {
-    const session = sessionToChange(state, one.session);
-    if (session === undefined || !isUpToDate(state, one)) continue;
-    session.silentMs = Math.min(effectiveTtlMs(session), Math.max(session.silentMs, one.silentMs));
+    const session = mutableSession(state, one.session);
+    if (session === undefined || !canExpire(state, one)) continue;
+    session.idleMs = Math.min(effectiveTtlMs(session), Math.max(session.idleMs, one.idleMs));
   }
 }
 
-function renewSessions({ state }: Change, sessions: readonly number[]): void {
+function renewSessions({ state }: ApplyContext, sessions: readonly number[]): void {
   for (const id of sessions) {
-    const session = sessionToChange(state, id);
+    const session = mutableSession(state, id);
     if (session === undefined) continue;
     session.renewals += 1;
-    session.silentMs = 0;
+    session.idleMs = 0;
   }
 }
 
 /** Returns whether the session can expire and has not been renewed since the command was proposed. */
-function isUpToDate(state: StoreState, { session, renewals }: SessionAt): boolean {
+function canExpire(state: StoreState, { session, renewals }: SessionRef): boolean {
   const found = state.sessions.get(session);
   return found?.renewals === renewals && effectiveTtlMs(found) < Number.POSITIVE_INFINITY;
 }
 
 /** Ends a session with an infinite TTL if its last grant was broken or passed on. */
-export function endBroken(change: Change, session: number): void {
-  const found = change.state.sessions.get(session);
+export function endIfUnused(context: ApplyContext, session: number): void {
+  const found = context.state.sessions.get(session);
   if (found?.ttlMs === Number.POSITIVE_INFINITY && found.acquisitions.size === 0) {
-    endSessions(change, [session], "forced");
+    endSessions(context, [session], "forced");
   }
 }
 
 /** Also discards the sessions' stored responses. */
-function endSessions(change: Change, ids: readonly number[], end: GrantEnd): void {
-  const { state } = change;
+function endSessions(context: ApplyContext, ids: readonly number[], end: GrantEnd): void {
+  const { state } = context;
   const gone: Acquisition[] = [];
   for (const id of ids) {
     const session = state.sessions.get(id);
     if (session === undefined) continue;
     state.sessions.delete(id);
-    state.answerBytes -= session.answerBytes;
-    change.sessions.add(id);
-    if (end === "expired") change.expired += 1;
+    state.responseBytes -= session.responseBytes;
+    context.sessions.add(id);
+    if (end === "expired") context.expired += 1;
     gone.push(...session.acquisitions.values());
-    for (const key of [...session.keys].sort()) removePair(change, key);
+    for (const key of [...session.keys].sort()) removePair(context, key);
   }
-  dropAll(change, gone, end);
+  dropAll(context, gone, end);
 }

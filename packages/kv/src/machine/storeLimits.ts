@@ -15,8 +15,8 @@ import {
   maxRequestBytes,
   type StoreLimits,
 } from "@quorate/client/protocol";
-import type { Change } from "./change.ts";
-import { cutHistory } from "./history.ts";
+import type { ApplyContext } from "./change.ts";
+import { compactHistory } from "./history.ts";
 import type { Acquisition, LeaseState } from "./leaseState.ts";
 import type { StoreState } from "./storeState.ts";
 
@@ -26,10 +26,10 @@ const leaseOverheadBytes = 128;
 const leaseReserveShare = 1 / 16;
 
 /** Lowering the quota below the current size deletes nothing. It only rejects further growth. */
-export function limitStore({ state }: Change, limits: Partial<StoreLimits>): CommandResult {
+export function setLimits({ state }: ApplyContext, limits: Partial<StoreLimits>): CommandResult {
   state.limits = { ...state.limits, ...limits };
-  cutHistory(state.history, state.limits);
-  return { kind: "storeLimited", limits: state.limits };
+  compactHistory(state.history, state.limits);
+  return { kind: "limitsSet", limits: state.limits };
 }
 
 /** Returns the bytes that a grant or a waiter counts towards the quota. */

@@ -12,14 +12,14 @@ import {
 import { createHistory, type History } from "./history.ts";
 import type { Acquisition, LeaseState } from "./leaseState.ts";
 import { createKeyMap, createNumberMap, type OrderedMap } from "./orderedMap.ts";
-import { PairMap } from "./pairMap.ts";
+import { Keyspace } from "./pairMap.ts";
 import { createDigest, type PairsDigest } from "./pairsDigest.ts";
 
 /** A new field must also be added to `viewOf`, to `hashState` and to a snapshot section. */
 export interface StoreState {
   /** Incremented by each entry that changes a key or grants a lease. */
   revision: number;
-  pairs: PairMap;
+  pairs: Keyspace;
   /** Bytes of all pairs (see `bytesOfPair`). Counts towards the quota. Recomputed on restore. */
   bytes: number;
   /** Recomputed on restore. */
@@ -27,7 +27,7 @@ export interface StoreState {
   /** Bytes of all grants, waiters and lock delays. Counts towards the quota. Recomputed on restore. */
   leaseBytes: number;
   /** Bytes of the stored responses of all sessions. Recomputed on restore. */
-  answerBytes: number;
+  responseBytes: number;
   history: History;
   limits: StoreLimits;
   /** By session id, so oldest first. Use `mutableSession` to modify a session. */
@@ -54,13 +54,13 @@ export interface SessionState {
   /** The client has acknowledged the responses to all lower sequence numbers. Never decreases. */
   ackedBelow: number;
   /** Stored responses by sequence number, in [ackedBelow, ackedBelow + sessionWindow). */
-  readonly answers: Map<number, CommandResult>;
+  readonly responses: Map<number, CommandResult>;
   /** Bytes of the stored responses. Recomputed on restore. */
-  answerBytes: number;
+  responseBytes: number;
   /** The number of renewals that went through the log. */
   renewals: number;
   /** The idle time that leaders have recorded since the last logged renewal. */
-  silentMs: number;
+  idleMs: number;
   /** The log index of the last change to `acquisitions`, or 0. */
   version: number;
   /** The session's grants and waiters by sequence number. `StoreState.leases` has the same objects. */
@@ -86,11 +86,11 @@ export function createStore(supportedVersion: number = machineVersion): StoreSta
   return {
     supportedVersion,
     revision: 0,
-    pairs: new PairMap(),
+    pairs: new Keyspace(),
     bytes: 0,
     digest: createDigest(),
     leaseBytes: 0,
-    answerBytes: 0,
+    responseBytes: 0,
     history: createHistory(),
     limits: defaultStoreLimits,
     sessions: createNumberMap(),
@@ -118,10 +118,10 @@ export function createSession(ttlMs: number, generation: number): SessionState {
     generation,
     ttlMs,
     ackedBelow: 1,
-    answers: new Map(),
-    answerBytes: 0,
+    responses: new Map(),
+    responseBytes: 0,
     renewals: 0,
-    silentMs: 0,
+    idleMs: 0,
     version: 0,
     acquisitions: new Map(),
     keys: new Set(),

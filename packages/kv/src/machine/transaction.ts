@@ -12,16 +12,16 @@ import {
   maxPageBytes,
   maxRangeDeleteBytes,
   maxRangeDeletes,
-  maxTransactionAnswerBytes,
+  maxTransactionResponseBytes,
   pairOverheadBytes,
-  type StoredPair,
+  type StoredKeyValue,
   type Transaction,
   type TransactionOp,
   type TransactionOpResult,
   unreachable,
 } from "@quorate/client/protocol";
-import type { Change } from "./change.ts";
-import { answerRefusal } from "./exactlyOnce.ts";
+import type { ApplyContext } from "./change.ts";
+import { responseRefusal } from "./exactlyOnce.ts";
 import { holdsLease } from "./leaseReads.ts";
 import { noSession } from "./pairs.ts";
 import { listPairs, pairsIn } from "./reads.ts";
@@ -38,7 +38,7 @@ interface Plan {
   /** The size of all values read. */
   readBytes: number;
   /** The size of the response, which is also stored in the session. */
-  answerBytes: number;
+  responseBytes: number;
   /** The number of keys that range deletes match. */
   deletes: number;
   deletedBytes: number;
@@ -51,36 +51,38 @@ const readsTooLarge: CommandResult = {
 const deletesTooLarge: CommandResult = {
   kind: "tooLarge",
   reason:
-    `The transaction deletes more than ${maxRangeDeletes} keys or ${maxRangeDeleteBytes} bytes with range deletes ` + `(each key byte counts ${keyByteWeight} times). Delete smaller ranges.`,
+    `The transaction deletes more than ${maxRangeDeletes} keys or ${maxRangeDeleteBytes} bytes with range deletes ` +
+    `(each key byte counts ${keyByteWeight} times). Delete smaller ranges.`,
 };
 
-export function runTransaction(change: Change, transaction: Transaction): CommandResult {
-  const { state } = change;
-  if (needsSession(transaction) && change.sender === undefined) return noSession;
+export function runTransaction(context: ApplyContext, transaction: Transaction): CommandResult {
+  const { state } = context;
+  if (needsSession(transaction) && context.sender === undefined) return noSession;
   const succeeded = transaction.compares.every((compare) => compareHolds(state, compare));
   const plan: Plan = {
-    session: change.sender?.session,
+    session: context.sender?.session,
     writes: [],
     results: [],
     readBytes: 0,
-    answerBytes: 0,
+    responseBytes: 0,
     deletes: 0,
     deletedBytes: 0,
   };
   for (const op of succeeded ? transaction.onSuccess : transaction.onFailure) {
     planOp(state, plan, op);
-    if (plan.readBytes > maxPageBytes || plan.answerBytes > maxTransactionAnswerBytes) return readsTooLarge;
+    if (plan.readBytes > maxPageBytes || plan.responseBytes > maxTransactionResponseBytes)
+      return readsTooLarge;
     if (plan.deletes > maxRangeDeletes || plan.deletedBytes > maxRangeDeleteBytes) return deletesTooLarge;
   }
   const { writes, results } = plan;
   const growth = writes.reduce((sum, write) => sum + growthOf(write), 0);
   const refusal =
     quotaRefusal(state, growth) ??
-    attachmentRefusal(change, writes) ??
-    answerRefusal(change, { kind: "transacted", revision: state.revision, succeeded, results });
+    attachmentRefusal(context, writes) ??
+    responseRefusal(context, { kind: "transacted", revision: state.revision, succeeded, results });
   if (refusal !== undefined) return refusal;
-  for (const write of writes) writePair(change, write);
-  return { kind: "transacted", revision: state.revision, succeeded, results: results.map(ownResult) };
+  for (const write of writes) writePair(context, write);
+  return { kind: "transacted", revision: state.revision, succeeded, results: results.map(copyResult) };
 }
 
 function needsSession({ onSuccess, onFailure }: Transaction): boolean {
@@ -142,18 +144,18 @@ function planOp(state: StoreState, plan: Plan, op: TransactionOp): void {
     case "get": {
       const pair = state.pairs.get(op.key);
       plan.readBytes += pair === undefined ? pairOverheadBytes : pair.value.length;
-      if (pair !== undefined) plan.answerBytes += bytesOfPair(pair);
+      if (pair !== undefined) plan.responseBytes += bytesOfPair(pair);
       plan.results.push({ kind: "got", pair });
       return;
     }
     case "list": {
       // A page includes its first pair even if that exceeds the budget. The transaction is then rejected.
-      const left = Math.min(maxPageBytes - plan.readBytes, maxTransactionAnswerBytes - plan.answerBytes);
+      const left = Math.min(maxPageBytes - plan.readBytes, maxTransactionResponseBytes - plan.responseBytes);
       const maxBytes = Math.max(1, left);
       const { pairs, more } = listPairs(state, op.range, { ...op, maxBytes });
       for (const pair of pairs) {
         plan.readBytes += pair.value.length;
-        plan.answerBytes += bytesOfPair(pair);
+        plan.responseBytes += bytesOfPair(pair);
       }
       plan.results.push({ kind: "listed", pairs, more });
       return;
@@ -164,12 +166,12 @@ function planOp(state: StoreState, plan: Plan, op: TransactionOp): void {
 }
 
 /** Copies the values, so that a stored response does not keep whole slabs in memory. */
-function ownResult(result: TransactionOpResult): TransactionOpResult {
-  if (result.kind === "listed") return { ...result, pairs: result.pairs.map(ownCopy) };
-  return result.kind === "got" ? { ...result, pair: result.pair && ownCopy(result.pair) } : result;
+function copyResult(result: TransactionOpResult): TransactionOpResult {
+  if (result.kind === "listed") return { ...result, pairs: result.pairs.map(copyPair) };
+  return result.kind === "got" ? { ...result, pair: result.pair && copyPair(result.pair) } : result;
 }
 
-function ownCopy(pair: StoredPair): StoredPair {
+function copyPair(pair: StoredKeyValue): StoredKeyValue {
   return { ...pair, value: pair.value.slice() };
 }
 

@@ -15,7 +15,7 @@ export function viewOf(state: StoreState): StoreState {
     bytes,
     digest: { ...digest },
     leaseBytes: state.leaseBytes,
-    answerBytes: state.answerBytes,
+    responseBytes: state.responseBytes,
     history: historyView(state.history),
     limits,
     sessions: state.sessions.clone(),

@@ -4,21 +4,21 @@ import {
   type Format,
   keyByteWeight,
   maxAttachedBytes,
-  maxKeysOfSession,
+  maxKeysPerSession,
   pairOverheadBytes,
-  type StoredPair,
+  type StoredKeyValue,
 } from "@quorate/client/protocol";
-import { type Change, raisedRevision } from "./change.ts";
-import { addRecord, cutHistory } from "./history.ts";
-import { addToDigest, takeFromDigest } from "./pairsDigest.ts";
-import { sessionToChange } from "./sessionToChange.ts";
+import { type ApplyContext, entryRevision } from "./change.ts";
+import { addRecord, compactHistory } from "./history.ts";
+import { addToDigest, removeFromDigest } from "./pairsDigest.ts";
+import { mutableSession } from "./sessionToChange.ts";
 import type { SessionState } from "./storeState.ts";
 
 /** A planned write. An entry may write each key only once. */
 export interface Write {
   readonly key: ByteString;
   /** The current pair. */
-  readonly before: StoredPair | undefined;
+  readonly before: StoredKeyValue | undefined;
   /** Undefined for a delete. */
   readonly put: NewValue | undefined;
 }
@@ -34,15 +34,15 @@ export interface NewValue {
  * Applies a write and returns its revision. Every key change must use this function, which also maintains the
  * store size, the digest and the attached keys of sessions.
  */
-export function writePair(change: Change, { key, before, put }: Write): number {
-  const { state } = change;
-  const revision = raisedRevision(change);
+export function writePair(context: ApplyContext, { key, before, put }: Write): number {
+  const { state } = context;
+  const revision = entryRevision(context);
   const after = put === undefined ? undefined : pairOf(key, before, put, revision);
-  if (before?.session !== undefined) countAttached(sessionToChange(state, before.session), before, -1);
-  if (after?.session !== undefined) countAttached(sessionToChange(state, after.session), after, 1);
+  if (before?.session !== undefined) countAttached(mutableSession(state, before.session), before, -1);
+  if (after?.session !== undefined) countAttached(mutableSession(state, after.session), after, 1);
   if (before !== undefined) {
     state.bytes -= bytesOfPair(before);
-    takeFromDigest(state.digest, before);
+    removeFromDigest(state.digest, before);
   }
   if (after === undefined) state.pairs.delete(key);
   else {
@@ -50,12 +50,12 @@ export function writePair(change: Change, { key, before, put }: Write): number {
     addToDigest(state.digest, after);
     state.pairs.set(key, after);
   }
-  change.writes.push({ key, before, puts: after !== undefined });
+  context.writes.push({ key, before, puts: after !== undefined });
   return revision;
 }
 
 /** Adds the pair to the session's attached keys (1) or removes it (-1). */
-export function countAttached(session: SessionState | undefined, pair: StoredPair, sign: 1 | -1): void {
+export function countAttached(session: SessionState | undefined, pair: StoredKeyValue, sign: 1 | -1): void {
   if (session === undefined) return;
   if (sign === 1) session.keys.add(pair.key);
   else session.keys.delete(pair.key);
@@ -64,10 +64,10 @@ export function countAttached(session: SessionState | undefined, pair: StoredPai
 
 function pairOf(
   key: ByteString,
-  before: StoredPair | undefined,
+  before: StoredKeyValue | undefined,
   { value, format, session }: NewValue,
   revision: number,
-): StoredPair {
+): StoredKeyValue {
   return {
     key,
     value,
@@ -80,26 +80,26 @@ function pairOf(
 }
 
 /** Returns whether the key existed. */
-export function removePair(change: Change, key: ByteString): boolean {
-  const before = change.state.pairs.get(key);
-  if (before !== undefined) writePair(change, { key, before, put: undefined });
+export function removePair(context: ApplyContext, key: ByteString): boolean {
+  const before = context.state.pairs.get(key);
+  if (before !== undefined) writePair(context, { key, before, put: undefined });
   return before !== undefined;
 }
 
 /** Adds the entry's writes to the history as one record. Must be the last step of applying an entry. */
-export function recordWrites({ state, revision, writes }: Change): void {
+export function recordWrites({ state, revision, writes }: ApplyContext): void {
   if (revision === undefined || writes.length === 0) return;
   addRecord(state.history, revision, writes);
-  cutHistory(state.history, state.limits);
+  compactHistory(state.history, state.limits);
 }
 
 /** Returns the bytes that a pair counts towards the quota. */
-export function bytesOfPair({ key, value }: StoredPair): number {
+export function bytesOfPair({ key, value }: StoredKeyValue): number {
   return pairOverheadBytes + key.length + value.length;
 }
 
 /** Returns the bytes that a pair counts towards the removal limits of one entry. */
-export function removalBytes({ key, value }: Pick<StoredPair, "key" | "value">): number {
+export function removalBytes({ key, value }: Pick<StoredKeyValue, "key" | "value">): number {
   return pairOverheadBytes + keyByteWeight * key.length + value.length;
 }
 
@@ -114,7 +114,7 @@ export function growthOf({ key, before, put }: Write): number {
  * entry deletes all attached keys when the session ends.
  */
 export function attachmentRefusal(
-  { state, sender }: Change,
+  { state, sender }: ApplyContext,
   writes: readonly Write[],
 ): CommandResult | undefined {
   if (sender === undefined) return undefined;
@@ -131,9 +131,9 @@ export function attachmentRefusal(
   }
   const more = writes.filter(({ before, put }) => put?.session === session && before?.session !== session);
   const attached = more.length + (state.sessions.get(session)?.keys.size ?? 0);
-  if (more.length === 0 || attached <= maxKeysOfSession) return undefined;
+  if (more.length === 0 || attached <= maxKeysPerSession) return undefined;
   const reason =
-    `The session would have ${attached} keys attached to it, above its limit of ${maxKeysOfSession}. ` +
+    `The session would have ${attached} keys attached to it, above its limit of ${maxKeysPerSession}. ` +
     "Delete some, or attach them to more sessions.";
   return { kind: "refused", reason };
 }

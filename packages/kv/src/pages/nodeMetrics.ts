@@ -90,18 +90,14 @@ export class NodeMetrics {
       gauge(
         "raft_recovering",
         "1 if this node lost acknowledged entries and cannot vote yet",
-        Number(status.floor !== undefined),
+        Number(status.recoveryTarget !== undefined),
       ),
       gauge("raft_last_index", "Index of the last log entry", status.lastIndex),
       gauge("raft_durable_index", "Index of the last entry synced to disk", status.durableIndex),
       gauge("raft_commit_index", "Index of the last entry known to be committed", status.commitIndex),
       gauge("raft_applied_index", "Index of the last applied entry", status.appliedIndex),
       gauge("raft_compacted_index", "Index of the last compacted entry", status.compactedIndex),
-      gauge(
-        "raft_warnings",
-        "Number of Raft warnings in this node's status",
-        status.complaints.length,
-      ),
+      gauge("raft_warnings", "Number of Raft warnings in this node's status", status.warnings.length),
     ];
   }
 
@@ -115,11 +111,7 @@ export class NodeMetrics {
         tenureMs / 1_000,
       ),
       counter("raft_elections_started_total", "Elections that this node started", this.#elections),
-      counter(
-        "raft_elections_lost_total",
-        "Elections that this node started and lost",
-        this.#electionsLost,
-      ),
+      counter("raft_elections_lost_total", "Elections that this node started and lost", this.#electionsLost),
       counter("raft_leader_changes_total", "Leader changes seen by this node", this.#leaderChanges),
     ];
   }
@@ -134,11 +126,7 @@ export class NodeMetrics {
       ),
       gauge("raft_snapshot_bytes", "Size of the newest snapshot", snapshot?.bytes ?? 0),
       counter("raft_snapshots_taken_total", "Snapshots that this node took", taken),
-      counter(
-        "raft_snapshots_installed_total",
-        "Snapshots received from a leader and installed",
-        installed,
-      ),
+      counter("raft_snapshots_installed_total", "Snapshots received from a leader and installed", installed),
       counter("raft_snapshots_failed_total", "Snapshots that failed", failed),
     ];
   }
@@ -149,17 +137,9 @@ export class NodeMetrics {
       gauge("store_revision", "Store revision on this node", revision(host.store)),
       gauge("store_keys", "Keys in the store", pairCount(host.store)),
       gauge("store_sessions", "Sessions in the store", host.store.sessions.size),
-      counter(
-        "sessions_expired_total",
-        "Session expiries applied by this process",
-        server.sessionsExpired,
-      ),
+      counter("sessions_expired_total", "Session expiries applied by this process", server.sessionsExpired),
       gauge("server_connections", "Open client connections", server.connections),
-      gauge(
-        "server_requests_in_flight",
-        "Client requests in flight",
-        server.requestsUnderWay,
-      ),
+      gauge("server_requests_in_flight", "Client requests in flight", server.requestsInFlight),
     ];
   }
 
@@ -177,13 +157,13 @@ export class NodeMetrics {
         name: "lease_ends_total",
         kind: "counter",
         help: "Ended grants applied by this process, by reason",
-        samples: [...server.leaseEnds.counts].map(([end, value]) => ({ labels: { end }, value })),
+        samples: [...server.leaseStats.counts].map(([end, value]) => ({ labels: { end }, value })),
       },
       {
         name: "lease_flapping",
         kind: "gauge",
         help: "1 for each lease that is lost repeatedly (leader only)",
-        samples: server.leaseEnds.flapping
+        samples: server.leaseStats.flapping
           .slice(-maxLeases)
           .map((name) => ({ labels: { name: textOfByteString(name) }, value: 1 })),
       },
@@ -226,7 +206,7 @@ function peers({ peers: list }: NodeStatus): readonly Metric[] {
       name: "raft_peer_connected",
       kind: "gauge",
       help: "1 if the peer is connected",
-      samples: each((peer) => Number(peer.linked)),
+      samples: each((peer) => Number(peer.connected)),
     },
     {
       name: "raft_peer_match_index",

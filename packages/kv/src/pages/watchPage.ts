@@ -10,15 +10,15 @@
 import type { ChangeEvent, KeySet, KeyValue, KeyValueStore, Watch, WatchEvent } from "@quorate/client";
 import { CompactedError, clusterChanged } from "@quorate/client/internal";
 import { type Clock, QuorateError, type RaftNode } from "@quorate/raft";
-import type { Page, PageRequest } from "@quorate/transport";
+import type { HttpRequest, HttpResponse } from "@quorate/transport";
 
-export interface WatchPageSources {
+export interface WatchSources {
   readonly kv: KeyValueStore;
   readonly clock: Clock;
   readonly raft: Pick<RaftNode<unknown>, "status">;
 }
 
-interface Asked {
+interface WatchQuery {
   readonly keys: KeySet;
   /** If undefined, the response contains only the starting revision. */
   readonly from: number | undefined;
@@ -36,26 +36,26 @@ const maxTimeoutMs = 300_000;
 const maxEvents = 1_000;
 const maxBytes = 1_048_576;
 
-export async function watchPage(
-  sources: WatchPageSources,
-  { query, signal }: PageRequest,
-  render: (make: () => Page) => Promise<Page>,
-): Promise<Page> {
+export async function handleWatch(
+  sources: WatchSources,
+  { query, signal }: HttpRequest,
+  render: (make: () => HttpResponse) => Promise<HttpResponse>,
+): Promise<HttpResponse> {
   try {
-    const asked = readQuery(query);
+    const params = readQuery(query);
     const cluster = clusterOf(sources, query.get("cluster"));
-    const { events, next } = await changes(sources, asked, signal);
+    const { events, next } = await changes(sources, params, signal);
     return await render(() => json(200, { events: events.map(eventAsJson), next, cluster }));
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
     const { code, message, retryable } = error;
-    const floor = error instanceof CompactedError ? { floor: error.floor } : {};
-    return json(statusOf(code), { error: { code, message, retryable, ...floor } });
+    const oldestRevision = error instanceof CompactedError ? { oldestRevision: error.oldestRevision } : {};
+    return json(statusOf(code), { error: { code, message, retryable, ...oldestRevision } });
   }
 }
 
 /** Returns the id of this node's cluster. Throws if the request resumes a watch of another cluster. */
-function clusterOf({ raft }: WatchPageSources, expected: string | null): string {
+function clusterOf({ raft }: WatchSources, expected: string | null): string {
   const { clusterId } = raft.status();
   if (clusterId === undefined) {
     throw new QuorateError("UNAVAILABLE", "This node does not belong to a cluster yet.", { retryable: true });
@@ -64,19 +64,23 @@ function clusterOf({ raft }: WatchPageSources, expected: string | null): string 
   return clusterId;
 }
 
-async function changes({ kv, clock }: WatchPageSources, asked: Asked, signal: AbortSignal): Promise<Changes> {
-  const { keys, from } = asked;
+async function changes(
+  { kv, clock }: WatchSources,
+  params: WatchQuery,
+  signal: AbortSignal,
+): Promise<Changes> {
+  const { keys, from } = params;
   const watch = kv.watch(keys, { ...(from === undefined ? {} : { from }), progress: true, signal });
   try {
-    return await collected(watch, asked, clock);
+    return await collectChanges(watch, params, clock);
   } finally {
     await watch.return();
   }
 }
 
-async function collected(
+async function collectChanges(
   watch: Watch<WatchEvent>,
-  { from, timeoutMs }: Asked,
+  { from, timeoutMs }: WatchQuery,
   clock: Clock,
 ): Promise<Changes> {
   if (from === undefined) return { events: [], next: (await watch.started({ timeoutMs })).revision + 1 };
@@ -88,7 +92,7 @@ async function collected(
   for (;;) {
     // Wait only for the first revision. After that, take the events that have already arrived.
     const waitMs = whole > 0 ? 0 : endMs - clock.nowMs();
-    const event = await within(watch.next(), waitMs, clock);
+    const event = await withTimeout(watch.next(), waitMs, clock);
     if (event?.value === undefined) break;
     if (event.value.kind !== "progress") events.push(event.value);
     if (event.value.kind === "put") bytes += event.value.entry.bytes.length;
@@ -102,14 +106,14 @@ async function collected(
 }
 
 /** Resolves to undefined on timeout. */
-function within<T>(result: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
+function withTimeout<T>(result: Promise<T>, limitMs: number, clock: Clock): Promise<T | undefined> {
   return new Promise((resolve, reject) => {
     const cancel = clock.after(Math.max(0, limitMs), () => resolve(undefined));
     result.then(resolve, reject).finally(cancel);
   });
 }
 
-function readQuery(query: URLSearchParams): Asked {
+function readQuery(query: URLSearchParams): WatchQuery {
   const [key, prefix] = [query.get("key"), query.get("prefix")];
   if ((key === null) === (prefix === null)) {
     throw new QuorateError("INVALID_ARGUMENT", "Specify exactly one of ?key=KEY and ?prefix=PREFIX.");
@@ -126,7 +130,10 @@ function wholeNumber(query: URLSearchParams, name: string, min: number, max: num
   if (text === null) return undefined;
   const value = /^\d{1,16}$/.test(text) ? Number(text) : Number.NaN;
   if (value >= min && value <= max) return value;
-  throw new QuorateError("INVALID_ARGUMENT", `${name} must be an integer from ${min} to ${max}, but is "${text}".`);
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `${name} must be an integer from ${min} to ${max}, but is "${text}".`,
+  );
 }
 
 function statusOf(code: string): number {
@@ -155,6 +162,6 @@ function entryAsJson({ format, bytes, value, createRevision, version }: KeyValue
   return { value: shown, format, createRevision, version };
 }
 
-function json(status: number, body: object): Page {
+function json(status: number, body: object): HttpResponse {
   return { status, contentType: "application/json", body: `${JSON.stringify(body)}\n` };
 }

@@ -3,17 +3,17 @@
  * does not show which entries were committed, so all are applied.
  */
 import {
-  type Boundary,
   type Configuration,
   type Identity,
+  type LastIncluded,
   type NodeId,
   QuorateError,
   systemRandom,
 } from "@quorate/raft";
-import { examine, openDirectory, type Report } from "@quorate/storage";
+import { inspectDirectory, openDirectory, type Report } from "@quorate/storage";
 import type { StoreState } from "../machine/index.ts";
 import {
-  bearNewCluster,
+  bootstrapFromStore,
   type NewCluster,
   type NewClusterOptions,
   replayLog,
@@ -24,7 +24,7 @@ import {
 export interface DirectoryStore {
   readonly store: StoreState;
   /** The last entry applied to the store. */
-  readonly boundary: Boundary;
+  readonly lastIncluded: LastIncluded;
   readonly configuration: Configuration;
   readonly clusterId: string;
   readonly identity: Identity;
@@ -38,19 +38,27 @@ export interface DirectoryStore {
  * as a cluster member.
  */
 export async function readDirectoryStore(directory: string): Promise<DirectoryStore> {
-  const report = await examine(directory);
-  const { identity, prognosis, verdict } = report;
-  if (identity === undefined || !["voter", "mute"].includes(prognosis)) {
+  const report = await inspectDirectory(directory);
+  const { identity, startupOutcome, verdict } = report;
+  if (identity === undefined || !["voter", "recovering"].includes(startupOutcome)) {
     throw new QuorateError("DATA_LOST", `Cannot read a store from ${directory}. ${verdict}`);
   }
   const log = await openDirectory(directory, { nodeId: identity.nodeId, random: systemRandom() });
   try {
-    const { standing } = log;
-    if (standing.kind !== "born") throw new QuorateError("DATA_LOST", `${directory} does not belong to a cluster.`);
-    const { restored, birth } = standing;
-    const { store, boundary } = await replayLog(log, restored);
-    const configuration = restored.configurations.at(-1)?.configuration ?? birth.configuration;
-    return { store, boundary, configuration, clusterId: birth.clusterId, identity: log.identity, report };
+    const { lifecycle } = log;
+    if (lifecycle.kind !== "initialized")
+      throw new QuorateError("DATA_LOST", `${directory} does not belong to a cluster.`);
+    const { restored, bootstrap } = lifecycle;
+    const { store, lastIncluded } = await replayLog(log, restored);
+    const configuration = restored.configurations.at(-1)?.configuration ?? bootstrap.configuration;
+    return {
+      store,
+      lastIncluded,
+      configuration,
+      clusterId: bootstrap.clusterId,
+      identity: log.identity,
+      report,
+    };
   } finally {
     await log.close();
   }
@@ -71,7 +79,7 @@ export async function makeNewCluster(from: StoreAt, first: FirstMember): Promise
   const random = systemRandom();
   const log = await openDirectory(first.directory, { nodeId: first.nodeId, random });
   try {
-    return await bearNewCluster(log, random, from, first);
+    return await bootstrapFromStore(log, random, from, first);
   } finally {
     await log.close();
   }

@@ -1,13 +1,13 @@
 /** Backup and disaster recovery, as used by `quorate snapshot` and `quorate recover`. */
 export { type DirectoryStore, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
 export {
-  bearNewCluster,
+  bootstrapFromStore,
+  formatNewCluster,
   type NewCluster,
   type NewClusterOptions,
-  newClusterSentences,
 } from "./newCluster.ts";
 export {
-  lossSentences,
+  formatRecoveryRisks,
   type Recovered,
   type RecoveryRecord,
   readRecoveryRecord,

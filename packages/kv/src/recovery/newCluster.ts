@@ -8,7 +8,7 @@
 import { encodeProposal, maxStartRevision } from "@quorate/client/protocol";
 import {
   asIndex,
-  type Boundary,
+  type LastIncluded,
   type LogStore,
   memberId,
   QuorateError,
@@ -23,27 +23,27 @@ import {
   beginGrace,
   bumpRevision,
   createStore,
-  graceNeeded,
+  requiredGraceMs,
   restoreContent,
   type StoreState,
   sessions,
   viewOf,
   writeContent,
 } from "../machine/index.ts";
-import { readingState } from "../server/readingState.ts";
+import { withVersionCheck } from "../server/readingState.ts";
 import { checksumOf } from "./checksum.ts";
 
 /** A store and the last entry applied to it. */
 export interface StoreAt {
   readonly store: StoreState;
-  readonly boundary: Boundary;
+  readonly lastIncluded: LastIncluded;
 }
 
 /** `address` is the advertised address of the new cluster's first member. */
 export interface NewClusterOptions {
   readonly address: string;
   /** Allows grants immediately. Safe only if no client of the old cluster still uses a lease. */
-  readonly grantsAtOnce?: boolean;
+  readonly skipGracePeriod?: boolean;
   /** The wall clock, which sets the first revision. Default: the current time. */
   readonly now?: Date;
   /** A lower bound for the first revision. Required if the clock is behind the store's revision. */
@@ -56,30 +56,30 @@ export interface NewCluster {
   readonly revision: number;
   readonly sessionsEnded: number;
   /** The number of ended sessions with an infinite TTL. Their owners may keep using their leases indefinitely. */
-  readonly endlessSessionsEnded: number;
+  readonly infiniteSessionsEnded: number;
   /** How long after the first election no lease is granted. 0 if the grace period was skipped. */
   readonly graceMs: number;
-  readonly boundary: Boundary;
+  readonly lastIncluded: LastIncluded;
 }
 
 /** Bootstraps a single-node cluster in `log`, which must be uninitialized. Modifies `from.store`. */
-export async function bearNewCluster(
+export async function bootstrapFromStore(
   log: LogStore,
   random: Random,
   from: StoreAt,
   options: NewClusterOptions,
 ): Promise<NewCluster> {
-  const { address, grantsAtOnce = false } = options;
+  const { address, skipGracePeriod = false } = options;
   const { store } = from;
   const ttls = [...store.sessions.values()].map(({ ttlMs }) => ttlMs);
-  const boundary = begunAnew(from, grantsAtOnce, startRevision(store, options));
+  const lastIncluded = resetStore(from, skipGracePeriod, startRevision(store, options));
   const member = memberId(log.identity.nodeId, log.identity.incarnation);
   const configuration = votersOnly([{ id: member, address }]);
   const clusterId = randomHex(random, 32);
-  await log.bear({ clusterId, configuration });
+  await log.initialize({ clusterId, configuration });
   const { bytes, value: checksum } = checksumOf(writeContent(viewOf(store)));
   const header: SnapshotHeader = {
-    boundary,
+    lastIncluded,
     chain: 0,
     configuration: { index: asIndex(0), configuration },
     bytes,
@@ -94,9 +94,9 @@ export async function bearNewCluster(
     member,
     revision: store.revision,
     sessionsEnded: ttls.length,
-    endlessSessionsEnded: ttls.filter((ttlMs) => ttlMs === Number.POSITIVE_INFINITY).length,
+    infiniteSessionsEnded: ttls.filter((ttlMs) => ttlMs === Number.POSITIVE_INFINITY).length,
     graceMs: store.graceMs,
-    boundary,
+    lastIncluded,
   };
 }
 
@@ -127,10 +127,14 @@ export function startRevision(
  * Expires all sessions with synthetic entries and raises the revision. The grace period starts first, so that
  * no lease passes to a waiter whose session is about to expire too.
  */
-function begunAnew({ store, boundary }: StoreAt, grantsAtOnce: boolean, revision: number): Boundary {
-  const { term } = boundary;
-  let { index } = boundary;
-  const graceMs = graceNeeded(store);
+function resetStore(
+  { store, lastIncluded }: StoreAt,
+  skipGracePeriod: boolean,
+  revision: number,
+): LastIncluded {
+  const { term } = lastIncluded;
+  let { index } = lastIncluded;
+  const graceMs = requiredGraceMs(store);
   beginGrace(store, graceMs);
   for (const session of sessions(store).keys()) {
     index = asIndex(index + 1);
@@ -140,29 +144,36 @@ function begunAnew({ store, boundary }: StoreAt, grantsAtOnce: boolean, revision
     });
     applyEntry(store, { index, term, kind: "command", data });
   }
-  if (grantsAtOnce) beginGrace(store, 0);
+  if (skipGracePeriod) beginGrace(store, 0);
   bumpRevision(store, Math.max(revision, store.revision + 1));
   return { index: asIndex(index + 1), term };
 }
 
 /** Explains to the operator what happened to sessions and leases. */
-export function newClusterSentences({
+export function formatNewCluster({
   revision,
   sessionsEnded,
-  endlessSessionsEnded,
+  infiniteSessionsEnded,
   graceMs,
-}: Pick<NewCluster, "revision" | "sessionsEnded" | "endlessSessionsEnded" | "graceMs">): readonly string[] {
-  const endless =
-    endlessSessionsEnded === 0
+}: Pick<NewCluster, "revision" | "sessionsEnded" | "infiniteSessionsEnded" | "graceMs">): readonly string[] {
+  const infinite =
+    infiniteSessionsEnded === 0
       ? []
       : [
-          `${endlessSessionsEnded} of them had no time to live, so their processes may keep using their leases. ` + "Stop those processes.",
+          `${infiniteSessionsEnded} of them had no time to live, so their processes may keep using their leases. ` +
+            "Stop those processes.",
         ];
   const grants =
     graceMs === 0
       ? "The cluster grants leases immediately, even if leases of the old cluster are still in use."
-      : `The cluster grants no lease until ${graceMs / 1_000} s after it elects a leader, because leases of the old ` + "cluster may still be in use. If a session with a longer time to live was opened after this data was saved, " + "delay the start by the difference.";
-  return [`${sessionsEnded} sessions were ended. The revision continues at ${revision}.`, ...endless, grants];
+      : `The cluster grants no lease until ${graceMs / 1_000} s after it elects a leader, because leases of the old ` +
+        "cluster may still be in use. If a session with a longer time to live was opened after this data was saved, " +
+        "delay the start by the difference.";
+  return [
+    `${sessionsEnded} sessions were ended. The revision continues at ${revision}.`,
+    ...infinite,
+    grants,
+  ];
 }
 
 const readBytes = 1_048_576;
@@ -170,7 +181,7 @@ const readBytes = 1_048_576;
 /** Rebuilds the store from the newest snapshot in `log` and all later entries, committed or not. */
 export async function replayLog(log: LogStore, restored: RestoredState): Promise<StoreAt> {
   const store = await restoredStore(log, restored);
-  return { store, boundary: await applyRest(log, restored, store) };
+  return { store, lastIncluded: await applyRest(log, restored, store) };
 }
 
 async function restoredStore({ snapshots }: LogStore, { snapshot }: RestoredState): Promise<StoreState> {
@@ -180,24 +191,24 @@ async function restoredStore({ snapshots }: LogStore, { snapshot }: RestoredStat
   for (let offset = 0; offset < snapshot.bytes; ) {
     const piece = await snapshots.read(snapshot, offset, readBytes);
     sum.add(piece);
-    readingState(() => restoration.add(piece));
+    withVersionCheck(() => restoration.add(piece));
     offset += piece.length;
   }
   if (sum.value !== snapshot.checksum) {
     throw new QuorateError(
-      "SNAPSHOT_DAMAGED",
-      `The snapshot at entry ${snapshot.boundary.index} is corrupt.`,
+      "SNAPSHOT_CORRUPT",
+      `The snapshot at entry ${snapshot.lastIncluded.index} is corrupt.`,
     );
   }
   return restoration.finish();
 }
 
-async function applyRest(log: LogStore, restored: RestoredState, store: StoreState): Promise<Boundary> {
-  let last: Boundary = restored.snapshot?.boundary ?? restored.boundary;
+async function applyRest(log: LogStore, restored: RestoredState, store: StoreState): Promise<LastIncluded> {
+  let last: LastIncluded = restored.snapshot?.lastIncluded ?? restored.lastIncluded;
   while (last.index < restored.lastIndex) {
     const entries = await log.read(asIndex(last.index + 1), restored.lastIndex, readBytes);
     for (const entry of entries) {
-      readingState(() => applyEntry(store, entry));
+      withVersionCheck(() => applyEntry(store, entry));
       last = { index: entry.index, term: entry.term };
     }
   }

@@ -8,7 +8,7 @@ import { readFile } from "node:fs/promises";
 import { join, resolve } from "node:path";
 import { type Member, membersOf, nodeIdOf, QuorateError } from "@quorate/raft";
 import { archivePath, replaceDirectory, writeDurably } from "@quorate/storage/internal";
-import { graceNeeded } from "../machine/index.ts";
+import { requiredGraceMs } from "../machine/index.ts";
 import { type DirectoryStore, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
 import type { NewCluster, NewClusterOptions } from "./newCluster.ts";
 
@@ -27,13 +27,13 @@ export interface RecoveryRecord {
     readonly index: number;
     readonly term: number;
     /** If the node had lost entries, the index that its log once reached. */
-    readonly floorIndex: number | null;
+    readonly recoveryTargetIndex: number | null;
     /** The path of the archived data. */
     readonly directory: string;
   };
   readonly to: { readonly clusterId: string; readonly member: string; readonly revision: number };
   readonly sessionsEnded: number;
-  readonly endlessSessionsEnded: number;
+  readonly infiniteSessionsEnded: number;
   readonly graceMs: number;
 }
 
@@ -52,23 +52,23 @@ export interface RecoverOptions extends Partial<NewClusterOptions> {
  */
 export async function recoverDirectory(
   directory: string,
-  { now, address, minRevision, grantsAtOnce = false }: RecoverOptions,
+  { now, address, minRevision, skipGracePeriod = false }: RecoverOptions,
 ): Promise<Recovered> {
   const path = resolve(directory);
   const old = await readDirectoryStore(path);
   const { nodeId, incarnation } = old.identity;
-  const kept = archivePath(path, incarnation);
+  const archive = archivePath(path, incarnation);
   return replaceDirectory(path, { archiveId: incarnation }, async (made) => {
     const first = {
       directory: made,
       nodeId,
       address: address ?? addressOf(old),
-      grantsAtOnce,
+      skipGracePeriod,
       now,
       minRevision,
     };
     const cluster = await makeNewCluster(old, first);
-    const record = recordOf(old, cluster, kept, now);
+    const record = recordOf(old, cluster, archive, now);
     await writeDurably(
       join(made, recoveryRecordName),
       Buffer.from(`${JSON.stringify(record, undefined, 2)}\n`),
@@ -87,8 +87,8 @@ export async function readRecoveryRecord(directory: string): Promise<RecoveryRec
   }
 }
 
-function recordOf(old: DirectoryStore, cluster: NewCluster, kept: string, now: Date): RecoveryRecord {
-  const { clusterId, identity, configuration, boundary, report } = old;
+function recordOf(old: DirectoryStore, cluster: NewCluster, archive: string, now: Date): RecoveryRecord {
+  const { clusterId, identity, configuration, lastIncluded, report } = old;
   return {
     at: now.toISOString(),
     nodeId: identity.nodeId,
@@ -96,14 +96,14 @@ function recordOf(old: DirectoryStore, cluster: NewCluster, kept: string, now: D
       clusterId,
       incarnation: identity.incarnation,
       members: membersOf(configuration).map(({ id }) => id),
-      index: boundary.index,
-      term: boundary.term,
-      floorIndex: report.floor?.lastIndex ?? null,
-      directory: kept,
+      index: lastIncluded.index,
+      term: lastIncluded.term,
+      recoveryTargetIndex: report.recoveryTarget?.lastIndex ?? null,
+      directory: archive,
     },
     to: { clusterId: cluster.clusterId, member: cluster.member, revision: cluster.revision },
     sessionsEnded: cluster.sessionsEnded,
-    endlessSessionsEnded: cluster.endlessSessionsEnded,
+    infiniteSessionsEnded: cluster.infiniteSessionsEnded,
     graceMs: cluster.graceMs,
   };
 }
@@ -118,23 +118,30 @@ function addressOf({ configuration, identity }: DirectoryStore): string {
 }
 
 /** Describes the possible data loss, for the operator to read before confirming. */
-export function lossSentences({
+export function formatRecoveryRisks({
   report,
   configuration,
-  boundary,
+  lastIncluded,
   clusterId,
   store,
-}: Pick<DirectoryStore, "report" | "configuration" | "boundary" | "clusterId" | "store">): readonly string[] {
+}: Pick<
+  DirectoryStore,
+  "report" | "configuration" | "lastIncluded" | "clusterId" | "store"
+>): readonly string[] {
   const members = membersOf(configuration).map(({ id }) => nodeIdOf(id));
-  const { floor } = report;
+  const { recoveryTarget } = report;
   return [
     `The node was one of ${members.length} members (${members.join(", ")}) of cluster ${clusterId}.`,
-    `Its log ends at entry ${boundary.index} (term ${boundary.term}). Any later writes are permanently lost.`,
-    ...(floor === undefined || floor.lastIndex <= boundary.index
+    `Its log ends at entry ${lastIncluded.index} (term ${lastIncluded.term}). Any later writes are permanently lost.`,
+    ...(recoveryTarget === undefined || recoveryTarget.lastIndex <= lastIncluded.index
       ? []
-      : [`Its log once reached entry ${floor.lastIndex}, but the entries after ${boundary.index} were lost.`]),
+      : [
+          `Its log once reached entry ${recoveryTarget.lastIndex}, but the entries after ${lastIncluded.index} were lost.`,
+        ]),
     "Its last entries are kept, even if they were never committed.",
-    `All sessions and leases end. No lease is granted until ${graceNeeded(store) / 1_000} s after the new ` + "cluster elects a leader. If no old lease is still in use, --skip-grace-period avoids this wait.",
-    "The other members cannot rejoin with their old data directories. If a majority " + "of them is restarted, two separate clusters will accept writes.",
+    `All sessions and leases end. No lease is granted until ${requiredGraceMs(store) / 1_000} s after the new ` +
+      "cluster elects a leader. If no old lease is still in use, --skip-grace-period avoids this wait.",
+    "The other members cannot rejoin with their old data directories. If a majority " +
+      "of them is restarted, two separate clusters will accept writes.",
   ];
 }

@@ -12,7 +12,7 @@ import {
   type NodeId,
   nodeIdOf,
 } from "@quorate/raft";
-import { contentOfSnapshotFile, inspectSnapshotFile, writeSnapshotFile } from "@quorate/storage";
+import { inspectSnapshotFile, readSnapshotFile, writeSnapshotFile } from "@quorate/storage";
 import { replaceDirectory } from "@quorate/storage/internal";
 import {
   pairCount,
@@ -22,7 +22,7 @@ import {
   viewOf,
   writeContent,
 } from "../machine/index.ts";
-import { readingState } from "../server/readingState.ts";
+import { withVersionCheck } from "../server/readingState.ts";
 import { makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
 import type { NewCluster, NewClusterOptions } from "./newCluster.ts";
 
@@ -47,23 +47,23 @@ export interface SnapshotSummary {
 
 /** Saves the store of a stopped node to a file, including entries that may not have been committed. */
 export async function saveDirectory(directory: string, path: string): Promise<SnapshotSummary> {
-  const { store, boundary, clusterId, configuration } = await readDirectoryStore(directory);
+  const { store, lastIncluded, clusterId, configuration } = await readDirectoryStore(directory);
   const at: ConfigurationAt = { index: asIndex(0), configuration };
-  const facts = { boundary, chain: 0, configuration: at, membership: { clusterId, genesis: 0 } };
-  await writeSnapshotFile(path, facts, writeContent(viewOf(store)));
+  const metadata = { lastIncluded, chain: 0, configuration: at, membership: { clusterId, genesis: 0 } };
+  await writeSnapshotFile(path, metadata, writeContent(viewOf(store)));
   return inspectSnapshot(path);
 }
 
 /** Saves a snapshot from a running node to a file. */
 export async function saveStoreSnapshot(snapshot: StoreSnapshot, path: string): Promise<SnapshotSummary> {
   const { index, term, members } = snapshot;
-  const facts = {
-    boundary: { index: asIndex(index), term: asTerm(term) },
+  const metadata = {
+    lastIncluded: { index: asIndex(index), term: asTerm(term) },
     chain: 0,
     configuration: { index: asIndex(0), configuration: configurationOf(members) },
     membership: { clusterId: members.clusterId, genesis: 0 },
   };
-  await writeSnapshotFile(path, facts, snapshot.content());
+  await writeSnapshotFile(path, metadata, snapshot.content());
   return inspectSnapshot(path);
 }
 
@@ -86,15 +86,15 @@ export async function inspectSnapshot(path: string): Promise<SnapshotSummary> {
 async function loadSnapshot(path: string): Promise<{ summary: SnapshotSummary; store: StoreState }> {
   const { header, membership } = await inspectSnapshotFile(path);
   const restoration = restoreContent();
-  for await (const piece of contentOfSnapshotFile(path, header)) readingState(() => restoration.add(piece));
+  for await (const piece of readSnapshotFile(path, header)) withVersionCheck(() => restoration.add(piece));
   const store = restoration.finish();
-  const { boundary, bytes, checksum, configuration } = header;
+  const { lastIncluded, bytes, checksum, configuration } = header;
   const members = membersOf(configuration.configuration).map(({ id }) => nodeIdOf(id));
   const summary: SnapshotSummary = {
     path,
     clusterId: membership.clusterId,
-    index: boundary.index,
-    term: boundary.term,
+    index: lastIncluded.index,
+    term: lastIncluded.term,
     revision: store.revision,
     pairs: pairCount(store),
     sessions: sessions(store).size,
@@ -115,8 +115,8 @@ export async function restoreSnapshot(
   { dataDir, nodeId, ...options }: { readonly dataDir: string; readonly nodeId: NodeId } & NewClusterOptions,
 ): Promise<NewCluster> {
   const { store } = await loadSnapshot(path);
-  const { boundary } = (await inspectSnapshotFile(path)).header;
+  const { lastIncluded } = (await inspectSnapshotFile(path)).header;
   return replaceDirectory(dataDir, {}, (directory) =>
-    makeNewCluster({ store, boundary }, { directory, nodeId, ...options }),
+    makeNewCluster({ store, lastIncluded }, { directory, nodeId, ...options }),
   );
 }

@@ -2,12 +2,12 @@
  * The server for the client protocol. Accepts connections, connects the request handlers and background tasks
  * to the state machine, and times out overdue requests.
  */
-import { clientRole, judgeClient, machineOf, serverHello } from "@quorate/client/internal";
+import { clientRole, machineOf, serverHello, validateClientHello } from "@quorate/client/internal";
 import type { CommandResult } from "@quorate/client/protocol";
 import {
-  type Answer,
   type Cancel,
   type Clock,
+  type HandshakeResult,
   type Hello,
   type Logger,
   nodeIdOf,
@@ -19,15 +19,15 @@ import type { Applied } from "../machine/index.ts";
 import { ClientConnection, type SharedCapacity } from "./connections/clientConnection.ts";
 import { Semaphore } from "./connections/semaphore.ts";
 import { UnsentResponses } from "./connections/unsentResponses.ts";
-import { LeaseClock } from "./leaseClock.ts";
-import { LeaseEnds } from "./leaseEnds.ts";
+import { LeaseTimers } from "./leaseClock.ts";
+import { LeaseStats } from "./leaseEnds.ts";
 import { LeaseWaits } from "./leaseWaits.ts";
 import type { MachineHost } from "./machineHost.ts";
 import { MachineUpgrade } from "./machineUpgrade.ts";
 import { RequestHandler } from "./requestHandler.ts";
 import type { ServerLimits } from "./serverLimits.ts";
-import { SessionClock } from "./sessionClock.ts";
-import { StateComparison } from "./stateComparison.ts";
+import { SessionExpirer } from "./sessionClock.ts";
+import { CorruptionChecker } from "./stateComparison.ts";
 import { WatchService } from "./watches/watchService.ts";
 
 export interface ServerPorts {
@@ -52,18 +52,18 @@ export interface ServerOptions {
 
 export interface ClientServer {
   /** Accepts or rejects the hello of a connection that is not from a peer. */
-  accept(hello: Hello): Answer;
-  readonly sessionClock: SessionClock;
-  readonly leaseEnds: LeaseEnds;
+  accept(hello: Hello): HandshakeResult;
+  readonly sessionExpirer: SessionExpirer;
+  readonly leaseStats: LeaseStats;
   /** The number of session expiries that this process has applied. */
   readonly sessionsExpired: number;
   readonly unsent: UnsentResponses;
   readonly connections: number;
-  readonly requestsUnderWay: number;
+  readonly requestsInFlight: number;
   /** The number of open watches on all connections. */
   readonly watches: number;
   /** For shutdown: resolves when all requests in flight have been answered, or after a few event loop turns. */
-  answered(): Promise<void>;
+  drain(): Promise<void>;
   /** Closes every connection, so that clients fail over immediately. Idempotent. */
   close(reason: string): void;
 }
@@ -75,7 +75,7 @@ function claimWindowMs({ electionTimeoutMaxMs }: ServerOptions): number {
   return Math.max(1_000, 4 * electionTimeoutMaxMs);
 }
 /** Event loop turns to wait at shutdown. Clients retry slower requests on another node. */
-const maxFarewellTurns = 20;
+const maxDrainTurns = 20;
 
 export function createClientServer(ports: ServerPorts, options: ServerOptions): ClientServer {
   return new Server(ports, options);
@@ -96,14 +96,14 @@ function sharedCapacity(
 }
 
 class Server implements ClientServer {
-  readonly sessionClock: SessionClock;
-  readonly leaseEnds: LeaseEnds;
+  readonly sessionExpirer: SessionExpirer;
+  readonly leaseStats: LeaseStats;
   sessionsExpired = 0;
   readonly #ports: ServerPorts;
   readonly #options: ServerOptions;
   readonly #handler: RequestHandler;
   readonly #waits: LeaseWaits;
-  readonly #leaseClock: LeaseClock;
+  readonly #leaseTimers: LeaseTimers;
   readonly #upgrade: MachineUpgrade;
   readonly #watches: WatchService;
   readonly #connections: Set<ClientConnection> = new Set();
@@ -123,42 +123,42 @@ class Server implements ClientServer {
       node.scheduler.queue("node"),
       () => node.status().leader !== undefined,
     );
-    this.leaseEnds = new LeaseEnds(clock, logger);
+    this.leaseStats = new LeaseStats(clock, logger);
     this.#upgrade = new MachineUpgrade({ node, host, clock, logger });
-    this.#leaseClock = new LeaseClock(
+    this.#leaseTimers = new LeaseTimers(
       {
         node,
         clock,
         logger,
         store: host.store,
-        heardMs: (session) => this.sessionClock.heardMs(session),
+        lastSeenMs: (session) => this.sessionExpirer.lastSeenMs(session),
       },
       { claimWindowMs: claimWindowMs(options), retryMs: options.electionTimeoutMaxMs },
     );
-    this.sessionClock = new SessionClock(
+    this.sessionExpirer = new SessionExpirer(
       {
         node,
         clock,
         logger,
         store: host.store,
-        onOffice: (term) => this.#officeBegun(term),
-        onOfficeLost: () => this.#officeLost(),
+        onLeadership: (term) => this.#leadershipGained(term),
+        onLeadershipLost: () => this.#leadershipLost(),
       },
       { ...options, ...options.limits },
     );
     host.onLeasesChanged = (applied) => this.#leasesChanged(applied);
-    host.onSessionOpened = (session) => this.sessionClock.opened(session);
-    const comparison = new StateComparison({ node, logger, defer: (fn) => clock.defer(fn) });
+    host.onSessionOpened = (session) => this.sessionExpirer.opened(session);
+    const checker = new CorruptionChecker({ node, logger, defer: (fn) => clock.defer(fn) });
     const minSessionTtlMs = 4 * options.electionTimeoutMaxMs;
     this.#handler = new RequestHandler(
       {
         node,
         host,
         clock,
-        sessionClock: this.sessionClock,
+        sessionExpirer: this.sessionExpirer,
         waits: this.#waits,
-        comparison,
-        leaseEnds: this.leaseEnds,
+        checker,
+        leaseStats: this.leaseStats,
         upgrade: this.#upgrade,
       },
       { ...options, minSessionTtlMs },
@@ -173,8 +173,8 @@ class Server implements ClientServer {
     });
     host.onApplied = (entry) => {
       this.#watches.hub.applied();
-      this.#leaseClock.applied();
-      comparison.applied(entry, host.store);
+      this.#leaseTimers.applied();
+      checker.applied(entry, host.store);
     };
     host.onRestored = () => {
       this.#waits.restored();
@@ -182,22 +182,22 @@ class Server implements ClientServer {
     };
   }
 
-  #officeBegun(term: number): void {
-    this.#leaseClock.begin(term);
-    this.#upgrade.officeBegun(term);
-    this.leaseEnds.officeBegun();
+  #leadershipGained(term: number): void {
+    this.#leaseTimers.begin(term);
+    this.#upgrade.leadershipGained(term);
+    this.leaseStats.leadershipGained();
   }
 
-  #officeLost(): void {
-    this.leaseEnds.officeLost();
-    this.#leaseClock.end();
-    this.#upgrade.officeLost();
-    this.#waits.officeLost();
+  #leadershipLost(): void {
+    this.leaseStats.leadershipLost();
+    this.#leaseTimers.end();
+    this.#upgrade.leadershipLost();
+    this.#waits.leadershipLost();
   }
 
   #leasesChanged(applied: Applied): void {
-    this.#leaseClock.changed(applied.leases);
-    this.leaseEnds.applied(applied.ended);
+    this.#leaseTimers.changed(applied.leases);
+    this.leaseStats.applied(applied.ended);
     this.sessionsExpired += applied.expired;
     this.#waits.applied(applied);
   }
@@ -214,22 +214,23 @@ class Server implements ClientServer {
     return this.#connections.size;
   }
 
-  get requestsUnderWay(): number {
+  get requestsInFlight(): number {
     return this.#shared.total.requests;
   }
 
-  accept(hello: Hello): Answer {
+  accept(hello: Hello): HandshakeResult {
     const { limits } = this.#options;
     if (this.#isClosed) return { kind: "refuse", code: "CLOSING", reason: "This node is closing." };
     if (hello.role !== clientRole) {
       const reason = `Unknown role ${JSON.stringify(hello.role ?? "")} in the hello. This node accepts only clients and peers.`;
       return { kind: "refuse", code: "ROLE", reason };
     }
-    const judged = judgeClient(hello);
-    if (judged.kind === "refuse") return judged;
+    const validation = validateClientHello(hello);
+    if (validation.kind === "refuse") return validation;
     if (this.#connections.size >= limits.maxConnections) {
       const reason =
-        `This node has reached its limit of ${limits.maxConnections} client connections. Each long-lived client ` + "connects to every member, so share one cluster object in each process.";
+        `This node has reached its limit of ${limits.maxConnections} client connections. Each long-lived client ` +
+        "connects to every member, so share one cluster object in each process.";
       return { kind: "refuse", code: "BUSY", reason };
     }
     return {
@@ -260,19 +261,19 @@ class Server implements ClientServer {
     };
   }
 
-  async answered(): Promise<void> {
+  async drain(): Promise<void> {
     const turn = (): Promise<void> => new Promise((resolve) => this.#ports.clock.defer(resolve));
     const isBusy = (): boolean => this.#shared.total.requests > 0 || this.unsent.bytes > 0;
-    for (let turns = 0; isBusy() && turns < maxFarewellTurns; turns += 1) await turn();
+    for (let turns = 0; isBusy() && turns < maxDrainTurns; turns += 1) await turn();
     await turn(); // The last responses are sent at the end of a turn.
   }
 
   close(reason: string): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    this.sessionClock.stop();
+    this.sessionExpirer.stop();
     this.#upgrade.stop();
-    this.#leaseClock.end();
+    this.#leaseTimers.end();
     this.#cancelDeadlines?.();
     for (const connection of [...this.#connections]) connection.close(reason);
     this.unsent.stop();
@@ -290,7 +291,7 @@ class Server implements ClientServer {
 
   *#checkDeadlines(): Steps {
     const nowMs = this.#ports.clock.nowMs();
-    for (const connection of this.#connections) yield connection.giveUpOverdue(nowMs);
+    for (const connection of this.#connections) yield connection.timeOutOverdue(nowMs);
     this.#cancelDeadlines = undefined;
     if (this.#shared.total.requests > 0) this.#watchDeadlines();
   }

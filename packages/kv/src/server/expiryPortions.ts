@@ -5,7 +5,7 @@
 import type { SessionState } from "../machine/index.ts";
 
 /** The weight limit of a batch. A single session may exceed it, within the store's per-session limits. */
-export const maxEndedAtOnce = 2_048;
+export const maxBatchWeight = 2_048;
 
 /** Returns how many keys and leases end with the session. Large values count as one key per 2 KiB. */
 export function weightOf(session: SessionState | undefined): number {
@@ -15,24 +15,24 @@ export function weightOf(session: SessionState | undefined): number {
 }
 
 /** Splits `items` into batches of at most `limit` items, preserving their order. */
-export function portionsOf<Item>(
+export function splitIntoBatches<Item>(
   items: readonly Item[],
-  most: number,
+  limit: number,
   weightOf: (item: Item) => number,
 ): Item[][] {
-  const portions: Item[][] = [];
-  let portion: Item[] = [];
+  const batches: Item[][] = [];
+  let batch: Item[] = [];
   let weight = 0;
   for (const item of items) {
     const more = weightOf(item);
-    if (portion.length >= most || (portion.length > 0 && weight + more > maxEndedAtOnce)) {
-      portions.push(portion);
-      portion = [];
+    if (batch.length >= limit || (batch.length > 0 && weight + more > maxBatchWeight)) {
+      batches.push(batch);
+      batch = [];
       weight = 0;
     }
-    portion.push(item);
+    batch.push(item);
     weight += more;
   }
-  if (portion.length > 0) portions.push(portion);
-  return portions;
+  if (batch.length > 0) batches.push(batch);
+  return batches;
 }

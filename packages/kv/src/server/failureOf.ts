@@ -5,10 +5,14 @@ import { QuorateError } from "@quorate/raft";
 /** Wraps an unexpected error. It indicates a bug in this node, so the outcome of the request is unknown. */
 export function asQuorateError(error: unknown): QuorateError {
   if (error instanceof QuorateError) return error;
-  return new QuorateError("INVARIANT_BROKEN", `Internal error while handling the request: ${String(error)}.`, {
-    outcome: "unknown",
-    cause: error,
-  });
+  return new QuorateError(
+    "INVARIANT_VIOLATED",
+    `Internal error while handling the request: ${String(error)}.`,
+    {
+      outcome: "unknown",
+      cause: error,
+    },
+  );
 }
 
 /** Converts an error to its wire form. `CLOSED` becomes retryable, because another node can serve the request. */

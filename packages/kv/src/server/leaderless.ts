@@ -4,26 +4,27 @@
  */
 import { QuorateError } from "@quorate/raft";
 
-export const leaderLookMs = 1_000;
+export const leaderCheckMs = 1_000;
 
-const maxLeaderlessLooks = 3;
+const maxLeaderlessChecks = 3;
 
-export class Leaderless {
+export class LeaderMonitor {
   readonly #hasLeader: () => boolean;
-  #looks = 0;
+  #checks = 0;
 
   constructor(hasLeader: () => boolean) {
     this.#hasLeader = hasLeader;
   }
 
   /** Performs one check. Returns true if too many consecutive checks have found no leader. */
-  isForLong(): boolean {
-    this.#looks = this.#hasLeader() ? 0 : this.#looks + 1;
-    return this.#looks >= maxLeaderlessLooks;
+  hasTimedOut(): boolean {
+    this.#checks = this.#hasLeader() ? 0 : this.#checks + 1;
+    return this.#checks >= maxLeaderlessChecks;
   }
 }
 
 export function leaderlessError(): QuorateError {
-  const sentence = "This node has had no leader for several seconds and receives no changes. Try another node.";
-  return new QuorateError("UNAVAILABLE", sentence, { retryable: true });
+  const message =
+    "This node has had no leader for several seconds and receives no changes. Try another node.";
+  return new QuorateError("UNAVAILABLE", message, { retryable: true });
 }

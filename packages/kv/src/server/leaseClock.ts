@@ -28,19 +28,19 @@ import {
   type RaftNode,
   type WorkQueue,
 } from "@quorate/raft";
-import { isItsTurn, type LeaseState, type StoreState } from "../machine/index.ts";
-import { nextMarkMs } from "./office.ts";
+import { canGrant, type LeaseState, type StoreState } from "../machine/index.ts";
+import { nextCheckpointMs } from "./office.ts";
 
-export interface LeaseClockPorts {
+export interface LeaseTimersPorts {
   readonly node: Pick<RaftNode<CommandResult>, "propose" | "scheduler">;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly store: Pick<StoreState, "sessions" | "leases" | "graceMs" | "version">;
   /** Returns the time of the session's last keep-alive in this term, or else the start of the term, in `bootMs`. */
-  readonly heardMs: (session: number) => number;
+  readonly lastSeenMs: (session: number) => number;
 }
 
-export interface LeaseClockOptions {
+export interface LeaseTimersOptions {
   /** How long a waiter that was granted a lease may take to claim it. */
   readonly claimWindowMs: number;
   /** The delay before a failed proposal is retried. */
@@ -50,28 +50,28 @@ export interface LeaseClockOptions {
 interface Timer extends LeaseDue {
   readonly dueMs: number;
   /** When to record its progress next. Infinity if it started in this term. */
-  readonly markMs: number;
+  readonly checkpointMs: number;
 }
 
-const lookedAtOnce = 4_096;
+const leasesPerStep = 4_096;
 
-export class LeaseClock {
-  readonly #ports: LeaseClockPorts;
-  readonly #options: LeaseClockOptions;
+export class LeaseTimers {
+  readonly #ports: LeaseTimersPorts;
+  readonly #options: LeaseTimersOptions;
   readonly #queue: WorkQueue;
   readonly #timers: Map<ByteString, Timer> = new Map();
   /** Undefined if this node is not the leader. */
-  #office: number | undefined;
+  #leaderTerm: number | undefined;
   #cancel: Cancel | undefined;
   #armedMs: number = Number.POSITIVE_INFINITY;
   /** The batch that is proposed but not yet applied. */
-  #portion: Command | undefined;
+  #batch: Command | undefined;
   /** The end of the grace period, or Infinity if there is none. */
   #graceEndMs: number = Number.POSITIVE_INFINITY;
-  #graceMarkMs = 0;
+  #graceCheckpointMs = 0;
   #termStartMs = 0;
 
-  constructor(ports: LeaseClockPorts, options: LeaseClockOptions) {
+  constructor(ports: LeaseTimersPorts, options: LeaseTimersOptions) {
     this.#ports = ports;
     this.#options = options;
     this.#queue = ports.node.scheduler.queue("node");
@@ -81,48 +81,48 @@ export class LeaseClock {
     return this.#timers.size;
   }
 
-  begin(office: number): void {
+  begin(leaderTerm: number): void {
     this.end();
-    this.#office = office;
+    this.#leaderTerm = leaderTerm;
     const { graceMs } = this.#ports.store;
     const nowMs = this.#ports.clock.bootMs();
-    const markMs = nextMarkMs(nowMs, nowMs);
+    const checkpointMs = nextCheckpointMs(nowMs, nowMs);
     this.#termStartMs = nowMs;
-    this.#lookAtAll(office, markMs);
+    this.#updateAll(leaderTerm, checkpointMs);
     if (graceMs === 0) return;
     this.#graceEndMs = nowMs + graceMs;
-    this.#graceMarkMs = markMs;
-    this.#armBy(Math.min(markMs, this.#graceEndMs));
+    this.#graceCheckpointMs = checkpointMs;
+    this.#armBy(Math.min(checkpointMs, this.#graceEndMs));
   }
 
   /** Must be called synchronously after each applied entry. */
   applied(): void {
-    const office = this.#office;
+    const leaderTerm = this.#leaderTerm;
     const isOver = this.#graceEndMs < Number.POSITIVE_INFINITY && this.#ports.store.graceMs === 0;
-    if (office === undefined || !isOver) return;
+    if (leaderTerm === undefined || !isOver) return;
     this.#graceEndMs = Number.POSITIVE_INFINITY;
-    this.#lookAtAll(office, Number.POSITIVE_INFINITY);
+    this.#updateAll(leaderTerm, Number.POSITIVE_INFINITY);
   }
 
   /** Updates the timers of all leases in several steps. `changed` handles leases that change in the meantime. */
-  #lookAtAll(office: number, markMs: number, from?: ByteString): void {
-    if (office !== this.#office) return;
+  #updateAll(leaderTerm: number, checkpointMs: number, from?: ByteString): void {
+    if (leaderTerm !== this.#leaderTerm) return;
     const { clock, store } = this.#ports;
     const nowMs = clock.bootMs();
-    let looked = 0;
+    let scanned = 0;
     for (const [name, lease] of store.leases.entries(from)) {
-      if (looked >= lookedAtOnce) {
-        this.#queue.add(() => this.#lookAtAll(office, markMs, name));
+      if (scanned >= leasesPerStep) {
+        this.#queue.add(() => this.#updateAll(leaderTerm, checkpointMs, name));
         return;
       }
-      looked += 1;
-      this.#look(lease, nowMs, markMs);
+      scanned += 1;
+      this.#updateTimer(lease, nowMs, checkpointMs);
     }
   }
 
   end(): void {
-    this.#office = undefined;
-    this.#portion = undefined;
+    this.#leaderTerm = undefined;
+    this.#batch = undefined;
     this.#timers.clear();
     this.#cancel?.();
     this.#cancel = undefined;
@@ -132,16 +132,16 @@ export class LeaseClock {
 
   /** Updates the timers of the leases that an entry changed. */
   changed(names: Iterable<ByteString>): void {
-    if (this.#office === undefined) return;
+    if (this.#leaderTerm === undefined) return;
     const nowMs = this.#ports.clock.bootMs();
     for (const name of names) {
       const lease = this.#ports.store.leases.get(name);
       if (lease === undefined) this.#timers.delete(name);
-      else this.#look(lease, nowMs, Number.POSITIVE_INFINITY);
+      else this.#updateTimer(lease, nowMs, Number.POSITIVE_INFINITY);
     }
   }
 
-  #look(lease: LeaseState, nowMs: number, markMs: number): void {
+  #updateTimer(lease: LeaseState, nowMs: number, checkpointMs: number): void {
     const { name, term, timer } = lease;
     const next = this.#nextOf(lease, nowMs);
     const before = this.#timers.get(name);
@@ -155,8 +155,8 @@ export class LeaseClock {
     ) {
       const isResumed = timer?.what === next.what && timer.term === term;
       const dueMs = isResumed ? Math.min(next.dueMs, nowMs + timer.remainingMs) : next.dueMs;
-      this.#timers.set(name, { what: next.what, name, term, dueMs, markMs });
-      this.#armBy(Math.min(dueMs, markMs));
+      this.#timers.set(name, { what: next.what, name, term, dueMs, checkpointMs });
+      this.#armBy(Math.min(dueMs, checkpointMs));
     }
   }
 
@@ -165,13 +165,13 @@ export class LeaseClock {
     const { name, grant, delayMs } = lease;
     if (grant === undefined) {
       if (delayMs > 0) return { what: "endDelay", dueMs: nowMs + delayMs };
-      return this.#isLeftUngranted(lease) ? { what: "grant", dueMs: nowMs } : undefined;
+      return this.#awaitsGrant(lease) ? { what: "grant", dueMs: nowMs } : undefined;
     }
     if (grant.names[0] !== name) return undefined;
     if (!grant.claimed) return { what: "passOn", dueMs: nowMs + this.#options.claimWindowMs };
     if (grant.ending !== "none") {
       const ttlMs = this.#ports.store.sessions.get(grant.session)?.ttlMs ?? 0;
-      return { what: "finish", dueMs: this.#ports.heardMs(grant.session) + ttlMs };
+      return { what: "finish", dueMs: this.#ports.lastSeenMs(grant.session) + ttlMs };
     }
     return grant.breakAfterMs === undefined
       ? undefined
@@ -179,10 +179,10 @@ export class LeaseClock {
   }
 
   /** True only just after the grace period. In all other cases, the entry that frees a lease also grants it. */
-  #isLeftUngranted({ name, queue: [first] }: LeaseState): boolean {
+  #awaitsGrant({ name, queue: [first] }: LeaseState): boolean {
     const { store } = this.#ports;
     if (first === undefined || first.names[0] !== name) return false;
-    return isItsTurn(store, first);
+    return canGrant(store, first);
   }
 
   /** All timers share one clock timeout. It does no harm if it fires when nothing is due. */
@@ -201,11 +201,11 @@ export class LeaseClock {
   #run(): void {
     this.#armedMs = Number.POSITIVE_INFINITY;
     const { clock } = this.#ports;
-    const office = this.#office;
-    if (office === undefined || this.#portion !== undefined) return;
+    const leaderTerm = this.#leaderTerm;
+    if (leaderTerm === undefined || this.#batch !== undefined) return;
     const nowMs = clock.bootMs();
     const due: LeaseDue[] = [];
-    let nextMs = this.#endGraceBy(office, nowMs);
+    let nextMs = this.#endGraceBy(leaderTerm, nowMs);
     let names = 0;
     for (const timer of this.#timers.values()) {
       if (names >= maxBatchedItems) break;
@@ -219,20 +219,20 @@ export class LeaseClock {
         this.#timers.set(name, {
           ...timer,
           dueMs: nowMs + this.#options.retryMs,
-          markMs: Number.POSITIVE_INFINITY,
+          checkpointMs: Number.POSITIVE_INFINITY,
         });
       }
-      nextMs = Math.min(nextMs, dueMs, timer.markMs);
+      nextMs = Math.min(nextMs, dueMs, timer.checkpointMs);
     }
     if (due.length > 0) {
       const [{ what, name, term } = { what: "", name: "", term: 0 }] = due;
-      const facts = { leases: due.length, what, name, term };
-      this.#proposeBatch({ kind: "leasesDue", office, due }, facts, "Lease timers expired.");
+      const fields = { leases: due.length, what, name, term };
+      this.#proposeBatch({ kind: "leasesDue", leaderTerm, due }, fields, "Lease timers expired.");
       return;
     }
     const timers = this.#takeProgress(nowMs);
     if (timers.length > 0)
-      this.#proposeBatch({ kind: "markTimers", office, timers }, { leases: timers.length });
+      this.#proposeBatch({ kind: "checkpointTimers", leaderTerm, timers }, { leases: timers.length });
     else this.#armBy(nextMs);
   }
 
@@ -240,51 +240,55 @@ export class LeaseClock {
   #takeProgress(nowMs: number): TimerProgress[] {
     const progress: TimerProgress[] = [];
     for (const timer of this.#timers.values()) {
-      const { what, name, term, dueMs, markMs } = timer;
-      if (markMs > nowMs) continue;
-      this.#timers.set(name, { ...timer, markMs: nextMarkMs(this.#termStartMs, nowMs) });
+      const { what, name, term, dueMs, checkpointMs } = timer;
+      if (checkpointMs > nowMs) continue;
+      this.#timers.set(name, { ...timer, checkpointMs: nextCheckpointMs(this.#termStartMs, nowMs) });
       progress.push({ what, name, term, remainingMs: Math.ceil(dueMs - nowMs) });
       if (progress.length === maxBatchedItems) break;
     }
     return progress;
   }
 
-  #proposeBatch(command: Command, facts: Readonly<Record<string, unknown>>, done?: string): void {
-    this.#portion = command;
-    void this.#propose(command, facts, done).then(() => {
-      if (this.#portion !== command) return;
-      this.#portion = undefined;
+  #proposeBatch(command: Command, fields: Readonly<Record<string, unknown>>, done?: string): void {
+    this.#batch = command;
+    void this.#propose(command, fields, done).then(() => {
+      if (this.#batch !== command) return;
+      this.#batch = undefined;
       this.#armBy(this.#ports.clock.bootMs());
     });
   }
 
   /** Checkpoints or ends the grace period if that is due. Returns the time of the next check. */
-  #endGraceBy(office: number, nowMs: number): number {
+  #endGraceBy(leaderTerm: number, nowMs: number): number {
     const { graceMs } = this.#ports.store;
     if (graceMs === 0) return Number.POSITIVE_INFINITY;
     if (nowMs < this.#graceEndMs) {
-      if (nowMs >= this.#graceMarkMs) {
+      if (nowMs >= this.#graceCheckpointMs) {
         const remainingMs = Math.ceil(this.#graceEndMs - nowMs);
-        this.#graceMarkMs = nextMarkMs(this.#termStartMs, nowMs);
-        void this.#propose({ kind: "markGrace", office, remainingMs }, { remainingMs });
+        this.#graceCheckpointMs = nextCheckpointMs(this.#termStartMs, nowMs);
+        void this.#propose({ kind: "checkpointGrace", leaderTerm, remainingMs }, { remainingMs });
       }
-      return Math.min(this.#graceEndMs, this.#graceMarkMs);
+      return Math.min(this.#graceEndMs, this.#graceCheckpointMs);
     }
-    void this.#propose({ kind: "endGrace", office }, { graceMs }, "The grace period has ended. Leases can now be granted.");
+    void this.#propose(
+      { kind: "endGrace", leaderTerm },
+      { graceMs },
+      "The grace period has ended. Leases can now be granted.",
+    );
     this.#graceEndMs = nowMs + this.#options.retryMs;
     return this.#graceEndMs;
   }
 
   /** A failed proposal is retried when its timer next fires. */
-  #propose(command: Command, facts: Readonly<Record<string, unknown>>, done?: string): Promise<void> {
+  #propose(command: Command, fields: Readonly<Record<string, unknown>>, done?: string): Promise<void> {
     const { node, logger } = this.#ports;
     return node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).then(
       () => {
-        if (done !== undefined) logger.info(facts, done);
+        if (done !== undefined) logger.info(fields, done);
       },
       (error: unknown) => {
         if (!(error instanceof QuorateError)) throw error;
-        logger.debug({ ...facts, code: error.code }, "Failed to propose a lease timer command. Retrying.");
+        logger.debug({ ...fields, code: error.code }, "Failed to propose a lease timer command. Retrying.");
       },
     );
   }

@@ -13,11 +13,11 @@ export const flappingLosses = 5;
 export const flappingWindowMs = 300_000;
 /** Limits for the number of tracked leases and of status warnings. */
 const maxNames = 10_000;
-const maxSaid = 8;
+const maxWarnings = 8;
 
 const losses: ReadonlySet<GrantEnd> = new Set(["expired", "revoked", "unclaimed", "lost"]);
 
-export class LeaseEnds {
+export class LeaseStats {
   readonly #clock: Clock;
   readonly #logger: Logger;
   readonly #counts: Map<GrantEnd, number> = new Map(grantEnds.map((end) => [end, 0]));
@@ -26,11 +26,11 @@ export class LeaseEnds {
    * Evicting single keys would be slow, because finding the first key of a Map skips over all deleted
    * entries.
    */
-  #lately: Map<ByteString, readonly number[]> = new Map();
-  #before: Map<ByteString, readonly number[]> = new Map();
+  #current: Map<ByteString, readonly number[]> = new Map();
+  #previous: Map<ByteString, readonly number[]> = new Map();
   /** May include leases that have since stopped flapping. */
   readonly #flapping: Set<ByteString> = new Set();
-  #isInOffice = false;
+  #isLeader = false;
 
   constructor(clock: Clock, logger: Logger) {
     this.#clock = clock;
@@ -50,54 +50,56 @@ export class LeaseEnds {
     return [...this.#flapping];
   }
 
-  get complaints(): readonly string[] {
-    return this.flapping.slice(-maxSaid).map(sentenceOf);
+  get warnings(): readonly string[] {
+    return this.flapping.slice(-maxWarnings).map(flappingMessage);
   }
 
-  officeBegun(): void {
-    this.officeLost();
-    this.#isInOffice = true;
+  leadershipGained(): void {
+    this.leadershipLost();
+    this.#isLeader = true;
   }
 
-  officeLost(): void {
-    this.#lately.clear();
-    this.#before.clear();
+  leadershipLost(): void {
+    this.#current.clear();
+    this.#previous.clear();
     this.#flapping.clear();
-    this.#isInOffice = false;
+    this.#isLeader = false;
   }
 
   applied(ended: readonly EndedGrant[]): void {
     for (const { name, end } of ended) {
       this.#counts.set(end, (this.#counts.get(end) ?? 0) + 1);
-      if (this.#isInOffice && losses.has(end)) this.#lose(name);
+      if (this.#isLeader && losses.has(end)) this.#lose(name);
     }
   }
 
   #lose(name: ByteString): void {
     const recent = this.#recent(name);
-    this.#lately.set(name, [...recent, this.#clock.nowMs()].slice(-flappingLosses));
+    this.#current.set(name, [...recent, this.#clock.nowMs()].slice(-flappingLosses));
     if (recent.length === flappingLosses - 1) {
       this.#flapping.add(name);
-      this.#logger.warn({ name: textOfByteString(name) }, sentenceOf(name));
+      this.#logger.warn({ name: textOfByteString(name) }, flappingMessage(name));
     }
-    if (this.#lately.size > maxNames / 2) this.#forgetOlder();
+    if (this.#current.size > maxNames / 2) this.#rotate();
   }
 
-  #forgetOlder(): void {
-    this.#before = this.#lately;
-    this.#lately = new Map();
-    for (const name of this.#flapping) if (!this.#before.has(name)) this.#flapping.delete(name);
+  #rotate(): void {
+    this.#previous = this.#current;
+    this.#current = new Map();
+    for (const name of this.#flapping) if (!this.#previous.has(name)) this.#flapping.delete(name);
   }
 
   #recent(name: ByteString): readonly number[] {
     const sinceMs = this.#clock.nowMs() - flappingWindowMs;
-    const known = this.#lately.get(name) ?? this.#before.get(name) ?? [];
+    const known = this.#current.get(name) ?? this.#previous.get(name) ?? [];
     return known.filter((atMs) => atMs >= sinceMs);
   }
 }
 
-function sentenceOf(name: ByteString): string {
+function flappingMessage(name: ByteString): string {
   return (
-    `The lease ${JSON.stringify(textOfByteString(name))} was lost ${flappingLosses} times within ` + `${flappingWindowMs / 60_000} minutes without being released. Check whether its holders crash, disconnect ` + "or stall, and whether its time to live is too short. See quorate lease show."
+    `The lease ${JSON.stringify(textOfByteString(name))} was lost ${flappingLosses} times within ` +
+    `${flappingWindowMs / 60_000} minutes without being released. Check whether its holders crash, disconnect ` +
+    "or stall, and whether its time to live is too short. See quorate lease show."
   );
 }

@@ -8,25 +8,25 @@ import {
 import { type Cancel, type Clock, QuorateError, type WorkQueue } from "@quorate/raft";
 import {
   getLease,
+  grantHistoryOf,
   leaseSetOf,
   listCandidates,
   listLeases,
   listSessions,
-  pastGrantsOf,
   revision,
 } from "../machine/index.ts";
 import { leaderlessError } from "./leaderless.ts";
 import type { LeaseWaits, WaitEnd } from "./leaseWaits.ts";
 import type { MachineHost } from "./machineHost.ts";
-import type { Verdict } from "./office.ts";
+import type { KeepAliveResult } from "./office.ts";
 import type { ReadBatch } from "./readBatch.ts";
 import type { RequestContext, Respond } from "./requestHandler.ts";
-import type { SessionClock } from "./sessionClock.ts";
+import type { SessionExpirer } from "./sessionClock.ts";
 
 export interface LeaseRequestPorts {
   readonly host: MachineHost;
   readonly clock: Clock;
-  readonly sessionClock: SessionClock;
+  readonly sessionExpirer: SessionExpirer;
   readonly reads: ReadBatch;
   readonly waits: LeaseWaits;
   readonly failed: (error: QuorateError) => ResponseBody;
@@ -71,58 +71,58 @@ export class LeaseRequests {
   }
 
   renew({ session, version }: Pick<Renew, "session" | "version">, urgent: WorkQueue, respond: Respond): void {
-    const { sessionClock, reads, failed } = this.#ports;
-    if (!sessionClock.isInOffice) {
+    const { sessionExpirer, reads, failed } = this.#ports;
+    if (!sessionExpirer.isLeader) {
       respond(failed(notLeader()));
       return;
     }
-    let why: QuorateError | undefined;
-    const judge = sessionClock.keepAlive(session, (verdict) => {
-      respond(why === undefined ? this.#kept(verdict, session, version) : failed(why));
+    let reason: QuorateError | undefined;
+    const decide = sessionExpirer.keepAlive(session, (result) => {
+      respond(reason === undefined ? this.#keepAliveResponse(result, session, version) : failed(reason));
     });
     reads.add(
-      (point) => urgent.add(() => judge(point)),
+      (point) => urgent.add(() => decide(point)),
       (error) => {
-        why = error;
-        urgent.add(() => judge(undefined));
+        reason = error;
+        urgent.add(() => decide(undefined));
       },
     );
   }
 
   #renewAll({ sessions, versions }: RenewAll, { urgent, respond }: RequestContext): void {
-    const { sessionClock, reads, failed } = this.#ports;
-    if (!sessionClock.isInOffice) {
+    const { sessionExpirer, reads, failed } = this.#ports;
+    if (!sessionExpirer.isLeader) {
       respond(failed(notLeader()));
       return;
     }
-    const judge = sessionClock.keepAlives(sessions, versions);
+    const decide = sessionExpirer.keepAlives(sessions, versions);
     reads.add(
       (point) =>
         urgent.add(() => {
-          const apart = judge(point);
-          respond(apart === undefined ? failed(notLeader()) : { kind: "renewedAll", apart });
+          const excluded = decide(point);
+          respond(excluded === undefined ? failed(notLeader()) : { kind: "renewedAll", excluded });
         }),
       (error) =>
         urgent.add(() => {
-          judge(undefined);
+          decide(undefined);
           respond(failed(error));
         }),
     );
   }
 
-  #kept(verdict: Verdict, session: number, version: number): ResponseBody {
-    switch (verdict) {
+  #keepAliveResponse(result: KeepAliveResult, session: number, version: number): ResponseBody {
+    switch (result) {
       case "alive":
       case "ended":
         return this.#sessionState(session, version);
       case "notLeader":
         return this.#ports.failed(notLeader());
       case "notNow": {
-        const sentence = "The renewal of this idle session is not confirmed yet. Try again.";
-        return this.#ports.failed(new QuorateError("OVERLOADED", sentence, { retryable: true }));
+        const message = "The renewal of this idle session is not confirmed yet. Try again.";
+        return this.#ports.failed(new QuorateError("OVERLOADED", message, { retryable: true }));
       }
       default:
-        return unreachable(verdict);
+        return unreachable(result);
     }
   }
 
@@ -137,29 +137,29 @@ export class LeaseRequests {
     { session, version }: AwaitSession,
     { timeoutMs, respond, read }: RequestContext,
   ): Cancel | undefined {
-    const { host, sessionClock, waits, failed } = this.#ports;
-    if (!sessionClock.isInOffice) {
+    const { host, sessionExpirer, waits, failed } = this.#ports;
+    if (!sessionExpirer.isLeader) {
       respond(failed(notLeader()));
       return undefined;
     }
-    const tell = (why: WaitEnd): void => {
-      read(() => (why === "officeLost" ? failed(notLeader()) : this.#sessionState(session, version)));
+    const onEnd = (reason: WaitEnd): void => {
+      read(() => (reason === "leadershipLost" ? failed(notLeader()) : this.#sessionState(session, version)));
     };
     const known = host.store.sessions.get(session)?.version;
-    if (known === version) return waits.forSession(session, timeoutMs, tell);
-    tell("changed");
+    if (known === version) return waits.forSession(session, timeoutMs, onEnd);
+    onEnd("changed");
     return undefined;
   }
 
   #awaitLease({ name, changed }: AwaitLease, { timeoutMs, read }: RequestContext): Cancel | undefined {
     const { host, waits, failed } = this.#ports;
-    const tell = (why: WaitEnd): void => {
-      if (why === "leaderless") read(() => failed(leaderlessError()));
+    const onEnd = (reason: WaitEnd): void => {
+      if (reason === "leaderless") read(() => failed(leaderlessError()));
       else read(() => ({ kind: "lease", lease: getLease(host.store, name), revision: revision(host.store) }));
     };
     // A lagging node may have an older change than the client has seen. Wait for a newer one.
-    if (getLease(host.store, name).changed <= changed) return waits.forLease(name, timeoutMs, tell);
-    tell("changed");
+    if (getLease(host.store, name).changed <= changed) return waits.forLease(name, timeoutMs, onEnd);
+    onEnd("changed");
     return undefined;
   }
 
@@ -176,7 +176,7 @@ export class LeaseRequests {
       return { kind: "lease", lease: getLease(store, body.name), revision: revision(store) };
     }
     if (body.kind === "leaseHistory") {
-      const [lease, past] = [getLease(store, body.name), pastGrantsOf(store, body.name)];
+      const [lease, past] = [getLease(store, body.name), grantHistoryOf(store, body.name)];
       return { kind: "leaseHistory", lease, past, revision: revision(store) };
     }
     if (body.kind === "listCandidates") {

@@ -8,21 +8,21 @@
 import type { ByteString } from "@quorate/client/protocol";
 import type { Cancel, Clock, Steps, WorkQueue } from "@quorate/raft";
 import type { Applied } from "../machine/index.ts";
-import { Leaderless, leaderLookMs } from "./leaderless.ts";
+import { LeaderMonitor, leaderCheckMs } from "./leaderless.ts";
 
 /** Why a wait ended. */
-export type WaitEnd = "changed" | "timedOut" | "officeLost" | "leaderless";
+export type WaitEnd = "changed" | "timedOut" | "leadershipLost" | "leaderless";
 
 export class LeaseWaits {
   readonly #clock: Clock;
   readonly #bySession: WaitList<number>;
   readonly #byLease: WaitList<ByteString>;
-  readonly #leaderless: Leaderless;
-  #cancelLook: Cancel | undefined;
+  readonly #leaderMonitor: LeaderMonitor;
+  #cancelCheck: Cancel | undefined;
 
   constructor(clock: Clock, queue: WorkQueue, hasLeader: () => boolean) {
     this.#clock = clock;
-    this.#leaderless = new Leaderless(hasLeader);
+    this.#leaderMonitor = new LeaderMonitor(hasLeader);
     this.#bySession = new WaitList(clock, queue);
     this.#byLease = new WaitList(clock, queue);
   }
@@ -32,20 +32,20 @@ export class LeaseWaits {
   }
 
   /** Calls `end` once, unless the wait is cancelled first. */
-  forSession(session: number, timeoutMs: number, end: (why: WaitEnd) => void): Cancel {
+  forSession(session: number, timeoutMs: number, end: (reason: WaitEnd) => void): Cancel {
     return this.#bySession.add(session, timeoutMs, end);
   }
 
-  forLease(name: ByteString, timeoutMs: number, end: (why: WaitEnd) => void): Cancel {
-    this.#lookLater();
+  forLease(name: ByteString, timeoutMs: number, end: (reason: WaitEnd) => void): Cancel {
+    this.#scheduleCheck();
     return this.#byLease.add(name, timeoutMs, end);
   }
 
-  #lookLater(): void {
-    this.#cancelLook ??= this.#clock.after(leaderLookMs, () => {
-      this.#cancelLook = undefined;
-      if (this.#leaderless.isForLong()) this.#byLease.endAll("leaderless");
-      if (this.#byLease.size > 0) this.#lookLater();
+  #scheduleCheck(): void {
+    this.#cancelCheck ??= this.#clock.after(leaderCheckMs, () => {
+      this.#cancelCheck = undefined;
+      if (this.#leaderMonitor.hasTimedOut()) this.#byLease.endAll("leaderless");
+      if (this.#byLease.size > 0) this.#scheduleCheck();
     });
   }
 
@@ -61,19 +61,19 @@ export class LeaseWaits {
   }
 
   /** Ends the session waits, so that their clients move to the new leader. */
-  officeLost(): void {
-    this.#bySession.endAll("officeLost");
+  leadershipLost(): void {
+    this.#bySession.endAll("leadershipLost");
   }
 
   stop(): void {
-    this.#cancelLook?.();
+    this.#cancelCheck?.();
     this.#bySession.clear();
     this.#byLease.clear();
   }
 }
 
 interface Wait {
-  readonly end: (why: WaitEnd) => void;
+  readonly end: (reason: WaitEnd) => void;
   readonly cancelTimer: Cancel;
 }
 
@@ -105,10 +105,10 @@ class WaitList<Subject> {
     const cancelTimer = this.#clock.after(timeoutMs, () => this.#queue.add(() => wait.end("timedOut")));
     const wait: Wait = {
       cancelTimer,
-      end(why) {
+      end(reason) {
         if (isOver) return;
         remove();
-        end(why);
+        end(reason);
       },
     };
     const waits = this.#waits.get(subject) ?? new Set();
@@ -116,17 +116,17 @@ class WaitList<Subject> {
     return remove;
   }
 
-  end(subject: Subject, why: WaitEnd): void {
+  end(subject: Subject, reason: WaitEnd): void {
     const waits = this.#waits.get(subject);
     if (waits === undefined) return;
     this.#waits.delete(subject);
-    this.#queue.run(endEach([waits], why));
+    this.#queue.run(endEach([waits], reason));
   }
 
-  endAll(why: WaitEnd): void {
+  endAll(reason: WaitEnd): void {
     const all = [...this.#waits.values()];
     this.#waits.clear();
-    this.#queue.run(endEach(all, why));
+    this.#queue.run(endEach(all, reason));
   }
 
   clear(): void {
@@ -135,6 +135,6 @@ class WaitList<Subject> {
   }
 }
 
-function* endEach(groups: readonly ReadonlySet<Wait>[], why: WaitEnd): Steps {
-  for (const waits of groups) for (const wait of waits) yield wait.end(why);
+function* endEach(groups: readonly ReadonlySet<Wait>[], reason: WaitEnd): Steps {
+  for (const waits of groups) for (const wait of waits) yield wait.end(reason);
 }

@@ -6,20 +6,20 @@ import { type CommandResult, machineVersion } from "@quorate/client/protocol";
 import type { Entry, MachineVersions, Snapshotting, StateMachine } from "@quorate/raft";
 import {
   type Applied,
-  applyAndTell,
+  applyWithEffects,
   createStore,
   restoreContent,
   type StoreState,
   viewOf,
   writeContent,
 } from "../machine/index.ts";
-import { readingState } from "./readingState.ts";
+import { withVersionCheck } from "./readingState.ts";
 
 export interface MachineHost {
   readonly store: StoreState;
   readonly machine: StateMachine<CommandResult> & Snapshotting & { readonly versions: MachineVersions };
   /** Requires peers to support `version`, ahead of the entry that raises it. Pass 1 to withdraw the requirement. */
-  readonly demand: (version: number) => void;
+  readonly requireVersion: (version: number) => void;
   /** Called synchronously when an entry opens a session. */
   onSessionOpened: (session: number) => void;
   /** Called synchronously when an entry ends sessions or changes leases. */
@@ -32,18 +32,18 @@ export interface MachineHost {
 
 export function createMachineHost(known: number = machineVersion): MachineHost {
   const store = createStore(known);
-  let demanded = 1;
+  let requiredVersion = 1;
   const host: MachineHost = {
     store,
     machine: {
       versions: {
         known,
         get required() {
-          return Math.max(store.version, demanded);
+          return Math.max(store.version, requiredVersion);
         },
       },
       apply(entry: Entry): CommandResult {
-        const applied = readingState(() => applyAndTell(store, entry));
+        const applied = withVersionCheck(() => applyWithEffects(store, entry));
         const { result } = applied;
         if (result.kind === "sessionOpened") host.onSessionOpened(result.session);
         if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied);
@@ -57,7 +57,7 @@ export function createMachineHost(known: number = machineVersion): MachineHost {
       restore() {
         const { add, finish } = restoreContent(known);
         return {
-          add: (chunk) => readingState(() => add(chunk)),
+          add: (chunk) => withVersionCheck(() => add(chunk)),
           finish() {
             Object.assign(store, finish());
             host.onRestored();
@@ -65,8 +65,8 @@ export function createMachineHost(known: number = machineVersion): MachineHost {
         };
       },
     },
-    demand(version) {
-      demanded = version;
+    requireVersion(version) {
+      requiredVersion = version;
     },
     onSessionOpened: () => {},
     onLeasesChanged: () => {},

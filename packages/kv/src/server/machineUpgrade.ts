@@ -23,14 +23,14 @@ import type { MachineHost } from "./machineHost.ts";
 
 export interface UpgradePorts {
   readonly node: Pick<RaftNode<CommandResult>, "member" | "propose" | "status" | "observe">;
-  readonly host: Pick<MachineHost, "store" | "machine" | "demand">;
+  readonly host: Pick<MachineHost, "store" | "machine" | "requireVersion">;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 const retryMs = 200;
 
-interface Shown {
+interface MemberVersion {
   readonly name: string;
   readonly version: number | undefined;
 }
@@ -39,8 +39,8 @@ export class MachineUpgrade {
   readonly #ports: UpgradePorts;
   readonly #stopObserving: () => void;
   /** Undefined if this node is not the leader. */
-  #office: number | undefined;
-  #isUnderWay = false;
+  #leaderTerm: number | undefined;
+  #isProposing = false;
   #cancelRetry: Cancel | undefined;
 
   constructor(ports: UpgradePorts) {
@@ -48,61 +48,64 @@ export class MachineUpgrade {
     this.#stopObserving = ports.node.observe((event) => this.#observed(event));
   }
 
-  officeBegun(office: number): void {
-    this.#office = office;
-    this.#look();
+  leadershipGained(leaderTerm: number): void {
+    this.#leaderTerm = leaderTerm;
+    this.#check();
   }
 
-  officeLost(): void {
-    this.#office = undefined;
+  leadershipLost(): void {
+    this.#leaderTerm = undefined;
     this.#cancelRetry?.();
     this.#cancelRetry = undefined;
     // If a pending `raiseVersion` still commits, applying it restores the requirement.
-    this.#ports.host.demand(1);
+    this.#ports.host.requireVersion(1);
   }
 
   stop(): void {
     this.#stopObserving();
-    this.officeLost();
+    this.leadershipLost();
   }
 
   /** A status warning on the leader while some members run an older release. */
-  get notice(): string | undefined {
+  get warning(): string | undefined {
     const { store, machine } = this.#ports.host;
     const { known } = machine.versions;
-    if (this.#office === undefined || store.version >= known) return undefined;
-    const older = this.#shown().filter(({ version }) => version !== undefined && version < known);
+    if (this.#leaderTerm === undefined || store.version >= known) return undefined;
+    const older = this.#memberVersions().filter(({ version }) => version !== undefined && version < known);
     if (older.length === 0) return undefined;
     const names = older.map(({ name, version }) => `${name} (${version})`).join(", ");
     return (
-      `Some members support only an older state machine version: ${names}. Commands of version ` + `${known} are rejected until these members are upgraded or removed.`
+      `Some members support only an older state machine version: ${names}. Commands of version ` +
+      `${known} are rejected until these members are upgraded or removed.`
     );
   }
 
   /** Returns the error for a command whose version the cluster has not reached yet. */
   pending(version: number): QuorateError {
     const { store, machine } = this.#ports.host;
-    const late = this.#shown().filter((one) => (one.version ?? 0) < version);
-    const who = late.map(({ name, version: known }) =>
+    const outdated = this.#memberVersions().filter((one) => (one.version ?? 0) < version);
+    const details = outdated.map(({ name, version: known }) =>
       known === undefined ? `${name} has not reported its version` : `${name} supports version ${known}`,
     );
-    const why =
+    const reason =
       version > machine.versions.known
         ? `but this node supports only version ${machine.versions.known}`
-        : `which every member must support${who.length === 0 ? "" : `: ${who.join(", ")}`}`;
+        : `which every member must support${details.length === 0 ? "" : `: ${details.join(", ")}`}`;
     return new QuorateError(
       "UPGRADE_PENDING",
-      `The command requires ${version === Number.POSITIVE_INFINITY ? "a later version" : `version ${version}`} of the ` + `state machine, ${why}. The cluster is at version ${store.version}. Upgrade or remove the older members ` + "and try again.",
+      `The command requires ${version === Number.POSITIVE_INFINITY ? "a later version" : `version ${version}`} of the ` +
+        `state machine, ${reason}. The cluster is at version ${store.version}. Upgrade or remove the older members ` +
+        "and try again.",
       { retryable: true },
     );
   }
 
   #observed({ kind }: NodeEvent): void {
-    if (kind === "peerLinked" || kind === "membershipChanged") this.#look();
+    if (kind === "peerConnected" || kind === "membershipChanged") this.#check();
   }
 
   /** Returns the current members and the version that each last reported. */
-  #shown(): readonly Shown[] {
+  #memberVersions(): readonly MemberVersion[] {
     const { node, host } = this.#ports;
     const { configuration, peers } = node.status();
     if (configuration === undefined) return [];
@@ -113,22 +116,22 @@ export class MachineUpgrade {
     }));
   }
 
-  #look(): void {
+  #check(): void {
     const { host } = this.#ports;
-    const office = this.#office;
+    const leaderTerm = this.#leaderTerm;
     const { known } = host.machine.versions;
-    if (office === undefined || this.#isUnderWay || host.store.version >= known) return;
-    const shown = this.#shown();
-    const version = Math.min(known, ...shown.map((one) => one.version ?? 0));
-    if (shown.length === 0 || version <= host.store.version) return;
-    host.demand(version);
-    this.#isUnderWay = true;
-    void this.#propose(office, version);
+    if (leaderTerm === undefined || this.#isProposing || host.store.version >= known) return;
+    const members = this.#memberVersions();
+    const version = Math.min(known, ...members.map((one) => one.version ?? 0));
+    if (members.length === 0 || version <= host.store.version) return;
+    host.requireVersion(version);
+    this.#isProposing = true;
+    void this.#propose(leaderTerm, version);
   }
 
-  async #propose(office: number, version: number): Promise<void> {
+  async #propose(leaderTerm: number, version: number): Promise<void> {
     const { node, host, logger, clock } = this.#ports;
-    const command = { kind: "raiseVersion", office, version } as const;
+    const command = { kind: "raiseVersion", leaderTerm, version } as const;
     try {
       await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
       logger.info({ version: host.store.version }, "The version of the state machine was raised.");
@@ -139,12 +142,12 @@ export class MachineUpgrade {
         "The version of the state machine could not be raised yet.",
       );
     }
-    this.#isUnderWay = false;
-    if (this.#office === undefined || host.store.version >= version) return;
+    this.#isProposing = false;
+    if (this.#leaderTerm === undefined || host.store.version >= version) return;
     this.#cancelRetry?.();
     this.#cancelRetry = clock.after(retryMs, () => {
       this.#cancelRetry = undefined;
-      this.#look();
+      this.#check();
     });
   }
 }

@@ -24,12 +24,12 @@ type MemberNode = Pick<RaftNode<unknown>, "status" | "readIndex" | "changeMember
 
 /** The state machine version that a joining node supports, and the version that the cluster requires. */
 export interface KnownVersions {
-  readonly shown: number;
+  readonly supported: number;
   readonly required: () => number;
 }
 
 /** Rejects with a `QuorateError`. */
-export async function answerMemberRequest(
+export async function handleMemberRequest(
   node: MemberNode,
   request: MemberRequest,
   versions: KnownVersions,
@@ -42,7 +42,7 @@ export async function answerMemberRequest(
       await change(node, request.changes, request.ifIndex);
       break;
     case "joinCluster":
-      await takeIn(node, request, versions);
+      await admitNode(node, request, versions);
       break;
   }
   return membershipReport(node.status());
@@ -64,18 +64,19 @@ async function change(
 }
 
 /** Idempotent, because a joining node retries until it gets a response. */
-async function takeIn(
+async function admitNode(
   node: MemberNode,
   request: Extract<MemberRequest, { kind: "joinCluster" }>,
-  { shown, required }: KnownVersions,
+  { supported, required }: KnownVersions,
 ): Promise<void> {
   const { member: id } = request;
   if (!isMemberId(id)) throw invalid(`${JSON.stringify(id)} is not a valid member id`);
   await node.readIndex();
-  if (shown < required()) {
-    const sentence =
-      `${nodeIdOf(id)} supports state machine version ${shown}, but the cluster requires ` + `version ${required()}. Start it with a newer release.`;
-    throw new QuorateError("CHANGE_REFUSED", sentence);
+  if (supported < required()) {
+    const message =
+      `${nodeIdOf(id)} supports state machine version ${supported}, but the cluster requires ` +
+      `version ${required()}. Start it with a newer release.`;
+    throw new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message);
   }
   const member = { id, address: request.endpoint };
   const change = admission(configurationOf(node), member, request.votes);
@@ -83,9 +84,13 @@ async function takeIn(
     const { configurationIndex, commitIndex } = node.status();
     if (configurationIndex <= commitIndex) return;
     // The change could still be overwritten, and the joining node would then wait forever to be initialized.
-    throw new QuorateError("CHANGE_REFUSED", "The change that adds the node is not committed yet. Try again.", {
-      retryable: true,
-    });
+    throw new QuorateError(
+      "MEMBERSHIP_CHANGE_REJECTED",
+      "The change that adds the node is not committed yet. Try again.",
+      {
+        retryable: true,
+      },
+    );
   }
   parseAddress(member.address);
   await node.changeMembers([change]);
@@ -138,6 +143,6 @@ function memberReport({ id, address }: Member, configuration: Configuration | un
   };
 }
 
-function invalid(sentence: string): QuorateError {
-  return new QuorateError("INVALID_ARGUMENT", `${sentence}.`);
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_ARGUMENT", `${message}.`);
 }

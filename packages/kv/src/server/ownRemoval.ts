@@ -19,118 +19,119 @@ import {
   QuorateError,
   type RaftNode,
 } from "@quorate/raft";
-import { removalSentence } from "@quorate/raft/internal";
+import { removalMessage } from "@quorate/raft/internal";
 
 export interface RemovalPorts {
   readonly node: Pick<RaftNode<unknown>, "member" | "status" | "observe">;
   readonly clock: Pick<Clock, "after">;
   readonly logger: Pick<Logger, "debug" | "error">;
   /** The interval between checks for a leader. */
-  readonly lookEveryMs: number;
+  readonly checkIntervalMs: number;
   /** The delay before `removed` is called, so that this node can still respond to the request that removed it. */
   readonly graceMs: number;
   /** Fetches the membership from these addresses. Must time out and must honour the signal. */
-  ask(endpoints: readonly string[], signal: AbortSignal): Promise<ToldMembership>;
+  queryMembers(endpoints: readonly string[], signal: AbortSignal): Promise<RemoteMembership>;
   removed(error: QuorateError): void;
 }
 
 /** A linearizable member list, and an index that was known to be committed before the list was requested. */
-export interface ToldMembership {
+export interface RemoteMembership {
   readonly list: MemberList;
   readonly commitIndex: number;
 }
 
 /** Returns the highest commit index among the listed members. Ignores nodes that now belong to another cluster. */
 export function commitIndexIn({ clusterId, members }: MemberList, nodes: readonly NodeReport[]): number {
-  const told = nodes.filter(
+  const remote = nodes.filter(
     (node) => node.clusterId === clusterId && members.some(({ id }) => id === node.id),
   );
-  return Math.max(0, ...told.map(({ commitIndex }) => commitIndex ?? 0));
+  return Math.max(0, ...remote.map(({ commitIndex }) => commitIndex ?? 0));
 }
 
-export class OwnRemoval {
+export class RemovalDetector {
   readonly #ports: RemovalPorts;
   readonly #stopObserving: () => void;
   /** Cancels the next check or the pending `removed` call. */
   #cancel: Cancel | undefined;
-  readonly #over: AbortController = new AbortController();
+  readonly #stopped: AbortController = new AbortController();
   #wasLeaderless = false;
-  #isLooking = false;
+  #isChecking = false;
 
   constructor(ports: RemovalPorts) {
     this.#ports = ports;
     this.#stopObserving = ports.node.observe(({ kind }) => {
-      if (kind === "removed") this.#lookNow();
+      if (kind === "removed") this.#checkNow();
     });
-    if (ports.node.status().removedAt === undefined) this.#lookLater();
-    else this.#lookNow();
+    if (ports.node.status().removedAt === undefined) this.#scheduleCheck();
+    else this.#checkNow();
   }
 
   stop(): void {
-    this.#over.abort();
+    this.#stopped.abort();
     this.#cancel?.();
     this.#stopObserving();
   }
 
-  #lookLater(): void {
-    const { clock, lookEveryMs } = this.#ports;
-    this.#cancel = clock.after(lookEveryMs, () => this.#lookNow());
+  #scheduleCheck(): void {
+    const { clock, checkIntervalMs } = this.#ports;
+    this.#cancel = clock.after(checkIntervalMs, () => this.#checkNow());
   }
 
   /** Does nothing during a check, which schedules the next one when it ends. */
-  #lookNow(): void {
-    if (this.#isLooking) return;
+  #checkNow(): void {
+    if (this.#isChecking) return;
     this.#cancel?.();
-    this.#isLooking = true;
-    void this.#look().finally(() => {
-      this.#isLooking = false;
-      if (!this.#over.signal.aborted) this.#lookLater();
+    this.#isChecking = true;
+    void this.#check().finally(() => {
+      this.#isChecking = false;
+      if (!this.#stopped.signal.aborted) this.#scheduleCheck();
     });
   }
 
   /** One check without a leader may just coincide with an election, so it takes two in a row. */
-  async #look(): Promise<void> {
+  async #check(): Promise<void> {
     const { node } = this.#ports;
-    const { leader, standing, configuration, removedAt } = node.status();
-    if (standing !== "born" || configuration === undefined) return;
+    const { leader, lifecycle, configuration, removedAt } = node.status();
+    if (lifecycle !== "initialized" || configuration === undefined) return;
     const isLeaderless = leader === undefined;
-    const looksLeft = isLeaderless && (this.#wasLeaderless || !isMember(configuration, node.member));
+    const mayBeRemoved = isLeaderless && (this.#wasLeaderless || !isMember(configuration, node.member));
     this.#wasLeaderless = isLeaderless;
-    if (looksLeft || removedAt !== undefined) await this.#ask();
+    if (mayBeRemoved || removedAt !== undefined) await this.#queryMembers();
   }
 
-  async #ask(): Promise<void> {
-    const { node, logger, ask } = this.#ports;
+  async #queryMembers(): Promise<void> {
+    const { node, logger, queryMembers } = this.#ports;
     const { clusterId, configuration, commitIndex, peers } = node.status();
     const others = configuration === undefined ? [] : membersOf(configuration);
     const own = nodeIdOf(node.member);
     const endpoints = others.filter(({ id }) => nodeIdOf(id) !== own).map(({ address }) => address);
     // The addresses in the log are outdated if the members were restarted elsewhere.
     const advertised = peers.map(({ address }) => address);
-    const told = await ask([...new Set([...endpoints, ...advertised])], this.#over.signal).catch(
-      (error: unknown) => {
-        // All members may be unreachable. A later check tries again.
-        logger.debug({ err: String(error) }, "Could not check whether this node is still a member.");
-        return undefined;
-      },
-    );
-    if (told === undefined || told.list.clusterId !== clusterId) return;
-    if (told.list.index > Math.max(told.commitIndex, commitIndex)) return;
-    if (told.list.members.some(({ member }) => member === node.member)) return;
+    const remote = await queryMembers(
+      [...new Set([...endpoints, ...advertised])],
+      this.#stopped.signal,
+    ).catch((error: unknown) => {
+      // All members may be unreachable. A later check tries again.
+      logger.debug({ err: String(error) }, "Could not check whether this node is still a member.");
+      return undefined;
+    });
+    if (remote === undefined || remote.list.clusterId !== clusterId) return;
+    if (remote.list.index > Math.max(remote.commitIndex, commitIndex)) return;
+    if (remote.list.members.some(({ member }) => member === node.member)) return;
     const { removedAt } = node.status();
-    this.#tell(
+    this.#reportRemoval(
       removedAt === undefined
-        ? `the other members report that the membership at entry ${told.list.index} excludes it`
+        ? `the other members report that the membership at entry ${remote.list.index} excludes it`
         : `entry ${removedAt} of its log removes it, and the other members confirm this`,
     );
   }
 
-  #tell(by: string): void {
-    if (this.#over.signal.aborted) return;
+  #reportRemoval(evidence: string): void {
+    if (this.#stopped.signal.aborted) return;
     this.stop();
     const { node, clock, logger, graceMs, removed } = this.#ports;
     const { clusterId = "" } = node.status();
-    const error = new QuorateError("REMOVED", removalSentence(node.member, clusterId, by));
+    const error = new QuorateError("REMOVED", removalMessage(node.member, clusterId, evidence));
     logger.error({ code: error.code }, `Stopping the node: ${error.message}`);
     this.#cancel = clock.after(graceMs, () => removed(error));
   }

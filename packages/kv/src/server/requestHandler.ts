@@ -22,18 +22,18 @@ import {
   type Steps,
   type WorkQueue,
 } from "@quorate/raft";
-import { graceNotice, quotaAlarm, revision } from "../machine/index.ts";
+import { graceWarning, quotaAlarm, revision } from "../machine/index.ts";
 import { asQuorateError, failureOf } from "./failureOf.ts";
-import type { LeaseEnds } from "./leaseEnds.ts";
+import type { LeaseStats } from "./leaseEnds.ts";
 import { LeaseRequests, notLeader } from "./leaseRequests.ts";
 import type { LeaseWaits } from "./leaseWaits.ts";
 import type { MachineHost } from "./machineHost.ts";
 import type { MachineUpgrade } from "./machineUpgrade.ts";
-import { answerMemberRequest } from "./memberRequests.ts";
+import { handleMemberRequest } from "./memberRequests.ts";
 import { ReadBatch } from "./readBatch.ts";
-import type { SessionClock } from "./sessionClock.ts";
+import type { SessionExpirer } from "./sessionClock.ts";
 import { SnapshotExports } from "./snapshotExports.ts";
-import type { StateComparison } from "./stateComparison.ts";
+import type { CorruptionChecker } from "./stateComparison.ts";
 import { statusReport } from "./statusReport.ts";
 import { readStore, type StoreRead } from "./storeReads.ts";
 import { type WriteCost, writeCost } from "./writeCost.ts";
@@ -41,15 +41,15 @@ import { type WriteCost, writeCost } from "./writeCost.ts";
 export interface HandlerPorts {
   readonly node: RaftNode<CommandResult>;
   readonly host: MachineHost;
-  readonly sessionClock: SessionClock;
+  readonly sessionExpirer: SessionExpirer;
   readonly waits: LeaseWaits;
-  readonly comparison: StateComparison;
-  readonly leaseEnds: LeaseEnds;
+  readonly checker: CorruptionChecker;
+  readonly leaseStats: LeaseStats;
   readonly upgrade: MachineUpgrade;
   readonly clock: Clock;
 }
 
-export interface HandlerFacts {
+export interface HandlerOptions {
   readonly pid: number;
   readonly address: string;
   readonly configuredPeers: Readonly<Record<string, string>>;
@@ -76,20 +76,20 @@ export interface RequestContext {
 }
 
 /** A request with a single response. Watches are streams, which the connection handles itself. */
-export type AnsweredRequest = Exclude<RequestBody, WatchMessage>;
+export type UnaryRequest = Exclude<RequestBody, WatchMessage>;
 
 export class RequestHandler {
   readonly #ports: HandlerPorts;
-  readonly #facts: HandlerFacts;
+  readonly #options: HandlerOptions;
   readonly #name: string;
   readonly #reads: ReadBatch;
   readonly #leases: LeaseRequests;
   readonly #exports: SnapshotExports;
   #bumping: Promise<unknown> | undefined;
 
-  constructor(ports: HandlerPorts, facts: HandlerFacts) {
+  constructor(ports: HandlerPorts, facts: HandlerOptions) {
     this.#ports = ports;
-    this.#facts = facts;
+    this.#options = facts;
     this.#name = nodeIdOf(ports.node.member);
     this.#reads = new ReadBatch(ports.node);
     this.#exports = new SnapshotExports(ports);
@@ -109,7 +109,7 @@ export class RequestHandler {
   }
 
   /** Returns a cancel function if the request waits for a change, which can take up to `timeoutMs`. */
-  handle(body: AnsweredRequest, context: RequestContext): Cancel | undefined {
+  handle(body: UnaryRequest, context: RequestContext): Cancel | undefined {
     switch (body.kind) {
       case "renew":
       case "renewAll":
@@ -122,12 +122,12 @@ export class RequestHandler {
       case "listCandidates":
         return this.#leases.handle(body, context);
       default:
-        this.#answer(body, context);
+        this.#respond(body, context);
         return undefined;
     }
   }
 
-  #answer(body: Exclude<AnsweredRequest, LeaseRequest>, context: RequestContext): void {
+  #respond(body: Exclude<UnaryRequest, LeaseRequest>, context: RequestContext): void {
     const { respond } = context;
     switch (body.kind) {
       case "execute":
@@ -138,8 +138,8 @@ export class RequestHandler {
         this.#read(body, context);
         return;
       case "keepAlive":
-        this.#leases.renew({ session: body.session, version: 0 }, context.urgent, (answer) => {
-          respond(answer.kind === "sessionState" ? { kind: "keptAlive", alive: answer.alive } : answer);
+        this.#leases.renew({ session: body.session, version: 0 }, context.urgent, (response) => {
+          respond(response.kind === "sessionState" ? { kind: "keptAlive", alive: response.alive } : response);
         });
         return;
       case "status":
@@ -151,8 +151,8 @@ export class RequestHandler {
       case "listMembers":
       case "changeMembers":
       case "joinCluster":
-        answerMemberRequest(this.#ports.node, body, {
-          shown: context.machine,
+        handleMemberRequest(this.#ports.node, body, {
+          supported: context.machine,
           required: () => this.#ports.host.machine.versions.required,
         }).then(
           (membership) => respond({ kind: "members", membership }),
@@ -173,9 +173,9 @@ export class RequestHandler {
     }
   }
 
-  #orFailure(answer: () => ResponseBody): ResponseBody {
+  #orFailure(response: () => ResponseBody): ResponseBody {
     try {
-      return answer();
+      return response();
     } catch (error) {
       return this.failed(asQuorateError(error));
     }
@@ -186,7 +186,7 @@ export class RequestHandler {
     const hint = error.code === "NOT_LEADER" ? this.#leaderHint() : "";
     return {
       kind: "failed",
-      failure: failureOf(error, this.#name, hint === this.#facts.address ? "" : hint),
+      failure: failureOf(error, this.#name, hint === this.#options.address ? "" : hint),
     };
   }
 
@@ -204,7 +204,7 @@ export class RequestHandler {
       respond(this.failed(node.status().role === "leader" ? upgrade.pending(version) : notLeader()));
       return;
     }
-    const problem = this.#problemOf(proposal);
+    const problem = this.#validate(proposal);
     if (problem !== undefined) {
       respond(this.failed(new QuorateError("INVALID_ARGUMENT", problem)));
       return;
@@ -222,7 +222,7 @@ export class RequestHandler {
   /** Raises the revision to `minRevision` first, so that the command cannot get a lower revision or term. */
   #propose(proposal: Uint8Array): Promise<{ readonly result: CommandResult }> {
     const { host, node } = this.#ports;
-    const { minRevision = 0 } = this.#facts;
+    const { minRevision = 0 } = this.#options;
     if (host.store.revision >= minRevision && this.#bumping === undefined) return node.propose(proposal);
     const command = { kind: "bumpRevision", revision: minRevision } as const;
     this.#bumping ??= node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).finally(() => {
@@ -232,7 +232,7 @@ export class RequestHandler {
   }
 
   #minRevisionWarning(): string | undefined {
-    const { minRevision = 0 } = this.#facts;
+    const { minRevision = 0 } = this.#options;
     const current = this.#ports.host.store.revision;
     if (current === 0 || current >= minRevision) return undefined;
     return `The store revision (${current}) is below this node's minRevision (${minRevision}). Set it on every node.`;
@@ -242,7 +242,7 @@ export class RequestHandler {
    * Returns why a proposal is invalid, if it is. Checks that depend on node options belong here, because the
    * state machine must behave the same on all nodes.
    */
-  #problemOf(proposal: Uint8Array): string | undefined {
+  #validate(proposal: Uint8Array): string | undefined {
     const kind = peekCommandKind(proposal);
     if (kind === undefined) return "The command is malformed: its header cannot be read.";
     if (commandSpecs[kind].proposer !== "client")
@@ -251,10 +251,11 @@ export class RequestHandler {
     const decoded = decodeProposal(proposal);
     if (decoded.kind === "malformed") return decoded.reason;
     const { command } = decoded.proposal;
-    const { minSessionTtlMs } = this.#facts;
+    const { minSessionTtlMs } = this.#options;
     if (command.kind !== "openSession" || command.ttlMs >= minSessionTtlMs) return undefined;
     return (
-      `The session time to live must be from ${minSessionTtlMs} to ${maxSessionTtlMs} ms, but is ${command.ttlMs} ms. ` + "The minimum is four times the longest election timeout, so that sessions survive a leader change."
+      `The session time to live must be from ${minSessionTtlMs} to ${maxSessionTtlMs} ms, but is ${command.ttlMs} ms. ` +
+      "The minimum is four times the longest election timeout, so that sessions survive a leader change."
     );
   }
 
@@ -273,20 +274,20 @@ export class RequestHandler {
   }
 
   #status(): Extract<ResponseBody, { kind: "status" }>["status"] {
-    const { node, host, comparison, leaseEnds, upgrade } = this.#ports;
+    const { node, host, checker, leaseStats, upgrade } = this.#ports;
     const notices = [
       quotaAlarm(host.store),
-      graceNotice(host.store),
-      upgrade.notice,
-      comparison.complaint,
+      graceWarning(host.store),
+      upgrade.warning,
+      checker.warning,
       this.#minRevisionWarning(),
     ];
-    const complaints = [...notices, ...leaseEnds.complaints].filter((each) => each !== undefined);
+    const warnings = [...notices, ...leaseStats.warnings].filter((each) => each !== undefined);
     return statusReport({
       status: node.status(),
       revision: revision(host.store),
-      complaints,
-      ...this.#facts,
+      warnings,
+      ...this.#options,
     });
   }
 }

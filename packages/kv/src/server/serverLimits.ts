@@ -23,9 +23,9 @@ export interface ServerLimits {
   /** How long a client with unsent responses may read nothing. */
   readonly maxStalledMs: number;
   /** Sessions per expiry, checkpoint or renewal entry. */
-  readonly maxExpiriesAtOnce: number;
+  readonly maxSessionsPerBatch: number;
   /** Expiry batches in flight. A write may have to wait for all of them. */
-  readonly maxExpiriesUnderWay: number;
+  readonly maxBatchesInFlight: number;
   /** Open watches, per connection and in total. */
   readonly maxWatchesPerConnection: number;
   readonly maxWatches: number;
@@ -43,8 +43,8 @@ export const defaultServerLimits: ServerLimits = Object.freeze({
   busyBytes: 4 * 1024 * 1024,
   maxUnsentBytes: 128 * 1024 * 1024,
   maxStalledMs: 10_000,
-  maxExpiriesAtOnce: 256,
-  maxExpiriesUnderWay: 2,
+  maxSessionsPerBatch: 256,
+  maxBatchesInFlight: 2,
   maxWatchesPerConnection: 65_536,
   maxWatches: 131_072,
 });

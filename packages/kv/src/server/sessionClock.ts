@@ -15,7 +15,7 @@
  *   failed.
  * - Expiries and checkpoints carry the leader term, so they have no effect in a later term.
  */
-import { type Command, type CommandResult, encodeProposal, type SessionAt } from "@quorate/client/protocol";
+import { type Command, type CommandResult, encodeProposal, type SessionRef } from "@quorate/client/protocol";
 import {
   type Clock,
   type Logger,
@@ -26,104 +26,113 @@ import {
   type WorkQueue,
 } from "@quorate/raft";
 import { effectiveTtlMs, type SessionState, type StoreState } from "../machine/index.ts";
-import { portionsOf, weightOf } from "./expiryPortions.ts";
-import { type Due, isAnyone, type Lateness, Office, type Verdict } from "./office.ts";
+import { splitIntoBatches, weightOf } from "./expiryPortions.ts";
+import {
+  type Due,
+  type ExpiryAction,
+  hasDueSessions,
+  type KeepAliveResult,
+  SessionTracker,
+} from "./office.ts";
 
-export interface SessionClockPorts {
+export interface SessionExpirerPorts {
   readonly node: RaftNode<CommandResult>;
   readonly clock: Clock;
   readonly logger: Logger;
   /** The live state. */
   readonly store: Pick<StoreState, "sessions">;
   /** Called once this node is the leader and has applied all entries of earlier terms. */
-  readonly onOffice?: (term: number) => void;
-  readonly onOfficeLost?: () => void;
+  readonly onLeadership?: (term: number) => void;
+  readonly onLeadershipLost?: () => void;
 }
 
-export interface SessionClockOptions {
+export interface SessionExpirerOptions {
   readonly heartbeatMs: number;
   /** A longer pause of this process may have cost the node its leadership. */
   readonly electionTimeoutMinMs: number;
   /** Sessions per entry. */
-  readonly maxExpiriesAtOnce: number;
+  readonly maxSessionsPerBatch: number;
   /** Batches that are proposed but not yet applied. */
-  readonly maxExpiriesUnderWay: number;
+  readonly maxBatchesInFlight: number;
 }
 
 type SessionEntry = readonly [number, SessionState];
 
 const sessionsPerStep = 1_024;
 
-export class SessionClock {
+export class SessionExpirer {
   readonly #queue: WorkQueue;
-  readonly #ports: SessionClockPorts;
-  readonly #options: SessionClockOptions;
+  readonly #ports: SessionExpirerPorts;
+  readonly #options: SessionExpirerOptions;
   readonly #stopObserving: () => void;
-  #office: Office | undefined;
-  #isForgetting = false;
+  #tracker: SessionTracker | undefined;
+  #isPruning = false;
   /** The term whose leader this node currently knows, and since when. */
-  #ledTerm: { readonly term: number; readonly sinceMs: number } | undefined;
+  #observedTerm: { readonly term: number; readonly sinceMs: number } | undefined;
   /** How long this node knew the previous leader. It starts at 0, so that a crash loop counts as unstable. */
   #previousTermMs = 0;
 
-  constructor(ports: SessionClockPorts, options: SessionClockOptions) {
+  constructor(ports: SessionExpirerPorts, options: SessionExpirerOptions) {
     this.#ports = ports;
     this.#options = options;
     this.#queue = ports.node.scheduler.queue("node");
     this.#stopObserving = ports.node.observe((event) => this.#observed(event));
     const { role, term, leader } = ports.node.status();
     this.#measureTerm(leader === undefined ? undefined : term);
-    if (role === "leader") this.#takeOffice(term);
+    if (role === "leader") this.#startTerm(term);
   }
 
-  get isInOffice(): boolean {
-    return this.#office !== undefined;
+  get isLeader(): boolean {
+    return this.#tracker !== undefined;
   }
 
   /** The number of tracked sessions. 0 unless this node is the leader. */
   get tracked(): number {
-    return this.#office?.heardMs.size ?? 0;
+    return this.#tracker?.lastSeenMs.size ?? 0;
   }
 
   /** Returns the latest time, in `bootMs`, from which a confirmed keep-alive of the session can count. */
-  heardMs(session: number): number {
-    return this.#office?.silentSinceMs(session) ?? Number.POSITIVE_INFINITY;
+  lastSeenMs(session: number): number {
+    return this.#tracker?.idleSinceMs(session) ?? Number.POSITIVE_INFINITY;
   }
 
   stop(): void {
     this.#stopObserving();
-    this.#leaveOffice();
+    this.#endTerm();
   }
 
   /** Called when an entry opens a session. */
   opened(session: number): void {
-    const office = this.#office;
+    const tracker = this.#tracker;
     const state = this.#session(session);
-    if (office === undefined || state === undefined) return;
+    if (tracker === undefined || state === undefined) return;
     const nowMs = this.#ports.clock.bootMs();
-    office.heardMs.set(session, nowMs);
+    tracker.lastSeenMs.set(session, nowMs);
     // Closed sessions are normally pruned when the timer fires. Prune early if they fill most of the map.
-    if (office.heardMs.size > 2 * this.#ports.store.sessions.size + 64) this.#forgetEnded(office);
-    const firstMs = office.markMs(session, effectiveTtlMs(state));
-    if (office.sinceMs !== undefined && firstMs < office.dueMs) this.#arm(office, firstMs);
+    if (tracker.lastSeenMs.size > 2 * this.#ports.store.sessions.size + 64) this.#pruneEnded(tracker);
+    const firstMs = tracker.checkpointMs(session, effectiveTtlMs(state));
+    if (tracker.sinceMs !== undefined && firstMs < tracker.dueMs) this.#arm(tracker, firstMs);
   }
 
   /**
    * Registers a keep-alive. Call the returned function once, with the read point, or with undefined if the
    * quorum check failed. The callback then receives the result.
    */
-  keepAlive(session: number, answer: (verdict: Verdict) => void): (point: ReadPoint | undefined) => void {
-    const office = this.#office;
-    if (office === undefined) return () => answer("notLeader");
+  keepAlive(
+    session: number,
+    respond: (result: KeepAliveResult) => void,
+  ): (point: ReadPoint | undefined) => void {
+    const tracker = this.#tracker;
+    if (tracker === undefined) return () => respond("notLeader");
     const arrivedMs = this.#ports.clock.bootMs();
-    office.arrive(session);
-    const end = (verdict: Verdict): void => {
-      office.judged(session);
-      answer(verdict);
+    tracker.arrive(session);
+    const end = (result: KeepAliveResult): void => {
+      tracker.keepAliveDecided(session);
+      respond(result);
     };
     return (point) => {
       if (point === undefined) end("notNow");
-      else this.#judge(office, session, arrivedMs, point, end);
+      else this.#decideKeepAlive(tracker, session, arrivedMs, point, end);
     };
   }
 
@@ -136,71 +145,79 @@ export class SessionClock {
     sessions: readonly number[],
     versions: readonly number[],
   ): (point: ReadPoint | undefined) => readonly number[] | undefined {
-    const office = this.#office;
-    if (office === undefined) return () => undefined;
+    const tracker = this.#tracker;
+    if (tracker === undefined) return () => undefined;
     const arrivedMs = this.#ports.clock.bootMs();
-    for (const session of sessions) office.arrive(session);
+    for (const session of sessions) tracker.arrive(session);
     return (point) => {
-      for (const session of sessions) office.judged(session);
-      if (!this.#isConfirmedBy(office, point)) return undefined;
+      for (const session of sessions) tracker.keepAliveDecided(session);
+      if (!this.#isConfirmedBy(tracker, point)) return undefined;
       return sessions.filter((session, at) => {
         const found = this.#session(session);
         if (found === undefined || found.version !== versions[at]) return true;
-        if (!office.confirms(session, found)) return true;
-        office.hear(session, arrivedMs);
+        if (!tracker.canRenewLocally(session, found)) return true;
+        tracker.touch(session, arrivedMs);
         return false;
       });
     };
   }
 
-  #isConfirmedBy(office: Office, point: ReadPoint | undefined): boolean {
-    return office === this.#office && point?.asLeader === true && point.term === office.term;
+  #isConfirmedBy(tracker: SessionTracker, point: ReadPoint | undefined): boolean {
+    return tracker === this.#tracker && point?.asLeader === true && point.term === tracker.term;
   }
 
-  #judge(
-    office: Office,
+  #decideKeepAlive(
+    tracker: SessionTracker,
     session: number,
     arrivedMs: number,
     point: ReadPoint,
-    end: (verdict: Verdict) => void,
+    end: (result: KeepAliveResult) => void,
   ): void {
     const found = this.#session(session);
-    if (!this.#isConfirmedBy(office, point)) end("notLeader");
-    else if (office.expiring.has(session)) end("notNow");
+    if (!this.#isConfirmedBy(tracker, point)) end("notLeader");
+    else if (tracker.expiring.has(session)) end("notNow");
     else if (found === undefined) {
-      office.forget(session);
+      tracker.forget(session);
       end("ended");
-    } else if (!office.confirms(session, found)) {
-      this.#logRenewal(office, session, arrivedMs, end);
+    } else if (!tracker.canRenewLocally(session, found)) {
+      this.#logRenewal(tracker, session, arrivedMs, end);
     } else {
-      office.hear(session, arrivedMs);
+      tracker.touch(session, arrivedMs);
       end("alive");
     }
   }
 
   /** Renews a session through the log. Renewals of the same turn are batched. */
-  #logRenewal(office: Office, session: number, arrivedMs: number, end: (verdict: Verdict) => void): void {
-    const isFirst = office.renewing.length === 0;
-    office.renewing.push({ session, arrivedMs, end });
+  #logRenewal(
+    tracker: SessionTracker,
+    session: number,
+    arrivedMs: number,
+    end: (result: KeepAliveResult) => void,
+  ): void {
+    const isFirst = tracker.renewing.length === 0;
+    tracker.renewing.push({ session, arrivedMs, end });
     if (!isFirst) return;
     this.#ports.clock.defer(() => {
-      const renewing = office.renewing.splice(0);
+      const renewing = tracker.renewing.splice(0);
       const sessions = [...new Set(renewing.map((one) => one.session))];
-      const portions: Promise<boolean>[] = [];
-      for (let from = 0; from < sessions.length; from += this.#options.maxExpiriesAtOnce) {
-        const some = sessions.slice(from, from + this.#options.maxExpiriesAtOnce);
-        portions.push(this.#propose({ kind: "renewSessions", sessions: some }));
+      const batches: Promise<boolean>[] = [];
+      for (let from = 0; from < sessions.length; from += this.#options.maxSessionsPerBatch) {
+        const subset = sessions.slice(from, from + this.#options.maxSessionsPerBatch);
+        batches.push(this.#propose({ kind: "renewSessions", sessions: subset }));
       }
-      void Promise.all(portions).then((outcomes) => {
-        const isLogged = outcomes.every((isApplied) => isApplied) && office === this.#office;
-        for (const one of renewing) one.end(isLogged ? this.#renewed(office, one) : "notNow");
+      void Promise.all(batches).then((outcomes) => {
+        const isLogged = outcomes.every((isApplied) => isApplied) && tracker === this.#tracker;
+        for (const one of renewing) one.end(isLogged ? this.#renewed(tracker, one) : "notNow");
       });
     });
   }
 
-  #renewed(office: Office, { session, arrivedMs }: { session: number; arrivedMs: number }): Verdict {
+  #renewed(
+    tracker: SessionTracker,
+    { session, arrivedMs }: { session: number; arrivedMs: number },
+  ): KeepAliveResult {
     if (this.#session(session) === undefined) return "ended";
-    office.hear(session, arrivedMs);
+    tracker.touch(session, arrivedMs);
     return "alive";
   }
 
@@ -211,55 +228,52 @@ export class SessionClock {
   #observed(event: NodeEvent): void {
     if (event.kind !== "roleChanged") return;
     this.#measureTerm(event.leader === undefined ? undefined : event.term);
-    if (event.role === "leader" && this.#office?.term === event.term) return;
-    this.#leaveOffice();
-    if (event.role === "leader") this.#takeOffice(event.term);
+    if (event.role === "leader" && this.#tracker?.term === event.term) return;
+    this.#endTerm();
+    if (event.role === "leader") this.#startTerm(event.term);
   }
 
   /** `term` is undefined if no leader is known. Time without a leader belongs to no term. */
   #measureTerm(term: number | undefined): void {
-    if (term === this.#ledTerm?.term) return;
+    if (term === this.#observedTerm?.term) return;
     const nowMs = this.#ports.clock.nowMs();
-    if (this.#ledTerm !== undefined) this.#previousTermMs = nowMs - this.#ledTerm.sinceMs;
-    this.#ledTerm = term === undefined ? undefined : { term, sinceMs: nowMs };
+    if (this.#observedTerm !== undefined) this.#previousTermMs = nowMs - this.#observedTerm.sinceMs;
+    this.#observedTerm = term === undefined ? undefined : { term, sinceMs: nowMs };
   }
 
-  #takeOffice(term: number): void {
-    const office = new Office(term, this.#previousTermMs);
-    this.#office = office;
-    void this.#settleIn(office);
+  #startTerm(term: number): void {
+    const tracker = new SessionTracker(term, this.#previousTermMs);
+    this.#tracker = tracker;
+    void this.#confirmTerm(tracker);
   }
 
-  #leaveOffice(): void {
-    if (this.#office === undefined) return;
-    this.#office.cancelTimer?.();
-    this.#office = undefined;
-    this.#ports.onOfficeLost?.();
+  #endTerm(): void {
+    if (this.#tracker === undefined) return;
+    this.#tracker.cancelTimer?.();
+    this.#tracker = undefined;
+    this.#ports.onLeadershipLost?.();
   }
 
   /** Waits for a read index in this term, which proves leadership and that all earlier entries are applied. */
-  async #settleIn(office: Office): Promise<void> {
-    while (this.#office === office) {
-      if (await this.#isConfirmed(office)) {
-        office.begin(this.#ports.clock.bootMs(), this.#ports.store.sessions.entries());
-        this.#armEarliest(office);
-        this.#ports.onOffice?.(office.term);
+  async #confirmTerm(tracker: SessionTracker): Promise<void> {
+    while (this.#tracker === tracker) {
+      if (await this.#isConfirmed(tracker)) {
+        tracker.begin(this.#ports.clock.bootMs(), this.#ports.store.sessions.entries());
+        this.#armEarliest(tracker);
+        this.#ports.onLeadership?.(tracker.term);
         return;
       }
-      if (this.#office === office) await this.#pass(office, this.#options.heartbeatMs);
+      if (this.#tracker === tracker) await this.#sleep(tracker, this.#options.heartbeatMs);
     }
   }
 
-  async #isConfirmed(office: Office): Promise<boolean> {
+  async #isConfirmed(tracker: SessionTracker): Promise<boolean> {
     try {
       const point = await this.#ports.node.readIndex();
-      return this.#office === office && point.asLeader && point.term === office.term;
+      return this.#tracker === tracker && point.asLeader && point.term === tracker.term;
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      this.#ports.logger.debug(
-        { term: office.term, code: error.code },
-        "Could not confirm leadership.",
-      );
+      this.#ports.logger.debug({ term: tracker.term, code: error.code }, "Could not confirm leadership.");
       return false;
     }
   }
@@ -268,32 +282,32 @@ export class SessionClock {
    * Waits for `delayMs`. Resolves to false if leadership was lost, or if the wait took so long that the
    * process must have been paused.
    */
-  #pass(office: Office, delayMs: number): Promise<boolean> {
+  #sleep(tracker: SessionTracker, delayMs: number): Promise<boolean> {
     const { clock } = this.#ports;
     const startMs = clock.bootMs();
     return new Promise((resolve) => {
       const cancel = clock.after(delayMs, () => {
-        office.cancelTimer = undefined;
+        tracker.cancelTimer = undefined;
         // Let the event loop poll first, so that keep-alives that have already arrived are counted.
         clock.defer(() => resolve(clock.bootMs() - startMs - delayMs < this.#options.electionTimeoutMinMs));
       });
-      office.cancelTimer = () => {
+      tracker.cancelTimer = () => {
         cancel();
         resolve(false);
       };
     });
   }
 
-  #forgetEnded(office: Office): void {
-    if (this.#isForgetting) return;
-    this.#isForgetting = true;
-    const known = [...office.heardMs.keys()];
+  #pruneEnded(tracker: SessionTracker): void {
+    if (this.#isPruning) return;
+    this.#isPruning = true;
+    const known = [...tracker.lastSeenMs.keys()];
     this.#queue.repeat(() => {
       for (const session of known.splice(-sessionsPerStep)) {
-        if (this.#session(session) === undefined) office.forget(session);
+        if (this.#session(session) === undefined) tracker.forget(session);
       }
-      this.#isForgetting = known.length > 0;
-      return this.#isForgetting;
+      this.#isPruning = known.length > 0;
+      return this.#isPruning;
     });
   }
 
@@ -310,72 +324,72 @@ export class SessionClock {
     });
   }
 
-  #armEarliest(office: Office): void {
-    this.#forgetEnded(office);
+  #armEarliest(tracker: SessionTracker): void {
+    this.#pruneEnded(tracker);
     const soonMs = this.#ports.clock.bootMs() + this.#options.heartbeatMs;
-    office.isSweeping = true;
-    office.dueMs = Number.POSITIVE_INFINITY;
+    tracker.isSweeping = true;
+    tracker.dueMs = Number.POSITIVE_INFINITY;
     this.#scan(
       (batch) => {
         for (const [session, state] of batch) {
-          if (office.expiring.has(session)) continue;
+          if (tracker.expiring.has(session)) continue;
           const ttlMs = effectiveTtlMs(state);
-          const nextMs = Math.min(office.expiryMs(session, ttlMs), office.markMs(session, ttlMs));
-          office.dueMs = Math.min(
-            office.dueMs,
-            office.isAwaited(session) ? Math.max(soonMs, nextMs) : nextMs,
+          const nextMs = Math.min(tracker.expiryMs(session, ttlMs), tracker.checkpointMs(session, ttlMs));
+          tracker.dueMs = Math.min(
+            tracker.dueMs,
+            tracker.hasPendingKeepAlive(session) ? Math.max(soonMs, nextMs) : nextMs,
           );
         }
       },
       () => {
-        office.isSweeping = false;
-        this.#arm(office, office.dueMs);
+        tracker.isSweeping = false;
+        this.#arm(tracker, tracker.dueMs);
       },
     );
   }
 
-  #arm(office: Office, dueMs: number): void {
+  #arm(tracker: SessionTracker, dueMs: number): void {
     // A session may change after a scan has passed it.
-    office.dueMs = Math.min(office.dueMs, dueMs);
-    if (office.isSweeping || this.#office !== office) return;
-    office.cancelTimer?.();
-    office.cancelTimer = undefined;
-    office.dueMs = dueMs;
+    tracker.dueMs = Math.min(tracker.dueMs, dueMs);
+    if (tracker.isSweeping || this.#tracker !== tracker) return;
+    tracker.cancelTimer?.();
+    tracker.cancelTimer = undefined;
+    tracker.dueMs = dueMs;
     if (dueMs === Number.POSITIVE_INFINITY) return;
     const delayMs = Math.max(1, dueMs - this.#ports.clock.bootMs());
-    office.cancelTimer = this.#ports.clock.after(delayMs, () => {
-      office.cancelTimer = undefined;
-      void this.#sweep(office);
+    tracker.cancelTimer = this.#ports.clock.after(delayMs, () => {
+      tracker.cancelTimer = undefined;
+      void this.#sweep(tracker);
     });
   }
 
-  async #sweep(office: Office): Promise<void> {
-    office.isSweeping = true;
-    while (this.#office === office && isAnyone(await this.#due(office))) {
+  async #sweep(tracker: SessionTracker): Promise<void> {
+    tracker.isSweeping = true;
+    while (this.#tracker === tracker && hasDueSessions(await this.#due(tracker))) {
       // After a process pause, the clock has jumped and keep-alives may still be unread.
-      const isConfirmed = await this.#isConfirmed(office);
-      const isSteady = this.#office === office && (await this.#pass(office, this.#options.heartbeatMs));
-      if (isConfirmed && isSteady) await this.#endDue(office);
+      const isConfirmed = await this.#isConfirmed(tracker);
+      const isSteady = this.#tracker === tracker && (await this.#sleep(tracker, this.#options.heartbeatMs));
+      if (isConfirmed && isSteady) await this.#proposeDue(tracker);
     }
-    office.isSweeping = false;
-    if (this.#office === office) this.#armEarliest(office);
+    tracker.isSweeping = false;
+    if (this.#tracker === tracker) this.#armEarliest(tracker);
   }
 
   /**
    * Proposes the due expiries and checkpoints a few batches at a time, so that they do not delay writes.
    * Sessions that become due after the scan wait for the next sweep.
    */
-  async #endDue(office: Office): Promise<void> {
-    const { maxExpiriesAtOnce: most, maxExpiriesUnderWay: underWay } = this.#options;
-    const { expired, silent } = await this.#due(office);
-    if (this.#office !== office) return;
-    const ends = portionsOf(expired, most, ({ session }) => weightOf(this.#session(session)));
-    const marks = portionsOf(silent, most, () => 0);
-    const portions = Array.from({ length: Math.max(ends.length, marks.length) }, (_, at): Due => {
-      return { expired: ends[at] ?? [], silent: marks[at] ?? [] };
+  async #proposeDue(tracker: SessionTracker): Promise<void> {
+    const { maxSessionsPerBatch: batchSize, maxBatchesInFlight: inFlight } = this.#options;
+    const { expired, idle } = await this.#due(tracker);
+    if (this.#tracker !== tracker) return;
+    const expiries = splitIntoBatches(expired, batchSize, ({ session }) => weightOf(this.#session(session)));
+    const checkpoints = splitIntoBatches(idle, batchSize, () => 0);
+    const batches = Array.from({ length: Math.max(expiries.length, checkpoints.length) }, (_, at): Due => {
+      return { expired: expiries[at] ?? [], idle: checkpoints[at] ?? [] };
     });
-    portions.reverse();
-    await Promise.all(Array.from({ length: underWay }, () => this.#endPortions(office, portions)));
+    batches.reverse();
+    await Promise.all(Array.from({ length: inFlight }, () => this.#proposeBatches(tracker, batches)));
   }
 
   /**
@@ -383,78 +397,82 @@ export class SessionClock {
    * waits for pending keep-alives and then continues. Stopping instead would starve expiry under overload,
    * when every batch is slow.
    */
-  async #endPortions(office: Office, portions: Due[]): Promise<void> {
+  async #proposeBatches(tracker: SessionTracker, batches: Due[]): Promise<void> {
     const { clock } = this.#ports;
-    for (let due = portions.pop(); due !== undefined; due = portions.pop()) {
+    for (let due = batches.pop(); due !== undefined; due = batches.pop()) {
       const startMs = clock.bootMs();
       const outcomes = await Promise.all([
-        this.#expire(office, this.#stillDue(office, "expired", due.expired)),
-        this.#mark(office, this.#stillDue(office, "silent", due.silent)),
+        this.#expire(tracker, this.#stillDue(tracker, "expired", due.expired)),
+        this.#checkpoint(tracker, this.#stillDue(tracker, "idle", due.idle)),
       ]);
       await new Promise<void>((resolve) => clock.defer(resolve));
       const isSteady = clock.bootMs() - startMs < this.#options.electionTimeoutMinMs;
-      const mayGoOn = this.#office === office && outcomes.every((isApplied) => isApplied);
-      if (!mayGoOn || !(isSteady || (await this.#passOnce(office)))) portions.length = 0;
+      const canContinue = this.#tracker === tracker && outcomes.every((isApplied) => isApplied);
+      if (!canContinue || !(isSteady || (await this.#sharedSleep(tracker)))) batches.length = 0;
     }
   }
 
   /** Waits for one heartbeat interval. Concurrent callers share the wait. */
-  #passOnce(office: Office): Promise<boolean> {
-    office.passing ??= this.#pass(office, this.#options.heartbeatMs).finally(() => {
-      office.passing = undefined;
+  #sharedSleep(tracker: SessionTracker): Promise<boolean> {
+    tracker.sharedSleep ??= this.#sleep(tracker, this.#options.heartbeatMs).finally(() => {
+      tracker.sharedSleep = undefined;
     });
-    return office.passing;
+    return tracker.sharedSleep;
   }
 
-  #due(office: Office): Promise<Due> {
+  #due(tracker: SessionTracker): Promise<Due> {
     const nowMs = this.#ports.clock.bootMs();
-    const due: Record<keyof Due, SessionAt[]> = { expired: [], silent: [] };
+    const due: Record<keyof Due, SessionRef[]> = { expired: [], idle: [] };
     const visit = (batch: readonly SessionEntry[]): void => {
-      const { expired, silent } = office.due(batch, nowMs);
+      const { expired, idle } = tracker.due(batch, nowMs);
       due.expired.push(...expired);
-      due.silent.push(...silent);
+      due.idle.push(...idle);
     };
     return new Promise((resolve) => this.#scan(visit, () => resolve(due)));
   }
 
   /** Keep-alives may have arrived while the previous batch was in flight. */
-  #stillDue(office: Office, lateness: Lateness, some: readonly SessionAt[]): SessionAt[] {
+  #stillDue(tracker: SessionTracker, action: ExpiryAction, subset: readonly SessionRef[]): SessionRef[] {
     const nowMs = this.#ports.clock.bootMs();
-    return some.filter(({ session, renewals }) => {
+    return subset.filter(({ session, renewals }) => {
       const state = this.#session(session);
-      return state?.renewals === renewals && office.latenessOf(session, state, nowMs) === lateness;
+      return state?.renewals === renewals && tracker.actionFor(session, state, nowMs) === action;
     });
   }
 
-  async #expire(office: Office, sessions: readonly SessionAt[]): Promise<boolean> {
+  async #expire(tracker: SessionTracker, sessions: readonly SessionRef[]): Promise<boolean> {
     if (sessions.length === 0) return true;
     const { logger } = this.#ports;
-    for (const { session } of sessions) office.expiring.add(session);
-    const outcome = await this.#outcomeOf({ kind: "expireSessions", office: office.term, sessions });
+    for (const { session } of sessions) tracker.expiring.add(session);
+    const outcome = await this.#outcomeOf({ kind: "expireSessions", leaderTerm: tracker.term, sessions });
     // An unknown outcome means that leadership was lost. The sessions stay in `expiring` until the tracker is
     // discarded.
     if (outcome === "unknown") return false;
     for (const { session } of sessions) {
-      office.expiring.delete(session);
+      tracker.expiring.delete(session);
       if (outcome !== "applied") continue;
-      if (this.#session(session) === undefined) office.forget(session);
-      else office.hear(session, this.#ports.clock.bootMs()); // A renewal reached the log first.
+      if (this.#session(session) === undefined) tracker.forget(session);
+      else tracker.touch(session, this.#ports.clock.bootMs()); // A renewal reached the log first.
     }
     if (outcome === "none") return false;
-    logger.info({ sessions: sessions.length, term: office.term }, "Expired idle sessions.");
+    logger.info({ sessions: sessions.length, term: tracker.term }, "Expired idle sessions.");
     return true;
   }
 
-  async #mark(office: Office, sessions: readonly SessionAt[]): Promise<boolean> {
+  async #checkpoint(tracker: SessionTracker, sessions: readonly SessionRef[]): Promise<boolean> {
     if (sessions.length === 0) return true;
     const nowMs = this.#ports.clock.bootMs();
-    for (const { session } of sessions) office.marking.add(session);
-    const idle = sessions.map((one) => ({ ...one, silentMs: office.idleMs(one.session, nowMs) }));
-    const outcome = await this.#outcomeOf({ kind: "markSilence", office: office.term, sessions: idle });
+    for (const { session } of sessions) tracker.checkpointing.add(session);
+    const idle = sessions.map((one) => ({ ...one, idleMs: tracker.idleMs(one.session, nowMs) }));
+    const outcome = await this.#outcomeOf({
+      kind: "checkpointSessions",
+      leaderTerm: tracker.term,
+      sessions: idle,
+    });
     if (outcome === "unknown") return false;
     for (const { session } of sessions) {
-      office.marking.delete(session);
-      if (outcome === "applied") office.markedMs.set(session, nowMs);
+      tracker.checkpointing.delete(session);
+      if (outcome === "applied") tracker.checkpointedMs.set(session, nowMs);
     }
     return outcome === "applied";
   }

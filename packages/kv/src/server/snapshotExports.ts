@@ -33,7 +33,7 @@ interface Export {
 
 export class SnapshotExports {
   readonly #ports: ExportPorts;
-  readonly #underWay: Map<string, Export> = new Map();
+  readonly #exports: Map<string, Export> = new Map();
   #taken = 0;
 
   constructor(ports: ExportPorts) {
@@ -42,10 +42,10 @@ export class SnapshotExports {
 
   /** Starts an export of the current state. The caller must have waited for a read index. */
   take(): ResponseBody {
-    if (this.#underWay.size >= maxExports) this.#dropOver();
-    if (this.#underWay.size >= maxExports) {
-      const sentence = `This node has reached its limit of ${maxExports} concurrent snapshot downloads. Try again later.`;
-      throw new QuorateError("OVERLOADED", sentence, { retryable: true });
+    if (this.#exports.size >= maxExports) this.#dropCompleted();
+    if (this.#exports.size >= maxExports) {
+      const message = `This node has reached its limit of ${maxExports} concurrent snapshot downloads. Try again later.`;
+      throw new QuorateError("OVERLOADED", message, { retryable: true });
     }
     const { node, host } = this.#ports;
     const status = node.status();
@@ -53,7 +53,7 @@ export class SnapshotExports {
     const name = `${node.member}/${status.appliedIndex}/${this.#taken}`;
     const parts = piecesOf(host.machine.view().chunks());
     const none = new Uint8Array(0);
-    this.#underWay.set(name, { parts, number: -1, part: none, isOver: false, cancelIdle: this.#idle(name) });
+    this.#exports.set(name, { parts, number: -1, part: none, isOver: false, cancelIdle: this.#idle(name) });
     return {
       kind: "snapshotTaken",
       snapshot: name,
@@ -65,11 +65,11 @@ export class SnapshotExports {
   }
 
   part(name: string, number: number): ResponseBody {
-    const found = this.#underWay.get(name);
+    const found = this.#exports.get(name);
     if (found === undefined || number < found.number || number > found.number + 1) {
-      const sentence =
+      const message =
         "The snapshot part is not available. The download expired or the node restarted. Take a new snapshot.";
-      throw new QuorateError("INVALID_ARGUMENT", sentence);
+      throw new QuorateError("INVALID_ARGUMENT", message);
     }
     found.cancelIdle();
     found.cancelIdle = this.#idle(name);
@@ -84,20 +84,20 @@ export class SnapshotExports {
 
   /** Drops all exports. Later requests for their parts fail. */
   stop(): void {
-    for (const name of [...this.#underWay.keys()]) this.#drop(name);
+    for (const name of [...this.#exports.keys()]) this.#drop(name);
   }
 
-  #dropOver(): void {
-    for (const [name, { isOver }] of [...this.#underWay]) if (isOver) this.#drop(name);
+  #dropCompleted(): void {
+    for (const [name, { isOver }] of [...this.#exports]) if (isOver) this.#drop(name);
   }
 
   #drop(name: string): void {
-    this.#underWay.get(name)?.cancelIdle();
-    this.#underWay.delete(name);
+    this.#exports.get(name)?.cancelIdle();
+    this.#exports.delete(name);
   }
 
   #idle(name: string): Cancel {
-    return this.#ports.clock.after(exportIdleMs, () => this.#underWay.delete(name));
+    return this.#ports.clock.after(exportIdleMs, () => this.#exports.delete(name));
   }
 }
 

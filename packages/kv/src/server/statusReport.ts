@@ -5,7 +5,7 @@ export interface ReportSources {
   readonly status: NodeStatus;
   readonly revision: number;
   /** Warnings from the store, in addition to those from Raft. */
-  readonly complaints: readonly string[];
+  readonly warnings: readonly string[];
   readonly pid: number;
   /** This node's advertised address. */
   readonly address: string;
@@ -18,7 +18,7 @@ export function statusReport(sources: ReportSources): ReportedStatus {
   return {
     id: nodeIdOf(status.member),
     pid,
-    standing: status.standing,
+    lifecycle: status.lifecycle,
     clusterId: status.clusterId ?? "",
     role: status.role,
     term: status.term,
@@ -27,9 +27,9 @@ export function statusReport(sources: ReportSources): ReportedStatus {
     appliedIndex: status.appliedIndex,
     lastIndex: status.lastIndex,
     revision,
-    mute: status.floor !== undefined,
+    recovering: status.recoveryTarget !== undefined,
     members: reportedMembers(sources),
-    complaints: [...status.complaints, ...sources.complaints],
+    warnings: [...status.warnings, ...sources.warnings],
   };
 }
 

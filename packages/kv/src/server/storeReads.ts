@@ -12,8 +12,8 @@ import {
   listPairsAt,
   type ReadView,
   readView,
+  revisionStatus,
   type StoreState,
-  standingOf,
 } from "../machine/index.ts";
 
 export type StoreRead = Extract<RequestBody, { readonly kind: "get" | "list" }>;
@@ -24,10 +24,10 @@ export function readStore(
   failed: (error: QuorateError) => ResponseBody,
 ): ResponseBody | Steps<ResponseBody> {
   const { revision = store.revision } = read;
-  const standing = standingOf(store, revision);
-  if (standing.kind === "compacted") return standing;
-  if (standing.kind === "future") {
-    return failed(futureRevision(revision, standing.revision, read.consistency === "local"));
+  const status = revisionStatus(store, revision);
+  if (status.kind === "compacted") return status;
+  if (status.kind === "future") {
+    return failed(futureRevision(revision, status.revision, read.consistency === "local"));
   }
   if (revision < store.revision || (read.kind === "list" && read.count === true)) {
     return readInSteps(readView(store, revision), read, revision);

@@ -2,7 +2,7 @@
 import { invariant } from "./invariant.ts";
 import { cachedBytes, configurationOf, termAt } from "./log.ts";
 import { reachedByQuorum } from "./quorum.ts";
-import type { LeadingState, RaftState } from "./state.ts";
+import type { LeaderState, RaftState } from "./state.ts";
 import { asIndex, type Index, type MemberId } from "./types.ts";
 
 /**
@@ -10,20 +10,20 @@ import { asIndex, type Index, type MemberId } from "./types.ts";
  * terms are only committed indirectly (§5.4.2, Figure 8). The leader's own copy also counts only once it is
  * durable.
  */
-export function commitByCount(state: RaftState, leading: LeadingState): void {
+export function advanceCommitIndex(state: RaftState, leaderState: LeaderState): void {
   const matchOf = (id: MemberId): number =>
-    id === state.options.self ? state.disk.durableIndex : (leading.peers.get(id)?.match ?? 0);
+    id === state.options.self ? state.disk.durableIndex : (leaderState.peers.get(id)?.match ?? 0);
   const index = asIndex(reachedByQuorum(configurationOf(state.log), matchOf));
   if (index <= state.commitIndex || termAt(state.log, index) !== state.currentTerm) return;
-  releaseUncommitted(state, leading, index);
+  releaseUncommitted(state, leaderState, index);
   commitUpTo(state, index);
 }
 
-function releaseUncommitted(state: RaftState, leading: LeadingState, index: Index): void {
-  const from = asIndex(Math.max(state.commitIndex, leading.noopIndex) + 1);
+function releaseUncommitted(state: RaftState, leaderState: LeaderState, index: Index): void {
+  const from = asIndex(Math.max(state.commitIndex, leaderState.noopIndex) + 1);
   const bytes = cachedBytes(state.log, from, index);
   invariant(bytes !== undefined, "uncommitted entries stay in memory", { from, index });
-  leading.uncommittedBytes -= bytes;
+  leaderState.uncommittedBytes -= bytes;
 }
 
 export function commitUpTo(state: RaftState, index: Index): void {

@@ -10,14 +10,14 @@
 import type { MemberChange, MemberChangeRefusal } from "./memberChange.ts";
 import type { Message, SnapshotChunk } from "./messages.ts";
 import type {
-  Boundary,
   ConfigurationAt,
   Entry,
   EntryKind,
-  Floor,
   Index,
+  LastIncluded,
   Member,
   MemberId,
+  RecoveryTarget,
   SnapshotHeader,
   Term,
   TermRun,
@@ -63,9 +63,9 @@ export interface CoreOptions {
 export interface RestoredState {
   readonly term: Term;
   readonly vote: MemberId | undefined;
-  readonly floor: Floor | undefined;
+  readonly recoveryTarget: RecoveryTarget | undefined;
   /** The last compacted entry. It is at or before the last entry of `snapshot`. */
-  readonly boundary: Boundary;
+  readonly lastIncluded: LastIncluded;
   /**
    * The newest valid snapshot, from which the state machine is restored. All entries that it covers are
    * committed. If it is undefined, the log starts at index 1.
@@ -77,7 +77,7 @@ export interface RestoredState {
   /** In ascending order and never empty. The first one comes from the snapshot or the bootstrap record. */
   readonly configurations: readonly ConfigurationAt[];
   /** Number of times the data directory was opened. Makes read request ids unique across restarts. */
-  readonly boot: number;
+  readonly bootCount: number;
 }
 
 export type Event =
@@ -137,7 +137,7 @@ export interface Persist {
   readonly sequence: number;
   readonly term: Term;
   readonly vote: MemberId | undefined;
-  readonly floor: Floor | undefined;
+  readonly recoveryTarget: RecoveryTarget | undefined;
   /** Delete every entry from this index on before `entries` are added. */
   readonly truncateFrom: Index | undefined;
   /** Consecutive entries that directly follow the log after truncation. */
@@ -153,7 +153,7 @@ export interface Envelope {
 export interface Load {
   readonly peer: MemberId;
   readonly term: Term;
-  readonly session: number;
+  readonly epoch: number;
   readonly from: Index;
   readonly to: Index;
   readonly maxBytes: number;
@@ -163,7 +163,7 @@ export interface Load {
 export interface ChunkLoad {
   readonly peer: MemberId;
   readonly term: Term;
-  readonly session: number;
+  readonly epoch: number;
   readonly header: SnapshotHeader;
   readonly offset: number;
   readonly bytes: number;
@@ -177,7 +177,7 @@ export interface ReceivedChunk {
 
 /** The progress of an outgoing snapshot. `sent`: the follower installed it. `superseded`: it is no longer needed. */
 export interface SnapshotProgress {
-  readonly kind: "begun" | "sent" | "overtaken" | "aborted";
+  readonly kind: "started" | "sent" | "superseded" | "aborted";
   readonly peer: MemberId;
   readonly header: SnapshotHeader;
 }
@@ -186,10 +186,10 @@ export interface SnapshotProgress {
  * Why a proposal or read was rejected without effect. `handedOver`: a leadership transfer is completing.
  * `receivingSnapshot`: the node is catching up from a snapshot, which takes longer than a read should wait.
  */
-export type RefusalReason = "notLeader" | "handedOver" | "overloaded" | "mute" | "elsewhere";
+export type RefusalReason = "notLeader" | "handedOver" | "overloaded" | "recovering" | "receivingSnapshot";
 
 /** Why a leadership transfer did not start. */
-export type TransferRefusal = "notLeader" | "nobodyElse" | "notVoter" | "overloaded";
+export type TransferRefusal = "notLeader" | "noOtherVoter" | "notVoter" | "overloaded";
 
 /** Why a leadership transfer was aborted. The node is still the leader, except after `leadershipLost`. */
 export type TransferAbort = "timedOut" | "superseded" | "targetLost" | "targetRemoved" | "leadershipLost";
@@ -225,7 +225,7 @@ export type MembershipRefusal =
   /** `ifIndex` does not match the effective configuration. */
   | "superseded"
   /** The leader cannot reach a quorum of the remaining voters, so the cluster could no longer commit. */
-  | "quorumSilent"
+  | "quorumUnreachable"
   | MemberChangeRefusal;
 
 /**
@@ -239,12 +239,12 @@ export type MembershipOutcome =
 
 export interface MembershipView {
   /** The newest configuration in the log, committed or not. */
-  readonly inForce: ConfigurationAt;
+  readonly effective: ConfigurationAt;
   /**
    * The nodes to stay connected to: all members, and removed members whose removal is uncommitted or not yet
    * sent to them.
    */
-  readonly linked: readonly Member[];
+  readonly peers: readonly Member[];
 }
 
 export interface RoleChange {

@@ -9,12 +9,12 @@ import type { Persist } from "./contract.ts";
 import { invariant } from "./invariant.ts";
 import { cachedFrom, type LogState } from "./log.ts";
 import type { RaftState } from "./state.ts";
-import { asIndex, type Entry, type Floor, type Index, type MemberId, type Term } from "./types.ts";
+import { asIndex, type Entry, type Index, type MemberId, type RecoveryTarget, type Term } from "./types.ts";
 
 export interface HardState {
   readonly term: Term;
   readonly vote: MemberId | undefined;
-  readonly floor: Floor | undefined;
+  readonly recoveryTarget: RecoveryTarget | undefined;
 }
 
 export interface OutstandingWrite {
@@ -33,7 +33,7 @@ export interface DiskState {
   /** The log on disk matches the log in memory up to this index. */
   durableIndex: Index;
   /** The last index that was submitted to a write. */
-  handedIndex: Index;
+  submittedIndex: Index;
   /** The index from which the next write must truncate the log on disk. */
   truncateFrom: Index | undefined;
   /** Time since which reads have been pending without any completing. Undefined if none is pending. */
@@ -46,19 +46,19 @@ export function createDisk(durable: HardState, lastIndex: Index): DiskState {
     outstanding: undefined,
     durable,
     durableIndex: lastIndex,
-    handedIndex: lastIndex,
+    submittedIndex: lastIndex,
     truncateFrom: undefined,
     readingSinceMs: undefined,
   };
 }
 
 /** Records the start of a disk read for a follower. */
-export function noteRead(disk: DiskState, nowMs: number): void {
+export function recordReadStart(disk: DiskState, nowMs: number): void {
   disk.readingSinceMs ??= nowMs;
 }
 
 /** Records that a read completed. Other pending reads are timed again from their next retry. */
-export function noteReadDone(disk: DiskState): void {
+export function recordReadDone(disk: DiskState): void {
   disk.readingSinceMs = undefined;
 }
 
@@ -68,11 +68,11 @@ export function stalledMs({ outstanding, readingSinceMs }: DiskState, nowMs: num
 }
 
 /** Records a truncation in memory: entries starting at `from` no longer count as written. */
-export function noteTruncation(disk: DiskState, from: Index): void {
+export function recordTruncation(disk: DiskState, from: Index): void {
   const kept = asIndex(from - 1);
-  if (from <= disk.handedIndex) {
+  if (from <= disk.submittedIndex) {
     disk.truncateFrom = from; // A second truncation before the write always has a lower index.
-    disk.handedIndex = kept;
+    disk.submittedIndex = kept;
   }
   if (disk.durableIndex > kept) disk.durableIndex = kept;
   if (disk.outstanding !== undefined && disk.outstanding.upTo > kept) disk.outstanding.upTo = kept;
@@ -86,28 +86,32 @@ export function nextWrite({
   disk,
   currentTerm: term,
   vote,
-  floor,
+  recoveryTarget,
   log,
   snapshots,
   nowMs: sinceMs,
 }: RaftState): Persist | undefined {
   if (disk.outstanding !== undefined || snapshots.incoming?.phase === "installing") return undefined;
-  const stands = term === disk.durable.term && vote === disk.durable.vote && floor === disk.durable.floor;
-  if (stands && disk.truncateFrom === undefined && disk.handedIndex === log.lastIndex) return undefined;
-  const from = asIndex(disk.handedIndex + 1);
+  const isHardStateDurable =
+    term === disk.durable.term &&
+    vote === disk.durable.vote &&
+    recoveryTarget === disk.durable.recoveryTarget;
+  if (isHardStateDurable && disk.truncateFrom === undefined && disk.submittedIndex === log.lastIndex)
+    return undefined;
+  const from = asIndex(disk.submittedIndex + 1);
   const entries = unwritten(log, from);
   const persist = {
     sequence: disk.sequence + 1,
     term,
     vote,
-    floor,
+    recoveryTarget,
     truncateFrom: disk.truncateFrom,
     entries,
   };
   disk.sequence = persist.sequence;
   const { sequence } = persist;
-  disk.outstanding = { sequence, hardState: { term, vote, floor }, sinceMs, upTo: log.lastIndex };
-  disk.handedIndex = log.lastIndex;
+  disk.outstanding = { sequence, hardState: { term, vote, recoveryTarget }, sinceMs, upTo: log.lastIndex };
+  disk.submittedIndex = log.lastIndex;
   disk.truncateFrom = undefined;
   return persist;
 }
@@ -135,7 +139,7 @@ export function completeWrite(disk: DiskState, sequence: number): boolean {
 }
 
 /** Returns the sequence of the write that persists `term` (and `vote`, if `withVote`), or 0 if already durable. */
-export function writeThatHolds(
+export function writeThatPersists(
   disk: DiskState,
   term: Term,
   vote: MemberId | undefined,

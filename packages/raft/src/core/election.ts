@@ -4,8 +4,8 @@
  * A candidate requests votes while its own vote is being written, but counts its own vote only once it is
  * durable.
  */
-import { awaitLeader } from "./awaitedLeader.ts";
-import { release } from "./heldProposals.ts";
+import { expectLeader } from "./awaitedLeader.ts";
+import { drainProposals } from "./heldProposals.ts";
 import { configurationOf, lastTerm } from "./log.ts";
 import type { PreVoteResponse, VoteResponse } from "./messages.ts";
 import { post } from "./outbox.ts";
@@ -23,17 +23,17 @@ import { asTerm, type MemberId } from "./types.ts";
 export function onElectionTimeout(state: RaftState): void {
   const { durable } = state.disk;
   if (durable.term !== state.currentTerm || durable.vote !== state.vote) armElectionTimer(state);
-  else if (mayCampaign(state) && state.nowMs >= state.backoff.untilMs) campaign(state);
+  else if (mayCampaign(state) && state.nowMs >= state.backoff.untilMs) startPreVote(state);
   else {
     becomeFollower(state, state.currentTerm, undefined);
     armElectionTimer(state);
   }
 }
 
-function campaign(state: RaftState): void {
-  const { isBroughtForward } = state.election;
+function startPreVote(state: RaftState): void {
+  const { isEarly } = state.election;
   becomePreCandidate(state);
-  state.election.isBroughtForward = isBroughtForward;
+  state.election.isEarly = isEarly;
   const request = {
     kind: "preVoteRequest",
     term: asTerm(state.currentTerm + 1),
@@ -50,9 +50,9 @@ function campaign(state: RaftState): void {
  * Requests votes in a new term. If `transfer` is true, voters may grant them even though they have a live
  * leader.
  */
-export function standForElection(state: RaftState, transfer: boolean): void {
+export function campaign(state: RaftState, transfer: boolean): void {
   becomeCandidate(state);
-  awaitLeader(state);
+  expectLeader(state);
   const request = {
     kind: "voteRequest",
     term: state.currentTerm,
@@ -90,17 +90,17 @@ function countVote(state: RaftState, from: MemberId, granted: boolean): void {
   votes.set(from, granted);
   const configuration = configurationOf(state.log);
   if (hasQuorum(configuration, (id) => votes.get(id) === true)) {
-    if (state.role === "preCandidate") standForElection(state, false);
-    else if (votes.has(state.options.self)) takeOffice(state); // Its own vote must be durable first.
+    if (state.role === "preCandidate") campaign(state, false);
+    else if (votes.has(state.options.self)) winElection(state); // Its own vote must be durable first.
   } else if (!hasQuorum(configuration, (id) => votes.get(id) !== false)) {
     loseElection(state);
   }
 }
 
 /** Becomes leader and appends the buffered proposals after the no-op, in the same write. */
-function takeOffice(state: RaftState): void {
+function winElection(state: RaftState): void {
   becomeLeader(state);
-  for (const { id, kind, data } of release(state.election.held)) propose(state, id, kind, data);
+  for (const { id, kind, data } of drainProposals(state.election.pending)) propose(state, id, kind, data);
 }
 
 /** Abandons an election that cannot be won. The deadline is kept, so rejections do not speed up the next round. */

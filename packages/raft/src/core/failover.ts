@@ -1,4 +1,4 @@
-import { awaitLeader, isLeaderAwaited } from "./awaitedLeader.ts";
+import { expectLeader, isLeaderExpected } from "./awaitedLeader.ts";
 import { onElectionTimeout } from "./election.ts";
 import { configurationOf, lastTerm } from "./log.ts";
 import type { PreVoteRequest } from "./messages.ts";
@@ -15,7 +15,7 @@ import type { MemberId } from "./types.ts";
  * of voters.
  */
 const spreadMsPerVoter = 4;
-const alwaysTogether = 3;
+const maxVotersWithoutDelay = 3;
 
 /**
  * Fast failover: starts a pre-vote early if the leader closed its connection, as happens when its process
@@ -28,17 +28,17 @@ const alwaysTogether = 3;
 export function onPeerLost(state: RaftState, peer: MemberId): void {
   if (state.role !== "follower" || state.leader !== peer) return;
   becomeFollower(state, state.currentTerm, undefined);
-  awaitLeader(state);
+  expectLeader(state);
   if (!mayCampaign(state)) return;
   const { election, nowMs } = state;
-  election.isBroughtForward = true;
-  const spreadMs = drawnSpreadMs(state);
+  election.isEarly = true;
+  const spreadMs = randomDelayMs(state);
   if (spreadMs === 0) onElectionTimeout(state);
   else election.deadlineMs = Math.min(election.deadlineMs, nowMs + spreadMs);
 }
 
-function drawnSpreadMs({ log, random }: RaftState): number {
-  const others = votersOf(configurationOf(log)).length - alwaysTogether;
+function randomDelayMs({ log, random }: RaftState): number {
+  const others = votersOf(configurationOf(log)).length - maxVotersWithoutDelay;
   return others > 0 ? nextBetween(random, 0, others * spreadMsPerVoter) : 0;
 }
 
@@ -47,11 +47,11 @@ function drawnSpreadMs({ log, random }: RaftState): number {
  * because the requester still had a live leader. It retries immediately, because the requester may be unable
  * to win.
  */
-export function goInstead(state: RaftState, asker: MemberId): void {
+export function retryPreVoteEarly(state: RaftState, requester: MemberId): void {
   const { role, election } = state;
-  const isIdle = role === "follower" || (role === "preCandidate" && election.votes.get(asker) === false);
-  if (!isIdle || !isLeaderAwaited(state) || !mayCampaign(state)) return;
-  election.isBroughtForward = true;
+  const isIdle = role === "follower" || (role === "preCandidate" && election.votes.get(requester) === false);
+  if (!isIdle || !isLeaderExpected(state) || !mayCampaign(state)) return;
+  election.isEarly = true;
   onElectionTimeout(state);
 }
 
@@ -61,7 +61,7 @@ export function goInstead(state: RaftState, asker: MemberId): void {
  * sender.
  */
 export function yieldTo(state: RaftState, from: MemberId, request: PreVoteRequest): void {
-  if (!state.election.isBroughtForward) return;
+  if (!state.election.isEarly) return;
   switch (state.role) {
     case "follower":
       armElectionTimer(state);

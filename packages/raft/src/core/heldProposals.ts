@@ -9,42 +9,42 @@ import type { RefusalReason } from "./contract.ts";
 import type { RaftState } from "./state.ts";
 import type { EntryKind } from "./types.ts";
 
-export interface HeldProposal {
+export interface PendingProposal {
   readonly id: number;
   readonly kind: EntryKind;
   readonly data: Uint8Array;
 }
 
-export interface HeldProposals {
-  items: HeldProposal[];
+export interface PendingProposals {
+  items: PendingProposal[];
   bytes: number;
 }
 
-export function noneHeld(): HeldProposals {
+export function createPendingProposals(): PendingProposals {
   return { items: [], bytes: 0 };
 }
 
-export function hold(state: RaftState, held: HeldProposals, proposal: HeldProposal): void {
+export function bufferProposal(state: RaftState, pending: PendingProposals, proposal: PendingProposal): void {
   const { maxUncommittedBytes, maxUncommittedEntries } = state.options;
-  const bytes = held.bytes + proposal.data.length;
-  const fits = held.items.length === 0 || bytes <= maxUncommittedBytes;
-  if (held.items.length < maxUncommittedEntries && fits) {
-    held.items.push(proposal);
-    held.bytes = bytes;
-  } else refuse(state, [proposal], "overloaded");
+  const bytes = pending.bytes + proposal.data.length;
+  const fits = pending.items.length === 0 || bytes <= maxUncommittedBytes;
+  if (pending.items.length < maxUncommittedEntries && fits) {
+    pending.items.push(proposal);
+    pending.bytes = bytes;
+  } else rejectProposals(state, [proposal], "overloaded");
 }
 
 /** Empties the buffer. The caller must append or reject the returned proposals. */
-export function release(held: HeldProposals): readonly HeldProposal[] {
-  const { items } = held;
-  held.items = [];
-  held.bytes = 0;
+export function drainProposals(pending: PendingProposals): readonly PendingProposal[] {
+  const { items } = pending;
+  pending.items = [];
+  pending.bytes = 0;
   return items;
 }
 
-export function refuse(
+export function rejectProposals(
   { outbox }: RaftState,
-  proposals: readonly HeldProposal[],
+  proposals: readonly PendingProposal[],
   reason: RefusalReason,
 ): void {
   for (const { id } of proposals) outbox.proposals.push({ kind: "refused", id, reason });

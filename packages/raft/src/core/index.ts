@@ -54,11 +54,11 @@ export { type IncomingSnapshot, isBehind, isPending, type SnapshotsState } from 
 export {
   createState,
   type ElectionState,
-  type FollowingState,
+  type FollowerState,
   type ForwardedRound,
   type ForwardingState,
   type LeaderRead,
-  type LeadingState,
+  type LeaderState,
   type Outbox,
   type RaftState,
   type ReadRound,

@@ -1,10 +1,9 @@
-
 /** Thrown when an invariant is violated. The node stops, because its state can no longer be trusted. */
 export class InvariantError extends Error {
   readonly data: Readonly<Record<string, unknown>>;
 
-  constructor(sentence: string, data: Readonly<Record<string, unknown>>) {
-    super(`Invariant violated: ${sentence} ${JSON.stringify(data)}`);
+  constructor(message: string, data: Readonly<Record<string, unknown>>) {
+    super(`Invariant violated: ${message} ${JSON.stringify(data)}`);
     this.name = "InvariantError";
     this.data = data;
   }
@@ -13,10 +12,10 @@ export class InvariantError extends Error {
 /** Throws `InvariantError` unless `condition` holds, also in production. `message` states the expected condition. */
 export function invariant(
   condition: boolean,
-  sentence: string,
+  message: string,
   data: Readonly<Record<string, unknown>> = {},
 ): asserts condition {
-  if (!condition) throw new InvariantError(sentence, data);
+  if (!condition) throw new InvariantError(message, data);
 }
 
 /** Use as the `default` of a `switch` to make the compiler check that the switch is exhaustive. */

@@ -10,18 +10,18 @@ import type { RestoredState } from "./contract.ts";
 import { invariant } from "./invariant.ts";
 import {
   asIndex,
-  type Boundary,
   type Configuration,
   type ConfigurationAt,
   type Entry,
   type Index,
+  type LastIncluded,
   type SnapshotHeader,
   type Term,
   type TermRun,
 } from "./types.ts";
 
 export interface LogState {
-  boundary: Boundary;
+  lastIncluded: LastIncluded;
   lastIndex: Index;
   /** In ascending order of both index and term. */
   runs: TermRun[];
@@ -41,14 +41,14 @@ export interface LogState {
 /** Estimated memory use of a cached entry, excluding its data. This dominates if entries are small. */
 export const entryOverheadBytes = 160;
 
-function heldBytes({ data }: Entry): number {
+function memoryBytes({ data }: Entry): number {
   return entryOverheadBytes + data.length;
 }
 
 export function createLog(restored: RestoredState): LogState {
   invariant(restored.configurations.length > 0, "a restored log has a configuration", {});
   return {
-    boundary: restored.boundary,
+    lastIncluded: restored.lastIncluded,
     lastIndex: restored.lastIndex,
     runs: [...restored.termRuns],
     tail: [],
@@ -68,20 +68,20 @@ export function newestConfiguration(log: LogState): ConfigurationAt {
 }
 
 /** Returns the last committed configuration and all uncommitted ones. Any of them may end up effective. */
-export function openConfigurations(log: LogState, commitIndex: Index): readonly ConfigurationAt[] {
+export function possibleConfigurations(log: LogState, commitIndex: Index): readonly ConfigurationAt[] {
   let from = log.configurations.length - 1;
   while (from > 0 && log.configurations[from]!.index > commitIndex) from -= 1;
   return log.configurations.slice(from);
 }
 
 export function lastTerm(log: LogState): Term {
-  return log.runs.length === 0 ? log.boundary.term : log.runs[log.runs.length - 1]!.term;
+  return log.runs.length === 0 ? log.lastIncluded.term : log.runs[log.runs.length - 1]!.term;
 }
 
 /** Returns the term at `index`, or undefined if the index is before `lastIncluded` or past the end of the log. */
 export function termAt(log: LogState, index: Index): Term | undefined {
-  if (index === log.boundary.index) return log.boundary.term;
-  if (index < log.boundary.index || index > log.lastIndex) return undefined;
+  if (index === log.lastIncluded.index) return log.lastIncluded.term;
+  if (index < log.lastIncluded.index || index > log.lastIndex) return undefined;
   return log.runs[runAt(log, index)]!.term;
 }
 
@@ -107,7 +107,7 @@ export function lastIndexOfTermAtMost(log: LogState, index: Index, term: Term): 
   for (let at = log.runs.length - 1; at >= 0 && log.runs[at]!.term > term; at -= 1) {
     found = Math.min(found, log.runs[at]!.firstIndex - 1);
   }
-  return asIndex(Math.max(found, log.boundary.index));
+  return asIndex(Math.max(found, log.lastIncluded.index));
 }
 
 export function appendEntry(log: LogState, entry: Entry): void {
@@ -116,13 +116,16 @@ export function appendEntry(log: LogState, entry: Entry): void {
     lastIndex: log.lastIndex,
   });
   const term = lastTerm(log);
-  invariant(entry.term >= term, "terms never decrease along the log", { index: entry.index, term: entry.term });
+  invariant(entry.term >= term, "terms never decrease along the log", {
+    index: entry.index,
+    term: entry.term,
+  });
   if (entry.term > term || log.runs.length === 0) {
     log.runs.push({ firstIndex: entry.index, term: entry.term });
   }
   log.lastIndex = entry.index;
   log.tail.push(entry);
-  log.tailBytes += heldBytes(entry);
+  log.tailBytes += memoryBytes(entry);
   if (entry.kind === "configuration") {
     const configuration = decodeConfiguration(entry.data);
     invariant(configuration !== undefined, "a configuration entry can be decoded", {
@@ -134,9 +137,12 @@ export function appendEntry(log: LogState, entry: Entry): void {
 
 /** Removes the entries starting at `from`, and the configurations that they set. */
 export function truncateLog(log: LogState, from: Index): void {
-  invariant(from > log.boundary.index, "compacted entries are never truncated", { from, boundary: log.boundary });
+  invariant(from > log.lastIncluded.index, "compacted entries are never truncated", {
+    from,
+    lastIncluded: log.lastIncluded,
+  });
   while (log.tail.length > log.head && log.lastIndex >= from) {
-    log.tailBytes -= heldBytes(log.tail.pop()!);
+    log.tailBytes -= memoryBytes(log.tail.pop()!);
     log.lastIndex = asIndex(log.lastIndex - 1);
   }
   if (log.lastIndex >= from) log.lastIndex = asIndex(from - 1);
@@ -165,13 +171,13 @@ export function compactLog(log: LogState, index: Index): void {
   }
   trimCache(log, index, -1);
   while (log.configurations.length > 1 && log.configurations[1]!.index <= index) log.configurations.shift();
-  log.boundary = { index, term };
+  log.lastIncluded = { index, term };
 }
 
 /** Replaces the whole log with an empty one that starts after the snapshot. */
-export function replaceLog(log: LogState, { boundary, configuration }: SnapshotHeader): void {
-  log.boundary = boundary;
-  log.lastIndex = boundary.index;
+export function replaceLog(log: LogState, { lastIncluded, configuration }: SnapshotHeader): void {
+  log.lastIncluded = lastIncluded;
+  log.lastIndex = lastIncluded.index;
   log.runs = [];
   log.tail = [];
   log.head = 0;
@@ -188,7 +194,7 @@ export function tailBefore(log: LogState, end: Index, maxEntries: number, maxByt
   const from = Math.max(end - maxEntries, 0);
   let bytes = 0;
   for (let index: number = end; index > from && index >= first; index -= 1) {
-    bytes += heldBytes(log.tail[log.head + (index - first)]!);
+    bytes += memoryBytes(log.tail[log.head + (index - first)]!);
     if (bytes > maxBytes) return asIndex(index);
   }
   return asIndex(from);
@@ -238,7 +244,7 @@ export function cachedBytes(log: LogState, from: Index, to: Index): number | und
 export function trimCache(log: LogState, limit: Index, maxBytes: number): void {
   let first = firstCachedIndex(log) as number;
   while (log.tailBytes > maxBytes && first <= limit) {
-    log.tailBytes -= heldBytes(log.tail[log.head]!);
+    log.tailBytes -= memoryBytes(log.tail[log.head]!);
     log.tail[log.head] = undefined; // Allow garbage collection before the array shrinks.
     log.head += 1;
     first += 1;

@@ -155,8 +155,8 @@ export function admission(
   const known = members.find(({ id }) => id === member.id);
   if (known?.address === member.address) return undefined;
   if (known !== undefined) return { kind: "move", id: member.id, address: member.address };
-  const isNamesake = ({ id }: Member): boolean => nodeIdOf(id) === nodeIdOf(member.id);
-  const before = configuration.learners.find(isNamesake) ?? members.find(isNamesake);
+  const hasSameNodeId = ({ id }: Member): boolean => nodeIdOf(id) === nodeIdOf(member.id);
+  const before = configuration.learners.find(hasSameNodeId) ?? members.find(hasSameNodeId);
   return before === undefined
     ? { kind: "add", member, promotes }
     : { kind: "replace", id: before.id, by: member };
@@ -176,10 +176,10 @@ export function promote(configuration: Configuration, learner: Learner): Configu
  * Returns the next step from `current` to `next`. If at most one voter is added or removed, all majorities
  * overlap and the step is `next` itself (Dissertation §4.1). Otherwise it is the joint configuration.
  */
-export function towards(current: Configuration, next: Configuration): Configuration {
-  const coming = missingFrom(current.voters, next.voters);
-  const going = missingFrom(next.voters, current.voters);
-  return coming + going <= 1 ? next : { ...next, outgoing: current.voters };
+export function nextConfiguration(current: Configuration, next: Configuration): Configuration {
+  const added = missingFrom(current.voters, next.voters);
+  const removed = missingFrom(next.voters, current.voters);
+  return added + removed <= 1 ? next : { ...next, outgoing: current.voters };
 }
 
 function missingFrom(these: readonly Member[], those: readonly Member[]): number {

@@ -6,16 +6,16 @@
  * The leader leaves joint configurations and promotes learners automatically. The pending steps are stored in
  * the configuration, so a new leader can finish them.
  */
-import { commitByCount } from "./commit.ts";
+import { advanceCommitIndex } from "./commit.ts";
 import { encodeConfiguration } from "./configuration.ts";
 import type { MembershipRefusal } from "./contract.ts";
 import { configurationOf, newestConfiguration } from "./log.ts";
-import { changeMembers, leaveJoint, type MemberChange, promote, towards } from "./memberChange.ts";
+import { changeMembers, leaveJoint, type MemberChange, nextConfiguration, promote } from "./memberChange.ts";
 import { createProgress, type Progress } from "./progress.ts";
 import { hasQuorum, isJoint, isVoter, membersOf } from "./quorum.ts";
 import { appendOwn, becomeFollower } from "./roles.ts";
 import { abandonTransfer } from "./snapshotSending.ts";
-import type { LeadingState, RaftState } from "./state.ts";
+import type { LeaderState, RaftState } from "./state.ts";
 import type { Configuration, Index, Learner, Member, MemberId } from "./types.ts";
 
 /** If `ifIndex` is set, the change is rejected unless that is the index of the effective configuration. */
@@ -26,10 +26,10 @@ export function requestMembership(
   ifIndex: Index | undefined,
 ): void {
   const next = admitChange(state, changes, ifIndex);
-  const { leading, outbox, currentTerm: term } = state;
+  const { leaderState, outbox, currentTerm: term } = state;
   if (typeof next === "string") outbox.memberships.push({ kind: "refused", id, reason: next });
-  else if (leading !== undefined) {
-    const index = appendConfiguration(state, leading, next);
+  else if (leaderState !== undefined) {
+    const index = appendConfiguration(state, leaderState, next);
     outbox.memberships.push({ kind: "appended", id, index, term });
   }
 }
@@ -39,17 +39,18 @@ function admitChange(
   changes: readonly MemberChange[],
   ifIndex: Index | undefined,
 ): Configuration | MembershipRefusal {
-  const { leading, log, commitIndex } = state;
-  if (leading === undefined) return "notLeader";
+  const { leaderState, log, commitIndex } = state;
+  if (leaderState === undefined) return "notLeader";
   const { index, configuration } = newestConfiguration(log);
   if (ifIndex !== undefined && ifIndex !== index) return "superseded";
-  if (commitIndex < leading.noopIndex) return "notReady";
+  if (commitIndex < leaderState.noopIndex) return "notReady";
   if (commitIndex < index || isJoint(configuration)) return "changing";
   const next = changeMembers(configuration, changes);
   if (typeof next === "string") return next;
   const keepsVoters = configuration.voters.every(({ id }) => isVoter(next, id));
-  if (!keepsVoters && !hasQuorum(next, (id) => isHeard(state, leading, id))) return "quorumSilent";
-  return towards(configuration, next);
+  if (!keepsVoters && !hasQuorum(next, (id) => isResponsive(state, leaderState, id)))
+    return "quorumUnreachable";
+  return nextConfiguration(configuration, next);
 }
 
 /**
@@ -57,19 +58,23 @@ function admitChange(
  * the contact that is assumed after a pause. Removing live voters while others are down could leave a cluster
  * that cannot commit anything, not even the next change.
  */
-function isHeard({ nowMs, options }: RaftState, { peers }: LeadingState, id: MemberId): boolean {
+function isResponsive({ nowMs, options }: RaftState, { peers }: LeaderState, id: MemberId): boolean {
   if (id === options.self) return true;
   const peer = peers.get(id);
-  return peer !== undefined && nowMs - peer.answeredMs < options.electionTimeoutMaxMs;
+  return peer !== undefined && nowMs - peer.lastResponseMs < options.electionTimeoutMaxMs;
 }
 
 /** Appends a configuration. It immediately determines the replication targets and the quorum. */
-function appendConfiguration(state: RaftState, leading: LeadingState, configuration: Configuration): Index {
+function appendConfiguration(
+  state: RaftState,
+  leaderState: LeaderState,
+  configuration: Configuration,
+): Index {
   const data = encodeConfiguration(configuration);
   const before = membersOf(configurationOf(state.log));
   const index = appendOwn(state.log, state.currentTerm, "configuration", data);
-  leading.uncommittedBytes += data.length;
-  adjustPeers(state, leading, before, index);
+  leaderState.uncommittedBytes += data.length;
+  adjustPeers(state, leaderState, before, index);
   return index;
 }
 
@@ -77,49 +82,58 @@ function appendConfiguration(state: RaftState, leading: LeadingState, configurat
  * Starts a new epoch for each added member. Keeps replicating to removed members until they learn of their
  * removal.
  */
-function adjustPeers(state: RaftState, leading: LeadingState, before: readonly Member[], index: Index): void {
+function adjustPeers(
+  state: RaftState,
+  leaderState: LeaderState,
+  before: readonly Member[],
+  index: Index,
+): void {
   const members = new Set<MemberId>();
   for (const { id } of membersOf(configurationOf(state.log))) {
     members.add(id);
-    if (id === state.options.self || (leading.peers.has(id) && !leading.leaving.has(id))) continue;
-    leading.leaving.delete(id);
-    const left = leading.peers.get(id);
+    if (id === state.options.self || (leaderState.peers.has(id) && !leaderState.leaving.has(id))) continue;
+    leaderState.leaving.delete(id);
+    const left = leaderState.peers.get(id);
     if (left !== undefined) abandonTransfer(state, left);
-    leading.session += 1;
-    leading.peers.set(id, createProgress(id, leading.session, index, state.nowMs));
+    leaderState.epoch += 1;
+    leaderState.peers.set(id, createProgress(id, leaderState.epoch, index, state.nowMs));
   }
-  for (const id of leading.peers.keys()) {
+  for (const id of leaderState.peers.keys()) {
     const member = before.find((one) => one.id === id);
-    if (members.has(id) || leading.leaving.has(id) || member === undefined) continue;
-    leading.leaving.set(id, { member, index, untilMs: undefined });
+    if (members.has(id) || leaderState.leaving.has(id) || member === undefined) continue;
+    leaderState.leaving.set(id, { member, index, untilMs: undefined });
   }
 }
 
 /** Takes the next step of a membership change once the previous one is committed. Called after each leader turn. */
-export function continueMembership(state: RaftState, leading: LeadingState): void {
+export function continueMembership(state: RaftState, leaderState: LeaderState): void {
   const { index, configuration } = newestConfiguration(state.log);
-  if (leading.leaving.size > 0) letGo(state, leading);
-  if (state.commitIndex < index || state.commitIndex < leading.noopIndex) return;
-  if (isJoint(configuration)) appendConfiguration(state, leading, leaveJoint(configuration));
+  if (leaderState.leaving.size > 0) dropRemovedPeers(state, leaderState);
+  if (state.commitIndex < index || state.commitIndex < leaderState.noopIndex) return;
+  if (isJoint(configuration)) appendConfiguration(state, leaderState, leaveJoint(configuration));
   else if (!isVoter(configuration, state.options.self)) {
     // The leader steps down once its own removal is committed (Dissertation §4.2.2).
     becomeFollower(state, state.currentTerm, undefined);
     return;
   } else {
-    const learner = nextToPromote(state, leading, configuration);
+    const learner = nextToPromote(state, leaderState, configuration);
     if (learner === undefined) return;
-    appendConfiguration(state, leading, towards(configuration, promote(configuration, learner)));
+    appendConfiguration(
+      state,
+      leaderState,
+      nextConfiguration(configuration, promote(configuration, learner)),
+    );
   }
-  commitByCount(state, leading); // The new quorum may be smaller and already reached.
+  advanceCommitIndex(state, leaderState); // The new quorum may be smaller and already reached.
 }
 
 function nextToPromote(
   state: RaftState,
-  leading: LeadingState,
+  leaderState: LeaderState,
   { learners }: Configuration,
 ): Learner | undefined {
   for (const learner of learners) {
-    if (learner.promotes && hasCaughtUp(state, leading, learner)) return learner;
+    if (learner.promotes && hasCaughtUp(state, leaderState, learner)) return learner;
   }
   return undefined;
 }
@@ -129,8 +143,8 @@ function nextToPromote(
  * a round takes at most one election timeout, the promotion will not affect availability (Dissertation
  * §4.2.1).
  */
-function hasCaughtUp(state: RaftState, leading: LeadingState, learner: Learner): boolean {
-  const peer = leading.peers.get(learner.id);
+function hasCaughtUp(state: RaftState, leaderState: LeaderState, learner: Learner): boolean {
+  const peer = leaderState.peers.get(learner.id);
   if (peer === undefined || peer.match < peer.roundEnd || peer.match === 0) return false;
   const isQuick = state.nowMs - peer.roundStartMs <= state.options.electionTimeoutMinMs;
   peer.roundEnd = state.log.lastIndex;
@@ -142,21 +156,21 @@ function hasCaughtUp(state: RaftState, leading: LeadingState, learner: Learner):
  * Stops replicating to a removed member once it knows of its removal and so will not campaign. Gives up after
  * a timeout, because the member may be permanently down.
  */
-function letGo(state: RaftState, leading: LeadingState): void {
-  for (const [id, leave] of leading.leaving) {
+function dropRemovedPeers(state: RaftState, leaderState: LeaderState): void {
+  for (const [id, leave] of leaderState.leaving) {
     if (state.commitIndex < leave.index) continue;
-    const peer = leading.peers.get(id);
-    leave.untilMs ??= state.nowMs + patience * state.options.electionTimeoutMaxMs;
-    if (!knows(peer, leave.index) && state.nowMs < leave.untilMs) continue;
+    const peer = leaderState.peers.get(id);
+    leave.untilMs ??= state.nowMs + removalTimeouts * state.options.electionTimeoutMaxMs;
+    if (!knowsCommitted(peer, leave.index) && state.nowMs < leave.untilMs) continue;
     if (peer !== undefined) abandonTransfer(state, peer);
-    leading.leaving.delete(id);
-    leading.peers.delete(id);
+    leaderState.leaving.delete(id);
+    leaderState.peers.delete(id);
   }
 }
 
 /** How long to keep replicating to a removed member, in election timeouts. */
-const patience = 10;
+const removalTimeouts = 10;
 
-function knows(peer: Progress | undefined, index: Index): boolean {
+function knowsCommitted(peer: Progress | undefined, index: Index): boolean {
   return peer === undefined || (peer.match >= index && peer.sentCommit >= index);
 }

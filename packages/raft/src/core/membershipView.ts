@@ -5,7 +5,7 @@
  * notified it.
  */
 import type { MembershipView } from "./contract.ts";
-import { type LogState, newestConfiguration, openConfigurations } from "./log.ts";
+import { type LogState, newestConfiguration, possibleConfigurations } from "./log.ts";
 import { membersOf } from "./quorum.ts";
 import type { Leaving } from "./state.ts";
 import type { Index, Member, MemberId } from "./types.ts";
@@ -15,17 +15,17 @@ export function membershipView(
   commitIndex: Index,
   leaving: ReadonlyMap<MemberId, Leaving> | undefined,
 ): MembershipView {
-  const linked = new Map<MemberId, Member>();
+  const peers = new Map<MemberId, Member>();
   const link = (member: Member): void => {
-    if (!linked.has(member.id)) linked.set(member.id, member);
+    if (!peers.has(member.id)) peers.set(member.id, member);
   };
-  const open = openConfigurations(log, commitIndex);
+  const open = possibleConfigurations(log, commitIndex);
   for (let at = open.length - 1; at >= 0; at -= 1) membersOf(open[at]!.configuration).forEach(link);
   for (const { member } of leaving?.values() ?? []) link(member);
-  return { inForce: newestConfiguration(log), linked: [...linked.values()] };
+  return { effective: newestConfiguration(log), peers: [...peers.values()] };
 }
 
 export function isSameView(one: MembershipView, other: MembershipView): boolean {
-  if (one.inForce !== other.inForce || one.linked.length !== other.linked.length) return false;
-  return one.linked.every((member, at) => member.id === other.linked[at]?.id);
+  if (one.effective !== other.effective || one.peers.length !== other.peers.length) return false;
+  return one.peers.every((member, at) => member.id === other.peers[at]?.id);
 }

@@ -44,7 +44,7 @@ export interface AppendRequest {
   readonly kind: "appendRequest";
   readonly term: Term;
   /** The replication epoch. Increases whenever the leader resets its progress for this peer (raft-rs#571). */
-  readonly session: number;
+  readonly epoch: number;
   readonly prevIndex: Index;
   readonly prevTerm: Term;
   readonly commitIndex: Index;
@@ -54,7 +54,7 @@ export interface AppendRequest {
 export interface AppendResponse {
   readonly kind: "appendResponse";
   readonly term: Term;
-  readonly session: number;
+  readonly epoch: number;
   readonly result: AppendResult;
 }
 
@@ -75,7 +75,7 @@ export type AppendResult =
 export interface Heartbeat {
   readonly kind: "heartbeat";
   readonly term: Term;
-  readonly session: number;
+  readonly epoch: number;
   /** At most the receiver's known match index. */
   readonly commitIndex: Index;
   /** The leader's newest read token. Tokens increase and are never reused within a term. */
@@ -85,7 +85,7 @@ export interface Heartbeat {
 export interface HeartbeatResponse {
   readonly kind: "heartbeatResponse";
   readonly term: Term;
-  readonly session: number;
+  readonly epoch: number;
   readonly token: number;
 }
 
@@ -104,7 +104,7 @@ export interface TimeoutNow {
 export interface SnapshotChunk {
   readonly kind: "snapshotChunk";
   readonly term: Term;
-  readonly session: number;
+  readonly epoch: number;
   readonly header: SnapshotHeader;
   /** Byte offset of `data` in the snapshot. */
   readonly offset: number;
@@ -118,11 +118,11 @@ export interface SnapshotChunk {
 export interface SnapshotResponse {
   readonly kind: "snapshotResponse";
   readonly term: Term;
-  readonly session: number;
+  readonly epoch: number;
   /** The snapshot's last included index. */
   readonly index: Index;
   /** The `offset` of the chunk that caused this response. */
-  readonly answers: number;
+  readonly requestOffset: number;
   /** The offset of the next chunk that the follower needs. */
   readonly offset: number;
 }
@@ -143,7 +143,7 @@ export interface ReadIndexResponse {
 }
 
 export interface ReadRequestId {
-  readonly boot: number;
+  readonly bootCount: number;
   readonly counter: number;
 }
 

@@ -1,5 +1,5 @@
 import type { Envelope } from "./contract.ts";
-import { isLogDurable, writeThatHolds } from "./disk.ts";
+import { isLogDurable, writeThatPersists } from "./disk.ts";
 import type { Message } from "./messages.ts";
 import type { Outbox, RaftState, WaitingEnvelope } from "./state.ts";
 import type { MemberId } from "./types.ts";
@@ -25,7 +25,7 @@ export function post(state: RaftState, to: MemberId, message: Message): void {
  */
 function backingWrite({ disk, log, currentTerm, vote }: RaftState, message: Message): number {
   if (message.kind === "voteRequest" && isLogDurable(disk, log)) return 0;
-  return writeThatHolds(disk, currentTerm, vote, message.kind === "voteResponse" && message.granted);
+  return writeThatPersists(disk, currentTerm, vote, message.kind === "voteResponse" && message.granted);
 }
 
 /** Keeps only the newest message per kind and receiver, so that a slow write cannot make the queue grow. */
@@ -46,12 +46,12 @@ export function releaseAfter(state: RaftState, sequence: number): void {
   const still: WaitingEnvelope[] = [];
   for (const waiting of outbox.sendAfterPersist) {
     if (waiting.sequence > sequence) still.push(waiting);
-    else if (!isVain(state, waiting.envelope.message)) outbox.sendNow.push(waiting.envelope);
+    else if (!isObsolete(state, waiting.envelope.message)) outbox.sendNow.push(waiting.envelope);
   }
   outbox.sendAfterPersist = still;
 }
 
 /** A vote request is dropped if its candidacy has ended, because the log may have changed since. */
-function isVain({ role, currentTerm }: RaftState, message: Message): boolean {
+function isObsolete({ role, currentTerm }: RaftState, message: Message): boolean {
   return message.kind === "voteRequest" && !(role === "candidate" && message.term === currentTerm);
 }

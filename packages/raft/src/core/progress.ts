@@ -21,9 +21,9 @@ export interface SnapshotTransfer {
   readonly header: SnapshotHeader;
   /** Bytes that the follower has. Valid only after its first response. */
   offset: number;
-  isAnswered: boolean;
+  hasResponded: boolean;
   /** The chunk that awaits a response. */
-  asked: { readonly offset: number } | undefined;
+  inFlight: { readonly offset: number } | undefined;
   load: ChunkLoad | undefined;
   /** Attempts since the last response. */
   attempts: number;
@@ -37,7 +37,7 @@ export interface SnapshotTransfer {
 
 export interface Progress {
   readonly id: MemberId;
-  session: number;
+  epoch: number;
   mode: "probe" | "replicate" | "snapshot";
   /** The highest index that the follower acknowledged as durable in this epoch. */
   match: Index;
@@ -49,58 +49,58 @@ export interface Progress {
   /** The highest commit index that the follower can know from the messages sent so far. */
   sentCommit: Index;
   /** An append appears to be lost, so an empty one must be sent to check. */
-  emptyOwed: boolean;
+  emptyAppendDue: boolean;
   /** The pending read from the log store, if any. */
   load: Load | undefined;
   loadSentMs: number;
   /** Set if and only if `mode` is `snapshot`. */
   transfer: SnapshotTransfer | undefined;
   /** Delays compaction while the follower catches up from the snapshot at `from`. `newer` counts later snapshots. */
-  hold: { readonly from: Index; newer: number } | undefined;
+  compactionHold: { readonly from: Index; newer: number } | undefined;
   /** The index that ends a learner's current catch-up round. */
   roundEnd: Index;
   roundStartMs: number;
   /** Time of the last response in this term. Also reset after an election or a pause, to give the peer time. */
-  heardMs: number;
+  lastContactMs: number;
   /** Time of the last actual response, or -Infinity if there was none. */
-  answeredMs: number;
+  lastResponseMs: number;
   /** The newest read token that the follower acknowledged. */
   token: number;
 }
 
-export function createProgress(id: MemberId, session: number, next: Index, nowMs: number): Progress {
+export function createProgress(id: MemberId, epoch: number, next: Index, nowMs: number): Progress {
   return {
     id,
-    session,
+    epoch,
     mode: "probe",
     match: asIndex(0),
     next,
     inflight: [],
     inflightBytes: 0,
     sentCommit: asIndex(0),
-    emptyOwed: false,
+    emptyAppendDue: false,
     load: undefined,
     loadSentMs: 0,
     transfer: undefined,
-    hold: undefined,
+    compactionHold: undefined,
     roundEnd: asIndex(next),
     roundStartMs: nowMs,
-    heardMs: nowMs,
-    answeredMs: Number.NEGATIVE_INFINITY,
+    lastContactMs: nowMs,
+    lastResponseMs: Number.NEGATIVE_INFINITY,
     token: 0,
   };
 }
 
 /** Records a response in the current term. */
-export function noteAnswer(peer: Progress, nowMs: number): void {
-  peer.heardMs = nowMs;
-  peer.answeredMs = nowMs;
+export function recordResponse(peer: Progress, nowMs: number): void {
+  peer.lastContactMs = nowMs;
+  peer.lastResponseMs = nowMs;
 }
 
 /** Resets the progress. Responses from earlier epochs are ignored from now on. */
-export function beginSession(peer: Progress, session: number): void {
-  invariant(session > peer.session, "replication epochs increase", { session, before: peer.session });
-  peer.session = session;
+export function beginEpoch(peer: Progress, epoch: number): void {
+  invariant(epoch > peer.epoch, "replication epochs increase", { epoch, before: peer.epoch });
+  peer.epoch = epoch;
   peer.next = asIndex(peer.match + 1);
   peer.match = asIndex(0);
   enterProbe(peer, peer.next);
@@ -111,7 +111,7 @@ export function enterProbe(peer: Progress, next: Index): void {
   peer.mode = "probe";
   peer.next = next;
   peer.sentCommit = asIndex(0);
-  peer.emptyOwed = false;
+  peer.emptyAppendDue = false;
   peer.load = undefined;
   peer.transfer = undefined;
   clearInflight(peer);
@@ -124,9 +124,9 @@ export function clearInflight(peer: Progress): void {
 
 /** Records an ack up to `match`. Returns true if the match index increased. */
 export function raiseMatch(peer: Progress, match: Index): boolean {
-  const news = match > peer.match;
-  if (news) peer.match = match;
-  if (peer.mode === "snapshot") return news;
+  const hasAdvanced = match > peer.match;
+  if (hasAdvanced) peer.match = match;
+  if (peer.mode === "snapshot") return hasAdvanced;
   while (peer.mode === "replicate" && peer.inflight.length > 0 && peer.inflight[0]!.lastIndex <= peer.match) {
     peer.inflightBytes -= peer.inflight.shift()!.bytes;
   }
@@ -135,7 +135,7 @@ export function raiseMatch(peer: Progress, match: Index): boolean {
   } else if (match >= peer.next - 1) {
     enterReplicate(peer);
   }
-  return news;
+  return hasAdvanced;
 }
 
 /** Called when a probe matched. Its entries count as sent; heartbeats detect if they were lost. */
@@ -157,7 +157,7 @@ export function hasRoom(peer: Progress, options: CoreOptions): boolean {
 }
 
 /** Returns true if an append has been unacknowledged for at least `timeoutMs`. */
-export function isOverdue(peer: Progress, nowMs: number, patienceMs: number): boolean {
+export function isOverdue(peer: Progress, nowMs: number, timeoutMs: number): boolean {
   const oldest = peer.inflight[0];
-  return oldest !== undefined && nowMs - oldest.sentMs >= patienceMs;
+  return oldest !== undefined && nowMs - oldest.sentMs >= timeoutMs;
 }

@@ -11,19 +11,19 @@ import type { ReadIndexRequest, ReadIndexResponse } from "./messages.ts";
 import { post } from "./outbox.ts";
 import { hasQuorum } from "./quorum.ts";
 import { isBehind } from "./snapshots.ts";
-import type { LeaderRead, LeadingState, RaftState } from "./state.ts";
+import type { LeaderRead, LeaderState, RaftState } from "./state.ts";
 import { asIndex, type MemberId } from "./types.ts";
 
 export function requestRead(state: RaftState, id: number): void {
-  const { leading, forwarding, leader } = state;
-  if (leading !== undefined) admitRead(state, leading, { kind: "local", id });
-  else if (leader === undefined) refuseRead(state, id, "notLeader");
-  else if (isBehind(state)) refuseRead(state, id, "elsewhere");
-  else if (forwardedReads(state) >= state.options.maxPendingReads) refuseRead(state, id, "overloaded");
+  const { leaderState, forwarding, leader } = state;
+  if (leaderState !== undefined) admitRead(state, leaderState, { kind: "local", id });
+  else if (leader === undefined) rejectRead(state, id, "notLeader");
+  else if (isBehind(state)) rejectRead(state, id, "receivingSnapshot");
+  else if (forwardedReads(state) >= state.options.maxPendingReads) rejectRead(state, id, "overloaded");
   else forwarding.waiting.push(id);
 }
 
-function refuseRead(state: RaftState, id: number, reason: RefusalReason): void {
+function rejectRead(state: RaftState, id: number, reason: RefusalReason): void {
   state.outbox.reads.push({ kind: "refused", id, reason });
 }
 
@@ -31,19 +31,19 @@ function refuseRead(state: RaftState, id: number, reason: RefusalReason): void {
 
 export function onReadIndexRequest(state: RaftState, from: MemberId, request: ReadIndexRequest): void {
   const read: LeaderRead = { kind: "remote", from, requestId: request.requestId };
-  if (state.leading !== undefined && request.term === state.currentTerm)
-    admitRead(state, state.leading, read);
-  else answerRefused(state, read, "notLeader");
+  if (state.leaderState !== undefined && request.term === state.currentTerm)
+    admitRead(state, state.leaderState, read);
+  else rejectLeaderRead(state, read, "notLeader");
 }
 
-function admitRead(state: RaftState, leading: LeadingState, read: LeaderRead): void {
-  const pending = leading.readsWaiting.length + (leading.readRound?.reads.length ?? 0);
-  if (pending >= state.options.maxPendingReads) answerRefused(state, read, "overloaded");
-  else leading.readsWaiting.push(read);
+function admitRead(state: RaftState, leaderState: LeaderState, read: LeaderRead): void {
+  const pending = leaderState.readsWaiting.length + (leaderState.readRound?.reads.length ?? 0);
+  if (pending >= state.options.maxPendingReads) rejectLeaderRead(state, read, "overloaded");
+  else leaderState.readsWaiting.push(read);
 }
 
-function answerRefused(state: RaftState, read: LeaderRead, reason: RefusalReason): void {
-  if (read.kind === "local") refuseRead(state, read.id, reason);
+function rejectLeaderRead(state: RaftState, read: LeaderRead, reason: RefusalReason): void {
+  if (read.kind === "local") rejectRead(state, read.id, reason);
   else respond(state, read.from, read.requestId, -1);
 }
 
@@ -60,24 +60,28 @@ function respond(
  * Starts one round for all waiting reads, unless a round is in flight. The leader must first commit an entry
  * of its own term, because until then its commit index may be stale (etcd#7331).
  */
-export function startReadRound(state: RaftState, leading: LeadingState): void {
-  if (leading.readRound !== undefined || leading.readsWaiting.length === 0) return;
-  if (state.commitIndex < leading.noopIndex) return;
-  leading.token += 1;
-  leading.readRound = { token: leading.token, index: state.commitIndex, reads: leading.readsWaiting };
-  leading.readsWaiting = [];
-  leading.heartbeatOwed = true;
-  confirmReads(state, leading); // A sole voter is its own quorum.
+export function startReadRound(state: RaftState, leaderState: LeaderState): void {
+  if (leaderState.readRound !== undefined || leaderState.readsWaiting.length === 0) return;
+  if (state.commitIndex < leaderState.noopIndex) return;
+  leaderState.token += 1;
+  leaderState.readRound = {
+    token: leaderState.token,
+    index: state.commitIndex,
+    reads: leaderState.readsWaiting,
+  };
+  leaderState.readsWaiting = [];
+  leaderState.heartbeatPending = true;
+  confirmReads(state, leaderState); // A sole voter is its own quorum.
 }
 
 /** Confirms the round's reads once a quorum has echoed its token or a newer one. */
-export function confirmReads(state: RaftState, leading: LeadingState): void {
-  const round = leading.readRound;
+export function confirmReads(state: RaftState, leaderState: LeaderState): void {
+  const round = leaderState.readRound;
   if (round === undefined) return;
-  const answered = (id: MemberId): boolean =>
-    id === state.options.self || (leading.peers.get(id)?.token ?? 0) >= round.token;
-  if (!hasQuorum(configurationOf(state.log), answered)) return;
-  leading.readRound = undefined;
+  const hasEchoed = (id: MemberId): boolean =>
+    id === state.options.self || (leaderState.peers.get(id)?.token ?? 0) >= round.token;
+  if (!hasQuorum(configurationOf(state.log), hasEchoed)) return;
+  leaderState.readRound = undefined;
   const { index } = round;
   const term = state.currentTerm;
   for (const read of round.reads) {
@@ -87,16 +91,16 @@ export function confirmReads(state: RaftState, leading: LeadingState): void {
 }
 
 /** Makes the reads wait for a new token after a pause, because responses from before the pause may be stale. */
-export function restartReadRound(leading: LeadingState): void {
-  if (leading.readRound === undefined) return;
-  leading.readsWaiting = [...leading.readRound.reads, ...leading.readsWaiting];
-  leading.readRound = undefined;
+export function restartReadRound(leaderState: LeaderState): void {
+  if (leaderState.readRound === undefined) return;
+  leaderState.readsWaiting = [...leaderState.readRound.reads, ...leaderState.readsWaiting];
+  leaderState.readRound = undefined;
 }
 
 /** Rejects all pending reads of a leader that stepped down. `state` must already have the new role. */
-export function refuseLeaderReads(state: RaftState, leading: LeadingState): void {
-  for (const read of leading.readRound?.reads ?? []) answerRefused(state, read, "notLeader");
-  for (const read of leading.readsWaiting) answerRefused(state, read, "notLeader");
+export function rejectLeaderReads(state: RaftState, leaderState: LeaderState): void {
+  for (const read of leaderState.readRound?.reads ?? []) rejectLeaderRead(state, read, "notLeader");
+  for (const read of leaderState.readsWaiting) rejectLeaderRead(state, read, "notLeader");
 }
 
 // --- Follower
@@ -116,19 +120,19 @@ export function forwardReads(state: RaftState): void {
   const deadlineMs = state.nowMs + state.options.electionTimeoutMaxMs;
   forwarding.rounds.push({ counter, ids: forwarding.waiting, deadlineMs });
   forwarding.waiting = [];
-  const requestId = { boot: state.boot, counter };
+  const requestId = { bootCount: state.bootCount, counter };
   post(state, leader, { kind: "readIndexRequest", term: state.currentTerm, requestId });
 }
 
 export function onReadIndexResponse(state: RaftState, from: MemberId, response: ReadIndexResponse): void {
   const { forwarding } = state;
-  if (from !== state.leader || response.requestId.boot !== state.boot) return;
+  if (from !== state.leader || response.requestId.bootCount !== state.bootCount) return;
   const at = forwarding.rounds.findIndex((round) => round.counter === response.requestId.counter);
   if (at < 0) return;
   const [round] = forwarding.rounds.splice(at, 1);
   const index = response.readIndex;
   for (const id of round!.ids) {
-    if (index < 0) refuseRead(state, id, "notLeader");
+    if (index < 0) rejectRead(state, id, "notLeader");
     else confirmForwarded(state, id, index);
   }
 }
@@ -144,10 +148,10 @@ function confirmForwarded(state: RaftState, id: number, index: number): void {
 }
 
 /** Rejects all forwarded reads, because the leader changed or this node is too far behind to serve them. */
-export function refuseForwardedReads(state: RaftState, reason: RefusalReason): void {
+export function rejectForwardedReads(state: RaftState, reason: RefusalReason): void {
   const { forwarding } = state;
-  for (const round of forwarding.rounds) for (const id of round.ids) refuseRead(state, id, reason);
-  for (const id of forwarding.waiting) refuseRead(state, id, reason);
+  for (const round of forwarding.rounds) for (const id of round.ids) rejectRead(state, id, reason);
+  for (const id of forwarding.waiting) rejectRead(state, id, reason);
   forwarding.rounds = [];
   forwarding.waiting = [];
 }
@@ -155,6 +159,6 @@ export function refuseForwardedReads(state: RaftState, reason: RefusalReason): v
 export function expireForwardedReads(state: RaftState): void {
   const { rounds } = state.forwarding;
   while (rounds.length > 0 && rounds[0]!.deadlineMs <= state.nowMs) {
-    for (const id of rounds.shift()!.ids) refuseRead(state, id, "notLeader");
+    for (const id of rounds.shift()!.ids) rejectRead(state, id, "notLeader");
   }
 }

@@ -4,24 +4,24 @@
  * `flushLeader` sends once at the end of a turn, so all proposals of the turn share one append per peer.
  * Heartbeats detect lost messages.
  */
-import { heldForLeader } from "./awaitedLeader.ts";
-import { commitByCount } from "./commit.ts";
+import { electionBuffer } from "./awaitedLeader.ts";
+import { advanceCommitIndex } from "./commit.ts";
 import type { Load, RefusalReason } from "./contract.ts";
-import { noteRead } from "./disk.ts";
-import { hold } from "./heldProposals.ts";
+import { recordReadStart } from "./disk.ts";
+import { bufferProposal } from "./heldProposals.ts";
 import { invariant } from "./invariant.ts";
 import { cachedFrom, firstCachedIndex, lastIndexOfTermAtMost, termAt } from "./log.ts";
 import type { AppendResponse, AppendResult, HeartbeatResponse } from "./messages.ts";
 import { post } from "./outbox.ts";
 import {
-  beginSession,
+  beginEpoch,
   clearInflight,
   enterProbe,
   hasRoom,
   isOverdue,
-  noteAnswer,
   type Progress,
   raiseMatch,
+  recordResponse,
   recordSent,
 } from "./progress.ts";
 import { confirmReads, startReadRound } from "./reads.ts";
@@ -34,33 +34,37 @@ import {
   onMatchRaised,
   resumeTransfer,
 } from "./snapshotSending.ts";
-import type { LeadingState, RaftState } from "./state.ts";
+import type { LeaderState, RaftState } from "./state.ts";
 import { asIndex, type Entry, type EntryKind, type MemberId } from "./types.ts";
 
 export function propose(state: RaftState, id: number, kind: EntryKind, data: Uint8Array): void {
-  const { leading } = state;
-  const holder = leading === undefined ? heldForLeader(state) : leading.transfer?.held;
-  if (holder !== undefined) {
-    hold(state, holder, { id, kind, data });
+  const { leaderState } = state;
+  const buffer = leaderState === undefined ? electionBuffer(state) : leaderState.transfer?.pending;
+  if (buffer !== undefined) {
+    bufferProposal(state, buffer, { id, kind, data });
     return;
   }
-  const reason = leading === undefined ? "notLeader" : overload(state, leading, data.length);
-  if (leading === undefined || reason !== undefined) {
+  const reason = leaderState === undefined ? "notLeader" : overloadReason(state, leaderState, data.length);
+  if (leaderState === undefined || reason !== undefined) {
     state.outbox.proposals.push({ kind: "refused", id, reason: reason ?? "notLeader" });
     return;
   }
   invariant(kind !== "configuration", "a proposal is not a configuration entry", { id });
   const term = state.currentTerm;
   const index = appendOwn(state.log, term, kind, data);
-  leading.uncommittedBytes += data.length;
+  leaderState.uncommittedBytes += data.length;
   state.outbox.proposals.push({ kind: "appended", id, index, term });
 }
 
 /** The no-op does not count. An entry larger than the limit is accepted if nothing else is uncommitted. */
-function overload(state: RaftState, leading: LeadingState, bytes: number): RefusalReason | undefined {
+function overloadReason(
+  state: RaftState,
+  leaderState: LeaderState,
+  bytes: number,
+): RefusalReason | undefined {
   const { maxUncommittedBytes, maxUncommittedEntries } = state.options;
-  const entries = state.log.lastIndex - Math.max(state.commitIndex, leading.noopIndex);
-  const fits = entries === 0 || leading.uncommittedBytes + bytes <= maxUncommittedBytes;
+  const entries = state.log.lastIndex - Math.max(state.commitIndex, leaderState.noopIndex);
+  const fits = entries === 0 || leaderState.uncommittedBytes + bytes <= maxUncommittedBytes;
   return entries < maxUncommittedEntries && fits ? undefined : "overloaded";
 }
 
@@ -68,25 +72,25 @@ function overload(state: RaftState, leading: LeadingState, bytes: number): Refus
 
 export function onAppendResponse(
   state: RaftState,
-  leading: LeadingState,
+  leaderState: LeaderState,
   from: MemberId,
   response: AppendResponse,
 ): void {
-  const peer = leading.peers.get(from);
+  const peer = leaderState.peers.get(from);
   if (peer === undefined) return;
-  noteAnswer(peer, state.nowMs);
-  if (response.session !== peer.session) return;
+  recordResponse(peer, state.nowMs);
+  if (response.epoch !== peer.epoch) return;
   const { result } = response;
-  if (result.kind === "rejected") onRejected(state, leading, peer, result);
+  if (result.kind === "rejected") onRejected(state, leaderState, peer, result);
   else if (result.matchIndex <= state.log.lastIndex && raiseMatch(peer, result.matchIndex)) {
     onMatchRaised(state, peer);
-    commitByCount(state, leading);
+    advanceCommitIndex(state, leaderState);
   }
 }
 
 function onRejected(
   state: RaftState,
-  leading: LeadingState,
+  leaderState: LeaderState,
   peer: Progress,
   result: Extract<AppendResult, { kind: "rejected" }>,
 ): void {
@@ -94,15 +98,15 @@ function onRejected(
   if (rejectedIndex === 0) return; // Index 0 matches in every log.
   if (rejectedIndex <= peer.match) {
     // Either the rejection is stale or the follower lost acknowledged entries. Start a new epoch to find out.
-    leading.session += 1;
+    leaderState.epoch += 1;
     abandonTransfer(state, peer);
-    beginSession(peer, leading.session);
+    beginEpoch(peer, leaderState.epoch);
     return;
   }
   if (peer.mode === "snapshot") return; // The append was sent before the snapshot.
   if (peer.mode === "probe" && rejectedIndex !== peer.next - 1) return; // A response to an earlier probe.
   // The terms of compacted entries are unknown, so the follower will need a snapshot.
-  const isCompacted = hintIndex < state.log.boundary.index;
+  const isCompacted = hintIndex < state.log.lastIncluded.index;
   const agreed = isCompacted ? hintIndex : lastIndexOfTermAtMost(state.log, hintIndex, hintTerm);
   const next = Math.max(peer.match, Math.min(rejectedIndex - 1, agreed)) + 1;
   enterProbe(peer, asIndex(next));
@@ -111,41 +115,41 @@ function onRejected(
 /** If a follower responds to heartbeats but not to appends, the appends are presumed lost. */
 export function onHeartbeatResponse(
   state: RaftState,
-  leading: LeadingState,
+  leaderState: LeaderState,
   from: MemberId,
   response: HeartbeatResponse,
 ): void {
-  const peer = leading.peers.get(from);
+  const peer = leaderState.peers.get(from);
   if (peer === undefined) return;
   resumeTransfer(state, peer);
-  noteAnswer(peer, state.nowMs);
-  if (response.token > peer.token && response.token <= leading.token) {
+  recordResponse(peer, state.nowMs);
+  if (response.token > peer.token && response.token <= leaderState.token) {
     peer.token = response.token;
-    confirmReads(state, leading);
+    confirmReads(state, leaderState);
   }
-  if (response.session !== peer.session) return;
+  if (response.epoch !== peer.epoch) return;
   if (!isOverdue(peer, state.nowMs, state.options.heartbeatMs)) return;
   if (peer.mode === "probe") clearInflight(peer);
-  else peer.emptyOwed = true;
+  else peer.emptyAppendDue = true;
 }
 
 export function onLoaded(
   state: RaftState,
-  leading: LeadingState,
+  leaderState: LeaderState,
   load: Load,
   entries: readonly Entry[],
 ): void {
-  const peer = leading.peers.get(load.peer);
+  const peer = leaderState.peers.get(load.peer);
   if (peer?.load === undefined || load.term !== state.currentTerm) return;
-  if (load.session !== peer.session || load.from !== peer.load.from) return;
-  if (!areOurs(state, load, entries)) return; // The load is retried after a timeout.
+  if (load.epoch !== peer.epoch || load.from !== peer.load.from) return;
+  if (!matchesLog(state, load, entries)) return; // The load is retried after a timeout.
   peer.load = undefined;
   if (needsSnapshot(state, peer)) return; // The entries were compacted during the read.
   if (peer.mode === "replicate" && peer.next === load.from) sendAppend(state, peer, entries);
 }
 
 /** The log may have changed during the asynchronous read. */
-function areOurs(state: RaftState, load: Load, entries: readonly Entry[]): boolean {
+function matchesLog(state: RaftState, load: Load, entries: readonly Entry[]): boolean {
   let index = load.from as number;
   for (const entry of entries) {
     if (entry.index !== index || termAt(state.log, entry.index) !== entry.term) return false;
@@ -157,21 +161,21 @@ function areOurs(state: RaftState, load: Load, entries: readonly Entry[]): boole
 // --- Sending
 
 /** Sends the heartbeats and appends that are due at the end of a turn. */
-export function flushLeader(state: RaftState, leading: LeadingState): void {
-  startReadRound(state, leading);
-  if (leading.heartbeatOwed) sendHeartbeats(state, leading);
-  for (const peer of leading.peers.values()) sendAppends(state, peer);
+export function flushLeader(state: RaftState, leaderState: LeaderState): void {
+  startReadRound(state, leaderState);
+  if (leaderState.heartbeatPending) sendHeartbeats(state, leaderState);
+  for (const peer of leaderState.peers.values()) sendAppends(state, peer);
 }
 
 /** Sends a heartbeat to every peer and restarts the heartbeat interval. Appends do not restart it. */
-function sendHeartbeats(state: RaftState, leading: LeadingState): void {
-  leading.heartbeatOwed = false;
-  leading.heartbeatDueMs = state.nowMs + state.options.heartbeatMs;
+function sendHeartbeats(state: RaftState, leaderState: LeaderState): void {
+  leaderState.heartbeatPending = false;
+  leaderState.heartbeatDueMs = state.nowMs + state.options.heartbeatMs;
   const { currentTerm: term } = state;
-  for (const peer of leading.peers.values()) {
+  for (const peer of leaderState.peers.values()) {
     const commitIndex = asIndex(Math.min(peer.match, state.commitIndex));
-    const { session } = peer;
-    post(state, peer.id, { kind: "heartbeat", term, session, commitIndex, token: leading.token });
+    const { epoch } = peer;
+    post(state, peer.id, { kind: "heartbeat", term, epoch, commitIndex, token: leaderState.token });
     if (commitIndex > peer.sentCommit) peer.sentCommit = commitIndex;
   }
 }
@@ -191,15 +195,15 @@ function sendAppends(state: RaftState, peer: Progress): void {
   while (peer.next <= state.log.lastIndex && hasRoom(peer, state.options)) {
     const entries = nextEntries(state, peer);
     if (entries === undefined) {
-      askForEntries(state, peer);
+      requestEntries(state, peer);
       break;
     }
     sendAppend(state, peer, entries);
     sent = true;
   }
-  const tellsCommit = peer.sentCommit < Math.min(state.commitIndex, peer.next - 1);
-  if (!sent && (peer.emptyOwed || tellsCommit)) sendAppend(state, peer, []);
-  peer.emptyOwed = false;
+  const hasNewCommit = peer.sentCommit < Math.min(state.commitIndex, peer.next - 1);
+  if (!sent && (peer.emptyAppendDue || hasNewCommit)) sendAppend(state, peer, []);
+  peer.emptyAppendDue = false;
 }
 
 function nextEntries(state: RaftState, peer: Progress): readonly Entry[] | undefined {
@@ -211,12 +215,12 @@ function sendAppend(state: RaftState, peer: Progress, entries: readonly Entry[])
   const prevTerm = termAt(state.log, prevIndex);
   invariant(prevTerm !== undefined, "the previous entry of an append is within the log", {
     prevIndex,
-    boundary: state.log.boundary,
+    lastIncluded: state.log.lastIncluded,
   });
   const lastIndex = asIndex(prevIndex + entries.length);
   const { currentTerm: term, commitIndex } = state;
-  const { session } = peer;
-  post(state, peer.id, { kind: "appendRequest", term, session, prevIndex, prevTerm, commitIndex, entries });
+  const { epoch } = peer;
+  post(state, peer.id, { kind: "appendRequest", term, epoch, prevIndex, prevTerm, commitIndex, entries });
   peer.sentCommit = asIndex(Math.max(peer.sentCommit, Math.min(commitIndex, lastIndex)));
   if (entries.length === 0 && peer.mode === "replicate") return;
   let bytes = 0;
@@ -225,18 +229,18 @@ function sendAppend(state: RaftState, peer: Progress, entries: readonly Entry[])
 }
 
 /** Requests one load at a time, and retries it after a timeout. */
-function askForEntries(state: RaftState, peer: Progress): void {
-  const patienceMs = state.options.electionTimeoutMaxMs;
-  if (peer.load !== undefined && state.nowMs - peer.loadSentMs < patienceMs) return;
+function requestEntries(state: RaftState, peer: Progress): void {
+  const timeoutMs = state.options.electionTimeoutMaxMs;
+  if (peer.load !== undefined && state.nowMs - peer.loadSentMs < timeoutMs) return;
   peer.load = {
     peer: peer.id,
     term: state.currentTerm,
-    session: peer.session,
+    epoch: peer.epoch,
     from: peer.next,
     to: asIndex(firstCachedIndex(state.log) - 1),
     maxBytes: state.options.maxAppendBytes,
   };
   peer.loadSentMs = state.nowMs;
   state.outbox.loads.push(peer.load);
-  noteRead(state.disk, state.nowMs);
+  recordReadStart(state.disk, state.nowMs);
 }

@@ -4,18 +4,18 @@
  * The vote is cleared only when the term increases, never because of a role change (CCF#5891). Leaving a role
  * ends its pending work, starting with reads.
  */
-import { endAwaiting } from "./awaitedLeader.ts";
-import { noteReadDone } from "./disk.ts";
+import { stopExpectingLeader } from "./awaitedLeader.ts";
+import { recordReadDone } from "./disk.ts";
 import { invariant } from "./invariant.ts";
-import { appendEntry, configurationOf, type LogState, openConfigurations } from "./log.ts";
+import { appendEntry, configurationOf, type LogState, possibleConfigurations } from "./log.ts";
 import { createProgress } from "./progress.ts";
 import { isVoter, membersOf } from "./quorum.ts";
-import { refuseForwardedReads, refuseLeaderReads } from "./reads.ts";
+import { rejectForwardedReads, rejectLeaderReads } from "./reads.ts";
 import { abandonTransfer } from "./snapshotSending.ts";
 import { isPending } from "./snapshots.ts";
-import { createFollowing, type LeadingState, type RaftState } from "./state.ts";
+import { createFollowerState, type LeaderState, type RaftState } from "./state.ts";
 import { armElectionTimer } from "./timers.ts";
-import { endWithOffice } from "./transferState.ts";
+import { endTransferOnStepDown } from "./transferState.ts";
 import { asIndex, asTerm, type EntryKind, type Index, type MemberId, type Term } from "./types.ts";
 
 const noData = new Uint8Array(0);
@@ -25,23 +25,23 @@ export function becomeFollower(state: RaftState, term: Term, leader: MemberId | 
   const wasFollower = state.role === "follower";
   const changes = term !== state.currentTerm || leader !== state.leader;
   const hasNewTerm = term !== state.currentTerm;
-  const { leading } = state;
+  const { leaderState } = state;
   adoptTerm(state, term);
   state.role = "follower";
   state.leader = leader;
-  state.leading = undefined;
+  state.leaderState = undefined;
   state.election.votes.clear();
-  if (leading !== undefined) {
-    refuseLeaderReads(state, leading);
-    if (leading.transfer !== undefined) endWithOffice(state, leading.transfer, hasNewTerm);
-    for (const peer of leading.peers.values()) abandonTransfer(state, peer);
+  if (leaderState !== undefined) {
+    rejectLeaderReads(state, leaderState);
+    if (leaderState.transfer !== undefined) endTransferOnStepDown(state, leaderState.transfer, hasNewTerm);
+    for (const peer of leaderState.peers.values()) abandonTransfer(state, peer);
   }
   if (changes) {
-    refuseForwardedReads(state, "notLeader");
-    state.following = createFollowing();
+    rejectForwardedReads(state, "notLeader");
+    state.followerState = createFollowerState();
     if (!isPending(state.snapshots.incoming)) state.snapshots.incoming = undefined;
   }
-  if (leader !== undefined) endAwaiting(state);
+  if (leader !== undefined) stopExpectingLeader(state);
   if (!wasFollower) armElectionTimer(state);
 }
 
@@ -78,26 +78,26 @@ export function becomeLeader(state: RaftState): void {
   state.election.votes.clear();
   state.role = "leader";
   state.leader = options.self;
-  const leading: LeadingState = {
+  const leaderState: LeaderState = {
     peers: new Map(),
     leaving: new Map(),
-    session: 0,
+    epoch: 0,
     noopIndex: asIndex(log.lastIndex + 1),
     uncommittedBytes: 0,
     heartbeatDueMs: nowMs + options.heartbeatMs,
-    heartbeatOwed: false,
+    heartbeatPending: false,
     quorumCheckMs: nowMs + options.electionTimeoutMaxMs,
     token: 0,
     readsWaiting: [],
     readRound: undefined,
     transfer: undefined,
   };
-  state.leading = leading;
-  noteReadDone(state.disk); // Forget any read from an earlier term.
+  state.leaderState = leaderState;
+  recordReadDone(state.disk); // Forget any read from an earlier term.
   for (const { id } of membersOf(configurationOf(log))) {
     if (id === options.self) continue;
-    leading.session += 1;
-    leading.peers.set(id, createProgress(id, leading.session, leading.noopIndex, nowMs));
+    leaderState.epoch += 1;
+    leaderState.peers.set(id, createProgress(id, leaderState.epoch, leaderState.noopIndex, nowMs));
   }
   appendOwn(log, state.currentTerm, "noop", noData);
 }
@@ -114,9 +114,9 @@ export function appendOwn(log: LogState, term: Term, kind: EntryKind, data: Uint
  * removal is committed. A node with an uncommitted removal may be needed to commit it, so it may campaign,
  * although its own vote does not count (openraft#2091, Dissertation §4.2.2).
  */
-export function mayCampaign({ floor, log, snapshots, commitIndex, options }: RaftState): boolean {
-  if (floor !== undefined || isPending(snapshots.incoming)) return false;
-  return openConfigurations(log, commitIndex).some(({ configuration }) =>
+export function mayCampaign({ recoveryTarget, log, snapshots, commitIndex, options }: RaftState): boolean {
+  if (recoveryTarget !== undefined || isPending(snapshots.incoming)) return false;
+  return possibleConfigurations(log, commitIndex).some(({ configuration }) =>
     isVoter(configuration, options.self),
   );
 }

@@ -7,34 +7,34 @@
  */
 import { commitUpTo } from "./commit.ts";
 import type { ReceivedChunk } from "./contract.ts";
-import { enterSession, hearLeader } from "./follower.ts";
+import { enterEpoch, recordLeaderContact } from "./follower.ts";
 import { invariant } from "./invariant.ts";
 import { compactLog, lastTerm, replaceLog, termAt } from "./log.ts";
 import type { SnapshotChunk } from "./messages.ts";
 import { post } from "./outbox.ts";
-import { refuseForwardedReads } from "./reads.ts";
-import { isHeld, isPending } from "./snapshots.ts";
-import { clearReachedFloor, type RaftState } from "./state.ts";
+import { rejectForwardedReads } from "./reads.ts";
+import { isCoveredByLog, isPending } from "./snapshots.ts";
+import { finishRecoveryIfCaughtUp, type RaftState } from "./state.ts";
 import { asIndex, type MemberId, type SnapshotHeader } from "./types.ts";
 
 /** The chunk must have the current term. */
 export function onSnapshotChunk(state: RaftState, from: MemberId, message: SnapshotChunk): void {
-  hearLeader(state, from);
-  if (!enterSession(state, message.session)) return;
+  recordLeaderContact(state, from);
+  if (!enterEpoch(state, message.epoch)) return;
   const { header } = message;
   const { snapshots } = state;
   checkAgainstCommitted(state, header);
   if (isPending(snapshots.incoming)) {
-    answerPending(state, from, message);
+    respondWhileInstalling(state, from, message);
     return;
   }
-  if (isHeld(state, header.boundary)) {
+  if (isCoveredByLog(state, header.lastIncluded)) {
     snapshots.incoming = undefined;
     acknowledge(state, header);
     return;
   }
-  snapshots.incoming = { header, phase: "receiving", heardMs: state.nowMs };
-  refuseForwardedReads(state, "elsewhere");
+  snapshots.incoming = { header, phase: "receiving", lastContactMs: state.nowMs };
+  rejectForwardedReads(state, "receivingSnapshot");
   state.outbox.chunks.push({ from, message });
 }
 
@@ -42,24 +42,25 @@ export function onSnapshotChunk(state: RaftState, from: MemberId, message: Snaps
  * Stops the node if the snapshot's last entry cannot be in one log with the committed entries (State Machine Safety,
  * §5.4.3). Terms never decrease along a log, so the nearest committed entry also bounds the term at any other index.
  */
-function checkAgainstCommitted({ log, commitIndex }: RaftState, { boundary }: SnapshotHeader): void {
-  const index = asIndex(Math.max(log.boundary.index, Math.min(boundary.index, commitIndex)));
+function checkAgainstCommitted({ log, commitIndex }: RaftState, { lastIncluded }: SnapshotHeader): void {
+  const index = asIndex(Math.max(log.lastIncluded.index, Math.min(lastIncluded.index, commitIndex)));
   const term = termAt(log, index)!;
   const isConsistent =
-    boundary.term === term || Math.sign(boundary.term - term) === Math.sign(boundary.index - index);
-  invariant(isConsistent, "a snapshot never contradicts a committed entry", { boundary, index, term });
+    lastIncluded.term === term ||
+    Math.sign(lastIncluded.term - term) === Math.sign(lastIncluded.index - index);
+  invariant(isConsistent, "a snapshot never contradicts a committed entry", { lastIncluded, index, term });
 }
 
 /** Acknowledges a snapshot that the local log already covers, so that the leader stops sending it. */
-function acknowledge(state: RaftState, { boundary }: SnapshotHeader): void {
-  const { following } = state;
-  const end = Math.max(boundary.index, state.commitIndex);
-  if (end > following.verified && end <= state.log.lastIndex) following.verified = asIndex(end);
-  commitUpTo(state, asIndex(Math.min(boundary.index, state.log.lastIndex)));
-  following.ackOwed = true;
+function acknowledge(state: RaftState, { lastIncluded }: SnapshotHeader): void {
+  const { followerState } = state;
+  const end = Math.max(lastIncluded.index, state.commitIndex);
+  if (end > followerState.verified && end <= state.log.lastIndex) followerState.verified = asIndex(end);
+  commitUpTo(state, asIndex(Math.min(lastIncluded.index, state.log.lastIndex)));
+  followerState.ackDue = true;
 }
 
-function answerPending(state: RaftState, from: MemberId, message: SnapshotChunk): void {
+function respondWhileInstalling(state: RaftState, from: MemberId, message: SnapshotChunk): void {
   const { incoming } = state.snapshots;
   if (incoming?.header.checksum === message.header.checksum && isSame(incoming.header, message.header)) {
     respond(state, from, message, message.header.bytes);
@@ -67,18 +68,20 @@ function answerPending(state: RaftState, from: MemberId, message: SnapshotChunk)
 }
 
 function isSame(one: SnapshotHeader, other: SnapshotHeader): boolean {
-  return one.boundary.index === other.boundary.index && one.boundary.term === other.boundary.term;
+  return (
+    one.lastIncluded.index === other.lastIncluded.index && one.lastIncluded.term === other.lastIncluded.term
+  );
 }
 
 export function onChunkStored(state: RaftState, { from, message }: ReceivedChunk, offset: number): void {
   if (message.term !== state.currentTerm || state.leader !== from) return;
-  if (message.session === state.following.session) respond(state, from, message, offset);
+  if (message.epoch === state.followerState.epoch) respond(state, from, message, offset);
 }
 
 function respond(state: RaftState, to: MemberId, message: SnapshotChunk, offset: number): void {
-  const { session, header, offset: answers } = message;
-  const { index } = header.boundary;
-  post(state, to, { kind: "snapshotResponse", term: state.currentTerm, session, index, answers, offset });
+  const { epoch, header, offset: requestOffset } = message;
+  const { index } = header.lastIncluded;
+  post(state, to, { kind: "snapshotResponse", term: state.currentTerm, epoch, index, requestOffset, offset });
 }
 
 /** A snapshot that is no longer needed stays on disk until the next one replaces it. */
@@ -87,7 +90,7 @@ export function onSnapshotReceived(state: RaftState, header: SnapshotHeader): vo
   const { incoming } = snapshots;
   if (incoming === undefined || isPending(incoming) || !isSame(incoming.header, header)) return;
   checkAgainstCommitted(state, header);
-  if (isHeld(state, header.boundary)) {
+  if (isCoveredByLog(state, header.lastIncluded)) {
     snapshots.incoming = undefined;
     acknowledge(state, header);
   } else incoming.phase = "received";
@@ -105,25 +108,29 @@ export function nextInstall({ snapshots, disk }: RaftState): SnapshotHeader | un
 }
 
 export function onSnapshotInstalled(state: RaftState, header: SnapshotHeader): void {
-  const { snapshots, log, disk, following } = state;
-  const { index } = header.boundary;
-  invariant(snapshots.incoming?.phase === "installing", "a completed snapshot installation was started earlier", { index });
+  const { snapshots, log, disk, followerState } = state;
+  const { index } = header.lastIncluded;
+  invariant(
+    snapshots.incoming?.phase === "installing",
+    "a completed snapshot installation was started earlier",
+    { index },
+  );
   invariant(index > state.commitIndex, "an installed snapshot is beyond the commit index", {
     index,
     commitIndex: state.commitIndex,
   });
   snapshots.incoming = undefined;
   snapshots.newest = header;
-  snapshots.isDoubtful = false;
+  snapshots.isUnusable = false;
   snapshots.compactableTo = index;
-  if (isHeld(state, header.boundary)) compactLog(log, index);
+  if (isCoveredByLog(state, header.lastIncluded)) compactLog(log, index);
   else replaceLog(log, header);
   invariant(lastTerm(log) <= state.currentTerm, "no entry has a term above the current term", { index });
   disk.durableIndex = log.lastIndex;
-  disk.handedIndex = log.lastIndex;
+  disk.submittedIndex = log.lastIndex;
   state.commitIndex = index;
   state.appliedIndex = index;
-  clearReachedFloor(state);
-  if (index > following.verified) following.verified = index;
-  if (state.leader !== undefined && following.session > 0) following.ackOwed = true;
+  finishRecoveryIfCaughtUp(state);
+  if (index > followerState.verified) followerState.verified = index;
+  if (state.leader !== undefined && followerState.epoch > 0) followerState.ackDue = true;
 }

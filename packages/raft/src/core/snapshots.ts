@@ -1,13 +1,13 @@
 /** Tracks the newest local snapshot, the incoming snapshot, and how far the log may be compacted. */
 import { compactLog, tailBefore, termAt } from "./log.ts";
-import type { LeadingState, RaftState } from "./state.ts";
-import { asIndex, type Boundary, type Index, type SnapshotHeader } from "./types.ts";
+import type { LeaderState, RaftState } from "./state.ts";
+import { asIndex, type Index, type LastIncluded, type SnapshotHeader } from "./types.ts";
 
 export interface SnapshotsState {
   /** The snapshot to send to followers and to restore after a restart. */
   newest: SnapshotHeader | undefined;
   /** True if the newest snapshot was unreadable or followers found it corrupt. It is then no longer sent. */
-  isDoubtful: boolean;
+  isUnusable: boolean;
   /** How far the log may be compacted, ignoring the needs of followers. */
   compactableTo: Index;
   incoming: IncomingSnapshot | undefined;
@@ -20,21 +20,24 @@ export interface SnapshotsState {
 export interface IncomingSnapshot {
   readonly header: SnapshotHeader;
   phase: "receiving" | "received" | "installing";
-  heardMs: number;
+  lastContactMs: number;
 }
 
-export function createSnapshots(newest: SnapshotHeader | undefined, boundary: Index): SnapshotsState {
-  return { newest, isDoubtful: false, compactableTo: boundary, incoming: undefined };
+export function createSnapshots(newest: SnapshotHeader | undefined, lastIncluded: Index): SnapshotsState {
+  return { newest, isUnusable: false, compactableTo: lastIncluded, incoming: undefined };
 }
 
 /** How long a stalled transfer makes this node reject reads, in maximum election timeouts. */
-const patience = 10;
+const stalledTransferTimeouts = 10;
 
 /** Returns true if this node must receive a snapshot before it can apply committed entries. */
 export function isBehind({ snapshots, nowMs, options }: RaftState): boolean {
   const { incoming } = snapshots;
   if (incoming === undefined) return false;
-  return isPending(incoming) || nowMs - incoming.heardMs < patience * options.electionTimeoutMaxMs;
+  return (
+    isPending(incoming) ||
+    nowMs - incoming.lastContactMs < stalledTransferTimeouts * options.electionTimeoutMaxMs
+  );
 }
 
 /** Returns true if the snapshot is fully received. Its installation can then no longer be cancelled. */
@@ -43,7 +46,7 @@ export function isPending(incoming: IncomingSnapshot | undefined): boolean {
 }
 
 /** Returns true if the local log already covers a snapshot, so there is nothing to install. */
-export function isHeld({ commitIndex, log }: RaftState, { index, term }: Boundary): boolean {
+export function isCoveredByLog({ commitIndex, log }: RaftState, { index, term }: LastIncluded): boolean {
   return index <= commitIndex || termAt(log, index) === term;
 }
 
@@ -53,15 +56,16 @@ export function onSnapshotTaken(
   header: SnapshotHeader,
   compactableTo: Index | undefined,
 ): void {
-  const { snapshots, log, options, leading } = state;
-  if (header.boundary.index < log.boundary.index) return;
+  const { snapshots, log, options, leaderState } = state;
+  if (header.lastIncluded.index < log.lastIncluded.index) return;
   snapshots.newest = header;
-  snapshots.isDoubtful = false;
+  snapshots.isUnusable = false;
   const { compactionTailBytes, compactionTailEntries } = options;
-  const tail = tailBefore(log, header.boundary.index, compactionTailEntries, compactionTailBytes);
+  const tail = tailBefore(log, header.lastIncluded.index, compactionTailEntries, compactionTailBytes);
   snapshots.compactableTo = asIndex(Math.min(tail, compactableTo ?? 0));
-  if (leading === undefined) return;
-  for (const peer of leading.peers.values()) if (peer.hold !== undefined) peer.hold.newer += 1;
+  if (leaderState === undefined) return;
+  for (const peer of leaderState.peers.values())
+    if (peer.compactionHold !== undefined) peer.compactionHold.newer += 1;
 }
 
 /**
@@ -69,13 +73,13 @@ export function onSnapshotTaken(
  * never requests an entry that is being deleted.
  */
 export function nextCompaction(state: RaftState): Index | undefined {
-  const { log, snapshots, leading } = state;
+  const { log, snapshots, leaderState } = state;
   let upTo: number = snapshots.compactableTo;
-  if (upTo <= log.boundary.index) return undefined;
-  if (leading !== undefined) upTo = heldBack(leading, upTo);
-  if (upTo <= log.boundary.index || isPending(snapshots.incoming)) return undefined;
+  if (upTo <= log.lastIncluded.index) return undefined;
+  if (leaderState !== undefined) upTo = limitForFollowers(leaderState, upTo);
+  if (upTo <= log.lastIncluded.index || isPending(snapshots.incoming)) return undefined;
   compactLog(log, asIndex(upTo));
-  return log.boundary.index;
+  return log.lastIncluded.index;
 }
 
 /** How many newer snapshots may be taken while compaction waits for a follower. */
@@ -86,10 +90,11 @@ const maxNewer = 4;
  * snapshot after another (hashicorp/raft#697). The delay is limited to a few local snapshots, which bounds
  * the log in entries and in bytes.
  */
-function heldBack(leading: LeadingState, upTo: number): number {
+function limitForFollowers(leaderState: LeaderState, upTo: number): number {
   let least = upTo;
-  for (const { hold, match } of leading.peers.values()) {
-    if (hold !== undefined && hold.newer <= maxNewer) least = Math.min(least, Math.max(hold.from, match));
+  for (const { compactionHold, match } of leaderState.peers.values()) {
+    if (compactionHold !== undefined && compactionHold.newer <= maxNewer)
+      least = Math.min(least, Math.max(compactionHold.from, match));
   }
   return least;
 }

@@ -20,7 +20,7 @@ import type {
   TransferOutcome,
 } from "./contract.ts";
 import { createDisk, type DiskState, type HardState } from "./disk.ts";
-import { type HeldProposals, noneHeld } from "./heldProposals.ts";
+import { createPendingProposals, type PendingProposals } from "./heldProposals.ts";
 import { invariant } from "./invariant.ts";
 import { configurationOf, createLog, type LogState, lastTerm, termAt } from "./log.ts";
 import { membershipView } from "./membershipView.ts";
@@ -32,25 +32,25 @@ import { createSnapshots, type SnapshotsState } from "./snapshots.ts";
 import type { TransferState } from "./transferState.ts";
 import {
   asIndex,
-  type Floor,
   type Index,
   type Member,
   type MemberId,
-  reachesFloor,
+  type RecoveryTarget,
+  reachesRecoveryTarget,
   type Term,
 } from "./types.ts";
 
 export interface RaftState {
   readonly options: CoreOptions;
-  readonly boot: number;
+  readonly bootCount: number;
   random: RandomState;
   /** Time of the last event. Never decreases. */
   nowMs: number;
   /** The `nextDeadlineMs` of the last effects. */
-  toldDeadlineMs: number;
+  reportedDeadlineMs: number;
   currentTerm: Term;
   vote: MemberId | undefined;
-  floor: Floor | undefined;
+  recoveryTarget: RecoveryTarget | undefined;
   role: Role;
   leader: MemberId | undefined;
   commitIndex: Index;
@@ -61,36 +61,36 @@ export interface RaftState {
   election: ElectionState;
   /** After giving up leadership because of a disk stall, the node does not campaign until `untilMs`. */
   backoff: { untilMs: number; lengthMs: number };
-  following: FollowingState;
+  followerState: FollowerState;
   forwarding: ForwardingState;
   /** Set if and only if `role` is `leader`. */
-  leading: LeadingState | undefined;
+  leaderState: LeaderState | undefined;
   outbox: Outbox;
 }
 
 export interface ElectionState {
   deadlineMs: number;
   /** True if the current or next round starts early because the leader's connection closed. */
-  isBroughtForward: boolean;
+  isEarly: boolean;
   /** Proposals are buffered for a new leader until this time. 0 if no new leader is expected. */
-  awaitedUntilMs: number;
+  leaderExpectedUntilMs: number;
   /** Proposals that wait for the new leader. */
-  readonly held: HeldProposals;
+  readonly pending: PendingProposals;
   /** The first response of each voter in the current pre-vote or election. */
   votes: Map<MemberId, boolean>;
   /** Time of the last message from the leader. Valid only while `leader` is set. */
-  leaderHeardMs: number;
+  leaderContactMs: number;
 }
 
 /** A follower's replication state for the current leader. */
-export interface FollowingState {
+export interface FollowerState {
   /** The newest epoch received from the leader, initially 0. */
-  session: number;
+  epoch: number;
   /** Appends of this epoch showed that the in-memory log matches the leader's up to this index. */
   verified: Index;
   /** The highest index acknowledged in this epoch, initially -1. */
   acked: number;
-  ackOwed: boolean;
+  ackDue: boolean;
 }
 
 /** Reads that a follower forwards to the leader. Each ends with a response, a term change or a timeout. */
@@ -115,18 +115,18 @@ export interface Leaving {
   untilMs: number | undefined;
 }
 
-export interface LeadingState {
+export interface LeaderState {
   /** All replication targets: the other members, and removed members that have not been notified yet. */
   peers: Map<MemberId, Progress>;
   leaving: Map<MemberId, Leaving>;
   /** The newest replication epoch. All peers share this counter, so epochs are unique within a term. */
-  session: number;
+  epoch: number;
   /** Index of the first entry of this term. Committing it commits all earlier entries. */
   noopIndex: Index;
   /** Data size of the uncommitted entries after the no-op. */
   uncommittedBytes: number;
   heartbeatDueMs: number;
-  heartbeatOwed: boolean;
+  heartbeatPending: boolean;
   /** When to check next that a quorum is reachable. */
   quorumCheckMs: number;
   /** The newest read token of this term. */
@@ -168,58 +168,66 @@ export interface Outbox {
   memberships: MembershipOutcome[];
   transfers: TransferOutcome[];
   /** The values last reported in the effects, used to detect changes. */
-  toldRole: RoleChange;
-  toldMembership: MembershipView;
+  reportedRole: RoleChange;
+  reportedMembership: MembershipView;
 }
 
 export function createState(options: CoreOptions, restored: RestoredState, nowMs: number): RaftState {
   const log = createLog(restored);
-  invariant(log.lastIndex >= log.boundary.index, "the log does not end before its last compacted entry", {
+  invariant(log.lastIndex >= log.lastIncluded.index, "the log does not end before its last compacted entry", {
     lastIndex: log.lastIndex,
-    boundary: log.boundary,
+    lastIncluded: log.lastIncluded,
   });
   // Entries in the snapshot are committed, and the state machine is restored from it.
-  const settled = restored.snapshot?.boundary.index ?? log.boundary.index;
-  invariant(settled >= log.boundary.index && settled <= log.lastIndex, "the snapshot index is within the log", {
-    settled,
-    lastIndex: log.lastIndex,
-    boundary: log.boundary,
-  });
+  const settled = restored.snapshot?.lastIncluded.index ?? log.lastIncluded.index;
+  invariant(
+    settled >= log.lastIncluded.index && settled <= log.lastIndex,
+    "the snapshot index is within the log",
+    {
+      settled,
+      lastIndex: log.lastIndex,
+      lastIncluded: log.lastIncluded,
+    },
+  );
   invariant(lastTerm(log) <= restored.term, "no entry has a term above the current term", {
     term: restored.term,
     lastTerm: lastTerm(log),
   });
-  const durable: HardState = { term: restored.term, vote: restored.vote, floor: restored.floor };
+  const durable: HardState = {
+    term: restored.term,
+    vote: restored.vote,
+    recoveryTarget: restored.recoveryTarget,
+  };
   const random = createRandom(options.seed, options.self);
   const { electionTimeoutMinMs, electionTimeoutMaxMs } = options;
   const state: RaftState = {
     options,
-    boot: restored.boot,
+    bootCount: restored.bootCount,
     random,
     nowMs,
-    toldDeadlineMs: nowMs,
+    reportedDeadlineMs: nowMs,
     currentTerm: restored.term,
     vote: restored.vote,
-    floor: restored.floor,
+    recoveryTarget: restored.recoveryTarget,
     role: "follower",
     leader: undefined,
     commitIndex: settled,
     appliedIndex: settled,
     log,
     disk: createDisk(durable, log.lastIndex),
-    snapshots: createSnapshots(restored.snapshot, log.boundary.index),
+    snapshots: createSnapshots(restored.snapshot, log.lastIncluded.index),
     election: {
       deadlineMs: nowMs + nextBetween(random, electionTimeoutMinMs, electionTimeoutMaxMs),
-      isBroughtForward: false,
-      awaitedUntilMs: 0,
-      held: noneHeld(),
+      isEarly: false,
+      leaderExpectedUntilMs: 0,
+      pending: createPendingProposals(),
       votes: new Map(),
-      leaderHeardMs: nowMs,
+      leaderContactMs: nowMs,
     },
     backoff: { untilMs: nowMs, lengthMs: 0 },
-    following: createFollowing(),
+    followerState: createFollowerState(),
     forwarding: { counter: 0, waiting: [], rounds: [] },
-    leading: undefined,
+    leaderState: undefined,
     outbox: {
       sendNow: [],
       sendAfterPersist: [],
@@ -232,18 +240,18 @@ export function createState(options: CoreOptions, restored: RestoredState, nowMs
       reads: [],
       memberships: [],
       transfers: [],
-      toldRole: { role: "follower", term: restored.term, leader: undefined },
-      toldMembership: membershipView(log, settled, undefined),
+      reportedRole: { role: "follower", term: restored.term, leader: undefined },
+      reportedMembership: membershipView(log, settled, undefined),
     },
   };
-  clearReachedFloor(state);
+  finishRecoveryIfCaughtUp(state);
   // A sole voter can campaign immediately.
   if (isOnlyVoter(state)) state.election.deadlineMs = nowMs;
   return state;
 }
 
-export function createFollowing(): FollowingState {
-  return { session: 0, verified: asIndex(0), acked: -1, ackOwed: false };
+export function createFollowerState(): FollowerState {
+  return { epoch: 0, verified: asIndex(0), acked: -1, ackDue: false };
 }
 
 function isOnlyVoter(state: RaftState): boolean {
@@ -253,10 +261,11 @@ function isOnlyVoter(state: RaftState): boolean {
 }
 
 /** Ends recovery once the durable log reaches the recovery target. The next write persists this. */
-export function clearReachedFloor(state: RaftState): void {
-  if (state.floor === undefined) return;
+export function finishRecoveryIfCaughtUp(state: RaftState): void {
+  if (state.recoveryTarget === undefined) return;
   const { durableIndex } = state.disk;
   const durableTerm = termAt(state.log, durableIndex);
   invariant(durableTerm !== undefined, "the durable index is within the log", { durableIndex });
-  if (reachesFloor(state.floor, durableIndex, durableTerm)) state.floor = undefined;
+  if (reachesRecoveryTarget(state.recoveryTarget, durableIndex, durableTerm))
+    state.recoveryTarget = undefined;
 }

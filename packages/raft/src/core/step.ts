@@ -2,9 +2,9 @@
  * The entry points of the core. `step` dispatches one event and only updates the state. `takeEffects` returns
  * the accumulated output once per turn.
  */
-import { expireAwaiting } from "./awaitedLeader.ts";
+import { expirePendingProposals } from "./awaitedLeader.ts";
 import type { Effects, Event, MembershipView, RoleChange } from "./contract.ts";
-import { nextWrite, noteReadDone } from "./disk.ts";
+import { nextWrite, recordReadDone } from "./disk.ts";
 import { onElectionTimeout, onPreVoteResponse, onVoteResponse } from "./election.ts";
 import { onPeerLost } from "./failover.ts";
 import { flushFollower, onAppendRequest, onHeartbeat } from "./follower.ts";
@@ -26,7 +26,7 @@ import {
 } from "./reads.ts";
 import { flushLeader, onAppendResponse, onHeartbeatResponse, onLoaded, propose } from "./replication.ts";
 import { becomeFollower } from "./roles.ts";
-import { checkOwnDisk } from "./sickLeader.ts";
+import { checkDiskStall } from "./sickLeader.ts";
 import {
   nextInstall,
   onChunkStored,
@@ -36,7 +36,7 @@ import {
 } from "./snapshotReceiving.ts";
 import { onChunkLoaded, onSnapshotResponse } from "./snapshotSending.ts";
 import { nextCompaction, onSnapshotTaken } from "./snapshots.ts";
-import type { LeadingState, Outbox, RaftState } from "./state.ts";
+import type { LeaderState, Outbox, RaftState } from "./state.ts";
 import { advanceClock, nextDeadlineMs, restartTimers } from "./timers.ts";
 import { expireTransfer, flushTransfer, onTargetLost, onTimeoutNow, requestTransfer } from "./transfer.ts";
 import { asIndex, asTerm, type Index, type MemberId } from "./types.ts";
@@ -45,7 +45,7 @@ import { onPreVoteRequest, onVoteRequest } from "./vote.ts";
 export function step(state: RaftState, event: Event, nowMs: number): void {
   if (advanceClock(state, nowMs)) {
     restartTimers(state);
-    if (state.leading !== undefined) restartReadRound(state.leading);
+    if (state.leaderState !== undefined) restartReadRound(state.leaderState);
   }
   switch (event.kind) {
     case "tick":
@@ -67,14 +67,14 @@ export function step(state: RaftState, event: Event, nowMs: number): void {
       onPersisted(state, event.sequence);
       break;
     case "loaded":
-      noteReadDone(state.disk);
-      if (state.leading !== undefined) onLoaded(state, state.leading, event.load, event.entries);
+      recordReadDone(state.disk);
+      if (state.leaderState !== undefined) onLoaded(state, state.leaderState, event.load, event.entries);
       break;
     case "applied":
       onApplied(state, event.upTo);
       break;
     case "peerLost":
-      if (state.leading !== undefined) onTargetLost(state, state.leading, event.peer);
+      if (state.leaderState !== undefined) onTargetLost(state, state.leaderState, event.peer);
       else onPeerLost(state, event.peer);
       break;
     case "transferRequested":
@@ -84,8 +84,8 @@ export function step(state: RaftState, event: Event, nowMs: number): void {
       onSnapshotTaken(state, event.header, event.compactableTo);
       break;
     case "chunkLoaded":
-      noteReadDone(state.disk);
-      if (state.leading !== undefined) onChunkLoaded(state, state.leading, event.load, event.data);
+      recordReadDone(state.disk);
+      if (state.leaderState !== undefined) onChunkLoaded(state, state.leaderState, event.load, event.data);
       break;
     case "chunkStored":
       onChunkStored(state, event.chunk, event.offset);
@@ -103,27 +103,27 @@ export function step(state: RaftState, event: Event, nowMs: number): void {
 
 function onTick(state: RaftState): void {
   expireForwardedReads(state);
-  expireAwaiting(state);
-  if (state.leading !== undefined) onLeaderTick(state, state.leading);
+  expirePendingProposals(state);
+  if (state.leaderState !== undefined) onLeaderTick(state, state.leaderState);
   else if (state.nowMs >= state.election.deadlineMs) onElectionTimeout(state);
 }
 
 /** A leader steps down if no quorum responds within an election timeout (check-quorum, openraft#2080). */
-function onLeaderTick(state: RaftState, leading: LeadingState): void {
+function onLeaderTick(state: RaftState, leaderState: LeaderState): void {
   const { nowMs, options } = state;
-  if (nowMs >= leading.quorumCheckMs) {
-    const heardMs = reachedByQuorum(configurationOf(state.log), (id) =>
-      id === options.self ? nowMs : (leading.peers.get(id)?.heardMs ?? Number.NEGATIVE_INFINITY),
+  if (nowMs >= leaderState.quorumCheckMs) {
+    const lastContactMs = reachedByQuorum(configurationOf(state.log), (id) =>
+      id === options.self ? nowMs : (leaderState.peers.get(id)?.lastContactMs ?? Number.NEGATIVE_INFINITY),
     );
-    leading.quorumCheckMs = heardMs + options.electionTimeoutMaxMs;
-    if (nowMs >= leading.quorumCheckMs) {
+    leaderState.quorumCheckMs = lastContactMs + options.electionTimeoutMaxMs;
+    if (nowMs >= leaderState.quorumCheckMs) {
       becomeFollower(state, state.currentTerm, undefined);
       return;
     }
   }
-  expireTransfer(state, leading);
-  checkOwnDisk(state, leading);
-  if (nowMs >= leading.heartbeatDueMs) leading.heartbeatOwed = true;
+  expireTransfer(state, leaderState);
+  checkDiskStall(state, leaderState);
+  if (nowMs >= leaderState.heartbeatDueMs) leaderState.heartbeatPending = true;
 }
 
 function onApplied(state: RaftState, upTo: Index): void {
@@ -136,10 +136,10 @@ function onApplied(state: RaftState, upTo: Index): void {
 
 function receive(state: RaftState, from: MemberId, message: Message): void {
   if (from === state.options.self) return;
-  if (message.term > state.currentTerm && teachesTerm(message))
+  if (message.term > state.currentTerm && updatesTerm(message))
     becomeFollower(state, message.term, undefined);
   const isStale = message.term < state.currentTerm;
-  const { leading } = state;
+  const { leaderState } = state;
   switch (message.kind) {
     case "preVoteRequest":
       onPreVoteRequest(state, from, message);
@@ -154,28 +154,28 @@ function receive(state: RaftState, from: MemberId, message: Message): void {
       if (!isStale) onVoteResponse(state, from, message);
       break;
     case "appendRequest":
-      if (isStale) refuseAppend(state, from, message);
+      if (isStale) rejectStaleAppend(state, from, message);
       else onAppendRequest(state, from, message);
       break;
     case "appendResponse":
-      if (!isStale && leading !== undefined) onAppendResponse(state, leading, from, message);
+      if (!isStale && leaderState !== undefined) onAppendResponse(state, leaderState, from, message);
       break;
     case "heartbeat":
-      if (isStale) refuseHeartbeat(state, from, message);
+      if (isStale) rejectStaleHeartbeat(state, from, message);
       else onHeartbeat(state, from, message);
       break;
     case "heartbeatResponse":
-      if (!isStale && leading !== undefined) onHeartbeatResponse(state, leading, from, message);
+      if (!isStale && leaderState !== undefined) onHeartbeatResponse(state, leaderState, from, message);
       break;
     case "timeoutNow":
       if (!isStale) onTimeoutNow(state, from, message);
       break;
     case "snapshotChunk":
-      if (isStale) refuseHeartbeat(state, from, message);
+      if (isStale) rejectStaleHeartbeat(state, from, message);
       else onSnapshotChunk(state, from, message);
       break;
     case "snapshotResponse":
-      if (!isStale && leading !== undefined) onSnapshotResponse(state, leading, from, message);
+      if (!isStale && leaderState !== undefined) onSnapshotResponse(state, leaderState, from, message);
       break;
     case "readIndexRequest":
       onReadIndexRequest(state, from, message);
@@ -192,55 +192,55 @@ function receive(state: RaftState, from: MemberId, message: Message): void {
  * A node adopts any higher term that it sees (§5.1), with two exceptions. A pre-vote only proposes a term. A
  * vote request is rejected without a term change if the node has a live leader.
  */
-function teachesTerm(message: Message): boolean {
+function updatesTerm(message: Message): boolean {
   if (message.kind === "preVoteResponse") return !message.granted;
   return message.kind !== "preVoteRequest" && message.kind !== "voteRequest";
 }
 
 /** Responds with the current term, so that the stale leader steps down. */
-function refuseAppend(state: RaftState, to: MemberId, request: AppendRequest): void {
-  const { session, prevIndex: rejectedIndex } = request;
+function rejectStaleAppend(state: RaftState, to: MemberId, request: AppendRequest): void {
+  const { epoch, prevIndex: rejectedIndex } = request;
   const result = { kind: "rejected", rejectedIndex, hintIndex: asIndex(0), hintTerm: asTerm(0) } as const;
-  post(state, to, { kind: "appendResponse", term: state.currentTerm, session, result });
+  post(state, to, { kind: "appendResponse", term: state.currentTerm, epoch, result });
 }
 
-function refuseHeartbeat(state: RaftState, to: MemberId, heartbeat: Heartbeat | SnapshotChunk): void {
-  const { session } = heartbeat;
-  post(state, to, { kind: "heartbeatResponse", term: state.currentTerm, session, token: 0 });
+function rejectStaleHeartbeat(state: RaftState, to: MemberId, heartbeat: Heartbeat | SnapshotChunk): void {
+  const { epoch } = heartbeat;
+  post(state, to, { kind: "heartbeatResponse", term: state.currentTerm, epoch, token: 0 });
 }
 
 /** Ends the turn and returns its effects, including the messages that are due and the next write. */
 export function takeEffects(state: RaftState): Effects {
-  if (state.leading !== undefined) continueMembership(state, state.leading);
-  const { leading } = state;
-  if (leading !== undefined) {
-    flushTransfer(state, leading);
-    flushLeader(state, leading);
+  if (state.leaderState !== undefined) continueMembership(state, state.leaderState);
+  const { leaderState } = state;
+  if (leaderState !== undefined) {
+    flushTransfer(state, leaderState);
+    flushLeader(state, leaderState);
   } else {
     flushFollower(state);
     forwardReads(state);
   }
   const { outbox } = state;
-  state.toldDeadlineMs = nextDeadlineMs(state);
+  state.reportedDeadlineMs = nextDeadlineMs(state);
   const persist = nextWrite(state);
   const effects: Effects = {
     persist,
-    send: handedOver(outbox.sendNow),
-    loads: handedOver(outbox.loads),
-    chunkLoads: handedOver(outbox.chunkLoads),
-    chunks: handedOver(outbox.chunks),
+    send: takeList(outbox.sendNow),
+    loads: takeList(outbox.loads),
+    chunkLoads: takeList(outbox.chunkLoads),
+    chunks: takeList(outbox.chunks),
     install: nextInstall(state),
     compactTo: nextCompaction(state),
-    snapshots: handedOver(outbox.snapshots),
+    snapshots: takeList(outbox.snapshots),
     snapshotWanted: outbox.snapshotWanted,
     commitIndex: state.commitIndex,
-    proposals: handedOver(outbox.proposals),
-    reads: handedOver(outbox.reads),
-    memberships: handedOver(outbox.memberships),
+    proposals: takeList(outbox.proposals),
+    reads: takeList(outbox.reads),
+    memberships: takeList(outbox.memberships),
     membership: membershipChange(state),
-    transfers: handedOver(outbox.transfers),
+    transfers: takeList(outbox.transfers),
     roleChange: roleChange(state),
-    nextDeadlineMs: state.toldDeadlineMs,
+    nextDeadlineMs: state.reportedDeadlineMs,
   };
   emptyOutbox(outbox, effects);
   trimMemory(state);
@@ -261,29 +261,29 @@ function emptyOutbox(outbox: Outbox, effects: Effects): void {
 }
 
 /** Most lists are empty in most turns. Returning a shared empty array avoids allocating new ones. */
-function handedOver<T>(gathered: readonly T[]): readonly T[] {
-  return gathered.length > 0 ? gathered : nothing;
+function takeList<T>(gathered: readonly T[]): readonly T[] {
+  return gathered.length > 0 ? gathered : emptyList;
 }
 
 /** Not frozen, because V8 gives frozen arrays another elements kind, which slows down the loops that read them. */
-const nothing: readonly never[] = [];
+const emptyList: readonly never[] = [];
 
 function roleChange(state: RaftState): RoleChange | undefined {
   const { role, currentTerm: term, leader, outbox } = state;
-  const { toldRole: told } = outbox;
-  if (told.role === role && told.term === term && told.leader === leader) return undefined;
-  outbox.toldRole = { role, term, leader };
-  return outbox.toldRole;
+  const { reportedRole: reported } = outbox;
+  if (reported.role === role && reported.term === term && reported.leader === leader) return undefined;
+  outbox.reportedRole = { role, term, leader };
+  return outbox.reportedRole;
 }
 
 /** Runs every turn, so it builds a new view only during a membership change. */
-function membershipChange({ log, commitIndex, leading, outbox }: RaftState): MembershipView | undefined {
-  const { toldMembership: told } = outbox;
-  const isSettled = membersOf(told.inForce.configuration).length === told.linked.length;
-  if (isSettled && newestConfiguration(log) === told.inForce) return undefined;
-  const view = membershipView(log, commitIndex, leading?.leaving);
-  if (isSameView(told, view)) return undefined;
-  outbox.toldMembership = view;
+function membershipChange({ log, commitIndex, leaderState, outbox }: RaftState): MembershipView | undefined {
+  const { reportedMembership: reported } = outbox;
+  const isSettled = membersOf(reported.effective.configuration).length === reported.peers.length;
+  if (isSettled && newestConfiguration(log) === reported.effective) return undefined;
+  const view = membershipView(log, commitIndex, leaderState?.leaving);
+  if (isSameView(reported, view)) return undefined;
+  outbox.reportedMembership = view;
   return view;
 }
 

@@ -13,7 +13,7 @@ import type { MemberId } from "./types.ts";
 /** Restarts the election timer with a new random timeout. */
 export function armElectionTimer(state: RaftState): void {
   const { electionTimeoutMinMs, electionTimeoutMaxMs } = state.options;
-  state.election.isBroughtForward = false;
+  state.election.isEarly = false;
   state.election.deadlineMs =
     state.nowMs + nextBetween(state.random, electionTimeoutMinMs, electionTimeoutMaxMs);
 }
@@ -22,16 +22,16 @@ export function armElectionTimer(state: RaftState): void {
  * Returns true if the leader made contact within the minimum election timeout. A leader that requests votes
  * itself has stepped down and does not count (hashicorp/raft#606).
  */
-export function hasLiveLeader(state: RaftState, asker: MemberId): boolean {
+export function hasLiveLeader(state: RaftState, requester: MemberId): boolean {
   if (state.role === "leader") return true;
-  if (state.leader === undefined || state.leader === asker) return false;
-  return state.nowMs - state.election.leaderHeardMs < state.options.electionTimeoutMinMs;
+  if (state.leader === undefined || state.leader === requester) return false;
+  return state.nowMs - state.election.leaderContactMs < state.options.electionTimeoutMinMs;
 }
 
 /** Advances the core's clock. Returns true if the process appears to have been paused. */
 export function advanceClock(state: RaftState, nowMs: number): boolean {
   if (nowMs <= state.nowMs) return false;
-  const expectedMs = Math.max(state.nowMs, state.toldDeadlineMs);
+  const expectedMs = Math.max(state.nowMs, state.reportedDeadlineMs);
   state.nowMs = nowMs;
   return nowMs - expectedMs > state.options.electionTimeoutMinMs;
 }
@@ -39,19 +39,23 @@ export function advanceClock(state: RaftState, nowMs: number): boolean {
 /** Gives every peer a full new timeout after a pause. */
 export function restartTimers(state: RaftState): void {
   armElectionTimer(state);
-  if (state.leading === undefined) return;
-  for (const peer of state.leading.peers.values()) peer.heardMs = state.nowMs;
-  state.leading.quorumCheckMs = state.nowMs + state.options.electionTimeoutMaxMs;
+  if (state.leaderState === undefined) return;
+  for (const peer of state.leaderState.peers.values()) peer.lastContactMs = state.nowMs;
+  state.leaderState.quorumCheckMs = state.nowMs + state.options.electionTimeoutMaxMs;
 }
 
 export function nextDeadlineMs(state: RaftState): number {
-  const { leading } = state;
-  if (leading !== undefined) {
-    const transferMs = leading.transfer?.deadlineMs ?? Number.POSITIVE_INFINITY;
-    const due = Math.min(leading.heartbeatDueMs, leading.quorumCheckMs, transferMs);
-    return Math.min(due, nextTransferMs(leading));
+  const { leaderState } = state;
+  if (leaderState !== undefined) {
+    const transferMs = leaderState.transfer?.deadlineMs ?? Number.POSITIVE_INFINITY;
+    const due = Math.min(leaderState.heartbeatDueMs, leaderState.quorumCheckMs, transferMs);
+    return Math.min(due, nextTransferMs(leaderState));
   }
   const forwarded = state.forwarding.rounds[0]?.deadlineMs ?? Number.POSITIVE_INFINITY;
-  const { deadlineMs, awaitedUntilMs, held } = state.election;
-  return Math.min(deadlineMs, forwarded, held.items.length > 0 ? awaitedUntilMs : Number.POSITIVE_INFINITY);
+  const { deadlineMs, leaderExpectedUntilMs, pending } = state.election;
+  return Math.min(
+    deadlineMs,
+    forwarded,
+    pending.items.length > 0 ? leaderExpectedUntilMs : Number.POSITIVE_INFINITY,
+  );
 }

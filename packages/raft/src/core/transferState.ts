@@ -1,5 +1,5 @@
 import type { TransferAbort, TransferRefusal } from "./contract.ts";
-import { type HeldProposals, refuse, release } from "./heldProposals.ts";
+import { drainProposals, type PendingProposals, rejectProposals } from "./heldProposals.ts";
 import type { RaftState } from "./state.ts";
 import type { MemberId } from "./types.ts";
 
@@ -9,9 +9,9 @@ export interface TransferState {
   /** Ids of the waiting requests. Empty if the core started the transfer itself. */
   readonly ids: number[];
   /** When `timeoutNow` was last sent. */
-  toldMs: number | undefined;
+  timeoutNowSentMs: number | undefined;
   /** Proposals are buffered during a transfer, or the target might never catch up (hashicorp/raft#581). */
-  readonly held: HeldProposals;
+  readonly pending: PendingProposals;
 }
 
 /**
@@ -19,20 +19,20 @@ export interface TransferState {
  * state must not outlive the leadership, or the node would reject all writes when it is re-elected
  * (hashicorp/raft#696).
  */
-export function endWithOffice(state: RaftState, transfer: TransferState, isSucceeded: boolean): void {
-  const isHandedOver = isSucceeded && transfer.toldMs !== undefined;
+export function endTransferOnStepDown(state: RaftState, transfer: TransferState, hasNewTerm: boolean): void {
+  const isHandedOver = hasNewTerm && transfer.timeoutNowSentMs !== undefined;
   const reason = isHandedOver ? "handedOver" : "notLeader";
-  refuse(state, release(transfer.held), reason);
+  rejectProposals(state, drainProposals(transfer.pending), reason);
   for (const id of transfer.ids) {
     if (isHandedOver) state.outbox.transfers.push({ kind: "handedOver", id });
-    else answerAborted(state, id, "leadershipLost");
+    else reportTransferAborted(state, id, "leadershipLost");
   }
 }
 
-export function answerAborted(state: RaftState, id: number, reason: TransferAbort): void {
+export function reportTransferAborted(state: RaftState, id: number, reason: TransferAbort): void {
   state.outbox.transfers.push({ kind: "aborted", id, reason });
 }
 
-export function answerRefused(state: RaftState, id: number, reason: TransferRefusal): void {
+export function rejectTransfer(state: RaftState, id: number, reason: TransferRefusal): void {
   state.outbox.transfers.push({ kind: "refused", id, reason });
 }

@@ -73,7 +73,7 @@ export interface TermRun {
 }
 
 /** The last entry that a snapshot or a compaction covers. Both fields are 0 for a log that was never compacted. */
-export interface Boundary {
+export interface LastIncluded {
   readonly index: Index;
   readonly term: Term;
 }
@@ -83,7 +83,7 @@ export interface Boundary {
  * same header.
  */
 export interface SnapshotHeader {
-  readonly boundary: Boundary;
+  readonly lastIncluded: LastIncluded;
   /** The log's chained checksum at `lastIncluded`, which is the same on all members. */
   readonly chain: number;
   /** The effective configuration at `lastIncluded`. */
@@ -98,14 +98,18 @@ export interface SnapshotHeader {
  * The end of a member's log before it lost acknowledged entries. The member is recovering and neither votes
  * nor campaigns until its durable log reaches `lastIndex` or a term above `lastTerm`.
  */
-export interface Floor {
+export interface RecoveryTarget {
   readonly lastIndex: Index;
   readonly lastTerm: Term;
 }
 
 /** Returns true if a log that ends at (`lastIndex`, `lastTerm`) has reached the recovery target. */
-export function reachesFloor(floor: Floor, lastIndex: Index, lastTerm: Term): boolean {
-  return lastIndex >= floor.lastIndex || lastTerm > floor.lastTerm;
+export function reachesRecoveryTarget(
+  recoveryTarget: RecoveryTarget,
+  lastIndex: Index,
+  lastTerm: Term,
+): boolean {
+  return lastIndex >= recoveryTarget.lastIndex || lastTerm > recoveryTarget.lastTerm;
 }
 
 export function asTerm(value: number): Term {

@@ -27,10 +27,10 @@ export class Applier {
   #held = false;
   #stopped = false;
 
-  constructor(boundary: Index, ports: ApplierPorts) {
+  constructor(lastIncluded: Index, ports: ApplierPorts) {
     this.#ports = ports;
-    this.#appliedIndex = boundary;
-    this.#target = boundary;
+    this.#appliedIndex = lastIncluded;
+    this.#target = lastIncluded;
   }
 
   get appliedIndex(): Index {
@@ -47,10 +47,10 @@ export class Applier {
     this.#held = true;
   }
 
-  resumeAt(boundary: Index): void {
+  resumeAt(lastIncluded: Index): void {
     this.#held = false;
-    this.#appliedIndex = boundary;
-    this.#ports.applied(boundary);
+    this.#appliedIndex = lastIncluded;
+    this.#ports.applied(lastIncluded);
     if (!this.#running) this.#continue();
   }
 

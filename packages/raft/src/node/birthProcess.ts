@@ -11,9 +11,9 @@ import { unreachable } from "../core/invariant.ts";
 import { votersOnly } from "../core/quorum.ts";
 import { type Configuration, type Member, type MemberId, type NodeId, nodeIdOf } from "../core/types.ts";
 import { QuorateError } from "../errors.ts";
-import type { BirthMessage, PeerAddress } from "../ports/birthMessages.ts";
+import type { BootstrapMessage, PeerAddress } from "../ports/birthMessages.ts";
 import {
-  type Birth,
+  type BootstrapRecord,
   type Cancel,
   type Clock,
   type LogStore,
@@ -21,7 +21,7 @@ import {
   randomHex,
 } from "../ports/index.ts";
 
-export interface BirthPorts {
+export interface BootstrapPorts {
   readonly log: LogStore;
   readonly random: Random;
   readonly self: MemberId;
@@ -33,34 +33,34 @@ export interface BirthPorts {
   readonly electionTimeoutMaxMs: number;
   /** Returns true if the member is in the effective configuration. Called only on an initialized node. */
   isMember(member: MemberId): boolean;
-  send(to: MemberId, message: BirthMessage): void;
+  send(to: MemberId, message: BootstrapMessage): void;
   /** Called once, when the bootstrap record is durable. */
-  born(birth: Birth): void;
-  complain(sentence: string, peer: NodeId): void;
+  initialized(bootstrap: BootstrapRecord): void;
+  warn(message: string, peer: NodeId): void;
   failed(error: unknown): void;
 }
 
 const repeatMs = 200;
 /** How many election timeouts a joining node waits for the bootstrap record. This leaves time for an election. */
-const toldWithinTimeouts = 10;
+const joinTimeouts = 10;
 
-export class BirthProcess {
-  readonly #ports: BirthPorts;
+export class Bootstrapper {
+  readonly #ports: BootstrapPorts;
   /** Connected peers that are not known to be initialized. */
-  readonly #unborn = new Map<NodeId, MemberId>();
+  readonly #uninitialized = new Map<NodeId, MemberId>();
   readonly #promised = new Map<NodeId, MemberId>();
-  #bearing = false;
+  #isInitializing = false;
   #cancelWait: Cancel | undefined;
   #cancelRepeat: Cancel | undefined;
   #isStopped = false;
 
-  constructor(ports: BirthPorts) {
+  constructor(ports: BootstrapPorts) {
     this.#ports = ports;
   }
 
   start(): void {
-    this.#foundWhenAllPromised();
-    this.#waitToBeTold();
+    this.#commitIfAllPromised();
+    this.#startJoinTimeout();
   }
 
   stop(): void {
@@ -69,59 +69,56 @@ export class BirthProcess {
     this.#cancelRepeat?.();
   }
 
-  linked(peer: MemberId, clusterId: string | undefined): void {
-    if (clusterId !== undefined) this.heardAsMember(peer);
+  connected(peer: MemberId, clusterId: string | undefined): void {
+    if (clusterId !== undefined) this.markInitialized(peer);
     else {
-      this.#unborn.set(nodeIdOf(peer), peer);
-      this.#speakTo(peer);
-      this.#arrangeRepeat();
+      this.#uninitialized.set(nodeIdOf(peer), peer);
+      this.#sendTo(peer);
+      this.#scheduleRetry();
     }
   }
 
   /** Stops sending to the peer until it reconnects. */
-  unlinked(peer: MemberId): void {
-    this.heardAsMember(peer);
+  disconnected(peer: MemberId): void {
+    this.markInitialized(peer);
   }
 
   /** Records that the peer no longer needs bootstrap messages. */
-  heardAsMember(peer: MemberId): void {
-    if (this.#unborn.size === 0) return; // Fast path: this runs for every Raft message.
-    if (this.#unborn.get(nodeIdOf(peer)) === peer) this.#unborn.delete(nodeIdOf(peer));
+  markInitialized(peer: MemberId): void {
+    if (this.#uninitialized.size === 0) return; // Fast path: this runs for every Raft message.
+    if (this.#uninitialized.get(nodeIdOf(peer)) === peer) this.#uninitialized.delete(nodeIdOf(peer));
   }
 
   /** Repeats the messages until all connected peers are initialized. */
-  #arrangeRepeat(): void {
-    if (this.#cancelRepeat !== undefined || this.#isStopped || this.#unborn.size === 0) return;
+  #scheduleRetry(): void {
+    if (this.#cancelRepeat !== undefined || this.#isStopped || this.#uninitialized.size === 0) return;
     this.#cancelRepeat = this.#ports.clock.after(repeatMs, () => {
       this.#cancelRepeat = undefined;
-      this.#speakToAll();
-      this.#arrangeRepeat();
+      this.#sendToAll();
+      this.#scheduleRetry();
     });
   }
 
-  #speakToAll(): void {
-    for (const peer of this.#unborn.values()) this.#speakTo(peer);
+  #sendToAll(): void {
+    for (const peer of this.#uninitialized.values()) this.#sendTo(peer);
   }
 
-  received(from: MemberId, message: BirthMessage): void {
+  received(from: MemberId, message: BootstrapMessage): void {
     switch (message.kind) {
-      case "birthQuery":
-        this.#answer(from, message.peers);
+      case "bootstrapPrepare":
+        this.#onPrepare(from, message.peers);
         return;
-      case "birthPromise":
-        this.#takePromise(from, message.founder, message.peers);
+      case "bootstrapPromise":
+        this.#onPromise(from, message.coordinator, message.peers);
         return;
-      case "birthRefusal":
-        this.#ports.complain(
-          `${nodeIdOf(from)} rejected the bootstrap: ${message.reason}`,
-          nodeIdOf(from),
-        );
+      case "bootstrapReject":
+        this.#ports.warn(`${nodeIdOf(from)} rejected the bootstrap: ${message.reason}`, nodeIdOf(from));
         return;
-      case "birthNotice":
-        this.#takeNotice(from, message.birth);
+      case "bootstrapCommit":
+        this.#onCommit(from, message.bootstrap);
         return;
-      case "birthAck":
-        if (message.clusterId === this.#clusterId) this.heardAsMember(from);
+      case "bootstrapAck":
+        if (message.clusterId === this.#clusterId) this.markInitialized(from);
         return;
       default:
         unreachable(message);
@@ -129,121 +126,124 @@ export class BirthProcess {
   }
 
   /** A joining node needs a timeout. If it is removed again before a member contacts it, nothing notifies it. */
-  #waitToBeTold(): void {
+  #startJoinTimeout(): void {
     const { clock, electionTimeoutMaxMs, failed, joins, log, peers, self } = this.#ports;
-    if (joins === undefined || log.standing.kind !== "unborn") return;
+    if (joins === undefined || log.lifecycle.kind !== "uninitialized") return;
     const ownAddress = peers.find(({ nodeId }) => nodeId === nodeIdOf(self))?.address;
-    const withinMs = toldWithinTimeouts * electionTimeoutMaxMs;
+    const withinMs = joinTimeouts * electionTimeoutMaxMs;
     this.#cancelWait = clock.after(withinMs, () => {
-      const sentence =
-        `${nodeIdOf(self)} was added to cluster ${joins}, but no member contacted it within ${withinMs} ms. Either no ` + `member can reach it at ${ownAddress}, or it was removed again. Restart it with a reachable listen address, ` + `or remove member ${nodeIdOf(self)} if it is still listed.`;
-      failed(new QuorateError("TIMED_OUT", sentence, { retryable: true }));
+      const message =
+        `${nodeIdOf(self)} was added to cluster ${joins}, but no member contacted it within ${withinMs} ms. Either no ` +
+        `member can reach it at ${ownAddress}, or it was removed again. Restart it with a reachable listen address, ` +
+        `or remove member ${nodeIdOf(self)} if it is still listed.`;
+      failed(new QuorateError("TIMED_OUT", message, { retryable: true }));
     });
   }
 
-  #speakTo(peer: MemberId): void {
-    const { standing } = this.#ports.log;
-    if (standing.kind === "born") {
+  #sendTo(peer: MemberId): void {
+    const { lifecycle } = this.#ports.log;
+    if (lifecycle.kind === "initialized") {
       if (!this.#ports.isMember(peer)) return;
-      this.#ports.send(peer, { kind: "birthNotice", birth: standing.birth });
-    } else if (this.#isFounder() && this.#promised.get(nodeIdOf(peer)) !== peer) {
-      this.#ports.send(peer, { kind: "birthQuery", peers: this.#ports.peers });
+      this.#ports.send(peer, { kind: "bootstrapCommit", bootstrap: lifecycle.bootstrap });
+    } else if (this.#isCoordinator() && this.#promised.get(nodeIdOf(peer)) !== peer) {
+      this.#ports.send(peer, { kind: "bootstrapPrepare", peers: this.#ports.peers });
     }
   }
 
-  #answer(founder: MemberId, theirs: readonly PeerAddress[]): void {
+  #onPrepare(coordinator: MemberId, proposedPeers: readonly PeerAddress[]): void {
     const { log, peers, send, failed } = this.#ports;
     // The commit overtook this prepare, so no promise is needed.
-    if (this.#bearing && log.standing.kind === "unborn") return;
-    const reason = this.#reasonAgainst(founder, theirs);
+    if (this.#isInitializing && log.lifecycle.kind === "uninitialized") return;
+    const reason = this.#rejectionReason(coordinator, proposedPeers);
     if (reason !== undefined) {
-      send(founder, { kind: "birthRefusal", reason });
+      send(coordinator, { kind: "bootstrapReject", reason });
       return;
     }
-    log.promise(founder).then(
-      () => send(founder, { kind: "birthPromise", founder, peers }),
+    log.promise(coordinator).then(
+      () => send(coordinator, { kind: "bootstrapPromise", coordinator, peers }),
       (error: unknown) => {
         // An earlier queued write, of a bootstrap record or another promise, may have ruled out this promise.
-        const late = isRefusal(error) ? this.#reasonAgainst(founder, theirs) : undefined;
+        const late = isRefusal(error) ? this.#rejectionReason(coordinator, proposedPeers) : undefined;
         if (late === undefined) failed(error);
-        else send(founder, { kind: "birthRefusal", reason: late });
+        else send(coordinator, { kind: "bootstrapReject", reason: late });
       },
     );
   }
 
-  #reasonAgainst(founder: MemberId, theirs: readonly PeerAddress[]): string | undefined {
+  #rejectionReason(coordinator: MemberId, proposedPeers: readonly PeerAddress[]): string | undefined {
     const { log, peers } = this.#ports;
-    const { standing } = log;
-    if (standing.kind === "born") {
-      const { clusterId } = standing.birth;
+    const { lifecycle } = log;
+    if (lifecycle.kind === "initialized") {
+      const { clusterId } = lifecycle.bootstrap;
       return `it is already a member of cluster ${clusterId}. A wiped node cannot bootstrap the cluster again.`;
     }
-    if (standing.kind === "lost")
+    if (lifecycle.kind === "metadataLost")
       return "it lost its cluster metadata and must get it from an existing member.";
     if (this.#ports.joins !== undefined) return `it is joining cluster ${this.#ports.joins}.`;
-    if (!sameNodes(peers, theirs)) {
-      return `its peers are ${list(peers)}, but the coordinator's are ${list(theirs)}. Give every node the same peers.`;
+    if (!sameNodes(peers, proposedPeers)) {
+      return `its peers are ${list(peers)}, but the coordinator's are ${list(proposedPeers)}. Give every node the same peers.`;
     }
-    if (peers[0]?.nodeId !== nodeIdOf(founder))
+    if (peers[0]?.nodeId !== nodeIdOf(coordinator))
       return `only the node with the lowest id (${String(peers[0]?.nodeId)}) can be the coordinator.`;
-    if (standing.promisedTo !== undefined && standing.promisedTo !== founder) {
-      return `it already accepted coordinator ${standing.promisedTo}. Wipe its data directory, which has no data yet.`;
+    if (lifecycle.promisedTo !== undefined && lifecycle.promisedTo !== coordinator) {
+      return `it already accepted coordinator ${lifecycle.promisedTo}. Wipe its data directory, which has no data yet.`;
     }
     return undefined;
   }
 
-  #takePromise(from: MemberId, founder: MemberId, theirs: readonly PeerAddress[]): void {
-    if (founder !== this.#ports.self || !sameNodes(this.#ports.peers, theirs)) return;
+  #onPromise(from: MemberId, coordinator: MemberId, proposedPeers: readonly PeerAddress[]): void {
+    if (coordinator !== this.#ports.self || !sameNodes(this.#ports.peers, proposedPeers)) return;
     if (!this.#ports.peers.some((peer) => peer.nodeId === nodeIdOf(from))) return;
     this.#promised.set(nodeIdOf(from), from);
-    this.#foundWhenAllPromised();
+    this.#commitIfAllPromised();
   }
 
-  #foundWhenAllPromised(): void {
+  #commitIfAllPromised(): void {
     const { log, peers, random, self } = this.#ports;
-    if (log.standing.kind !== "unborn" || this.#bearing || !this.#isFounder()) return;
+    if (log.lifecycle.kind !== "uninitialized" || this.#isInitializing || !this.#isCoordinator()) return;
     const voters: Member[] = [];
     for (const { nodeId, address } of peers) {
       const id = nodeId === nodeIdOf(self) ? self : this.#promised.get(nodeId);
       if (id === undefined) return;
       voters.push({ id, address });
     }
-    this.#bear({ clusterId: randomHex(random, 32), configuration: votersOnly(voters) });
+    this.#initialize({ clusterId: randomHex(random, 32), configuration: votersOnly(voters) });
   }
 
   /** The commit is acknowledged when it is repeated, once the record is durable. */
-  #takeNotice(from: MemberId, birth: Birth): void {
+  #onCommit(from: MemberId, bootstrap: BootstrapRecord): void {
     const { log, self, send } = this.#ports;
-    const { clusterId } = birth;
-    if (clusterId === this.#clusterId) send(from, { kind: "birthAck", clusterId });
-    if (log.standing.kind === "born" || this.#bearing) return;
+    const { clusterId } = bootstrap;
+    if (clusterId === this.#clusterId) send(from, { kind: "bootstrapAck", clusterId });
+    if (log.lifecycle.kind === "initialized" || this.#isInitializing) return;
     // A member that joined later is not in the bootstrap configuration, so it can only compare the cluster
     // id.
-    const isOwn = log.standing.kind === "lost" && log.standing.clusterId === clusterId;
-    if (isOwn || this.#ports.joins === clusterId || names(birth.configuration, self)) this.#bear(birth);
+    const isOwn = log.lifecycle.kind === "metadataLost" && log.lifecycle.clusterId === clusterId;
+    if (isOwn || this.#ports.joins === clusterId || hasVoter(bootstrap.configuration, self))
+      this.#initialize(bootstrap);
   }
 
   get #clusterId(): string | undefined {
-    const { standing } = this.#ports.log;
-    return standing.kind === "born" ? standing.birth.clusterId : undefined;
+    const { lifecycle } = this.#ports.log;
+    return lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined;
   }
 
-  #bear(birth: Birth): void {
-    const { log, born, failed } = this.#ports;
-    this.#bearing = true;
+  #initialize(bootstrap: BootstrapRecord): void {
+    const { log, initialized, failed } = this.#ports;
+    this.#isInitializing = true;
     this.#cancelWait?.();
     log
-      .bear(birth)
+      .initialize(bootstrap)
       .then(() => {
-        born(birth);
-        this.#speakToAll();
+        initialized(bootstrap);
+        this.#sendToAll();
       })
       .catch(failed);
   }
 
-  #isFounder(): boolean {
+  #isCoordinator(): boolean {
     return (
-      this.#ports.log.standing.kind === "unborn" &&
+      this.#ports.log.lifecycle.kind === "uninitialized" &&
       this.#ports.joins === undefined &&
       this.#ports.peers[0]?.nodeId === nodeIdOf(this.#ports.self)
     );
@@ -254,7 +254,7 @@ function isRefusal(error: unknown): boolean {
   return error instanceof QuorateError && error.code === "REFUSED";
 }
 
-function names(configuration: Configuration, member: MemberId): boolean {
+function hasVoter(configuration: Configuration, member: MemberId): boolean {
   return configuration.voters.some((voter) => voter.id === member);
 }
 

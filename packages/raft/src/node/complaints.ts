@@ -1,17 +1,17 @@
-import type { Refusal, Standing } from "../ports/index.ts";
+import type { Lifecycle, Refusal } from "../ports/index.ts";
 
-const maxComplaints = 16;
+const maxWarnings = 16;
 
-export class Complaints {
+export class Warnings {
   #entries: readonly { readonly message: string; readonly peer: string | undefined }[] = [];
-  readonly #tell: (sentence: string) => void;
+  readonly #log: (message: string) => void;
 
-  constructor(tell: (sentence: string) => void) {
-    this.#tell = tell;
+  constructor(log: (message: string) => void) {
+    this.#log = log;
   }
 
   /** Newest last. */
-  get sentences(): readonly string[] {
+  get messages(): readonly string[] {
     return this.#entries.map(({ message }) => message);
   }
 
@@ -19,8 +19,8 @@ export class Complaints {
   add(message: string | undefined, peer?: string): void {
     if (message === undefined || this.#entries.at(-1)?.message === message) return;
     const others = this.#entries.filter((entry) => entry.message !== message);
-    this.#entries = [...others, { message, peer }].slice(-maxComplaints);
-    this.#tell(message);
+    this.#entries = [...others, { message, peer }].slice(-maxWarnings);
+    this.#log(message);
   }
 
   /** Removes the warnings about a peer. */
@@ -30,24 +30,26 @@ export class Complaints {
 }
 
 /** Returns true if the refusal is temporary and needs no warning. */
-export function isPassing({ code }: Refusal): boolean {
+export function isTransient({ code }: Refusal): boolean {
   return code === "STARTING" || code === "CLOSING";
 }
 
 /** Returns a warning if the data directory has lost data. */
-export function complaintOf(standing: Standing): string | undefined {
-  switch (standing.kind) {
-    case "unborn":
+export function dataLossWarning(lifecycle: Lifecycle): string | undefined {
+  switch (lifecycle.kind) {
+    case "uninitialized":
       return undefined;
-    case "lost":
+    case "metadataLost":
       return (
-        "This node lost its cluster metadata and is recovering. It cannot vote until a member sends the metadata " + `and its log reaches entry ${standing.floor.lastIndex}.`
+        "This node lost its cluster metadata and is recovering. It cannot vote until a member sends the metadata " +
+        `and its log reaches entry ${lifecycle.recoveryTarget.lastIndex}.`
       );
-    case "born": {
-      const { floor } = standing.restored;
-      if (floor === undefined) return undefined;
+    case "initialized": {
+      const { recoveryTarget } = lifecycle.restored;
+      if (recoveryTarget === undefined) return undefined;
       return (
-        "This node lost acknowledged log entries and is recovering. It cannot vote until its log reaches " + `entry ${floor.lastIndex}. Recovery is automatic if the other members have a quorum.`
+        "This node lost acknowledged log entries and is recovering. It cannot vote until its log reaches " +
+        `entry ${recoveryTarget.lastIndex}. Recovery is automatic if the other members have a quorum.`
       );
     }
   }

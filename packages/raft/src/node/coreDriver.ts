@@ -35,7 +35,7 @@ import type { ResolvedRaftOptions } from "./options.ts";
 import type { ReadPoint } from "./raftNode.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { SnapshotEvent } from "./snapshotEvents.ts";
-import { SnapshotWork } from "./snapshotWork.ts";
+import { SnapshotCoordinator } from "./snapshotWork.ts";
 import type { Waiters } from "./waiters.ts";
 
 /** Observes each step, for simulators and traces. It must not modify its arguments. */
@@ -67,7 +67,7 @@ export class CoreDriver<Result> {
   readonly #ports: DriverPorts<Result>;
   readonly #applier: Applier;
   /** Undefined if the state machine does not support snapshots. */
-  readonly #snapshots: SnapshotWork | undefined;
+  readonly #snapshots: SnapshotCoordinator | undefined;
   #inbox: Event[] = [];
   /** The shared read that is queued for the next turn. */
   #nextRead: Promise<ReadPoint> | undefined;
@@ -86,7 +86,7 @@ export class CoreDriver<Result> {
     this.#ports = ports;
     this.state = createState(options, restored, ports.clock.nowMs());
     this.#reportedAppliedIndex = this.state.appliedIndex;
-    this.#snapshots = this.#snapshotWork();
+    this.#snapshots = this.#createSnapshotCoordinator();
     this.#applier = new Applier(this.state.appliedIndex, {
       cached: (from, to, maxBytes) => cachedEntries(this.state, from, to, maxBytes),
       read: (from, to, maxBytes) => ports.log.read(from, this.#lastOnDisk(to), maxBytes),
@@ -99,13 +99,13 @@ export class CoreDriver<Result> {
       failed: (error) => this.#fail(error),
     });
     ports.observer.started?.(this.state);
-    this.#arrangeTurn();
+    this.#scheduleTurn();
   }
 
-  #snapshotWork(): SnapshotWork | undefined {
+  #createSnapshotCoordinator(): SnapshotCoordinator | undefined {
     const { machine, waiters, ...ports } = this.#ports;
     if (!isSnapshotting(machine)) return undefined;
-    return new SnapshotWork({
+    return new SnapshotCoordinator({
       clock: ports.clock,
       log: ports.log,
       options: ports.options,
@@ -113,8 +113,8 @@ export class CoreDriver<Result> {
       state: this.state,
       push: (event) => this.push(event),
       hold: () => this.#applier.hold(),
-      resume: ({ boundary: { index } }) => {
-        waiters.swallowed(index);
+      resume: ({ lastIncluded: { index } }) => {
+        waiters.rejectCoveredBySnapshot(index);
         this.#reportedAppliedIndex = index;
         this.#applier.resumeAt(index);
       },
@@ -135,7 +135,7 @@ export class CoreDriver<Result> {
   push(event: Event): void {
     if (this.#stopped) return;
     this.#inbox.push(event);
-    this.#arrangeTurn();
+    this.#scheduleTurn();
   }
 
   /**
@@ -157,7 +157,7 @@ export class CoreDriver<Result> {
     this.#snapshots?.stop();
   }
 
-  #arrangeTurn(): void {
+  #scheduleTurn(): void {
     if (this.#turnDue) return;
     this.#turnDue = true;
     this.#ports.clock.defer(this.#runTurn);
@@ -197,9 +197,9 @@ export class CoreDriver<Result> {
     if (effects.send.length > 0) this.#sendInOrder(effects.send);
     if (effects.persist !== undefined) this.#persist(effects.persist);
     // Handle transfers first, so that rejected proposals wait until the new leader is known.
-    for (const outcome of effects.transfers) waiters.transferAnswered(outcome, this.state.role === "leader");
-    for (const outcome of effects.proposals) waiters.proposalAnswered(outcome);
-    for (const outcome of effects.memberships) memberships.answered(outcome);
+    for (const outcome of effects.transfers) waiters.onTransferOutcome(outcome, this.state.role === "leader");
+    for (const outcome of effects.proposals) waiters.onProposalOutcome(outcome);
+    for (const outcome of effects.memberships) memberships.onOutcome(outcome);
     // Before the role change, because a leader steps down in the turn that commits its own removal.
     memberships.progressed(this.state.log, effects.commitIndex);
     if (effects.membership !== undefined) this.#ports.membershipChanged(effects.membership);
@@ -212,20 +212,20 @@ export class CoreDriver<Result> {
     }
     for (const load of effects.loads) this.#load(load);
     this.#snapshots?.perform(effects);
-    if (effects.chunks.length > 0) waiters.readElsewhere();
+    if (effects.chunks.length > 0) waiters.rejectConfirmedReads();
     this.#applier.advance(effects.commitIndex);
-    for (const outcome of effects.reads) waiters.readAnswered(outcome, this.#applier.appliedIndex);
+    for (const outcome of effects.reads) waiters.onReadOutcome(outcome, this.#applier.appliedIndex);
     this.#snapshots?.turnEnded(this.#applier.appliedIndex);
     this.#armTimer(effects.nextDeadlineMs, nowMs);
   }
 
   /** If a turn only announces a new commit index, defers the messages so that client responses go out first. */
   #sendInOrder(envelopes: readonly Envelope[]): void {
-    if (!envelopes.every(({ message }) => isNews(message))) this.#send(envelopes);
-    else this.#ports.clock.defer(() => this.#sendNews(envelopes));
+    if (!envelopes.every(({ message }) => isCommitUpdate(message))) this.#send(envelopes);
+    else this.#ports.clock.defer(() => this.#sendCommitUpdates(envelopes));
   }
 
-  #sendNews(envelopes: readonly Envelope[]): void {
+  #sendCommitUpdates(envelopes: readonly Envelope[]): void {
     if (this.#stopped) return;
     try {
       this.#send(envelopes);
@@ -296,7 +296,7 @@ export class CoreDriver<Result> {
     this.#cancelTimer = undefined;
     const nowMs = this.#ports.clock.nowMs();
     if (nowMs < this.#deadlineMs) this.#startTimer(nowMs);
-    else this.#arrangeTurn();
+    else this.#scheduleTurn();
   }
 
   #fail(error: unknown): void {
@@ -307,6 +307,6 @@ export class CoreDriver<Result> {
 }
 
 /** Returns true for an append that carries only the commit index. */
-function isNews(message: Message): boolean {
+function isCommitUpdate(message: Message): boolean {
   return message.kind === "appendRequest" && message.entries.length === 0;
 }

@@ -6,11 +6,11 @@ import { configurationOf, type MemberId, nodeIdOf, type RaftState } from "../cor
 import { QuorateError } from "../errors.ts";
 import type { Clock } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
-import { Preference } from "./preference.ts";
-import type { NodeEvent, Succession, TransferOptions } from "./raftNode.ts";
+import { PriorityTransfer } from "./preference.ts";
+import type { NodeEvent, TransferOptions, TransferResult } from "./raftNode.ts";
 import type { Waiters } from "./waiters.ts";
 
-export interface HandoverPorts {
+export interface LeadershipPorts {
   /** Returns the driver, or an error if the node is not accepting requests. */
   driver(): CoreDriver<unknown> | QuorateError;
   readonly waiters: Waiters<unknown>;
@@ -22,14 +22,14 @@ export interface HandoverPorts {
   observe(listener: (event: NodeEvent) => void): () => void;
 }
 
-export class Handover {
-  readonly #ports: HandoverPorts;
-  readonly #preference: Preference;
+export class LeadershipTransfer {
+  readonly #ports: LeadershipPorts;
+  readonly #priorityTransfer: PriorityTransfer;
   #retiring: Promise<void> | undefined;
 
-  constructor(ports: HandoverPorts) {
+  constructor(ports: LeadershipPorts) {
     this.#ports = ports;
-    this.#preference = new Preference({
+    this.#priorityTransfer = new PriorityTransfer({
       clock: ports.clock,
       priority: ports.priority,
       priorityOf: (peer) => ports.priorityOf(peer),
@@ -42,7 +42,7 @@ export class Handover {
     return driver instanceof QuorateError || this.#retiring !== undefined ? undefined : driver.state;
   }
 
-  async transfer({ target, signal }: TransferOptions): Promise<Succession> {
+  async transfer({ target, signal }: TransferOptions): Promise<TransferResult> {
     const driver = this.#ports.driver();
     if (driver instanceof QuorateError) throw driver;
     const member = target === undefined ? undefined : voterNamed(driver.state, target);
@@ -70,7 +70,7 @@ export class Handover {
       if (limit.signal.aborted) break;
       try {
         await this.transfer({ signal: limit.signal });
-        await this.#served(driver, limit.signal);
+        await this.#waitUntilServing(driver, limit.signal);
       } catch (error) {
         // If no transfer succeeds, the others elect a leader after this node stops.
         if (!(error instanceof QuorateError)) throw error;
@@ -83,7 +83,7 @@ export class Handover {
    * Waits until the new leader has committed an entry, which a successful read proves. Until then this node
    * may be needed for the quorum and to redirect clients.
    */
-  async #served(driver: CoreDriver<unknown>, signal: AbortSignal): Promise<void> {
+  async #waitUntilServing(driver: CoreDriver<unknown>, signal: AbortSignal): Promise<void> {
     await this.#ports.waiters.read(signal, (id) => driver.push({ kind: "readRequested", id }));
   }
 
@@ -93,10 +93,10 @@ export class Handover {
   }
 
   /** Waits until the new leader is known, which normally takes milliseconds. */
-  #successor(state: RaftState): Promise<Succession> {
+  #successor(state: RaftState): Promise<TransferResult> {
     const { clock, electionTimeoutMaxMs, observe } = this.#ports;
     return new Promise((resolve, reject) => {
-      const look = (): void => {
+      const check = (): void => {
         const { leader, currentTerm: term } = state;
         if (leader === undefined) return;
         end();
@@ -107,15 +107,15 @@ export class Handover {
         stopObserving();
       };
       const stopObserving = observe((event) => {
-        if (event.kind === "roleChanged") look();
+        if (event.kind === "roleChanged") check();
       });
       const cancel = clock.after(electionTimeoutMaxMs, () => {
         end();
-        const sentence = "This node stepped down, but the new leader is not known yet.";
+        const message = "This node stepped down, but the new leader is not known yet.";
         // Not retryable: a second request would take leadership away from the successor.
-        reject(new QuorateError("TRANSFER_FAILED", sentence, { outcome: "unknown" }));
+        reject(new QuorateError("TRANSFER_FAILED", message, { outcome: "unknown" }));
       });
-      look();
+      check();
     });
   }
 
@@ -128,7 +128,7 @@ export class Handover {
     const isNamed = leader !== undefined || this.#hasVotedForAnother();
     if (isNamed) waiters.successorKnown();
     else if (waiters.awaitsSuccessor) clock.after(electionTimeoutMaxMs, () => waiters.successorKnown());
-    this.#preference.look();
+    this.#priorityTransfer.check();
   }
 
   #hasVotedForAnother(): boolean {
@@ -139,11 +139,11 @@ export class Handover {
   }
 
   peersChanged(): void {
-    this.#preference.look();
+    this.#priorityTransfer.check();
   }
 
   stop(): void {
-    this.#preference.stop();
+    this.#priorityTransfer.stop();
   }
 }
 
@@ -152,5 +152,8 @@ function voterNamed(state: RaftState, target: string): MemberId {
   const found = voters.find(({ id }) => nodeIdOf(id) === target);
   if (found !== undefined) return found.id;
   const names = voters.map(({ id }) => nodeIdOf(id)).join(", ");
-  throw new QuorateError("INVALID_ARGUMENT", `${target} is not a voter of this cluster. The voters are ${names}.`);
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `${target} is not a voter of this cluster. The voters are ${names}.`,
+  );
 }

@@ -5,7 +5,7 @@ import type { ConfigurationAt, Index, Term } from "../core/types.ts";
 import { QuorateError } from "../errors.ts";
 import { type Waiter, waiting } from "./waiters.ts";
 
-interface Begun {
+interface AppendedChange {
   readonly index: Index;
   /** Used to detect that another leader overwrote the entry at `index`. */
   readonly term: Term;
@@ -14,23 +14,23 @@ interface Begun {
 
 export class MembershipWaiters {
   #nextId = 1;
-  readonly #asked = new Map<number, Waiter<ConfigurationAt>>();
-  #begun: readonly Begun[] = [];
+  readonly #requested = new Map<number, Waiter<ConfigurationAt>>();
+  #appended: readonly AppendedChange[] = [];
 
   request(signal: AbortSignal | undefined, start: (id: number) => void): Promise<ConfigurationAt> {
     const id = this.#nextId++;
     return waiting(signal, "unknown", (waiter) => {
-      this.#asked.set(id, waiter);
+      this.#requested.set(id, waiter);
       start(id);
     });
   }
 
-  answered(outcome: MembershipOutcome): void {
-    const waiter = this.#asked.get(outcome.id);
+  onOutcome(outcome: MembershipOutcome): void {
+    const waiter = this.#requested.get(outcome.id);
     if (waiter === undefined) return;
-    this.#asked.delete(outcome.id);
-    if (outcome.kind === "refused") waiter.reject(refusal(outcome.reason));
-    else this.#begun = [...this.#begun, { index: outcome.index, term: outcome.term, waiter }];
+    this.#requested.delete(outcome.id);
+    if (outcome.kind === "refused") waiter.reject(membershipError(outcome.reason));
+    else this.#appended = [...this.#appended, { index: outcome.index, term: outcome.term, waiter }];
   }
 
   /**
@@ -38,24 +38,26 @@ export class MembershipWaiters {
    * joint. It does not wait for learners to be promoted.
    */
   progressed(log: LogState, commitIndex: Index): void {
-    if (this.#begun.length === 0) return;
-    const inForce = newestConfiguration(log);
-    if (commitIndex < inForce.index || isJoint(inForce.configuration)) return;
-    const isOver = ({ index, term }: Begun): boolean => index <= inForce.index && termAt(log, index) === term;
-    const over = this.#begun.filter(isOver);
-    this.#begun = this.#begun.filter((one) => !isOver(one));
-    for (const { waiter } of over) waiter.resolve(inForce);
+    if (this.#appended.length === 0) return;
+    const effective = newestConfiguration(log);
+    if (commitIndex < effective.index || isJoint(effective.configuration)) return;
+    const isOver = ({ index, term }: AppendedChange): boolean =>
+      index <= effective.index && termAt(log, index) === term;
+    const over = this.#appended.filter(isOver);
+    this.#appended = this.#appended.filter((one) => !isOver(one));
+    for (const { waiter } of over) waiter.resolve(effective);
   }
 
   /** The next leader may either complete or overwrite a pending change. */
   leadershipLost(): void {
-    const begun = this.#begun;
-    this.#begun = [];
+    const begun = this.#appended;
+    this.#appended = [];
     for (const { waiter } of begun) {
       waiter.reject(
         new QuorateError(
-          "PROPOSAL_LOST",
-          "This node lost leadership during the membership change. " + "List the members to check whether the change took effect.",
+          "PROPOSAL_DROPPED",
+          "This node lost leadership during the membership change. " +
+            "List the members to check whether the change took effect.",
           { retryable: true, outcome: "unknown" },
         ),
       );
@@ -64,19 +66,20 @@ export class MembershipWaiters {
 
   /** Rejects all waiters when the node stops. */
   end(error: (outcome: "none" | "unknown") => QuorateError): void {
-    const waiters = [...this.#asked.values(), ...this.#begun.map(({ waiter }) => waiter)];
-    this.#asked.clear();
-    this.#begun = [];
+    const waiters = [...this.#requested.values(), ...this.#appended.map(({ waiter }) => waiter)];
+    this.#requested.clear();
+    this.#appended = [];
     for (const waiter of waiters) waiter.reject(error("unknown"));
   }
 }
 
-const reasons: Readonly<Record<Exclude<MembershipRefusal, "notLeader">, string>> = {
+const membershipMessages: Readonly<Record<Exclude<MembershipRefusal, "notLeader">, string>> = {
   notReady: "The new leader has not committed an entry yet. Try again shortly.",
   changing: "Another membership change is in progress. Try again when it has finished.",
   superseded: "The membership changed concurrently; list the members and try again.",
-  quorumSilent:
-    "The leader cannot reach a quorum of the remaining voters, so the cluster would become unavailable. " + "Restart or remove the unreachable members first.",
+  quorumUnreachable:
+    "The leader cannot reach a quorum of the remaining voters, so the cluster would become unavailable. " +
+    "Restart or remove the unreachable members first.",
   isMember: "The node is already a member.",
   nameTaken: "A member with this node id already exists. Replace it, or remove it first.",
   unknownMember: "There is no such member.",
@@ -85,7 +88,7 @@ const reasons: Readonly<Record<Exclude<MembershipRefusal, "notLeader">, string>>
   tooManyMembers: "A cluster can have at most 7 voters and 8 learners.",
 };
 
-function refusal(reason: MembershipRefusal): QuorateError {
+function membershipError(reason: MembershipRefusal): QuorateError {
   if (reason === "notLeader") {
     return new QuorateError(
       "NOT_LEADER",
@@ -95,6 +98,6 @@ function refusal(reason: MembershipRefusal): QuorateError {
       },
     );
   }
-  const retryable = reason === "notReady" || reason === "changing" || reason === "quorumSilent";
-  return new QuorateError("CHANGE_REFUSED", reasons[reason], { retryable });
+  const retryable = reason === "notReady" || reason === "changing" || reason === "quorumUnreachable";
+  return new QuorateError("MEMBERSHIP_CHANGE_REJECTED", membershipMessages[reason], { retryable });
 }

@@ -1,6 +1,6 @@
 import type { CoreOptions } from "../core/contract.ts";
 import { QuorateError } from "../errors.ts";
-import { refuseUnknownOptions } from "../optionNames.ts";
+import { rejectUnknownOptions } from "../optionNames.ts";
 
 /** Tuning options of a node. Durations are in milliseconds and sizes in bytes. */
 export interface RaftOptions {
@@ -88,7 +88,7 @@ const defaults: ResolvedRaftOptions = {
 
 /** Applies the defaults and returns a frozen object. Throws `INVALID_OPTIONS` for invalid or conflicting values. */
 export function resolveRaftOptions(options: RaftOptions = {}): ResolvedRaftOptions {
-  refuseUnknownOptions(options, { call: "a Raft node", names: defaults });
+  rejectUnknownOptions(options, { call: "a Raft node", names: defaults });
   const given = withoutUndefined(options);
   const resolved = { ...defaults, ...given };
   if (given.compactionTailBytes === undefined) {
@@ -100,7 +100,7 @@ export function resolveRaftOptions(options: RaftOptions = {}): ResolvedRaftOptio
       throw invalid(`${name} is ${String(value)}, but must be an integer of at least ${least}`);
     }
   }
-  refuseContradictions(resolved);
+  validateCombinations(resolved);
   return Object.freeze(resolved);
 }
 
@@ -110,12 +110,14 @@ const mayBeZero: ReadonlySet<string> = new Set<keyof RaftOptions>([
   "compactionTailBytes",
 ]);
 
-function refuseContradictions(resolved: ResolvedRaftOptions): void {
+function validateCombinations(resolved: ResolvedRaftOptions): void {
   const { heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs, priority } = resolved;
-  if (priority > maxPriority) throw invalid(`priority is ${priority}, but must be between 1 and ${maxPriority}`);
+  if (priority > maxPriority)
+    throw invalid(`priority is ${priority}, but must be between 1 and ${maxPriority}`);
   if (electionTimeoutMinMs >= electionTimeoutMaxMs) {
     throw invalid(
-      `electionTimeoutMinMs (${electionTimeoutMinMs}) must be below electionTimeoutMaxMs (${electionTimeoutMaxMs}), ` + "because identical timeouts cause split votes",
+      `electionTimeoutMinMs (${electionTimeoutMinMs}) must be below electionTimeoutMaxMs (${electionTimeoutMaxMs}), ` +
+        "because identical timeouts cause split votes",
     );
   }
   if (heartbeatMs * 2 > electionTimeoutMinMs) {
@@ -127,7 +129,8 @@ function refuseContradictions(resolved: ResolvedRaftOptions): void {
   const { compactionTailBytes, maxCachedBytes, snapshotChunkBytes } = resolved;
   if (compactionTailBytes > maxCachedBytes) {
     throw invalid(
-      `compactionTailBytes (${compactionTailBytes}) must be at most maxCachedBytes (${maxCachedBytes}), ` + "because only the sizes of cached entries are known",
+      `compactionTailBytes (${compactionTailBytes}) must be at most maxCachedBytes (${maxCachedBytes}), ` +
+        "because only the sizes of cached entries are known",
     );
   }
   if (snapshotChunkBytes > MiB) {
@@ -151,6 +154,6 @@ function withoutUndefined(options: RaftOptions): RaftOptions {
   return Object.fromEntries(Object.entries(options).filter(([, value]) => value !== undefined));
 }
 
-function invalid(sentence: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", `${sentence}.`);
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_OPTIONS", `${message}.`);
 }

@@ -1,18 +1,18 @@
 import type { MemberId } from "../core/index.ts";
 import type { LogStore, PeerHello } from "../ports/index.ts";
 
-export interface OwnHello {
+export interface LocalHello {
   readonly self: MemberId;
   readonly log: LogStore;
   /** Generated at random when the node starts. */
-  readonly start: string;
+  readonly runId: string;
   readonly address: string;
   readonly priority: number;
   readonly machine: number;
 }
 
-export function ownHello({ self, log, start, address, priority, machine }: OwnHello): PeerHello {
-  const { standing, boot, sequence } = log;
-  const clusterId = standing.kind === "born" ? standing.birth.clusterId : undefined;
-  return { member: self, clusterId, start, boot, sequence, address, priority, machine };
+export function localHello({ self, log, runId, address, priority, machine }: LocalHello): PeerHello {
+  const { lifecycle, bootCount, sequence } = log;
+  const clusterId = lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined;
+  return { member: self, clusterId, runId, bootCount, sequence, address, priority, machine };
 }

@@ -11,15 +11,15 @@ import type { RaftState } from "../core/state.ts";
 import type { ConfigurationAt, Index, MemberId } from "../core/types.ts";
 import type { LogStore } from "../ports/index.ts";
 
-export class OwnMembership {
+export class LocalMembership {
   readonly #self: MemberId;
-  readonly #log: Pick<LogStore, "standing">;
+  readonly #log: Pick<LogStore, "lifecycle">;
   readonly #removed: (index: Index) => void;
-  #wasNamed = false;
+  #wasMember = false;
   #removedAt: Index | undefined;
 
   /** `removed` is called once for each removal. */
-  constructor(self: MemberId, log: Pick<LogStore, "standing">, removed: (index: Index) => void) {
+  constructor(self: MemberId, log: Pick<LogStore, "lifecycle">, removed: (index: Index) => void) {
     this.#self = self;
     this.#log = log;
     this.#removed = removed;
@@ -33,24 +33,26 @@ export class OwnMembership {
   /** Call whenever a configuration is appended, truncated or committed. */
   follow({ log, commitIndex }: Pick<RaftState, "log" | "commitIndex">): void {
     const committed = log.configurations.filter(({ index }) => index <= commitIndex);
-    const { standing } = this.#log;
-    this.#wasNamed ||= standing.kind === "born" && isMember(standing.birth.configuration, this.#self);
-    this.#wasNamed ||= committed.some((one) => this.#isNamedBy(one));
+    const { lifecycle } = this.#log;
+    this.#wasMember ||=
+      lifecycle.kind === "initialized" && isMember(lifecycle.bootstrap.configuration, this.#self);
+    this.#wasMember ||= committed.some((one) => this.#isMemberOf(one));
     const newest = committed.at(-1);
-    if (newest === undefined || !this.#wasNamed) return;
-    const isNews = this.#removedAt === undefined;
-    this.#removedAt = this.#isNamedBy(newest) ? undefined : newest.index;
-    if (isNews && this.#removedAt !== undefined) this.#removed(this.#removedAt);
+    if (newest === undefined || !this.#wasMember) return;
+    const isNew = this.#removedAt === undefined;
+    this.#removedAt = this.#isMemberOf(newest) ? undefined : newest.index;
+    if (isNew && this.#removedAt !== undefined) this.#removed(this.#removedAt);
   }
 
-  #isNamedBy({ configuration }: ConfigurationAt): boolean {
+  #isMemberOf({ configuration }: ConfigurationAt): boolean {
     return isMember(configuration, this.#self);
   }
 }
 
 /** Returns the error message for a removed node. `evidence` describes how the removal was detected. */
-export function removalSentence(member: MemberId, clusterId: string, of: string): string {
+export function removalMessage(member: MemberId, clusterId: string, evidence: string): string {
   return (
-    `${member} was removed from cluster ${clusterId}: ${of}. It cannot rejoin with this data directory. ` + "To add it again, empty the directory and start it with the address of a member in the seeds option."
+    `${member} was removed from cluster ${clusterId}: ${evidence}. It cannot rejoin with this data directory. ` +
+    "To add it again, empty the directory and start it with the address of a member in the seeds option."
   );
 }

@@ -19,7 +19,7 @@ import type { LogStore, PeerHello, PeerTarget, Refusal } from "../ports/index.ts
 /** See `MachineVersions`. */
 export interface MachineGate {
   readonly required: () => number;
-  readonly complain: (sentence: string, peer: NodeId) => void;
+  readonly warn: (message: string, peer: NodeId) => void;
 }
 
 export class PeerRegistry {
@@ -29,18 +29,18 @@ export class PeerRegistry {
   readonly #gate: MachineGate;
   /** The newest hello of each peer. */
   readonly #hellos = new Map<MemberId, PeerHello>();
-  readonly #linked = new Set<MemberId>();
+  readonly #connected = new Set<MemberId>();
 
   /** Undefined until the core runs. */
   #view: MembershipView | undefined;
   /** Peers that have sent nothing since a connection ended. They are dialled only while they are members. */
-  readonly #away = new Set<MemberId>();
+  readonly #disconnected = new Set<MemberId>();
 
   constructor(
     log: LogStore,
     self: MemberId,
     configured: readonly PeerAddress[],
-    gate: MachineGate = { required: () => 1, complain: () => {} },
+    gate: MachineGate = { required: () => 1, warn: () => {} },
   ) {
     this.#gate = gate;
     this.#log = log;
@@ -56,10 +56,10 @@ export class PeerRegistry {
    * Returns true for a peer of this cluster that is not in the local configuration: it was removed or joined
    * recently.
    */
-  isStranger(member: MemberId): boolean {
-    const { standing } = this.#log;
-    if (standing.kind !== "born" || this.isMember(member)) return false;
-    return this.#hellos.get(member)?.clusterId === standing.birth.clusterId;
+  isUnknownPeer(member: MemberId): boolean {
+    const { lifecycle } = this.#log;
+    if (lifecycle.kind !== "initialized" || this.isMember(member)) return false;
+    return this.#hellos.get(member)?.clusterId === lifecycle.bootstrap.clusterId;
   }
 
   /** Returns true if the member is in the effective configuration. */
@@ -68,24 +68,28 @@ export class PeerRegistry {
   }
 
   get #configuration(): Configuration | undefined {
-    const { standing } = this.#log;
-    if (standing.kind !== "born") return undefined;
-    return this.#view?.inForce.configuration ?? standing.birth.configuration;
+    const { lifecycle } = this.#log;
+    if (lifecycle.kind !== "initialized") return undefined;
+    return this.#view?.effective.configuration ?? lifecycle.bootstrap.configuration;
   }
 
-  judge(peer: PeerHello): Refusal | undefined {
+  validate(peer: PeerHello): Refusal | undefined {
     const name = nodeIdOf(peer.member);
     if (peer.member === this.#self)
       return refuse("self", `${name} connected to itself, because its own address is listed for a peer`);
     if (name === nodeIdOf(this.#self)) {
       return refuse("sameName", `both nodes have the id ${name}. Node ids must be unique within a cluster`);
     }
-    return this.#judgeCluster(peer, name) ?? this.#judgeAge(peer, name) ?? this.#judgeMachine(peer, name);
+    return (
+      this.#validateCluster(peer, name) ??
+      this.#validateWatermark(peer, name) ??
+      this.#validateMachineVersion(peer, name)
+    );
   }
 
-  #judgeMachine({ machine }: PeerHello, name: NodeId): Refusal | undefined {
+  #validateMachineVersion({ machine }: PeerHello, name: NodeId): Refusal | undefined {
     const required = this.#gate.required();
-    return machine >= required ? undefined : refuse("oldMachine", outdatedSentence(name, machine, required));
+    return machine >= required ? undefined : refuse("oldMachine", outdatedMessage(name, machine, required));
   }
 
   /**
@@ -99,7 +103,7 @@ export class PeerRegistry {
     const known = this.machineOf(peer);
     if (known === undefined) return true;
     if (known >= required) return false;
-    this.#gate.complain(`${outdatedSentence(nodeIdOf(peer), known, required)}.`, nodeIdOf(peer));
+    this.#gate.warn(`${outdatedMessage(nodeIdOf(peer), known, required)}.`, nodeIdOf(peer));
     return true;
   }
 
@@ -108,15 +112,16 @@ export class PeerRegistry {
     return this.#hellos.get(peer)?.machine;
   }
 
-  #judgeCluster(peer: PeerHello, name: NodeId): Refusal | undefined {
-    const { standing } = this.#log;
-    if (standing.kind !== "born") return undefined;
-    const { clusterId } = standing.birth;
+  #validateCluster(peer: PeerHello, name: NodeId): Refusal | undefined {
+    const { lifecycle } = this.#log;
+    if (lifecycle.kind !== "initialized") return undefined;
+    const { clusterId } = lifecycle.bootstrap;
     if (peer.clusterId !== undefined) {
       if (peer.clusterId === clusterId) return undefined;
       return refuse(
         "otherCluster",
-        `${name} belongs to cluster ${peer.clusterId}, but this node belongs to cluster ${clusterId}. ` + "Check the peer addresses and the data directory",
+        `${name} belongs to cluster ${peer.clusterId}, but this node belongs to cluster ${clusterId}. ` +
+          "Check the peer addresses and the data directory",
       );
     }
     if (this.isMember(peer.member)) return undefined;
@@ -129,7 +134,9 @@ export class PeerRegistry {
     }
     return refuse(
       "otherIncarnation",
-      `the data directory of ${name} is new or was wiped (incarnation ${incarnationOf(peer.member)}, expected ` + `${incarnationOf(known.id)}), so it lacks the member's votes and log entries. Restore the original directory, ` + "or replace the member by starting it with the address of another member in the seeds option",
+      `the data directory of ${name} is new or was wiped (incarnation ${incarnationOf(peer.member)}, expected ` +
+        `${incarnationOf(known.id)}), so it lacks the member's votes and log entries. Restore the original directory, ` +
+        "or replace the member by starting it with the address of another member in the seeds option",
     );
   }
 
@@ -137,58 +144,62 @@ export class PeerRegistry {
     return this.#configuration === undefined ? [] : membersOf(this.#configuration);
   }
 
-  #judgeAge(peer: PeerHello, name: NodeId): Refusal | undefined {
-    const seen = this.#log.seen.get(peer.member);
+  #validateWatermark(peer: PeerHello, name: NodeId): Refusal | undefined {
+    const watermark = this.#log.peerWatermarks.get(peer.member);
     // Hellos of one run may be reordered. A new run reopened the directory, which increases both counters.
-    if (seen === undefined || seen.start === peer.start) return undefined;
-    if (peer.boot > seen.boot && peer.sequence > seen.sequence) return undefined;
+    if (watermark === undefined || watermark.runId === peer.runId) return undefined;
+    if (peer.bootCount > watermark.bootCount && peer.sequence > watermark.sequence) return undefined;
     return refuse(
       "rolledBack",
-      `the data directory of ${name} is an older copy and may lack votes and log entries. It restarted with boot count ` + `${peer.boot} and write ${peer.sequence}, but an earlier run reached boot count ${seen.boot} and write ` + `${seen.sequence}. Start it with its most recent data directory, and do not use this copy again`,
+      `the data directory of ${name} is an older copy and may lack votes and log entries. It restarted with boot count ` +
+        `${peer.bootCount} and write ${peer.sequence}, but an earlier run reached boot count ${watermark.bootCount} and write ` +
+        `${watermark.sequence}. Start it with its most recent data directory, and do not use this copy again`,
     );
   }
 
   /** Records the hello of an admitted peer. */
-  greeted(peer: PeerHello): void {
-    this.#away.delete(peer.member);
+  recordHello(peer: PeerHello): void {
+    this.#disconnected.delete(peer.member);
     this.#hellos.set(peer.member, peer);
   }
 
-  linked(peer: PeerHello): void {
-    this.greeted(peer);
-    this.#linked.add(peer.member);
+  connected(peer: PeerHello): void {
+    this.recordHello(peer);
+    this.#connected.add(peer.member);
   }
 
-  unlinked(peer: MemberId): void {
-    this.#linked.delete(peer);
+  disconnected(peer: MemberId): void {
+    this.#connected.delete(peer);
   }
 
   /** Records that an incoming or outgoing connection closed. Returns true if `targets` changed. */
   lost(peer: MemberId): boolean {
     if (!this.isMember(this.#self)) return false;
-    this.#away.add(peer);
-    return this.isStranger(peer);
+    this.#disconnected.add(peer);
+    return this.isUnknownPeer(peer);
   }
 
   /** Records a message from the peer. Returns true if `targets` may have changed. */
-  heard(peer: MemberId): boolean {
-    return this.#away.size > 0 && this.#away.delete(peer);
+  recordMessage(peer: MemberId): boolean {
+    return this.#disconnected.size > 0 && this.#disconnected.delete(peer);
   }
 
-  isLinked(peer: MemberId): boolean {
-    return this.#linked.has(peer);
+  isConnected(peer: MemberId): boolean {
+    return this.#connected.has(peer);
   }
 
   /** Returns undefined if the peer is not connected. */
   priorityOf(peer: MemberId): number | undefined {
-    return this.#linked.has(peer) ? this.#hellos.get(peer)?.priority : undefined;
+    return this.#connected.has(peer) ? this.#hellos.get(peer)?.priority : undefined;
   }
 
   /** Two nodes may connect before bootstrap and then end up in different clusters. */
   isOfOtherCluster(peer: MemberId): boolean {
-    const { standing } = this.#log;
+    const { lifecycle } = this.#log;
     const theirs = this.#hellos.get(peer)?.clusterId;
-    return standing.kind === "born" && theirs !== undefined && theirs !== standing.birth.clusterId;
+    return (
+      lifecycle.kind === "initialized" && theirs !== undefined && theirs !== lifecycle.bootstrap.clusterId
+    );
   }
 
   /** Returns the address that the member advertised, or else the first address at which it is dialled. */
@@ -212,7 +223,7 @@ export class PeerRegistry {
   targets(): readonly PeerTarget[] {
     const own = nodeIdOf(this.#self);
     const addresses = new Map<NodeId, string[]>();
-    const members = this.#linkedMembers()?.flatMap((member) => this.#addressesOf(member)) ?? this.#configured;
+    const members = this.#targetMembers()?.flatMap((member) => this.#addressesOf(member)) ?? this.#configured;
     for (const { nodeId, address } of members) {
       const known = addresses.get(nodeId) ?? [];
       if (nodeId !== own && !known.includes(address)) addresses.set(nodeId, [...known, address]);
@@ -229,10 +240,12 @@ export class PeerRegistry {
    * may be newer or older than the option, so both are tried.
    */
   #addressesOf({ id, address }: Member): readonly PeerAddress[] {
-    const { standing } = this.#log;
+    const { lifecycle } = this.#log;
     const nodeId = nodeIdOf(id);
-    const founders = standing.kind === "born" ? standing.birth.configuration.voters : [];
-    const isUnmoved = founders.some((founder) => founder.id === id && founder.address === address);
+    const initialVoters = lifecycle.kind === "initialized" ? lifecycle.bootstrap.configuration.voters : [];
+    const isUnmoved = initialVoters.some(
+      (coordinator) => coordinator.id === id && coordinator.address === address,
+    );
     const configured = this.#configured.filter((peer) => peer.nodeId === nodeId);
     return isUnmoved && configured.length > 0 ? configured : [{ nodeId, address }, ...configured];
   }
@@ -241,25 +254,28 @@ export class PeerRegistry {
    * Includes unknown peers while they are connected. Such a peer may have joined and become leader or
    * candidate while this node was offline, and responding to it requires an outgoing connection.
    */
-  #linkedMembers(): readonly Member[] | undefined {
-    const { standing } = this.#log;
-    if (standing.kind !== "born") return undefined;
-    const members = this.#view?.linked ?? membersOf(standing.birth.configuration);
-    const { clusterId } = standing.birth;
-    const greeted = [...this.#hellos.values()].filter(
+  #targetMembers(): readonly Member[] | undefined {
+    const { lifecycle } = this.#log;
+    if (lifecycle.kind !== "initialized") return undefined;
+    const members = this.#view?.peers ?? membersOf(lifecycle.bootstrap.configuration);
+    const { clusterId } = lifecycle.bootstrap;
+    const unknownPeers = [...this.#hellos.values()].filter(
       (hello) =>
-        hello.clusterId === clusterId && !this.isMember(hello.member) && !this.#away.has(hello.member),
+        hello.clusterId === clusterId &&
+        !this.isMember(hello.member) &&
+        !this.#disconnected.has(hello.member),
     );
-    return [...members, ...greeted.map(({ member, address }) => ({ id: member, address }))];
+    return [...members, ...unknownPeers.map(({ member, address }) => ({ id: member, address }))];
   }
 }
 
-function outdatedSentence(name: NodeId, known: number, required: number): string {
+function outdatedMessage(name: NodeId, known: number, required: number): string {
   return (
-    `${name} supports only version ${known} of the state machine, but this cluster requires ` + `version ${required}. Upgrade the node and keep its data directory`
+    `${name} supports only version ${known} of the state machine, but this cluster requires ` +
+    `version ${required}. Upgrade the node and keep its data directory`
   );
 }
 
-function refuse(code: string, sentence: string): Refusal {
-  return { kind: "refuse", code, reason: `${sentence}.` };
+function refuse(code: string, message: string): Refusal {
+  return { kind: "refuse", code, reason: `${message}.` };
 }

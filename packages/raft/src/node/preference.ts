@@ -8,7 +8,7 @@ import { configurationOf, isVoter, type MemberId, type RaftState } from "../core
 import { QuorateError } from "../errors.ts";
 import type { Cancel, Clock } from "../ports/index.ts";
 
-export interface PreferencePorts {
+export interface PriorityPorts {
   readonly clock: Clock;
   /** This node's priority. */
   readonly priority: number;
@@ -23,24 +23,24 @@ export interface PreferencePorts {
 const firstWaitMs = 2_000;
 const longestWaitMs = 300_000;
 /** The back-off resets after this long without a priority transfer. */
-const forgottenAfterMs = 900_000;
+const backoffResetMs = 900_000;
 /** Maximum lag of a target in entries, because writes are blocked while it catches up. */
 const maxLag = 1_024;
 
-export class Preference {
-  readonly #ports: PreferencePorts;
+export class PriorityTransfer {
+  readonly #ports: PriorityPorts;
   #waitMs = firstWaitMs;
   #handedOverMs = Number.NEGATIVE_INFINITY;
   /** The target of the last transfer. The back-off ends when it is no longer a voter. */
   #lastTarget: MemberId | undefined;
   #cancelWait: Cancel | undefined;
 
-  constructor(ports: PreferencePorts) {
+  constructor(ports: PriorityPorts) {
     this.#ports = ports;
   }
 
   /** Called when the role, the links or the membership change, because a preferred voter may be available now. */
-  look(): void {
+  check(): void {
     if (!this.#leads()) {
       this.stop();
       return;
@@ -48,10 +48,10 @@ export class Preference {
     this.#resetObsoleteBackoff();
     if (this.#cancelWait !== undefined || this.#isMostPreferred()) return;
     const { clock } = this.#ports;
-    if (clock.nowMs() - this.#handedOverMs >= forgottenAfterMs) this.#waitMs = firstWaitMs;
+    if (clock.nowMs() - this.#handedOverMs >= backoffResetMs) this.#waitMs = firstWaitMs;
     this.#cancelWait = clock.after(this.#waitMs, () => {
       this.#cancelWait = undefined;
-      void this.#offer();
+      void this.#tryTransfer();
     });
   }
 
@@ -69,7 +69,7 @@ export class Preference {
     this.stop();
   }
 
-  async #offer(): Promise<void> {
+  async #tryTransfer(): Promise<void> {
     const target = this.#target();
     if (target !== undefined) {
       this.#waitMs = Math.min(this.#waitMs * 2, longestWaitMs);
@@ -82,7 +82,7 @@ export class Preference {
         if (!(error instanceof QuorateError)) throw error;
       }
     }
-    this.look();
+    this.check();
   }
 
   #leads(): boolean {
@@ -108,12 +108,13 @@ export class Preference {
 
   #target(): MemberId | undefined {
     const state = this.#ports.state();
-    const { leading } = state ?? {};
-    if (state === undefined || leading === undefined || leading.transfer !== undefined) return undefined;
+    const { leaderState } = state ?? {};
+    if (state === undefined || leaderState === undefined || leaderState.transfer !== undefined)
+      return undefined;
     return this.#preferred().find((id) => {
-      const peer = leading.peers.get(id);
+      const peer = leaderState.peers.get(id);
       if (peer === undefined || state.log.lastIndex - peer.match > maxLag) return false;
-      return state.nowMs - peer.heardMs < state.options.electionTimeoutMinMs;
+      return state.nowMs - peer.lastContactMs < state.options.electionTimeoutMinMs;
     });
   }
 }

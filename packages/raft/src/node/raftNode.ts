@@ -2,7 +2,15 @@
 import type { Role } from "../core/contract.ts";
 import type { MemberChange } from "../core/memberChange.ts";
 import type { Progress } from "../core/progress.ts";
-import type { Configuration, ConfigurationAt, Floor, Index, MemberId, NodeId, Term } from "../core/types.ts";
+import type {
+  Configuration,
+  ConfigurationAt,
+  Index,
+  MemberId,
+  NodeId,
+  RecoveryTarget,
+  Term,
+} from "../core/types.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { SnapshotEvent } from "./snapshotEvents.ts";
 
@@ -22,7 +30,7 @@ export interface TransferOptions extends WaitOptions {
 }
 
 /** The leader and term after a leadership transfer. */
-export interface Succession {
+export interface TransferResult {
   readonly leader: NodeId;
   readonly term: Term;
 }
@@ -46,7 +54,7 @@ export interface PeerStatus {
   readonly member: MemberId;
   readonly address: string;
   /** Whether the outgoing connection to the peer is open. */
-  readonly linked: boolean;
+  readonly connected: boolean;
   /** The peer's highest supported state machine version. Undefined until it has sent a hello. */
   readonly machine: number | undefined;
   /** Known to the leader only. */
@@ -69,9 +77,9 @@ export interface SnapshotStatus {
 export interface NodeStatus {
   readonly member: MemberId;
   /** `uninitialized`: waiting for bootstrap. `metadataLost`: waiting for a member to resend the bootstrap record. */
-  readonly standing: "unborn" | "lost" | "born" | "closed";
+  readonly lifecycle: "uninitialized" | "metadataLost" | "initialized" | "closed";
   /** Explains why the node does not accept requests yet: it is waiting for peers or restoring a snapshot. */
-  readonly waitsFor: string | undefined;
+  readonly notReadyReason: string | undefined;
   readonly clusterId: string | undefined;
   readonly role: Role;
   readonly term: Term;
@@ -96,16 +104,16 @@ export interface NodeStatus {
   /** Index of the committed entry that removed this node. It may have been added again in an entry that it lacks. */
   readonly removedAt: Index | undefined;
   /** Set while the node is recovering from data loss and cannot vote. */
-  readonly floor: Floor | undefined;
-  readonly boot: number;
+  readonly recoveryTarget: RecoveryTarget | undefined;
+  readonly bootCount: number;
   readonly peers: readonly PeerStatus[];
   /** Problems that prevent this node from participating, newest last. Empty on a healthy node. */
-  readonly complaints: readonly string[];
+  readonly warnings: readonly string[];
 }
 
 /** The events that `RaftNode.observe` reports. */
 export type NodeEvent =
-  | { readonly kind: "born"; readonly clusterId: string }
+  | { readonly kind: "initialized"; readonly clusterId: string }
   | {
       readonly kind: "roleChanged";
       readonly role: Role;
@@ -121,7 +129,7 @@ export type NodeEvent =
   /** The committed entry at `index` removed this node. */
   | { readonly kind: "removed"; readonly index: Index }
   | SnapshotEvent
-  | { readonly kind: "peerLinked"; readonly peer: NodeId }
+  | { readonly kind: "peerConnected"; readonly peer: NodeId }
   | { readonly kind: "peerLost"; readonly peer: NodeId; readonly reason: string };
 
 export interface RaftNode<Result> {
@@ -162,7 +170,7 @@ export interface RaftNode<Result> {
    * Rejects with `NOT_LEADER`, `INVALID_ARGUMENT` (the target is not a voter), `TRANSFER_FAILED` (there is no
    * other voter, or none took over within an election timeout), `UNAVAILABLE`, `CLOSED` or `ABORTED`.
    */
-  transferLeadership(options?: TransferOptions): Promise<Succession>;
+  transferLeadership(options?: TransferOptions): Promise<TransferResult>;
   /**
    * If this node is the leader, transfers leadership and waits until the new leader serves requests. Takes at
    * most one election timeout and never rejects.

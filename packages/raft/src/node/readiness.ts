@@ -1,26 +1,26 @@
 import { QuorateError } from "../errors.ts";
-import type { Standing } from "../ports/index.ts";
+import type { Lifecycle } from "../ports/index.ts";
 
 const maxBacklog = 65_536;
 
 /** Why the core is not running yet, for each lifecycle state. */
-export const waitsFor: Readonly<Record<Standing["kind"], string>> = {
-  unborn: "This node does not belong to a cluster yet. It is waiting for all its peers.",
-  lost: "This node lost its cluster metadata and is waiting for a member to send it.",
-  born: "This node is starting and is restoring its newest snapshot. Try again shortly.",
+export const notReadyReason: Readonly<Record<Lifecycle["kind"], string>> = {
+  uninitialized: "This node does not belong to a cluster yet. It is waiting for all its peers.",
+  metadataLost: "This node lost its cluster metadata and is waiting for a member to send it.",
+  initialized: "This node is starting and is restoring its newest snapshot. Try again shortly.",
 };
 
 /** Returns an error if the node cannot accept a request. `driver` is undefined until the core runs. */
-export function whyNotReady(
+export function readinessError(
   driver: { readonly backlog: number } | undefined,
-  standing: Standing["kind"],
+  lifecycle: Lifecycle["kind"],
   isClosed: boolean,
 ): QuorateError | undefined {
   if (isClosed) return new QuorateError("CLOSED", "This node is closed.");
   if (driver === undefined) {
-    return new QuorateError("UNAVAILABLE", waitsFor[standing], { retryable: true });
+    return new QuorateError("UNAVAILABLE", notReadyReason[lifecycle], { retryable: true });
   }
   if (driver.backlog <= maxBacklog) return undefined;
-  const sentence = "This node has too many queued requests. Try again later.";
-  return new QuorateError("OVERLOADED", sentence, { retryable: true });
+  const message = "This node has too many queued requests. Try again later.";
+  return new QuorateError("OVERLOADED", message, { retryable: true });
 }

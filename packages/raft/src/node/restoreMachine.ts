@@ -6,7 +6,7 @@ import { yieldTurn } from "./workPace.ts";
 /** Bytes per read. Large, because each read opens the file. */
 const readBytes = 1_048_576;
 /** Bytes passed to the state machine per turn. */
-const pieceBytes = 65_536;
+const chunkBytes = 65_536;
 
 /**
  * Restores the state machine from a local snapshot, yielding between chunks. If the snapshot is unreadable or
@@ -19,8 +19,10 @@ export async function restoreMachine(
   clock: Clock,
 ): Promise<void> {
   if (!isSnapshotting(machine)) {
-    const { index } = header.boundary;
-    throw new Error(`cannot restore the snapshot of entry ${index}, because the state machine does not support snapshots`);
+    const { index } = header.lastIncluded;
+    throw new Error(
+      `cannot restore the snapshot of entry ${index}, because the state machine does not support snapshots`,
+    );
   }
   const restoration = machine.restore();
   let next = readAhead(snapshots, header, 0);
@@ -28,14 +30,14 @@ export async function restoreMachine(
     const content = await next;
     if (content === undefined || content.length === 0) {
       throw new QuorateError(
-        "SNAPSHOT_DAMAGED",
-        `The snapshot of entry ${header.boundary.index} ends after ${offset} of ${header.bytes} bytes.`,
+        "SNAPSHOT_CORRUPT",
+        `The snapshot of entry ${header.lastIncluded.index} ends after ${offset} of ${header.bytes} bytes.`,
       );
     }
     offset += content.length;
     next = readAhead(snapshots, header, offset);
-    for (let at = 0; at < content.length; at += pieceBytes) {
-      restoration.add(content.subarray(at, at + pieceBytes));
+    for (let at = 0; at < content.length; at += chunkBytes) {
+      restoration.add(content.subarray(at, at + chunkBytes));
       await yieldTurn(clock);
     }
   }

@@ -14,26 +14,26 @@ import {
   type RoleChange,
 } from "../core/index.ts";
 import { type Outcome, QuorateError } from "../errors.ts";
-import { isBirthMessage, type PeerAddress } from "../ports/birthMessages.ts";
+import { isBootstrapMessage, type PeerAddress } from "../ports/birthMessages.ts";
 import {
-  type Birth,
+  type BootstrapRecord,
   type CloseCause,
   type PeerHello,
   type PeerMessage,
+  type PeerWatermark,
   type Refusal,
   randomHex,
-  type Seen,
   type TransportHandlers,
 } from "../ports/index.ts";
-import { BirthProcess } from "./birthProcess.ts";
+import { Bootstrapper } from "./birthProcess.ts";
 import { callGuarded } from "./callbacks.ts";
-import { Complaints, complaintOf, isPassing } from "./complaints.ts";
+import { dataLossWarning, isTransient, Warnings } from "./complaints.ts";
 import { CoreDriver, type CoreObserver } from "./coreDriver.ts";
-import { Handover } from "./handover.ts";
+import { LeadershipTransfer } from "./handover.ts";
 import { MembershipWaiters } from "./membershipWaiters.ts";
 import { coreOptions, type ResolvedRaftOptions } from "./options.ts";
-import { ownHello } from "./ownHello.ts";
-import { OwnMembership } from "./ownMembership.ts";
+import { localHello } from "./ownHello.ts";
+import { LocalMembership } from "./ownMembership.ts";
 import { PeerRegistry } from "./peerRegistry.ts";
 import type {
   Applied,
@@ -42,13 +42,13 @@ import type {
   NodeStatus,
   RaftNode,
   ReadPoint,
-  Succession,
   TransferOptions,
+  TransferResult,
   WaitOptions,
 } from "./raftNode.ts";
-import { whyNotReady } from "./readiness.ts";
+import { readinessError } from "./readiness.ts";
 import { restoreMachine } from "./restoreMachine.ts";
-import { RoleNotes } from "./roleNotes.ts";
+import { RoleLogger } from "./roleNotes.ts";
 import { Scheduler } from "./scheduler.ts";
 import type { SnapshotEvent } from "./snapshotEvents.ts";
 import type { StartOptions } from "./start.ts";
@@ -71,39 +71,39 @@ export class RunningNode<Result> implements RaftNode<Result> {
   readonly scheduler: Scheduler;
   readonly closed: Promise<void>;
   readonly #options: RunningOptions<Result>;
-  readonly #start: string;
+  readonly #runId: string;
   readonly #peers: PeerRegistry;
-  readonly #birth: BirthProcess;
+  readonly #bootstrapper: Bootstrapper;
   readonly #waiters = new Waiters<Result>();
   readonly #memberships = new MembershipWaiters();
   readonly #listeners = new Set<(event: NodeEvent) => void>();
-  readonly #handover: Handover;
+  readonly #leadership: LeadershipTransfer;
   #driver: CoreDriver<Result> | undefined;
-  readonly #own: OwnMembership;
-  readonly #complaints: Complaints;
-  readonly #roles: RoleNotes;
-  #ending: Promise<void> | undefined;
+  readonly #localMembership: LocalMembership;
+  readonly #warnings: Warnings;
+  readonly #roles: RoleLogger;
+  #closing: Promise<void> | undefined;
   #settleClosed!: { resolve(): void; reject(error: QuorateError): void };
 
   constructor(options: RunningOptions<Result>) {
     this.#options = options;
     this.member = options.self;
     this.scheduler = new Scheduler(options.clock, (error) => this.#fail(error), options.turnBudgetMs);
-    this.#start = randomHex(options.random, 16);
+    this.#runId = randomHex(options.random, 16);
     this.closed = new Promise((resolve, reject) => {
       this.#settleClosed = { resolve, reject };
     });
     // Avoid an unhandled rejection if the application does not await `closed`.
     this.closed.catch(() => {});
-    this.#roles = new RoleNotes(options.logger);
-    this.#complaints = new Complaints((sentence) => options.logger.warn({ member: this.member }, sentence));
+    this.#roles = new RoleLogger(options.logger);
+    this.#warnings = new Warnings((message) => options.logger.warn({ member: this.member }, message));
     this.#peers = new PeerRegistry(options.log, options.self, options.configuredPeers, {
       required: () => options.machine.versions?.required ?? 1,
-      complain: (sentence, peer) => this.#complaints.add(sentence, peer),
+      warn: (message, peer) => this.#warnings.add(message, peer),
     });
     const removed = (index: Index): void => this.#emit({ kind: "removed", index });
-    this.#own = new OwnMembership(options.self, options.log, removed);
-    this.#handover = new Handover({
+    this.#localMembership = new LocalMembership(options.self, options.log, removed);
+    this.#leadership = new LeadershipTransfer({
       driver: () => this.#readyDriver(),
       waiters: this.#waiters,
       clock: options.clock,
@@ -112,7 +112,7 @@ export class RunningNode<Result> implements RaftNode<Result> {
       priorityOf: (peer) => this.#peers.priorityOf(peer),
       observe: (listener) => this.observe(listener),
     });
-    this.#birth = new BirthProcess({
+    this.#bootstrapper = new Bootstrapper({
       log: options.log,
       random: options.random,
       self: options.self,
@@ -122,8 +122,8 @@ export class RunningNode<Result> implements RaftNode<Result> {
       electionTimeoutMaxMs: options.resolved.electionTimeoutMaxMs,
       isMember: (member) => this.#peers.isMember(member),
       send: (to, message) => options.transport.send(to, [message]),
-      born: (birth) => this.#born(birth),
-      complain: (sentence, peer) => this.#complaints.add(sentence, peer),
+      initialized: (bootstrap) => this.#onInitialized(bootstrap),
+      warn: (message, peer) => this.#warnings.add(message, peer),
       failed: (error) => this.#fail(error),
     });
   }
@@ -131,19 +131,22 @@ export class RunningNode<Result> implements RaftNode<Result> {
   start(): void {
     const { log, transport, logger } = this.#options;
     transport.start(this.#transportHandlers());
-    const { standing } = log;
-    if (standing.kind === "lost") this.#complaints.add(complaintOf(standing));
-    if (standing.kind === "born") this.#run();
+    const { lifecycle } = log;
+    if (lifecycle.kind === "metadataLost") this.#warnings.add(dataLossWarning(lifecycle));
+    if (lifecycle.kind === "initialized") this.#run();
     else transport.setPeers(this.#peers.targets());
-    this.#birth.start();
-    logger.info({ member: this.member, standing: standing.kind, boot: log.boot }, "The node started.");
+    this.#bootstrapper.start();
+    logger.info(
+      { member: this.member, lifecycle: lifecycle.kind, bootCount: log.bootCount },
+      "The node started.",
+    );
   }
 
   propose(data: Uint8Array, { signal }: WaitOptions = {}): Promise<Applied<Result>> {
     const { maxCommandBytes } = this.#options.resolved;
     if (data.byteLength > maxCommandBytes) {
-      const sentence = `The command has ${data.byteLength} bytes, but the limit is ${maxCommandBytes}.`;
-      return Promise.reject(new QuorateError("TOO_LARGE", sentence));
+      const message = `The command has ${data.byteLength} bytes, but the limit is ${maxCommandBytes}.`;
+      return Promise.reject(new QuorateError("TOO_LARGE", message));
     }
     const driver = this.#readyDriver();
     if (driver instanceof QuorateError) return Promise.reject(driver);
@@ -168,12 +171,12 @@ export class RunningNode<Result> implements RaftNode<Result> {
     );
   }
 
-  transferLeadership(options: TransferOptions = {}): Promise<Succession> {
-    return this.#handover.transfer(options);
+  transferLeadership(options: TransferOptions = {}): Promise<TransferResult> {
+    return this.#leadership.transfer(options);
   }
 
   retire(): Promise<void> {
-    return this.#handover.retire();
+    return this.#leadership.retire();
   }
 
   status(): NodeStatus {
@@ -183,9 +186,9 @@ export class RunningNode<Result> implements RaftNode<Result> {
       driver: this.#driver,
       peers: this.#peers,
       ownAddress: this.#options.address,
-      own: this.#own,
-      complaints: this.#complaints.sentences,
-      closed: this.#ending !== undefined,
+      own: this.#localMembership,
+      warnings: this.#warnings.messages,
+      closed: this.#closing !== undefined,
     });
   }
 
@@ -201,7 +204,7 @@ export class RunningNode<Result> implements RaftNode<Result> {
 
   #readyDriver(): CoreDriver<Result> | QuorateError {
     const driver = this.#driver;
-    const refusal = whyNotReady(driver, this.#options.log.standing.kind, this.#ending !== undefined);
+    const refusal = readinessError(driver, this.#options.log.lifecycle.kind, this.#closing !== undefined);
     if (refusal !== undefined) return refusal;
     invariant(driver !== undefined, "a node that is ready has a driver", { member: this.member });
     return driver;
@@ -210,21 +213,21 @@ export class RunningNode<Result> implements RaftNode<Result> {
   #transportHandlers(): TransportHandlers {
     const { self, log, address, resolved, machine } = this.#options;
     const { priority } = resolved;
-    const own = { self, log, start: this.#start, address, priority, machine: machine.versions?.known ?? 1 };
+    const own = { self, log, runId: this.#runId, address, priority, machine: machine.versions?.known ?? 1 };
     return {
-      hello: () => ownHello(own),
+      hello: () => localHello(own),
       sequence: () => this.#options.log.sequence,
       admit: (peer) => this.#admit(peer),
-      linked: (peer) => this.#guard(() => this.#linked(peer)),
+      connected: (peer) => this.#guard(() => this.#connected(peer)),
       received: (from, sequence, messages) => this.#received(from, sequence, messages),
-      unlinked: (peer) => this.#unlinked(peer),
+      disconnected: (peer) => this.#disconnected(peer),
       lost: (peer, cause) => this.#lost(peer, cause),
       refusedBy: (node, refusal) => this.#guard(() => this.#refusedBy(node, refusal)),
     };
   }
 
   #admit(peer: PeerHello): Refusal | undefined {
-    const refusal = this.#peers.judge(peer);
+    const refusal = this.#peers.validate(peer);
     if (refusal !== undefined) {
       this.#options.logger.warn(
         { peer: peer.member, code: refusal.code },
@@ -232,10 +235,10 @@ export class RunningNode<Result> implements RaftNode<Result> {
       );
       return refusal;
     }
-    this.#peers.greeted(peer);
-    if (this.#peers.isStranger(peer.member)) this.#retarget();
-    const { start, boot, sequence } = peer;
-    this.#remember(peer.member, { start, boot, sequence });
+    this.#peers.recordHello(peer);
+    if (this.#peers.isUnknownPeer(peer.member)) this.#retarget();
+    const { runId, bootCount, sequence } = peer;
+    this.#recordPeer(peer.member, { runId, bootCount, sequence });
     return undefined;
   }
 
@@ -243,21 +246,21 @@ export class RunningNode<Result> implements RaftNode<Result> {
     if (this.#driver !== undefined) this.#options.transport.setPeers(this.#peers.targets());
   }
 
-  #remember(peer: MemberId, seen: Seen): void {
-    this.#options.log.remember(peer, seen).catch((error: unknown) => this.#fail(error));
+  #recordPeer(peer: MemberId, watermark: PeerWatermark): void {
+    this.#options.log.recordPeer(peer, watermark).catch((error: unknown) => this.#fail(error));
   }
 
-  #linked(peer: PeerHello): void {
-    this.#peers.linked(peer);
-    this.#complaints.clear(nodeIdOf(peer.member));
-    this.#birth.linked(peer.member, peer.clusterId);
-    this.#handover.peersChanged();
-    this.#emit({ kind: "peerLinked", peer: nodeIdOf(peer.member) });
+  #connected(peer: PeerHello): void {
+    this.#peers.connected(peer);
+    this.#warnings.clear(nodeIdOf(peer.member));
+    this.#bootstrapper.connected(peer.member, peer.clusterId);
+    this.#leadership.peersChanged();
+    this.#emit({ kind: "peerConnected", peer: nodeIdOf(peer.member) });
   }
 
-  #unlinked(peer: MemberId): void {
-    this.#peers.unlinked(peer);
-    this.#birth.unlinked(peer);
+  #disconnected(peer: MemberId): void {
+    this.#peers.disconnected(peer);
+    this.#bootstrapper.disconnected(peer);
   }
 
   #lost(peer: MemberId, cause: CloseCause): void {
@@ -267,23 +270,24 @@ export class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #received(from: MemberId, sequence: number, messages: readonly PeerMessage[]): void {
-    if (this.#ending !== undefined || this.#peers.isOfOtherCluster(from) || this.#peers.isOutdated(from))
+    if (this.#closing !== undefined || this.#peers.isOfOtherCluster(from) || this.#peers.isOutdated(from))
       return;
-    const seen = this.#options.log.seen.get(from);
-    if (seen !== undefined && sequence > seen.sequence) this.#remember(from, { ...seen, sequence });
+    const watermark = this.#options.log.peerWatermarks.get(from);
+    if (watermark !== undefined && sequence > watermark.sequence)
+      this.#recordPeer(from, { ...watermark, sequence });
     for (const message of messages) {
-      if (isBirthMessage(message)) this.#birth.received(from, message);
+      if (isBootstrapMessage(message)) this.#bootstrapper.received(from, message);
       else if (this.#driver !== undefined) {
-        this.#birth.heardAsMember(from);
-        if (this.#peers.heard(from)) this.#retarget();
+        this.#bootstrapper.markInitialized(from);
+        if (this.#peers.recordMessage(from)) this.#retarget();
         this.#driver.push({ kind: "received", from, message });
       }
     }
   }
 
   #refusedBy(node: string, refusal: Refusal): void {
-    if (isPassing(refusal)) return;
-    this.#complaints.add(`${node} refused this node: ${refusal.reason}`, node);
+    if (isTransient(refusal)) return;
+    this.#warnings.add(`${node} refused this node: ${refusal.reason}`, node);
     if (refusal.code !== "rolledBack") return;
     const { log } = this.#options;
     log.quarantine(`${node} reported: ${refusal.reason}`).then(
@@ -292,22 +296,22 @@ export class RunningNode<Result> implements RaftNode<Result> {
     );
   }
 
-  #born(birth: Birth): void {
-    if (this.#ending !== undefined) return;
+  #onInitialized(bootstrap: BootstrapRecord): void {
+    if (this.#closing !== undefined) return;
     this.#run();
-    this.#emit({ kind: "born", clusterId: birth.clusterId });
+    this.#emit({ kind: "initialized", clusterId: bootstrap.clusterId });
   }
 
   /** Restores the snapshot, if there is one, and then starts the core. */
   #run(): void {
     const { clock, log, machine } = this.#options;
-    const { standing } = log;
-    invariant(standing.kind === "born", "a running node is initialized", { member: this.member });
-    const { snapshot } = standing.restored;
-    if (snapshot === undefined) this.#drive(standing.restored);
+    const { lifecycle } = log;
+    invariant(lifecycle.kind === "initialized", "a running node is initialized", { member: this.member });
+    const { snapshot } = lifecycle.restored;
+    if (snapshot === undefined) this.#drive(lifecycle.restored);
     else {
       restoreMachine(machine, log.snapshots, snapshot, clock).then(
-        () => this.#ending === undefined && this.#drive(standing.restored),
+        () => this.#closing === undefined && this.#drive(lifecycle.restored),
         (error: unknown) => this.#fail(error),
       );
     }
@@ -332,36 +336,37 @@ export class RunningNode<Result> implements RaftNode<Result> {
       membershipChanged: (view) => this.#membershipChanged(view),
       failed: (error) => this.#fail(error),
     });
-    this.#peers.membershipChanged(this.#driver.state.outbox.toldMembership);
-    this.#own.follow(this.#driver.state);
+    this.#peers.membershipChanged(this.#driver.state.outbox.reportedMembership);
+    this.#localMembership.follow(this.#driver.state);
     for (const difference of this.#peers.differences()) {
       logger.info(difference, "The peers option differs from the log. Using the members in the log.");
     }
     transport.setPeers(this.#peers.targets());
-    this.#complaints.add(complaintOf(log.standing));
+    this.#warnings.add(dataLossWarning(log.lifecycle));
   }
 
   #roleChanged(change: RoleChange): void {
     const { role, term, leader } = change;
     this.#roles.changed(change);
-    this.#handover.roleChanged(leader);
+    this.#leadership.roleChanged(leader);
     this.#emit({ kind: "roleChanged", role, term, leader });
   }
 
   #snapshotEvent(event: SnapshotEvent): void {
-    const { kind, ...facts } = event;
-    if (kind === "snapshotFailed") this.#options.logger.warn(facts, "A snapshot operation failed and will be retried.");
-    else this.#options.logger.debug({ kind, ...facts }, "Snapshot event.");
+    const { kind, ...info } = event;
+    if (kind === "snapshotFailed")
+      this.#options.logger.warn(info, "A snapshot operation failed and will be retried.");
+    else this.#options.logger.debug({ kind, ...info }, "Snapshot event.");
     this.#emit(event);
   }
 
   #membershipChanged(view: MembershipView): void {
-    const { inForce } = view;
+    const { effective } = view;
     this.#peers.membershipChanged(view);
     this.#options.transport.setPeers(this.#peers.targets());
-    this.#handover.peersChanged();
-    this.#emit({ kind: "membershipChanged", ...inForce });
-    if (this.#driver !== undefined) this.#own.follow(this.#driver.state);
+    this.#leadership.peersChanged();
+    this.#emit({ kind: "membershipChanged", ...effective });
+    if (this.#driver !== undefined) this.#localMembership.follow(this.#driver.state);
   }
 
   #emit(event: NodeEvent): void {
@@ -374,7 +379,7 @@ export class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #fail(error: unknown): void {
-    if (this.#ending !== undefined) return;
+    if (this.#closing !== undefined) return;
     const reason = asStopReason(error);
     this.#options.logger.error(
       { code: reason.code, ...(reason.cause === undefined ? {} : { cause: String(reason.cause) }) },
@@ -384,15 +389,15 @@ export class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #end(reason: QuorateError | undefined): Promise<void> {
-    this.#ending ??= this.#shutDown(reason);
-    return this.#ending;
+    this.#closing ??= this.#shutDown(reason);
+    return this.#closing;
   }
 
   async #shutDown(reason: QuorateError | undefined): Promise<void> {
     const { log, transport } = this.#options;
     this.#driver?.stop();
-    this.#handover.stop();
-    this.#birth.stop();
+    this.#leadership.stop();
+    this.#bootstrapper.stop();
     const why = reason === undefined ? "This node was closed." : `This node stopped: ${reason.message}`;
     const closed = (outcome: Outcome): QuorateError =>
       new QuorateError("CLOSED", why, { retryable: true, outcome, cause: reason });

@@ -23,6 +23,6 @@ export type SnapshotEvent =
   /** The operation is retried later. `reason` is the error message. */
   | {
       readonly kind: "snapshotFailed";
-      readonly what: "take" | "receive" | "send";
+      readonly operation: "take" | "receive" | "send";
       readonly reason: string;
     };

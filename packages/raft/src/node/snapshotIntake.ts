@@ -9,7 +9,7 @@ import type { Event, ReceivedChunk, SnapshotHeader } from "../core/index.ts";
 import { QuorateError } from "../errors.ts";
 import type { SnapshotReceiver, SnapshotStore } from "../ports/index.ts";
 
-export interface IntakePorts {
+export interface DownloadPorts {
   readonly snapshots: SnapshotStore;
   push(event: Event): void;
   failed(error: unknown): void;
@@ -18,16 +18,16 @@ export interface IntakePorts {
 /** Only one chunk is in flight, but the network may duplicate it. */
 const maxWaiting = 4;
 
-export class SnapshotIntake {
-  readonly #ports: IntakePorts;
+export class SnapshotDownload {
+  readonly #ports: DownloadPorts;
   #receiver: SnapshotReceiver | undefined;
   /** A complete, verified snapshot that is not installed yet. */
-  #whole: SnapshotHeader | undefined;
+  #complete: SnapshotHeader | undefined;
   #waiting: ReceivedChunk[] = [];
   #isBusy = false;
   #isStopped = false;
 
-  constructor(ports: IntakePorts) {
+  constructor(ports: DownloadPorts) {
     this.#ports = ports;
   }
 
@@ -39,7 +39,7 @@ export class SnapshotIntake {
 
   /** Called when the snapshot is being installed or is no longer needed. */
   forget(): void {
-    this.#whole = undefined;
+    this.#complete = undefined;
     this.#receiver = undefined;
   }
 
@@ -56,7 +56,7 @@ export class SnapshotIntake {
         if (this.#isStopped) return;
         this.#ports.push({ kind: "chunkStored", chunk, offset });
         const { header } = chunk.message;
-        if (this.#whole === header) this.#ports.push({ kind: "snapshotReceived", header });
+        if (this.#complete === header) this.#ports.push({ kind: "snapshotReceived", header });
       } catch (error) {
         this.#receiver = undefined;
         if (this.#isStopped) return;
@@ -69,11 +69,11 @@ export class SnapshotIntake {
   /** Resolves with the number of bytes stored so far. */
   async #store({ message }: ReceivedChunk): Promise<number> {
     const { header, offset, data } = message;
-    if (this.#whole !== undefined && isSame(this.#whole, header)) {
-      this.#whole = header;
+    if (this.#complete !== undefined && isSame(this.#complete, header)) {
+      this.#complete = header;
       return header.bytes;
     }
-    this.#whole = undefined;
+    this.#complete = undefined;
     if (this.#receiver === undefined || !isSame(this.#receiver.header, header)) {
       this.#receiver = await this.#ports.snapshots.receive(header);
     }
@@ -84,21 +84,21 @@ export class SnapshotIntake {
     try {
       await receiver.finish();
     } catch (error) {
-      if (!(error instanceof QuorateError) || error.code !== "SNAPSHOT_DAMAGED") throw error;
+      if (!(error instanceof QuorateError) || error.code !== "SNAPSHOT_CORRUPT") throw error;
       this.#receiver = undefined;
       this.#ports.failed(error);
       return 0;
     }
     this.#receiver = undefined;
-    this.#whole = header;
+    this.#complete = header;
     return header.bytes;
   }
 }
 
 function isSame(one: SnapshotHeader, other: SnapshotHeader): boolean {
   return (
-    one.boundary.index === other.boundary.index &&
-    one.boundary.term === other.boundary.term &&
+    one.lastIncluded.index === other.lastIncluded.index &&
+    one.lastIncluded.term === other.lastIncluded.term &&
     one.chain === other.chain &&
     one.bytes === other.bytes &&
     one.checksum === other.checksum

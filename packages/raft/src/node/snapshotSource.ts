@@ -1,23 +1,23 @@
 import type { ChunkLoad, Event, MemberId, SnapshotProgress } from "../core/index.ts";
 import type { SnapshotStore } from "../ports/index.ts";
 
-export interface SourcePorts {
+export interface SenderPorts {
   readonly snapshots: SnapshotStore;
   push(event: Event): void;
   failed(error: unknown): void;
 }
 
-export class SnapshotSource {
-  readonly #ports: SourcePorts;
+export class SnapshotSender {
+  readonly #ports: SenderPorts;
   readonly #retained = new Map<MemberId, () => void>();
 
-  constructor(ports: SourcePorts) {
+  constructor(ports: SenderPorts) {
     this.#ports = ports;
   }
 
   progressed({ kind, peer, header }: SnapshotProgress): void {
     this.#retained.get(peer)?.();
-    if (kind === "begun") this.#retained.set(peer, this.#ports.snapshots.retain(header));
+    if (kind === "started") this.#retained.set(peer, this.#ports.snapshots.retain(header));
     else this.#retained.delete(peer);
   }
 

@@ -15,9 +15,9 @@ import {
 } from "../core/index.ts";
 import type { Cancel, Clock, LogStore, Snapshotting, StateView } from "../ports/index.ts";
 import type { ResolvedRaftOptions } from "./options.ts";
-import { WorkPace } from "./workPace.ts";
+import { Throttle } from "./workPace.ts";
 
-export interface TakerPorts {
+export interface BuilderPorts {
   readonly clock: Clock;
   readonly log: LogStore;
   readonly machine: Snapshotting;
@@ -30,8 +30,8 @@ export interface TakerPorts {
 const firstRetryMs = 5_000;
 const longestRetryMs = 300_000;
 
-export class SnapshotTaker {
-  readonly #ports: TakerPorts;
+export class SnapshotBuilder {
+  readonly #ports: BuilderPorts;
   #takenIndex: number;
   /** Bytes applied since the newest snapshot. */
   #bytes = 0;
@@ -42,9 +42,9 @@ export class SnapshotTaker {
   #cancelRetry: Cancel | undefined;
   #retryMs = firstRetryMs;
 
-  constructor(ports: TakerPorts) {
+  constructor(ports: BuilderPorts) {
     this.#ports = ports;
-    this.#takenIndex = ports.state.snapshots.newest?.boundary.index ?? 0;
+    this.#takenIndex = ports.state.snapshots.newest?.lastIncluded.index ?? 0;
   }
 
   applied(bytes: number): void {
@@ -94,7 +94,7 @@ export class SnapshotTaker {
         if (header === undefined) return;
         this.#retryMs = firstRetryMs;
         this.#isWanted = false;
-        this.#takenIndex = header.boundary.index;
+        this.#takenIndex = header.lastIncluded.index;
       },
       (error: unknown) => {
         this.#taking = undefined;
@@ -116,8 +116,8 @@ export class SnapshotTaker {
     if (this.#isCancelled) return undefined;
     const writer = await log.snapshots.write({ index, term }, configuration);
     try {
-      const isWhole = await this.#writeAll(view, writer);
-      if (!isWhole) {
+      const isComplete = await this.#writeAll(view, writer);
+      if (!isComplete) {
         await writer.abort();
         return undefined;
       }
@@ -131,14 +131,14 @@ export class SnapshotTaker {
   }
 
   async #writeAll(view: StateView, writer: { write(chunk: Uint8Array): Promise<void> }): Promise<boolean> {
-    const pace = new WorkPace(this.#ports.clock);
+    const throttle = new Throttle(this.#ports.clock);
     for (const chunk of view.chunks()) {
       const written = writer.write(chunk); // Computing the checksum also counts as work.
-      pace.end();
+      throttle.end();
       await written;
-      await pace.rest();
+      await throttle.rest();
       if (this.#isCancelled) return false;
-      pace.begin();
+      throttle.begin();
     }
     return true;
   }
@@ -163,7 +163,7 @@ export class SnapshotTaker {
 
   /** Resets the counters after a snapshot from the leader was installed. */
   installed(header: SnapshotHeader): void {
-    this.#takenIndex = header.boundary.index;
+    this.#takenIndex = header.lastIncluded.index;
     this.#bytes = 0;
     this.#isWanted = false;
   }

@@ -11,9 +11,9 @@ import type { Clock, LogStore, Snapshotting, StateMachine } from "../ports/index
 import type { ResolvedRaftOptions } from "./options.ts";
 import { restoreMachine } from "./restoreMachine.ts";
 import type { SnapshotEvent } from "./snapshotEvents.ts";
-import { SnapshotIntake } from "./snapshotIntake.ts";
-import { SnapshotSource } from "./snapshotSource.ts";
-import { SnapshotTaker } from "./snapshotTaker.ts";
+import { SnapshotDownload } from "./snapshotIntake.ts";
+import { SnapshotSender } from "./snapshotSource.ts";
+import { SnapshotBuilder } from "./snapshotTaker.ts";
 
 export interface SnapshotPorts {
   readonly clock: Clock;
@@ -33,11 +33,11 @@ export interface SnapshotPorts {
 
 type Performed = "chunkLoads" | "chunks" | "install" | "compactTo" | "snapshots" | "snapshotWanted";
 
-export class SnapshotWork {
+export class SnapshotCoordinator {
   readonly #ports: SnapshotPorts;
-  readonly #taker: SnapshotTaker;
-  readonly #intake: SnapshotIntake;
-  readonly #source: SnapshotSource;
+  readonly #builder: SnapshotBuilder;
+  readonly #download: SnapshotDownload;
+  readonly #sender: SnapshotSender;
   /** Number of log reads in flight. Compaction waits for them. */
   #reading = 0;
   #compactDue: Index | undefined;
@@ -47,43 +47,43 @@ export class SnapshotWork {
   constructor(ports: SnapshotPorts) {
     this.#ports = ports;
     const { log, push } = ports;
-    this.#taker = new SnapshotTaker({
+    this.#builder = new SnapshotBuilder({
       ...ports,
       taken: (header, durationMs) => this.#taken(header, durationMs),
-      failed: (error) => this.#tellFailure("take", error),
+      failed: (error) => this.#reportFailure("take", error),
     });
-    this.#intake = new SnapshotIntake({
+    this.#download = new SnapshotDownload({
       snapshots: log.snapshots,
       push,
-      failed: (error) => this.#tellFailure("receive", error),
+      failed: (error) => this.#reportFailure("receive", error),
     });
-    this.#source = new SnapshotSource({
+    this.#sender = new SnapshotSender({
       snapshots: log.snapshots,
       push,
-      failed: (error) => this.#tellFailure("send", error),
+      failed: (error) => this.#reportFailure("send", error),
     });
   }
 
   perform(effects: Pick<Effects, Performed>): void {
     for (const progress of effects.snapshots) {
-      this.#source.progressed(progress);
+      this.#sender.progressed(progress);
       const { peer, header, kind } = progress;
-      this.#ports.emit({ kind: "snapshotTransfer", peer, index: header.boundary.index, progress: kind });
+      this.#ports.emit({ kind: "snapshotTransfer", peer, index: header.lastIncluded.index, progress: kind });
     }
-    for (const load of effects.chunkLoads) this.#source.load(load);
-    for (const chunk of effects.chunks) this.#intake.take(chunk);
+    for (const load of effects.chunkLoads) this.#sender.load(load);
+    for (const chunk of effects.chunks) this.#download.take(chunk);
     if (effects.install !== undefined) void this.#install(effects.install);
     if (effects.compactTo !== undefined) this.#compactDue = effects.compactTo;
-    if (effects.snapshotWanted) this.#taker.want();
+    if (effects.snapshotWanted) this.#builder.want();
     if (this.#compactDue !== undefined) this.#compact();
   }
 
   applied(bytes: number): void {
-    this.#taker.applied(bytes);
+    this.#builder.applied(bytes);
   }
 
   turnEnded(appliedIndex: Index): void {
-    this.#taker.progressed(appliedIndex);
+    this.#builder.progressed(appliedIndex);
   }
 
   /** Delays compaction until the log read has settled. */
@@ -100,17 +100,17 @@ export class SnapshotWork {
   stop(): void {
     this.#isStopped = true;
     this.#compactDue = undefined;
-    this.#taker.stop();
-    this.#intake.stop();
-    this.#source.stop();
+    this.#builder.stop();
+    this.#download.stop();
+    this.#sender.stop();
   }
 
   #taken(header: SnapshotHeader, durationMs: number): void {
     if (this.#isStopped) return;
     const { log, push, emit } = this.#ports;
     push({ kind: "snapshotTaken", header, compactableTo: log.snapshots.compactableTo });
-    const { boundary, bytes } = header;
-    emit({ kind: "snapshotTaken", index: boundary.index, bytes, durationMs });
+    const { lastIncluded, bytes } = header;
+    emit({ kind: "snapshotTaken", index: lastIncluded.index, bytes, durationMs });
   }
 
   /** The core already treats these entries as compacted, so it starts no new read of them. */
@@ -133,23 +133,23 @@ export class SnapshotWork {
     const { clock, log, machine, hold, resume, push, emit, failed } = this.#ports;
     try {
       hold();
-      this.#intake.forget();
-      await this.#taker.cancel();
+      this.#download.forget();
+      await this.#builder.cancel();
       await log.install(header);
       await restoreMachine(machine, log.snapshots, header, clock);
       if (this.#isStopped) return;
-      this.#taker.installed(header);
+      this.#builder.installed(header);
       resume(header);
       push({ kind: "snapshotInstalled", header });
-      emit({ kind: "snapshotInstalled", index: header.boundary.index, bytes: header.bytes });
+      emit({ kind: "snapshotInstalled", index: header.lastIncluded.index, bytes: header.bytes });
     } catch (error) {
       failed(error);
     }
   }
 
-  #tellFailure(what: "take" | "receive" | "send", error: unknown): void {
+  #reportFailure(operation: "take" | "receive" | "send", error: unknown): void {
     if (this.#isStopped) return;
     const reason = error instanceof Error ? error.message : String(error);
-    this.#ports.emit({ kind: "snapshotFailed", what, reason });
+    this.#ports.emit({ kind: "snapshotFailed", operation, reason });
   }
 }

@@ -73,7 +73,8 @@ function resolvePeers(options: {
     if (!isNodeId(name)) {
       throw new QuorateError(
         "INVALID_OPTIONS",
-        `${JSON.stringify(name)} is not a valid node id. Use 1 to 63 letters, digits, - and _, ` + "starting with a letter or digit.",
+        `${JSON.stringify(name)} is not a valid node id. Use 1 to 63 letters, digits, - and _, ` +
+          "starting with a letter or digit.",
       );
     }
   }

@@ -13,10 +13,10 @@ import {
 } from "../core/index.ts";
 import type { LogStore } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
-import type { OwnMembership } from "./ownMembership.ts";
+import type { LocalMembership } from "./ownMembership.ts";
 import type { PeerRegistry } from "./peerRegistry.ts";
 import type { NodeStatus, PeerStatus } from "./raftNode.ts";
-import { waitsFor } from "./readiness.ts";
+import { notReadyReason } from "./readiness.ts";
 
 export interface StatusSources<Result> {
   readonly member: MemberId;
@@ -24,28 +24,28 @@ export interface StatusSources<Result> {
   readonly driver: CoreDriver<Result> | undefined;
   readonly peers: PeerRegistry;
   readonly ownAddress: string;
-  readonly own: Pick<OwnMembership, "removedAt">;
-  readonly complaints: readonly string[];
+  readonly own: Pick<LocalMembership, "removedAt">;
+  readonly warnings: readonly string[];
   readonly closed: boolean;
 }
 
-const notNamed =
+const notInConfiguration =
   "This node is not in its latest configuration. It was removed, or has not yet received the entry that adds it.";
 
 export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
-  const { member, log, driver, own, complaints, closed } = sources;
-  const { standing } = log;
+  const { member, log, driver, own, warnings, closed } = sources;
+  const { lifecycle } = log;
   const common = {
     member,
-    standing: closed ? ("closed" as const) : standing.kind,
-    clusterId: standing.kind === "born" ? standing.birth.clusterId : undefined,
-    boot: log.boot,
-    complaints,
+    lifecycle: closed ? ("closed" as const) : lifecycle.kind,
+    clusterId: lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined,
+    bootCount: log.bootCount,
+    warnings,
   };
   if (driver === undefined) {
     return {
       ...common,
-      waitsFor: closed ? undefined : waitsFor[standing.kind],
+      notReadyReason: closed ? undefined : notReadyReason[lifecycle.kind],
       role: "follower",
       term: asTerm(0),
       leader: undefined,
@@ -61,7 +61,7 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
       configuration: undefined,
       configurationIndex: asIndex(0),
       removedAt: undefined,
-      floor: standing.kind === "lost" ? standing.floor : undefined,
+      recoveryTarget: lifecycle.kind === "metadataLost" ? lifecycle.recoveryTarget : undefined,
       peers: [],
     };
   }
@@ -70,11 +70,11 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
   return {
     // Not spread: V8 is many times slower at adding properties after a spread, and requests call this.
     member,
-    standing: common.standing,
+    lifecycle: common.lifecycle,
     clusterId: common.clusterId,
-    boot: common.boot,
-    waitsFor: undefined,
-    complaints: isMember(configuration, member) ? complaints : [...complaints, whyNotNamed(sources)],
+    bootCount: common.bootCount,
+    notReadyReason: undefined,
+    warnings: isMember(configuration, member) ? warnings : [...warnings, nonMemberWarning(sources)],
     role: state.role,
     term: state.currentTerm,
     leader: state.leader,
@@ -84,21 +84,21 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
     appliedIndex: driver.appliedIndex,
     lastIndex: state.log.lastIndex,
     durableIndex: state.disk.durableIndex,
-    compactedIndex: state.log.boundary.index,
+    compactedIndex: state.log.lastIncluded.index,
     snapshot: snapshotStatus(state),
     isBehind: isBehind(state),
     configuration,
     configurationIndex,
     removedAt: own.removedAt,
-    floor: state.floor,
-    peers: peerStatuses(sources, configuration, (peer) => state.leading?.peers.get(peer)),
+    recoveryTarget: state.recoveryTarget,
+    peers: peerStatuses(sources, configuration, (peer) => state.leaderState?.peers.get(peer)),
   };
 }
 
 /** Suggests no remedy, because an entry that adds the node again may still arrive. */
-function whyNotNamed<Result>({ own }: StatusSources<Result>): string {
+function nonMemberWarning<Result>({ own }: StatusSources<Result>): string {
   return own.removedAt === undefined
-    ? notNamed
+    ? notInConfiguration
     : `Log entry ${own.removedAt} removed this node from the cluster.`;
 }
 
@@ -112,7 +112,7 @@ function candidateAddress<Result>(
 
 function snapshotStatus({ snapshots }: RaftState): NodeStatus["snapshot"] {
   const { newest } = snapshots;
-  return newest === undefined ? undefined : { index: newest.boundary.index, bytes: newest.bytes };
+  return newest === undefined ? undefined : { index: newest.lastIncluded.index, bytes: newest.bytes };
 }
 
 function peerStatuses<Result>(
@@ -125,7 +125,7 @@ function peerStatuses<Result>(
     .map((peer) => ({
       member: peer.id,
       address: addressOf(sources, peer.id) ?? peer.address,
-      linked: sources.peers.isLinked(peer.id),
+      connected: sources.peers.isConnected(peer.id),
       machine: sources.peers.machineOf(peer.id),
       ...progressStatus(progressOf(peer.id)),
     }));
@@ -141,7 +141,11 @@ function progressStatus(
     snapshot:
       transfer === undefined
         ? undefined
-        : { index: transfer.header.boundary.index, sentBytes: transfer.offset, bytes: transfer.header.bytes },
+        : {
+            index: transfer.header.lastIncluded.index,
+            sentBytes: transfer.offset,
+            bytes: transfer.header.bytes,
+          },
   };
 }
 

@@ -81,7 +81,7 @@ export class Waiters<Result> {
     });
   }
 
-  proposalAnswered(outcome: ProposalOutcome): void {
+  onProposalOutcome(outcome: ProposalOutcome): void {
     const waiter = this.#proposed.get(outcome.id);
     if (waiter === undefined) return;
     this.#proposed.delete(outcome.id);
@@ -97,7 +97,7 @@ export class Waiters<Result> {
   }
 
   /** `isLeading` is true if this node is still the leader, as after a transfer to itself. */
-  transferAnswered(outcome: TransferOutcome, isLeading: boolean): void {
+  onTransferOutcome(outcome: TransferOutcome, isLeading: boolean): void {
     const waiter = this.#transferring.get(outcome.id);
     if (waiter === undefined) return;
     this.#transferring.delete(outcome.id);
@@ -119,7 +119,7 @@ export class Waiters<Result> {
     for (const waiter of waiters) waiter.reject(refusal("handedOver"));
   }
 
-  readAnswered(outcome: ReadOutcome, appliedIndex: Index): void {
+  onReadOutcome(outcome: ReadOutcome, appliedIndex: Index): void {
     const waiter = this.#reading.get(outcome.id);
     if (waiter === undefined) return;
     this.#reading.delete(outcome.id);
@@ -153,21 +153,22 @@ export class Waiters<Result> {
    * Rejects reads that would have to wait for a snapshot, because another node can serve them sooner
    * (RATIS-2511).
    */
-  readElsewhere(): void {
+  rejectConfirmedReads(): void {
     const reads = this.#confirmed;
     this.#confirmed = [];
-    for (const { waiter } of reads) waiter.reject(refusal("elsewhere"));
+    for (const { waiter } of reads) waiter.reject(refusal("receivingSnapshot"));
   }
 
   /** Rejects the proposals that an installed snapshot covers, because their results are unknown. */
-  swallowed(upTo: Index): void {
+  rejectCoveredBySnapshot(upTo: Index): void {
     for (const [index, { waiter }] of [...this.#appended]) {
       if (index > upTo) continue;
       this.#appended.delete(index);
       waiter.reject(
         new QuorateError(
-          "PROPOSAL_LOST",
-          "This node installed a snapshot before it applied the write, so the outcome is unknown. " + "Read the key to check, or use a session, which retries safely.",
+          "PROPOSAL_DROPPED",
+          "This node installed a snapshot before it applied the write, so the outcome is unknown. " +
+            "Read the key to check, or use a session, which retries safely.",
           { retryable: true, outcome: "unknown" },
         ),
       );
@@ -185,8 +186,9 @@ export class Waiters<Result> {
       if (index <= commitIndex) continue;
       this.#appended.delete(index);
       error ??= new QuorateError(
-        "PROPOSAL_LOST",
-        "This node lost leadership while the write was in flight, so the outcome is unknown. " + "Read the key to check, or use a session, which retries safely.",
+        "PROPOSAL_DROPPED",
+        "This node lost leadership while the write was in flight, so the outcome is unknown. " +
+          "Read the key to check, or use a session, which retries safely.",
         { retryable: true, outcome: "unknown" },
       );
       waiter.reject(error);
@@ -249,7 +251,7 @@ function aborted(outcome: "none" | "unknown", signal: AbortSignal | undefined): 
 
 function lost(): QuorateError {
   return new QuorateError(
-    "PROPOSAL_LOST",
+    "PROPOSAL_DROPPED",
     "The write had no effect, because a new leader overwrote its log entry.",
     {
       retryable: true,
@@ -263,18 +265,15 @@ function transferError(outcome: Exclude<TransferOutcome, { kind: "handedOver" }>
     case "notLeader":
     case "overloaded":
       return refusal(reason);
-    case "nobodyElse":
-      return new QuorateError(
-        "TRANSFER_FAILED",
-        "There is no other voter to transfer leadership to.",
-      );
+    case "noOtherVoter":
+      return new QuorateError("TRANSFER_FAILED", "There is no other voter to transfer leadership to.");
     case "notVoter":
       return new QuorateError(
         "TRANSFER_FAILED",
         "The target cannot become leader, because it is not a voter.",
       );
     default:
-      return new QuorateError("TRANSFER_FAILED", `${abortSentences[reason]} Writes have resumed.`, {
+      return new QuorateError("TRANSFER_FAILED", `${abortMessages[reason]} Writes have resumed.`, {
         // The target may have been told to campaign already, and can still win.
         outcome: "unknown",
         retryable: true,
@@ -282,7 +281,7 @@ function transferError(outcome: Exclude<TransferOutcome, { kind: "handedOver" }>
   }
 }
 
-const abortSentences: Readonly<Record<TransferAbort, string>> = {
+const abortMessages: Readonly<Record<TransferAbort, string>> = {
   timedOut: "The target did not take over within an election timeout, so this node is still the leader.",
   superseded: "A newer leadership transfer replaced this one.",
   targetLost: "The target disconnected, so this node is still the leader.",
@@ -301,21 +300,17 @@ function refusal(reason: RefusalReason): QuorateError {
       return new QuorateError("NOT_LEADER", "This node is not the leader, or cannot reach the leader.", {
         retryable: true,
       });
-    case "elsewhere":
+    case "receivingSnapshot":
       return new QuorateError(
         "UNAVAILABLE",
         "This node is catching up from a snapshot. Read from another node.",
         { retryable: true },
       );
     case "overloaded":
-      return new QuorateError(
-        "OVERLOADED",
-        "This node has too many requests in flight. Try again later.",
-        {
-          retryable: true,
-        },
-      );
-    case "mute":
+      return new QuorateError("OVERLOADED", "This node has too many requests in flight. Try again later.", {
+        retryable: true,
+      });
+    case "recovering":
       return new QuorateError("UNAVAILABLE", "This node lost part of its log and is catching up.", {
         retryable: true,
       });

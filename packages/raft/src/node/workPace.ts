@@ -11,7 +11,7 @@ const workMsAtOnce = 2;
 /** Limits the pause, because a very long step means that the process was suspended. */
 const longestRestMs = 10;
 
-export class WorkPace {
+export class Throttle {
   readonly #clock: Clock;
   #beganMs: number;
   #workedMs = 0;

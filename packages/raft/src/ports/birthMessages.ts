@@ -1,9 +1,9 @@
 import type { MemberId, NodeId } from "../core/types.ts";
-import type { Birth } from "./logStore.ts";
+import type { BootstrapRecord } from "./logStore.ts";
 
 /** The coordinator's proposal to bootstrap a cluster of these nodes. */
-export interface BirthQuery {
-  readonly kind: "birthQuery";
+export interface BootstrapPrepare {
+  readonly kind: "bootstrapPrepare";
   /** Every listed node's id and address, sorted by id. */
   readonly peers: readonly PeerAddress[];
 }
@@ -14,41 +14,46 @@ export interface PeerAddress {
 }
 
 /** An uninitialized node's promise to accept only this coordinator. It is durable before it is sent. */
-export interface BirthPromise {
-  readonly kind: "birthPromise";
-  readonly founder: MemberId;
+export interface BootstrapPromise {
+  readonly kind: "bootstrapPromise";
+  readonly coordinator: MemberId;
   readonly peers: readonly PeerAddress[];
 }
 
 /** Rejects a bootstrap proposal, with a human-readable reason. */
-export interface BirthRefusal {
-  readonly kind: "birthRefusal";
+export interface BootstrapReject {
+  readonly kind: "bootstrapReject";
   readonly reason: string;
 }
 
 /** Delivers the bootstrap record to a member. The coordinator or any initialized member can send it. */
-export interface BirthNotice {
-  readonly kind: "birthNotice";
-  readonly birth: Birth;
+export interface BootstrapCommit {
+  readonly kind: "bootstrapCommit";
+  readonly bootstrap: BootstrapRecord;
 }
 
 /** Confirms that the sender is initialized, which stops the retries. */
-export interface BirthAck {
-  readonly kind: "birthAck";
+export interface BootstrapAck {
+  readonly kind: "bootstrapAck";
   readonly clusterId: string;
 }
 
-export type BirthMessage = BirthQuery | BirthPromise | BirthRefusal | BirthNotice | BirthAck;
+export type BootstrapMessage =
+  | BootstrapPrepare
+  | BootstrapPromise
+  | BootstrapReject
+  | BootstrapCommit
+  | BootstrapAck;
 
-const birthKinds: ReadonlySet<string> = new Set<BirthMessage["kind"]>([
-  "birthQuery",
-  "birthPromise",
-  "birthRefusal",
-  "birthNotice",
-  "birthAck",
+const bootstrapKinds: ReadonlySet<string> = new Set<BootstrapMessage["kind"]>([
+  "bootstrapPrepare",
+  "bootstrapPromise",
+  "bootstrapReject",
+  "bootstrapCommit",
+  "bootstrapAck",
 ]);
 
 /** Returns true if a peer message belongs to the bootstrap protocol. */
-export function isBirthMessage(message: { readonly kind: string }): message is BirthMessage {
-  return birthKinds.has(message.kind);
+export function isBootstrapMessage(message: { readonly kind: string }): message is BootstrapMessage {
+  return bootstrapKinds.has(message.kind);
 }

@@ -1,24 +1,24 @@
 /** The interfaces through which a node performs I/O. */
 export type { BatchOperation, BatchStore, SlotFile } from "./batchStore.ts";
 export type {
-  BirthAck,
-  BirthMessage,
-  BirthNotice,
-  BirthPromise,
-  BirthQuery,
-  BirthRefusal,
+  BootstrapAck,
+  BootstrapCommit,
+  BootstrapMessage,
+  BootstrapPrepare,
+  BootstrapPromise,
+  BootstrapReject,
   PeerAddress,
 } from "./birthMessages.ts";
 export type { Cancel, Clock } from "./clock.ts";
 export { type LogFields, type Logger, silentLogger } from "./logger.ts";
-export type { Birth, Identity, LogStore, Seen, Standing } from "./logStore.ts";
+export type { BootstrapRecord, Identity, Lifecycle, LogStore, PeerWatermark } from "./logStore.ts";
 export {
-  type Answer,
   type Channel,
   type ChannelHandlers,
   type CloseCause,
   ConnectionRefusedError,
   type DialOptions,
+  type HandshakeResult,
   type Hello,
   type Listener,
   type Network,

@@ -5,7 +5,15 @@
  * outcome is unknown, every later call rejects, and the node must stop.
  */
 import type { Persist, RestoredState } from "../core/contract.ts";
-import type { Configuration, Entry, Floor, Index, MemberId, NodeId, SnapshotHeader } from "../core/types.ts";
+import type {
+  Configuration,
+  Entry,
+  Index,
+  MemberId,
+  NodeId,
+  RecoveryTarget,
+  SnapshotHeader,
+} from "../core/types.ts";
 import type { SnapshotStore } from "./snapshotStore.ts";
 
 export interface Identity {
@@ -15,48 +23,48 @@ export interface Identity {
 }
 
 /** The id and initial configuration of a cluster. Identical on every member. */
-export interface Birth {
+export interface BootstrapRecord {
   /** 32 random hexadecimal digits. */
   readonly clusterId: string;
   readonly configuration: Configuration;
 }
 
-export type Standing =
+export type Lifecycle =
   /** The node was never a member. If `promisedTo` is set, it accepts only that coordinator. */
-  | { readonly kind: "unborn"; readonly promisedTo: MemberId | undefined }
+  | { readonly kind: "uninitialized"; readonly promisedTo: MemberId | undefined }
   /** The node lost its bootstrap record. It must get the record from a member and never bootstraps a new cluster. */
-  | { readonly kind: "lost"; readonly clusterId: string; readonly floor: Floor }
-  | { readonly kind: "born"; readonly birth: Birth; readonly restored: RestoredState };
+  | { readonly kind: "metadataLost"; readonly clusterId: string; readonly recoveryTarget: RecoveryTarget }
+  | { readonly kind: "initialized"; readonly bootstrap: BootstrapRecord; readonly restored: RestoredState };
 
 /**
  * The highest counters that a peer has reported. Every restart increases both, so a new run that reports no
  * increase has a rolled-back data directory.
  */
-export interface Seen {
+export interface PeerWatermark {
   /** The run that reported the counters: 16 random hexadecimal digits. */
-  readonly start: string;
-  readonly boot: number;
+  readonly runId: string;
+  readonly bootCount: number;
   readonly sequence: number;
 }
 
 export interface LogStore {
   readonly identity: Identity;
   /** Number of times the directory was opened, including this time. */
-  readonly boot: number;
+  readonly bootCount: number;
   /** Sequence number of the last write that is recorded in the superblock. */
   readonly sequence: number;
-  readonly standing: Standing;
+  readonly lifecycle: Lifecycle;
   /** The stored watermarks, including updates from `recordPeer`. */
-  readonly seen: ReadonlyMap<MemberId, Seen>;
+  readonly peerWatermarks: ReadonlyMap<MemberId, PeerWatermark>;
   readonly snapshots: SnapshotStore;
 
   /**
    * Persists a promise to a bootstrap coordinator. Rejects with `REFUSED` if another coordinator has the
    * promise.
    */
-  promise(founder: MemberId): Promise<void>;
+  promise(coordinator: MemberId): Promise<void>;
   /** Persists the bootstrap record, which makes the lifecycle `initialized`. Idempotent for an equal record. */
-  bear(birth: Birth): Promise<RestoredState>;
+  initialize(bootstrap: BootstrapRecord): Promise<RestoredState>;
   /** Writes atomically and durably. The caller must have at most one write outstanding. */
   write(persist: Persist): Promise<void>;
   /**
@@ -75,7 +83,7 @@ export interface LogStore {
    */
   install(header: SnapshotHeader): Promise<RestoredState>;
   /** Raises a peer's watermark. It is persisted only if the boot count or run id changed. */
-  remember(peer: MemberId, seen: Seen): Promise<void>;
+  recordPeer(peer: MemberId, watermark: PeerWatermark): Promise<void>;
   /** Permanently marks the directory as unusable. Opening it again fails with `reason`. */
   quarantine(reason: string): Promise<void>;
   /** Waits for the write in flight and closes the store. Idempotent. */

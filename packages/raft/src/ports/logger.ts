@@ -1,4 +1,3 @@
-
 export type LogFields = Readonly<Record<string, unknown>>;
 
 export interface Logger {

@@ -49,7 +49,7 @@ export interface Refusal {
   readonly reason: string;
 }
 
-export type Answer =
+export type HandshakeResult =
   | { readonly kind: "accept"; readonly hello: Hello; readonly opened: (channel: Channel) => void }
   | Refusal;
 
@@ -76,7 +76,7 @@ export interface Network {
     options: DialOptions,
   ): Promise<{ readonly channel: Channel; readonly hello: Hello }>;
   /** Rejects `ADDRESS_IN_USE` if the port is taken, and `UNAVAILABLE` if the address may become available later. */
-  listen(address: string, accept: (hello: Hello) => Answer): Promise<Listener>;
+  listen(address: string, accept: (hello: Hello) => HandshakeResult): Promise<Listener>;
 }
 
 /** Thrown if the other side refuses the handshake. `refusal.code` identifies the reason. */

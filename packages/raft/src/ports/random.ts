@@ -1,4 +1,3 @@
-
 export interface Random {
   /** Returns a uniformly distributed integer in [0, 2^32). */
   uint32(): number;

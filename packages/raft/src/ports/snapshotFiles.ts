@@ -1,4 +1,3 @@
-
 export interface SnapshotFile {
   /** At most 100 characters from `[A-Za-z0-9._-]`. */
   readonly name: string;

@@ -1,8 +1,8 @@
-import type { Boundary, ConfigurationAt, Index, SnapshotHeader } from "../core/types.ts";
+import type { ConfigurationAt, Index, LastIncluded, SnapshotHeader } from "../core/types.ts";
 
 /** Writes a local snapshot. Only one writer can be active, and it must end with either `finish` or `abort`. */
 export interface SnapshotWriter {
-  readonly boundary: Boundary;
+  readonly lastIncluded: LastIncluded;
   /** Appends a chunk of any size. Wait for the result before writing the next one. */
   write(chunk: Uint8Array): Promise<void>;
   /** Resolves when the snapshot is durable and listed in `kept`. Removes all but the two newest snapshots. */
@@ -33,7 +33,7 @@ export interface SnapshotStore {
   /** The compaction limit: the last index of the older snapshot. Undefined if there are fewer than two. */
   readonly compactableTo: Index | undefined;
   /** `lastIncluded` must be an applied entry in the log, and `configuration` must be effective at that entry. */
-  write(boundary: Boundary, configuration: ConfigurationAt): Promise<SnapshotWriter>;
+  write(lastIncluded: LastIncluded, configuration: ConfigurationAt): Promise<SnapshotWriter>;
   receive(header: SnapshotHeader): Promise<SnapshotReceiver>;
   /**
    * Reads up to `maxBytes` (at most 1 MiB) starting at `offset`. The data is not verified, because the

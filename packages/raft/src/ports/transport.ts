@@ -5,11 +5,11 @@
 
 import type { Message } from "../core/messages.ts";
 import type { MemberId, NodeId } from "../core/types.ts";
-import type { BirthMessage } from "./birthMessages.ts";
+import type { BootstrapMessage } from "./birthMessages.ts";
 import type { CloseCause, Refusal } from "./network.ts";
 
 /** A Raft message or a bootstrap message. */
-export type PeerMessage = Message | BirthMessage;
+export type PeerMessage = Message | BootstrapMessage;
 
 /** The information that a peer sends in the handshake. */
 export interface PeerHello {
@@ -20,8 +20,8 @@ export interface PeerHello {
    * 16 random hexadecimal digits, generated at each start. Distinguishes a delayed hello from a rolled-back
    * node.
    */
-  readonly start: string;
-  readonly boot: number;
+  readonly runId: string;
+  readonly bootCount: number;
   readonly sequence: number;
   /** The peer's advertised address. */
   readonly address: string;
@@ -53,9 +53,9 @@ export interface TransportHandlers {
   /** Validates a peer before any of its frames is decoded, for incoming and outgoing connections. */
   admit(peer: PeerHello): Refusal | undefined;
   /** Called when the outgoing connection to the peer opens. */
-  linked(peer: PeerHello): void;
+  connected(peer: PeerHello): void;
   /** Called when the outgoing connection to the peer closes, before `lost`. */
-  unlinked(peer: MemberId): void;
+  disconnected(peer: MemberId): void;
   /** `sequence` identifies the sender's last durable write at the time of sending. */
   received(from: MemberId, sequence: number, messages: readonly PeerMessage[]): void;
   /** Called when an incoming or outgoing connection closes. `remote` means that the peer closed it or died. */

@@ -48,7 +48,7 @@ export class ConfigurationCache {
   /** Clears the cache and returns its memory to the budget. */
   release(): void {
     const first = firstSlots + firstWords;
-    this.budget.give((this.slots.length + this.arena.length - first) * bytesPerWord);
+    this.budget.release((this.slots.length + this.arena.length - first) * bytesPerWord);
     this.slots = new Int32Array(firstSlots);
     this.arena = new Int32Array(firstWords);
     this.used = 0;
@@ -70,7 +70,7 @@ export class ConfigurationCache {
 
   private growArena(needed: number): boolean {
     const size = Math.max(this.arena.length * 2, this.arena.length + needed);
-    if (!this.budget.take((size - this.arena.length) * bytesPerWord)) return false;
+    if (!this.budget.reserve((size - this.arena.length) * bytesPerWord)) return false;
     const arena = new Int32Array(size);
     arena.set(this.arena);
     this.arena = arena;
@@ -78,7 +78,7 @@ export class ConfigurationCache {
   }
 
   private growSlots(): boolean {
-    if (!this.budget.take(this.slots.length * bytesPerWord)) return false;
+    if (!this.budget.reserve(this.slots.length * bytesPerWord)) return false;
     const old = this.slots;
     this.slots = new Int32Array(old.length * 2);
     for (const start of old) {

@@ -85,7 +85,7 @@ export function assertLinearizable<S, I, O>(
 ): void {
   const verdict = checkLinearizability(model, operations, options);
   if (verdict.kind === "linearizable") return;
-  const code = verdict.kind === "illegal" ? "INVARIANT_BROKEN" : "TOO_LARGE";
+  const code = verdict.kind === "illegal" ? "INVARIANT_VIOLATED" : "TOO_LARGE";
   throw new QuorateError(code, explain(model, verdict));
 }
 

@@ -12,14 +12,14 @@ export class MemoryBudget {
   }
 
   /** Reserves `bytes`, or returns false if that would exceed the limit. */
-  take(bytes: number): boolean {
+  reserve(bytes: number): boolean {
     if (this.taken + bytes > this.limit) return false;
     this.taken += bytes;
     this.highest = Math.max(this.highest, this.taken);
     return true;
   }
 
-  give(bytes: number): void {
+  release(bytes: number): void {
     this.taken -= bytes;
   }
 

@@ -1,7 +1,6 @@
-
 /** The output passed to a model for an operation with an unknown outcome. */
-export const unanswered: unique symbol = Symbol("unanswered");
-export type Unanswered = typeof unanswered;
+export const noResponse: unique symbol = Symbol("unanswered");
+export type NoResponse = typeof noResponse;
 
 /**
  * The specification of a sequential object with states `S`, inputs `I` and outputs `O`. Inputs and outputs
@@ -16,7 +15,7 @@ export interface Model<S, I, O> {
   readonly name: string;
   readonly initial: S;
   /** Returns the next state, or `undefined` if `input` cannot produce `output` in `state`. */
-  step(state: S, input: I, output: O | Unanswered): S | undefined;
+  step(state: S, input: I, output: O | NoResponse): S | undefined;
   /** Returns a key that is equal for two states if and only if the states are equal. */
   key(state: S): string | number;
   /** Returns true if `input` never changes any state. Such operations are placed without backtracking. */

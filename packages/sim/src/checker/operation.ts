@@ -23,13 +23,14 @@ export interface Operation<I, O> {
   readonly end: OperationEnd<O>;
 }
 
-export function requireWellTimed(operation: Operation<unknown, unknown>): void {
+export function validateTimes(operation: Operation<unknown, unknown>): void {
   const { calledAt, end } = operation;
   const wellTimed = Number.isFinite(calledAt) && (end.kind !== "ok" || end.at >= calledAt);
   if (wellTimed) return;
   const returned = end.kind === "ok" ? `, returned at ${end.at}` : "";
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `An operation of client ${operation.client} was called at ${calledAt}${returned}. ` + "The call time must be finite, and the return must not precede the call.",
+    `An operation of client ${operation.client} was called at ${calledAt}${returned}. ` +
+      "The call time must be finite, and the return must not precede the call.",
   );
 }

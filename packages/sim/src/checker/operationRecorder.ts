@@ -4,7 +4,7 @@
  */
 import { QuorateError } from "@quorate/raft";
 import type { Operation, OperationEnd } from "./operation.ts";
-import { type KnownEffect, settledOperations } from "./settledOperations.ts";
+import { type KnownEffect, resolveOutcomes } from "./settledOperations.ts";
 
 /** An operation in flight. It can end only once. */
 export interface OpenOperation<O> {
@@ -53,7 +53,7 @@ export class OperationRecorder<I, O> {
    * every entry that changed the state, and no more entries may be applied.
    */
   settled(): readonly Operation<I, O>[] {
-    return settledOperations(this.operations(), (_operation, position) => this.effects[position]);
+    return resolveOutcomes(this.operations(), (_operation, position) => this.effects[position]);
   }
 
   private tick(): number {

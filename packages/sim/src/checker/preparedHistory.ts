@@ -6,8 +6,8 @@
  */
 import { serialize } from "node:v8";
 import { QuorateError } from "@quorate/raft";
-import { type Model, type Unanswered, unanswered } from "./model.ts";
-import { type Operation, requireWellTimed } from "./operation.ts";
+import { type Model, type NoResponse, noResponse } from "./model.ts";
+import { type Operation, validateTimes } from "./operation.ts";
 
 /** The most operations that a cache key can represent. */
 const maxOperations = 1_000_000;
@@ -20,21 +20,21 @@ const maxOperations = 1_000_000;
 export interface PreparedPart<I, O> {
   readonly name: string;
   readonly operations: readonly Operation<I, O>[];
-  readonly answered: number;
-  readonly outputs: readonly (O | Unanswered)[];
+  readonly completed: number;
+  readonly outputs: readonly (O | NoResponse)[];
   readonly isRead: readonly boolean[];
   readonly callPosition: Int32Array;
   /** For completed operations only. */
   readonly returnPosition: Int32Array;
   /** Equal for operations with equal input and output, which a model cannot distinguish. */
-  readonly sort: Int32Array;
+  readonly operationClass: Int32Array;
 }
 
 export function prepare<S, I, O>(
   model: Model<S, I, O>,
   operations: readonly Operation<I, O>[],
 ): PreparedPart<I, O>[] {
-  operations.forEach(requireWellTimed);
+  operations.forEach(validateTimes);
   if (operations.length > maxOperations) {
     throw new QuorateError(
       "TOO_LARGE",
@@ -73,21 +73,21 @@ function preparePart<S, I, O>(
     ...byCall.filter((operation) => operation.end.kind === "ok"),
     ...byCall.filter((operation) => operation.end.kind !== "ok"),
   ];
-  const answered = byCall.filter((operation) => operation.end.kind === "ok").length;
+  const completed = byCall.filter((operation) => operation.end.kind === "ok").length;
   return {
     name,
     operations,
-    answered,
-    outputs: operations.map(({ end }) => (end.kind === "ok" ? end.output : unanswered)),
+    completed,
+    outputs: operations.map(({ end }) => (end.kind === "ok" ? end.output : noResponse)),
     isRead: operations.map(({ input }) => model.isRead?.(input) ?? false),
-    ...positions(operations, answered),
-    sort: sortsOf(operations),
+    ...positions(operations, completed),
+    operationClass: classesOf(operations),
   };
 }
 
 function positions(
   operations: readonly Operation<unknown, unknown>[],
-  answered: number,
+  completed: number,
 ): { callPosition: Int32Array; returnPosition: Int32Array } {
   const events: { at: number; isReturn: boolean; operation: number }[] = [];
   for (const [operation, { calledAt, end }] of operations.entries()) {
@@ -101,7 +101,7 @@ function positions(
       left.operation - right.operation,
   );
   const callPosition = new Int32Array(operations.length);
-  const returnPosition = new Int32Array(answered);
+  const returnPosition = new Int32Array(completed);
   for (const [position, { isReturn, operation }] of events.entries()) {
     (isReturn ? returnPosition : callPosition)[operation] = position;
   }
@@ -113,13 +113,13 @@ function compareTimes(left: number, right: number): number {
   return left === right ? 0 : left < right ? -1 : 1;
 }
 
-function sortsOf(operations: readonly Operation<unknown, unknown>[]): Int32Array {
-  const sorts = new Map<string, number>();
+function classesOf(operations: readonly Operation<unknown, unknown>[]): Int32Array {
+  const classes = new Map<string, number>();
   return Int32Array.from(operations, ({ input, end }, operation) => {
     const text = plainText([input, end.kind === "ok" ? [end.output] : []]) ?? `operation ${operation}`;
-    const sort = sorts.get(text) ?? sorts.size;
-    sorts.set(text, sort);
-    return sort;
+    const operationClass = classes.get(text) ?? classes.size;
+    classes.set(text, operationClass);
+    return operationClass;
   });
 }
 

@@ -43,7 +43,7 @@ export class Search<S, I, O> {
   private readonly previous: Int32Array;
   /** One bit per placed operation. Operations with an unknown outcome start at word `completedWords`. */
   private readonly placedBits: Int32Array;
-  private readonly answeredWords: number;
+  private readonly completedWords: number;
   /** For each operation with an unknown outcome, the closest older one that is equal to it. */
   private readonly olderTwin: Int32Array;
   private readonly key: Int32Array;
@@ -51,36 +51,36 @@ export class Search<S, I, O> {
   private readonly stack: Int32Array;
   private readonly stateBefore: Int32Array;
   private readonly hashBefore: Int32Array;
-  private readonly highestAnswered: Int32Array;
-  private readonly highestUnanswered: Int32Array;
+  private readonly highestCompleted: Int32Array;
+  private readonly highestUnknown: Int32Array;
   private depth = 0;
   private state = 0;
   private hash = 0;
   private unplaced: number;
   /** The current event. If `unknownAt` is set, the search tries that operation instead. */
   private cursor: number;
-  private unansweredAt: number = none;
+  private unknownAt: number = none;
   private best: Farthest = { placed: [], state: 0, blocked: none };
 
   constructor(model: Model<S, I, O>, part: PreparedPart<I, O>, budget: MemoryBudget) {
-    const { answered, operations } = part;
+    const { completed, operations } = part;
     const count = operations.length;
     this.part = part;
     this.transitions = new Transitions(model, part, budget);
     this.cache = new ConfigurationCache(budget);
-    this.next = new Int32Array(2 * answered + 1);
-    this.previous = new Int32Array(2 * answered + 1);
-    this.answeredWords = (answered + 31) >>> wordBits;
-    const words = this.answeredWords + ((count - answered + 31) >>> wordBits);
+    this.next = new Int32Array(2 * completed + 1);
+    this.previous = new Int32Array(2 * completed + 1);
+    this.completedWords = (completed + 31) >>> wordBits;
+    const words = this.completedWords + ((count - completed + 31) >>> wordBits);
     this.placedBits = new Int32Array(words);
     this.key = new Int32Array(keyHeaderWords + words);
     this.olderTwin = olderTwins(part);
     this.stack = new Int32Array(count);
     this.stateBefore = new Int32Array(count);
     this.hashBefore = new Int32Array(count);
-    this.highestAnswered = new Int32Array(count + 1).fill(none);
-    this.highestUnanswered = new Int32Array(count + 1).fill(none);
-    this.unplaced = answered;
+    this.highestCompleted = new Int32Array(count + 1).fill(none);
+    this.highestUnknown = new Int32Array(count + 1).fill(none);
+    this.unplaced = completed;
     this.linkEvents();
     this.cursor = this.next[0] as number;
   }
@@ -92,8 +92,8 @@ export class Search<S, I, O> {
     while (outcome === "running") {
       if (this.unplaced === 0) outcome = "linearizable";
       else if (taken === steps) break;
-      else if (this.unansweredAt !== none) outcome = this.tryUnanswered(this.unansweredAt);
-      else if (this.cursor % 2 === 1) outcome = this.tryAnswered((this.cursor - 1) >>> 1);
+      else if (this.unknownAt !== none) outcome = this.tryUnknown(this.unknownAt);
+      else if (this.cursor % 2 === 1) outcome = this.tryCompleted((this.cursor - 1) >>> 1);
       else outcome = this.atReturn((this.cursor - 2) >>> 1);
       taken += 1;
     }
@@ -115,17 +115,17 @@ export class Search<S, I, O> {
     this.transitions.release();
   }
 
-  private tryAnswered(operation: number): SearchState {
+  private tryCompleted(operation: number): SearchState {
     const next = this.transitions.next(this.state, operation);
     if (next === noMemory) return "out of memory";
-    if (next !== illegalStep && !this.makesLastNeedless(operation, next)) {
+    if (next !== illegalStep && !this.makesLastRedundant(operation, next)) {
       this.place(operation, next);
       const added = this.remember();
       if (added === "full") return "out of memory";
-      if (added === "new") return this.fromTheFront();
-      this.takeBack();
+      if (added === "new") return this.restartScan();
+      this.undo();
       // This read must come next, but the resulting configuration has already failed.
-      if (this.part.isRead[operation]) return this.deadEnd();
+      if (this.part.isRead[operation]) return this.backtrack();
     }
     this.cursor = this.next[2 * operation + 1] as number;
     return "running";
@@ -136,61 +136,61 @@ export class Search<S, I, O> {
     if (this.depth > this.best.placed.length || this.best.blocked === none) {
       this.best = { placed: this.order, state: this.state, blocked: operation };
     }
-    return this.seekUnanswered(this.part.answered) ? "running" : this.deadEnd();
+    return this.seekUnknown(this.part.completed) ? "running" : this.backtrack();
   }
 
-  private tryUnanswered(operation: number): SearchState {
+  private tryUnknown(operation: number): SearchState {
     const twin = this.olderTwin[operation] as number;
     if (twin === none || this.isPlaced(twin)) {
       const next = this.transitions.next(this.state, operation);
       if (next === noMemory) return "out of memory";
-      if (next !== this.state && !this.makesLastNeedless(operation, next)) {
+      if (next !== this.state && !this.makesLastRedundant(operation, next)) {
         this.place(operation, next);
         const added = this.remember();
         if (added === "full") return "out of memory";
-        if (added === "new") return this.fromTheFront();
-        this.takeBack();
+        if (added === "new") return this.restartScan();
+        this.undo();
       }
     }
-    return this.seekUnanswered(operation + 1) ? "running" : this.deadEnd();
+    return this.seekUnknown(operation + 1) ? "running" : this.backtrack();
   }
 
   /** Moves to the next unplaced operation with an unknown outcome that was called before the current return. */
-  private seekUnanswered(from: number): boolean {
+  private seekUnknown(from: number): boolean {
     const { callPosition, operations, returnPosition } = this.part;
     const limit = returnPosition[(this.cursor - 2) >>> 1] as number;
     let operation = from;
     while (operation < operations.length && this.isPlaced(operation)) operation += 1;
     if (operation === operations.length || (callPosition[operation] as number) > limit) return false;
-    this.unansweredAt = operation;
+    this.unknownAt = operation;
     return true;
   }
 
   /** Returns true if the last placed operation is optional and `operation` also reaches `next` without it. */
-  private makesLastNeedless(operation: number, next: number): boolean {
+  private makesLastRedundant(operation: number, next: number): boolean {
     const before = this.depth - 1;
-    if (before < 0 || (this.stack[before] as number) < this.part.answered) return false;
+    if (before < 0 || (this.stack[before] as number) < this.part.completed) return false;
     return this.transitions.next(this.stateBefore[before] as number, operation) === next;
   }
 
-  private fromTheFront(): SearchState {
+  private restartScan(): SearchState {
     this.cursor = this.next[0] as number;
-    this.unansweredAt = none;
+    this.unknownAt = none;
     return "running";
   }
 
   /** Backtracks past the last placed write, and continues with the next candidate. */
-  private deadEnd(): SearchState {
-    this.unansweredAt = none;
+  private backtrack(): SearchState {
+    this.unknownAt = none;
     while (this.depth > 0) {
-      const operation = this.takeBack();
+      const operation = this.undo();
       if (this.part.isRead[operation]) continue;
-      if (operation < this.part.answered) {
+      if (operation < this.part.completed) {
         this.cursor = this.next[2 * operation + 1] as number;
         return "running";
       }
       this.cursor = this.firstReturn();
-      if (this.seekUnanswered(operation + 1)) return "running";
+      if (this.seekUnknown(operation + 1)) return "running";
     }
     return "illegal";
   }
@@ -206,31 +206,31 @@ export class Search<S, I, O> {
     this.stack[depth] = operation;
     this.stateBefore[depth] = this.state;
     this.hashBefore[depth] = this.hash;
-    const isAnswered = operation < this.part.answered;
-    const answeredBefore = this.highestAnswered[depth] as number;
-    const unansweredBefore = this.highestUnanswered[depth] as number;
-    this.highestAnswered[depth + 1] = isAnswered ? Math.max(answeredBefore, operation) : answeredBefore;
-    this.highestUnanswered[depth + 1] = isAnswered
-      ? unansweredBefore
-      : Math.max(unansweredBefore, operation - this.part.answered);
+    const isCompleted = operation < this.part.completed;
+    const completedBefore = this.highestCompleted[depth] as number;
+    const unknownBefore = this.highestUnknown[depth] as number;
+    this.highestCompleted[depth + 1] = isCompleted ? Math.max(completedBefore, operation) : completedBefore;
+    this.highestUnknown[depth + 1] = isCompleted
+      ? unknownBefore
+      : Math.max(unknownBefore, operation - this.part.completed);
     this.depth = depth + 1;
     this.state = next;
     this.hash ^= mixed(operation);
     this.flip(operation);
-    if (!isAnswered) return;
+    if (!isCompleted) return;
     this.unlink(2 * operation + 1);
     this.unlink(2 * operation + 2);
     this.unplaced -= 1;
   }
 
-  private takeBack(): number {
+  private undo(): number {
     this.depth -= 1;
     const { depth } = this;
     const operation = this.stack[depth] as number;
     this.state = this.stateBefore[depth] as number;
     this.hash = this.hashBefore[depth] as number;
     this.flip(operation);
-    if (operation < this.part.answered) {
+    if (operation < this.part.completed) {
       this.relink(2 * operation + 2);
       this.relink(2 * operation + 1);
       this.unplaced += 1;
@@ -246,44 +246,44 @@ export class Search<S, I, O> {
     if (this.unplaced === 0) return "new";
     const { key, placedBits } = this;
     const full = ((this.next[0] as number) - 1) >>> (wordBits + 1);
-    const answered = ((this.highestAnswered[this.depth] as number) >> wordBits) + 1;
-    const unanswered = ((this.highestUnanswered[this.depth] as number) >> wordBits) + 1;
+    const completed = ((this.highestCompleted[this.depth] as number) >> wordBits) + 1;
+    const unknownWords = ((this.highestUnknown[this.depth] as number) >> wordBits) + 1;
     key[0] = mixed(this.hash ^ Math.imul(this.state, 0x9e3779b1));
     key[1] = this.state;
     key[2] = full;
-    key[3] = (Math.max(answered - full, 0) << 16) | unanswered;
+    key[3] = (Math.max(completed - full, 0) << 16) | unknownWords;
     let length = keyHeaderWords;
-    for (let word = full; word < answered; word++) key[length++] = placedBits[word] as number;
-    for (let word = 0; word < unanswered; word++) {
-      key[length++] = placedBits[this.answeredWords + word] as number;
+    for (let word = full; word < completed; word++) key[length++] = placedBits[word] as number;
+    for (let word = 0; word < unknownWords; word++) {
+      key[length++] = placedBits[this.completedWords + word] as number;
     }
     return this.cache.add(key, length);
   }
 
   private flip(operation: number): void {
-    const word = this.wordOf(operation);
+    const word = this.formatArgument(operation);
     this.placedBits[word] = (this.placedBits[word] as number) ^ this.bitOf(operation);
   }
 
   private isPlaced(operation: number): boolean {
-    return ((this.placedBits[this.wordOf(operation)] as number) & this.bitOf(operation)) !== 0;
+    return ((this.placedBits[this.formatArgument(operation)] as number) & this.bitOf(operation)) !== 0;
   }
 
-  private wordOf(operation: number): number {
-    const { answered } = this.part;
-    if (operation < answered) return operation >>> wordBits;
-    return this.answeredWords + ((operation - answered) >>> wordBits);
+  private formatArgument(operation: number): number {
+    const { completed } = this.part;
+    if (operation < completed) return operation >>> wordBits;
+    return this.completedWords + ((operation - completed) >>> wordBits);
   }
 
   private bitOf(operation: number): number {
-    const { answered } = this.part;
-    return 1 << ((operation < answered ? operation : operation - answered) & 31);
+    const { completed } = this.part;
+    return 1 << ((operation < completed ? operation : operation - completed) & 31);
   }
 
   private linkEvents(): void {
-    const { answered, callPosition, returnPosition } = this.part;
+    const { completed, callPosition, returnPosition } = this.part;
     const events: { event: number; position: number }[] = [];
-    for (let operation = 0; operation < answered; operation++) {
+    for (let operation = 0; operation < completed; operation++) {
       events.push({ event: 2 * operation + 1, position: callPosition[operation] as number });
       events.push({ event: 2 * operation + 2, position: returnPosition[operation] as number });
     }
@@ -312,10 +312,10 @@ export class Search<S, I, O> {
 function olderTwins(part: PreparedPart<unknown, unknown>): Int32Array {
   const twins = new Int32Array(part.operations.length).fill(none);
   const lastOf = new Map<number, number>();
-  for (let operation = part.answered; operation < twins.length; operation++) {
-    const sort = part.sort[operation] as number;
-    twins[operation] = lastOf.get(sort) ?? none;
-    lastOf.set(sort, operation);
+  for (let operation = part.completed; operation < twins.length; operation++) {
+    const operationClass = part.operationClass[operation] as number;
+    twins[operation] = lastOf.get(operationClass) ?? none;
+    lastOf.set(operationClass, operation);
   }
   return twins;
 }

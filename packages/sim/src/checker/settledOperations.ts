@@ -13,7 +13,7 @@ export interface KnownEffect<O> {
  *
  * This cannot hide a violation: any legal order of the resolved history is also legal for the original.
  */
-export function settledOperations<I, O>(
+export function resolveOutcomes<I, O>(
   operations: readonly Operation<I, O>[],
   effectOf: (operation: Operation<I, O>, at: number) => KnownEffect<O> | undefined,
 ): readonly Operation<I, O>[] {

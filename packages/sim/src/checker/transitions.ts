@@ -5,7 +5,7 @@
 import { inspect } from "node:util";
 import { QuorateError } from "@quorate/raft";
 import type { MemoryBudget } from "./memoryBudget.ts";
-import { type Model, unanswered } from "./model.ts";
+import { type Model, noResponse } from "./model.ts";
 import type { PreparedPart } from "./preparedHistory.ts";
 
 /** Returned instead of a state if the operation cannot have produced its output. */
@@ -42,7 +42,7 @@ export class Transitions<S, I, O> {
 
   /** The state after `operation` in `state`, `illegalStep` or `noMemory`. The initial state is 0. */
   next(state: number, operation: number): number {
-    const step = state * this.part.operations.length + (this.part.sort[operation] as number);
+    const step = state * this.part.operations.length + (this.part.operationClass[operation] as number);
     const slot = (Math.imul(step % 0x7fffffff, 0x9e3779b1) >>> 8) & (this.rememberedSteps.length - 1);
     if (this.rememberedSteps[slot] === step) return this.rememberedStates[slot] as number;
     const next = this.step(state, operation);
@@ -57,7 +57,7 @@ export class Transitions<S, I, O> {
   }
 
   release(): void {
-    this.budget.give(this.takenBytes);
+    this.budget.release(this.takenBytes);
     this.takenBytes = 0;
     this.states.length = 1;
     this.idByKey.clear();
@@ -66,10 +66,14 @@ export class Transitions<S, I, O> {
   private step(state: number, operation: number): number {
     const { model, part } = this;
     const { input } = part.operations[operation] as { input: I };
-    const output = part.outputs[operation] as O | typeof unanswered;
+    const output = part.outputs[operation] as O | typeof noResponse;
     const after = model.step(this.stateOf(state), input, output);
     if (after === undefined) {
-      if (output === unanswered) throw this.wrongModel(input, "rejected an operation without a response, which step() must always accept");
+      if (output === noResponse)
+        throw this.wrongModel(
+          input,
+          "rejected an operation without a response, which step() must always accept",
+        );
       return illegalStep;
     }
     const next = this.idOf(after);
@@ -84,17 +88,17 @@ export class Transitions<S, I, O> {
     const known = this.idByKey.get(key);
     if (known !== undefined) return known;
     const bytes = bytesPerState + (typeof key === "string" ? key.length * 4 : 0);
-    if (!this.budget.take(bytes)) return noMemory;
+    if (!this.budget.reserve(bytes)) return noMemory;
     this.takenBytes += bytes;
     this.states.push(state);
     this.idByKey.set(key, this.states.length - 1);
     return this.states.length - 1;
   }
 
-  private wrongModel(input: I, complaint: string): QuorateError {
+  private wrongModel(input: I, problem: string): QuorateError {
     return new QuorateError(
       "INVALID_ARGUMENT",
-      `The model "${this.model.name}" ${complaint}. Input: ${inspect(input)}`,
+      `The model "${this.model.name}" ${problem}. Input: ${inspect(input)}`,
     );
   }
 }

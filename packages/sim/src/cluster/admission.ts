@@ -3,9 +3,9 @@ import type { JoinPlan } from "../faults/faultyCluster.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { SimulatedCluster } from "./cluster.ts";
 
-const askedAgainMs = 100;
+const retryIntervalMs = 100;
 /** How long to wait for a leader, which may have crashed. */
-const patienceMs = 2_000;
+const requestTimeoutMs = 2_000;
 
 /**
  * Acts as an operator who asks the leader to add a member, for nodes that cannot ask by themselves. Retries
@@ -19,13 +19,13 @@ export async function admit(
   plan: JoinPlan,
 ): Promise<string> {
   for (;;) {
-    const clusterId = await ask(cluster, process, member, plan);
+    const clusterId = await requestAdmission(cluster, process, member, plan);
     if (clusterId !== undefined) return clusterId;
-    await after(process, askedAgainMs);
+    await sleep(process, retryIntervalMs);
   }
 }
 
-async function ask(
+async function requestAdmission(
   cluster: SimulatedCluster,
   process: SimulatedProcess,
   member: Member,
@@ -45,14 +45,14 @@ async function ask(
     () => clusterId,
     (error: unknown) => {
       if (!(error instanceof QuorateError)) throw error;
-      if (error.code === "CHANGE_REFUSED") cluster.checks.history.mark("change refused");
-      if (error.code === "CHANGE_REFUSED" && !error.retryable) throw error;
+      if (error.code === "MEMBERSHIP_CHANGE_REJECTED") cluster.checks.history.probe("change refused");
+      if (error.code === "MEMBERSHIP_CHANGE_REJECTED" && !error.retryable) throw error;
       return undefined;
     },
   );
-  return Promise.race([changed, after(process, patienceMs)]);
+  return Promise.race([changed, sleep(process, requestTimeoutMs)]);
 }
 
-function after(process: SimulatedProcess, delayMs: number): Promise<undefined> {
+function sleep(process: SimulatedProcess, delayMs: number): Promise<undefined> {
   return new Promise((resolve) => process.clock.after(delayMs, () => resolve(undefined)));
 }

@@ -39,7 +39,7 @@ export interface RunningNode {
   readonly store?: AssembledNode;
 }
 
-export interface Assembly {
+export interface NodeFactory {
   /** See `FaultyCluster.detectsRemoval`. */
   readonly detectsRemoval?: boolean;
   start(cluster: SimulatedCluster, host: SimulatedHost, process: SimulatedProcess): Promise<RunningNode>;
@@ -60,7 +60,7 @@ function joinOf(
   process: SimulatedProcess,
   { log }: Ports,
 ): Promise<string> | undefined {
-  if (host.joins === undefined || log.standing.kind !== "unborn") return undefined;
+  if (host.joins === undefined || log.lifecycle.kind !== "uninitialized") return undefined;
   const { nodeId, incarnation } = log.identity;
   const member = { id: memberId(nodeId, incarnation), address: host.address };
   return admit(cluster, process, member, host.joins);
@@ -72,14 +72,14 @@ async function openPorts(
   process: SimulatedProcess,
 ): Promise<Ports> {
   const { world, checks } = cluster;
-  const random = world.chance(`node ${host.name} start ${host.starts}`);
+  const random = world.random(`node ${host.name} start ${host.starts}`);
   const logger = traceLogger(world, host.name);
   const disk = {
-    timeline: world.timeline,
+    scheduler: world.scheduler,
     trace: world.trace,
-    chance: world.chance(`disk ${host.name} start ${host.starts}`),
+    random: world.random(`disk ${host.name} start ${host.starts}`),
   };
-  const stores = openDirectory(disk, process, host.directory, host.temper);
+  const stores = openDirectory(disk, process, host.directory, host.diskProfile);
   const log = await openLog({ ...stores, nodeId: host.name, random, logger });
   const member = cluster.opened(host, log);
   return {
@@ -133,7 +133,7 @@ async function startBare<Result>(
   };
 }
 
-export function raftAssembly(options: RaftOptions): Assembly {
+export function raftNodeFactory(options: RaftOptions): NodeFactory {
   return {
     async start(cluster, host, process) {
       const machine = listMachine();
@@ -145,7 +145,7 @@ export function raftAssembly(options: RaftOptions): Assembly {
   };
 }
 
-export function machineAssembly(options: RaftOptions, replicas: Replicas): Assembly {
+export function machineNodeFactory(options: RaftOptions, replicas: Replicas): NodeFactory {
   return {
     async start(cluster, host, process) {
       const replica = replicas.start(host.name, host.starts, host.directory.isEmpty);
@@ -163,7 +163,7 @@ export function machineAssembly(options: RaftOptions, replicas: Replicas): Assem
   };
 }
 
-export function storeAssembly(options: RaftOptions): Assembly {
+export function storeNodeFactory(options: RaftOptions): NodeFactory {
   return {
     detectsRemoval: true,
     async start(cluster, host, process) {
@@ -186,7 +186,7 @@ export function storeAssembly(options: RaftOptions): Assembly {
           id: host.name,
           listen: host.address,
           peers: host.joins === undefined ? cluster.peersOf(host) : undefined,
-          ...(host.joins === undefined ? {} : { via: viaOf(cluster, host, host.joins) }),
+          ...(host.joins === undefined ? {} : { seeds: seedsOf(cluster, host, host.joins) }),
           raft: {
             heartbeatMs: 50,
             electionTimeoutMinMs: 150,
@@ -211,7 +211,7 @@ export function storeAssembly(options: RaftOptions): Assembly {
   };
 }
 
-function viaOf(
+function seedsOf(
   { hosts }: SimulatedCluster,
   host: SimulatedHost,
   { votes }: JoinPlan,

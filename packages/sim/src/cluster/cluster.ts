@@ -12,31 +12,31 @@ import {
   type RaftOptions,
 } from "@quorate/raft";
 import { type DirectoryCopy, SimulatedDirectory } from "../disk/directory.ts";
-import { calmTemper, type DiskTemper } from "../disk/stores.ts";
+import { type DiskProfile, healthyDisk } from "../disk/stores.ts";
 import type { Damage, FaultyCluster, FaultyHost, JoinPlan } from "../faults/faultyCluster.ts";
 import { hostNamed, newestLeader, pauseHost, resumeHost } from "../faults/hosts.ts";
 import type { Checks } from "../invariants/checks.ts";
 import type { MemberHistory } from "../invariants/history.ts";
 import { addressOf } from "../network/network.ts";
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { World } from "../world/world.ts";
-import type { Assembly, RunningNode } from "./assembly.ts";
+import type { NodeFactory, RunningNode } from "./assembly.ts";
 import { ExitChecker } from "./exitChecker.ts";
-import { sentenceOf } from "./sentenceOf.ts";
+import { errorMessage } from "./sentenceOf.ts";
 
 /** The delay before restarting a node that failed to join. */
-const startedAgainMs = 500;
+const restartDelayMs = 500;
 
 export class SimulatedHost implements FaultyHost {
   readonly name: NodeId;
   readonly address: string;
   /** The host's own directory, except during a `foreignDisk` fault. */
   directory: SimulatedDirectory;
-  readonly temper: DiskTemper = calmTemper(0.5);
+  readonly diskProfile: DiskProfile = healthyDisk(0.5);
   clockRate = 1;
   timeouts: RaftOptions = {};
-  doomOfNextStart: FaultyHost["doomOfNextStart"];
+  crashOnNextStart: FaultyHost["crashOnNextStart"];
   process: SimulatedProcess | undefined;
   running: RunningNode | undefined;
   member: MemberHistory | undefined;
@@ -53,11 +53,11 @@ export class SimulatedHost implements FaultyHost {
   log: LogStore | undefined;
   private readonly ownDirectory: SimulatedDirectory;
 
-  constructor(name: NodeId, chance: Chance, isSpare: boolean) {
+  constructor(name: NodeId, random: DeterministicRandom, isSpare: boolean) {
     this.name = name;
     this.isSpare = isSpare;
     this.address = addressOf(name);
-    this.ownDirectory = new SimulatedDirectory(chance);
+    this.ownDirectory = new SimulatedDirectory(random);
     this.directory = this.ownDirectory;
   }
 
@@ -65,7 +65,7 @@ export class SimulatedHost implements FaultyHost {
     return this.directory !== this.ownDirectory;
   }
 
-  giveBack(): void {
+  restoreOwnDirectory(): void {
     this.directory = this.ownDirectory;
   }
 
@@ -74,11 +74,11 @@ export class SimulatedHost implements FaultyHost {
   }
 
   get isJoining(): boolean {
-    return this.isUp && this.joins !== undefined && this.member?.isBorn !== true;
+    return this.isUp && this.joins !== undefined && this.member?.isInitialized !== true;
   }
 
   get promisedTo(): MemberId | undefined {
-    return this.log?.standing.kind === "unborn" ? this.log.standing.promisedTo : undefined;
+    return this.log?.lifecycle.kind === "uninitialized" ? this.log.lifecycle.promisedTo : undefined;
   }
 
   get isPaused(): boolean {
@@ -96,38 +96,38 @@ export class SimulatedCluster implements FaultyCluster {
   readonly hosts: readonly SimulatedHost[];
   readonly detectsRemoval: boolean;
   private readonly exits: ExitChecker;
-  private readonly assembly: Assembly;
-  private readonly diskChance: Chance;
+  private readonly factory: NodeFactory;
+  private readonly diskRandom: DeterministicRandom;
 
-  private readonly founders: readonly SimulatedHost[];
+  private readonly initialHosts: readonly SimulatedHost[];
 
   /** Creates `count` initial members and `spares` hosts that may join later. The default names are a, b, c, … */
   constructor(
     world: World,
     checks: Checks,
     count: number,
-    assembly: Assembly,
+    factory: NodeFactory,
     spares: number = 0,
     nameOf: (at: number) => string = letterAt,
   ) {
     this.world = world;
     this.checks = checks;
-    this.assembly = assembly;
-    this.detectsRemoval = assembly.detectsRemoval === true;
+    this.factory = factory;
+    this.detectsRemoval = factory.detectsRemoval === true;
     this.exits = new ExitChecker(this);
-    this.diskChance = world.chance("disk");
+    this.diskRandom = world.random("disk");
     const names = Array.from({ length: count + spares }, (_, at) => nameOf(at) as NodeId);
-    this.hosts = names.map((name, at) => new SimulatedHost(name, this.diskChance, at >= count));
-    this.founders = this.hosts.slice(0, count);
+    this.hosts = names.map((name, at) => new SimulatedHost(name, this.diskRandom, at >= count));
+    this.initialHosts = this.hosts.slice(0, count);
   }
 
   /** Returns the host's `peers` option: the initial members, or only the host itself if it is joining. */
   peersOf(host: SimulatedHost): Readonly<Record<string, string>> {
     const peers = host.listsAllHosts
       ? [...new Set([host, ...this.hosts])].slice(0, maxVoters)
-      : this.founders;
-    const told = host.joins === undefined ? peers : [host];
-    return Object.fromEntries(told.map(({ name, address }) => [name, address]));
+      : this.initialHosts;
+    const listed = host.joins === undefined ? peers : [host];
+    return Object.fromEntries(listed.map(({ name, address }) => [name, address]));
   }
 
   host(name: string): SimulatedHost {
@@ -156,26 +156,26 @@ export class SimulatedCluster implements FaultyCluster {
     host.isCopyStarted = host.damage === "rolledBack";
     host.starts += 1;
     host.stopReason = undefined;
-    host.temper.failsNext = false;
-    host.temper.hasFailed = false;
+    host.diskProfile.failsNext = false;
+    host.diskProfile.hasFailed = false;
     this.world.trace.observer?.ended("down", host.name);
     const process = this.world.process(host.name);
     process.clock.setRate(host.clockRate);
     host.process = process;
     host.log = undefined;
     this.world.trace.note(host.name, `process starts (start ${host.starts})`);
-    process.atDeath(() => this.ended(host));
-    const doom = host.doomOfNextStart;
-    host.doomOfNextStart = undefined;
-    if (doom !== undefined) process.doomAt(doom.calls, doom.strike);
-    this.world.timeline.schedule(0, process, () => {
-      this.assembly.start(this, host, process).then(
+    process.onExit(() => this.ended(host));
+    const pendingCrash = host.crashOnNextStart;
+    host.crashOnNextStart = undefined;
+    if (pendingCrash !== undefined) process.injectAt(pendingCrash.calls, pendingCrash.inject);
+    this.world.scheduler.schedule(0, process, () => {
+      this.factory.start(this, host, process).then(
         (running) => {
           if (!process.isAlive) return;
           host.running = running;
           running.closed.then(
             () => this.exit(host, process, "closed"),
-            (error: unknown) => this.exit(host, process, sentenceOf(error)),
+            (error: unknown) => this.exit(host, process, errorMessage(error)),
           );
         },
         (error: unknown) => this.startFailed(host, process, error),
@@ -190,9 +190,9 @@ export class SimulatedCluster implements FaultyCluster {
       this.checks.history.fail("identity", `${host.name} opened the directory of ${member}`);
     host.log = log;
     // A joining node is a new member, so it has lost no data.
-    const isNew = host.joins !== undefined && log.standing.kind === "unborn";
+    const isNew = host.joins !== undefined && log.lifecycle.kind === "uninitialized";
     if (isNew && host.damage === "wiped") host.damage = "none";
-    host.member = this.checks.opened(log.standing, member, host.damage);
+    host.member = this.checks.opened(log.lifecycle, member, host.damage);
     if (isNew) this.exits.watchJoin(host);
     return host.member;
   }
@@ -200,8 +200,8 @@ export class SimulatedCluster implements FaultyCluster {
   crash(host: SimulatedHost, isSilent: boolean): void {
     const { process } = host;
     if (process === undefined || !process.isAlive) return;
-    if (host.directory.hasWriteInFlight) this.checks.history.mark("crash with a write in flight");
-    if (host.member?.state?.role === "leader") this.checks.history.mark("leader crashed");
+    if (host.directory.hasWriteInFlight) this.checks.history.probe("crash with a write in flight");
+    if (host.member?.state?.role === "leader") this.checks.history.probe("leader crashed");
     this.world.trace.note(host.name, isSilent ? "power cut" : "killed");
     if (isSilent) this.exits.powerLost(host);
     process.kill();
@@ -218,7 +218,7 @@ export class SimulatedCluster implements FaultyCluster {
 
   /** Wipes the host's own directory, even during a `foreignDisk` fault. */
   wipe(host: SimulatedHost, joins: JoinPlan | "bootstrap" | undefined = host.joins): void {
-    this.giveBack(host);
+    this.restoreOwnDirectory(host);
     this.crash(host, false);
     this.world.trace.note(host.name, "directory wiped");
     if (!host.directory.isEmpty) host.damage = "wiped";
@@ -230,7 +230,7 @@ export class SimulatedCluster implements FaultyCluster {
 
   /** Restarts a running non-member, because a node reads its join plan only at startup. */
   join(host: SimulatedHost, plan: JoinPlan): void {
-    if (host.isUp && host.member?.isBorn === true) return;
+    if (host.isUp && host.member?.isInitialized === true) return;
     if (host.isUp && !host.isJoining) this.crash(host, false);
     host.joins = plan;
     host.isSpare = false;
@@ -240,9 +240,10 @@ export class SimulatedCluster implements FaultyCluster {
   changeMembers(host: SimulatedHost, changes: readonly MemberChange[]): void {
     const { history } = this.checks;
     host.running?.raft.changeMembers(changes).then(
-      () => history.mark("membership changed on request"),
+      () => history.probe("membership changed on request"),
       (error: unknown) => {
-        if (error instanceof QuorateError && error.code === "CHANGE_REFUSED") history.mark("change refused");
+        if (error instanceof QuorateError && error.code === "MEMBERSHIP_CHANGE_REJECTED")
+          history.probe("change refused");
       },
     );
   }
@@ -251,7 +252,7 @@ export class SimulatedCluster implements FaultyCluster {
     return host.directory.copy();
   }
 
-  keepCopy(host: SimulatedHost): () => void {
+  prepareRollback(host: SimulatedHost): () => void {
     const copy = this.copy(host);
     return () => this.rollBack(host, copy);
   }
@@ -263,24 +264,24 @@ export class SimulatedCluster implements FaultyCluster {
     return this.hosts.every((other) => {
       if (other === host) return true;
       const isIdle = other.isUp && !other.isPaused && !other.directory.hasWriteInFlight;
-      return isIdle && (other.log?.seen.get(member)?.boot ?? 0) >= log.boot;
+      return isIdle && (other.log?.peerWatermarks.get(member)?.bootCount ?? 0) >= log.bootCount;
     });
   }
 
-  lend(host: SimulatedHost, other: SimulatedHost): void {
+  useDirectoryOf(host: SimulatedHost, other: SimulatedHost): void {
     this.crash(host, false);
     this.world.trace.note(host.name, `gets a copy of the directory of ${other.name}`);
-    host.directory = new SimulatedDirectory(this.diskChance);
+    host.directory = new SimulatedDirectory(this.diskRandom);
     host.directory.restore(other.directory.copy());
   }
 
-  giveBack(host: SimulatedHost): void {
+  restoreOwnDirectory(host: SimulatedHost): void {
     if (!host.isForeign) return;
     const isRefused = host.stopReason?.startsWith("WRONG_DIRECTORY") === true;
-    if (isRefused) this.checks.history.mark("another node's directory refused");
+    if (isRefused) this.checks.history.probe("another node's directory refused");
     this.crash(host, false);
     this.world.trace.note(host.name, "gets its own directory back");
-    host.giveBack();
+    host.restoreOwnDirectory();
   }
 
   rollBack(host: SimulatedHost, copy: DirectoryCopy): void {
@@ -306,9 +307,9 @@ export class SimulatedCluster implements FaultyCluster {
     const { history } = this.checks;
     host.running?.raft.transferLeadership(target === undefined ? {} : { target }).then(
       ({ leader }) => {
-        if (leader !== host.name) history.mark("leadership transferred");
+        if (leader !== host.name) history.probe("leadership transferred");
       },
-      () => history.mark("transfer came to nothing"),
+      () => history.probe("transfer failed"),
     );
   }
 
@@ -322,9 +323,10 @@ export class SimulatedCluster implements FaultyCluster {
 
   /** A host whose join is permanently rejected becomes a spare again. */
   private startFailed(host: SimulatedHost, process: SimulatedProcess, error: unknown): void {
-    const isRefused = error instanceof QuorateError && error.code === "CHANGE_REFUSED" && !error.retryable;
+    const isRefused =
+      error instanceof QuorateError && error.code === "MEMBERSHIP_CHANGE_REJECTED" && !error.retryable;
     const isSpareAgain = isRefused && host.isJoining;
-    this.exit(host, process, sentenceOf(error));
+    this.exit(host, process, errorMessage(error));
     if (isSpareAgain) host.isSpare = true;
   }
 
@@ -332,12 +334,12 @@ export class SimulatedCluster implements FaultyCluster {
     if (!process.isAlive) return;
     this.world.trace.note(host.name, `process exits: ${reason}`);
     host.stopReason = reason;
-    if (host.damage === "rolledBack") this.checks.history.mark("older directory refused");
+    if (host.damage === "rolledBack") this.checks.history.probe("older directory refused");
     if (!this.exits.isExpected(host, reason)) {
       this.checks.history.fail("no unexpected stop", `${host.name} exited unexpectedly: ${reason}`);
     } else if (host.isJoining) {
       // A fault prevented the join, so a supervisor tries again.
-      this.world.timeline.schedule(startedAgainMs, undefined, () => this.start(host));
+      this.world.scheduler.schedule(restartDelayMs, undefined, () => this.start(host));
     }
     process.kill();
     this.world.network.processEnded(process, false);

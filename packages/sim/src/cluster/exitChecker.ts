@@ -5,13 +5,13 @@
  * simulated hosts and paths, never from the nodes' own links, which are under test.
  */
 import { isJoint, isMember, type MemberId, newestConfiguration } from "@quorate/raft";
-import { defaultPace } from "@quorate/transport/links";
+import { defaultLinkSettings } from "@quorate/transport/links";
 import type { FaultyCluster, FaultyHost } from "../faults/faultyCluster.ts";
 import { belongs } from "../faults/memberships.ts";
 
 const sampleIntervalMs = 10;
 /** Enough to contact a node that was added: the longest retry delay on a clock at half speed, and a margin. */
-const contactWithinMs = 2 * defaultPace.retryMaxMs + 500;
+const contactWithinMs = 2 * defaultLinkSettings.retryMaxMs + 500;
 /** Enough for a joining node to find the leader and be added. */
 const addWithinMs = 15_000;
 
@@ -26,9 +26,9 @@ export class ExitChecker {
 
   constructor(cluster: FaultyCluster) {
     this.cluster = cluster;
-    const { paths, timeline } = cluster.world;
-    paths.atHeal((from, to) => {
-      this.dialLostUntilMs.set(`${from}>${to}`, timeline.nowMs + defaultPace.dialTimeoutMs);
+    const { paths, scheduler } = cluster.world;
+    paths.onHeal((from, to) => {
+      this.dialLostUntilMs.set(`${from}>${to}`, scheduler.nowMs + defaultLinkSettings.dialTimeoutMs);
     });
   }
 
@@ -41,12 +41,12 @@ export class ExitChecker {
         return !belongs(this.cluster, host);
       case "TIMED_OUT":
         return host.isJoining && !this.overdue.has(host);
-      case "CHANGE_REFUSED":
+      case "MEMBERSHIP_CHANGE_REJECTED":
         return host.isJoining && host.running === undefined && !this.overdue.has(host);
       case "WRONG_DIRECTORY":
         return host.isForeign;
       case "STORAGE_FAILED":
-        return host.temper.hasFailed;
+        return host.diskProfile.hasFailed;
       case "DATA_LOST":
         return host.damage === "rot" || host.damage === "rolledBack";
       default:
@@ -55,9 +55,8 @@ export class ExitChecker {
   }
 
   powerLost({ member }: FaultyHost): void {
-    const { paths, timeline } = this.cluster.world;
-    if (member !== undefined)
-      this.halfOpenUntilMs.set(member.member, timeline.nowMs + paths.temper.silenceMs);
+    const { paths, scheduler } = this.cluster.world;
+    if (member !== undefined) this.halfOpenUntilMs.set(member.member, scheduler.nowMs + paths.link.silenceMs);
   }
 
   /** Samples the cluster until the host's current process has joined or ended. */
@@ -77,7 +76,7 @@ export class ExitChecker {
         availableMs.set(peer, ms);
         if (ms >= (isAdded ? contactWithinMs : addWithinMs)) this.overdue.add(host);
       }
-      world.timeline.schedule(sampleIntervalMs, undefined, sample);
+      world.scheduler.schedule(sampleIntervalMs, undefined, sample);
     };
     this.overdue.delete(host);
     sample();
@@ -89,17 +88,17 @@ export class ExitChecker {
     const id = joiner.member?.member;
     if (state === undefined || id === undefined) return false;
     if (!this.canSend(peer, joiner) || !this.canSend(joiner, peer)) return false;
-    if (this.cluster.world.timeline.nowMs < (this.halfOpenUntilMs.get(id) ?? 0)) return false;
+    if (this.cluster.world.scheduler.nowMs < (this.halfOpenUntilMs.get(id) ?? 0)) return false;
     const { index, configuration } = newestConfiguration(state.log);
     if (isAdded) return isMember(configuration, id);
-    if (state.leading === undefined || isJoint(configuration)) return false;
-    return state.commitIndex >= Math.max(index, state.leading.noopIndex);
+    if (state.leaderState === undefined || isJoint(configuration)) return false;
+    return state.commitIndex >= Math.max(index, state.leaderState.noopIndex);
   }
 
   private canSend(from: FaultyHost, to: FaultyHost): boolean {
-    const { paths, timeline } = this.cluster.world;
+    const { paths, scheduler } = this.cluster.world;
     if (!from.isUp || from.isPaused || from.process?.eventMs !== 0) return false;
     const lostUntilMs = this.dialLostUntilMs.get(`${from.name}>${to.name}`) ?? 0;
-    return paths.isWhole(from.name, to.name) && timeline.nowMs >= lostUntilMs;
+    return paths.isIntact(from.name, to.name) && scheduler.nowMs >= lostUntilMs;
   }
 }

@@ -3,7 +3,7 @@
  * duplicated and phantom writes. A snapshot is the applied index followed by the serials, four bytes each.
  */
 import type { Entry, Snapshotting, StateMachine, StateRestoration, StateView } from "@quorate/raft";
-import { mixNumber } from "../world/mix.ts";
+import { hashNumber } from "../world/mix.ts";
 
 export interface Listed {
   readonly serial: number;
@@ -20,13 +20,13 @@ export type ListMachine = StateMachine<Listed> &
     digest(): string;
   };
 
-const bytesASerial = 4;
+const bytesPerSerial = 4;
 
 /** Small, so that a process can crash between the pieces of a snapshot. */
-const bytesAPiece = 16 * bytesASerial;
+const bytesPerPiece = 16 * bytesPerSerial;
 
 export function encodeSerial(serial: number): Uint8Array {
-  const bytes = new Uint8Array(bytesASerial);
+  const bytes = new Uint8Array(bytesPerSerial);
   put(bytes, 0, serial);
   return bytes;
 }
@@ -41,7 +41,7 @@ function put(bytes: Uint8Array, at: number, number: number): void {
 
 function get(bytes: Uint8Array, at: number): number {
   let number = 0;
-  for (let byte = at; byte < at + bytesASerial; byte += 1) number = number * 256 + (bytes[byte] as number);
+  for (let byte = at; byte < at + bytesPerSerial; byte += 1) number = number * 256 + (bytes[byte] as number);
   return number;
 }
 
@@ -63,7 +63,7 @@ export function listMachine(): ListMachine {
       return { serial, position: serials.length - 1 };
     },
     content: () => encodeList(appliedIndex, serials, serials.length),
-    digest: () => `${serials.length} serials, ${serials.reduce(mixNumber, 0)}`,
+    digest: () => `${serials.length} serials, ${serials.reduce(hashNumber, 0)}`,
     view: () => viewOf(appliedIndex, serials, serials.length),
     restore: () =>
       restoration((content) => {
@@ -78,24 +78,24 @@ function viewOf(appliedIndex: number, serials: readonly number[], length: number
   return {
     *chunks() {
       const content = encodeList(appliedIndex, serials, length);
-      yield content.subarray(0, bytesASerial);
-      for (let at = bytesASerial; at < content.length; at += bytesAPiece) {
-        yield content.subarray(at, at + bytesAPiece);
+      yield content.subarray(0, bytesPerSerial);
+      for (let at = bytesPerSerial; at < content.length; at += bytesPerPiece) {
+        yield content.subarray(at, at + bytesPerPiece);
       }
     },
   };
 }
 
 function encodeList(appliedIndex: number, serials: readonly number[], length: number): Uint8Array {
-  const bytes = new Uint8Array(bytesASerial * (1 + length));
+  const bytes = new Uint8Array(bytesPerSerial * (1 + length));
   put(bytes, 0, appliedIndex);
-  for (let at = 0; at < length; at += 1) put(bytes, bytesASerial * (1 + at), serials[at] as number);
+  for (let at = 0; at < length; at += 1) put(bytes, bytesPerSerial * (1 + at), serials[at] as number);
   return bytes;
 }
 
 function decodeList(content: Uint8Array): number[] {
   const serials: number[] = [];
-  for (let at = bytesASerial; at < content.length; at += bytesASerial) serials.push(get(content, at));
+  for (let at = bytesPerSerial; at < content.length; at += bytesPerSerial) serials.push(get(content, at));
   return serials;
 }
 
@@ -107,7 +107,7 @@ function restoration(finish: (content: Uint8Array) => void): StateRestoration {
     },
     finish() {
       const content = Buffer.concat(chunks);
-      if (content.length === 0 || content.length % bytesASerial !== 0) {
+      if (content.length === 0 || content.length % bytesPerSerial !== 0) {
         throw new Error(`Invalid list snapshot length: ${content.length} bytes`);
       }
       finish(content);

@@ -12,8 +12,8 @@ import {
   votersOnly,
 } from "@quorate/raft";
 import { coreOptions, resolveRaftOptions } from "@quorate/raft/internal";
-import { sentenceOf } from "../cluster/sentenceOf.ts";
-import { calmTemper, DiskError, type DiskTemper } from "../disk/stores.ts";
+import { errorMessage } from "../cluster/sentenceOf.ts";
+import { DiskError, type DiskProfile, healthyDisk } from "../disk/stores.ts";
 import type { Damage, FaultyCluster, FaultyHost } from "../faults/faultyCluster.ts";
 import { hostNamed, newestLeader, pauseHost, resumeHost } from "../faults/hosts.ts";
 import type { Checks } from "../invariants/checks.ts";
@@ -23,21 +23,21 @@ import type { SimulatedProcess } from "../world/process.ts";
 import type { World } from "../world/world.ts";
 import { CoreDirectory } from "./coreDirectory.ts";
 import { CoreNode } from "./coreNode.ts";
-import { CoreWire, type WireEnd } from "./coreWire.ts";
+import { type CoreEndpoint, CoreNetwork } from "./coreWire.ts";
 
 /** Directories are never wiped here, so a host has one incarnation. */
 const incarnation = "0000000000000001";
 const clusterId = "0".repeat(32);
 
-export class CoreHost implements FaultyHost, WireEnd {
+export class CoreHost implements FaultyHost, CoreEndpoint {
   readonly name: NodeId;
   readonly memberId: MemberId;
   readonly at: number;
   readonly directory: CoreDirectory;
-  readonly temper: DiskTemper = calmTemper(0.5);
+  readonly diskProfile: DiskProfile = healthyDisk(0.5);
   clockRate = 1;
   timeouts: FaultyHost["timeouts"] = {};
-  doomOfNextStart: FaultyHost["doomOfNextStart"];
+  crashOnNextStart: FaultyHost["crashOnNextStart"];
   readonly isForeign = false;
   process: SimulatedProcess | undefined;
   running: CoreNode | undefined;
@@ -91,8 +91,8 @@ export class CoreCluster implements FaultyCluster {
   readonly world: World;
   readonly checks: Checks;
   readonly hosts: readonly CoreHost[];
-  private readonly wire: CoreWire;
-  private readonly birth: Configuration;
+  private readonly wire: CoreNetwork;
+  private readonly bootstrap: Configuration;
   private readonly options: RaftOptions;
 
   constructor(world: World, checks: Checks, count: number, options: RaftOptions) {
@@ -100,12 +100,12 @@ export class CoreCluster implements FaultyCluster {
     this.checks = checks;
     this.options = options;
     const names = Array.from({ length: count }, (_, at) => String.fromCharCode(97 + at) as NodeId);
-    const chance = world.chance("disk");
-    this.birth = votersOnly(
+    const random = world.random("disk");
+    this.bootstrap = votersOnly(
       names.map((name) => ({ id: memberId(name, incarnation), address: addressOf(name) })),
     );
-    this.hosts = names.map((name, at) => new CoreHost(name, at, new CoreDirectory(this.birth, chance)));
-    this.wire = new CoreWire(world, this.hosts);
+    this.hosts = names.map((name, at) => new CoreHost(name, at, new CoreDirectory(this.bootstrap, random)));
+    this.wire = new CoreNetwork(world, this.hosts);
   }
 
   host(name: string): CoreHost {
@@ -124,21 +124,21 @@ export class CoreCluster implements FaultyCluster {
     if (host.isUp) return;
     host.starts += 1;
     host.stopReason = undefined;
-    host.temper.failsNext = false;
-    host.temper.hasFailed = false;
+    host.diskProfile.failsNext = false;
+    host.diskProfile.hasFailed = false;
     this.world.trace.observer?.ended("down", host.name);
     const process = this.world.process(host.name);
     host.process = process;
     this.world.trace.note(host.name, `process starts (start ${host.starts})`);
-    process.atDeath(() => this.ended(host));
-    this.world.timeline.schedule(0, process, () => this.open(host, process));
+    process.onExit(() => this.ended(host));
+    this.world.scheduler.schedule(0, process, () => this.open(host, process));
   }
 
   crash(host: CoreHost, isSilent: boolean): void {
     const { process, member } = host;
     if (process === undefined || !process.isAlive) return;
-    if (host.directory.hasWriteInFlight) this.checks.history.mark("crash with a write in flight");
-    if (member?.state?.role === "leader") this.checks.history.mark("leader crashed");
+    if (host.directory.hasWriteInFlight) this.checks.history.probe("crash with a write in flight");
+    if (member?.state?.role === "leader") this.checks.history.probe("leader crashed");
     this.world.trace.note(host.name, isSilent ? "power cut" : "killed");
     process.kill();
     if (!isSilent) this.wire.closed(host);
@@ -171,14 +171,18 @@ export class CoreCluster implements FaultyCluster {
     throw new Error(`Cannot wipe ${host.name}: the core layer does not simulate bootstrap`);
   }
 
-  lend(host: CoreHost): void {
-    throw new Error(`Cannot swap the directory of ${host.name}: the core layer does not simulate directory identity`);
+  useDirectoryOf(host: CoreHost): void {
+    throw new Error(
+      `Cannot swap the directory of ${host.name}: the core layer does not simulate directory identity`,
+    );
   }
 
-  giveBack(): void {}
+  restoreOwnDirectory(): void {}
 
-  keepCopy(host: CoreHost): () => void {
-    throw new Error(`Cannot copy the directory of ${host.name}: the core layer does not simulate directory identity`);
+  prepareRollback(host: CoreHost): () => void {
+    throw new Error(
+      `Cannot copy the directory of ${host.name}: the core layer does not simulate directory identity`,
+    );
   }
 
   isKnownToAll(): boolean {
@@ -200,17 +204,17 @@ export class CoreCluster implements FaultyCluster {
   private open(host: CoreHost, process: SimulatedProcess): void {
     const { world, checks, wire } = this;
     const restored = host.directory.open();
-    const birth = { clusterId, configuration: this.birth };
-    const member = checks.opened({ kind: "born", birth, restored }, host.memberId, host.damage);
+    const bootstrap = { clusterId, configuration: this.bootstrap };
+    const member = checks.opened({ kind: "initialized", bootstrap, restored }, host.memberId, host.damage);
     host.member = member;
-    const chance = world.chance(`node ${host.name} start ${host.starts}`);
+    const random = world.random(`node ${host.name} start ${host.starts}`);
     const resolved = resolveRaftOptions(this.options);
     const { snapshotEntries } = resolved;
-    const options = coreOptions(resolved, host.memberId, chance.uint32());
-    const { directory, temper } = host;
+    const options = coreOptions(resolved, host.memberId, random.uint32());
+    const { directory, diskProfile } = host;
     const failed = (error: unknown): void => this.exit(host, process, error);
-    const of = { world, checks, wire, end: host, process, directory, temper };
-    const ports = { ...of, member, chance, snapshotEntries, failed };
+    const of = { world, checks, wire, end: host, process, directory, diskProfile };
+    const ports = { ...of, member, random, snapshotEntries, failed };
     host.running = new CoreNode(options, restored, ports);
     host.running.begin();
   }
@@ -225,7 +229,7 @@ export class CoreCluster implements FaultyCluster {
 
   private exit(host: CoreHost, process: SimulatedProcess, error: unknown): void {
     if (!process.isAlive) return;
-    const reason = sentenceOf(error);
+    const reason = errorMessage(error);
     this.world.trace.note(host.name, `process exits: ${reason}`);
     host.stopReason = reason;
     if (!(error instanceof DiskError)) {

@@ -7,48 +7,48 @@
 import {
   asIndex,
   asTerm,
-  type Boundary,
   type Configuration,
   type ConfigurationAt,
   decodeConfiguration,
   type Entry,
-  type Floor,
   type Index,
+  type LastIncluded,
   type MemberId,
   type Persist,
+  type RecoveryTarget,
   type RestoredState,
-  reachesFloor,
+  reachesRecoveryTarget,
   type SnapshotHeader,
   type Term,
   type TermRun,
 } from "@quorate/raft";
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import { CoreSnapshots } from "./coreSnapshots.ts";
 import type { OnlyFields } from "./onlyFields.ts";
 
-type Placed = "sequence" | "truncateFrom" | "entries" | "term" | "vote" | "floor";
+type Placed = "sequence" | "truncateFrom" | "entries" | "term" | "vote" | "recoveryTarget";
 
-const origin: Boundary = { index: asIndex(0), term: asTerm(0) };
+const origin: LastIncluded = { index: asIndex(0), term: asTerm(0) };
 
 export class CoreDirectory {
   readonly snapshots: CoreSnapshots = new CoreSnapshots();
   /** Called when a write begins. */
   onWrite: (() => void) | undefined;
-  private readonly birth: Configuration;
-  private readonly chance: Chance;
-  private boot = 0;
+  private readonly bootstrap: Configuration;
+  private readonly random: DeterministicRandom;
+  private bootCount = 0;
   private term: Term = asTerm(0);
   private vote: MemberId | undefined;
-  private floor: Floor | undefined;
-  private boundary: Boundary = origin;
+  private recoveryTarget: RecoveryTarget | undefined;
+  private lastIncluded: LastIncluded = origin;
   /** Entry i is at position i - 1 - lastIncluded.index. */
   private entries: Entry[] = [];
   private writing: Persist | undefined;
   private installing: SnapshotHeader | undefined;
 
-  constructor(birth: Configuration, chance: Chance) {
-    this.birth = birth;
-    this.chance = chance;
+  constructor(bootstrap: Configuration, random: DeterministicRandom) {
+    this.bootstrap = bootstrap;
+    this.random = random;
   }
 
   get hasWriteInFlight(): boolean {
@@ -87,25 +87,25 @@ export class CoreDirectory {
     if (installing === undefined) return;
     this.installing = undefined;
     this.snapshots.install();
-    const { boundary } = installing;
-    const isHeld = this.entryAt(boundary.index)?.term === boundary.term;
-    if (isHeld) this.compact(boundary.index);
+    const { lastIncluded } = installing;
+    const isHeld = this.entryAt(lastIncluded.index)?.term === lastIncluded.term;
+    if (isHeld) this.compact(lastIncluded.index);
     else this.entries = [];
-    this.boundary = boundary;
+    this.lastIncluded = lastIncluded;
   }
 
   compact(upTo: Index): void {
     const last = this.entryAt(upTo);
     if (last === undefined) return;
-    this.entries = this.entries.slice(upTo - this.boundary.index);
-    this.boundary = { index: upTo, term: last.term };
+    this.entries = this.entries.slice(upTo - this.lastIncluded.index);
+    this.lastIncluded = { index: upTo, term: last.term };
   }
 
   /** Randomly keeps or loses the write in flight. */
   crash(): void {
-    this.snapshots.crash(this.chance);
+    this.snapshots.crash(this.random);
     if (!this.hasWriteInFlight) return;
-    if (this.chance.happens(0.5)) {
+    if (this.random.happens(0.5)) {
       this.finish();
       this.finishInstall();
     } else {
@@ -118,39 +118,39 @@ export class CoreDirectory {
   rot(from: number): void {
     const last = this.entries[this.entries.length - 1];
     if (last === undefined || from >= this.entries.length) return;
-    const { floor } = this;
-    if (floor === undefined || reachesFloor(floor, last.index, last.term)) {
-      this.floor = { lastIndex: last.index, lastTerm: last.term };
+    const { recoveryTarget } = this;
+    if (recoveryTarget === undefined || reachesRecoveryTarget(recoveryTarget, last.index, last.term)) {
+      this.recoveryTarget = { lastIndex: last.index, lastTerm: last.term };
     }
     this.entries.length = from;
   }
 
   /** Opens the directory. Discards a log that ends before the newest snapshot. */
   open(): RestoredState {
-    this.boot += 1;
+    this.bootCount += 1;
     this.snapshots.open();
     const snapshot = this.snapshots.kept[0]?.header;
-    if (snapshot !== undefined && this.lastIndex < snapshot.boundary.index) {
+    if (snapshot !== undefined && this.lastIndex < snapshot.lastIncluded.index) {
       this.entries = [];
-      this.boundary = snapshot.boundary;
+      this.lastIncluded = snapshot.lastIncluded;
       this.snapshots.keepOnly(snapshot);
     }
-    const { term, vote, floor, boot, boundary, entries } = this;
+    const { term, vote, recoveryTarget, bootCount, lastIncluded, entries } = this;
     return {
       term,
       vote,
-      floor,
-      boundary,
+      recoveryTarget,
+      lastIncluded,
       snapshot,
       lastIndex: asIndex(this.lastIndex),
       termRuns: termRuns(entries),
       configurations: this.configurations(snapshot),
-      boot,
+      bootCount,
     };
   }
 
-  get boundaryIndex(): Index {
-    return this.boundary.index;
+  get lastIncludedIndex(): Index {
+    return this.lastIncluded.index;
   }
 
   /** Returns entries `from` to `to` inclusive, up to `maxBytes` of data but at least one entry. */
@@ -168,26 +168,26 @@ export class CoreDirectory {
   }
 
   private get lastIndex(): number {
-    return this.boundary.index + this.entries.length;
+    return this.lastIncluded.index + this.entries.length;
   }
 
   private entryAt(index: number): Entry | undefined {
-    return this.entries[index - 1 - this.boundary.index];
+    return this.entries[index - 1 - this.lastIncluded.index];
   }
 
   private place(persist: OnlyFields<Persist, Placed>): void {
-    const { truncateFrom, entries, term, vote, floor } = persist;
-    if (truncateFrom !== undefined) this.entries.length = truncateFrom - 1 - this.boundary.index;
+    const { truncateFrom, entries, term, vote, recoveryTarget } = persist;
+    if (truncateFrom !== undefined) this.entries.length = truncateFrom - 1 - this.lastIncluded.index;
     for (const entry of entries) this.entries.push(entry);
     this.term = term;
     this.vote = vote;
-    this.floor = floor;
+    this.recoveryTarget = recoveryTarget;
   }
 
   /** Returns the configuration of the snapshot (or the initial one), followed by all later ones. */
   private configurations(snapshot: SnapshotHeader | undefined): readonly ConfigurationAt[] {
-    const first = snapshot?.configuration ?? { index: origin.index, configuration: this.birth };
-    const after = this.entries.filter(({ index }) => index > (snapshot?.boundary.index ?? origin.index));
+    const first = snapshot?.configuration ?? { index: origin.index, configuration: this.bootstrap };
+    const after = this.entries.filter(({ index }) => index > (snapshot?.lastIncluded.index ?? origin.index));
     return [first, ...configurations(after)];
   }
 }

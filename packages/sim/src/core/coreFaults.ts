@@ -2,7 +2,7 @@
 import type { FaultKind } from "../faults/fault.ts";
 import type { Profile } from "../faults/profile.ts";
 
-const strikes: Readonly<Record<FaultKind, boolean>> = {
+const supported: Readonly<Record<FaultKind, boolean>> = {
   clog: true,
   swizzleClog: true,
   flapping: true,
@@ -25,7 +25,7 @@ const strikes: Readonly<Record<FaultKind, boolean>> = {
   starvation: false,
   changedTimeouts: false,
   clockRate: false,
-  clockLeap: false,
+  clockBump: false,
   suspend: false,
   fullDisk: false,
   slowReads: false,
@@ -37,14 +37,14 @@ const strikes: Readonly<Record<FaultKind, boolean>> = {
   member: false,
 };
 
-export function strikesCores(kind: FaultKind): boolean {
-  return strikes[kind];
+export function isCoreFault(kind: FaultKind): boolean {
+  return supported[kind];
 }
 
 /** Removes the faults that the core layer does not support. */
 export function coreProfile(profile: Profile): Profile {
   const faults = Object.fromEntries(
-    Object.entries(profile.faults).filter(([kind]) => strikesCores(kind as FaultKind)),
+    Object.entries(profile.faults).filter(([kind]) => isCoreFault(kind as FaultKind)),
   );
   return { ...profile, faults };
 }

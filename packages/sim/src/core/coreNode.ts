@@ -25,30 +25,30 @@ import {
 } from "@quorate/raft";
 import type { CoreObserver } from "@quorate/raft/internal";
 import { encodeSerial, type ListMachine, listMachine } from "../cluster/listMachine.ts";
-import { DiskError, type DiskTemper } from "../disk/stores.ts";
+import { DiskError, type DiskProfile } from "../disk/stores.ts";
 import type { Checks } from "../invariants/checks.ts";
 import { writeDurable, writeStarted } from "../invariants/disk.ts";
 import type { MemberHistory } from "../invariants/history.ts";
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { World } from "../world/world.ts";
 import type { CoreDirectory } from "./coreDirectory.ts";
 import { CoreRequests, type ReadEnd, type WriteEnd } from "./coreRequests.ts";
-import { CoreSnapshotWork, restoreFrom } from "./coreSnapshotWork.ts";
-import type { CoreWire, WireEnd } from "./coreWire.ts";
+import { CoreSnapshotCoordinator, restoreFrom } from "./coreSnapshotWork.ts";
+import type { CoreEndpoint, CoreNetwork } from "./coreWire.ts";
 import type { OnlyFields } from "./onlyFields.ts";
 
 export interface CoreNodePorts {
   readonly world: World;
   readonly checks: Checks;
-  readonly wire: CoreWire;
-  readonly end: WireEnd;
+  readonly wire: CoreNetwork;
+  readonly end: CoreEndpoint;
   readonly process: SimulatedProcess;
   readonly directory: CoreDirectory;
-  readonly temper: DiskTemper;
+  readonly diskProfile: DiskProfile;
   readonly member: MemberHistory;
   /** Generates the disk and scheduling delays of this process. */
-  readonly chance: Chance;
+  readonly random: DeterministicRandom;
   /** The number of entries between snapshots. */
   readonly snapshotEntries: number;
   /** Ends the process after a disk error or a failed assertion in the core. */
@@ -76,8 +76,8 @@ type Performed =
   | "snapshotWanted";
 
 /** The most entries applied in one batch. */
-const portionEntries = 64;
-const portionBytes = 65_536;
+const applyBatchEntries = 64;
+const applyBatchBytes = 65_536;
 
 export class CoreNode {
   readonly state: RaftState;
@@ -85,7 +85,7 @@ export class CoreNode {
   private readonly ports: CoreNodePorts;
   private readonly requests = new CoreRequests();
   private readonly observer: CoreObserver;
-  private readonly snapshots: CoreSnapshotWork;
+  private readonly snapshots: CoreSnapshotCoordinator;
   private isHeld = false;
   private readonly slackMs: number;
   private appliedIndex: Index;
@@ -98,17 +98,17 @@ export class CoreNode {
 
   constructor(options: CoreOptions, restored: Parameters<typeof createState>[1], ports: CoreNodePorts) {
     this.ports = ports;
-    this.slackMs = ports.chance.pick([0, 0, 0.5, 4]);
+    this.slackMs = ports.random.pick([0, 0, 0.5, 4]);
     this.observer = ports.checks.observer(ports.end.name, ports.member);
     this.state = createState(options, restored, ports.process.clock.nowMs());
     this.appliedIndex = this.state.appliedIndex;
     this.reportedAppliedIndex = this.state.appliedIndex;
-    this.snapshots = this.snapshotWork();
+    this.snapshots = this.createSnapshotCoordinator();
   }
 
-  private snapshotWork(): CoreSnapshotWork {
+  private createSnapshotCoordinator(): CoreSnapshotCoordinator {
     const { directory, checks, member, snapshotEntries } = this.ports;
-    return new CoreSnapshotWork({
+    return new CoreSnapshotCoordinator({
       state: this.state,
       machine: this.machine,
       directory,
@@ -120,11 +120,11 @@ export class CoreNode {
       hold: () => {
         this.isHeld = true;
       },
-      resume: ({ boundary: { index } }) => {
+      resume: ({ lastIncluded: { index } }) => {
         this.isHeld = false;
         this.appliedIndex = index;
         this.reportedAppliedIndex = index;
-        this.requests.swallowed(index);
+        this.requests.replacedBySnapshot(index);
         this.requests.appliedUpTo(index);
       },
     });
@@ -172,13 +172,13 @@ export class CoreNode {
     this.take({ kind: "peerLost", peer });
   }
 
-  write(serial: number, tell: (end: WriteEnd) => void): void {
-    const id = this.requests.write(tell);
+  write(serial: number, callback: (end: WriteEnd) => void): void {
+    const id = this.requests.write(callback);
     this.take({ kind: "proposed", id, entry: "command", data: encodeSerial(serial) });
   }
 
-  read(tell: (end: ReadEnd) => void): void {
-    this.take({ kind: "readRequested", id: this.requests.read(tell) });
+  read(callback: (end: ReadEnd) => void): void {
+    this.take({ kind: "readRequested", id: this.requests.read(callback) });
   }
 
   // --- turns
@@ -205,7 +205,7 @@ export class CoreNode {
 
   private turnLater(): void {
     this.isTurnDue = true;
-    this.later(this.ports.chance.fraction() * this.slackMs, () => {
+    this.later(this.ports.random.fraction() * this.slackMs, () => {
       this.isTurnDue = false;
       this.turn();
     });
@@ -224,10 +224,10 @@ export class CoreNode {
   private perform(effects: OnlyFields<Effects, Performed>): void {
     const { persist, send, loads, commitIndex, proposals, reads, transfers } = effects;
     const { roleChange, nextDeadlineMs } = effects;
-    for (const outcome of proposals) this.requests.proposalAnswered(outcome);
+    for (const outcome of proposals) this.requests.onProposalOutcome(outcome);
     for (const { kind } of transfers) {
       const isOver = kind === "handedOver" && this.state.role !== "leader";
-      this.ports.checks.history.mark(isOver ? "leadership transferred" : "transfer came to nothing");
+      this.ports.checks.history.probe(isOver ? "leadership transferred" : "transfer failed");
     }
     if (roleChange !== undefined && roleChange.role !== "leader") this.requests.leadershipLost();
     if (send.length > 0) this.send(send);
@@ -236,7 +236,7 @@ export class CoreNode {
     this.snapshots.perform(effects);
     if (effects.chunks.length > 0) this.requests.readElsewhere();
     if (commitIndex > this.appliedIndex) this.arrangeApply();
-    for (const outcome of reads) this.requests.readAnswered(outcome, this.appliedIndex);
+    for (const outcome of reads) this.requests.onReadOutcome(outcome, this.appliedIndex);
     this.snapshots.turnEnded(this.appliedIndex);
     this.armTimer(nextDeadlineMs);
   }
@@ -250,13 +250,13 @@ export class CoreNode {
   // --- disk
 
   private persist(persist: Persist): void {
-    const { world, checks, directory, temper, member, failed } = this.ports;
+    const { world, checks, directory, diskProfile, member, failed } = this.ports;
     writeStarted(checks.history, member, persist);
     directory.begin(persist);
     this.later(this.diskDelayMs(), () => {
-      if (temper.failsNext) {
-        temper.failsNext = false;
-        temper.hasFailed = true;
+      if (diskProfile.failsNext) {
+        diskProfile.failsNext = false;
+        diskProfile.hasFailed = true;
         world.trace.note(this.ports.end.name, "disk: a write fails with EIO");
         failed(new DiskError("EIO", "write"));
         return;
@@ -270,17 +270,17 @@ export class CoreNode {
   /** Ignores the request if the entries are compacted before the read completes. */
   private load(load: Load): void {
     this.later(this.diskDelayMs(), () => {
-      if (load.from <= this.ports.directory.boundaryIndex) return;
+      if (load.from <= this.ports.directory.lastIncludedIndex) return;
       const entries = this.ports.directory.read(load.from, load.to, load.maxBytes);
       this.take({ kind: "loaded", load, entries });
     });
   }
 
   private diskDelayMs(): number {
-    const { world, temper, chance } = this.ports;
-    const { nowMs } = world.timeline;
-    const latencyMs = 0.125 + chance.exponential(temper.meanLatencyMs);
-    return Math.max(nowMs + latencyMs, temper.hangsUntilMs) - nowMs;
+    const { world, diskProfile, random } = this.ports;
+    const { nowMs } = world.scheduler;
+    const latencyMs = 0.125 + random.exponential(diskProfile.meanLatencyMs);
+    return Math.max(nowMs + latencyMs, diskProfile.hangsUntilMs) - nowMs;
   }
 
   // --- state machine
@@ -288,20 +288,20 @@ export class CoreNode {
   private arrangeApply(): void {
     if (this.isHeld) return;
     if (this.slackMs === 0) {
-      while (this.appliedIndex < this.state.commitIndex) this.applyPortion();
+      while (this.appliedIndex < this.state.commitIndex) this.applyBatch();
     } else if (!this.isApplyDue) this.applyLater();
   }
 
   private applyLater(): void {
     this.isApplyDue = true;
-    this.later(this.ports.chance.fraction() * this.slackMs, () => {
+    this.later(this.ports.random.fraction() * this.slackMs, () => {
       this.isApplyDue = false;
-      this.applyPortion();
+      this.applyBatch();
       this.endTurn();
     });
   }
 
-  private applyPortion(): void {
+  private applyBatch(): void {
     const { checks, member } = this.ports;
     if (this.isHeld) return;
     for (const entry of this.committedEntries()) {
@@ -316,12 +316,13 @@ export class CoreNode {
   private committedEntries(): readonly Entry[] {
     const { state } = this;
     const from = asIndex(this.appliedIndex + 1);
-    const to = asIndex(Math.min(state.commitIndex, this.appliedIndex + portionEntries));
-    const cached = cachedEntries(state, from, to, portionBytes);
+    const to = asIndex(Math.min(state.commitIndex, this.appliedIndex + applyBatchEntries));
+    const cached = cachedEntries(state, from, to, applyBatchBytes);
     // Entries evicted from the cache are durable. Past the durable index, the disk may hold another leader's
     // entries.
     return (
-      cached ?? this.ports.directory.read(from, asIndex(Math.min(to, state.disk.durableIndex)), portionBytes)
+      cached ??
+      this.ports.directory.read(from, asIndex(Math.min(to, state.disk.durableIndex)), applyBatchBytes)
     );
   }
 
@@ -329,10 +330,10 @@ export class CoreNode {
 
   private armTimer(deadlineMs: number): void {
     // Letting an early timer fire needlessly is cheaper than resetting it on every turn.
-    if (deadlineMs < this.timerAtMs) this.armAnew(deadlineMs);
+    if (deadlineMs < this.timerAtMs) this.resetTimer(deadlineMs);
   }
 
-  private armAnew(deadlineMs: number): void {
+  private resetTimer(deadlineMs: number): void {
     this.disarm?.();
     this.timerAtMs = deadlineMs;
     const { clock } = this.ports.process;
@@ -344,7 +345,7 @@ export class CoreNode {
 
   private later(delayMs: number, run: () => void): void {
     const { world, process } = this.ports;
-    world.timeline.place(delayMs, process, () => this.guarded(run));
+    world.scheduler.place(delayMs, process, () => this.guarded(run));
   }
 
   private guarded(run: () => void): void {

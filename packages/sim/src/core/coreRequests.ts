@@ -15,66 +15,66 @@ export type ReadEnd =
   | { readonly kind: "confirmed"; readonly index: Index; readonly asLeader: boolean }
   | { readonly kind: "refused"; readonly reason: RefusalReason };
 
-type Tell<End> = (end: End) => void;
+type Callback<End> = (end: End) => void;
 
 interface AppendedWrite {
   readonly term: Term;
-  readonly tell: Tell<WriteEnd>;
+  readonly callback: Callback<WriteEnd>;
 }
 
 interface ConfirmedRead {
   readonly end: Extract<ReadEnd, { kind: "confirmed" }>;
-  readonly tell: Tell<ReadEnd>;
+  readonly callback: Callback<ReadEnd>;
 }
 
 export class CoreRequests {
   private lastId = 0;
-  private readonly proposed = new Map<number, Tell<WriteEnd>>();
+  private readonly proposed = new Map<number, Callback<WriteEnd>>();
   private readonly appended = new Map<Index, AppendedWrite>();
-  private readonly reading = new Map<number, Tell<ReadEnd>>();
+  private readonly reading = new Map<number, Callback<ReadEnd>>();
   private confirmed: ConfirmedRead[] = [];
 
   /** Registers a write and returns its proposal id. */
-  write(tell: Tell<WriteEnd>): number {
+  write(callback: Callback<WriteEnd>): number {
     this.lastId += 1;
-    this.proposed.set(this.lastId, tell);
+    this.proposed.set(this.lastId, callback);
     return this.lastId;
   }
 
-  read(tell: Tell<ReadEnd>): number {
+  read(callback: Callback<ReadEnd>): number {
     this.lastId += 1;
-    this.reading.set(this.lastId, tell);
+    this.reading.set(this.lastId, callback);
     return this.lastId;
   }
 
-  proposalAnswered(outcome: ProposalOutcome): void {
-    const tell = this.proposed.get(outcome.id);
-    if (tell === undefined) return;
+  onProposalOutcome(outcome: ProposalOutcome): void {
+    const callback = this.proposed.get(outcome.id);
+    if (callback === undefined) return;
     this.proposed.delete(outcome.id);
-    if (outcome.kind === "appended") this.appended.set(outcome.index, { term: outcome.term, tell });
-    else tell({ kind: "none", reason: outcome.reason });
+    if (outcome.kind === "appended") this.appended.set(outcome.index, { term: outcome.term, callback });
+    else callback({ kind: "none", reason: outcome.reason });
   }
 
-  readAnswered(outcome: ReadOutcome, appliedIndex: Index): void {
-    const tell = this.reading.get(outcome.id);
-    if (tell === undefined) return;
+  onReadOutcome(outcome: ReadOutcome, appliedIndex: Index): void {
+    const callback = this.reading.get(outcome.id);
+    if (callback === undefined) return;
     this.reading.delete(outcome.id);
     if (outcome.kind === "refused") {
-      tell({ kind: "refused", reason: outcome.reason });
+      callback({ kind: "refused", reason: outcome.reason });
       return;
     }
     const { index, asLeader } = outcome;
     const end = { kind: "confirmed", index, asLeader } as const;
-    if (index <= appliedIndex) tell(end);
-    else this.confirmed.push({ end, tell });
+    if (index <= appliedIndex) callback(end);
+    else this.confirmed.push({ end, callback });
   }
 
   entryApplied({ index, term }: Entry, result: Listed): void {
     const write = this.appended.get(index);
     if (write === undefined) return;
     this.appended.delete(index);
-    if (write.term === term) write.tell({ kind: "applied", index, result });
-    else write.tell({ kind: "none", reason: "another leader's entry took its place" });
+    if (write.term === term) write.callback({ kind: "applied", index, result });
+    else write.callback({ kind: "none", reason: "another leader's entry took its place" });
   }
 
   appliedUpTo(appliedIndex: Index): void {
@@ -82,22 +82,22 @@ export class CoreRequests {
     const ready = this.confirmed.filter(({ end }) => end.index <= appliedIndex);
     if (ready.length === 0) return;
     this.confirmed = this.confirmed.filter(({ end }) => end.index > appliedIndex);
-    for (const { end, tell } of ready) tell(end);
+    for (const { end, callback } of ready) callback(end);
   }
 
   /** Redirects the reads that would otherwise have to wait for an incoming snapshot. */
   readElsewhere(): void {
     const reads = this.confirmed;
     this.confirmed = [];
-    for (const { tell } of reads) tell({ kind: "refused", reason: "elsewhere" });
+    for (const { callback } of reads) callback({ kind: "refused", reason: "receivingSnapshot" });
   }
 
   /** Ends the writes whose entries were replaced by a snapshot. */
-  swallowed(upTo: Index): void {
-    for (const [index, { tell }] of [...this.appended]) {
+  replacedBySnapshot(upTo: Index): void {
+    for (const [index, { callback }] of [...this.appended]) {
       if (index > upTo) continue;
       this.appended.delete(index);
-      tell({ kind: "unknown", reason: "a snapshot took its place" });
+      callback({ kind: "unknown", reason: "a snapshot took its place" });
     }
   }
 
@@ -105,6 +105,6 @@ export class CoreRequests {
   leadershipLost(): void {
     const lost = [...this.appended.values()];
     this.appended.clear();
-    for (const { tell } of lost) tell({ kind: "unknown", reason: "leadership was lost" });
+    for (const { callback } of lost) callback({ kind: "unknown", reason: "leadership was lost" });
   }
 }

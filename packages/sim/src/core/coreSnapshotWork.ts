@@ -41,7 +41,7 @@ type Performed = "chunkLoads" | "chunks" | "install" | "compactTo" | "snapshots"
 /** The same limit as in a real node. Only one chunk is in flight, but the network can duplicate it. */
 const maxWaiting = 4;
 
-export class CoreSnapshotWork {
+export class CoreSnapshotCoordinator {
   private readonly ports: CoreSnapshotPorts;
   private takenIndex: number;
   private isTaking = false;
@@ -52,7 +52,7 @@ export class CoreSnapshotWork {
 
   constructor(ports: CoreSnapshotPorts) {
     this.ports = ports;
-    this.takenIndex = ports.state.snapshots.newest?.boundary.index ?? 0;
+    this.takenIndex = ports.state.snapshots.newest?.lastIncluded.index ?? 0;
   }
 
   perform(effects: Pick<Effects, Performed>): void {
@@ -99,11 +99,11 @@ export class CoreSnapshotWork {
     const { header, offset, data } = chunk.message;
     const here = directory.snapshots.receive(header, offset, data);
     if (here < header.bytes) take({ kind: "chunkStored", chunk, offset: here });
-    else if (directory.snapshots.isWhole(header)) {
+    else if (directory.snapshots.isIntact(header)) {
       take({ kind: "chunkStored", chunk, offset: here });
       take({ kind: "snapshotReceived", header });
     } else {
-      checks.history.mark("snapshot found damaged by its receiver");
+      checks.history.probe("snapshot found damaged by its receiver");
       take({ kind: "chunkStored", chunk, offset: 0 });
     }
   }
@@ -120,7 +120,7 @@ export class CoreSnapshotWork {
       whenDiskDone(() => {
         restoreFrom(machine, directory, header);
         checks.snapshots.restored(member, header, machine.digest());
-        this.takenIndex = header.boundary.index;
+        this.takenIndex = header.lastIncluded.index;
         resume(header);
         take({ kind: "snapshotInstalled", header });
       });
@@ -143,7 +143,7 @@ export class CoreSnapshotWork {
     const content = machine.content();
     const checksum = checksumOf(content);
     const chain = (this.ports.checks.history.committed[index - 1]?.hash ?? 0) >>> 0;
-    const header = { boundary: { index, term }, chain, configuration, bytes: content.length, checksum };
+    const header = { lastIncluded: { index, term }, chain, configuration, bytes: content.length, checksum };
     whenDiskDone(() => this.finish(header, content));
   }
 
@@ -153,9 +153,9 @@ export class CoreSnapshotWork {
    */
   private finish(header: SnapshotHeader, content: Uint8Array): void {
     const { state, directory, checks, member, take, whenDiskDone } = this.ports;
-    const { index } = header.boundary;
+    const { index } = header.lastIncluded;
     if (state.disk.durableIndex < index) {
-      checks.history.mark("snapshot waited for its log");
+      checks.history.probe("snapshot waited for its log");
       whenDiskDone(() => this.finish(header, content));
       return;
     }
@@ -171,7 +171,8 @@ export class CoreSnapshotWork {
 
 export function restoreFrom(machine: ListMachine, directory: CoreDirectory, header: SnapshotHeader): void {
   const content = directory.snapshots.read(header, 0, header.bytes);
-  if (content === undefined) throw new Error(`The snapshot at index ${header.boundary.index} no longer exists`);
+  if (content === undefined)
+    throw new Error(`The snapshot at index ${header.lastIncluded.index} no longer exists`);
   const restoration = machine.restore();
   restoration.add(content);
   restoration.finish();

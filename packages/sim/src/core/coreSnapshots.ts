@@ -3,8 +3,8 @@
  * may be truncated.
  */
 import type { SnapshotHeader } from "@quorate/raft";
-import type { Chance } from "../world/chance.ts";
-import { mixBytes } from "../world/mix.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
+import { hashBytes } from "../world/mix.ts";
 
 export interface KeptSnapshot {
   readonly header: SnapshotHeader;
@@ -15,16 +15,16 @@ interface Incoming {
   readonly header: SnapshotHeader;
   content: Uint8Array;
   /** True once the snapshot is verified and durable. */
-  isWhole: boolean;
+  isIntact: boolean;
 }
 
 export function checksumOf(content: Uint8Array): number {
-  return mixBytes(17, content) >>> 0;
+  return hashBytes(17, content) >>> 0;
 }
 
 export function isSameSnapshot(one: SnapshotHeader, other: SnapshotHeader): boolean {
-  const { boundary, bytes, checksum } = other;
-  return one.boundary.index === boundary.index && one.bytes === bytes && one.checksum === checksum;
+  const { lastIncluded, bytes, checksum } = other;
+  return one.lastIncluded.index === lastIncluded.index && one.bytes === bytes && one.checksum === checksum;
 }
 
 function isGood({ header, content }: KeptSnapshot): boolean {
@@ -37,8 +37,8 @@ export class CoreSnapshots {
   private incoming: Incoming | undefined;
 
   /** The highest index up to which the log may be compacted. */
-  get compactableTo(): SnapshotHeader["boundary"]["index"] | undefined {
-    return this.kept[1]?.header.boundary.index;
+  get compactableTo(): SnapshotHeader["lastIncluded"]["index"] | undefined {
+    return this.kept[1]?.header.lastIncluded.index;
   }
 
   /** Discards corrupt snapshots. */
@@ -47,7 +47,9 @@ export class CoreSnapshots {
   }
 
   keep(snapshot: KeptSnapshot): void {
-    const older = this.kept.find(({ header }) => header.boundary.index < snapshot.header.boundary.index);
+    const older = this.kept.find(
+      ({ header }) => header.lastIncluded.index < snapshot.header.lastIncluded.index,
+    );
     this.kept = older === undefined ? [snapshot] : [snapshot, older];
   }
 
@@ -65,7 +67,7 @@ export class CoreSnapshots {
   /** Appends the chunk if its offset matches, and returns the number of bytes received so far. */
   receive(header: SnapshotHeader, offset: number, data: Uint8Array): number {
     if (this.incoming === undefined || !isSameSnapshot(this.incoming.header, header)) {
-      this.incoming = { header, content: new Uint8Array(0), isWhole: false };
+      this.incoming = { header, content: new Uint8Array(0), isIntact: false };
     }
     const { incoming } = this;
     if (offset === incoming.content.length) {
@@ -78,27 +80,27 @@ export class CoreSnapshots {
   }
 
   /** Returns true if the snapshot is complete and valid. Discards a corrupt one, so that it is sent again. */
-  isWhole(header: SnapshotHeader): boolean {
+  isIntact(header: SnapshotHeader): boolean {
     const { incoming } = this;
     if (incoming === undefined || incoming.content.length < header.bytes) return false;
-    incoming.isWhole = isGood(incoming);
-    if (!incoming.isWhole) this.incoming = undefined;
-    return incoming.isWhole;
+    incoming.isIntact = isGood(incoming);
+    if (!incoming.isIntact) this.incoming = undefined;
+    return incoming.isIntact;
   }
 
   /** Replaces all snapshots with the received one. */
   install(): SnapshotHeader {
     const { incoming } = this;
-    if (!incoming?.isWhole) throw new Error("There is no received snapshot to install");
+    if (!incoming?.isIntact) throw new Error("There is no received snapshot to install");
     this.incoming = undefined;
     this.kept = [incoming];
     return incoming.header;
   }
 
-  crash(chance: Chance): void {
+  crash(random: DeterministicRandom): void {
     const { incoming } = this;
-    if (incoming !== undefined && !incoming.isWhole && chance.happens(0.5)) {
-      incoming.content = incoming.content.slice(0, chance.below(incoming.content.length + 1));
+    if (incoming !== undefined && !incoming.isIntact && random.happens(0.5)) {
+      incoming.content = incoming.content.slice(0, random.below(incoming.content.length + 1));
     }
   }
 

@@ -9,7 +9,7 @@ import type { Envelope, MemberId, Message } from "@quorate/raft";
 import type { World } from "../world/world.ts";
 
 /** A network endpoint. `at` is its index among all endpoints. */
-export interface WireEnd {
+export interface CoreEndpoint {
   readonly name: string;
   readonly memberId: MemberId;
   readonly at: number;
@@ -20,12 +20,12 @@ export interface WireEnd {
 }
 
 interface Frame {
-  readonly from: WireEnd;
-  readonly to: WireEnd;
+  readonly from: CoreEndpoint;
+  readonly to: CoreEndpoint;
   readonly messages: Message[];
 }
 
-function frameTo(frames: readonly Frame[], to: WireEnd | undefined): Frame | undefined {
+function frameTo(frames: readonly Frame[], to: CoreEndpoint | undefined): Frame | undefined {
   for (const frame of frames) if (frame.to === to) return frame;
   return undefined;
 }
@@ -36,27 +36,27 @@ const maxStuckFrames = 1_024;
 /** How long a held frame waits for another frame to overtake it. */
 const swapWithinMs = 20;
 
-export class CoreWire {
+export class CoreNetwork {
   private readonly world: World;
-  private readonly ends: readonly WireEnd[];
-  private readonly byMember: ReadonlyMap<MemberId, WireEnd>;
+  private readonly ends: readonly CoreEndpoint[];
+  private readonly byMember: ReadonlyMap<MemberId, CoreEndpoint>;
   /** By path: the arrival time of the last in-order frame. */
   private readonly lastArrivalMs: number[];
   private readonly stuck = new Map<number, Frame[]>();
   /** By path: a frame that is held until the next one has been sent. */
   private readonly swapped = new Map<number, Frame>();
 
-  constructor(world: World, ends: readonly WireEnd[]) {
+  constructor(world: World, ends: readonly CoreEndpoint[]) {
     this.world = world;
     this.ends = ends;
     this.byMember = new Map(ends.map((end) => [end.memberId, end]));
     this.lastArrivalMs = Array.from({ length: ends.length * ends.length }, () => 0);
-    world.paths.atHeal((from, to) => this.healed(from, to));
+    world.paths.onHeal((from, to) => this.healed(from, to));
   }
 
   /** Sends all messages of one turn. */
-  send(from: WireEnd, envelopes: readonly Envelope[]): void {
-    if (envelopes.length === 1 || this.world.paths.temper.reordering > 0) {
+  send(from: CoreEndpoint, envelopes: readonly Envelope[]): void {
+    if (envelopes.length === 1 || this.world.paths.link.reordering > 0) {
       for (const { to, message } of envelopes) this.sendTo(from, to, message);
       return;
     }
@@ -71,19 +71,19 @@ export class CoreWire {
   }
 
   /** Notifies all reachable peers that a process has exited, as its operating system would. */
-  closed(from: WireEnd): void {
-    for (const to of this.ends) if (to !== from) this.sayGoodbye(from, to, this.world.paths.delayMs());
+  closed(from: CoreEndpoint): void {
+    for (const to of this.ends) if (to !== from) this.notifyClosed(from, to, this.world.paths.delayMs());
   }
 
-  private sayGoodbye(from: WireEnd, to: WireEnd, delayMs: number): void {
-    const { timeline, paths } = this.world;
+  private notifyClosed(from: CoreEndpoint, to: CoreEndpoint, delayMs: number): void {
+    const { scheduler, paths } = this.world;
     if (paths.isCut(from.name, to.name)) return;
-    timeline.schedule(delayMs, undefined, () => {
+    scheduler.schedule(delayMs, undefined, () => {
       if (!paths.isCut(from.name, to.name)) to.peerLost(from.memberId);
     });
   }
 
-  private sendTo(from: WireEnd, member: MemberId, message: Message): void {
+  private sendTo(from: CoreEndpoint, member: MemberId, message: Message): void {
     const to = this.byMember.get(member);
     if (to !== undefined) this.post({ from, to, messages: [message] });
   }
@@ -108,7 +108,7 @@ export class CoreWire {
     const path = this.pathOf(from, to);
     const kept = this.swapped.get(path);
     if (kept === undefined && paths.swaps()) {
-      this.keepBack(path, frame);
+      this.holdForSwap(path, frame);
       return;
     }
     const isRepeated = delaysMs.length > 1;
@@ -118,9 +118,9 @@ export class CoreWire {
   }
 
   /** Holds a frame until the next one overtakes it, or until a timeout. */
-  private keepBack(path: number, frame: Frame): void {
+  private holdForSwap(path: number, frame: Frame): void {
     this.swapped.set(path, frame);
-    this.world.timeline.schedule(swapWithinMs, undefined, () => this.release(path, frame));
+    this.world.scheduler.schedule(swapWithinMs, undefined, () => this.release(path, frame));
   }
 
   private release(path: number, frame: Frame): void {
@@ -130,25 +130,25 @@ export class CoreWire {
   }
 
   private dispatch(frame: Frame, delayMs: number, overtakes: boolean): void {
-    const { timeline } = this.world;
+    const { scheduler } = this.world;
     const { from, to } = frame;
-    let atMs = timeline.nowMs + delayMs;
+    let atMs = scheduler.nowMs + delayMs;
     if (!overtakes) {
       const path = this.pathOf(from, to);
       atMs = Math.max(atMs, this.lastArrivalMs[path] as number);
       this.lastArrivalMs[path] = atMs;
     }
-    timeline.place(atMs - timeline.nowMs, undefined, () => this.comeOut(frame));
+    scheduler.place(atMs - scheduler.nowMs, undefined, () => this.exitPath(frame));
   }
 
   /** Handles a frame at the end of its path. A cut also blocks frames that were already in flight. */
-  private comeOut(frame: Frame): void {
-    const { paths, timeline } = this.world;
+  private exitPath(frame: Frame): void {
+    const { paths, scheduler } = this.world;
     const { from, to } = frame;
     if (paths.isCut(from.name, to.name)) this.stick(frame);
     else if (paths.isClogged(from.name, to.name)) {
       paths.whenUnclogged(from.name, to.name, () => {
-        timeline.schedule(0, undefined, () => this.comeOut(frame));
+        scheduler.schedule(0, undefined, () => this.exitPath(frame));
       });
     } else to.receive(from.memberId, frame.messages);
   }
@@ -169,23 +169,23 @@ export class CoreWire {
     const path = this.pathOf(sender, receiver);
     const stuck = this.stuck.get(path) ?? [];
     this.stuck.delete(path);
-    switch (this.world.paths.temper.healMode) {
+    switch (this.world.paths.link.healMode) {
       case "keep":
         for (const frame of stuck) this.post(frame);
         return;
       case "drop":
         return;
       case "reset":
-        this.sayGoodbye(sender, receiver, 0);
-        this.sayGoodbye(receiver, sender, 0);
+        this.notifyClosed(sender, receiver, 0);
+        this.notifyClosed(receiver, sender, 0);
     }
   }
 
-  private endAt(name: string): WireEnd | undefined {
+  private endAt(name: string): CoreEndpoint | undefined {
     return this.ends.find((end) => end.name === name);
   }
 
-  private pathOf(from: WireEnd, to: WireEnd): number {
+  private pathOf(from: CoreEndpoint, to: CoreEndpoint): number {
     return from.at * this.ends.length + to.at;
   }
 }

@@ -5,30 +5,30 @@
 import type { Outcome } from "../page/browser/recording.ts";
 import { checkRead } from "../workload/bareReads.ts";
 import type { ClientOperation } from "../workload/operation.ts";
-import { drawSerialOperation, SerialOracle } from "../workload/serialOracle.ts";
+import { generateSerialOperation, SerialOracle } from "../workload/serialOracle.ts";
 import { emptyStats, type Workload, type WorkloadStats } from "../workload/workload.ts";
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import type { CoreCluster, CoreHost } from "./coreCluster.ts";
 import type { ReadEnd, WriteEnd } from "./coreRequests.ts";
 
-type Told = (worked: boolean) => void;
+type OnDone = (worked: boolean) => void;
 
 export class CoreWorkload implements Workload {
   readonly stats: WorkloadStats = emptyStats();
   readonly oracle: SerialOracle;
   private readonly cluster: CoreCluster;
-  private readonly chance: Chance;
+  private readonly random: DeterministicRandom;
   private readonly readShare: number;
 
   constructor(cluster: CoreCluster, readShare: number) {
     this.cluster = cluster;
     this.oracle = new SerialOracle(cluster.checks.history);
-    this.chance = cluster.world.chance("workload");
+    this.random = cluster.world.random("workload");
     this.readShare = readShare;
   }
 
-  draw(): ClientOperation | undefined {
-    return drawSerialOperation(this.cluster, this.chance, this.readShare);
+  generate(): ClientOperation | undefined {
+    return generateSerialOperation(this.cluster, this.random, this.readShare);
   }
 
   perform(operation: ClientOperation): void {
@@ -40,7 +40,7 @@ export class CoreWorkload implements Workload {
   }
 
   operate(): void {
-    const operation = this.draw();
+    const operation = this.generate();
     if (operation !== undefined) this.perform(operation);
   }
 
@@ -50,18 +50,18 @@ export class CoreWorkload implements Workload {
 
   /** Resolves with true on success. Never settles if the node dies first. */
   write(host: CoreHost, timeoutMs: number): Promise<boolean> {
-    return this.promised((told) => this.beginWrite(host, timeoutMs, told));
+    return this.promised((done) => this.beginWrite(host, timeoutMs, done));
   }
 
   read(host: CoreHost, timeoutMs: number): Promise<boolean> {
-    return this.promised((told) => this.beginRead(host, timeoutMs, told));
+    return this.promised((done) => this.beginRead(host, timeoutMs, done));
   }
 
-  checkFinally(host: CoreHost): void {
-    this.oracle.checkFinally(host.running?.machine.serials ?? []);
+  checkFinalState(host: CoreHost): void {
+    this.oracle.checkFinalState(host.running?.machine.serials ?? []);
   }
 
-  private promised(begin: (told: Told) => void): Promise<boolean> {
+  private promised(begin: (done: OnDone) => void): Promise<boolean> {
     return new Promise((resolve) => {
       begin((worked) => {
         this.cluster.world.settlesPromises = true;
@@ -70,10 +70,10 @@ export class CoreWorkload implements Workload {
     });
   }
 
-  private beginWrite(host: CoreHost, timeoutMs: number, told: Told): void {
+  private beginWrite(host: CoreHost, timeoutMs: number, done: OnDone): void {
     const { running } = host;
     if (running === undefined) {
-      told(false);
+      done(false);
       return;
     }
     const serial = this.oracle.begins();
@@ -81,7 +81,7 @@ export class CoreWorkload implements Workload {
     const end = this.once(host, timeoutMs, (outcome: WriteEnd | "timed out") => {
       const counted = this.countWrite(host, serial, outcome);
       ended?.(counted);
-      told(counted === "ok");
+      done(counted === "ok");
     });
     running.write(serial, end);
   }
@@ -103,14 +103,14 @@ export class CoreWorkload implements Workload {
       return "unknown";
     }
     this.stats.failed += 1;
-    this.oracle.didNotWrite(serial);
+    this.oracle.writeFailed(serial);
     return "failed";
   }
 
-  private beginRead(host: CoreHost, timeoutMs: number, told: Told): void {
+  private beginRead(host: CoreHost, timeoutMs: number, done: OnDone): void {
     const { running } = host;
     if (running === undefined) {
-      told(false);
+      done(false);
       return;
     }
     const { history } = this.cluster.checks;
@@ -123,7 +123,7 @@ export class CoreWorkload implements Workload {
         checkRead(history, host, floor, { ...outcome, seen: running.machine.appliedIndex });
       } else this.stats.readsFailed += 1;
       ended?.(worked ? "ok" : "failed");
-      told(worked);
+      done(worked);
     });
     running.read(end);
   }
@@ -132,16 +132,16 @@ export class CoreWorkload implements Workload {
   private once<End>(
     host: CoreHost,
     timeoutMs: number,
-    tell: (end: End | "timed out") => void,
+    callback: (end: End | "timed out") => void,
   ): (end: End) => void {
     let isOver = false;
     const finish = (end: End | "timed out"): void => {
       if (isOver) return;
       isOver = true;
       cancel();
-      tell(end);
+      callback(end);
     };
-    const cancel = this.cluster.world.timeline.schedule(timeoutMs, host.process, () => finish("timed out"));
+    const cancel = this.cluster.world.scheduler.schedule(timeoutMs, host.process, () => finish("timed out"));
     return finish;
   }
 }

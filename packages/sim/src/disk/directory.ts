@@ -6,7 +6,7 @@
  * data.
  */
 import type { BatchOperation } from "@quorate/raft";
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import { type FolderCopy, SimulatedFolder } from "./folder.ts";
 
 export type Batch = readonly BatchOperation[];
@@ -41,15 +41,15 @@ export class SimulatedDirectory {
   /** Called when a write begins. */
   onWrite: (() => void) | undefined;
   readonly snapshots: SimulatedFolder;
-  private readonly chance: Chance;
+  private readonly random: DeterministicRandom;
   private batches: Batch[] = [];
   private slots: Slots | undefined;
   private batchesInFlight: Batch[] = [];
   private slotInFlight: SlotWrite | undefined;
 
-  constructor(chance: Chance) {
-    this.chance = chance;
-    this.snapshots = new SimulatedFolder(chance);
+  constructor(random: DeterministicRandom) {
+    this.random = random;
+    this.snapshots = new SimulatedFolder(random);
   }
 
   get isEmpty(): boolean {
@@ -138,7 +138,7 @@ export class SimulatedDirectory {
   }
 
   private settleBatches(): void {
-    const survivors = this.chance.below(this.batchesInFlight.length + 1);
+    const survivors = this.random.below(this.batchesInFlight.length + 1);
     this.batches.push(...this.batchesInFlight.slice(0, survivors));
     this.batchesInFlight = [];
   }
@@ -147,7 +147,7 @@ export class SimulatedDirectory {
     const write = this.slotInFlight;
     if (write === undefined) return;
     this.slotInFlight = undefined;
-    const kind = this.chance.below(5);
+    const kind = this.random.below(5);
     if (kind === 0) return;
     const whole = wholeSlot(write.content);
     if (kind === 1) {
@@ -157,14 +157,14 @@ export class SimulatedDirectory {
     const old = this.slots?.[write.slot] ?? new Uint8Array(slotBytes);
     const torn = kind === 3 ? new Uint8Array(slotBytes) : old.slice();
     if (kind === 4) this.mixPieces(torn, whole, write.content.length);
-    else torn.set(whole.subarray(0, this.chance.below(write.content.length + 1)));
+    else torn.set(whole.subarray(0, this.random.below(write.content.length + 1)));
     this.placeSlot(write.slot, torn);
   }
 
   /** Mixes old and new pieces, because the pieces of one write can reach the disk in any order. */
   private mixPieces(slot: Uint8Array, whole: Uint8Array, length: number): void {
     for (let at = 0; at < length; at += pieceBytes) {
-      if (this.chance.happens(0.5)) slot.set(whole.subarray(at, at + pieceBytes), at);
+      if (this.random.happens(0.5)) slot.set(whole.subarray(at, at + pieceBytes), at);
     }
   }
 

@@ -3,7 +3,7 @@
  * file's unsynced bytes and a prefix of the unsynced directory changes.
  */
 import type { SnapshotFile } from "@quorate/raft";
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 
 /** The content of a file, independent of its name. Pieces are immutable. */
 interface Content {
@@ -23,14 +23,14 @@ type NameChange =
 export type FolderCopy = ReadonlyMap<string, Uint8Array>;
 
 export class SimulatedFolder {
-  private readonly chance: Chance;
+  private readonly random: DeterministicRandom;
   private names: Names = new Map();
   /** The directory entries as of the last sync. */
   private durableNames: Names = new Map();
   private unsynced: NameChange[] = [];
 
-  constructor(chance: Chance) {
-    this.chance = chance;
+  constructor(random: DeterministicRandom) {
+    this.random = random;
   }
 
   get fileCount(): number {
@@ -133,7 +133,7 @@ export class SimulatedFolder {
 
   /** Returns a random integer from 0 to `most`. Consumes no randomness if `most` is 0. */
   private upTo(most: number): number {
-    return most === 0 ? 0 : this.chance.below(most + 1);
+    return most === 0 ? 0 : this.random.below(most + 1);
   }
 
   private contentOf(name: string): Content {

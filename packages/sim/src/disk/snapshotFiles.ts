@@ -4,7 +4,7 @@
  */
 import type { SnapshotFiles } from "@quorate/raft";
 import type { SimulatedProcess } from "../world/process.ts";
-import type { Timeline } from "../world/timeline.ts";
+import type { Scheduler } from "../world/timeline.ts";
 import type { SimulatedFolder } from "./folder.ts";
 
 export interface FileBehaviour {
@@ -15,7 +15,7 @@ export interface FileBehaviour {
 }
 
 export function simulatedSnapshotFiles(
-  timeline: Timeline,
+  scheduler: Scheduler,
   process: SimulatedProcess,
   folder: SimulatedFolder,
   behaviour: FileBehaviour,
@@ -23,8 +23,8 @@ export function simulatedSnapshotFiles(
   let closed = false;
   const after = <T>(delayMs: number, run: () => T): Promise<T> =>
     new Promise((resolve, reject) => {
-      process.interacts();
-      timeline.schedule(delayMs, process, () => {
+      process.countInteraction();
+      scheduler.schedule(delayMs, process, () => {
         try {
           if (closed) throw new Error("the snapshot files are closed");
           resolve(run());

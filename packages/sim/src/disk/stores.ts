@@ -5,16 +5,16 @@
  * promises of a dead process never settle.
  */
 import type { BatchOperation, BatchStore, SlotFile, SnapshotFiles } from "@quorate/raft";
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import type { SimulatedProcess } from "../world/process.ts";
-import type { Timeline } from "../world/timeline.ts";
+import type { Scheduler } from "../world/timeline.ts";
 import type { Trace } from "../world/trace.ts";
 import { type SimulatedDirectory, slotBytes } from "./directory.ts";
 import { OrderedBytes } from "./orderedBytes.ts";
 import { simulatedSnapshotFiles } from "./snapshotFiles.ts";
 
 /** The current behaviour of a disk. The nemesis changes it during a run. */
-export interface DiskTemper {
+export interface DiskProfile {
   meanLatencyMs: number;
   /** No write completes before this time. */
   hangsUntilMs: number;
@@ -28,7 +28,7 @@ export interface DiskTemper {
   meanReadMs: number;
 }
 
-export function calmTemper(meanLatencyMs: number): DiskTemper {
+export function healthyDisk(meanLatencyMs: number): DiskProfile {
   return { meanLatencyMs, hangsUntilMs: 0, failsNext: false, isFull: false, hasFailed: false, meanReadMs: 0 };
 }
 
@@ -39,14 +39,14 @@ export interface DiskPorts {
 }
 
 export interface DiskWorld {
-  readonly timeline: Timeline;
+  readonly scheduler: Scheduler;
   readonly trace: Trace;
-  readonly chance: Chance;
+  readonly random: DeterministicRandom;
 }
 
 type DiskErrorCode = "EIO" | "ENOSPC";
 
-const sentences: Readonly<Record<DiskErrorCode, string>> = {
+const errorMessages: Readonly<Record<DiskErrorCode, string>> = {
   EIO: "i/o error",
   ENOSPC: "no space left on device",
 };
@@ -55,7 +55,7 @@ export class DiskError extends Error {
   readonly code: DiskErrorCode;
 
   constructor(code: DiskErrorCode, what: string) {
-    super(`${code}: ${sentences[code]}, ${what}`);
+    super(`${code}: ${errorMessages[code]}, ${what}`);
     this.name = "DiskError";
     this.code = code;
   }
@@ -66,33 +66,33 @@ export function openDirectory(
   world: DiskWorld,
   process: SimulatedProcess,
   directory: SimulatedDirectory,
-  temper: DiskTemper,
+  diskProfile: DiskProfile,
 ): DiskPorts {
-  process.atDeath(() => directory.crash());
+  process.onExit(() => directory.crash());
   let lastDoneMs = 0;
   const completionDelayMs = (): number => {
-    const { nowMs } = world.timeline;
-    const latencyMs = 0.125 + world.chance.exponential(temper.meanLatencyMs);
-    return Math.max(nowMs + latencyMs, temper.hangsUntilMs) - nowMs;
+    const { nowMs } = world.scheduler;
+    const latencyMs = 0.125 + world.random.exponential(diskProfile.meanLatencyMs);
+    return Math.max(nowMs + latencyMs, diskProfile.hangsUntilMs) - nowMs;
   };
   let failed: DiskErrorCode | undefined;
   const failure = (needsSpace: boolean): DiskErrorCode | undefined => {
     if (failed !== undefined) return failed;
-    if (temper.isFull && needsSpace) failed = "ENOSPC";
-    else if (temper.failsNext) failed = "EIO";
-    temper.failsNext = false;
+    if (diskProfile.isFull && needsSpace) failed = "ENOSPC";
+    else if (diskProfile.failsNext) failed = "EIO";
+    diskProfile.failsNext = false;
     if (failed !== undefined) {
-      temper.hasFailed = true;
+      diskProfile.hasFailed = true;
       world.trace.note(process.name, `disk: a write fails with ${failed}`);
     }
     return failed;
   };
   const readMs = (): number =>
-    temper.meanReadMs === 0 ? 0.125 : 0.125 + world.chance.exponential(temper.meanReadMs);
+    diskProfile.meanReadMs === 0 ? 0.125 : 0.125 + world.random.exponential(diskProfile.meanReadMs);
   const inOrder = (delayMs: number): number => {
     // Batches become durable in write order, regardless of their latency.
-    lastDoneMs = Math.max(lastDoneMs, world.timeline.nowMs + delayMs);
-    return lastDoneMs - world.timeline.nowMs;
+    lastDoneMs = Math.max(lastDoneMs, world.scheduler.nowMs + delayMs);
+    return lastDoneMs - world.scheduler.nowMs;
   };
   return {
     batches: simulatedBatches(world, process, directory, {
@@ -101,11 +101,11 @@ export function openDirectory(
       failure,
     }),
     slots: simulatedSlots(world, process, directory, { delayMs: completionDelayMs, readMs, failure }),
-    snapshots: simulatedSnapshotFiles(world.timeline, process, directory.snapshots, {
+    snapshots: simulatedSnapshotFiles(world.scheduler, process, directory.snapshots, {
       delayMs: completionDelayMs,
       readMs,
       failure: () => {
-        const code = temper.isFull ? "ENOSPC" : failure(false);
+        const code = diskProfile.isFull ? "ENOSPC" : failure(false);
         return code && new DiskError(code, "a snapshot file");
       },
     }),
@@ -126,7 +126,7 @@ function never<T>(): Promise<T> {
 
 /** Settles a promise in a separate event, so that the process can pause or crash first. */
 function settle(world: DiskWorld, process: SimulatedProcess, run: () => void): void {
-  world.timeline.schedule(0, process, run);
+  world.scheduler.schedule(0, process, run);
 }
 
 function simulatedBatches(
@@ -135,21 +135,21 @@ function simulatedBatches(
   directory: SimulatedDirectory,
   behaviour: Behaviour,
 ): BatchStore {
-  const { timeline } = world;
+  const { scheduler } = world;
   const view = new OrderedBytes();
   for (const batch of directory.durableBatches()) view.apply(batch);
   let closed = false;
-  const answer = <T>(delayMs: number, value: () => T): Promise<T> =>
+  const respond = <T>(delayMs: number, value: () => T): Promise<T> =>
     new Promise((resolve, reject) => {
-      process.interacts();
-      timeline.schedule(delayMs, process, () => {
+      process.countInteraction();
+      scheduler.schedule(delayMs, process, () => {
         if (closed) reject(new Error("the batch store is closed"));
         else resolve(value());
       });
     });
   return {
     write(operations: Iterable<BatchOperation>): Promise<void> {
-      process.interacts();
+      process.countInteraction();
       if (!process.isAlive) return never();
       return new Promise((resolve, reject) => {
         if (closed) {
@@ -157,7 +157,7 @@ function simulatedBatches(
           return;
         }
         directory.beginBatch(Array.from(operations, copied));
-        timeline.schedule(behaviour.delayMs(), undefined, () => {
+        scheduler.schedule(behaviour.delayMs(), undefined, () => {
           if (!process.isAlive) return;
           const code = behaviour.failure(true);
           if (code !== undefined) {
@@ -168,13 +168,13 @@ function simulatedBatches(
           view.apply(directory.finishBatch());
           settle(world, process, resolve);
         });
-        process.interacts();
+        process.countInteraction();
       });
     },
-    get: (key) => answer(behaviour.readMs(), () => view.get(key)),
-    range: (from, to, limit) => answer(behaviour.readMs(), () => view.range(from, to, limit)),
+    get: (key) => respond(behaviour.readMs(), () => view.get(key)),
+    range: (from, to, limit) => respond(behaviour.readMs(), () => view.range(from, to, limit)),
     close(): Promise<void> {
-      return answer(0.125, () => {
+      return respond(0.125, () => {
         closed = true;
       });
     },
@@ -194,19 +194,19 @@ function simulatedSlots(
   directory: SimulatedDirectory,
   behaviour: Behaviour,
 ): SlotFile {
-  const { timeline } = world;
+  const { scheduler } = world;
   let isWriting = false;
   return {
     read: () =>
       new Promise((resolve) => {
-        process.interacts();
-        timeline.schedule(behaviour.readMs(), process, () => {
+        process.countInteraction();
+        scheduler.schedule(behaviour.readMs(), process, () => {
           const slots = directory.durableSlots();
           resolve(slots === undefined ? undefined : [slots[0].slice(), slots[1].slice()]);
         });
       }),
     write(slot, content): Promise<void> {
-      process.interacts();
+      process.countInteraction();
       if (!process.isAlive) return never();
       return new Promise((resolve, reject) => {
         if (content.length > slotBytes)
@@ -214,7 +214,7 @@ function simulatedSlots(
         if (isWriting) throw new Error("A slot write is already in flight");
         isWriting = true;
         directory.beginSlot({ slot, content: new Uint8Array(content) });
-        timeline.schedule(behaviour.delayMs(), undefined, () => {
+        scheduler.schedule(behaviour.delayMs(), undefined, () => {
           if (!process.isAlive) return;
           // An existing slot is overwritten in place and needs no space.
           const code = behaviour.failure(directory.durableSlots() === undefined);
@@ -225,9 +225,9 @@ function simulatedSlots(
             else reject(new DiskError(code, "fdatasync of the superblock"));
           });
         });
-        process.interacts();
+        process.countInteraction();
       });
     },
-    close: () => new Promise((resolve) => timeline.schedule(0, process, resolve)),
+    close: () => new Promise((resolve) => scheduler.schedule(0, process, resolve)),
   };
 }

@@ -1,7 +1,7 @@
 import type { ClockFault } from "./fault.ts";
-import type { Strikes } from "./strikes.ts";
+import type { Injectors } from "./strikes.ts";
 
-export const clockStrikes: Strikes<ClockFault["kind"]> = {
+export const clockInjectors: Injectors<ClockFault["kind"]> = {
   clockRate({ cluster, later }, { node, rate, forMs }) {
     const host = cluster.host(node);
     const before = host.clockRate;
@@ -13,8 +13,8 @@ export const clockStrikes: Strikes<ClockFault["kind"]> = {
     });
   },
 
-  clockLeap({ cluster }, { node, forMs }) {
-    cluster.host(node).process?.clock.leap(forMs);
+  clockBump({ cluster }, { node, forMs }) {
+    cluster.host(node).process?.clock.bump(forMs);
   },
 
   suspend({ cluster, later }, { node, forMs }) {

@@ -3,10 +3,10 @@ import { unreachable } from "@quorate/raft";
 import type { Fault, MemberStep, Path } from "./fault.ts";
 
 export function describeFault(fault: Fault): string {
-  return `${sentence(fault)} for ${fault.forMs} ms`;
+  return `${summarize(fault)} for ${fault.forMs} ms`;
 }
 
-function sentence(fault: Fault): string {
+function summarize(fault: Fault): string {
   switch (fault.kind) {
     case "partition":
       return `partition (${fault.shape}) ${fault.cuts.map(([from, to]) => `${from}↛${to}`).join(" ")}`;
@@ -21,22 +21,22 @@ function sentence(fault: Fault): string {
     case "clientCut":
       return `${fault.node} and its clients lose ${fault.lost === "both" ? "requests and replies" : fault.lost}`;
     case "crash":
-      return `${fault.node} ${fate(fault.silent)}${fault.whenWriting ? " while it writes" : ""}`;
+      return `${fault.node} ${crashVerb(fault.silent)}${fault.whenWriting ? " while it writes" : ""}`;
     case "crashAll":
       return `all nodes ${fault.silent ? "lose power" : "are killed"}`;
     case "pause":
       return `${fault.node} is paused`;
     case "crashAtCall":
-      return `${fault.node} ${fate(fault.silent)} at call ${fault.calls} and stays down`;
+      return `${fault.node} ${crashVerb(fault.silent)} at call ${fault.calls} and stays down`;
     case "crashAtSnapshot":
-      return `the next node ${fault.phase} a snapshot ${fate(fault.silent)} at call ${fault.calls} and stays down`;
+      return `the next node ${fault.phase} a snapshot ${crashVerb(fault.silent)} at call ${fault.calls} and stays down`;
     case "starvation":
       return `${fault.node} is starved of CPU (${fault.eventMs} ms per event)`;
     case "changedTimeouts":
       return `${fault.node} gets election timeouts of ${fault.electionTimeoutMinMs} to ${fault.electionTimeoutMaxMs} ms and stays down`;
     case "clockRate":
       return `the clock of ${fault.node} runs at ${fault.rate}`;
-    case "clockLeap":
+    case "clockBump":
       return `the clock of ${fault.node} jumps forward`;
     case "suspend":
       return `the machine of ${fault.node} is suspended`;
@@ -66,18 +66,18 @@ function sentence(fault: Fault): string {
     }
     case "member": {
       const crash = fault.crashAt === "never" ? "" : `, and the leader is killed at ${fault.crashAt}`;
-      return `the membership changes: ${fault.steps.map(stepWords).join(", ")}${crash}`;
+      return `the membership changes: ${fault.steps.map(describeStep).join(", ")}${crash}`;
     }
     default:
       return unreachable(fault);
   }
 }
 
-function stepWords(step: MemberStep): string {
+function describeStep(step: MemberStep): string {
   return step.action === "replace" ? `${step.node} replaces ${step.of}` : `${step.action} ${step.node}`;
 }
 
-function fate(isSilent: boolean): string {
+function crashVerb(isSilent: boolean): string {
   return isSilent ? "loses power" : "is killed";
 }
 

@@ -1,23 +1,23 @@
 import { isPending } from "@quorate/raft";
 import type { DiskFault } from "./fault.ts";
 import type { FaultyHost } from "./faultyCluster.ts";
-import type { Strikes } from "./strikes.ts";
+import type { Injectors } from "./strikes.ts";
 
-export const diskStrikes: Strikes<DiskFault["kind"]> = {
-  slowDisk({ cluster, calmLatencyMs, later }, { node, meanLatencyMs, forMs }) {
+export const diskInjectors: Injectors<DiskFault["kind"]> = {
+  slowDisk({ cluster, healthyLatencyMs, later }, { node, meanLatencyMs, forMs }) {
     const host = cluster.host(node);
-    host.temper.meanLatencyMs = meanLatencyMs;
-    later(forMs, () => calmDisk(host, calmLatencyMs));
+    host.diskProfile.meanLatencyMs = meanLatencyMs;
+    later(forMs, () => healDisk(host, healthyLatencyMs));
   },
 
   hangingDisk({ cluster }, { node, forMs }) {
-    cluster.host(node).temper.hangsUntilMs = cluster.world.timeline.nowMs + forMs;
+    cluster.host(node).diskProfile.hangsUntilMs = cluster.world.scheduler.nowMs + forMs;
   },
 
   diskError({ cluster, later }, { node, forMs }) {
     const host = cluster.host(node);
     if (!host.isUp) return;
-    host.temper.failsNext = true;
+    host.diskProfile.failsNext = true;
     later(forMs, () => cluster.start(host));
   },
 
@@ -31,7 +31,7 @@ export const diskStrikes: Strikes<DiskFault["kind"]> = {
 
   rotSnapshot({ cluster, later }, { node, at, forMs }) {
     const host = cluster.host(node);
-    if (host.damage !== "none" || host.isForeign || !mayGoBack(host)) return;
+    if (host.damage !== "none" || host.isForeign || !hasFallback(host)) return;
     cluster.rotSnapshot(host, at);
     later(forMs, () => cluster.start(host));
   },
@@ -44,22 +44,22 @@ export const diskStrikes: Strikes<DiskFault["kind"]> = {
 
   fullDisk({ cluster, later }, { node, forMs }) {
     const host = cluster.host(node);
-    host.temper.isFull = true;
+    host.diskProfile.isFull = true;
     const { observer } = cluster.world.trace;
     observer?.began("fullDisk", node);
     later(forMs / 2, () => cluster.start(host));
     later(forMs, () => {
-      host.temper.isFull = false;
+      host.diskProfile.isFull = false;
       observer?.ended("fullDisk", node);
       cluster.start(host);
     });
   },
 
   slowReads({ cluster, later }, { node, meanLatencyMs, forMs }) {
-    const { temper } = cluster.host(node);
-    temper.meanReadMs = meanLatencyMs;
+    const { diskProfile } = cluster.host(node);
+    diskProfile.meanReadMs = meanLatencyMs;
     later(forMs, () => {
-      temper.meanReadMs = 0;
+      diskProfile.meanReadMs = 0;
     });
   },
 
@@ -69,10 +69,10 @@ export const diskStrikes: Strikes<DiskFault["kind"]> = {
     if (host === other || host.directory.isEmpty || other.directory.isEmpty || host.isForeign) return;
     // The directory that `other` has borrowed may be this host's own.
     if (other.isForeign) return;
-    cluster.lend(host, other);
+    cluster.useDirectoryOf(host, other);
     cluster.start(host);
     later(forMs, () => {
-      cluster.giveBack(host);
+      cluster.restoreOwnDirectory(host);
       cluster.start(host);
     });
   },
@@ -80,7 +80,7 @@ export const diskStrikes: Strikes<DiskFault["kind"]> = {
   olderDisk({ cluster, later }, { node, forMs }) {
     const host = cluster.host(node);
     if (host.damage !== "none" || host.isForeign || host.directory.isEmpty) return;
-    const putBack = cluster.keepCopy(host);
+    const putBack = cluster.prepareRollback(host);
     cluster.crash(host, false);
     cluster.start(host);
     later(forMs, () => {
@@ -92,18 +92,18 @@ export const diskStrikes: Strikes<DiskFault["kind"]> = {
 };
 
 /** Returns true if the node can recover without its newest snapshot, from an older one or from a complete log. */
-function mayGoBack({ isUp, member }: FaultyHost): boolean {
+function hasFallback({ isUp, member }: FaultyHost): boolean {
   const state = member?.state;
   if (!isUp || member?.installing !== undefined || state === undefined) return false;
   const { newest, incoming } = state.snapshots;
-  const { index } = state.log.boundary;
+  const { index } = state.log.lastIncluded;
   return newest !== undefined && !isPending(incoming) && (index === 0 || member?.hasOlderSnapshot === true);
 }
 
-export function calmDisk(host: FaultyHost, latencyMs: number): void {
-  host.temper.meanLatencyMs = latencyMs;
-  host.temper.hangsUntilMs = 0;
-  host.temper.failsNext = false;
-  host.temper.isFull = false;
-  host.temper.meanReadMs = 0;
+export function healDisk(host: FaultyHost, latencyMs: number): void {
+  host.diskProfile.meanLatencyMs = latencyMs;
+  host.diskProfile.hangsUntilMs = 0;
+  host.diskProfile.failsNext = false;
+  host.diskProfile.isFull = false;
+  host.diskProfile.meanReadMs = 0;
 }

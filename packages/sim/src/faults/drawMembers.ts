@@ -1,6 +1,6 @@
 import { type Configuration, maxVoters, nodeIdOf } from "@quorate/raft";
 import { memberPhases } from "../invariants/history.ts";
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import type { Fault, MemberStep } from "./fault.ts";
 import type { FaultyCluster, FaultyHost } from "./faultyCluster.ts";
 import { mayLose } from "./memberFaults.ts";
@@ -12,17 +12,21 @@ interface Names {
   readonly others: readonly string[];
 }
 
-const mostSteps = 3;
+const maxSteps = 3;
 
-export function drawMemberFault(cluster: FaultyCluster, chance: Chance, forMs: number): Fault | undefined {
+export function generateMemberFault(
+  cluster: FaultyCluster,
+  random: DeterministicRandom,
+  forMs: number,
+): Fault | undefined {
   const { configuration } = cluster.checks.history.configuration ?? {};
   if (configuration === undefined) return undefined;
   const names = namesIn(cluster, configuration);
-  const count = chance.pick([1, 1, 1, 2, mostSteps]);
-  const crashAt = chance.happens(0.4) ? chance.pick(memberPhases) : "never";
+  const count = random.pick([1, 1, 1, 2, maxSteps]);
+  const crashAt = random.happens(0.4) ? random.pick(memberPhases) : "never";
   const steps: MemberStep[] = [];
   for (let attempt = 0; attempt < count; attempt += 1) {
-    const step = drawStep(cluster, names, chance);
+    const step = generateStep(cluster, names, random);
     if (step === undefined || steps.some(({ node }) => node === step.node)) continue;
     if (leavesQuorum(cluster, configuration, [...steps, step])) steps.push(step);
   }
@@ -38,21 +42,21 @@ function namesIn({ hosts }: FaultyCluster, { voters, outgoing, learners }: Confi
 }
 
 /** Generates one membership step, which the cluster may reject. Prefers the leader, which is the hardest case. */
-function drawStep(
+function generateStep(
   cluster: FaultyCluster,
   { voters, learners, others }: Names,
-  chance: Chance,
+  random: DeterministicRandom,
 ): MemberStep | undefined {
   const leader = cluster.leader()?.name as string | undefined;
-  const voter = leader !== undefined && chance.happens(0.3) ? leader : chance.pick(voters);
-  const choice = chance.below(12);
-  const other = others.length === 0 ? undefined : chance.pick(others);
-  const learner = learners.length === 0 ? undefined : chance.pick(learners);
+  const voter = leader !== undefined && random.happens(0.3) ? leader : random.pick(voters);
+  const choice = random.below(12);
+  const other = others.length === 0 ? undefined : random.pick(others);
+  const learner = learners.length === 0 ? undefined : random.pick(learners);
   if (choice < 3 && other !== undefined && voters.length + learners.length < maxVoters) {
-    return { action: chance.happens(0.7) ? "add" : "addLearner", node: other };
+    return { action: random.happens(0.7) ? "add" : "addLearner", node: other };
   }
   if (choice < 5 && other !== undefined) return { action: "replace", node: other, of: voter };
-  if (choice < 7) return { action: "remove", node: chance.happens(0.8) ? voter : (learner ?? voter) };
+  if (choice < 7) return { action: "remove", node: random.happens(0.8) ? voter : (learner ?? voter) };
   if (choice === 7) return { action: "demote", node: voter };
   if (choice < 10 && learner !== undefined) return { action: "promote", node: learner };
   const action = choice % 2 === 0 ? "rejoin" : "rejoinAfterRefusal";
@@ -74,8 +78,8 @@ function leavesQuorum(
   );
   const wiped = new Set(steps.filter(({ action }) => action.startsWith("rejoin")).map(({ node }) => node));
   const left = voters.filter(({ id }) => !going.has(nodeIdOf(id)));
-  const isWhole = (host: FaultyHost | undefined): boolean =>
+  const isIntact = (host: FaultyHost | undefined): boolean =>
     host !== undefined && host.damage === "none" && !wiped.has(host.name);
-  const whole = left.filter(({ id }) => isWhole(cluster.hosts.find(({ member }) => member?.member === id)));
+  const whole = left.filter(({ id }) => isIntact(cluster.hosts.find(({ member }) => member?.member === id)));
   return left.length > 0 && whole.length * 2 > left.length;
 }

@@ -98,7 +98,7 @@ export type ClockFault =
   /** The node's clock runs `rate` times as fast as true time. */
   | { readonly kind: "clockRate"; readonly node: string; readonly rate: number; readonly forMs: number }
   /** The node's clock jumps forward by `forMs`. */
-  | { readonly kind: "clockLeap"; readonly node: string; readonly forMs: number }
+  | { readonly kind: "clockBump"; readonly node: string; readonly forMs: number }
   /** Suspends the machine. The monotonic clock stops, but the boot clock keeps running. */
   | { readonly kind: "suspend"; readonly node: string; readonly forMs: number };
 
@@ -167,10 +167,10 @@ export interface MembershipFault {
  * - `rejoinAfterRefusal` is like `rejoin`, but the wiped node first tries to bootstrap and is refused.
  */
 export type MemberStep =
-  | { readonly action: SoleAction; readonly node: string }
+  | { readonly action: SingleNodeAction; readonly node: string }
   | { readonly action: "replace"; readonly node: string; readonly of: string };
 
-export const soleActions = [
+export const singleNodeActions = [
   "add",
   "addLearner",
   "remove",
@@ -180,7 +180,7 @@ export const soleActions = [
   "rejoinAfterRefusal",
 ] as const;
 
-export type SoleAction = (typeof soleActions)[number];
+export type SingleNodeAction = (typeof singleNodeActions)[number];
 
 export type FaultKind = Fault["kind"];
 

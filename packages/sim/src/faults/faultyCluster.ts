@@ -3,7 +3,7 @@
  * implement it.
  */
 import type { MemberChange, MemberId, NodeId, RaftOptions } from "@quorate/raft";
-import type { DiskTemper } from "../disk/stores.ts";
+import type { DiskProfile } from "../disk/stores.ts";
 import type { Checks } from "../invariants/checks.ts";
 import type { MemberHistory } from "../invariants/history.ts";
 import type { SimulatedProcess } from "../world/process.ts";
@@ -28,7 +28,7 @@ export interface FaultyHost {
   readonly promisedTo?: MemberId | undefined;
   /** The reason for the last exit that the node initiated. */
   readonly stopReason: string | undefined;
-  readonly temper: DiskTemper;
+  readonly diskProfile: DiskProfile;
   /** The current or most recent process. */
   readonly process: SimulatedProcess | undefined;
   /** The clock rate of the host's processes, relative to true time. */
@@ -36,7 +36,7 @@ export interface FaultyHost {
   /** Overrides the profile's timeouts from the next start. */
   timeouts: RaftOptions;
   /** A crash to inject into the next process. */
-  doomOfNextStart: { readonly calls: number; readonly strike: () => void } | undefined;
+  crashOnNextStart: { readonly calls: number; readonly inject: () => void } | undefined;
   /** True if the host has a copy of another node's directory. */
   readonly isForeign: boolean;
   readonly directory: {
@@ -86,11 +86,11 @@ export interface FaultyCluster {
   /** Requests a leadership transfer to `target`, or to any node. A probe records the result. */
   transfer(host: FaultyHost, target: string | undefined): void;
   /** Kills the process and replaces its directory with a copy of the directory of `other`. */
-  lend(host: FaultyHost, other: FaultyHost): void;
+  useDirectoryOf(host: FaultyHost, other: FaultyHost): void;
   /** If the host has a foreign directory, kills the process and restores the host's own directory. */
-  giveBack(host: FaultyHost): void;
+  restoreOwnDirectory(host: FaultyHost): void;
   /** Copies the directory. Returns a function that kills the process and rolls the directory back to the copy. */
-  keepCopy(host: FaultyHost): () => void;
+  prepareRollback(host: FaultyHost): () => void;
   /** Returns true if all other nodes are running and have durably recorded the host's current boot count. */
   isKnownToAll(host: FaultyHost): boolean;
 }

@@ -1,6 +1,6 @@
 import type { FaultyCluster, FaultyHost } from "./faultyCluster.ts";
 
-type Site = Pick<FaultyCluster, "world" | "checks">;
+type HostContext = Pick<FaultyCluster, "world" | "checks">;
 
 export function hostNamed<Host extends FaultyHost>(hosts: readonly Host[], name: string): Host {
   const found = hosts.find((host) => host.name === name);
@@ -21,16 +21,16 @@ export function newestLeader<Host extends FaultyHost>(hosts: readonly Host[]): H
   return newest;
 }
 
-export function pauseHost({ world, checks }: Site, host: FaultyHost, isSuspended: boolean): void {
+export function pauseHost({ world, checks }: HostContext, host: FaultyHost, isSuspended: boolean): void {
   if (!host.isUp || host.isPaused) return;
-  if (host.member?.state?.role === "leader") checks.history.mark("leader paused");
+  if (host.member?.state?.role === "leader") checks.history.probe("leader paused");
   world.trace.note(host.name, isSuspended ? "suspended" : "paused");
   world.trace.observer?.began("paused", host.name);
   if (isSuspended) host.process?.suspend();
   else host.process?.pause();
 }
 
-export function resumeHost({ world }: Site, host: FaultyHost, timersFirst: boolean): void {
+export function resumeHost({ world }: HostContext, host: FaultyHost, timersFirst: boolean): void {
   if (!host.isPaused) return;
   world.trace.observer?.ended("paused", host.name);
   world.trace.note(host.name, `resumed, ${timersFirst ? "timers" : "arrivals"} first`);

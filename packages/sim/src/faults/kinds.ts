@@ -11,12 +11,11 @@ export const faultKinds: Readonly<Record<FaultKind, string>> = {
   crash: "a process is killed or loses power, optionally during a write",
   crashAll: "all processes crash at once",
   crashAtCall: "a process crashes at its nth event or port call, which can be at any await",
-  crashAtSnapshot:
-    "a process crashes while taking, receiving or installing a snapshot",
+  crashAtSnapshot: "a process crashes while taking, receiving or installing a snapshot",
   starvation: "a process is starved of CPU, which delays its events",
   changedTimeouts: "a node restarts with different timeouts",
   clockRate: "a node's clock runs faster or slower",
-  clockLeap: "a node's clock jumps forward",
+  clockBump: "a node's clock jumps forward",
   suspend: "a machine is suspended, which stops its monotonic clock",
   pause: "a process is paused, then resumed",
   slowDisk: "disk writes are slow",
@@ -29,8 +28,7 @@ export const faultKinds: Readonly<Record<FaultKind, string>> = {
   rot: "a node loses durable writes between restarts",
   rotSnapshot: "a node's newest snapshot is corrupted, so it must use the previous one",
   transfer: "a leadership transfer to a healthy, lagging, stopped or unknown node, or to the leader",
-  member:
-    "members are added, removed, promoted, demoted or replaced, optionally with a leader crash",
+  member: "members are added, removed, promoted, demoted or replaced, optionally with a leader crash",
   wipe: "a node restarts with an empty directory",
 };
 

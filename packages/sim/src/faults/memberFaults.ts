@@ -5,14 +5,14 @@ import { addressOf } from "../network/network.ts";
 import type { MemberStep, MembershipFault } from "./fault.ts";
 import type { FaultyCluster, FaultyHost } from "./faultyCluster.ts";
 import { areQuorum, isRemoved } from "./memberships.ts";
-import type { Site, Strikes } from "./strikes.ts";
+import type { FaultContext, Injectors } from "./strikes.ts";
 
-export const memberStrikes: Strikes<MembershipFault["kind"]> = {
-  member(site, { steps, crashAt, forMs }) {
-    const { cluster } = site;
-    if (crashAt !== "never") crashLeaderAt(site, crashAt, forMs);
+export const memberInjectors: Injectors<MembershipFault["kind"]> = {
+  member(context, { steps, crashAt, forMs }) {
+    const { cluster } = context;
+    if (crashAt !== "never") crashLeaderAt(context, crashAt, forMs);
     const changes = steps.flatMap((step): readonly MemberChange[] => {
-      const change = begin(site, cluster.host(step.node), step, forMs);
+      const change = begin(context, cluster.host(step.node), step, forMs);
       return change === undefined ? [] : [change];
     });
     const leader = cluster.leader();
@@ -22,7 +22,7 @@ export const memberStrikes: Strikes<MembershipFault["kind"]> = {
 
 /** Starts a step. Returns the change to send to the leader, or undefined if the node joins by itself. */
 function begin(
-  { cluster, later }: Site,
+  { cluster, later }: FaultContext,
   host: FaultyHost,
   step: MemberStep,
   forMs: number,
@@ -76,7 +76,7 @@ export function mayLose(cluster: FaultyCluster, host: FaultyHost): boolean {
 /** Returns the member that an operator can add directly, or undefined if the node has to request to join. */
 function memberOf(cluster: FaultyCluster, { name, member }: FaultyHost): Member | undefined {
   if (cluster.detectsRemoval) return undefined;
-  return member?.isBorn ? { id: member.member, address: addressOf(name) } : undefined;
+  return member?.isInitialized ? { id: member.member, address: addressOf(name) } : undefined;
 }
 
 function memberNamed({ checks }: FaultyCluster, name: string): Member["id"] | undefined {
@@ -85,13 +85,13 @@ function memberNamed({ checks }: FaultyCluster, name: string): Member["id"] | un
   return membersOf(configuration).find(({ id }) => nodeIdOf(id) === name)?.id;
 }
 
-function crashLeaderAt({ cluster, later }: Site, crashAt: MemberPhase, forMs: number): void {
+function crashLeaderAt({ cluster, later }: FaultContext, crashAt: MemberPhase, forMs: number): void {
   const { history } = cluster.checks;
   history.onPhase = (phase, id) => {
     const host = cluster.hosts.find(({ member }) => member?.member === id);
     if (phase !== crashAt || host === undefined) return;
     history.onPhase = undefined;
-    history.mark(`leader killed at ${phase}`);
+    history.probe(`leader killed at ${phase}`);
     // Crash after the leader has sent its messages, but before any response arrives.
     later(0, () => {
       cluster.crash(host, false);

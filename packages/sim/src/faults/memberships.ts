@@ -30,7 +30,7 @@ export function mayBeQuorum(cluster: FaultyCluster, has: (host: FaultyHost) => b
 /** Returns true if the matching hosts could form a quorum after pending joins and promotions. */
 export function mayBecomeQuorum(cluster: FaultyCluster, has: (host: FaultyHost) => boolean): boolean {
   if (mayBeQuorum(cluster, has)) return true;
-  const coming = comers(cluster);
+  const coming = joiningHosts(cluster);
   return decidingConfigurations(cluster).some(({ voters }) => {
     const hosts = new Set([...coming, ...voters.map(({ id }) => hostOf(cluster, id))]);
     return [...hosts].filter((host) => host !== undefined && has(host)).length >= majorityOf(voters);
@@ -40,8 +40,8 @@ export function mayBecomeQuorum(cluster: FaultyCluster, has: (host: FaultyHost) 
 function quorums(cluster: FaultyCluster, has: (host: FaultyHost) => boolean): readonly boolean[] {
   const configurations = decidingConfigurations(cluster);
   if (configurations.length === 0) {
-    const founders = cluster.hosts.filter((host) => !host.isSpare);
-    return [founders.filter(has).length * 2 > founders.length];
+    const initialHosts = cluster.hosts.filter((host) => !host.isSpare);
+    return [initialHosts.filter(has).length * 2 > initialHosts.length];
   }
   const hasMember = (id: MemberId): boolean => {
     const host = hostOf(cluster, id);
@@ -67,12 +67,12 @@ export function belongs({ checks }: FaultyCluster, { member, isSpare }: FaultyHo
 /** Returns true if the host was a member, and no configuration that may be in force includes it. */
 export function isRemoved(cluster: FaultyCluster, { member }: FaultyHost): boolean {
   const configurations = decidingConfigurations(cluster);
-  if (member?.isBorn !== true || configurations.length === 0) return false;
+  if (member?.isInitialized !== true || configurations.length === 0) return false;
   return !configurations.some((configuration) => isMember(configuration, member.member));
 }
 
 /** Returns the hosts that are joining or awaiting promotion. */
-export function comers(cluster: FaultyCluster): readonly FaultyHost[] {
+export function joiningHosts(cluster: FaultyCluster): readonly FaultyHost[] {
   return [...new Set([...promised(cluster), ...joining(cluster)])];
 }
 

@@ -1,10 +1,10 @@
 /** The profiles of `quorate sim --profile`. Settings that a profile omits are generated from the seed. */
-import { calmWire } from "../network/paths.ts";
-import { calmProfile, type Profile } from "./profile.ts";
+import { healthyLink } from "../network/paths.ts";
+import { healthyProfile, type Profile } from "./profile.ts";
 
 export const profileNames = [
   "swarm",
-  "calm",
+  "healthy",
   "network",
   "partitions",
   "disks",
@@ -30,13 +30,12 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
     about: "all settings come from the seed, and any fault kind may be disabled (default)",
     profile: {},
   },
-  calm: { about: "no faults", profile: calmProfile },
+  healthy: { about: "no faults", profile: healthyProfile },
   network: {
-    about:
-      "lost, duplicated, reordered, replayed and corrupt frames; partitions, clogged and flapping paths",
+    about: "lost, duplicated, reordered, replayed and corrupt frames; partitions, clogged and flapping paths",
     profile: {
-      wire: {
-        ...calmWire,
+      link: {
+        ...healthyLink,
         meanDelayMs: 4,
         loss: 0.1,
         duplication: 0.2,
@@ -51,7 +50,7 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
   },
   partitions: {
     about: "partitions of every shape on an otherwise healthy network",
-    profile: { wire: calmWire, faults: { partition: 1 }, meanFaultGapMs: 500 },
+    profile: { link: healthyLink, faults: { partition: 1 }, meanFaultGapMs: 500 },
   },
   disks: {
     about:
@@ -82,7 +81,7 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
   },
   clocks: {
     about: "clocks that drift by up to 50%, jump forward, or stop during a suspend",
-    profile: { clockDrift: 0.5, faults: { clockRate: 2, clockLeap: 1, suspend: 1 }, meanFaultGapMs: 300 },
+    profile: { clockDrift: 0.5, faults: { clockRate: 2, clockBump: 1, suspend: 1 }, meanFaultGapMs: 300 },
   },
   transfers: {
     about: "bursts of leadership transfers to healthy, lagging, stopped or unknown nodes",
@@ -97,8 +96,7 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
     },
   },
   churn: {
-    about:
-      "concurrent membership changes, transfers and snapshots, with crashes at every step",
+    about: "concurrent membership changes, transfers and snapshots, with crashes at every step",
     profile: {
       faults: {
         member: 8,
@@ -112,7 +110,7 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
         pause: 1,
       },
       spares: 2,
-      snapshotless: 0,
+      noSnapshotShare: 0,
       meanFaultGapMs: 200,
     },
   },
@@ -120,16 +118,15 @@ export const namedProfiles: Readonly<Record<ProfileName, NamedProfile>> = {
     about:
       "the cluster is wiped, restored twice from one backup and recovered while its clients keep running",
     profile: {
-      ...calmProfile,
+      ...healthyProfile,
       meanOperationGapMs: 200,
       replacements: ["wipeCluster", "restoreBackup", "restoreBackup", "recoverCluster"],
     },
   },
   leases: {
-    about:
-      "lease clients that wait, pause, lose their connection and crash during leader changes",
+    about: "lease clients that wait, pause, lose their connection and crash during leader changes",
     profile: {
-      wire: calmWire,
+      link: healthyLink,
       clockDrift: 0,
       leaseClients: 3,
       faults: { crash: 4, pause: 3, partition: 3, transfer: 2 },

@@ -1,23 +1,23 @@
 /** Injects faults and reverts them when they expire. The faults come from a schedule or from `generateFault`. */
 import { clientsHost } from "../network/network.ts";
-import { clockStrikes } from "./clockFaults.ts";
+import { clockInjectors } from "./clockFaults.ts";
 import { describeFault } from "./describeFault.ts";
-import { calmDisk, diskStrikes } from "./diskFaults.ts";
+import { diskInjectors, healDisk } from "./diskFaults.ts";
 import type { Fault, FaultKind, ScheduledFault } from "./fault.ts";
 import type { FaultyCluster, FaultyHost } from "./faultyCluster.ts";
-import { memberStrikes } from "./memberFaults.ts";
-import { networkStrikes } from "./networkFaults.ts";
-import { processStrikes } from "./processFaults.ts";
-import type { Site, Strikes } from "./strikes.ts";
-import { transferStrikes } from "./transferFaults.ts";
+import { memberInjectors } from "./memberFaults.ts";
+import { networkInjectors } from "./networkFaults.ts";
+import { processInjectors } from "./processFaults.ts";
+import type { FaultContext, Injectors } from "./strikes.ts";
+import { transferInjectors } from "./transferFaults.ts";
 
-const strikes: Strikes<FaultKind> = {
-  ...networkStrikes,
-  ...processStrikes,
-  ...diskStrikes,
-  ...clockStrikes,
-  ...transferStrikes,
-  ...memberStrikes,
+const injectors: Injectors<FaultKind> = {
+  ...networkInjectors,
+  ...processInjectors,
+  ...diskInjectors,
+  ...clockInjectors,
+  ...transferInjectors,
+  ...memberInjectors,
 };
 
 /** Clock drift up to this fraction is normal, so healing does not reset it. */
@@ -28,32 +28,32 @@ const stopWithinMs = 1_000;
 
 export class Nemesis {
   /** The injected faults in order, for replay. */
-  readonly struck: ScheduledFault[] = [];
+  readonly injected: ScheduledFault[] = [];
   isOver = false;
-  private readonly site: Site;
+  private readonly context: FaultContext;
 
-  constructor(cluster: FaultyCluster, calmLatencyMs: number) {
+  constructor(cluster: FaultyCluster, healthyLatencyMs: number) {
     const later = (delayMs: number, run: () => void): void => {
-      cluster.world.timeline.schedule(delayMs, undefined, () => {
+      cluster.world.scheduler.schedule(delayMs, undefined, () => {
         if (!this.isOver) run();
       });
     };
-    this.site = { cluster, calmLatencyMs, later };
+    this.context = { cluster, healthyLatencyMs, later };
   }
 
-  strike(fault: Fault): void {
+  inject(fault: Fault): void {
     if (this.isOver) return;
-    const { checks, world } = this.site.cluster;
-    this.struck.push({ atMs: world.timeline.nowMs, fault });
+    const { checks, world } = this.context.cluster;
+    this.injected.push({ atMs: world.scheduler.nowMs, fault });
     world.trace.note("##", describeFault(fault));
-    checks.history.mark(`fault ${fault.kind}`);
-    const strike = strikes[fault.kind] as (site: Site, fault: Fault) => void;
-    strike(this.site, fault);
+    checks.history.probe(`fault ${fault.kind}`);
+    const inject = injectors[fault.kind] as (context: FaultContext, fault: Fault) => void;
+    inject(this.context, fault);
   }
 
   /** Stops injecting faults, heals all paths and disks, and resumes or restarts all nodes. */
   end(): void {
-    const { cluster } = this.site;
+    const { cluster } = this.context;
     cluster.world.paths.healAll();
     this.freeze(cluster.hosts);
   }
@@ -64,39 +64,40 @@ export class Nemesis {
    */
   freeze(hosts: readonly FaultyHost[]): void {
     this.isOver = true;
-    const { cluster } = this.site;
+    const { cluster } = this.context;
     const { history } = cluster.checks;
     history.onPhase = undefined;
     history.onSnapshot = undefined;
-    const { paths, timeline } = cluster.world;
-    const well = new Set<string>(hosts.map(({ name }) => name));
-    paths.healAmong(new Set([...well, clientsHost]));
+    const { paths, scheduler } = cluster.world;
+    const healthy = new Set<string>(hosts.map(({ name }) => name));
+    paths.healAmong(new Set([...healthy, clientsHost]));
     for (const host of cluster.hosts) {
       host.directory.onWrite = undefined;
-      host.temper.failsNext = false;
-      host.process?.spare();
-      host.doomOfNextStart = undefined;
-      if (well.has(host.name)) this.makeWell(host);
-      else if (host.temper.hangsUntilMs > timeline.nowMs) host.temper.hangsUntilMs = Number.POSITIVE_INFINITY;
+      host.diskProfile.failsNext = false;
+      host.process?.cancelCrash();
+      host.crashOnNextStart = undefined;
+      if (healthy.has(host.name)) this.healHost(host);
+      else if (host.diskProfile.hangsUntilMs > scheduler.nowMs)
+        host.diskProfile.hangsUntilMs = Number.POSITIVE_INFINITY;
     }
   }
 
-  private makeWell(host: FaultyHost): void {
-    const { cluster, calmLatencyMs } = this.site;
+  private healHost(host: FaultyHost): void {
+    const { cluster, healthyLatencyMs } = this.context;
     // Only killing the process ends a write that hangs forever.
-    if (host.temper.hangsUntilMs === Number.POSITIVE_INFINITY) cluster.crash(host, false);
-    calmDisk(host, calmLatencyMs);
-    cluster.giveBack(host);
+    if (host.diskProfile.hangsUntilMs === Number.POSITIVE_INFINITY) cluster.crash(host, false);
+    healDisk(host, healthyLatencyMs);
+    cluster.restoreOwnDirectory(host);
     if (Math.abs(host.clockRate - 1) > ordinaryDrift) host.clockRate = 1;
     host.process?.clock.setRate(host.clockRate);
     host.process?.starve(0);
     for (const kind of ["noClients", "starved", "fullDisk"] as const) {
       cluster.world.trace.observer?.ended(kind, host.name);
     }
-    const owesStop = host.isUp && host.temper.hasFailed;
+    const owesStop = host.isUp && host.diskProfile.hasFailed;
     cluster.resume(host, true);
     cluster.start(host);
     // The node may notice an earlier write failure only now, and stop again.
-    if (owesStop) cluster.world.timeline.schedule(stopWithinMs, undefined, () => cluster.start(host));
+    if (owesStop) cluster.world.scheduler.schedule(stopWithinMs, undefined, () => cluster.start(host));
   }
 }

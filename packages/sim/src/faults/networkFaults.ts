@@ -1,9 +1,9 @@
 /** Cuts and clogs are silent: neither end is notified. */
 import { clientsHost } from "../network/network.ts";
 import type { FaultOf, NetworkFault, Path } from "./fault.ts";
-import type { Site, Strikes } from "./strikes.ts";
+import type { FaultContext, Injectors } from "./strikes.ts";
 
-export const networkStrikes: Strikes<NetworkFault["kind"]> = {
+export const networkInjectors: Injectors<NetworkFault["kind"]> = {
   partition({ cluster, later }, { cuts, forMs }) {
     const { network, trace } = cluster.world;
     for (const [from, to] of cuts) network.cut(from, to);
@@ -35,8 +35,8 @@ export const networkStrikes: Strikes<NetworkFault["kind"]> = {
     }
   },
 
-  flapping(site, fault) {
-    flap(site, fault, 0, site.cluster.world.timeline.nowMs + fault.forMs);
+  flapping(context, fault) {
+    flap(context, fault, 0, context.cluster.world.scheduler.nowMs + fault.forMs);
   },
 
   clientCut({ cluster, later }, { node, lost, forMs }) {
@@ -55,15 +55,15 @@ export const networkStrikes: Strikes<NetworkFault["kind"]> = {
 };
 
 /** Cuts the paths after an even number of gaps. Heals them after an odd number, and at the end. */
-function flap(site: Site, fault: FaultOf<"flapping">, passed: number, untilMs: number): void {
-  const { network, timeline } = site.cluster.world;
+function flap(context: FaultContext, fault: FaultOf<"flapping">, passed: number, untilMs: number): void {
+  const { network, scheduler } = context.cluster.world;
   const gapMs = fault.gapsMs[passed];
-  const isOver = gapMs === undefined || timeline.nowMs >= untilMs;
+  const isOver = gapMs === undefined || scheduler.nowMs >= untilMs;
   const isCut = passed % 2 === 0 && !isOver;
   for (const [from, to] of fault.paths) {
     if (isCut) network.cut(from, to);
     else network.heal(from, to);
   }
   if (isOver) return;
-  site.later(Math.min(gapMs, untilMs - timeline.nowMs), () => flap(site, fault, passed + 1, untilMs));
+  context.later(Math.min(gapMs, untilMs - scheduler.nowMs), () => flap(context, fault, passed + 1, untilMs));
 }

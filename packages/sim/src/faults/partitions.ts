@@ -1,4 +1,4 @@
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import type { PartitionShape, Path } from "./fault.ts";
 
 /** Returns the paths to cut for a partition shape. Shapes that single out one node use `focus`. */
@@ -6,12 +6,12 @@ export function cutsOf(
   shape: PartitionShape,
   nodes: readonly string[],
   focus: string,
-  chance: Chance,
+  random: DeterministicRandom,
 ): readonly Path[] {
-  const mixed = chance.shuffled(nodes);
+  const mixed = random.shuffled(nodes);
   switch (shape) {
     case "halves": {
-      const cut = chance.between(1, Math.max(1, nodes.length - 1));
+      const cut = random.between(1, Math.max(1, nodes.length - 1));
       return both(between(mixed.slice(0, cut), mixed.slice(cut)));
     }
     case "isolated":

@@ -1,17 +1,17 @@
 import type { SnapshotPhase } from "../invariants/history.ts";
 import type { FaultOf, ProcessFault } from "./fault.ts";
 import type { FaultyHost } from "./faultyCluster.ts";
-import type { Site, Strikes } from "./strikes.ts";
+import type { FaultContext, Injectors } from "./strikes.ts";
 
-export const processStrikes: Strikes<ProcessFault["kind"]> = {
-  crash(site, fault) {
-    const host = site.cluster.host(fault.node);
-    if (fault.whenWriting && host.isUp) crashWhenWriting(site, host, fault);
-    else crash(site, host, fault);
+export const processInjectors: Injectors<ProcessFault["kind"]> = {
+  crash(context, fault) {
+    const host = context.cluster.host(fault.node);
+    if (fault.whenWriting && host.isUp) crashWhenWriting(context, host, fault);
+    else crash(context, host, fault);
   },
 
-  crashAll(site, fault) {
-    for (const host of site.cluster.hosts) crash(site, host, fault);
+  crashAll(context, fault) {
+    for (const host of context.cluster.hosts) crash(context, host, fault);
   },
 
   pause({ cluster, later }, { node, timersFirst, forMs }) {
@@ -20,23 +20,23 @@ export const processStrikes: Strikes<ProcessFault["kind"]> = {
     later(forMs, () => cluster.resume(host, timersFirst));
   },
 
-  crashAtCall(site, fault) {
-    const host = site.cluster.host(fault.node);
-    const doom = { calls: fault.calls, strike: () => crash(site, host, fault) };
-    if (host.isUp) host.process?.doomAt(doom.calls, doom.strike);
-    else host.doomOfNextStart = doom;
+  crashAtCall(context, fault) {
+    const host = context.cluster.host(fault.node);
+    const pendingCrash = { calls: fault.calls, inject: () => crash(context, host, fault) };
+    if (host.isUp) host.process?.injectAt(pendingCrash.calls, pendingCrash.inject);
+    else host.crashOnNextStart = pendingCrash;
   },
 
-  crashAtSnapshot(site, fault) {
-    const { cluster } = site;
+  crashAtSnapshot(context, fault) {
+    const { cluster } = context;
     const { history } = cluster.checks;
     history.onSnapshot = (phase, id) => {
       const host = cluster.hosts.find(({ member }) => member?.member === id);
       if (phase !== fault.phase || host?.process === undefined) return;
       history.onSnapshot = undefined;
-      host.process.doomAt(fault.calls, () => {
-        history.mark(`killed ${placeOf(host, phase)}`);
-        crash(site, host, fault);
+      host.process.injectAt(fault.calls, () => {
+        history.probe(`killed ${placeOf(host, phase)}`);
+        crash(context, host, fault);
       });
     };
   },
@@ -53,14 +53,14 @@ export const processStrikes: Strikes<ProcessFault["kind"]> = {
     });
   },
 
-  changedTimeouts(site, { kind: _, node, forMs, ...timeouts }) {
-    const host = site.cluster.host(node);
+  changedTimeouts(context, { kind: _, node, forMs, ...timeouts }) {
+    const host = context.cluster.host(node);
     host.timeouts = timeouts;
-    crash(site, host, { silent: false, forMs });
+    crash(context, host, { silent: false, forMs });
   },
 };
 
-function crash({ cluster, later }: Site, host: FaultyHost, { silent, forMs }: Crash): void {
+function crash({ cluster, later }: FaultContext, host: FaultyHost, { silent, forMs }: Crash): void {
   cluster.crash(host, silent);
   later(forMs, () => cluster.start(host));
 }
@@ -84,10 +84,10 @@ interface Crash {
   readonly forMs: number;
 }
 
-function crashWhenWriting(site: Site, host: FaultyHost, fault: FaultOf<"crash">): void {
+function crashWhenWriting(context: FaultContext, host: FaultyHost, fault: FaultOf<"crash">): void {
   host.directory.onWrite = () => {
     host.directory.onWrite = undefined;
     // Crash before the write, between the batch and the superblock, or just after the write.
-    site.later((fault.forMs % 8) / 8, () => crash(site, host, fault));
+    context.later((fault.forMs % 8) / 8, () => crash(context, host, fault));
   };
 }

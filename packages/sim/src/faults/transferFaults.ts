@@ -1,8 +1,8 @@
 /** Sends bursts of transfer requests, as a faulty operations tool might. */
 import type { TransferFault } from "./fault.ts";
-import type { Strikes } from "./strikes.ts";
+import type { Injectors } from "./strikes.ts";
 
-export const transferStrikes: Strikes<TransferFault["kind"]> = {
+export const transferInjectors: Injectors<TransferFault["kind"]> = {
   transfer({ cluster, later }, { target, times, forMs }) {
     for (let time = 0; time < times; time += 1) {
       later((forMs * time) / times, () => {

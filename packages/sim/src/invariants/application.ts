@@ -1,5 +1,5 @@
 import type { Entry } from "@quorate/raft";
-import { mixBytes, mixText, mixValue } from "../world/mix.ts";
+import { hashBytes, hashText, hashValue } from "../world/mix.ts";
 import type { History, MemberHistory } from "./history.ts";
 
 export interface AppliedEntry {
@@ -33,11 +33,13 @@ export class Application {
       history.fail(
         "state machine safety",
         `${member.member} applies entry ${entry.index} of term ${entry.term}, but ` +
-          (committed === undefined ? "nothing was committed" : `an entry of term ${committed.term} was committed`),
+          (committed === undefined
+            ? "nothing was committed"
+            : `an entry of term ${committed.term} was committed`),
       );
     }
-    const dataHash = mixBytes(mixText(7, entry.kind), entry.data);
-    const resultHash = mixValue(11, result);
+    const dataHash = hashBytes(hashText(7, entry.kind), entry.data);
+    const resultHash = hashValue(11, result);
     const first = this.applied[entry.index - 1];
     if (first === undefined) {
       this.applied[entry.index - 1] = { term: entry.term, dataHash, resultHash };
@@ -45,7 +47,8 @@ export class Application {
     } else if (first.dataHash !== dataHash || first.resultHash !== resultHash) {
       history.fail(
         "state machine safety",
-        `${member.member} applied entry ${entry.index} with a different ` + `${first.dataHash === dataHash ? "result" : "command"} than the first member that applied it`,
+        `${member.member} applied entry ${entry.index} with a different ` +
+          `${first.dataHash === dataHash ? "result" : "command"} than the first member that applied it`,
       );
     }
   }

@@ -8,30 +8,31 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
   "one vote per term": "a member votes for at most one candidate per term, even across crashes",
   "persisted before sent": "votes and acknowledgements are durable before they are sent",
   "terms only rise": "a member's term never decreases, even across crashes",
-  "commit index only rises": "the commit index never decreases while a process runs, and never exceeds the log",
+  "commit index only rises":
+    "the commit index never decreases while a process runs, and never exceeds the log",
   "leader appends only": "a leader's log only grows while it leads",
   "log matching": "two logs with the same term at an index are identical up to that index",
   "commit rule": "a leader commits entries of its own term that a majority holds durably",
-  membership:
-    "changes happen one at a time with overlapping quorums, and only an elected voter leads",
+  membership: "changes happen one at a time with overlapping quorums, and only an elected voter leads",
   "commit agreement": "no two members report different entries committed at one index",
   "leader completeness": "a new leader holds every entry committed in an earlier term",
   "state machine safety": "every member applies the same commands in order, with the same results",
   "index order": "applied ≤ committed ≤ last, and a leader's match and next indexes are consistent",
   "follower commit bound": "a follower commits only entries that are known to match the leader's log",
   "linearizable reads": "a read sees every write that was acknowledged or committed before the read began",
-  "mute members are silent": "a member that lost data does not vote or campaign until it has recovered",
+  "recovering members do not vote":
+    "a member that lost data does not vote or campaign until it has recovered",
   identity: "an uninitialized node sends no Raft messages, and no node opens another node's directory",
   durability: "every acknowledged write is present at the end",
   "exactly once": "no write takes effect twice, and no write takes effect after a definite failure",
-  "complete watches":
-    "a watch delivers every write to its keys once and in order, or reports compaction",
+  "complete watches": "a watch delivers every write to its keys once and in order, or reports compaction",
   "replica equality": "healed nodes end with equal logs and equal states",
   "lease exclusion":
     "a lease has at most one holder and never ends before the holder's deadline, barring clock faults and forced breaks",
   "lease terms rise": "each grant of a lease has a higher term than all before it",
   "lease deadline":
-    "a lease is valid for at most one TTL after its holder last sent a message, never becomes valid again, " + "and aborts its signal on time",
+    "a lease is valid for at most one TTL after its holder last sent a message, never becomes valid again, " +
+    "and aborts its signal on time",
   fencing: "a fenced write is accepted if and only if its lease term is current",
   "snapshot equivalence":
     "a snapshot covers only committed entries, and restoring it gives the same state as applying them",
@@ -41,16 +42,16 @@ export const invariants: Readonly<Record<InvariantName, string>> = {
   "L2 service": "every healthy node serves reads and writes within 20 election timeouts",
   "L3 convergence": "healthy nodes have equal logs and states within 30 election timeouts",
   "L4 no election storm": "a node behind a one-way cut does not depose the leader or keep raising its term",
-  "L7 deaf leader steps down": "a leader that cannot reach a quorum steps down within 2 election timeouts",
+  "L7 isolated leader steps down":
+    "a leader that cannot reach a quorum steps down within 2 election timeouts",
   "L10 membership settles":
     "a joint configuration is left and new members are promoted within 20 election timeouts",
-  "L11 quiet catch-up": "a follower that was down catches up within 20 election timeouts with no new write",
-  "L13 no probing loop":
-    "in an idle cluster, followers do not keep rejecting appends or receiving snapshots",
+  "L11 idle catch-up": "a follower that was down catches up within 20 election timeouts with no new write",
+  "L13 no probing loop": "in an idle cluster, followers do not keep rejecting appends or receiving snapshots",
   "L14 no busy loop": "an idle cluster sends little more than heartbeats, and virtual time advances",
   "L15 nothing left pending": "in an idle cluster, no read, proposal or append stays in flight",
-  "L16 restart of all": "after all healthy nodes restart at once, they serve again within 20 election timeouts",
-  "L17 leases pass on":
+  "L16 full restart": "after all healthy nodes restart at once, they serve again within 20 election timeouts",
+  "L17 lease failover":
     "a dead client's lease passes to a waiter within its TTL, and live clients keep their leases",
   liveness: "after all faults are healed, the cluster elects a leader and serves reads and writes",
   determinism: "a state machine uses no real time or randomness",
@@ -63,28 +64,28 @@ export const livenessNames: readonly LivenessName[] = Object.keys(invariants).fi
 );
 
 /** The probes that the `swarm` profile reaches within 100 seeds on five full nodes. */
-const swarmMarks: readonly string[] = [
+const swarmProbes: readonly string[] = [
   "acquire cancelled",
   "acquire queued",
   "acquire refused: not free",
   "another node's directory refused",
-  "candidacy came to nothing",
-  "candidate fell back",
+  "candidate timed out",
+  "candidate found a leader",
   "client left",
-  "client vanished",
+  "client crashed",
   "commit learnt from a heartbeat",
   "committed before the leader's own disk",
   "conditional write refused",
   "conflict truncated",
-  "core of all nodes",
-  "core restarted at once",
+  "all nodes healthy",
+  "healthy set restarted",
   "crash with a write in flight",
   "data loss detected",
   "election lost",
   "fast failover",
   "fault changedTimeouts",
   "fault clientCut",
-  "fault clockLeap",
+  "fault clockBump",
   "fault clockRate",
   "fault clog",
   "fault crash",
@@ -107,11 +108,11 @@ const swarmMarks: readonly string[] = [
   "fault swizzleClog",
   "fault transfer",
   "fault wipe",
-  "fell back to the snapshot before",
+  "fell back to the previous snapshot",
   "fenced write refused",
-  "fenced write taken",
+  "fenced write accepted",
   "Figure 8: an older entry on a quorum",
-  "follower of the core restarted",
+  "healthy follower restarted",
   "leader crashed",
   "leader deposed before it committed",
   "leader deposed by a higher term",
@@ -119,7 +120,7 @@ const swarmMarks: readonly string[] = [
   "leader elected",
   "leader paused",
   "leadership transferred",
-  "lease asked for by another",
+  "lease handover requested",
   "lease claimed",
   "lease client cut off: both",
   "lease client cut off: replies",
@@ -127,11 +128,11 @@ const swarmMarks: readonly string[] = [
   "lease client left",
   "lease client paused",
   "lease client suspended",
-  "lease client vanished",
+  "lease client crashed",
   "lease delayed after an unclean loss",
   "lease ended before it was claimed",
   "lease ending",
-  "lease granted at once",
+  "lease granted immediately",
   "lease lost: released",
   "lease lost: revoked",
   "lease lost: suspended",
@@ -142,7 +143,7 @@ const swarmMarks: readonly string[] = [
   "lease passed on by a session that was closed",
   "lease passed on by a timer of the leader",
   "lease passed on by an expiry",
-  "lease passed on in a healed core",
+  "lease failover in the healthy set",
   "lease timer endDelay",
   "lease timer finish",
   "lease timer passOn",
@@ -153,36 +154,36 @@ const swarmMarks: readonly string[] = [
   "older entry committed indirectly",
   "pre-vote",
   "pre-vote lost",
-  "rejection taken by a leader",
-  "renewal logged, over a silence mark",
-  "repetition answered from the session",
-  "running outside of the core",
+  "append rejection received",
+  "renewal logged after a checkpoint",
+  "retry deduplicated",
+  "running outside the healthy set",
   "sessions expired",
-  "silence of a session logged",
+  "session idle time checkpointed",
   "snapshot ignored: the log has it",
   "snapshot installed",
-  "snapshot not needed after all",
+  "snapshot no longer needed",
   "snapshot sent",
   "snapshot taken",
   "snapshot transfer aborted",
   "snapshot transfer begun",
   "split vote",
-  "stale leader answered with a higher term",
+  "stale leader saw a higher term in a response",
   "started from a snapshot",
-  "transfer came to nothing",
+  "transfer failed",
   "vote refused to a shorter log",
   "vote refused to keep a leader",
-  "vote refused: given to another",
+  "vote refused: already voted",
   "write in flight survived the crash",
   "write in flight was lost",
 ];
 
 /** The probes that the `churn` profile reaches within 100 seeds on five full nodes. */
-const churnMarks: readonly string[] = [
+const churnProbes: readonly string[] = [
   "change refused",
   "conflict truncated",
-  "core of all nodes",
-  "core restarted at once",
+  "all nodes healthy",
+  "healthy set restarted",
   "crash with a write in flight",
   "fast failover",
   "fault crash",
@@ -194,10 +195,10 @@ const churnMarks: readonly string[] = [
   "fault pause",
   "fault rotSnapshot",
   "fault transfer",
-  "fell back to the snapshot before",
-  "follower of the core restarted",
+  "fell back to the previous snapshot",
+  "healthy follower restarted",
   "joint configuration",
-  "joint left by another leader",
+  "joint change completed by another leader",
   "killed in or after installing a snapshot",
   "killed in or after receiving a snapshot",
   "killed in or after taking a snapshot",
@@ -213,31 +214,31 @@ const churnMarks: readonly string[] = [
   "leader removed itself",
   "leadership transferred",
   "learner promoted",
-  "lease passed on in a healed core",
+  "lease failover in the healthy set",
   "log compacted",
   "machine restored from a snapshot",
   "member replaced",
   "membership changed on request",
-  "running outside of the core",
+  "running outside the healthy set",
   "snapshot installed",
-  "snapshot installed by a crash",
-  "snapshot not installed, by a crash",
+  "snapshot install survived a crash",
+  "snapshot install lost in a crash",
   "snapshot sent",
   "snapshot taken",
   "snapshot transfer aborted",
   "snapshot transfer begun",
   "started from a snapshot",
-  "transfer came to nothing",
-  "wiped node took its place again",
+  "transfer failed",
+  "wiped node rejoined",
 ];
 
 /** A range of at least this many seeds must reach every required probe. */
-export const seedsForMarks = 300;
+export const minSeedsForProbes = 300;
 
 /** The required probes by profile. Other profiles require none. */
-export const requiredMarks: Readonly<Partial<Record<ProfileName, readonly string[]>>> = {
-  swarm: swarmMarks,
-  churn: churnMarks,
+export const requiredProbes: Readonly<Partial<Record<ProfileName, readonly string[]>>> = {
+  swarm: swarmProbes,
+  churn: churnProbes,
 };
 
 export interface SeedRange {
@@ -248,7 +249,7 @@ export interface SeedRange {
 }
 
 /** Returns the probes that a seed range must reach. Only long ranges on five or more full nodes require any. */
-export function marksRequiredOf({ seeds, profile, layer, nodes }: SeedRange): readonly string[] {
-  const isWhole = layer === "store" && nodes >= 5;
-  return seeds >= seedsForMarks && isWhole ? (requiredMarks[profile] ?? []) : [];
+export function requiredProbesFor({ seeds, profile, layer, nodes }: SeedRange): readonly string[] {
+  const isIntact = layer === "store" && nodes >= 5;
+  return seeds >= minSeedsForProbes && isIntact ? (requiredProbes[profile] ?? []) : [];
 }

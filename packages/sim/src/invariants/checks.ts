@@ -10,11 +10,11 @@ import {
   type Entry,
   type Event,
   isSnapshotting,
+  type Lifecycle,
   type LogStore,
   type MemberId,
   newestConfiguration,
   type PeerMessage,
-  type Standing,
   type StateMachine,
   type Transport,
 } from "@quorate/raft";
@@ -24,18 +24,18 @@ import { Application } from "./application.ts";
 import { checkCommit } from "./commits.ts";
 import { CoreStep } from "./coreStep.ts";
 import {
-  beginsAt,
-  born,
+  initialized,
   installDurable,
   installStarted,
   reopened,
+  resetToSnapshot,
   writeDurable,
   writeStarted,
 } from "./disk.ts";
 import { checkRole } from "./elections.ts";
 import type { History, MemberHistory } from "./history.ts";
-import { markStep, markTransfer } from "./marks.ts";
-import { beganWith, checkConfigurations } from "./membership.ts";
+import { probeStep, probeTransfer } from "./marks.ts";
+import { checkConfigurations, recordInitialConfiguration } from "./membership.ts";
 import { checkSending } from "./messages.ts";
 import { SnapshotChecks } from "./snapshots.ts";
 
@@ -53,17 +53,17 @@ export class Checks {
   }
 
   /** Called when a member's process has opened its log. */
-  opened(standing: Standing, member: MemberId, damage: Damage): MemberHistory {
+  opened(lifecycle: Lifecycle, member: MemberId, damage: Damage): MemberHistory {
     const known = this.history.of(member);
-    reopened(this.history, known, standing, damage);
+    reopened(this.history, known, lifecycle, damage);
     known.state = undefined;
     known.seenTerm = known.term;
     known.seenRole = "follower";
-    known.isBorn = standing.kind === "born";
+    known.isInitialized = lifecycle.kind === "initialized";
     known.matches.clear();
-    beginsAt(known, standing.kind === "born" ? standing.restored.snapshot : undefined);
+    resetToSnapshot(known, lifecycle.kind === "initialized" ? lifecycle.restored.snapshot : undefined);
     known.leadsTerm = -1;
-    known.inForce = undefined;
+    known.effective = undefined;
     return known;
   }
 
@@ -78,12 +78,12 @@ export class Checks {
     return {
       started: (state) => {
         member.state = state;
-        beganWith(history, member, state);
+        recordInitialConfiguration(history, member, state);
         history.trace.observer?.stepped(name, state);
       },
       stepped: (state, event) => {
         history.trace.note(name, new CoreStep(event, state));
-        markStep(history, member, state, event);
+        probeStep(history, member, state, event);
         checkRole(history, member, state);
         checkCommit(history, member, state, event);
         checkConfigurations(history, member, state);
@@ -91,10 +91,10 @@ export class Checks {
       },
       // A leader advances membership changes at the end of a turn, which can commit and append entries.
       effectsTaken: (state, { snapshots, compactTo }) => {
-        for (const { kind } of snapshots) markTransfer(history, member, kind);
-        if (compactTo !== undefined) history.mark("log compacted");
-        if (newestConfiguration(state.log) === member.inForce && state.role === member.seenRole) return;
-        markStep(history, member, state, endOfTurn);
+        for (const { kind } of snapshots) probeTransfer(history, member, kind);
+        if (compactTo !== undefined) history.probe("log compacted");
+        if (newestConfiguration(state.log) === member.effective && state.role === member.seenRole) return;
+        probeStep(history, member, state, endOfTurn);
         checkRole(history, member, state);
         checkCommit(history, member, state, endOfTurn);
         checkConfigurations(history, member, state);
@@ -106,20 +106,20 @@ export class Checks {
     const { history } = this;
     return {
       identity: inner.identity,
-      boot: inner.boot,
+      bootCount: inner.bootCount,
       get sequence() {
         return inner.sequence;
       },
-      get standing() {
-        return inner.standing;
+      get lifecycle() {
+        return inner.lifecycle;
       },
-      get seen() {
-        return inner.seen;
+      get peerWatermarks() {
+        return inner.peerWatermarks;
       },
-      promise: (founder) => inner.promise(founder),
-      async bear(birth) {
-        const restored = await inner.bear(birth);
-        born(history, member, restored);
+      promise: (coordinator) => inner.promise(coordinator),
+      async initialize(bootstrap) {
+        const restored = await inner.initialize(bootstrap);
+        initialized(history, member, restored);
         return restored;
       },
       async write(persist) {
@@ -138,7 +138,7 @@ export class Checks {
         member.restoring = header;
         return restored;
       },
-      remember: (peer, seen) => inner.remember(peer, seen),
+      recordPeer: (peer, seen) => inner.recordPeer(peer, seen),
       quarantine: (reason) => inner.quarantine(reason),
       close: () => inner.close(),
     };
@@ -175,7 +175,7 @@ export class Checks {
       return result;
     };
     const { versions } = inner;
-    const told = { apply, ...(versions === undefined ? {} : { versions }) };
-    return isSnapshotting(inner) ? { ...told, ...this.snapshots.machine(inner, member, digest) } : told;
+    const wrapper = { apply, ...(versions === undefined ? {} : { versions }) };
+    return isSnapshotting(inner) ? { ...wrapper, ...this.snapshots.machine(inner, member, digest) } : wrapper;
   }
 }

@@ -22,13 +22,16 @@ export function checkCommit(history: History, member: MemberHistory, state: Raft
   const after = state.commitIndex;
   if (after === before) return;
   if (after < before) {
-    history.fail("commit index only rises", `${member.member} lowered its commit index from ${before} to ${after}`);
+    history.fail(
+      "commit index only rises",
+      `${member.member} lowered its commit index from ${before} to ${after}`,
+    );
     return;
   }
   member.seenCommit = after;
   if (state.role === "leader") {
     checkCommitRule(history, member, state, after);
-    markCommit(history, state, before);
+    probeCommit(history, state, before);
   } else checkFollowerBound(history, member, state, event);
   for (let index = before + 1; index <= after; index += 1) agree(history, member, state, index);
 }
@@ -37,25 +40,29 @@ export function checkCommit(history: History, member: MemberHistory, state: Raft
 function checkKept(history: History, member: MemberHistory, state: RaftState): void {
   const committed = history.committed[member.seenCommit - 1];
   // The snapshot checks cover compacted entries.
-  if (committed === undefined || member.seenCommit < state.log.boundary.index) return;
+  if (committed === undefined || member.seenCommit < state.log.lastIncluded.index) return;
   const term = termAt(state.log, asIndex(member.seenCommit));
   if (term === committed.term) return;
   history.fail(
     "commit agreement",
-    `${member.member} replaced committed entry ${member.seenCommit} of term ${committed.term} ` + `with ${term === undefined ? "nothing" : `an entry of term ${term}`}`,
+    `${member.member} replaced committed entry ${member.seenCommit} of term ${committed.term} ` +
+      `with ${term === undefined ? "nothing" : `an entry of term ${term}`}`,
   );
 }
 
 function checkOrder(history: History, member: MemberHistory, state: RaftState): void {
-  const { appliedIndex, commitIndex, log, leading } = state;
-  if (!(log.boundary.index <= appliedIndex && appliedIndex <= commitIndex && commitIndex <= log.lastIndex)) {
+  const { appliedIndex, commitIndex, log, leaderState } = state;
+  if (
+    !(log.lastIncluded.index <= appliedIndex && appliedIndex <= commitIndex && commitIndex <= log.lastIndex)
+  ) {
     history.fail(
       "index order",
-      `${member.member}: compacted ${log.boundary.index}, applied ${appliedIndex}, commit ${commitIndex}, ` + `last ${log.lastIndex}`,
+      `${member.member}: compacted ${log.lastIncluded.index}, applied ${appliedIndex}, commit ${commitIndex}, ` +
+        `last ${log.lastIndex}`,
     );
   }
-  if (leading === undefined) return;
-  for (const peer of leading.peers.values()) {
+  if (leaderState === undefined) return;
+  for (const peer of leaderState.peers.values()) {
     if (peer.match < peer.next && peer.match <= log.lastIndex) continue;
     history.fail(
       "index order",
@@ -66,23 +73,23 @@ function checkOrder(history: History, member: MemberHistory, state: RaftState): 
 
 /** A follower's match index never decreases within one term and epoch. */
 function checkMatch(history: History, member: MemberHistory, state: RaftState, from: MemberId): void {
-  const peer = state.leading?.peers.get(from);
+  const peer = state.leaderState?.peers.get(from);
   if (peer === undefined) return;
-  const { session, match } = peer;
+  const { epoch, match } = peer;
   const earlier = member.matches.get(from);
-  if (earlier !== undefined && earlier.session === session && earlier.match > match) {
+  if (earlier !== undefined && earlier.epoch === epoch && earlier.match > match) {
     history.fail(
       "index order",
-      `${member.member} lowered the match index of ${from} from ${earlier.match} to ${match} in epoch ${session}`,
+      `${member.member} lowered the match index of ${from} from ${earlier.match} to ${match} in epoch ${epoch}`,
     );
   }
-  if (earlier?.session !== session || earlier.match !== match) member.matches.set(from, { session, match });
+  if (earlier?.epoch !== epoch || earlier.match !== match) member.matches.set(from, { epoch, match });
 }
 
-function markCommit(history: History, state: RaftState, before: number): void {
+function probeCommit(history: History, state: RaftState, before: number): void {
   const first = termAt(state.log, asIndex(before + 1));
-  if (first !== undefined && first < state.currentTerm) history.mark("older entry committed indirectly");
-  if (state.disk.durableIndex < state.commitIndex) history.mark("committed before the leader's own disk");
+  if (first !== undefined && first < state.currentTerm) history.probe("older entry committed indirectly");
+  if (state.disk.durableIndex < state.commitIndex) history.probe("committed before the leader's own disk");
 }
 
 /**
@@ -101,11 +108,11 @@ function checkCommitRule(history: History, member: MemberHistory, state: RaftSta
     return;
   }
   const holds = (id: MemberId): boolean => history.hasHeld(history.of(id), index, term);
-  const inForce = configurationOf(state.log);
-  if (isQuorum(inForce, holds)) return;
-  const before = member.inForce?.configuration;
-  if (before !== undefined && before !== inForce && isQuorum(before, holds)) return;
-  const voters = votersOf(inForce);
+  const effective = configurationOf(state.log);
+  if (isQuorum(effective, holds)) return;
+  const before = member.effective?.configuration;
+  if (before !== undefined && before !== effective && isQuorum(before, holds)) return;
+  const voters = votersOf(effective);
   const holding = voters.filter(({ id }) => holds(id));
   history.fail(
     "commit rule",
@@ -118,7 +125,7 @@ function checkFollowerBound(history: History, member: MemberHistory, state: Raft
   if (event.kind !== "received") return;
   const { message } = event;
   if (message.kind !== "appendRequest" && message.kind !== "heartbeat") return;
-  if (message.kind === "heartbeat") history.mark("commit learnt from a heartbeat");
+  if (message.kind === "heartbeat") history.probe("commit learnt from a heartbeat");
   const verified =
     message.kind === "appendRequest" ? message.prevIndex + message.entries.length : message.commitIndex;
   const bound = Math.min(message.commitIndex, verified);
@@ -131,7 +138,7 @@ function checkFollowerBound(history: History, member: MemberHistory, state: Raft
 
 /** All members must commit the same entry at an index. For a snapshot, only its last entry is compared. */
 function agree(history: History, member: MemberHistory, state: RaftState, index: number): void {
-  if (index < state.log.boundary.index && history.committed[index - 1] !== undefined) return;
+  if (index < state.log.lastIncluded.index && history.committed[index - 1] !== undefined) return;
   const term = termAt(state.log, asIndex(index));
   const known = history.committed[index - 1];
   if (known !== undefined && known.term === term) return; // index and term identify the entry

@@ -1,8 +1,8 @@
 /** Trace lines for the steps of a Raft core: the input event and the resulting state. */
 import type { Event, MemberId, RaftState, Role } from "@quorate/raft";
-import { mixName, mixNumber } from "../world/mix.ts";
+import { hashName, hashNumber } from "../world/mix.ts";
 import type { TraceLine } from "../world/trace.ts";
-import { mixEvent } from "./mixEvent.ts";
+import { hashEvent } from "./mixEvent.ts";
 import { describeEvent, describeState } from "./words.ts";
 
 /** A copy of the main fields of the mutable core state. */
@@ -10,7 +10,7 @@ export interface StateSummary {
   readonly role: Role;
   readonly term: number;
   readonly vote: MemberId | undefined;
-  readonly isMute: boolean;
+  readonly isRecovering: boolean;
   readonly appliedIndex: number;
   readonly commitIndex: number;
   readonly durableIndex: number;
@@ -21,7 +21,7 @@ export class CoreStep implements TraceLine, StateSummary {
   readonly role: Role;
   readonly term: number;
   readonly vote: MemberId | undefined;
-  readonly isMute: boolean;
+  readonly isRecovering: boolean;
   readonly appliedIndex: number;
   readonly commitIndex: number;
   readonly durableIndex: number;
@@ -33,22 +33,22 @@ export class CoreStep implements TraceLine, StateSummary {
     this.role = state.role;
     this.term = state.currentTerm;
     this.vote = state.vote;
-    this.isMute = state.floor !== undefined;
+    this.isRecovering = state.recoveryTarget !== undefined;
     this.appliedIndex = state.appliedIndex;
     this.commitIndex = state.commitIndex;
     this.durableIndex = state.disk.durableIndex;
     this.lastIndex = state.log.lastIndex;
   }
 
-  mix(hash: number): number {
-    let mixed = mixName(mixEvent(hash, this.event), this.role);
-    if (this.vote !== undefined) mixed = mixName(mixed, this.vote);
-    mixed = mixNumber(mixed, this.isMute ? -this.term : this.term);
-    mixed = mixNumber(mixNumber(mixed, this.appliedIndex), this.commitIndex);
-    return mixNumber(mixNumber(mixed, this.durableIndex), this.lastIndex);
+  hash(hash: number): number {
+    let mixed = hashName(hashEvent(hash, this.event), this.role);
+    if (this.vote !== undefined) mixed = hashName(mixed, this.vote);
+    mixed = hashNumber(mixed, this.isRecovering ? -this.term : this.term);
+    mixed = hashNumber(hashNumber(mixed, this.appliedIndex), this.commitIndex);
+    return hashNumber(hashNumber(mixed, this.durableIndex), this.lastIndex);
   }
 
-  words(): string {
+  format(): string {
     return `${describeEvent(this.event)} ⇒ ${describeState(this)}`;
   }
 }

@@ -5,7 +5,7 @@
  * state, optionally plus the write in flight. Reporting data loss for an undamaged directory is also a
  * violation.
  */
-import type { Persist, RestoredState, SnapshotHeader, Standing } from "@quorate/raft";
+import type { Lifecycle, Persist, RestoredState, SnapshotHeader } from "@quorate/raft";
 import type { Damage } from "../faults/faultyCluster.ts";
 import { checkVote } from "./elections.ts";
 import { type ChainLink, type History, lastLink, linkAt, type MemberHistory } from "./history.ts";
@@ -24,7 +24,7 @@ export function writeStarted(history: History, member: MemberHistory, persist: P
       history.fail("index order", `${member.member} writes entry ${entry.index} after entry ${before.index}`);
       return;
     }
-    before = history.saw(before, entry, member.member, "writes its log");
+    before = history.recordEntry(before, entry, member.member, "writes its log");
   }
   if (persist.term < member.term) {
     history.fail("terms only rise", `${member.member} writes term ${persist.term} over ${member.term}`);
@@ -38,23 +38,26 @@ export function writeStarted(history: History, member: MemberHistory, persist: P
  * replace it.
  */
 function checkTruncation(history: History, member: MemberHistory, persist: Persist, from: number): void {
-  history.mark("conflict truncated");
+  history.probe("conflict truncated");
   if (member.leadsTerm !== -1) {
-    history.fail("leader appends only", `${member.member} truncates its log from index ${from} while it leads`);
+    history.fail(
+      "leader appends only",
+      `${member.member} truncates its log from index ${from} while it leads`,
+    );
   }
   const cut = linkAt(member.log, from);
   const { configuration } = history.configuration ?? {};
   if (cut !== undefined && configuration !== undefined) {
     const { index, term } = cut;
     if (isQuorum(configuration, (id) => history.hasHeld(history.of(id), index, term))) {
-      history.mark("Figure 8: an entry that a quorum held was replaced");
+      history.probe("Figure 8: an entry that a quorum held was replaced");
     }
   }
   const committed = history.committed[from - 1];
   if (cut === undefined || cut.hash !== committed?.hash || persist.entries[0]?.term === committed.term)
     return;
   if (persist.term < committed.commitTerm) {
-    history.mark("an uncounted copy of a committed entry replaced");
+    history.probe("an uncounted copy of a committed entry replaced");
     return;
   }
   history.fail(
@@ -76,7 +79,7 @@ export function installDurable(history: History, member: MemberHistory): void {
   const header = member.installing;
   if (header === undefined) return;
   member.installing = undefined;
-  const { index, term } = header.boundary;
+  const { index, term } = header.lastIncluded;
   const isHeld = linkAt(member.log, index)?.term === term;
   const rest = isHeld ? member.log.slice(index) : [];
   const stands = history.committed.slice(0, index);
@@ -104,33 +107,42 @@ function applyPersist(history: History, member: MemberHistory, persist: Persist)
   checkVote(history, member, persist.term, persist.vote);
   member.term = persist.term;
   member.vote = persist.vote;
-  member.floor = persist.floor;
+  member.recoveryTarget = persist.recoveryTarget;
 }
 
 /**
  * Checks the state after a restart. A damaged directory may return less data, but the store must detect the
  * loss.
  */
-export function reopened(history: History, member: MemberHistory, standing: Standing, damage: Damage): void {
+export function reopened(
+  history: History,
+  member: MemberHistory,
+  lifecycle: Lifecycle,
+  damage: Damage,
+): void {
   const isDamaged = damage !== "none";
   const { writing, installing } = member;
   member.writing = undefined;
   member.installing = undefined;
   const isNew = member.term === 0 && member.log.length === 0;
-  if (standing.kind !== "born") {
+  if (lifecycle.kind !== "initialized") {
     if (isNew || isDamaged) {
-      if (standing.kind === "lost") history.mark("membership record lost");
+      if (lifecycle.kind === "metadataLost") history.probe("membership record lost");
       return;
     }
     history.fail(
       "no false refusal",
-      `${member.member} was a member with ${member.log.length} entries; it opened as ${standing.kind}`,
+      `${member.member} was a member with ${member.log.length} entries; it opened as ${lifecycle.kind}`,
     );
     return;
   }
-  const { restored } = standing;
-  if (restored.floor !== undefined && member.floor === undefined && writing?.floor === undefined) {
-    history.mark("data loss detected");
+  const { restored } = lifecycle;
+  if (
+    restored.recoveryTarget !== undefined &&
+    member.recoveryTarget === undefined &&
+    writing?.recoveryTarget === undefined
+  ) {
+    history.probe("data loss detected");
     history.require(
       isDamaged,
       "no false refusal",
@@ -140,20 +152,20 @@ export function reopened(history: History, member: MemberHistory, standing: Stan
   // For a damaged directory, it is unknown whether the write in flight completed.
   if (!matches(member, restored) && writing !== undefined && !isDamaged) {
     applyPersist(history, member, writing);
-    history.mark("write in flight survived the crash");
-  } else if (writing !== undefined) history.mark("write in flight was lost");
+    history.probe("write in flight survived the crash");
+  } else if (writing !== undefined) history.probe("write in flight was lost");
   if (installing !== undefined) {
     const survived = !matches(member, restored) && !isDamaged;
     if (survived) {
       member.installing = installing;
       installDurable(history, member);
     }
-    history.mark(survived ? "snapshot installed by a crash" : "snapshot not installed, by a crash");
+    history.probe(survived ? "snapshot install survived a crash" : "snapshot install lost in a crash");
   }
-  if (restored.snapshot !== undefined) history.mark("started from a snapshot");
+  if (restored.snapshot !== undefined) history.probe("started from a snapshot");
   const newest = member.newestSnapshot;
-  member.newestSnapshot = restored.snapshot?.boundary.index ?? 0;
-  if (member.newestSnapshot < newest && !isDamaged) history.mark("fell back to the snapshot before");
+  member.newestSnapshot = restored.snapshot?.lastIncluded.index ?? 0;
+  if (member.newestSnapshot < newest && !isDamaged) history.probe("fell back to the previous snapshot");
   if (!isDamaged) {
     history.require(
       matches(member, restored),
@@ -162,7 +174,7 @@ export function reopened(history: History, member: MemberHistory, standing: Stan
     );
   }
   if (damage !== "rolledBack") checkPromises(history, member, restored);
-  takeOver(history, member, restored);
+  adoptRestored(history, member, restored);
 }
 
 function matches(member: MemberHistory, restored: RestoredState): boolean {
@@ -175,24 +187,24 @@ function matches(member: MemberHistory, restored: RestoredState): boolean {
   );
 }
 
-function lastTermOf({ termRuns, boundary }: RestoredState): number {
-  return termRuns.at(-1)?.term ?? boundary.term;
+function lastTermOf({ termRuns, lastIncluded }: RestoredState): number {
+  return termRuns.at(-1)?.term ?? lastIncluded.term;
 }
 
 /** Resets a member to its snapshot. The entries are committed, but the state machine is not restored yet. */
-export function beginsAt(member: MemberHistory, snapshot: SnapshotHeader | undefined): void {
-  member.seenCommit = snapshot?.boundary.index ?? 0;
+export function resetToSnapshot(member: MemberHistory, snapshot: SnapshotHeader | undefined): void {
+  member.seenCommit = snapshot?.lastIncluded.index ?? 0;
   member.appliedIndex = 0;
   member.restoring = snapshot;
   member.hasOlderSnapshot = false;
 }
 
 /** Called when a member has written its bootstrap record, for the first time or after losing it. */
-export function born(history: History, member: MemberHistory, restored: RestoredState): void {
-  member.isBorn = true;
-  beginsAt(member, restored.snapshot);
+export function initialized(history: History, member: MemberHistory, restored: RestoredState): void {
+  member.isInitialized = true;
+  resetToSnapshot(member, restored.snapshot);
   checkPromises(history, member, restored);
-  takeOver(history, member, restored);
+  adoptRestored(history, member, restored);
 }
 
 /** Checks that the term and vote survived. Not used for a rolled-back directory, which the peers must refuse. */
@@ -207,12 +219,12 @@ function checkPromises(history: History, member: MemberHistory, restored: Restor
 }
 
 /** Adopts the restored state as the member's durable state. */
-function takeOver(history: History, member: MemberHistory, restored: RestoredState): void {
+function adoptRestored(history: History, member: MemberHistory, restored: RestoredState): void {
   member.term = restored.term;
   member.vote = restored.vote;
-  member.floor = restored.floor;
+  member.recoveryTarget = restored.recoveryTarget;
   if (matches(member, restored)) return;
-  member.log = history.committed.slice(0, restored.boundary.index);
+  member.log = history.committed.slice(0, restored.lastIncluded.index);
   for (const [at, run] of restored.termRuns.entries()) {
     const end = restored.termRuns[at + 1]?.firstIndex ?? restored.lastIndex + 1;
     for (let index: number = run.firstIndex; index < end; index += 1) {

@@ -11,7 +11,7 @@ export function checkRole(history: History, member: MemberHistory, state: RaftSt
     );
   }
   member.seenTerm = state.currentTerm;
-  if (state.role === "preCandidate" && state.election.isBroughtForward) history.mark("fast failover");
+  if (state.role === "preCandidate" && state.election.isEarly) history.probe("fast failover");
   if (state.role !== "leader") {
     member.leadsTerm = -1;
     return;
@@ -33,7 +33,7 @@ export function checkLeader(history: History, member: MemberHistory, term: numbe
 
 function becameLeader(history: History, member: MemberHistory, state: RaftState): void {
   const term = state.currentTerm;
-  if (member.leadsTerm === -1) history.mark("leader elected");
+  if (member.leadsTerm === -1) history.probe("leader elected");
   member.leadsTerm = term;
   member.matches.clear();
   checkLeader(history, member, term);
@@ -63,20 +63,21 @@ function checkCompleteness(history: History, member: MemberHistory, state: RaftS
   }
   const committed = history.committed[upTo - 1];
   // Compacted entries are committed and covered by the snapshot.
-  if (committed === undefined || upTo < state.log.boundary.index) return;
+  if (committed === undefined || upTo < state.log.lastIncluded.index) return;
   const term = termAt(state.log, asIndex(upTo));
   if (term === committed.term) return;
   const held = term === undefined ? "no entry" : `an entry of term ${term}`;
   history.fail(
     "leader completeness",
-    `${member.member} leads term ${state.currentTerm} with ${held} at ${upTo}, but an entry of term ${committed.term} ` + `was committed there in term ${committed.commitTerm}`,
+    `${member.member} leads term ${state.currentTerm} with ${held} at ${upTo}, but an entry of term ${committed.term} ` +
+      `was committed there in term ${committed.commitTerm}`,
   );
 }
 
 /** A leader never overwrites or deletes an entry of its own log. */
 function checkAppendOnly(history: History, member: MemberHistory, state: RaftState): void {
   const { leaderLastIndex } = member;
-  if (leaderLastIndex < state.log.boundary.index) return; // already compacted
+  if (leaderLastIndex < state.log.lastIncluded.index) return; // already compacted
   const isKept =
     state.log.lastIndex >= leaderLastIndex &&
     termAt(state.log, asIndex(leaderLastIndex)) === member.leaderLastTerm;

@@ -6,17 +6,17 @@ import {
   type Configuration,
   type ConfigurationAt,
   decodeConfiguration,
-  type Floor,
   type Index,
   type MemberId,
   type Persist,
   type RaftState,
+  type RecoveryTarget,
   type Role,
   type SnapshotHeader,
   type Term,
 } from "@quorate/raft";
-import { mixBytes, mixName, mixNumber } from "../world/mix.ts";
-import type { Timeline } from "../world/timeline.ts";
+import { hashBytes, hashName, hashNumber } from "../world/mix.ts";
+import type { Scheduler } from "../world/timeline.ts";
 import type { Trace } from "../world/trace.ts";
 
 /** See `invariants` for descriptions. */
@@ -36,7 +36,7 @@ export type InvariantName =
   | "index order"
   | "follower commit bound"
   | "linearizable reads"
-  | "mute members are silent"
+  | "recovering members do not vote"
   | "identity"
   | "durability"
   | "exactly once"
@@ -61,19 +61,19 @@ export type LivenessName =
   | "L2 service"
   | "L3 convergence"
   | "L4 no election storm"
-  | "L7 deaf leader steps down"
+  | "L7 isolated leader steps down"
   | "L10 membership settles"
-  | "L11 quiet catch-up"
+  | "L11 idle catch-up"
   | "L13 no probing loop"
   | "L14 no busy loop"
   | "L15 nothing left pending"
-  | "L16 restart of all"
-  | "L17 leases pass on";
+  | "L16 full restart"
+  | "L17 lease failover";
 
 export interface Violation {
   readonly invariant: InvariantName;
   readonly atMs: number;
-  readonly sentence: string;
+  readonly message: string;
   /** The error that user code threw, if any. */
   readonly cause?: unknown;
 }
@@ -102,7 +102,7 @@ export interface MemberHistory {
   readonly bit: number;
   term: number;
   vote: MemberId | undefined;
-  floor: Floor | undefined;
+  recoveryTarget: RecoveryTarget | undefined;
   /** Entry i is at position i - 1. */
   log: ChainLink[];
   writing: Persist | undefined;
@@ -129,16 +129,16 @@ export interface MemberHistory {
   /** The role after the previous step. */
   seenRole: Role;
   /** True once the log store is initialized. Until then, the node is not a member. */
-  isBorn: boolean;
+  isInitialized: boolean;
   /** While the member leads: the last observed progress of each follower. */
-  matches: Map<MemberId, { readonly session: number; readonly match: number }>;
+  matches: Map<MemberId, { readonly epoch: number; readonly match: number }>;
   seenCommit: number;
   appliedIndex: number;
   leadsTerm: number;
   leaderLastIndex: number;
   leaderLastTerm: number | undefined;
   /** The configuration in force after the previous step. Undefined until the core starts. */
-  inForce: ConfigurationAt | undefined;
+  effective: ConfigurationAt | undefined;
 }
 
 /** The phases of a joint membership change. */
@@ -153,7 +153,7 @@ export type SnapshotPhase = (typeof snapshotPhases)[number];
 
 export class History {
   readonly violations: Violation[] = [];
-  readonly marks: Map<string, number> = new Map();
+  readonly probes: Map<string, number> = new Map();
   readonly members: Map<MemberId, MemberHistory> = new Map();
   readonly leaders: Map<number, MemberId> = new Map();
   /** Entry i is at position i - 1. */
@@ -170,11 +170,11 @@ export class History {
   onSnapshot: ((phase: SnapshotPhase, member: MemberId) => void) | undefined;
   private readonly configurations = new Map<ChainLink, Configuration>();
   private readonly chain = new Map<number, SeenLink>();
-  readonly timeline: Timeline;
+  readonly scheduler: Scheduler;
   readonly trace: Trace;
 
-  constructor(timeline: Timeline, trace: Trace) {
-    this.timeline = timeline;
+  constructor(scheduler: Scheduler, trace: Trace) {
+    this.scheduler = scheduler;
     this.trace = trace;
   }
 
@@ -182,19 +182,19 @@ export class History {
     return this.committed.length;
   }
 
-  fail(invariant: InvariantName, sentence: string, cause?: unknown): void {
-    const violation = { invariant, atMs: this.timeline.nowMs, sentence };
+  fail(invariant: InvariantName, message: string, cause?: unknown): void {
+    const violation = { invariant, atMs: this.scheduler.nowMs, message };
     this.violations.push(cause === undefined ? violation : { ...violation, cause });
-    this.trace.note("!!", `${invariant}: ${sentence}`);
+    this.trace.note("!!", `${invariant}: ${message}`);
   }
 
-  require(condition: boolean, invariant: InvariantName, sentence: () => string): void {
-    if (!condition) this.fail(invariant, sentence());
+  require(condition: boolean, invariant: InvariantName, message: () => string): void {
+    if (!condition) this.fail(invariant, message());
   }
 
   /** Counts a hit of a coverage probe. */
-  mark(name: string): void {
-    this.marks.set(name, (this.marks.get(name) ?? 0) + 1);
+  probe(name: string): void {
+    this.probes.set(name, (this.probes.get(name) ?? 0) + 1);
   }
 
   of(member: MemberId): MemberHistory {
@@ -205,7 +205,7 @@ export class History {
         bit: 1 << (this.members.size % 31),
         term: 0,
         vote: undefined,
-        floor: undefined,
+        recoveryTarget: undefined,
         log: [],
         writing: undefined,
         installing: undefined,
@@ -221,14 +221,14 @@ export class History {
         state: undefined,
         seenTerm: 0,
         seenRole: "follower",
-        isBorn: false,
+        isInitialized: false,
         matches: new Map(),
         seenCommit: 0,
         appliedIndex: 0,
         leadsTerm: -1,
         leaderLastIndex: 0,
         leaderLastTerm: undefined,
-        inForce: undefined,
+        effective: undefined,
       };
       this.members.set(member, known);
     }
@@ -244,9 +244,9 @@ export class History {
    * Log matching: index and term identify an entry and all earlier entries. Records the chain hash on first
    * observation, and checks it on later ones.
    */
-  saw(before: ChainLink, entry: SeenEntry, who: MemberId, deed: string): ChainLink {
-    const position = mixNumber(mixNumber(before.hash, before.term), entry.term);
-    const hash = mixBytes(mixName(position, entry.kind), entry.data);
+  recordEntry(before: ChainLink, entry: SeenEntry, who: MemberId, action: string): ChainLink {
+    const position = hashNumber(hashNumber(before.hash, before.term), entry.term);
+    const hash = hashBytes(hashName(position, entry.kind), entry.data);
     const key = entryKey(entry.index, entry.term);
     const known = this.chain.get(key);
     if (known === undefined) {
@@ -258,7 +258,8 @@ export class History {
     if (known.hash !== hash) {
       this.fail(
         "log matching",
-        `${who} ${deed}: the log up to entry ${entry.index} of term ${entry.term} differs from another log ` + "with the same index and term",
+        `${who} ${action}: the log up to entry ${entry.index} of term ${entry.term} differs from another log ` +
+          "with the same index and term",
       );
     }
     return known;

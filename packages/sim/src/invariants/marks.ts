@@ -20,70 +20,70 @@ import {
 } from "@quorate/raft";
 import type { History, MemberHistory } from "./history.ts";
 
-export function markStep(history: History, member: MemberHistory, state: RaftState, event: Event): void {
+export function probeStep(history: History, member: MemberHistory, state: RaftState, event: Event): void {
   if (state.role !== member.seenRole) {
-    markRole(history, member, state, event);
+    probeRole(history, member, state, event);
     member.seenRole = state.role;
   }
-  if (event.kind === "snapshotInstalled") history.mark("snapshot installed");
+  if (event.kind === "snapshotInstalled") history.probe("snapshot installed");
   if (event.kind !== "received") return;
   const { message } = event;
-  if (message.kind === "snapshotChunk") markChunk(history, state, message);
-  else if (message.kind === "voteRequest") markVoteRequest(history, state, event.from, message);
-  else if (message.kind === "appendResponse" && state.leading !== undefined) {
-    if (message.result.kind === "rejected") history.mark("rejection taken by a leader");
-    else if (state.commitIndex < state.leading.noopIndex) markFigure8(history, state);
+  if (message.kind === "snapshotChunk") probeChunk(history, state, message);
+  else if (message.kind === "voteRequest") probeVoteRequest(history, state, event.from, message);
+  else if (message.kind === "appendResponse" && state.leaderState !== undefined) {
+    if (message.result.kind === "rejected") history.probe("append rejection received");
+    else if (state.commitIndex < state.leaderState.noopIndex) probeFigure8(history, state);
   }
 }
 
-export function markTransfer(history: History, member: MemberHistory, kind: SnapshotProgress["kind"]): void {
-  if (kind === "begun") member.transfers += 1;
-  history.mark(transferMarks[kind]);
+export function probeTransfer(history: History, member: MemberHistory, kind: SnapshotProgress["kind"]): void {
+  if (kind === "started") member.transfers += 1;
+  history.probe(transferProbes[kind]);
 }
 
-const transferMarks: Readonly<Record<SnapshotProgress["kind"], string>> = {
-  begun: "snapshot transfer begun",
+const transferProbes: Readonly<Record<SnapshotProgress["kind"], string>> = {
+  started: "snapshot transfer begun",
   sent: "snapshot sent",
-  overtaken: "snapshot not needed after all",
+  superseded: "snapshot no longer needed",
   aborted: "snapshot transfer aborted",
 };
 
-function markChunk(
+function probeChunk(
   history: History,
   state: RaftState,
   { header, term }: Extract<Message, { kind: "snapshotChunk" }>,
 ): void {
-  const { boundary } = header;
-  if (term < state.currentTerm) history.mark("snapshot of an older leader refused");
-  else if (state.snapshots.incoming === undefined && state.log.lastIndex >= boundary.index) {
-    history.mark("snapshot ignored: the log has it");
-    if (state.log.lastIndex > boundary.index) history.mark("suffix kept over a snapshot");
-  } else if (isPending(state.snapshots.incoming)) history.mark("snapshot asked for while it is installed");
+  const { lastIncluded } = header;
+  if (term < state.currentTerm) history.probe("snapshot of an older leader refused");
+  else if (state.snapshots.incoming === undefined && state.log.lastIndex >= lastIncluded.index) {
+    history.probe("snapshot ignored: the log has it");
+    if (state.log.lastIndex > lastIncluded.index) history.probe("log suffix kept after a snapshot");
+  } else if (isPending(state.snapshots.incoming)) history.probe("chunk received during a snapshot install");
 }
 
 /** `seenRole` and `seenTerm` still hold the values from before the step. */
-function markRole(history: History, member: MemberHistory, state: RaftState, event: Event): void {
+function probeRole(history: History, member: MemberHistory, state: RaftState, event: Event): void {
   const isSameTerm = state.currentTerm === member.seenTerm;
   const from = event.kind === "received" ? event.message.kind : event.kind;
   switch (member.seenRole) {
     case "leader":
-      if (isSameTerm && isRemoved(state)) history.mark("leader removed itself");
-      else if (isSameTerm && from === "tick") history.mark("leader deposed by check-quorum");
-      if (!isSameTerm) history.mark("leader deposed by a higher term");
+      if (isSameTerm && isRemoved(state)) history.probe("leader removed itself");
+      else if (isSameTerm && from === "tick") history.probe("leader deposed by check-quorum");
+      if (!isSameTerm) history.probe("leader deposed by a higher term");
       if (!isSameTerm && (from === "appendResponse" || from === "heartbeatResponse")) {
-        history.mark("stale leader answered with a higher term");
+        history.probe("stale leader saw a higher term in a response");
       }
-      if (!history.committedIn.has(member.seenTerm)) history.mark("leader deposed before it committed");
+      if (!history.committedIn.has(member.seenTerm)) history.probe("leader deposed before it committed");
       return;
     case "candidate":
-      if (from === "tick") markNoWinner(history, member);
-      if (isSameTerm && from === "voteResponse" && state.role === "follower") history.mark("election lost");
+      if (from === "tick") probeNoWinner(history, member);
+      if (isSameTerm && from === "voteResponse" && state.role === "follower") history.probe("election lost");
       if (isSameTerm && (from === "appendRequest" || from === "heartbeat"))
-        history.mark("candidate fell back");
+        history.probe("candidate found a leader");
       return;
     case "preCandidate":
       if (isSameTerm && from === "preVoteResponse" && state.role === "follower")
-        history.mark("pre-vote lost");
+        history.probe("pre-vote lost");
       return;
     default:
       return;
@@ -96,39 +96,39 @@ function isRemoved({ log, commitIndex, options }: RaftState): boolean {
 }
 
 /** Called when a candidate times out. The vote was split if the term had several candidates and no leader. */
-function markNoWinner(history: History, member: MemberHistory): void {
-  history.mark("candidacy came to nothing");
+function probeNoWinner(history: History, member: MemberHistory): void {
+  history.probe("candidate timed out");
   const term = member.seenTerm;
   if (history.leaders.has(term)) return;
   let candidates = 0;
   for (const one of history.members.values()) if (one.votes.get(term) === one.member) candidates += 1;
-  if (candidates > 1) history.mark("split vote");
+  if (candidates > 1) history.probe("split vote");
 }
 
-function markVoteRequest(
+function probeVoteRequest(
   history: History,
   state: RaftState,
   from: string,
   request: Extract<Message, { kind: "voteRequest" }>,
 ): void {
-  if (request.term > state.currentTerm) history.mark("vote refused to keep a leader");
+  if (request.term > state.currentTerm) history.probe("vote refused to keep a leader");
   else if (request.term === state.currentTerm && state.vote !== from) {
     const ownTerm = lastTerm(state.log);
     const isBehind =
       request.lastTerm < ownTerm || (request.lastTerm === ownTerm && request.lastIndex < state.log.lastIndex);
-    if (isBehind) history.mark("vote refused to a shorter log");
-    else if (state.vote !== undefined) history.mark("vote refused: given to another");
+    if (isBehind) history.probe("vote refused to a shorter log");
+    else if (state.vote !== undefined) history.probe("vote refused: already voted");
   }
 }
 
 /** An entry of an older term is on a quorum, and the leader must not count it yet (paper, Figure 8). */
-function markFigure8(history: History, state: RaftState): void {
-  const { leading, disk, log, commitIndex, options } = state;
-  if (leading === undefined) return;
+function probeFigure8(history: History, state: RaftState): void {
+  const { leaderState, disk, log, commitIndex, options } = state;
+  if (leaderState === undefined) return;
   const onQuorum = reachedByQuorum(configurationOf(log), (id) =>
-    id === options.self ? disk.durableIndex : (leading.peers.get(id)?.match ?? 0),
+    id === options.self ? disk.durableIndex : (leaderState.peers.get(id)?.match ?? 0),
   );
   if (onQuorum <= commitIndex) return;
   const term = termAt(log, asIndex(onQuorum));
-  if (term !== undefined && term < state.currentTerm) history.mark("Figure 8: an older entry on a quorum");
+  if (term !== undefined && term < state.currentTerm) history.probe("Figure 8: an older entry on a quorum");
 }

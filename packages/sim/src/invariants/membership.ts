@@ -21,21 +21,25 @@ import type { History, MemberHistory } from "./history.ts";
 import { isQuorum } from "./quorums.ts";
 
 /** Records the configuration with which a member starts. */
-export function beganWith(history: History, member: MemberHistory, { log }: RaftState): void {
-  member.inForce = newestConfiguration(log);
+export function recordInitialConfiguration(
+  history: History,
+  member: MemberHistory,
+  { log }: RaftState,
+): void {
+  member.effective = newestConfiguration(log);
   const first = log.configurations[0];
   if (history.configuration === undefined && first?.index === 0) history.settle(first);
 }
 
 /** Called after each step of a member, after all other checks. */
 export function checkConfigurations(history: History, member: MemberHistory, state: RaftState): void {
-  const inForce = newestConfiguration(state.log);
-  const before = member.inForce;
-  if (inForce === before || before === undefined) return;
-  member.inForce = inForce;
+  const effective = newestConfiguration(state.log);
+  const before = member.effective;
+  if (effective === before || before === undefined) return;
+  member.effective = effective;
   // A configuration from a snapshot is never older, so it does not count as a truncation.
-  if (inForce.index <= before.index && inForce.index > state.log.boundary.index) {
-    history.mark("configuration truncated");
+  if (effective.index <= before.index && effective.index > state.log.lastIncluded.index) {
+    history.probe("configuration truncated");
   }
   if (state.role !== "leader") return;
   const { configurations } = state.log;
@@ -52,13 +56,12 @@ function appended(
   next: ConfigurationAt,
 ): void {
   const leader = state.options.self;
-  const noopIndex = state.leading?.noopIndex ?? 0;
+  const noopIndex = state.leaderState?.noopIndex ?? 0;
   if (next.index < noopIndex) return; // appended by an earlier leader
   history.require(
     previous.index <= state.commitIndex,
     "membership",
-    () =>
-      `${leader} appends configuration ${next.index} before configuration ${previous.index} is committed`,
+    () => `${leader} appends configuration ${next.index} before configuration ${previous.index} is committed`,
   );
   history.require(
     noopIndex <= state.commitIndex,
@@ -66,17 +69,17 @@ function appended(
     () =>
       `${leader} appends the configuration ${next.index} before an entry of its term ${state.currentTerm} is committed`,
   );
-  const fault = stepFault(previous.configuration, next.configuration);
+  const fault = transitionError(previous.configuration, next.configuration);
   history.require(
     fault === undefined,
     "membership",
     () => `${leader} appends the configuration ${next.index}, which ${fault}`,
   );
-  markAppended(history, state, previous, next);
+  probeAppended(history, state, previous, next);
 }
 
 /** Returns the reason why the transition is unsafe, or undefined if it is safe. */
-function stepFault(previous: Configuration, next: Configuration): string | undefined {
+function transitionError(previous: Configuration, next: Configuration): string | undefined {
   if (isJoint(previous)) {
     return isJoint(next) || differences(previous.voters, next.voters) > 0
       ? "does not complete the previous joint configuration"
@@ -99,7 +102,7 @@ function missingFrom(these: readonly Member[], those: readonly Member[]): number
   return those.filter(({ id }) => !these.some((other) => other.id === id)).length;
 }
 
-function markAppended(
+function probeAppended(
   history: History,
   state: RaftState,
   previous: ConfigurationAt,
@@ -107,18 +110,19 @@ function markAppended(
 ): void {
   const leader = state.options.self;
   if (isJoint(configuration)) {
-    history.mark("joint configuration");
+    history.probe("joint configuration");
     history.onPhase?.("jointAppended", leader);
   } else if (isJoint(previous.configuration)) {
-    if (termAt(state.log, previous.index) !== state.currentTerm) history.mark("joint left by another leader");
+    if (termAt(state.log, previous.index) !== state.currentTerm)
+      history.probe("joint change completed by another leader");
     history.onPhase?.("leaveAppended", leader);
   }
   for (const { id, replaces } of previous.configuration.learners) {
     if (!configuration.voters.some((voter) => voter.id === id)) continue;
-    history.mark("learner promoted");
+    history.probe("learner promoted");
     if (replaces === undefined) continue;
     const isSameNode = nodeIdOf(replaces) === nodeIdOf(id);
-    history.mark(isSameNode ? "wiped node took its place again" : "member replaced");
+    history.probe(isSameNode ? "wiped node rejoined" : "member replaced");
   }
 }
 
@@ -142,9 +146,9 @@ export function committedConfiguration(
 /** A new leader must have durable votes from a quorum, and must not know that its own removal is committed. */
 export function checkElected(history: History, member: MemberHistory, state: RaftState): void {
   const { log, currentTerm: term } = state;
-  const inForce = configurationOf(log);
+  const effective = configurationOf(log);
   history.require(
-    isQuorum(inForce, (id) => history.members.get(id)?.votes.get(term) === member.member),
+    isQuorum(effective, (id) => history.members.get(id)?.votes.get(term) === member.member),
     "membership",
     () =>
       `${member.member} leads term ${term} without the votes of a quorum of the configuration ` +

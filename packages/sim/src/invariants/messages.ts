@@ -16,26 +16,26 @@ export function checkSending(
 ): void {
   member.sent += 1;
   switch (message.kind) {
-    case "birthQuery":
-    case "birthPromise":
-    case "birthRefusal":
-    case "birthNotice":
-    case "birthAck":
+    case "bootstrapPrepare":
+    case "bootstrapPromise":
+    case "bootstrapReject":
+    case "bootstrapCommit":
+    case "bootstrapAck":
       return;
     case "preVoteRequest":
-      history.mark("pre-vote");
+      history.probe("pre-vote");
       checkTerm(history, member, message.term - 1, message);
       return;
     case "preVoteResponse":
       if (!message.granted) checkTerm(history, member, message.term, message);
       return;
     case "voteRequest":
-      checkBorn(history, member, message);
+      checkInitialized(history, member, message);
       checkCandidacy(history, member, message);
       return;
     default:
       checkTerm(history, member, message.term, message);
-      checkBorn(history, member, message);
+      checkInitialized(history, member, message);
       member.maxTermSent = Math.max(member.maxTermSent, message.term);
   }
   switch (message.kind) {
@@ -48,7 +48,7 @@ export function checkSending(
       return;
     case "snapshotChunk":
       checkLeader(history, member, message.term);
-      markResumed(history, member, to, message);
+      probeResumed(history, member, to, message);
       return;
     case "heartbeat":
       checkLeader(history, member, message.term);
@@ -57,7 +57,7 @@ export function checkSending(
     case "appendResponse":
       if (message.result.kind === "matched") {
         checkAck(history, member, message.term, message.result.matchIndex);
-      } else if (isOfNow(member, to, message.session)) member.rejections += 1;
+      } else if (isCurrentEpoch(member, to, message.epoch)) member.rejections += 1;
       return;
     default:
       return;
@@ -65,21 +65,21 @@ export function checkSending(
 }
 
 /** A transfer was resumed if its first content chunk starts at a nonzero offset. */
-function markResumed(
+function probeResumed(
   history: History,
   member: MemberHistory,
   to: MemberId,
-  { term, session, header, offset, data }: Extract<Message, { kind: "snapshotChunk" }>,
+  { term, epoch, header, offset, data }: Extract<Message, { kind: "snapshotChunk" }>,
 ): void {
   if (data.length === 0) return;
-  const transfer = `${term} ${session} ${header.boundary.index}`;
+  const transfer = `${term} ${epoch} ${header.lastIncluded.index}`;
   if (member.chunks.get(to) === transfer) return;
   member.chunks.set(to, transfer);
-  if (offset > 0) history.mark("snapshot transfer resumed");
+  if (offset > 0) history.probe("snapshot transfer resumed");
 }
 
-function checkBorn(history: History, member: MemberHistory, message: Message): void {
-  if (member.isBorn) return;
+function checkInitialized(history: History, member: MemberHistory, message: Message): void {
+  if (member.isInitialized) return;
   history.fail(
     "identity",
     `${member.member} sends a ${message.kind} of term ${message.term} before it is a member`,
@@ -93,8 +93,8 @@ function checkHeartbeat(
   to: MemberId,
   message: Extract<Message, { kind: "heartbeat" }>,
 ): void {
-  const peer = member.state?.leading?.peers.get(to);
-  if (peer === undefined || peer.session !== message.session || message.commitIndex <= peer.match) return;
+  const peer = member.state?.leaderState?.peers.get(to);
+  if (peer === undefined || peer.epoch !== message.epoch || message.commitIndex <= peer.match) return;
   history.fail(
     "follower commit bound",
     `${member.member} sends ${to} a heartbeat with commit index ${message.commitIndex}, above match index ${peer.match}`,
@@ -130,11 +130,12 @@ function checkCandidacy(
     claimed !== undefined && claimed.term === lastTerm,
     "persisted before sent",
     () =>
-      `${member.member} requests votes in term ${term} with last entry ${lastIndex} of term ${lastTerm}, ` + `but its disk has ${member.log.length} entries and term ${claimed?.term} at that index`,
+      `${member.member} requests votes in term ${term} with last entry ${lastIndex} of term ${lastTerm}, ` +
+      `but its disk has ${member.log.length} entries and term ${claimed?.term} at that index`,
   );
   history.require(
-    member.floor === undefined || member.state?.floor === undefined,
-    "mute members are silent",
+    member.recoveryTarget === undefined || member.state?.recoveryTarget === undefined,
+    "recovering members do not vote",
     () => `${member.member} requests votes in term ${term} while it is recovering`,
   );
 }
@@ -149,15 +150,15 @@ function checkGrant(history: History, member: MemberHistory, term: number, candi
       `${member.member} grants its vote in term ${term}, but its disk holds term ${member.term}, vote ${member.vote}`,
   );
   history.require(
-    member.floor === undefined || member.state?.floor === undefined,
-    "mute members are silent",
+    member.recoveryTarget === undefined || member.state?.recoveryTarget === undefined,
+    "recovering members do not vote",
     () => `${member.member} grants its vote in term ${term} while it is recovering`,
   );
 }
 
 /** Returns false for a response to a request from an earlier term or epoch. */
-function isOfNow({ state }: MemberHistory, to: MemberId, session: number): boolean {
-  return state?.leader === to && state.following.session === session;
+function isCurrentEpoch({ state }: MemberHistory, to: MemberId, epoch: number): boolean {
+  return state?.leader === to && state.followerState.epoch === epoch;
 }
 
 /** Acknowledged entries must be durable and must match the leader's log. */
@@ -173,12 +174,13 @@ function checkAck(history: History, member: MemberHistory, term: number, match: 
   const leader = history.leaders.get(term);
   const leaderState = leader === undefined ? undefined : history.of(leader).state;
   if (leaderState === undefined || leaderState.currentTerm !== term || leaderState.role !== "leader") return;
-  if (match < leaderState.log.boundary.index) return;
+  if (match < leaderState.log.lastIncluded.index) return;
   const theirs = termAt(leaderState.log, asIndex(match));
   if (theirs === own.term) return;
   history.fail(
     "log matching",
-    `${member.member} acknowledges entry ${match} in term ${term}, but the entry has term ${own.term} in its log ` + `and term ${theirs} in the leader's log`,
+    `${member.member} acknowledges entry ${match} in term ${term}, but the entry has term ${own.term} in its log ` +
+      `and term ${theirs} in the leader's log`,
   );
 }
 
@@ -186,7 +188,12 @@ function checkAck(history: History, member: MemberHistory, term: number, match: 
  * Records entries that the leader has not yet sent or written. Its first append to a new member can refer to
  * them.
  */
-function unseen(history: History, member: MemberHistory, index: number, term: number): ChainLink | undefined {
+function recordUnsent(
+  history: History,
+  member: MemberHistory,
+  index: number,
+  term: number,
+): ChainLink | undefined {
   const { state } = member;
   if (state?.role !== "leader" || termAt(state.log, asIndex(index)) !== term) return undefined;
   let from = index;
@@ -198,7 +205,7 @@ function unseen(history: History, member: MemberHistory, index: number, term: nu
   let link = linkBefore();
   const entries = cachedEntries(state, asIndex(from), asIndex(index), Number.POSITIVE_INFINITY) ?? [];
   for (const entry of entries) {
-    if (link !== undefined) link = history.saw(link, entry, member.member, "leads");
+    if (link !== undefined) link = history.recordEntry(link, entry, member.member, "leads");
   }
   return link?.index === index ? link : undefined;
 }
@@ -210,7 +217,7 @@ function checkEntries(
 ): void {
   const { prevIndex, prevTerm, entries } = message;
   if (entries.length === 0) return;
-  const before = history.link(prevIndex, prevTerm) ?? unseen(history, member, prevIndex, prevTerm);
+  const before = history.link(prevIndex, prevTerm) ?? recordUnsent(history, member, prevIndex, prevTerm);
   if (before === undefined) {
     history.fail(
       "log matching",
@@ -219,5 +226,5 @@ function checkEntries(
     return;
   }
   let link: ChainLink = before;
-  for (const entry of entries) link = history.saw(link, entry, member.member, "sends entries");
+  for (const entry of entries) link = history.recordEntry(link, entry, member.member, "sends entries");
 }

@@ -4,88 +4,88 @@
  */
 import type { Event, Message } from "@quorate/raft";
 import type { OnlyFields } from "../core/onlyFields.ts";
-import { mixBytes, mixName, mixNumber, mixValue } from "../world/mix.ts";
+import { hashBytes, hashName, hashNumber, hashValue } from "../world/mix.ts";
 
 type Of<Kind extends Message["kind"]> = Extract<Message, { readonly kind: Kind }>;
 type Append = Of<"appendRequest">;
 
-export function mixEvent(hash: number, event: Event): number {
+export function hashEvent(hash: number, event: Event): number {
   switch (event.kind) {
     case "received":
-      return mixMessage(mixName(mixNumber(hash, 11), event.from), event.message);
+      return hashMessage(hashName(hashNumber(hash, 11), event.from), event.message);
     case "persisted":
-      return mixNumber(mixNumber(hash, 12), event.sequence);
+      return hashNumber(hashNumber(hash, 12), event.sequence);
     case "applied":
-      return mixNumber(mixNumber(hash, 13), event.upTo);
+      return hashNumber(hashNumber(hash, 13), event.upTo);
     case "tick":
-      return mixNumber(hash, 14);
+      return hashNumber(hash, 14);
     default:
-      return mixValue(hash, event);
+      return hashValue(hash, event);
   }
 }
 
-function mixMessage(hash: number, message: Message): number {
+function hashMessage(hash: number, message: Message): number {
   switch (message.kind) {
     case "appendRequest":
-      return mixAppend(mixNumber(hash, 21), message);
+      return hashAppend(hashNumber(hash, 21), message);
     case "appendResponse":
-      return mixAnswer(mixNumber(hash, 22), message);
+      return hashAppendResponse(hashNumber(hash, 22), message);
     case "heartbeat":
-      return mixHeartbeat(mixNumber(hash, 23), message);
+      return hashHeartbeat(hashNumber(hash, 23), message);
     case "heartbeatResponse":
-      return mixHeartbeatAnswer(mixNumber(hash, 24), message);
+      return hashHeartbeatResponse(hashNumber(hash, 24), message);
     default:
-      return mixValue(hash, message);
+      return hashValue(hash, message);
   }
 }
 
-function mixAppend(
+function hashAppend(
   hash: number,
   append: OnlyFields<
     Append,
-    "kind" | "term" | "session" | "prevIndex" | "prevTerm" | "commitIndex" | "entries"
+    "kind" | "term" | "epoch" | "prevIndex" | "prevTerm" | "commitIndex" | "entries"
   >,
 ): number {
-  let mixed = mixNumber(mixNumber(hash, append.term), append.session);
-  mixed = mixNumber(mixNumber(mixed, append.prevIndex), append.prevTerm);
-  mixed = mixNumber(mixed, append.commitIndex);
-  for (const entry of append.entries) mixed = mixEntry(mixed, entry);
+  let mixed = hashNumber(hashNumber(hash, append.term), append.epoch);
+  mixed = hashNumber(hashNumber(mixed, append.prevIndex), append.prevTerm);
+  mixed = hashNumber(mixed, append.commitIndex);
+  for (const entry of append.entries) mixed = hashEntry(mixed, entry);
   return mixed;
 }
 
-function mixEntry(
+function hashEntry(
   hash: number,
   entry: OnlyFields<Append["entries"][number], "index" | "term" | "kind" | "data">,
 ): number {
-  return mixBytes(mixName(mixNumber(mixNumber(hash, entry.index), entry.term), entry.kind), entry.data);
+  return hashBytes(hashName(hashNumber(hashNumber(hash, entry.index), entry.term), entry.kind), entry.data);
 }
 
-function mixAnswer(
+function hashAppendResponse(
   hash: number,
-  { term, session, result }: OnlyFields<Of<"appendResponse">, "kind" | "term" | "session" | "result">,
+  { term, epoch, result }: OnlyFields<Of<"appendResponse">, "kind" | "term" | "epoch" | "result">,
 ): number {
-  const mixed = mixNumber(mixNumber(hash, term), session);
-  return result.kind === "matched" ? mixMatched(mixed, result) : mixValue(mixed, result);
+  const mixed = hashNumber(hashNumber(hash, term), epoch);
+  return result.kind === "matched" ? hashMatched(mixed, result) : hashValue(mixed, result);
 }
 
-function mixMatched(
+function hashMatched(
   hash: number,
   matched: OnlyFields<Extract<Of<"appendResponse">["result"], { kind: "matched" }>, "kind" | "matchIndex">,
 ): number {
-  return mixNumber(hash, matched.matchIndex);
+  return hashNumber(hash, matched.matchIndex);
 }
 
-function mixHeartbeat(
+function hashHeartbeat(
   hash: number,
-  beat: OnlyFields<Of<"heartbeat">, "kind" | "term" | "session" | "commitIndex" | "token">,
+  beat: OnlyFields<Of<"heartbeat">, "kind" | "term" | "epoch" | "commitIndex" | "token">,
 ): number {
-  const mixed = mixNumber(mixNumber(hash, beat.term), beat.session);
-  return mixNumber(mixNumber(mixed, beat.commitIndex), beat.token);
+  const mixed = hashNumber(hashNumber(hash, beat.term), beat.epoch);
+  return hashNumber(hashNumber(mixed, beat.commitIndex), beat.token);
 }
 
-function mixHeartbeatAnswer(
+function hashHeartbeatResponse(
   hash: number,
-  answer: OnlyFields<Of<"heartbeatResponse">, "kind" | "term" | "session" | "token">,
+  response: OnlyFields<Of<"heartbeatResponse">, "kind" | "term" | "epoch" | "token">,
 ): number {
-  return mixNumber(mixNumber(mixNumber(hash, answer.term), answer.session), answer.token);
+  return hashNumber(hashNumber(hashNumber(hash, response.term), response.epoch), response.token);
 }

@@ -31,9 +31,9 @@ export class SnapshotChecks {
       get compactableTo() {
         return inner.compactableTo;
       },
-      write: async (boundary, configuration) => {
+      write: async (lastIncluded, configuration) => {
         history.onSnapshot?.("taking", member.member);
-        return watched(await inner.write(boundary, configuration), finished);
+        return watched(await inner.write(lastIncluded, configuration), finished);
       },
       receive: (header) => {
         history.onSnapshot?.("receiving", member.member);
@@ -86,8 +86,8 @@ export class SnapshotChecks {
   /** Called when a snapshot is durable. */
   taken(member: MemberHistory, header: SnapshotHeader): void {
     const { history } = this;
-    const { index } = header.boundary;
-    history.mark("snapshot taken");
+    const { index } = header.lastIncluded;
+    history.probe("snapshot taken");
     member.hasOlderSnapshot = member.newestSnapshot > 0;
     member.newestSnapshot = index;
     this.checkHeader(member, header);
@@ -101,13 +101,14 @@ export class SnapshotChecks {
   /** Called when a state machine has been restored, at startup or after an install. */
   restored(member: MemberHistory, header: SnapshotHeader, digest: string): void {
     const { history } = this;
-    const { index } = header.boundary;
-    history.mark("machine restored from a snapshot");
+    const { index } = header.lastIncluded;
+    history.probe("machine restored from a snapshot");
     this.checkHeader(member, header);
     history.require(
       this.states.get(index) === digest,
       "snapshot equivalence",
-      () => `${member.member} restores a snapshot at entry ${index} to a state that no member had at that entry`,
+      () =>
+        `${member.member} restores a snapshot at entry ${index} to a state that no member had at that entry`,
     );
     history.require(
       index > member.appliedIndex,
@@ -120,29 +121,32 @@ export class SnapshotChecks {
     member.hasOlderSnapshot = false;
   }
 
-  private checkHeader(member: MemberHistory, { boundary, configuration }: SnapshotHeader): void {
+  private checkHeader(member: MemberHistory, { lastIncluded, configuration }: SnapshotHeader): void {
     const { history } = this;
-    const committed = history.committed[boundary.index - 1];
+    const committed = history.committed[lastIncluded.index - 1];
     history.require(
-      committed?.term === boundary.term,
+      committed?.term === lastIncluded.term,
       "snapshot equivalence",
       () =>
-        `${member.member} has a snapshot at entry ${boundary.index} of term ${boundary.term}, but ` +
-        (committed === undefined ? "nothing was committed" : `an entry of term ${committed.term} was committed`),
+        `${member.member} has a snapshot at entry ${lastIncluded.index} of term ${lastIncluded.term}, but ` +
+        (committed === undefined
+          ? "nothing was committed"
+          : `an entry of term ${committed.term} was committed`),
     );
-    const inForce = history.configurationAt(boundary.index);
+    const effective = history.configurationAt(lastIncluded.index);
     history.require(
-      inForce === undefined || inForce.index === configuration.index,
+      effective === undefined || effective.index === configuration.index,
       "snapshot equivalence",
       () =>
-        `${member.member} has a snapshot at entry ${boundary.index} with configuration ${configuration.index}, ` + `but configuration ${inForce?.index} was in force`,
+        `${member.member} has a snapshot at entry ${lastIncluded.index} with configuration ${configuration.index}, ` +
+        `but configuration ${effective?.index} was in force`,
     );
   }
 }
 
 function watched(inner: SnapshotWriter, finished: (header: SnapshotHeader) => void): SnapshotWriter {
   return {
-    boundary: inner.boundary,
+    lastIncluded: inner.lastIncluded,
     write: (chunk) => inner.write(chunk),
     async finish() {
       const header = await inner.finish();

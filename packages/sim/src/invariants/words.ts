@@ -2,10 +2,11 @@ import type { Event, Message, PeerMessage } from "@quorate/raft";
 import type { StateSummary } from "./coreStep.ts";
 
 export function describeState(state: StateSummary): string {
-  const { role, term, vote, isMute, appliedIndex, commitIndex, durableIndex, lastIndex } = state;
+  const { role, term, vote, isRecovering, appliedIndex, commitIndex, durableIndex, lastIndex } = state;
   const votes = vote === undefined ? "" : ` vote ${short(vote)}`;
   return (
-    `${role} t${term}${votes}${isMute ? " recovering" : ""} applied ${appliedIndex} commit ${commitIndex} ` + `durable ${durableIndex} last ${lastIndex}`
+    `${role} t${term}${votes}${isRecovering ? " recovering" : ""} applied ${appliedIndex} commit ${commitIndex} ` +
+    `durable ${durableIndex} last ${lastIndex}`
   );
 }
 
@@ -35,21 +36,21 @@ export function describeEvent(event: Event): string {
 export function describeMessage(message: Message | PeerMessage): string {
   switch (message.kind) {
     case "appendRequest": {
-      const { term, session, prevIndex, prevTerm, entries, commitIndex } = message;
-      return `append t${term} e${session} after ${prevIndex}/t${prevTerm} +${entries.length} commit ${commitIndex}`;
+      const { term, epoch, prevIndex, prevTerm, entries, commitIndex } = message;
+      return `append t${term} e${epoch} after ${prevIndex}/t${prevTerm} +${entries.length} commit ${commitIndex}`;
     }
     case "appendResponse": {
-      const { term, session, result } = message;
-      const words =
+      const { term, epoch, result } = message;
+      const text =
         result.kind === "matched"
           ? `matched ${result.matchIndex}`
           : `rejected ${result.rejectedIndex}, hint ${result.hintIndex}/t${result.hintTerm}`;
-      return `append response t${term} e${session} ${words}`;
+      return `append response t${term} e${epoch} ${text}`;
     }
     case "heartbeat":
-      return `heartbeat t${message.term} e${message.session} commit ${message.commitIndex} token ${message.token}`;
+      return `heartbeat t${message.term} e${message.epoch} commit ${message.commitIndex} token ${message.token}`;
     case "heartbeatResponse":
-      return `heartbeat response t${message.term} e${message.session} token ${message.token}`;
+      return `heartbeat response t${message.term} e${message.epoch} token ${message.token}`;
     case "preVoteRequest":
     case "timeoutNow":
       return `${message.kind} t${message.term} last ${message.lastIndex}/t${message.lastTerm}`;
@@ -61,9 +62,9 @@ export function describeMessage(message: Message | PeerMessage): string {
     case "voteResponse":
       return `${message.kind} t${message.term} ${message.granted ? "granted" : "refused"}`;
     case "readIndexRequest":
-      return `read index? t${message.term} #${message.requestId.boot}.${message.requestId.counter}`;
+      return `read index? t${message.term} #${message.requestId.bootCount}.${message.requestId.counter}`;
     case "readIndexResponse":
-      return `read index ${message.readIndex} t${message.term} #${message.requestId.boot}.${message.requestId.counter}`;
+      return `read index ${message.readIndex} t${message.term} #${message.requestId.bootCount}.${message.requestId.counter}`;
     default:
       return message.kind;
   }

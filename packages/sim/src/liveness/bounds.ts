@@ -11,10 +11,10 @@ const defaultHeartbeatMs = 50;
 
 /** Returns the longest election timeout of any running node. */
 export function electionTimeoutMaxMs({ cluster, profile }: FaultySimulation): number {
-  const drawn = profile.options.electionTimeoutMaxMs ?? defaultElectionTimeoutMaxMs;
+  const generated = profile.options.electionTimeoutMaxMs ?? defaultElectionTimeoutMaxMs;
   return cluster.hosts.reduce(
     (longest, host) => Math.max(longest, host.member?.state?.options.electionTimeoutMaxMs ?? 0),
-    drawn,
+    generated,
   );
 }
 

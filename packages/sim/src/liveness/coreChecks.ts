@@ -7,88 +7,106 @@ import type { FaultyHost } from "../faults/faultyCluster.ts";
 import type { InvariantName } from "../invariants/history.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
 import { boundMs, heartbeatMs, timeoutsMs } from "./bounds.ts";
-import { type Core, deafLeaders, excuseOf, isDiskBroken, runs } from "./core.ts";
-import { areLed, describe, haveConverged, isSettled, odd, serve, sound } from "./progress.ts";
-import { checkQuiet } from "./quiet.ts";
+import { exemptionOf, type HealthySet, isDiskBroken, isolatedLeaders, isRunning } from "./core.ts";
+import {
+  describeCluster,
+  divergentHost,
+  haveConverged,
+  haveLeader,
+  intactHosts,
+  isSettled,
+  serve,
+} from "./progress.ts";
+import { checkQuiescence } from "./quiet.ts";
 
 const operationsEach = 10;
 /** The leader's events per operation, including concurrent heartbeats, responses and disk writes. */
 const eventsOfAnOperation = 60;
-const quietForMs = 1_000;
+const idleForMs = 1_000;
 
 /** Checks the liveness of a set that the caller has already healed. */
-export async function checkCore(simulation: FaultySimulation, core: Core): Promise<void> {
+export async function checkHealthySet(simulation: FaultySimulation, healthy: HealthySet): Promise<void> {
   const { history, world } = simulation;
-  await checkDeafLeaders(simulation, core);
+  await checkIsolatedLeaders(simulation, healthy);
   if (history.violations.length > 0) return;
   // Connections reset by healing, or a leader that was just cut off, can still cause one election.
   await runFor(simulation, timeoutsMs(simulation, 1));
   const leaderWithinMs = boundMs(simulation, 10);
-  const isLed = (): boolean => areLed(simulation, sound(simulation, core.hosts));
-  if (!(await runFor(simulation, leaderWithinMs, isLed))) {
-    stuck(simulation, core, "L1 stable leader", `has no common leader after ${leaderWithinMs} ms`);
+  const hasLeader = (): boolean => haveLeader(simulation, intactHosts(simulation, healthy.hosts));
+  if (!(await runFor(simulation, leaderWithinMs, hasLeader))) {
+    failNoProgress(
+      simulation,
+      healthy,
+      "L1 stable leader",
+      `has no common leader after ${leaderWithinMs} ms`,
+    );
     return;
   }
-  if (!(await checkSettled(simulation, core))) return;
+  if (!(await checkSettled(simulation, healthy))) return;
   // The membership change may have removed the leader, or added a member that does not follow it yet.
-  if (!(await runFor(simulation, leaderWithinMs, isLed))) {
-    stuck(
+  if (!(await runFor(simulation, leaderWithinMs, hasLeader))) {
+    failNoProgress(
       simulation,
-      core,
+      healthy,
       "L1 stable leader",
       `has no leader ${leaderWithinMs} ms after its members changed`,
     );
     return;
   }
-  const hosts = sound(simulation, core.hosts);
-  if (!(await checkCaughtUp(simulation, core))) return;
-  const watch = new Watch(simulation, core);
-  const answersWithinMs = boundMs(simulation, 20) + starvedMs(simulation, core);
-  const unserved = await serve(simulation, hosts, operationsEach, world.timeline.nowMs + answersWithinMs);
-  if (unserved !== undefined) {
-    stuck(simulation, core, "L2 service", `${unserved.sentence} within ${answersWithinMs} ms`);
+  const hosts = intactHosts(simulation, healthy.hosts);
+  if (!(await checkCaughtUp(simulation, healthy))) return;
+  const stability = new StabilityChecker(simulation, healthy);
+  const serveWithinMs = boundMs(simulation, 20) + starvedMs(simulation, healthy);
+  const failure = await serve(simulation, hosts, operationsEach, world.scheduler.nowMs + serveWithinMs);
+  if (failure !== undefined) {
+    failNoProgress(simulation, healthy, "L2 service", `${failure.message} within ${serveWithinMs} ms`);
     return;
   }
-  if (!(await checkConvergence(simulation, core, "L3 convergence", 30))) return;
-  await checkQuiet(simulation, core, Math.max(quietForMs, watch.leftMs()));
-  watch.check();
+  if (!(await checkConvergence(simulation, healthy, "L3 convergence", 30))) return;
+  await checkQuiescence(simulation, healthy, Math.max(idleForMs, stability.leftMs()));
+  stability.check();
 }
 
 /**
  * Returns the extra time allowed if the leader is outside the set and starved of CPU. Such a leader can keep
  * its leadership, and every operation then waits for it.
  */
-function starvedMs(simulation: FaultySimulation, core: Core): number {
-  const eventMs = leaderOutside(simulation, core)?.process?.eventMs ?? 0;
-  return (2 * core.hosts.length + 1) * operationsEach * eventsOfAnOperation * eventMs;
+function starvedMs(simulation: FaultySimulation, healthy: HealthySet): number {
+  const eventMs = leaderOutside(simulation, healthy)?.process?.eventMs ?? 0;
+  return (2 * healthy.hosts.length + 1) * operationsEach * eventsOfAnOperation * eventMs;
 }
 
-function leaderOutside({ cluster }: FaultySimulation, { outside }: Core): FaultyHost | undefined {
+function leaderOutside({ cluster }: FaultySimulation, { outside }: HealthySet): FaultyHost | undefined {
   return outside.find((host) => host === cluster.leader());
 }
 
 /** Waits for lagging nodes to catch up, because their response time is unbounded until then. */
-async function checkCaughtUp(simulation: FaultySimulation, core: Core): Promise<boolean> {
+async function checkCaughtUp(simulation: FaultySimulation, healthy: HealthySet): Promise<boolean> {
   const upTo = simulation.cluster.leader()?.member?.state?.log.lastIndex ?? 0;
   const hasAll = ({ member }: FaultyHost): boolean => (member?.state?.commitIndex ?? 0) >= upTo;
   const withinMs = boundMs(simulation, 20);
-  const areThere = (): boolean => sound(simulation, core.hosts).every(hasAll);
-  if (await unlessStill(simulation, core, withinMs, areThere)) return true;
-  stuck(simulation, core, "L3 convergence", `is missing entries and received none for ${withinMs} ms`);
+  const haveCaughtUp = (): boolean => intactHosts(simulation, healthy.hosts).every(hasAll);
+  if (await runWhileProgressing(simulation, healthy, withinMs, haveCaughtUp)) return true;
+  failNoProgress(
+    simulation,
+    healthy,
+    "L3 convergence",
+    `is missing entries and received none for ${withinMs} ms`,
+  );
   return false;
 }
 
 /** Extends the deadline while logs keep growing, because a long log may be sent one entry at a time. */
-async function unlessStill(
+async function runWhileProgressing(
   simulation: FaultySimulation,
-  core: Core,
+  healthy: HealthySet,
   withinMs: number,
   isDone: () => boolean,
 ): Promise<boolean> {
-  const entriesThere = (): number =>
-    core.hosts.reduce((sum, { member }) => sum + (member?.state?.log.lastIndex ?? 0), 0);
+  const totalEntries = (): number =>
+    healthy.hosts.reduce((sum, { member }) => sum + (member?.state?.log.lastIndex ?? 0), 0);
   let before = -1;
-  for (let now = entriesThere(); now > before; now = entriesThere()) {
+  for (let now = totalEntries(); now > before; now = totalEntries()) {
     before = now;
     if (await runFor(simulation, withinMs, isDone)) return true;
   }
@@ -96,20 +114,21 @@ async function unlessStill(
 }
 
 /** Checks that pending membership changes and promotions complete. */
-async function checkSettled(simulation: FaultySimulation, core: Core): Promise<boolean> {
+async function checkSettled(simulation: FaultySimulation, healthy: HealthySet): Promise<boolean> {
   const withinMs = boundMs(simulation, 20);
-  if (await unlessStill(simulation, core, withinMs, () => isSettled(simulation, core))) return true;
-  stuck(
+  if (await runWhileProgressing(simulation, healthy, withinMs, () => isSettled(simulation, healthy)))
+    return true;
+  failNoProgress(
     simulation,
-    core,
+    healthy,
     "L10 membership settles",
-    `still has a pending membership change ${withinMs} ms after electing a leader (${membershipWords(simulation)})`,
+    `still has a pending membership change ${withinMs} ms after electing a leader (${describeMembership(simulation)})`,
   );
   return false;
 }
 
 /** Describes the leader's newest configuration. */
-function membershipWords({ cluster }: FaultySimulation): string {
+function describeMembership({ cluster }: FaultySimulation): string {
   const state = cluster.leader()?.member?.state;
   if (state === undefined) return "no leader";
   const { index, configuration } = newestConfiguration(state.log);
@@ -124,17 +143,17 @@ function membershipWords({ cluster }: FaultySimulation): string {
 /** Checks that the healthy nodes converge within `timeouts` election timeouts. */
 export async function checkConvergence(
   simulation: FaultySimulation,
-  core: Core,
+  healthy: HealthySet,
   invariant: InvariantName,
   timeouts: number,
 ): Promise<boolean> {
-  const hosts = sound(simulation, core.hosts);
+  const hosts = intactHosts(simulation, healthy.hosts);
   const withinMs = boundMs(simulation, timeouts);
   if (!(await runFor(simulation, withinMs, () => haveConverged(simulation, hosts)))) {
-    stuck(simulation, core, invariant, `has not converged after ${withinMs} ms`);
+    failNoProgress(simulation, healthy, invariant, `has not converged after ${withinMs} ms`);
     return false;
   }
-  const other = odd(hosts);
+  const other = divergentHost(hosts);
   simulation.history.require(
     other === undefined,
     invariant,
@@ -144,50 +163,50 @@ export async function checkConvergence(
 }
 
 /** Checks that leaders without a quorum step down. */
-async function checkDeafLeaders(simulation: FaultySimulation, core: Core): Promise<void> {
-  const deaf = deafLeaders(simulation, core);
-  if (deaf.length === 0) return;
-  simulation.history.mark("leader without a quorum outside of the core");
+async function checkIsolatedLeaders(simulation: FaultySimulation, healthy: HealthySet): Promise<void> {
+  const isolated = isolatedLeaders(simulation, healthy);
+  if (isolated.length === 0) return;
+  simulation.history.probe("isolated leader outside the healthy set");
   const withinMs = timeoutsMs(simulation, 2);
   const isOver = await runFor(simulation, withinMs, () =>
-    deaf.every((host) => host.member?.state?.role !== "leader"),
+    isolated.every((host) => host.member?.state?.role !== "leader"),
   );
   if (isOver || simulation.history.violations.length > 0) return;
-  const names = deaf.map(({ name }) => name).join(", ");
+  const names = isolated.map(({ name }) => name).join(", ");
   simulation.history.fail(
-    "L7 deaf leader steps down",
-    `${names} still leads ${withinMs} ms after it lost its quorum: ${describe(simulation)}`,
+    "L7 isolated leader steps down",
+    `${names} still leads ${withinMs} ms after it lost its quorum: ${describeCluster(simulation)}`,
   );
 }
 
 /** Reports a lack of progress, unless there is an earlier violation or an exemption applies. */
-export function stuck(
+export function failNoProgress(
   simulation: FaultySimulation,
-  core: Core,
+  healthy: HealthySet,
   invariant: InvariantName,
-  sentence: string,
+  message: string,
 ): void {
-  failUnlessExcused(simulation, core, invariant, `the healthy set ${namesOf(core)} ${sentence}`);
+  failUnlessExempt(simulation, healthy, invariant, `the healthy set ${namesOf(healthy)} ${message}`);
 }
 
-export function failUnlessExcused(
+export function failUnlessExempt(
   simulation: FaultySimulation,
-  core: Core,
+  healthy: HealthySet,
   invariant: InvariantName,
-  sentence: string,
+  message: string,
 ): void {
   const { history, world } = simulation;
   if (history.violations.length > 0) return;
-  const excuse = excuseOf(simulation, core);
-  if (excuse === undefined) {
-    history.fail(invariant, `${sentence}: ${describe(simulation)}`);
+  const exemption = exemptionOf(simulation, healthy);
+  if (exemption === undefined) {
+    history.fail(invariant, `${message}: ${describeCluster(simulation)}`);
     return;
   }
-  history.mark("core without a quorum");
-  world.trace.note("##", `${sentence}, but an exemption applies: ${excuse}`);
+  history.probe("healthy set without a quorum");
+  world.trace.note("##", `${message}, but an exemption applies: ${exemption}`);
 }
 
-export function namesOf({ hosts }: Core): string {
+export function namesOf({ hosts }: HealthySet): string {
   return hosts.map(({ name }) => name).join(", ");
 }
 
@@ -195,33 +214,33 @@ export function namesOf({ hosts }: Core): string {
  * Checks that no further leader is elected and that no term keeps rising. One extra election is allowed if
  * the leader is outside the healthy set, and has a broken disk or is starved enough to miss heartbeats.
  */
-export class Watch {
+export class StabilityChecker {
   private readonly simulation: FaultySimulation;
   private readonly elections: number;
   private readonly mayLoseLeader: () => boolean;
   private readonly untilMs: number;
   private readonly termsOutside: ReadonlyMap<string, number>;
 
-  constructor(simulation: FaultySimulation, core: Core) {
+  constructor(simulation: FaultySimulation, healthy: HealthySet) {
     this.simulation = simulation;
     const leader = simulation.cluster.leader();
-    const outside = leaderOutside(simulation, core);
+    const outside = leaderOutside(simulation, healthy);
     const hasBrokenDisk = outside !== undefined && isDiskBroken(simulation, outside);
     // A heartbeat waits twice, for its timer and for its turn. Shorter delays cannot make a follower miss one.
     this.mayLoseLeader = () =>
       hasBrokenDisk || 2 * (outside?.process?.longestDelayMs ?? 0) >= heartbeatMs(simulation);
     this.elections = simulation.history.leaders.size;
-    this.untilMs = simulation.world.timeline.nowMs + timeoutsMs(simulation, 20);
+    this.untilMs = simulation.world.scheduler.nowMs + timeoutsMs(simulation, 20);
     const leaderTerm = leader?.member?.state?.currentTerm ?? 0;
     this.termsOutside = new Map(
-      core.outside
-        .filter((host) => runs(host))
+      healthy.outside
+        .filter((host) => isRunning(host))
         .map((host) => [host.name, Math.max(host.member?.state?.currentTerm ?? 0, leaderTerm)]),
     );
   }
 
   leftMs(): number {
-    return this.untilMs - this.simulation.world.timeline.nowMs;
+    return this.untilMs - this.simulation.world.scheduler.nowMs;
   }
 
   check(): void {
@@ -233,7 +252,7 @@ export class Watch {
       "L1 stable leader",
       () =>
         `${more} more elections were won within ${timeoutsMs(this.simulation, 20)} ms after the healthy set had a leader: ` +
-        describe(this.simulation),
+        describeCluster(this.simulation),
     );
     for (const [name, before] of this.termsOutside) {
       const now = cluster.host(name).member?.state?.currentTerm ?? 0;

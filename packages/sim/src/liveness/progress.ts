@@ -7,15 +7,15 @@ import { type FaultySimulation, runFor } from "../simulation.ts";
 type Hosts = readonly FaultyHost[];
 
 /** Returns the hosts that must work: current members whose data is intact. */
-export function sound({ cluster }: FaultySimulation, hosts: Hosts): Hosts {
+export function intactHosts({ cluster }: FaultySimulation, hosts: Hosts): Hosts {
   return hosts.filter((host) => host.damage === "none" && belongs(cluster, host));
 }
 
 /** Returns true if all hosts follow one leader that has committed in its term and is not stepping down. */
-export function areLed({ cluster }: FaultySimulation, hosts: Hosts): boolean {
+export function haveLeader({ cluster }: FaultySimulation, hosts: Hosts): boolean {
   const state = cluster.leader()?.member?.state;
-  if (state?.leading === undefined || state.commitIndex < state.leading.noopIndex) return false;
-  if (state.leading.transfer !== undefined) return false;
+  if (state?.leaderState === undefined || state.commitIndex < state.leaderState.noopIndex) return false;
+  if (state.leaderState.transfer !== undefined) return false;
   // A write that has been hanging since before the healing triggers a transfer within diskStallMs.
   if (state.disk.durableIndex < state.commitIndex) return false;
   return hosts.every((host) => {
@@ -37,8 +37,8 @@ export function isSettled({ cluster }: FaultySimulation, { hosts }: { readonly h
   );
 }
 
-export interface Unserved {
-  readonly sentence: string;
+export interface ServiceFailure {
+  readonly message: string;
 }
 
 /** Performs `each` reads and writes through every host. Returns undefined if all succeed before `untilMs`. */
@@ -47,21 +47,21 @@ export async function serve(
   hosts: Hosts,
   each: number,
   untilMs: number,
-): Promise<Unserved | undefined> {
+): Promise<ServiceFailure | undefined> {
   const { workload } = simulation;
   // Include the leader even if it is outside the set. A custom state machine's workload has no writers.
   const writers = new Set([...hosts, ...leaders(simulation)].filter((host) => workload.takesWrites(host)));
   for (const host of hosts) {
     for (let done = 0; done < each; done += 1) {
       if (!(await eventually(simulation, untilMs, () => workload.read(host, 1_000)))) {
-        return { sentence: `served no read on ${host.name}` };
+        return { message: `served no read on ${host.name}` };
       }
     }
   }
   for (const host of writers) {
     for (let done = 0; done < each; done += 1) {
       if (!(await eventually(simulation, untilMs, () => writeAt(simulation, host)))) {
-        return { sentence: `served no write on ${host.name}` };
+        return { message: `served no write on ${host.name}` };
       }
     }
   }
@@ -85,13 +85,13 @@ async function eventually(
   untilMs: number,
   attempt: () => Promise<boolean>,
 ): Promise<boolean> {
-  const { timeline } = simulation.world;
-  while (timeline.nowMs < untilMs && simulation.history.violations.length === 0) {
+  const { scheduler } = simulation.world;
+  while (scheduler.nowMs < untilMs && simulation.history.violations.length === 0) {
     let outcome: boolean | undefined;
     void attempt().then((worked) => {
       outcome = worked;
     });
-    await runFor(simulation, untilMs - timeline.nowMs, () => outcome !== undefined);
+    await runFor(simulation, untilMs - scheduler.nowMs, () => outcome !== undefined);
     if (outcome === true) return true;
     await runFor(simulation, 50);
   }
@@ -114,22 +114,22 @@ export function haveConverged({ cluster }: FaultySimulation, hosts: Hosts): bool
 }
 
 /** Returns a host whose state differs from the first host's. All hosts must have applied the same entries. */
-export function odd(hosts: Hosts): FaultyHost | undefined {
+export function divergentHost(hosts: Hosts): FaultyHost | undefined {
   const digest = hosts[0]?.running?.digest();
   return hosts.find((host) => host.running?.digest() !== digest);
 }
 
 /** Summarizes every node for a violation message. */
-export function describe({ cluster }: FaultySimulation): string {
+export function describeCluster({ cluster }: FaultySimulation): string {
   return cluster.hosts
     .map((host) => {
       const state = host.member?.state;
       if (!host.isUp) return `${host.name} down (${host.stopReason ?? "killed"})`;
       const paused = host.isPaused ? " paused" : "";
       if (state === undefined) return `${host.name} uninitialized${paused}`;
-      const { role, currentTerm, commitIndex, log, floor } = state;
-      const mute = floor === undefined ? "" : " recovering";
-      return `${host.name} ${role}${mute}${paused} t${currentTerm} commit ${commitIndex}/${log.lastIndex}`;
+      const { role, currentTerm, commitIndex, log, recoveryTarget } = state;
+      const recovering = recoveryTarget === undefined ? "" : " recovering";
+      return `${host.name} ${role}${recovering}${paused} t${currentTerm} commit ${commitIndex}/${log.lastIndex}`;
     })
     .join(", ");
 }

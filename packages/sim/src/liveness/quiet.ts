@@ -5,25 +5,29 @@
 import type { RaftState } from "@quorate/raft";
 import { type FaultySimulation, runFor } from "../simulation.ts";
 import { boundMs, heartbeatMs } from "./bounds.ts";
-import type { Core } from "./core.ts";
-import { sound } from "./progress.ts";
+import type { HealthySet } from "./core.ts";
+import { intactHosts } from "./progress.ts";
 
 /** The allowance per node for session maintenance and for vote requests from outside the set. */
 const otherMessagesPerS = 100;
 const maxRejections = 3;
 
-export async function checkQuiet(simulation: FaultySimulation, core: Core, forMs: number): Promise<void> {
+export async function checkQuiescence(
+  simulation: FaultySimulation,
+  healthy: HealthySet,
+  forMs: number,
+): Promise<void> {
   const { history, world } = simulation;
-  const before = Traffic.of(simulation, core);
+  const before = Traffic.of(simulation, healthy);
   await runFor(simulation, forMs);
   if (history.violations.length > 0) return;
-  checkTraffic(simulation, core, before);
+  checkTraffic(simulation, healthy, before);
   const withinMs = boundMs(simulation, 1);
-  const untilMs = world.timeline.nowMs + withinMs;
-  for (const host of sound(simulation, core.hosts)) {
+  const untilMs = world.scheduler.nowMs + withinMs;
+  for (const host of intactHosts(simulation, healthy.hosts)) {
     const left = (): string | undefined =>
       host.member?.state === undefined ? "no known state" : leftOver(host.member.state);
-    if (await runFor(simulation, untilMs - world.timeline.nowMs, () => left() === undefined)) continue;
+    if (await runFor(simulation, untilMs - world.scheduler.nowMs, () => left() === undefined)) continue;
     if (history.violations.length > 0) return;
     history.fail(
       "L15 nothing left pending",
@@ -50,8 +54,8 @@ class Traffic {
     this.of = of;
   }
 
-  static of(simulation: FaultySimulation, core: Core): Traffic {
-    const counts = sound(simulation, core.hosts).map(({ name, member }): [string, Count] => [
+  static of(simulation: FaultySimulation, healthy: HealthySet): Traffic {
+    const counts = intactHosts(simulation, healthy.hosts).map(({ name, member }): [string, Count] => [
       name,
       {
         sent: member?.sent ?? 0,
@@ -59,13 +63,13 @@ class Traffic {
         transfers: member?.transfers ?? 0,
       },
     ]);
-    return new Traffic(simulation.world.timeline.nowMs, new Map(counts));
+    return new Traffic(simulation.world.scheduler.nowMs, new Map(counts));
   }
 }
 
-function checkTraffic(simulation: FaultySimulation, core: Core, before: Traffic): void {
+function checkTraffic(simulation: FaultySimulation, healthy: HealthySet, before: Traffic): void {
   const { cluster, history } = simulation;
-  const after = Traffic.of(simulation, core);
+  const after = Traffic.of(simulation, healthy);
   const seconds = (after.atMs - before.atMs) / 1_000;
   const nodes = cluster.hosts.length;
   const bound = (2 * nodes * 1_000) / heartbeatMs(simulation) + otherMessagesPerS * nodes;
@@ -83,8 +87,7 @@ function checkTraffic(simulation: FaultySimulation, core: Core, before: Traffic)
     history.require(
       more <= maxRejections,
       "L13 no probing loop",
-      () =>
-        `${name} rejected ${more} appends in ${seconds} s without writes; the limit is ${maxRejections}`,
+      () => `${name} rejected ${more} appends in ${seconds} s without writes; the limit is ${maxRejections}`,
     );
   }
   history.require(
@@ -97,7 +100,7 @@ function checkTraffic(simulation: FaultySimulation, core: Core, before: Traffic)
 
 /** Describes the work in flight in a Raft core. Returns undefined if the core is idle. */
 export function leftOver(state: RaftState): string | undefined {
-  const { leading, forwarding, outbox, log, commitIndex, disk } = state;
+  const { leaderState, forwarding, outbox, log, commitIndex, disk } = state;
   const forwarded = forwarding.waiting.length + forwarding.rounds.length;
   if (forwarded > 0) return `${forwarded} reads that it forwarded`;
   if (outbox.sendAfterPersist.length > 0)
@@ -105,10 +108,10 @@ export function leftOver(state: RaftState): string | undefined {
   if (disk.durableIndex !== log.lastIndex)
     return `entries up to ${log.lastIndex}, durable to ${disk.durableIndex}`;
   if (commitIndex !== log.lastIndex) return `entries up to ${log.lastIndex}, committed to ${commitIndex}`;
-  if (leading === undefined) return undefined;
-  const reads = leading.readsWaiting.length + (leading.readRound?.reads.length ?? 0);
+  if (leaderState === undefined) return undefined;
+  const reads = leaderState.readsWaiting.length + (leaderState.readRound?.reads.length ?? 0);
   if (reads > 0) return `${reads} reads that wait for confirmation`;
-  return leading.uncommittedBytes > 0
-    ? `${leading.uncommittedBytes} bytes counted as uncommitted`
+  return leaderState.uncommittedBytes > 0
+    ? `${leaderState.uncommittedBytes} bytes counted as uncommitted`
     : undefined;
 }

@@ -5,40 +5,51 @@
 import { configurationOf, isMember } from "@quorate/raft";
 import type { FaultyHost } from "../faults/faultyCluster.ts";
 import { isRemoved } from "../faults/memberships.ts";
-import { calmWire } from "../network/paths.ts";
+import { healthyLink } from "../network/paths.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
 import { boundMs } from "./bounds.ts";
-import { failUnlessExcused } from "./coreChecks.ts";
-import { areLed, describe, haveConverged, isSettled, odd, serve, sound } from "./progress.ts";
+import { failUnlessExempt } from "./coreChecks.ts";
+import {
+  describeCluster,
+  divergentHost,
+  haveConverged,
+  haveLeader,
+  intactHosts,
+  isSettled,
+  serve,
+} from "./progress.ts";
 
 const operationsEach = 3;
 
 export async function checkRecovery(simulation: FaultySimulation): Promise<void> {
   const { cluster, history, nemesis, world } = simulation;
   nemesis.end();
-  world.paths.temper = calmWire;
+  world.paths.link = healthyLink;
   world.trace.note("##", "everything is healed");
   const all = { hosts: cluster.hosts };
   const isReady = (): boolean =>
-    isSettled(simulation, all) && areLed(simulation, sound(simulation, cluster.hosts));
+    isSettled(simulation, all) && haveLeader(simulation, intactHosts(simulation, cluster.hosts));
   const leaderWithinMs = boundMs(simulation, 10);
   if (!(await runFor(simulation, leaderWithinMs, isReady))) {
     fail(simulation, `the cluster has no common leader ${leaderWithinMs} ms after everything was healed`);
     return;
   }
-  const hosts = sound(simulation, cluster.hosts);
+  const hosts = intactHosts(simulation, cluster.hosts);
   for (const host of hosts) checkPresence(simulation, host);
-  const answersWithinMs = boundMs(simulation, 20);
-  const unserved = await serve(simulation, hosts, operationsEach, world.timeline.nowMs + answersWithinMs);
-  if (unserved !== undefined) {
-    fail(simulation, `the cluster ${unserved.sentence} within ${answersWithinMs} ms after everything was healed`);
+  const serveWithinMs = boundMs(simulation, 20);
+  const failure = await serve(simulation, hosts, operationsEach, world.scheduler.nowMs + serveWithinMs);
+  if (failure !== undefined) {
+    fail(simulation, `the cluster ${failure.message} within ${serveWithinMs} ms after everything was healed`);
     return;
   }
   if (history.violations.length > 0) return;
   const convergesWithinMs = boundMs(simulation, 30);
   if (!(await runFor(simulation, convergesWithinMs, () => haveConverged(simulation, hosts)))) {
     if (history.violations.length > 0) return;
-    history.fail("replica equality", `the cluster has not converged after ${convergesWithinMs} ms: ${describe(simulation)}`);
+    history.fail(
+      "replica equality",
+      `the cluster has not converged after ${convergesWithinMs} ms: ${describeCluster(simulation)}`,
+    );
     return;
   }
   checkEquality(simulation, hosts);
@@ -71,35 +82,35 @@ async function checkRemovedNodesStop(
 /** Checks that every watch reconnects and catches up. */
 async function checkWatches(simulation: FaultySimulation): Promise<void> {
   const { history, workload } = simulation;
-  if (history.violations.length > 0 || workload.untold === undefined) return;
+  if (history.violations.length > 0 || workload.incompleteWatches === undefined) return;
   const withinMs = boundMs(simulation, 40);
-  if (await runFor(simulation, withinMs, () => workload.untold?.() === undefined)) return;
+  if (await runFor(simulation, withinMs, () => workload.incompleteWatches?.() === undefined)) return;
   if (history.violations.length > 0) return;
-  const sentence = `watches are missing events ${withinMs} ms after convergence: ${workload.untold?.()}`;
-  history.fail("complete watches", sentence);
+  const message = `watches are missing events ${withinMs} ms after convergence: ${workload.incompleteWatches?.()}`;
+  history.fail("complete watches", message);
 }
 
 function checkPresence({ history }: FaultySimulation, host: FaultyHost): void {
   history.require(
-    host.isUp && host.member?.state?.floor === undefined,
+    host.isUp && host.member?.state?.recoveryTarget === undefined,
     "no false refusal",
     () => `${host.name} did not come back as a voter: ${host.stopReason ?? "it is recovering"}`,
   );
 }
 
 /** An exemption applies if too many nodes were wiped, because they cannot rejoin without a quorum. */
-function fail(simulation: FaultySimulation, sentence: string): void {
-  failUnlessExcused(simulation, { hosts: simulation.cluster.hosts, outside: [] }, "liveness", sentence);
+function fail(simulation: FaultySimulation, message: string): void {
+  failUnlessExempt(simulation, { hosts: simulation.cluster.hosts, outside: [] }, "liveness", message);
 }
 
 function checkEquality({ history, workload }: FaultySimulation, hosts: readonly FaultyHost[]): void {
   const first = hosts[0];
   if (first === undefined) return;
-  const other = odd(hosts);
+  const other = divergentHost(hosts);
   history.require(
     other === undefined,
     "replica equality",
     () => `${other?.name} and ${first.name} have applied the same entries and hold different states`,
   );
-  workload.checkFinally(first);
+  workload.checkFinalState(first);
 }

@@ -21,7 +21,7 @@ export interface MachineStart {
 type Machine = StateMachine<unknown>;
 
 /** A `MachineUnderTest` with any command and machine type. */
-// biome-ignore lint/suspicious/noExplicitAny: each is good for its own commands alone, and is given no others.
+// biome-ignore lint/suspicious/noExplicitAny: each machine receives only its own command type.
 export type AnyMachineUnderTest = MachineUnderTest<any, any>;
 
 /** The return type of a state machine's `apply`. */
@@ -60,10 +60,10 @@ export interface MachineUnderTest<Command = unknown, M extends Machine = Machine
    * Called after each command that is not part of the saved state. Return false or throw to report a
    * violation. Must not modify the machine.
    */
-  // biome-ignore lint/suspicious/noConfusingVoidType: one that throws returns nothing.
+  // biome-ignore lint/suspicious/noConfusingVoidType: an invariant may throw instead of returning a value.
   invariant?(machine: M, applied: AppliedCommand<Command, ResultOf<M>>): boolean | void;
   /** If set, the client history is checked for linearizability against this model at the end of each run. */
-  // biome-ignore lint/suspicious/noExplicitAny: a model's state is nobody's business but its own.
+  // biome-ignore lint/suspicious/noExplicitAny: the model's state type is opaque here.
   readonly model?: Model<any, Command, ResultOf<M>>;
   /**
    * How many times a client resends a command after an unknown outcome. Use it for machines that deduplicate

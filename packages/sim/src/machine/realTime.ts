@@ -26,17 +26,17 @@ const trapped: readonly Trapped[] = [
 type Callable = new (...given: unknown[]) => object;
 
 /** Calls `run` and reports each nondeterministic function that it uses. */
-export function withRealTimeNoticed<T>(run: () => T, noticed: (name: string) => void): T {
+export function detectNondeterminism<T>(run: () => T, report: (name: string) => void): T {
   const real = trapped.map(({ owner, key }) => Object.getOwnPropertyDescriptor(owner, key));
   for (const { name, owner, key } of trapped) {
     const value = new Proxy(Reflect.get(owner, key) as Callable, {
       apply(target, self, given): unknown {
-        noticed(name);
+        report(name);
         return Reflect.apply(target as unknown as () => unknown, self, given);
       },
       construct(target, given, newTarget): object {
         // A Date constructed from arguments is deterministic.
-        if (given.length === 0) noticed(name);
+        if (given.length === 0) report(name);
         return Reflect.construct(target, given, newTarget);
       },
     });

@@ -4,13 +4,13 @@
  */
 import { inspect } from "node:util";
 import { type Entry, QuorateError, type StateMachine } from "@quorate/raft";
-import { sentenceOf } from "../cluster/sentenceOf.ts";
+import { errorMessage } from "../cluster/sentenceOf.ts";
 import type { History } from "../invariants/history.ts";
 import { type AnyMachineUnderTest, encodeAsJson } from "./machineUnderTest.ts";
-import { withRealTimeNoticed } from "./realTime.ts";
+import { detectNondeterminism } from "./realTime.ts";
 
 /** The outcome of an entry on the first node that applied it. */
-interface FirstSight {
+interface FirstOutcome {
   readonly by: string;
   readonly atMs: number;
   readonly result: string;
@@ -32,9 +32,9 @@ export class Replicas {
   private readonly disks = new Map<string, Map<string, unknown>>();
   /** The original commands, by their encoded bytes. */
   private readonly sent = new Map<string, unknown>();
-  private readonly seen: FirstSight[] = [];
+  private readonly seen: FirstOutcome[] = [];
   /** The state before any entry is applied. */
-  private initial: Pick<FirstSight, "by" | "state"> | undefined;
+  private initial: Pick<FirstOutcome, "by" | "state"> | undefined;
 
   constructor(subject: AnyMachineUnderTest, history: History) {
     requireFunction("machine", subject.machine);
@@ -90,12 +90,9 @@ export class Replicas {
     if (entry.kind === "command") replica.commands.push(this.sent.get(keyOf(entry.data)));
     if (entry.index <= savedIndex) return this.skipped(replica, entry);
     if (isPromise(value)) {
-      this.history.fail(
-        "determinism",
-        `${node} returns a promise from apply, which must be synchronous`,
-      );
+      this.history.fail("determinism", `${node} returns a promise from apply, which must be synchronous`);
     }
-    const result = shown(value);
+    const result = formatValue(value);
     this.compare(replica, entry, result);
     if (entry.kind === "command") this.checkInvariant(replica, entry, value);
     return result;
@@ -103,22 +100,22 @@ export class Replicas {
 
   /** Returns the state, formatted for comparison. */
   stateOf(replica: Replica): string {
-    return shown(this.subject.state(replica.machine));
+    return formatValue(this.subject.state(replica.machine));
   }
 
   private applied({ machine, node }: Replica, entry: Entry): unknown {
     try {
-      return withRealTimeNoticed(
+      return detectNondeterminism(
         () => machine.apply(entry),
         (name) =>
           this.history.fail("determinism", `${node} calls ${name} while it applies entry ${entry.index}`),
       );
     } catch (error) {
       const kind =
-        entry.kind === "command" ? `command ${this.described(entry)}` : `${entry.kind}, ${noDataOfYours}`;
+        entry.kind === "command" ? `command ${this.described(entry)}` : `${entry.kind}, ${notACommand}`;
       this.history.fail(
         "no unexpected stop",
-        `${node} stops: apply throws at entry ${entry.index} (${kind}): ${sentenceOf(error)}`,
+        `${node} stops: apply throws at entry ${entry.index} (${kind}): ${errorMessage(error)}`,
         error,
       );
       throw error;
@@ -141,8 +138,10 @@ export class Replicas {
     const first = savedIndex === 0 ? this.initial : seen[savedIndex - 1];
     history.require(first === undefined || first.state === state, "replica equality", () =>
       savedIndex === 0
-        ? `${node} starts with the state ${state}, but ${first?.by} started with ${first?.state}. The log is replayed ` + "from the first entry, so either start empty, or skip saved entries and implement appliedIndex"
-        : `${node} starts with the state ${state}, saved up to entry ${savedIndex}, but the state at that entry was ` + `${first?.state} on ${first?.by}`,
+        ? `${node} starts with the state ${state}, but ${first?.by} started with ${first?.state}. The log is replayed ` +
+          "from the first entry, so either start empty, or skip saved entries and implement appliedIndex"
+        : `${node} starts with the state ${state}, saved up to entry ${savedIndex}, but the state at that entry was ` +
+          `${first?.state} on ${first?.by}`,
     );
   }
 
@@ -158,7 +157,8 @@ export class Replicas {
       state === saved?.state,
       "replica equality",
       () =>
-        `entry ${entry.index} (${this.described(entry)}) changes the state to ${state} on ${node}, which started with ` + `${saved?.state}, saved up to entry ${savedIndex}`,
+        `entry ${entry.index} (${this.described(entry)}) changes the state to ${state} on ${node}, which started with ` +
+        `${saved?.state}, saved up to entry ${savedIndex}`,
     );
     return this.seen[entry.index - 1]?.result ?? "";
   }
@@ -170,7 +170,7 @@ export class Replicas {
     const state = this.stateOf(replica);
     const first = this.seen[entry.index - 1];
     if (first === undefined) {
-      this.seen[entry.index - 1] = { by: node, atMs: history.timeline.nowMs, result, state, command };
+      this.seen[entry.index - 1] = { by: node, atMs: history.scheduler.nowMs, result, state, command };
       return;
     }
     const where = `entry ${entry.index} (${this.described(entry)})`;
@@ -200,14 +200,14 @@ export class Replicas {
     } catch (error) {
       this.history.fail(
         "machine invariant",
-        `${where}: ${error instanceof Error ? error.message : shown(error)}`,
+        `${where}: ${error instanceof Error ? error.message : formatValue(error)}`,
         error,
       );
     }
   }
 
   private described({ data, kind }: Entry): string {
-    return kind === "command" ? shownCommand(this.sent.get(keyOf(data))) : kind;
+    return kind === "command" ? formatCommand(this.sent.get(keyOf(data))) : kind;
   }
 }
 
@@ -244,7 +244,7 @@ export class Replica implements StateMachine<string> {
 }
 
 /** Formats a value on one line without truncation, so that values can be compared as strings. */
-export function shown(value: unknown): string {
+export function formatValue(value: unknown): string {
   return inspect(value, {
     depth: Number.POSITIVE_INFINITY,
     maxArrayLength: Number.POSITIVE_INFINITY,
@@ -255,11 +255,11 @@ export function shown(value: unknown): string {
 }
 
 /** Formats a command without the null-prototype marker that fast-check records have. */
-export function shownCommand(command: unknown): string {
-  return shown(command).replaceAll("[Object: null prototype] ", "");
+export function formatCommand(command: unknown): string {
+  return formatValue(command).replaceAll("[Object: null prototype] ", "");
 }
 
-const noDataOfYours = "not a command: apply receives entries of every kind";
+const notACommand = "not a command: apply receives entries of every kind";
 
 function requireFunction(name: string, value: unknown): void {
   if (typeof value === "function") return;

@@ -6,19 +6,19 @@
  * reference to it.
  */
 import type { Channel, ChannelHandlers, CloseCause } from "@quorate/raft";
-import { seal, unseal } from "@quorate/transport/links";
+import { addChecksum, verifyChecksum } from "@quorate/transport/links";
 import type { SimulatedProcess } from "../world/process.ts";
-import type { Timeline } from "../world/timeline.ts";
+import type { Scheduler } from "../world/timeline.ts";
 import type { Trace } from "../world/trace.ts";
 import type { HealMode, Paths } from "./paths.ts";
 
-export interface Wire {
-  readonly timeline: Timeline;
+export interface NetworkContext {
+  readonly scheduler: Scheduler;
   readonly trace: Trace;
   readonly paths: Paths;
 }
 
-type Parcel =
+type Packet =
   | { readonly kind: "frame"; readonly bytes: Uint8Array; readonly place: number }
   | { readonly kind: "end"; readonly cause: CloseCause; readonly reason: string; readonly place: number };
 
@@ -26,7 +26,7 @@ type Parcel =
 const swapWithinMs = 20;
 
 /** The byte that overwrites a frame after its handler returns. */
-const scribble = 0xa5;
+const poisonByte = 0xa5;
 
 export class ChannelEnd implements Channel {
   readonly process: SimulatedProcess;
@@ -36,25 +36,25 @@ export class ChannelEnd implements Channel {
   peer!: ChannelEnd;
   /** The listener that accepted this end, or undefined on the dialling side. */
   acceptedBy: unknown;
-  private readonly wire: Wire;
+  private readonly wire: NetworkContext;
   private readonly isDatagram: boolean;
   private handlers: ChannelHandlers | undefined;
-  private waiting: Parcel[] = [];
+  private waiting: Packet[] = [];
   /** Packets buffered while the path is cut, as TCP would buffer them. */
-  private stuck: Parcel[] = [];
+  private stuck: Packet[] = [];
   private stuckBytes = 0;
   private lastArrivalMs = 0;
   /** The sequence number of the next packet. */
   private posted = 0;
   /** A packet that is held until the next one has been sent. */
-  private swapped: Parcel | undefined;
+  private swapped: Packet | undefined;
   /** The next expected sequence number on an ordered connection. `early` holds packets that arrived out of order. */
   private expected = 0;
-  private readonly early = new Map<number, Parcel>();
+  private readonly early = new Map<number, Packet>();
   private isClosedHere = false;
   private hasEnded = false;
 
-  constructor(wire: Wire, process: SimulatedProcess, host: string, isDatagram: boolean) {
+  constructor(wire: NetworkContext, process: SimulatedProcess, host: string, isDatagram: boolean) {
     this.wire = wire;
     this.process = process;
     this.host = host;
@@ -76,7 +76,7 @@ export class ChannelEnd implements Channel {
   }
 
   send(frame: Uint8Array): void {
-    this.process.interacts();
+    this.process.countInteraction();
     if (this.isClosed || !this.process.isAlive) return;
     if (frame.length === 0) throw new Error("an empty frame was sent");
     this.post({ kind: "frame", bytes: frame, place: this.nextPlace() });
@@ -115,10 +115,10 @@ export class ChannelEnd implements Channel {
     this.stuckBytes = 0;
     switch (this.healMode(stuck)) {
       case "keep":
-        for (const parcel of stuck) this.post(parcel);
+        for (const packet of stuck) this.post(packet);
         return;
       case "drop":
-        for (const parcel of stuck) if (parcel.kind === "end") this.post(parcel);
+        for (const packet of stuck) if (packet.kind === "end") this.post(packet);
         return;
       case "reset":
         this.break("remote", "the connection was reset");
@@ -127,8 +127,8 @@ export class ChannelEnd implements Channel {
   }
 
   /** An ordered connection cannot skip data, so it is reset instead. */
-  private healMode(stuck: readonly Parcel[]): HealMode {
-    const { healMode } = this.wire.paths.temper;
+  private healMode(stuck: readonly Packet[]): HealMode {
+    const { healMode } = this.wire.paths.link;
     return healMode === "drop" && !this.isDatagram && stuck.length > 0 ? "reset" : healMode;
   }
 
@@ -137,15 +137,15 @@ export class ChannelEnd implements Channel {
     return this.posted - 1;
   }
 
-  private post(parcel: Parcel): void {
+  private post(packet: Packet): void {
     const { paths, trace } = this.wire;
     const to = this.peer;
     if (paths.isCut(this.host, to.host)) {
-      this.stick(parcel);
+      this.stick(packet);
       return;
     }
-    if (parcel.kind === "end" || !this.isDatagram) {
-      this.arrive(parcel, paths.delayMs(), false);
+    if (packet.kind === "end" || !this.isDatagram) {
+      this.arrive(packet, paths.delayMs(), false);
       return;
     }
     const delaysMs = paths.delaysMs(this.host, to.host);
@@ -154,70 +154,70 @@ export class ChannelEnd implements Channel {
       return;
     }
     if (this.swapped === undefined && paths.swaps()) {
-      this.keepBack(parcel);
+      this.holdForSwap(packet);
       return;
     }
     const isRepeated = delaysMs.length > 1;
-    for (const delayMs of delaysMs) this.arrive(parcel, delayMs, isRepeated || paths.overtakes());
+    for (const delayMs of delaysMs) this.arrive(packet, delayMs, isRepeated || paths.overtakes());
     if (isRepeated) trace.note(this.host, `frame to ${to.host} repeated`);
     this.releaseSwapped();
   }
 
   /** Holds a packet until the next one overtakes it, or until a timeout. */
-  private keepBack(parcel: Parcel): void {
-    this.swapped = parcel;
-    this.wire.timeline.schedule(swapWithinMs, undefined, () => {
-      if (this.swapped === parcel) this.releaseSwapped();
+  private holdForSwap(packet: Packet): void {
+    this.swapped = packet;
+    this.wire.scheduler.schedule(swapWithinMs, undefined, () => {
+      if (this.swapped === packet) this.releaseSwapped();
     });
   }
 
   private releaseSwapped(): void {
-    const parcel = this.swapped;
-    if (parcel === undefined) return;
+    const packet = this.swapped;
+    if (packet === undefined) return;
     this.swapped = undefined;
-    this.arrive(parcel, this.wire.paths.delayMs(), false);
+    this.arrive(packet, this.wire.paths.delayMs(), false);
   }
 
-  private stick(parcel: Parcel): void {
-    this.stuck.push(parcel);
-    if (parcel.kind === "frame") this.stuckBytes += parcel.bytes.length;
+  private stick(packet: Packet): void {
+    this.stuck.push(packet);
+    if (packet.kind === "frame") this.stuckBytes += packet.bytes.length;
   }
 
-  private arrive(parcel: Parcel, delayMs: number, overtakes: boolean): void {
-    const { timeline } = this.wire;
-    let atMs = timeline.nowMs + delayMs;
+  private arrive(packet: Packet, delayMs: number, overtakes: boolean): void {
+    const { scheduler } = this.wire;
+    let atMs = scheduler.nowMs + delayMs;
     if (!overtakes) {
       atMs = Math.max(atMs, this.lastArrivalMs);
       this.lastArrivalMs = atMs;
     }
-    timeline.schedule(atMs - timeline.nowMs, this.peer.process, () => this.comeOut(parcel));
+    scheduler.schedule(atMs - scheduler.nowMs, this.peer.process, () => this.exitPath(packet));
   }
 
   /** Handles a packet at the end of its path. */
-  private comeOut(parcel: Parcel): void {
-    const { timeline, paths } = this.wire;
+  private exitPath(packet: Packet): void {
+    const { scheduler, paths } = this.wire;
     const to = this.peer;
     // A cut also blocks packets that were already in flight.
-    if (paths.isCut(this.host, to.host)) this.stick(parcel);
+    if (paths.isCut(this.host, to.host)) this.stick(packet);
     else if (paths.isClogged(this.host, to.host)) {
       paths.whenUnclogged(this.host, to.host, () => {
-        timeline.schedule(0, to.process, () => this.comeOut(parcel));
+        scheduler.schedule(0, to.process, () => this.exitPath(packet));
       });
-    } else to.receive(parcel);
+    } else to.receive(packet);
   }
 
   private endSoon(cause: CloseCause, reason: string): void {
-    this.wire.timeline.schedule(0, this.process, () =>
+    this.wire.scheduler.schedule(0, this.process, () =>
       this.deliver({ kind: "end", cause, reason, place: -1 }),
     );
   }
 
-  private receive(parcel: Parcel): void {
+  private receive(packet: Packet): void {
     if (this.isDatagram) {
-      this.take(parcel);
+      this.take(packet);
       return;
     }
-    this.early.set(parcel.place, parcel);
+    this.early.set(packet.place, packet);
     for (;;) {
       const next = this.early.get(this.expected);
       if (next === undefined) return;
@@ -227,38 +227,38 @@ export class ChannelEnd implements Channel {
     }
   }
 
-  private take(parcel: Parcel): void {
+  private take(packet: Packet): void {
     if (this.isClosed) return;
-    if (parcel.kind === "end") this.isClosed = true;
-    this.deliver(parcel);
+    if (packet.kind === "end") this.isClosed = true;
+    this.deliver(packet);
   }
 
-  private deliver(parcel: Parcel): void {
+  private deliver(packet: Packet): void {
     if (this.hasEnded) return;
     if (this.handlers === undefined || this.waiting.length > 0) {
-      this.waiting.push(parcel);
+      this.waiting.push(packet);
       if (this.handlers !== undefined) this.handOverSoon();
       return;
     }
-    this.handOver(parcel, this.handlers);
+    this.handOver(packet, this.handlers);
   }
 
   private handOverSoon(): void {
-    this.wire.timeline.schedule(0, this.process, () => {
-      const parcel = this.waiting.shift();
-      if (parcel !== undefined && this.handlers !== undefined) this.handOver(parcel, this.handlers);
+    this.wire.scheduler.schedule(0, this.process, () => {
+      const packet = this.waiting.shift();
+      if (packet !== undefined && this.handlers !== undefined) this.handOver(packet, this.handlers);
     });
   }
 
-  private handOver(parcel: Parcel, handlers: ChannelHandlers): void {
+  private handOver(packet: Packet, handlers: ChannelHandlers): void {
     if (this.hasEnded) return;
-    if (parcel.kind === "end") {
+    if (packet.kind === "end") {
       this.hasEnded = true;
-      handlers.closed(parcel.cause, parcel.reason);
+      handlers.closed(packet.cause, packet.reason);
       return;
     }
     if (this.isClosedHere) return;
-    const bytes = this.unsealed(parcel.bytes);
+    const bytes = this.verifiedCopy(packet.bytes);
     if (bytes === undefined) {
       this.wire.trace.note(this.host, `a frame from ${this.peer.host} is damaged`);
       this.refuseDamaged();
@@ -266,14 +266,14 @@ export class ChannelEnd implements Channel {
     }
     this.wire.trace.absorb(bytes);
     handlers.frame(bytes);
-    bytes.fill(scribble);
+    bytes.fill(poisonByte);
   }
 
   /** Returns a copy of the frame, or undefined if it was corrupted and the production checksum detected that. */
-  private unsealed(frame: Uint8Array): Uint8Array | undefined {
-    const damaged = this.wire.paths.damaged(() => seal(frame));
+  private verifiedCopy(frame: Uint8Array): Uint8Array | undefined {
+    const damaged = this.wire.paths.damaged(() => addChecksum(frame));
     if (damaged === undefined) return new Uint8Array(frame);
-    const found = unseal(Buffer.from(damaged));
+    const found = verifyChecksum(Buffer.from(damaged));
     return found === undefined ? undefined : new Uint8Array(found);
   }
 

@@ -3,10 +3,10 @@
  * listeners and connections close. When a machine loses power, its peers notice only by timeout.
  */
 import {
-  type Answer,
   type Channel,
   ConnectionRefusedError,
   type DialOptions,
+  type HandshakeResult,
   type Hello,
   type Listener,
   type Network,
@@ -14,31 +14,31 @@ import {
   type Refusal,
 } from "@quorate/raft";
 import type { SimulatedProcess } from "../world/process.ts";
-import { ChannelEnd, type Wire } from "./connection.ts";
+import { ChannelEnd, type NetworkContext } from "./connection.ts";
 
 interface Listening {
   readonly host: string;
   readonly process: SimulatedProcess;
-  readonly accept: (hello: Hello) => Answer;
+  readonly accept: (hello: Hello) => HandshakeResult;
 }
 
 type DialResult = { readonly channel: Channel; readonly hello: Hello };
 
 export class SimulatedNetwork {
-  private readonly wire: Wire;
+  private readonly wire: NetworkContext;
   private readonly listeners = new Map<string, Listening>();
   private ends: ChannelEnd[] = [];
   private nextPort = 40_000;
 
-  constructor(wire: Wire) {
+  constructor(wire: NetworkContext) {
     this.wire = wire;
-    wire.paths.atHeal((from, to) => {
+    wire.paths.onHeal((from, to) => {
       wire.trace.observer?.ended("cut", from, to);
       for (const end of this.ends) {
         if (end.host === from && end.peer.host === to) end.healed();
       }
     });
-    wire.paths.atUnclog((from, to) => wire.trace.observer?.ended("clogged", from, to));
+    wire.paths.onUnclog((from, to) => wire.trace.observer?.ended("clogged", from, to));
   }
 
   /** Returns the number of open channel ends, for leak checks. */
@@ -48,11 +48,11 @@ export class SimulatedNetwork {
   }
 
   cut(from: string, to: string): void {
-    const { timeline, paths, trace } = this.wire;
+    const { scheduler, paths, trace } = this.wire;
     if (paths.isCut(from, to)) return;
     trace.observer?.began("cut", from, to);
-    paths.cut(from, to, timeline.nowMs);
-    timeline.schedule(paths.temper.silenceMs, undefined, () => this.breakSilent(from, to));
+    paths.cut(from, to, scheduler.nowMs);
+    scheduler.schedule(paths.link.silenceMs, undefined, () => this.breakSilent(from, to));
   }
 
   heal(from: string, to: string): void {
@@ -81,8 +81,8 @@ export class SimulatedNetwork {
       end.die(isSilent);
       if (!isSilent) continue;
       const { peer } = end;
-      this.wire.timeline.schedule(this.wire.paths.temper.silenceMs, undefined, () =>
-        peer.break("failed", "silence"),
+      this.wire.scheduler.schedule(this.wire.paths.link.silenceMs, undefined, () =>
+        peer.break("failed", "keep-alive timed out"),
       );
     }
     this.prune();
@@ -100,11 +100,11 @@ export class SimulatedNetwork {
     process: SimulatedProcess,
     host: string,
     address: string,
-    accept: (hello: Hello) => Answer,
+    accept: (hello: Hello) => HandshakeResult,
   ): Promise<Listener> {
-    process.interacts();
+    process.countInteraction();
     return new Promise((resolve, reject) => {
-      this.wire.timeline.schedule(0.125, process, () => {
+      this.wire.scheduler.schedule(0.125, process, () => {
         const actual = address.endsWith(":0") ? address.replace(/:0$/, `:${this.nextPort++}`) : address;
         if (this.listeners.has(actual)) {
           reject(new QuorateError("ADDRESS_IN_USE", `${actual} is in use: another process listens there`));
@@ -116,7 +116,7 @@ export class SimulatedNetwork {
           new Promise((closed) => {
             if (this.listeners.get(actual) === listening) this.listeners.delete(actual);
             for (const end of this.ends) if (end.acceptedBy === listening) end.close("the listener closed");
-            this.wire.timeline.schedule(0, process, closed);
+            this.wire.scheduler.schedule(0, process, closed);
           });
         resolve({ address: actual, close });
       });
@@ -130,7 +130,7 @@ export class SimulatedNetwork {
     hello: Hello,
     options: DialOptions,
   ): Promise<DialResult> {
-    process.interacts();
+    process.countInteraction();
     if (!process.isAlive) return new Promise(() => {});
     return new Promise((resolve, reject) => {
       let isSettled = false;
@@ -158,7 +158,7 @@ export class SimulatedNetwork {
       const attempt = { process, host, address, hello: { ...hello } };
       this.request(attempt, {
         isWanted: () => !isSettled,
-        connected: (channel, answer) => settle(() => resolve({ channel, hello: answer })),
+        connected: (channel, response) => settle(() => resolve({ channel, hello: response })),
         refused: (refusal) => settle(() => reject(new ConnectionRefusedError(address, refusal))),
         failed: fail,
       });
@@ -184,9 +184,9 @@ export class SimulatedNetwork {
         back(() => outcome.failed("connection refused"));
         return;
       }
-      const answer = target.accept(attempt.hello);
-      if (answer.kind === "refuse") {
-        back(() => outcome.refused(answer));
+      const response = target.accept(attempt.hello);
+      if (response.kind === "refuse") {
+        back(() => outcome.refused(response));
         return;
       }
       const isDatagram = attempt.hello.role === "peer";
@@ -197,11 +197,11 @@ export class SimulatedNetwork {
       far.acceptedBy = target;
       this.prune();
       this.ends.push(near, far);
-      answer.opened(far);
+      response.opened(far);
       if (!attempt.process.isAlive) near.die(false);
       else
         back(() => {
-          if (outcome.isWanted()) outcome.connected(near, answer.hello);
+          if (outcome.isWanted()) outcome.connected(near, response.hello);
           else near.close("the dial was cancelled");
         });
     });
@@ -209,21 +209,21 @@ export class SimulatedNetwork {
 
   /** Delivers one handshake message. */
   private carry(from: string, to: string, process: SimulatedProcess | undefined, run: () => void): void {
-    const { timeline, paths } = this.wire;
-    timeline.schedule(paths.delayMs(), process, () => {
-      if (paths.isClogged(from, to)) paths.whenUnclogged(from, to, () => timeline.schedule(0, process, run));
+    const { scheduler, paths } = this.wire;
+    scheduler.schedule(paths.delayMs(), process, () => {
+      if (paths.isClogged(from, to)) paths.whenUnclogged(from, to, () => scheduler.schedule(0, process, run));
       else run();
     });
   }
 
   private breakSilent(from: string, to: string): void {
-    const { timeline, paths } = this.wire;
+    const { scheduler, paths } = this.wire;
     const sinceMs = paths.cutSinceMs(from, to);
-    if (sinceMs === undefined || timeline.nowMs - sinceMs < paths.temper.silenceMs) return;
+    if (sinceMs === undefined || scheduler.nowMs - sinceMs < paths.link.silenceMs) return;
     for (const end of this.ends) {
       const isBetween =
         (end.host === from && end.peer.host === to) || (end.host === to && end.peer.host === from);
-      if (isBetween) end.break("failed", "silence");
+      if (isBetween) end.break("failed", "keep-alive timed out");
     }
     this.prune();
   }

@@ -2,7 +2,7 @@
  * The state of the directed paths between hosts: cuts, clogs, delay, loss, duplication and reordering. Cuts
  * are silent.
  */
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import { quantised } from "../world/timeline.ts";
 
 /** Whether healing a path delivers its buffered frames, drops them or resets its connections. */
@@ -12,7 +12,7 @@ export type HealMode = "keep" | "drop" | "reset";
  * The fault rates of links between nodes. Client connections see only delay and corruption, because TCP hides
  * the rest.
  */
-export interface WireTemper {
+export interface LinkProfile {
   readonly minDelayMs: number;
   readonly meanDelayMs: number;
   readonly loss: number;
@@ -30,7 +30,7 @@ export interface WireTemper {
   readonly silenceMs: number;
 }
 
-export const calmWire: WireTemper = {
+export const healthyLink: LinkProfile = {
   minDelayMs: 0.5,
   meanDelayMs: 0.5,
   loss: 0,
@@ -50,17 +50,17 @@ function pathKey(from: string, to: string): string {
 }
 
 export class Paths {
-  temper: WireTemper = calmWire;
+  link: LinkProfile = healthyLink;
   private readonly cuts = new Map<string, number>();
   private readonly extraLoss = new Map<string, number>();
   /** The pending deliveries of each clogged path, in order. */
   private readonly clogs = new Map<string, (() => void)[]>();
-  private readonly chance: Chance;
+  private readonly random: DeterministicRandom;
   private readonly healWatchers: ((from: string, to: string) => void)[] = [];
   private readonly unclogWatchers: ((from: string, to: string) => void)[] = [];
 
-  constructor(chance: Chance) {
-    this.chance = chance;
+  constructor(random: DeterministicRandom) {
+    this.random = random;
   }
 
   isCut(from: string, to: string): boolean {
@@ -109,7 +109,7 @@ export class Paths {
   }
 
   /** Returns true if the path is not cut, clogged or unusually lossy. */
-  isWhole(from: string, to: string): boolean {
+  isIntact(from: string, to: string): boolean {
     const key = pathKey(from, to);
     return !this.cuts.has(key) && !this.extraLoss.has(key) && !this.clogs.has(key);
   }
@@ -118,7 +118,7 @@ export class Paths {
     return this.cuts.size;
   }
 
-  atHeal(watcher: (from: string, to: string) => void): void {
+  onHeal(watcher: (from: string, to: string) => void): void {
     this.healWatchers.push(watcher);
   }
 
@@ -147,7 +147,7 @@ export class Paths {
     this.clogs.get(pathKey(from, to))?.push(run);
   }
 
-  atUnclog(watcher: (from: string, to: string) => void): void {
+  onUnclog(watcher: (from: string, to: string) => void): void {
     this.unclogWatchers.push(watcher);
   }
 
@@ -158,46 +158,46 @@ export class Paths {
   }
 
   delayMs(): number {
-    return quantised(this.temper.minDelayMs + this.chance.exponential(this.temper.meanDelayMs));
+    return quantised(this.link.minDelayMs + this.random.exponential(this.link.meanDelayMs));
   }
 
   /** Whether this frame overtakes those before it. */
   overtakes(): boolean {
-    return this.temper.reordering > 0 && this.chance.happens(this.temper.reordering);
+    return this.link.reordering > 0 && this.random.happens(this.link.reordering);
   }
 
   /** Whether this frame waits for the next one, to come after it. */
   swaps(): boolean {
-    return this.temper.swapping > 0 && this.chance.happens(this.temper.swapping);
+    return this.link.swapping > 0 && this.random.happens(this.link.swapping);
   }
 
   /** Decides whether a frame is corrupted, for the core layer, which has no bytes. */
   damages(): boolean {
-    return this.temper.corruption > 0 && this.chance.happens(this.temper.corruption);
+    return this.link.corruption > 0 && this.random.happens(this.link.corruption);
   }
 
   /** Returns a corrupted frame, or undefined if the frame arrives intact. */
-  damaged(sealed: () => Uint8Array): Uint8Array | undefined {
-    const { corruption } = this.temper;
-    if (corruption === 0 || !this.chance.happens(corruption)) return undefined;
-    const bytes = sealed();
-    const first = this.chance.below(bytes.length);
-    const end = Math.min(bytes.length, first + this.chance.between(1, 4));
-    for (let at = first; at < end; at += 1) bytes[at] = (bytes[at] as number) ^ this.chance.between(1, 255);
+  damaged(withChecksum: () => Uint8Array): Uint8Array | undefined {
+    const { corruption } = this.link;
+    if (corruption === 0 || !this.random.happens(corruption)) return undefined;
+    const bytes = withChecksum();
+    const first = this.random.below(bytes.length);
+    const end = Math.min(bytes.length, first + this.random.between(1, 4));
+    for (let at = first; at < end; at += 1) bytes[at] = (bytes[at] as number) ^ this.random.between(1, 255);
     return bytes;
   }
 
   /** Returns one delay for each copy of a frame that arrives. The list is empty if the frame is lost. */
   delaysMs(from: string, to: string): readonly number[] {
-    const { loss, duplication, lateReplay } = this.temper;
+    const { loss, duplication, lateReplay } = this.link;
     const extra = this.extraLoss.size === 0 ? 0 : (this.extraLoss.get(pathKey(from, to)) ?? 0);
-    const isLost = this.chance.fraction() < Math.max(loss, extra);
-    const isRepeated = this.chance.fraction() < duplication;
-    const isReplayed = this.chance.fraction() < lateReplay;
+    const isLost = this.random.fraction() < Math.max(loss, extra);
+    const isRepeated = this.random.fraction() < duplication;
+    const isReplayed = this.random.fraction() < lateReplay;
     if (isLost) return never;
     const delaysMs = [this.delayMs()];
     if (isRepeated) delaysMs.push(this.delayMs() + this.delayMs());
-    if (isReplayed) delaysMs.push(1_000 + this.chance.below(29_000));
+    if (isReplayed) delaysMs.push(1_000 + this.random.below(29_000));
     return delaysMs;
   }
 }

@@ -1,5 +1,5 @@
 /** Text from a run must be escaped with this function, or set as text by the script. */
-import { eventCount, type RunRecording } from "./browser/recording.ts";
+import type { RunRecording } from "./browser/recording.ts";
 
 export function escapeHtml(text: string): string {
   const entities: Readonly<Record<string, string>> = {
@@ -20,17 +20,19 @@ ${toolsOf(recording)}
 <section aria-live="polite"><h2>State at <span id="cursor-time"></span></h2>
 <table><thead><tr><th></th><th>role</th><th>term</th><th>vote</th><th>commit</th><th>applied</th><th>last</th></tr></thead>
 <tbody id="state"></tbody></table></section>
-<section><h2>Event <span id="event-place"></span></h2><div id="event"></div></section>
+<section><h2>Selection <span id="event-place"></span></h2><div id="event"></div></section>
 <section><h2>Legend</h2>${legend}
-<p class="keys"><span><kbd>←</kbd> <kbd>→</kbd> events</span> <span><kbd>⇧</kbd> with them: turns</span> <span><kbd>+</kbd> <kbd>−</kbd> zoom</span> <span><kbd>0</kbd> whole run</span> <span><kbd>V</kbd> violation</span> <span>Wheel zooms, dragging moves</span></p></section>
+<p class="keys"><span><kbd>←</kbd> <kbd>→</kbd> step</span> <span><kbd>Shift</kbd> skip messages</span> <span><kbd>+</kbd> <kbd>−</kbd> zoom</span> <span><kbd>0</kbd> whole run</span> <span><kbd>V</kbd> violation</span> <span>Scroll to zoom, drag to pan</span></p></section>
 </aside>
 <footer><canvas id="overview" aria-label="The whole run; drag to move through it."></canvas></footer>
 <div id="tip" hidden></div>`;
 }
 
 function headerOf(recording: RunRecording): string {
-  const { seed, nodes, endMs, violations, cutBeforeMs } = recording;
+  const { seed, nodes, spares, events, faults, endMs, violations, cutBeforeMs } = recording;
   const number = (value: number): string => value.toLocaleString("en", { maximumFractionDigits: 1 });
+  const count = (value: number, noun: string): string =>
+    `<b>${number(value)}</b> ${noun}${value === 1 ? "" : "s"}`;
   const [first] = violations;
   const verdict =
     first === undefined
@@ -41,18 +43,18 @@ function headerOf(recording: RunRecording): string {
       ? ""
       : `<p class="notice">The run exceeded the size limit. Events before ${number(cutBeforeMs)} ms are omitted.</p>`;
   return `<header><h1>Run of seed ${number(seed).replaceAll(",", "")}</h1>
-<span class="fact"><b>${nodes.length}</b> nodes</span>
+<span class="fact">${count(nodes.length - spares, "node")}${spares > 0 ? ` + ${count(spares, "spare")}` : ""}</span>
 <span class="fact"><b>${number(endMs / 1_000)} s</b> of virtual time</span>
-<span class="fact"><b>${number(eventCount(recording))}</b> events</span>
-<span class="fact"><b>${number(recording.faults.length)}</b> faults</span>
+<span class="fact">${count(events, "event")}</span>
+<span class="fact">${count(faults.length, "fault")}</span>
 ${verdict}</header>${notice}`;
 }
 
 function toolsOf({ violations }: RunRecording): string {
-  const chip = (shows: string, color: string, words: string, isOn = true): string =>
-    `<button type="button" data-shows="${shows}" aria-pressed="${isOn}" style="--mark: var(--${color})">${words}</button>`;
-  const button = (id: string, words: string, label: string, isHidden = false): string =>
-    `<button type="button" id="${id}" title="${label}" aria-label="${label}"${isHidden ? " hidden" : ""}>${words}</button>`;
+  const chip = (shows: string, color: string, text: string, isOn = true): string =>
+    `<button type="button" data-shows="${shows}" aria-pressed="${isOn}" style="--mark: var(--${color})">${text}</button>`;
+  const button = (id: string, text: string, label: string, isHidden = false): string =>
+    `<button type="button" id="${id}" title="${label}" aria-label="${label}"${isHidden ? " hidden" : ""}>${text}</button>`;
   const gap = '<span class="gap"></span>';
   return `<nav>${[
     chip("append", "append", "Appends"),
@@ -76,11 +78,11 @@ function toolsOf({ violations }: RunRecording): string {
 }
 
 const legend = `<ul class="legend">
-<li><i style="--mark: var(--leader)"></i>leader</li><li><i style="--mark: var(--ok)"></i>write, done</li>
-<li><i style="--mark: var(--candidate)"></i>candidate</li><li><i style="--mark: var(--failed)"></i>write, not done</li>
+<li><i style="--mark: var(--leader)"></i>leader</li><li><i style="--mark: var(--ok)"></i>write succeeded</li>
+<li><i style="--mark: var(--candidate)"></i>candidate</li><li><i style="--mark: var(--failed)"></i>write failed</li>
 <li><i style="--mark: var(--pre-candidate)"></i>pre-candidate</li><li><i style="--mark: var(--unknown)"></i>outcome unknown</li>
 <li><i style="--mark: var(--follower)"></i>follower</li><li><i class="hollow" style="--mark: var(--ok)"></i>read</li>
 <li><i class="hatched" style="--angle: 135deg"></i>down</li><li><i class="hatched" style="--angle: 90deg"></i>paused</li>
-<li><i style="--mark: var(--side-1)"></i>cut off</li><li><i class="lost">×</i>never arrived</li>
+<li><i style="--mark: var(--side-1)"></i>cut off</li><li><i class="lost">×</i>message lost</li>
 <li><i class="line" style="--mark: var(--commit)"></i>commit index</li><li><i style="--mark: var(--tail)"></i>not committed yet</li>
 </ul>`;

@@ -6,8 +6,8 @@
 import fc, { type Arbitrary } from "fast-check";
 import type { Fault, FaultKind, ScheduledFault } from "../faults/fault.ts";
 import { between, both } from "../faults/partitions.ts";
-import { calmProfile, type Profile } from "../faults/profile.ts";
-import { calmWire, type WireTemper } from "../network/paths.ts";
+import { healthyProfile, type Profile } from "../faults/profile.ts";
+import { healthyLink, type LinkProfile } from "../network/paths.ts";
 import { type Schedule, scheduleVersion } from "../schedule/schedule.ts";
 import { withFewerNodes } from "../schedule/smaller.ts";
 import type { ClientOperation, ScheduledOperation } from "../workload/operation.ts";
@@ -16,7 +16,7 @@ export interface ClusterConstraints {
   /** The number of nodes (1 to 7), or an ascending list of choices. Default: 3. */
   readonly nodes?: number | readonly number[];
   /** Whether some runs lose, delay, duplicate, reorder and replay frames. Default: true. */
-  readonly badWire?: boolean;
+  readonly faultyLinks?: boolean;
 }
 
 export interface FaultConstraints {
@@ -72,7 +72,7 @@ function namesOf(nodes: number): readonly string[] {
   return Array.from({ length: nodes }, (_, at) => String.fromCharCode(97 + at));
 }
 
-const roughWires: Arbitrary<WireTemper> = fc.record({
+const faultyLinkProfiles: Arbitrary<LinkProfile> = fc.record({
   minDelayMs: fc.constantFrom(0.5, 2),
   meanDelayMs: fc.constantFrom(0.5, 4, 10),
   loss: fc.constantFrom(0, 0.02, 0.1),
@@ -89,19 +89,19 @@ const roughWires: Arbitrary<WireTemper> = fc.record({
 export function clusters(
   constraints: ClusterConstraints = {},
 ): Arbitrary<{ readonly nodes: number; readonly profile: Profile }> {
-  const { badWire = true, nodes = 3 } = constraints;
-  const calm = fc.constant(calmWire);
-  const wires = badWire
+  const { faultyLinks = true, nodes = 3 } = constraints;
+  const healthy = fc.constant(healthyLink);
+  const links = faultyLinks
     ? fc.oneof(
         { withCrossShrink: true },
-        { arbitrary: calm, weight: 1 },
-        { arbitrary: roughWires, weight: 2 },
+        { arbitrary: healthy, weight: 1 },
+        { arbitrary: faultyLinkProfiles, weight: 2 },
       )
-    : calm;
+    : healthy;
   const counts = typeof nodes === "number" ? [nodes] : nodes;
   return fc
-    .record({ place: fc.nat(counts.length - 1), wire: wires })
-    .map(({ place, wire }) => ({ nodes: counts[place] as number, profile: { ...calmProfile, wire } }));
+    .record({ place: fc.nat(counts.length - 1), link: links })
+    .map(({ place, link }) => ({ nodes: counts[place] as number, profile: { ...healthyProfile, link } }));
 }
 
 /** Generates scheduled faults for a cluster of the given size. */

@@ -53,14 +53,14 @@ export async function checkSafety<Command, M extends StateMachine<unknown>>(
   const again = await search.run(found.schedule);
   throw new CounterexampleError({
     ...found,
-    repetitions: again.repetitions,
+    retries: again.retries,
     seed,
     path: details.counterexamplePath ?? "",
     isReplay: path !== undefined,
     runs: search.runsUntilFound,
     attempts: search.attempts,
     isSmallest: !search.wasStopped,
-    isRepeatable: again.violations[0]?.sentence === found.violation.sentence,
+    isRepeatable: again.violations[0]?.message === found.violation.message,
   });
 }
 
@@ -68,11 +68,11 @@ type Shrunk = RunDetails<[Schedule]>;
 
 /** Lets fast-check generate runs and shrink the first failure, or replay `path`. */
 async function shrunk(
-  drawn: Arbitrary<Schedule>,
+  generated: Arbitrary<Schedule>,
   search: Search,
   { path, runs, seed }: Pick<ResolvedSafetyOptions, "path" | "runs" | "seed">,
 ): Promise<Shrunk> {
-  const property = fc.asyncProperty(drawn, (schedule) => search.goesWell(schedule));
+  const property = fc.asyncProperty(generated, (schedule) => search.passes(schedule));
   if (path === undefined) return fc.check(property, { seed, numRuns: runs });
   const lost = (cause?: unknown): QuorateError =>
     new QuorateError(
@@ -108,7 +108,7 @@ class Search {
 
   private readonly nodes: readonly number[];
 
-  // biome-ignore lint/suspicious/noExplicitAny: each machine is given its own commands alone.
+  // biome-ignore lint/suspicious/noExplicitAny: each machine receives only its own command type.
   constructor(options: SafetyOptions<any, any>, nodes: readonly number[]) {
     this.nodes = nodes;
     this.machine = options;
@@ -117,7 +117,7 @@ class Search {
   }
 
   /** The property. After a stop it always returns true, which lets fast-check finish. */
-  async goesWell(schedule: Schedule): Promise<boolean> {
+  async passes(schedule: Schedule): Promise<boolean> {
     if (this.thrown !== undefined) return true;
     if (this.signal?.aborted === true || (this.found !== undefined && this.attempts >= this.maxAttempts)) {
       this.wasStopped = true;
@@ -179,7 +179,8 @@ class Search {
     if (acknowledged === 0 && runsUntilFound > 1) {
       throw new QuorateError(
         "INVALID_OPTIONS",
-        `No command succeeded in ${runsUntilFound} runs, so nothing was tested. ` + "Raise maxCommands or durationMs, or lower maxFaults.",
+        `No command succeeded in ${runsUntilFound} runs, so nothing was tested. ` +
+          "Raise maxCommands or durationMs, or lower maxFaults.",
       );
     }
     return { runs: runsUntilFound, events, acknowledged };

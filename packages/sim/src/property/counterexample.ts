@@ -2,17 +2,17 @@
 import { QuorateError } from "@quorate/raft";
 import { describeFault } from "../faults/describeFault.ts";
 import type { Violation } from "../invariants/history.ts";
-import { shown, shownCommand } from "../machine/replicas.ts";
-import { calmWire } from "../network/paths.ts";
+import { formatCommand, formatValue } from "../machine/replicas.ts";
+import { healthyLink } from "../network/paths.ts";
 import { type Schedule, sizeOf } from "../schedule/schedule.ts";
-import type { Happening } from "../workload/workload.ts";
+import type { WorkloadEvent } from "../workload/workload.ts";
 
 export interface Counterexample {
   /** The faults and commands up to the violation. */
   readonly schedule: Schedule;
   readonly violation: Violation;
   /** The commands that clients resent, and where each copy was applied. */
-  readonly repetitions: readonly Happening[];
+  readonly retries: readonly WorkloadEvent[];
   /** To replay the case, call `checkSafety({ ...options, seed, path })`. */
   readonly seed: number;
   readonly path: string;
@@ -33,7 +33,7 @@ export class CounterexampleError extends QuorateError {
 
   constructor(counterexample: Counterexample) {
     const { cause } = counterexample.violation;
-    super("INVARIANT_BROKEN", inWords(counterexample), cause === undefined ? {} : { cause });
+    super("INVARIANT_VIOLATED", formatCounterexample(counterexample), cause === undefined ? {} : { cause });
     this.name = "CounterexampleError";
     this.counterexample = counterexample;
   }
@@ -48,15 +48,15 @@ export class CounterexampleError extends QuorateError {
   }
 }
 
-function inWords(counterexample: Counterexample): string {
+function formatCounterexample(counterexample: Counterexample): string {
   const { isRepeatable, path, schedule, seed, violation } = counterexample;
   return [
-    `"${violation.invariant}" is violated: ${violation.sentence}`,
+    `"${violation.invariant}" is violated: ${violation.message}`,
     "",
     `${originOf(counterexample)}: ${counted(schedule.nodes, "node")}, ${counted(sizeOf(schedule), "event")}`,
     ...eventLines(counterexample),
     line(violation.atMs, "the violation"),
-    ...wireLines(schedule),
+    ...linkLines(schedule),
     "",
     ...(isRepeatable ? [] : [unrepeatable, ""]),
     "To replay this case:",
@@ -73,10 +73,11 @@ function originOf({ attempts, isReplay, isSmallest, runs }: Counterexample): str
 }
 
 const unrepeatable =
-  "The same case passed when it was run again: the machine shares state between runs, or uses real time or " + "randomness. Keep persistent state in `disk`, which is reset for each run.";
+  "The same case passed when it was run again: the machine shares state between runs, or uses real time or " +
+  "randomness. Keep persistent state in `disk`, which is reset for each run.";
 
 /** Lists faults, commands and retries in time order. */
-function eventLines({ repetitions, schedule, violation }: Counterexample): readonly string[] {
+function eventLines({ retries, schedule, violation }: Counterexample): readonly string[] {
   const { faults, operations = [] } = schedule;
   const events = [
     ...faults.map(({ atMs, fault }) => ({ atMs, what: describeFault(fault) })),
@@ -84,24 +85,24 @@ function eventLines({ repetitions, schedule, violation }: Counterexample): reado
       atMs,
       what:
         operation.kind === "command"
-          ? `client ${operation.client} sends ${shownCommand(operation.command)}`
-          : shown(operation),
+          ? `client ${operation.client} sends ${formatCommand(operation.command)}`
+          : formatValue(operation),
     })),
-    ...repetitions
+    ...retries
       .filter(({ atMs }) => atMs <= violation.atMs)
-      .map(({ atMs, sentence }) => ({ atMs, what: sentence })),
+      .map(({ atMs, message }) => ({ atMs, what: message })),
   ];
   return events.toSorted((one, other) => one.atMs - other.atMs).map(({ atMs, what }) => line(atMs, what));
 }
 
-function wireLines({ profile, seed }: Schedule): readonly string[] {
-  const { wire } = profile;
-  const rough = Object.entries(wire ?? calmWire).filter(
-    ([name, value]) => value !== calmWire[name as keyof typeof calmWire],
+function linkLines({ profile, seed }: Schedule): readonly string[] {
+  const { link } = profile;
+  const rough = Object.entries(link ?? healthyLink).filter(
+    ([name, value]) => value !== healthyLink[name as keyof typeof healthyLink],
   );
-  const words = rough.map(([name, value]) => `${name} ${value}`).join(", ");
+  const text = rough.map(([name, value]) => `${name} ${value}`).join(", ");
   return [
-    `Other details, such as frame delays, come from seed ${seed}${words === "" ? "" : ` on a network with ${words}`}.`,
+    `Other details, such as frame delays, come from seed ${seed}${text === "" ? "" : ` on a network with ${text}`}.`,
   ];
 }
 

@@ -2,7 +2,7 @@
 import type { StateMachine } from "@quorate/raft";
 import type { Arbitrary } from "fast-check";
 import type { MachineUnderTest } from "../machine/machineUnderTest.ts";
-import { refuseUnless, requireInteger, requireNames } from "../requirements.ts";
+import { requireInteger, requireNames, requireOption } from "../requirements.ts";
 import { type ListedFaultKind, listedFaultKinds, type ScheduleConstraints } from "./arbitraries.ts";
 
 export interface SafetyOptions<Command, M extends StateMachine<unknown>>
@@ -68,25 +68,35 @@ export function resolveSafetyOptions<Command, M extends StateMachine<unknown>>(
   const { commands, durationMs = 2_000, faults = listedFaultKinds, nodes = 3, path } = options;
   const { maxAttempts = 500, maxCommands = 20, maxFaults = 6, retries = 0, runs = 100, seed = 1 } = options;
   requireNames(options, Object.keys(optionNames));
-  refuseUnless(
+  requireOption(
     path === undefined || /^\d+(:\d+)*$/.test(path),
     "path",
     path,
     'colon-separated numbers from a counterexample, such as "8:1:2"',
   );
-  refuseUnless(
+  requireOption(
     typeof options.machine === "function",
     "machine",
     options.machine,
     "a function that creates a state machine",
   );
-  refuseUnless(typeof options.state === "function", "state", options.state, "a function that returns the machine's state");
-  refuseUnless(isArbitrary(commands), "commands", commands, "a fast-check arbitrary");
+  requireOption(
+    typeof options.state === "function",
+    "state",
+    options.state,
+    "a function that returns the machine's state",
+  );
+  requireOption(isArbitrary(commands), "commands", commands, "a fast-check arbitrary");
   const counts = typeof nodes === "number" ? [nodes] : nodes;
-  refuseUnless(counts.length > 0, "nodes", nodes, "a number or a non-empty list of numbers");
+  requireOption(counts.length > 0, "nodes", nodes, "a number or a non-empty list of numbers");
   for (const count of counts) requireInteger("nodes", count, 1, 7);
   for (const kind of faults) {
-    refuseUnless(listedFaultKinds.includes(kind), "faults", kind, `a subset of ${listedFaultKinds.join(", ")}`);
+    requireOption(
+      listedFaultKinds.includes(kind),
+      "faults",
+      kind,
+      `a subset of ${listedFaultKinds.join(", ")}`,
+    );
   }
   requireInteger("seed", seed, 0, 0xffff_ffff);
   requireInteger("runs", runs, 1, 1_000_000);

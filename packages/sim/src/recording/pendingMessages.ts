@@ -3,8 +3,8 @@
  * The oldest pending match wins. Without one, the message is a duplicate. Only the newest messages are
  * tracked.
  */
-const maxWaitingPerWords = 64;
-const maxWords = 50_000;
+const maxPendingPerKey = 64;
+const maxKeys = 50_000;
 
 interface Waiting {
   readonly rows: number[];
@@ -14,21 +14,21 @@ interface Waiting {
 export class PendingMessages {
   private readonly waiting = new Map<string, Waiting>();
 
-  sent(words: string, row: number): void {
-    const known = this.waiting.get(words);
+  sent(key: string, row: number): void {
+    const known = this.waiting.get(key);
     if (known === undefined) {
-      if (this.waiting.size >= maxWords) this.waiting.delete(this.waiting.keys().next().value as string);
-      this.waiting.set(words, { rows: [row], newest: row });
+      if (this.waiting.size >= maxKeys) this.waiting.delete(this.waiting.keys().next().value as string);
+      this.waiting.set(key, { rows: [row], newest: row });
       return;
     }
-    if (known.rows.length >= maxWaitingPerWords) known.rows.shift();
+    if (known.rows.length >= maxPendingPerKey) known.rows.shift();
     known.rows.push(row);
     known.newest = row;
   }
 
   /** Returns the row of the matching sent message, or undefined if there is none. */
-  arrived(words: string): { readonly row: number; readonly isRepeated: boolean } | undefined {
-    const known = this.waiting.get(words);
+  arrived(key: string): { readonly row: number; readonly isRepeated: boolean } | undefined {
+    const known = this.waiting.get(key);
     if (known === undefined) return undefined;
     const row = known.rows.shift();
     return row === undefined ? { row: known.newest, isRepeated: true } : { row, isRepeated: false };

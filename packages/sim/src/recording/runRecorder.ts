@@ -47,6 +47,7 @@ export class RunRecorder implements RunObserver {
   private readonly maxEvents: number;
   private run: Recordable | undefined;
   private nodes: readonly string[] = [];
+  private spares = 0;
   private readonly strings: Strings;
   private readonly states = new Rows(stateColumns);
   private readonly messages = new Rows(messageColumns);
@@ -72,6 +73,7 @@ export class RunRecorder implements RunObserver {
     if (this.run !== undefined) throw new Error("A recorder can record only one run");
     this.run = run;
     this.nodes = run.cluster.hosts.map((host) => host.name);
+    this.spares = run.cluster.hosts.filter((host) => host.isSpare).length;
     run.world.trace.observer = this;
   }
 
@@ -107,7 +109,7 @@ export class RunRecorder implements RunObserver {
       to: this.nodeAt(to),
       kind,
       term: "term" in message ? message.term : 0,
-      detail: this.strings.placeOf(detail),
+      detail: this.strings.intern(detail),
     });
     this.pending.sent(pathAnd(from, to, detail), row);
     this.bound();
@@ -140,10 +142,10 @@ export class RunRecorder implements RunObserver {
     const row = this.operations.add({
       startMs: this.nowMs,
       endMs: -1,
-      client: this.strings.placeOf(client),
+      client: this.strings.intern(client),
       kind: operationKinds.indexOf(kind),
       outcome: outcomes.indexOf("open"),
-      detail: this.strings.placeOf(detail),
+      detail: this.strings.intern(detail),
     });
     this.bound();
     return (outcome) => {
@@ -160,23 +162,29 @@ export class RunRecorder implements RunObserver {
       version: 1,
       seed: run.world.seed,
       endMs: this.nowMs,
+      events: run.world.events,
+      spares: this.spares,
       nodes: this.nodes,
       strings: [...this.strings.values],
       states: this.statesSinceCut(),
       messages: this.messages.table(),
       intervals: this.intervals.table(),
       operations: this.operations.table(),
-      faults: run.nemesis.struck
+      faults: run.nemesis.injected
         .filter(({ atMs }) => atMs >= (this.cutBeforeMs ?? 0))
         .slice(-this.maxEvents)
-        .map(({ atMs, fault }) => ({ atMs, sentence: describeFault(fault) })),
+        .map(({ atMs, fault }) => ({
+          atMs,
+          label: "node" in fault ? `${fault.kind} ${fault.node}` : fault.kind,
+          message: describeFault(fault),
+        })),
       violations: run.history.violations.slice(0, this.maxEvents).map((violation) => ({ ...violation })),
       ...(this.cutBeforeMs === undefined ? {} : { cutBeforeMs: this.cutBeforeMs }),
     };
   }
 
   private get nowMs(): number {
-    return this.run?.world.timeline.nowMs ?? 0;
+    return this.run?.world.scheduler.nowMs ?? 0;
   }
 
   private arrived(from: string, to: string, message: PeerMessage): void {
@@ -196,7 +204,7 @@ export class RunRecorder implements RunObserver {
       to: this.nodeAt(to),
       kind: kindOf(message),
       term: "term" in message ? message.term : 0,
-      detail: this.strings.placeOf(`${detail} (repeated by the network)`),
+      detail: this.strings.intern(`${detail} (repeated by the network)`),
     });
   }
 

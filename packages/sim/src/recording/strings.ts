@@ -8,7 +8,7 @@ export class Strings {
     this.limit = limit;
   }
 
-  placeOf(value: string): number {
+  intern(value: string): number {
     const known = this.places.get(value);
     if (known !== undefined) return known;
     if (this.values.length >= this.limit) return 0;

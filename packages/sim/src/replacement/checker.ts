@@ -123,7 +123,7 @@ export class ReplacementChecker {
 
   /** Called after each event. */
   checkLeases(): void {
-    const { nowMs } = this.#history.timeline;
+    const { nowMs } = this.#history.scheduler;
     for (const lease of this.#held.keys()) if (lease.remainingMs() === 0) this.#held.delete(lease);
     for (const [lease, generation] of this.#held) {
       if (nowMs + lease.remainingMs() > generation.destroyedMs + survivorTtlMs) {

@@ -7,7 +7,7 @@
 import {
   type AssembledNode,
   assembleNode,
-  bearNewCluster,
+  bootstrapFromStore,
   replayLog,
   type StoreAt,
 } from "@quorate/kv/internal";
@@ -16,12 +16,12 @@ import type { LogStore, NodeId } from "@quorate/raft";
 import { openLog } from "@quorate/storage/internal";
 import { traceLogger } from "../cluster/assembly.ts";
 import { SimulatedDirectory } from "../disk/directory.ts";
-import { calmTemper, openDirectory } from "../disk/stores.ts";
+import { healthyDisk, openDirectory } from "../disk/stores.ts";
 import type { ReplacementKind } from "../faults/kinds.ts";
 import type { History } from "../invariants/history.ts";
 import { addressOf } from "../network/network.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { World } from "../world/world.ts";
 import { type Generation, ReplacementChecker } from "./checker.ts";
@@ -52,7 +52,7 @@ export async function checkReplacements({ world, history, profile }: FaultySimul
   for (const kind of replacements) {
     if (history.violations.length > 0) return;
     world.trace.note("##", kind);
-    history.mark(`fault ${kind}`);
+    history.probe(`fault ${kind}`);
     await phase.replace(kind);
   }
 }
@@ -60,7 +60,7 @@ export async function checkReplacements({ world, history, profile }: FaultySimul
 class ReplacementPhase {
   readonly #world: World;
   readonly #history: History;
-  readonly #random: Chance;
+  readonly #random: DeterministicRandom;
   readonly #checker: ReplacementChecker;
   readonly #clients: readonly Survivor[];
   #hosts: readonly Host[] = [];
@@ -71,7 +71,7 @@ class ReplacementPhase {
   constructor(world: World, history: History) {
     this.#world = world;
     this.#history = history;
-    this.#random = world.chance("replacement");
+    this.#random = world.random("replacement");
     this.#checker = new ReplacementChecker(history);
     this.#clients = ["s1", "s2", "s3"].map(
       (name) => new Survivor(world, this.#checker, name, Object.values(peers)),
@@ -119,17 +119,17 @@ class ReplacementPhase {
     return () => {
       const restoration = restoreContent();
       for (const chunk of chunks) restoration.add(chunk);
-      return { store: restoration.finish(), boundary: { index, term } };
+      return { store: restoration.finish(), lastIncluded: { index, term } };
     };
   }
 
   async #destroy(generation: Generation): Promise<void> {
-    const { network, timeline } = this.#world;
+    const { network, scheduler } = this.#world;
     const random = this.#random;
     // Lost responses leave writes in flight. A client that returns late finds its session id in use.
     for (const client of this.#clients.filter(() => random.happens(0.5))) {
       for (const name of names) network.cut(name, client.name);
-      timeline.schedule(random.between(300, 2_000), undefined, () => {
+      scheduler.schedule(random.between(300, 2_000), undefined, () => {
         for (const name of names) network.heal(name, client.name);
       });
     }
@@ -138,14 +138,14 @@ class ReplacementPhase {
       process.kill();
       network.processEnded(process, random.happens(0.2));
     }
-    generation.destroyedMs = timeline.nowMs;
+    generation.destroyedMs = scheduler.nowMs;
     await this.#run(random.between(1, 300));
   }
 
   async #create(kind: ReplacementKind, generation: Generation): Promise<void> {
     const world = this.#world;
     const previous = this.#hosts;
-    const now = new Date(epochMs + world.timeline.nowMs);
+    const now = new Date(epochMs + world.scheduler.nowMs);
     this.#hosts = names.map((name) => ({
       name,
       directory: new SimulatedDirectory(this.#random),
@@ -162,29 +162,33 @@ class ReplacementPhase {
     const first = this.#random.pick(this.#hosts);
     const address = addressOf(first.name);
     const log = await this.#open(first);
-    await bearNewCluster(log, this.#random, from, { address, now, grantsAtOnce: !generation.hasGracePeriod });
+    await bootstrapFromStore(log, this.#random, from, {
+      address,
+      now,
+      skipGracePeriod: !generation.hasGracePeriod,
+    });
     await log.close();
-    const via = { endpoints: [address], votes: true };
+    const seeds = { endpoints: [address], votes: true };
     await Promise.all(
       this.#hosts.map((host) =>
-        this.#start(host, generation, host === first ? { peers: undefined } : { peers: undefined, via }),
+        this.#start(host, generation, host === first ? { peers: undefined } : { peers: undefined, seeds }),
       ),
     );
   }
 
   async #replay(host: Host): Promise<StoreAt | undefined> {
     const log = await this.#open({ ...host, process: this.#world.process("recover") });
-    const { standing } = log;
-    return standing.kind === "born" ? replayLog(log, standing.restored) : undefined;
+    const { lifecycle } = log;
+    return lifecycle.kind === "initialized" ? replayLog(log, lifecycle.restored) : undefined;
   }
 
   #open({ name, directory, process }: Host): Promise<LogStore> {
-    const { timeline, trace } = this.#world;
+    const { scheduler, trace } = this.#world;
     const stores = openDirectory(
-      { timeline, trace, chance: this.#random },
+      { scheduler, trace, random: this.#random },
       process,
       directory,
-      calmTemper(0.5),
+      healthyDisk(0.5),
     );
     return openLog({ ...stores, nodeId: name, random: this.#random });
   }
@@ -192,7 +196,7 @@ class ReplacementPhase {
   async #start(
     host: Host,
     generation: Generation,
-    options: Pick<Parameters<typeof assembleNode>[1], "peers" | "via" | "minRevision">,
+    options: Pick<Parameters<typeof assembleNode>[1], "peers" | "seeds" | "minRevision">,
   ): Promise<void> {
     const { name, process } = host;
     host.node = await assembleNode(

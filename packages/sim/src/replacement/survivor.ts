@@ -3,7 +3,7 @@ import type { Cluster, Lease } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
 import { QuorateError } from "@quorate/raft";
 import { traceLogger } from "../cluster/assembly.ts";
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import type { World } from "../world/world.ts";
 import { contendedLease, type Generation, type ReplacementChecker, survivorTtlMs } from "./checker.ts";
 
@@ -15,14 +15,14 @@ export class Survivor {
   readonly last: Partial<Record<"write" | "event" | "grant", Generation | undefined>> = {};
   readonly #cluster: Cluster;
   readonly #checker: ReplacementChecker;
-  readonly #random: Chance;
+  readonly #random: DeterministicRandom;
   #serial = 0;
   /** Kept after it is lost, so that the client also sends stale fences. */
   #fence: { readonly holder: string; readonly lease: Lease } | undefined;
 
   constructor(world: World, checker: ReplacementChecker, name: string, endpoints: readonly string[]) {
     const process = world.process(name);
-    const random = world.chance(`survivor ${name}`);
+    const random = world.random(`survivor ${name}`);
     this.name = name;
     this.#checker = checker;
     this.#random = random;

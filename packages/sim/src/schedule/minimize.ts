@@ -63,8 +63,8 @@ export async function firstViolation(
 
 const rounds = 4;
 /** Any change to a schedule alters all later random choices, so large reductions are tried with several seeds. */
-const seedsForMuch = 16;
-const seedsForSome = 6;
+const seedsForLargeStep = 16;
+const seedsForSmallStep = 6;
 
 class Search {
   private best: Schedule;
@@ -97,7 +97,7 @@ class Search {
   }
 
   async run(): Promise<void> {
-    for (let round = 0; round < rounds && !this.isSpent(); round += 1) {
+    for (let round = 0; round < rounds && !this.isExhausted(); round += 1) {
       const before = this.best;
       await this.attempt(cutAfter(this.best, this.violation));
       await this.classes();
@@ -107,10 +107,10 @@ class Search {
       await this.times();
       if (isDeepStrictEqual(this.best, before)) return;
     }
-    this.stopped ||= this.isSpent();
+    this.stopped ||= this.isExhausted();
   }
 
-  private isSpent(): boolean {
+  private isExhausted(): boolean {
     return (
       this.runs >= this.maxRuns || performance.now() >= this.endsAtMs || this.options.signal?.aborted === true
     );
@@ -118,7 +118,7 @@ class Search {
 
   /** Keeps the candidate if it fails in the same way. */
   private async attempt(candidate: Schedule, seeds: number = 1): Promise<boolean> {
-    const most = Math.min(seeds, this.options.maxSeeds ?? seedsForMuch);
+    const most = Math.min(seeds, this.options.maxSeeds ?? seedsForLargeStep);
     for (let other = 0; other < most; other += 1) {
       const seed = (candidate.seed + other) >>> 0;
       if (await this.attemptOnce({ ...candidate, seed })) return true;
@@ -127,7 +127,7 @@ class Search {
   }
 
   private async attemptOnce(candidate: Schedule): Promise<boolean> {
-    if (this.isSpent()) {
+    if (this.isExhausted()) {
       this.stopped = true;
       return false;
     }
@@ -142,27 +142,27 @@ class Search {
 
   private async classes(): Promise<void> {
     if (sizeOf(this.best) > 0) {
-      if (this.best.faults.length > 0) await this.attempt({ ...this.best, faults: [] }, seedsForMuch);
+      if (this.best.faults.length > 0) await this.attempt({ ...this.best, faults: [] }, seedsForLargeStep);
       if (this.best.operations?.length !== 0)
-        await this.attempt({ ...this.best, operations: [] }, seedsForMuch);
+        await this.attempt({ ...this.best, operations: [] }, seedsForLargeStep);
     }
     for (const kind of new Set(this.best.faults.map(({ fault }) => fault.kind))) {
       await this.attempt(withoutKind(this.best, kind));
     }
     for (const simpler of simplerProfiles) {
       const profile = simpler(this.best.profile);
-      if (profile !== this.best.profile) await this.attempt({ ...this.best, profile }, seedsForSome);
+      if (profile !== this.best.profile) await this.attempt({ ...this.best, profile }, seedsForSmallStep);
     }
   }
 
   /** Delta debugging: removes chunks of decreasing size. */
   private async list(name: "faults" | "operations"): Promise<void> {
     let size = Math.ceil((this.best[name]?.length ?? 0) / 2);
-    while (size >= 1 && !this.isSpent()) {
+    while (size >= 1 && !this.isExhausted()) {
       let from = 0;
-      while (from < (this.best[name]?.length ?? 0) && !this.isSpent()) {
+      while (from < (this.best[name]?.length ?? 0) && !this.isExhausted()) {
         const rest = this.best[name]?.toSpliced(from, size);
-        const seeds = size > 1 ? seedsForSome : 1;
+        const seeds = size > 1 ? seedsForSmallStep : 1;
         if (!(await this.attempt({ ...this.best, [name]: rest }, seeds))) from += size;
       }
       if (size === 1) return;
@@ -172,7 +172,7 @@ class Search {
 
   private async nodes(): Promise<void> {
     for (let nodes = 1; nodes < this.best.nodes; nodes += 1) {
-      if (await this.attempt(withFewerNodes(this.best, nodes), seedsForSome)) return;
+      if (await this.attempt(withFewerNodes(this.best, nodes), seedsForSmallStep)) return;
     }
   }
 

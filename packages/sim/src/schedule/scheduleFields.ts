@@ -1,8 +1,8 @@
 /** Validators for the fields of a schedule. A fault or operation kind without validators does not compile. */
-import { clientCutDirections, type FaultKind, partitionShapes, soleActions } from "../faults/fault.ts";
+import { clientCutDirections, type FaultKind, partitionShapes, singleNodeActions } from "../faults/fault.ts";
 import { replacementKinds } from "../faults/kinds.ts";
 import type { Profile } from "../faults/profile.ts";
-import { everyFault } from "../faults/profile.ts";
+import { faultWeights } from "../faults/profile.ts";
 import { memberPhases, snapshotPhases } from "../invariants/history.ts";
 import { leaseNames } from "../workload/leaseOracle.ts";
 import { type ClientOperation, cutDirections, type LeaseOperation } from "../workload/operation.ts";
@@ -12,7 +12,7 @@ export type Check = (value: unknown) => string | undefined;
 
 const lengthMs: Check = between(0, 86_400_000);
 const probability: Check = between(0, 1);
-const switched: Check = (value) => (typeof value === "boolean" ? undefined : "true or false");
+const boolean: Check = (value) => (typeof value === "boolean" ? undefined : "true or false");
 const given: Check = (value) => (value === undefined ? "given" : undefined);
 const text: Check = (value) => (typeof value === "string" ? undefined : "a string");
 
@@ -31,7 +31,8 @@ function oneOf(values: readonly string[]): Check {
 }
 
 function numbers(names: readonly string[] | undefined): Check {
-  const what = names === undefined ? "an object of numbers" : `an object of numbers with keys from ${names.join(", ")}`;
+  const what =
+    names === undefined ? "an object of numbers" : `an object of numbers with keys from ${names.join(", ")}`;
   return (value) => {
     if (typeof value !== "object" || value === null || Array.isArray(value)) return what;
     const fits = Object.entries(value).every(
@@ -55,12 +56,12 @@ export function faultChecks(
   const steps: Check = (value) =>
     Array.isArray(value) && value.every((step) => isMemberStep(step, nodes))
       ? undefined
-      : `a list of {"action": "replace", "node", "of"} or {"action": ${soleActions.join(" or ")}, "node"}, of ${nodes.join(", ")}`;
+      : `a list of {"action": "replace", "node", "of"} or {"action": ${singleNodeActions.join(" or ")}, "node"}, of ${nodes.join(", ")}`;
   const forMs = lengthMs;
   return {
-    crash: { node, silent: switched, whenWriting: switched, forMs },
-    crashAll: { silent: switched, forMs },
-    pause: { node, timersFirst: switched, forMs },
+    crash: { node, silent: boolean, whenWriting: boolean, forMs },
+    crashAll: { silent: boolean, forMs },
+    pause: { node, timersFirst: boolean, forMs },
     partition: { shape: oneOf(partitionShapes), cuts: paths, forMs },
     lossyPath: { from: node, to: node, loss: probability, forMs },
     clog: { from: node, to: node, forMs },
@@ -70,11 +71,11 @@ export function faultChecks(
     slowDisk: { node, meanLatencyMs: lengthMs, forMs },
     hangingDisk: { node, forMs },
     diskError: { node, forMs },
-    crashAtCall: { node, calls: between(1, 1_000_000), silent: switched, forMs },
+    crashAtCall: { node, calls: between(1, 1_000_000), silent: boolean, forMs },
     crashAtSnapshot: {
       phase: oneOf(snapshotPhases),
       calls: between(1, 1_000_000),
-      silent: switched,
+      silent: boolean,
       forMs,
     },
     starvation: { node, eventMs: lengthMs, forMs },
@@ -86,7 +87,7 @@ export function faultChecks(
       forMs,
     },
     clockRate: { node, rate: between(0.1, 10), forMs },
-    clockLeap: { node, forMs },
+    clockBump: { node, forMs },
     suspend: { node, forMs },
     fullDisk: { node, forMs },
     slowReads: { node, meanLatencyMs: lengthMs, forMs },
@@ -105,7 +106,7 @@ function isMemberStep(value: unknown, nodes: readonly string[]): boolean {
   const { action, node, of, ...more } = value as Readonly<Record<string, unknown>>;
   if (!nodes.includes(node as string) || Object.keys(more).length > 0) return false;
   if (action === "replace") return nodes.includes(of as string);
-  return of === undefined && soleActions.some((known) => known === action);
+  return of === undefined && singleNodeActions.some((known) => known === action);
 }
 
 export function operationChecks(
@@ -118,9 +119,9 @@ export function operationChecks(
     write: { node, timeoutMs: lengthMs },
     read: { node, timeoutMs: lengthMs },
     command: { client, command: given, timeoutMs: lengthMs },
-    put: { client, key: text, conditional: switched },
+    put: { client, key: text, conditional: boolean },
     get: { client, key: text },
-    leave: { client, polite: switched, silent: switched },
+    leave: { client, graceful: boolean, silent: boolean },
     ...leaseChecks(client),
   };
 }
@@ -138,23 +139,23 @@ function leaseChecks(
     acquire: {
       client,
       names: leaseNameList,
-      patienceMs: lengthMs,
+      timeoutMs: lengthMs,
       holdMs: lengthMs,
       ttlMs: lengthMs,
       priority: between(-100, 100),
       lockDelayMs: lengthMs,
     },
     fencedPut: { client },
-    breakLease: { client, name: leaseName, afterMs: lengthMs, force: switched },
+    breakLease: { client, name: leaseName, afterMs: lengthMs, force: boolean },
     requestHandover: { client, name: leaseName },
-    leaseLeave: { client, polite: switched, silent: switched },
-    leaseStall: { client, suspended: switched, timersFirst: switched, forMs: lengthMs },
+    leaseLeave: { client, graceful: boolean, silent: boolean },
+    leaseStall: { client, suspended: boolean, timersFirst: boolean, forMs: lengthMs },
     leaseCut: { client, lost: oneOf(cutDirections), forMs: lengthMs },
-    leaseClock: { client, rate: between(0.1, 10), forMs: lengthMs },
+    leaseDrift: { client, rate: between(0.1, 10), forMs: lengthMs },
   };
 }
 
-const wireFields: Readonly<Record<keyof Profile["wire"], Check>> = {
+const linkFields: Readonly<Record<keyof Profile["link"], Check>> = {
   minDelayMs: lengthMs,
   meanDelayMs: lengthMs,
   loss: probability,
@@ -170,10 +171,10 @@ const wireFields: Readonly<Record<keyof Profile["wire"], Check>> = {
 /** Optional fault rates, which default to 0. */
 const addedLater: ReadonlySet<string> = new Set(["swapping", "corruption"]);
 
-const wire: Check = (value) => {
+const link: Check = (value) => {
   if (typeof value !== "object" || value === null) return "an object";
   const fields = value as Record<string, unknown>;
-  for (const [name, check] of Object.entries(wireFields)) {
+  for (const [name, check] of Object.entries(linkFields)) {
     if (fields[name] === undefined && addedLater.has(name)) continue;
     const expected = check(fields[name]);
     if (expected !== undefined) return `an object whose ${name} is ${expected}`;
@@ -182,10 +183,10 @@ const wire: Check = (value) => {
 };
 
 export const profileChecks: Readonly<Record<keyof Profile, Check>> = {
-  wire,
+  link,
   meanDiskLatencyMs: lengthMs,
   clockDrift: between(0, 0.9),
-  faults: numbers(Object.keys(everyFault)),
+  faults: numbers(Object.keys(faultWeights)),
   spares: between(0, 2),
   leaseClients: between(0, 3),
   replacements: (value) =>
@@ -193,9 +194,9 @@ export const profileChecks: Readonly<Record<keyof Profile, Check>> = {
       ? undefined
       : `a list of ${Object.keys(replacementKinds).join(", ")}`,
   meanFaultGapMs: lengthMs,
-  faultsAtBirth: switched,
+  faultsDuringBootstrap: boolean,
   meanOperationGapMs: lengthMs,
   readShare: probability,
-  snapshotless: probability,
+  noSnapshotShare: probability,
   options: numbers(undefined),
 };

@@ -3,7 +3,7 @@
  * invalid field. This module does no file I/O.
  */
 import { QuorateError } from "@quorate/raft";
-import { strikesCores } from "../core/coreFaults.ts";
+import { isCoreFault } from "../core/coreFaults.ts";
 import type { FaultKind } from "../faults/fault.ts";
 import { layers } from "../layer.ts";
 import { type Schedule, scheduleVersion } from "./schedule.ts";
@@ -35,10 +35,7 @@ export function readSchedule(text: string, where: string = "the schedule"): Sche
   }
   if (!isRecord(value)) throw refusal(where, "must be an object");
   if (value.version !== scheduleVersion) {
-    throw refusal(
-      where,
-      `must have "version": ${scheduleVersion}, but has ${JSON.stringify(value.version)}`,
-    );
+    throw refusal(where, `must have "version": ${scheduleVersion}, but has ${JSON.stringify(value.version)}`);
   }
   const bounded = checkNumber(value, where);
   bounded("seed", 0, 0xffff_ffff);
@@ -58,7 +55,7 @@ export function readSchedule(text: string, where: string = "the schedule"): Sche
     String.fromCharCode(97 + at),
   );
   const faults = Object.entries(faultChecks(names)).filter(
-    ([kind]) => layer !== "core" || strikesCores(kind as FaultKind),
+    ([kind]) => layer !== "core" || isCoreFault(kind as FaultKind),
   );
   checkEvents(value.faults, "fault", Object.fromEntries(faults), `${where}: faults`);
   if (value.operations !== undefined) {
@@ -133,8 +130,9 @@ function checkFields(
 }
 
 function checkNames(value: Record<string, unknown>, known: readonly string[], where: string): void {
-  const strange = Object.keys(value).find((name) => !known.includes(name));
-  if (strange !== undefined) throw refusal(where, `has an unknown field "${strange}". Known fields: ${known.join(", ")}`);
+  const unknownField = Object.keys(value).find((name) => !known.includes(name));
+  if (unknownField !== undefined)
+    throw refusal(where, `has an unknown field "${unknownField}". Known fields: ${known.join(", ")}`);
 }
 
 function isRecord(value: unknown): value is Record<string, unknown> {

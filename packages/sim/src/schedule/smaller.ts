@@ -1,6 +1,6 @@
 /** The reductions that `minimize` tries. */
 import type { Fault, FaultKind, Path, ScheduledFault } from "../faults/fault.ts";
-import { calmProfile, type Profile } from "../faults/profile.ts";
+import { healthyProfile, type Profile } from "../faults/profile.ts";
 import { livenessNames } from "../invariants/catalogue.ts";
 import type { InvariantName, Violation } from "../invariants/history.ts";
 import type { ScheduledOperation } from "../workload/operation.ts";
@@ -39,31 +39,31 @@ export function withoutKind(schedule: Schedule, kind: FaultKind): Schedule {
 
 type Simpler = (profile: Partial<Profile>) => Partial<Profile>;
 
-function calmer(name: keyof Profile): Simpler {
+function resetField(name: keyof Profile): Simpler {
   return (profile) =>
-    JSON.stringify(profile[name]) === JSON.stringify(calmProfile[name])
+    JSON.stringify(profile[name]) === JSON.stringify(healthyProfile[name])
       ? profile
-      : { ...profile, [name]: calmProfile[name] };
+      : { ...profile, [name]: healthyProfile[name] };
 }
 
-function calmerWire(name: keyof Profile["wire"]): Simpler {
+function resetLinkField(name: keyof Profile["link"]): Simpler {
   return (profile) => {
-    const { wire } = profile;
-    const calm = calmProfile.wire[name];
-    return wire === undefined || wire[name] === calm
+    const { link } = profile;
+    const healthy = healthyProfile.link[name];
+    return link === undefined || link[name] === healthy
       ? profile
-      : { ...profile, wire: { ...wire, [name]: calm } };
+      : { ...profile, link: { ...link, [name]: healthy } };
   };
 }
 
 /** Profile reductions, largest first. Each returns the same object if it changes nothing. */
 export const simplerProfiles: readonly Simpler[] = [
-  calmer("wire"),
-  calmer("meanDiskLatencyMs"),
-  calmer("clockDrift"),
-  calmer("options"),
-  calmer("faults"),
-  ...(Object.keys(calmProfile.wire) as (keyof Profile["wire"])[]).map(calmerWire),
+  resetField("link"),
+  resetField("meanDiskLatencyMs"),
+  resetField("clockDrift"),
+  resetField("options"),
+  resetField("faults"),
+  ...(Object.keys(healthyProfile.link) as (keyof Profile["link"])[]).map(resetLinkField),
 ];
 
 /** Removes the last nodes, with their faults and operations. */

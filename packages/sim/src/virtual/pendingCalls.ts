@@ -43,7 +43,7 @@ export class PendingCalls {
     if (typeof value !== "function") return value;
     return (...given: unknown[]): unknown => {
       const result: unknown = Reflect.apply(value, owner, given);
-      const call = `${name}(${wordOf(given[0])})`;
+      const call = `${name}(${formatArgument(given[0])})`;
       if (result instanceof Promise) return this.follow(who, call, result);
       return recipes.has(name) ? this.watched(who, result as object, `${call}.`) : result;
     };
@@ -59,8 +59,8 @@ function isGroup(value: unknown): value is object {
 }
 
 /** Formats the first argument. It is a key or a name, which is enough to identify the call. */
-function wordOf(argument: unknown): string {
+function formatArgument(argument: unknown): string {
   if (typeof argument === "string") return JSON.stringify(argument);
-  if (Array.isArray(argument)) return `[${argument.map(wordOf).join(", ")}]`;
+  if (Array.isArray(argument)) return `[${argument.map(formatArgument).join(", ")}]`;
   return argument === undefined ? "" : "…";
 }

@@ -27,18 +27,18 @@ const trapped: readonly Trapped[] = [
 ];
 
 /** Receives the error that is thrown at the caller of a real timer. */
-type Noticed = (error: QuorateError) => void;
+type Report = (error: QuorateError) => void;
 
-const running = new AsyncLocalStorage<Noticed | undefined>();
+const running = new AsyncLocalStorage<Report | undefined>();
 let runs = 0;
 let real: readonly (PropertyDescriptor | undefined)[] = [];
 
 /** Runs `body`. Any real timer in its asynchronous context throws and is reported. */
-export async function refusingRealTime<T>(noticed: Noticed, body: () => Promise<T>): Promise<T> {
+export async function forbidRealTimers<T>(report: Report, body: () => Promise<T>): Promise<T> {
   runs += 1;
   if (runs === 1) setTraps();
   try {
-    return await running.run(noticed, body);
+    return await running.run(report, body);
   } finally {
     runs -= 1;
     if (runs === 0) removeTraps();
@@ -55,13 +55,14 @@ function setTraps(): void {
   for (const { name, owner, key } of trapped) {
     const value = new Proxy(Reflect.get(owner, key) as (...given: unknown[]) => unknown, {
       apply(target, self, given): unknown {
-        const noticed = running.getStore();
-        if (noticed === undefined) return Reflect.apply(target, self, given);
+        const report = running.getStore();
+        if (report === undefined) return Reflect.apply(target, self, given);
         const error = new QuorateError(
           "INVALID_OPTIONS",
-          `${name} was called in virtual time, which does not wait for real time. Use world.sleep(ms) in a ` + "test, cluster.clock.after(ms, fn) in the code under test, or world.outside(fn) for real I/O.",
+          `${name} was called in virtual time, which does not wait for real time. Use world.sleep(ms) in a ` +
+            "test, cluster.clock.after(ms, fn) in the code under test, or world.outside(fn) for real I/O.",
         );
-        noticed(error);
+        report(error);
         throw error;
       },
     });

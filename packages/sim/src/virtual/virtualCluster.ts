@@ -3,18 +3,18 @@
  * between two events. The run waits for real time only inside `world.outside`.
  */
 import { QuorateError } from "@quorate/raft";
-import { storeAssembly } from "../cluster/assembly.ts";
+import { storeNodeFactory } from "../cluster/assembly.ts";
 import { SimulatedCluster } from "../cluster/cluster.ts";
-import { calmProfile } from "../faults/profile.ts";
+import { healthyProfile } from "../faults/profile.ts";
 import { Checks } from "../invariants/checks.ts";
 import { History } from "../invariants/history.ts";
-import { calmWire, type WireTemper } from "../network/paths.ts";
-import { refuseUnless, requireInteger, requireNames } from "../requirements.ts";
+import { healthyLink, type LinkProfile } from "../network/paths.ts";
+import { requireInteger, requireNames, requireOption } from "../requirements.ts";
 import { assertNoViolation, runUntilLeader } from "../scenario.ts";
 import { runFor } from "../simulation.ts";
 import { World } from "../world/world.ts";
 import { PendingCalls } from "./pendingCalls.ts";
-import { refusingRealTime } from "./realTime.ts";
+import { forbidRealTimers } from "./realTime.ts";
 import { VirtualWorld } from "./virtualWorld.ts";
 
 export interface VirtualClusterOptions {
@@ -25,7 +25,7 @@ export interface VirtualClusterOptions {
   /** The virtual time that the callback may take. Default 120,000 ms. */
   readonly withinMs?: number;
   /** Network delays and, between nodes, loss, duplication and reordering. Default: a healthy network. */
-  readonly wire?: Partial<WireTemper>;
+  readonly link?: Partial<LinkProfile>;
   /** Called with every line of the trace. */
   readonly onLine?: (line: string) => void;
 }
@@ -62,12 +62,12 @@ export async function virtualCluster<T>(
     };
   };
   const stage = openStage(options, failed);
-  await refusingRealTime(failed, async () => {
+  await forbidRealTimers(failed, async () => {
     const { cluster, virtual, world } = stage;
     cluster.startAll();
     await runUntilLeader(stage, { withinMs: startWithinMs });
     await advance(stage, startWithinMs, () => cluster.hosts.every((host) => host.running !== undefined));
-    world.timeline.schedule(0, undefined, () => {
+    world.scheduler.schedule(0, undefined, () => {
       (async () => main(virtual))().then((value) => {
         end ??= () => value;
       }, failed);
@@ -79,7 +79,7 @@ export async function virtualCluster<T>(
   if (end === undefined) throw stillWaiting(stage, options.withinMs ?? defaultWithinMs);
   const { world } = stage;
   const value = (end as () => T)();
-  return { value, traceHash: world.trace.hashText(), virtualMs: world.timeline.nowMs, events: world.events };
+  return { value, traceHash: world.trace.hashText(), virtualMs: world.scheduler.nowMs, events: world.events };
 }
 
 const defaultWithinMs = 120_000;
@@ -94,30 +94,30 @@ interface VirtualStage {
 
 function openStage(options: VirtualClusterOptions, failed: (error: unknown) => void): VirtualStage {
   requireNames(options, ["nodes", "seed", "withinMs", "wire", "onLine"]);
-  const { nodes = 3, seed = 1, withinMs = defaultWithinMs, wire, onLine } = options;
+  const { nodes = 3, seed = 1, withinMs = defaultWithinMs, link, onLine } = options;
   requireInteger("nodes", nodes, 1, 7);
   requireInteger("seed", seed, 0, 0xffff_ffff);
-  refuseUnless(withinMs > 0 && withinMs <= 1e9, "withinMs", withinMs, "greater than 0 and at most 10^9 ms");
+  requireOption(withinMs > 0 && withinMs <= 1e9, "withinMs", withinMs, "greater than 0 and at most 10^9 ms");
   const world = new World(seed, { keptLines: 200, ...(onLine === undefined ? {} : { onLine }) });
-  world.paths.temper = { ...calmWire, ...wire };
-  const history = new History(world.timeline, world.trace);
-  const assembly = storeAssembly(calmProfile.options);
-  const cluster = new SimulatedCluster(world, new Checks(history), nodes, assembly, 0, (at) => `n${at + 1}`);
-  for (const host of cluster.hosts) host.temper.meanLatencyMs = calmProfile.meanDiskLatencyMs;
-  const calls = new PendingCalls(() => world.timeline.nowMs);
+  world.paths.link = { ...healthyLink, ...link };
+  const history = new History(world.scheduler, world.trace);
+  const factory = storeNodeFactory(healthyProfile.options);
+  const cluster = new SimulatedCluster(world, new Checks(history), nodes, factory, 0, (at) => `n${at + 1}`);
+  for (const host of cluster.hosts) host.diskProfile.meanLatencyMs = healthyProfile.meanDiskLatencyMs;
+  const calls = new PendingCalls(() => world.scheduler.nowMs);
   return { world, history, cluster, calls, virtual: new VirtualWorld(cluster, calls, failed) };
 }
 
 /** Advances virtual time, pausing while a `world.outside` call is pending. */
 async function advance(stage: VirtualStage, forMs: number, isDone: () => boolean): Promise<void> {
   const { history, virtual, world } = stage;
-  const untilMs = world.timeline.nowMs + forMs;
+  const untilMs = world.scheduler.nowMs + forMs;
   while (!isDone() && history.violations.length === 0) {
     await virtual.settled();
-    const leftMs = untilMs - world.timeline.nowMs;
+    const leftMs = untilMs - world.scheduler.nowMs;
     let hasStopped = false;
     await runFor(stage, leftMs, () => {
-      virtual.look();
+      virtual.afterEvent();
       hasStopped ||= isDone() || virtual.mustStop();
       return hasStopped;
     });
@@ -126,15 +126,16 @@ async function advance(stage: VirtualStage, forMs: number, isDone: () => boolean
 }
 
 function stillWaiting({ calls, virtual, world }: VirtualStage, withinMs: number): QuorateError {
-  const { nowMs } = world.timeline;
+  const { nowMs } = world.scheduler;
   const lines = [...calls.waiting].map(
     ({ who, what, sinceMs }) =>
-      `  ${who}${virtual.plightOf(who)}: ${what}, for ${Math.round(nowMs - sinceMs)} ms`,
+      `  ${who}${virtual.impairmentOf(who)}: ${what}, for ${Math.round(nowMs - sinceMs)} ms`,
   );
   const what =
     lines.length > 0
       ? `Pending calls:\n${lines.slice(0, shownCalls).join("\n")}`
-      : "No cluster call is pending. The callback may be waiting for a killed or paused process, or for real I/O, " + "which belongs in world.outside(fn).";
+      : "No cluster call is pending. The callback may be waiting for a killed or paused process, or for real I/O, " +
+        "which belongs in world.outside(fn).";
   return new QuorateError(
     "TIMED_OUT",
     `The callback has not ended after ${withinMs} ms of virtual time (withinMs). ${what}`,

@@ -11,8 +11,8 @@ import { type Clock, QuorateError } from "@quorate/raft";
 import { traceLogger } from "../cluster/assembly.ts";
 import type { SimulatedCluster, SimulatedHost } from "../cluster/cluster.ts";
 import { cutsBetween } from "../faults/partitions.ts";
-import { refuseUnless, requireNames } from "../requirements.ts";
-import type { Chance } from "../world/chance.ts";
+import { requireNames, requireOption } from "../requirements.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { PendingCalls } from "./pendingCalls.ts";
 import { inRealTime } from "./realTime.ts";
@@ -41,32 +41,32 @@ export class VirtualWorld {
   readonly #clients: Map<string, Client> = new Map();
   readonly #calls: PendingCalls;
   readonly #conditions: Set<Condition> = new Set();
-  readonly #laws: Map<string, () => boolean> = new Map();
+  readonly #invariants: Map<string, () => boolean> = new Map();
   readonly #fail: (error: unknown) => void;
-  readonly #wakings: Chance;
+  readonly #resumeRandom: DeterministicRandom;
   #outside: Promise<void> | undefined;
   #outsideCount = 0;
   #isOver = false;
 
   /** @internal */
   constructor(cluster: SimulatedCluster, calls: PendingCalls, fail: (error: unknown) => void) {
-    const { timeline } = cluster.world;
+    const { scheduler } = cluster.world;
     this.#fail = fail;
     this.#cluster = cluster;
     this.#calls = calls;
-    this.#wakings = cluster.world.chance("wakings");
+    this.#resumeRandom = cluster.world.random("wakings");
     this.nodes = cluster.hosts.map(({ name }) => name);
     this.clock = {
-      nowMs: () => timeline.nowMs,
-      bootMs: () => timeline.nowMs,
-      after: (delayMs, fn) => timeline.schedule(delayMs, undefined, fn),
-      defer: (fn) => void timeline.schedule(0, undefined, fn),
+      nowMs: () => scheduler.nowMs,
+      bootMs: () => scheduler.nowMs,
+      after: (delayMs, fn) => scheduler.schedule(delayMs, undefined, fn),
+      defer: (fn) => void scheduler.schedule(0, undefined, fn),
     };
   }
 
   /** The virtual time since the nodes were started. */
   get nowMs(): number {
-    return this.#cluster.world.timeline.nowMs;
+    return this.#cluster.world.scheduler.nowMs;
   }
 
   /** The name of the leader with the highest term, or undefined if there is no leader. */
@@ -80,8 +80,13 @@ export class VirtualWorld {
    */
   connect(name: string, options: VirtualClientOptions = {}): Cluster {
     this.#requireOpen();
-    refuseUnless(/^[\w.-]{1,64}$/.test(name), "the name of a client", name, "1 to 64 letters, digits or -._");
-    refuseUnless(!this.nodes.includes(name), "the name of a client", name, "different from all node names");
+    requireOption(
+      /^[\w.-]{1,64}$/.test(name),
+      "the name of a client",
+      name,
+      "1 to 64 letters, digits or -._",
+    );
+    requireOption(!this.nodes.includes(name), "the name of a client", name, "different from all node names");
     requireNames(options, ["endpoints", "requestTimeoutMs", "sessionTtlMs", "session"]);
     const { world, hosts } = this.#cluster;
     const client = this.#startedClient(name);
@@ -92,7 +97,7 @@ export class VirtualWorld {
       {
         network: world.network.portOf(process, name),
         clock: process.clock,
-        random: world.chance(`client ${name} ${client.connections}`),
+        random: world.random(`client ${name} ${client.connections}`),
         logger: traceLogger(world, name),
       },
       resolved,
@@ -111,9 +116,9 @@ export class VirtualWorld {
   /** Resolves after `ms` of virtual time. */
   sleep(ms: number): Promise<void> {
     this.#requireOpen();
-    const { timeline } = this.#cluster.world;
+    const { scheduler } = this.#cluster.world;
     const passed = new Promise<void>((resolve) => {
-      timeline.schedule(ms, undefined, resolve);
+      scheduler.schedule(ms, undefined, resolve);
     });
     return this.#calls.follow("world", `sleep(${ms})`, passed);
   }
@@ -124,17 +129,17 @@ export class VirtualWorld {
     const met = new Promise<void>((resolve, reject) => {
       this.#conditions.add({ isMet: condition, met: resolve, failed: reject });
     });
-    const words = String(condition).replace(/\s+/g, " ");
-    return this.#calls.follow("world", `until(${words.length > 80 ? `${words.slice(0, 80)}…` : words})`, met);
+    const text = String(condition).replace(/\s+/g, " ");
+    return this.#calls.follow("world", `until(${text.length > 80 ? `${text.slice(0, 80)}…` : text})`, met);
   }
 
   /**
    * Checks `condition` after every later event. If it returns false, the run rejects with
    * `INVARIANT_VIOLATED` and this message. If it throws, the run rejects with that error.
    */
-  always(sentence: string, condition: () => boolean): void {
+  always(message: string, condition: () => boolean): void {
     this.#requireOpen();
-    this.#laws.set(sentence, condition);
+    this.#invariants.set(message, condition);
   }
 
   /** Runs `fn` in real time, for example to use a database. Virtual time stops until `fn` settles. */
@@ -153,12 +158,12 @@ export class VirtualWorld {
 
   /** Pauses a process for `forMs` or until `resume`, as if its event loop were blocked. */
   pause(name: string, forMs?: number): void {
-    this.#standStill(name, false, forMs);
+    this.#pauseProcess(name, false, forMs);
   }
 
   /** Like `pause`, but suspends the whole machine. The clock's `nowMs` stops, while `bootMs` keeps running. */
   suspend(name: string, forMs?: number): void {
-    this.#standStill(name, true, forMs);
+    this.#pauseProcess(name, true, forMs);
   }
 
   /** Resumes a paused process and delivers its pending events. Does nothing if the process is not paused. */
@@ -167,7 +172,7 @@ export class VirtualWorld {
     const process = this.#process(name);
     if (!process.isPaused) return;
     // An event loop may run either timers or I/O first.
-    const timersFirst = this.#wakings.happens(0.5);
+    const timersFirst = this.#resumeRandom.happens(0.5);
     if (host !== undefined) this.#cluster.resume(host, timersFirst);
     else {
       this.#note(name, "resumed");
@@ -227,7 +232,7 @@ export class VirtualWorld {
 
   /** Makes a process's clock and timers run `rate` times as fast as the reference clock. */
   setClockRate(name: string, rate: number): void {
-    refuseUnless(rate > 0 && rate <= 100, "the rate of a clock", rate, "greater than 0 and at most 100");
+    requireOption(rate > 0 && rate <= 100, "the rate of a clock", rate, "greater than 0 and at most 100");
     const process = this.#process(name);
     const host = this.#hostOrUndefined(name);
     if (host !== undefined) host.clockRate = rate;
@@ -236,11 +241,11 @@ export class VirtualWorld {
   }
 
   /** Moves a process's clock forward. Timers that become due fire immediately. */
-  leapClock(name: string, byMs: number): void {
-    refuseUnless(byMs >= 0 && byMs <= 1e9, "byMs", byMs, "from 0 to 10^9 ms");
+  bumpClock(name: string, byMs: number): void {
+    requireOption(byMs >= 0 && byMs <= 1e9, "byMs", byMs, "from 0 to 10^9 ms");
     const process = this.#process(name);
     this.#note(name, `clock jumps by ${byMs}`);
-    process.clock.leap(byMs);
+    process.clock.bump(byMs);
   }
 
   /** Adds a line to the trace. The line affects the trace hash. */
@@ -249,12 +254,12 @@ export class VirtualWorld {
   }
 
   /** Checks the `always` conditions after an event. @internal */
-  look(): void {
-    for (const [sentence, condition] of this.#laws) {
+  afterEvent(): void {
+    for (const [message, condition] of this.#invariants) {
       try {
         if (condition()) continue;
         const where = `at ${this.nowMs} ms of virtual time`;
-        this.#fail(new QuorateError("INVARIANT_BROKEN", `Invariant violated ${where}: ${sentence}.`));
+        this.#fail(new QuorateError("INVARIANT_VIOLATED", `Invariant violated ${where}: ${message}.`));
       } catch (error) {
         this.#fail(error);
       }
@@ -283,7 +288,7 @@ export class VirtualWorld {
   }
 
   /** Returns a suffix that says why a process cannot run, or "" if it is running. @internal */
-  plightOf(name: string): string {
+  impairmentOf(name: string): string {
     const process = this.#hostOrUndefined(name)?.process ?? this.#clients.get(name)?.process;
     if (process === undefined) return "";
     if (!process.isAlive) return " (killed)";
@@ -306,7 +311,7 @@ export class VirtualWorld {
     return client;
   }
 
-  #standStill(name: string, isSuspended: boolean, forMs: number | undefined): void {
+  #pauseProcess(name: string, isSuspended: boolean, forMs: number | undefined): void {
     const process = this.#process(name);
     const host = this.#hostOrUndefined(name);
     if (process.isPaused) throw invalid(`${name} is already paused.`);
@@ -317,7 +322,7 @@ export class VirtualWorld {
       else process.pause();
     }
     if (forMs === undefined) return;
-    this.#cluster.world.timeline.schedule(forMs, undefined, () => {
+    this.#cluster.world.scheduler.schedule(forMs, undefined, () => {
       if (process.isAlive && this.#process(name) === process) this.resume(name);
     });
   }
@@ -348,7 +353,8 @@ export class VirtualWorld {
   }
 
   #requireOpen(): void {
-    if (this.#isOver) throw new QuorateError("CLOSED", "The virtual cluster is closed because its callback has ended.");
+    if (this.#isOver)
+      throw new QuorateError("CLOSED", "The virtual cluster is closed because its callback has ended.");
   }
 
   #note(who: string, text: string): void {
@@ -357,6 +363,6 @@ export class VirtualWorld {
   }
 }
 
-function invalid(sentence: string): QuorateError {
-  return new QuorateError("INVALID_OPTIONS", sentence);
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_OPTIONS", message);
 }

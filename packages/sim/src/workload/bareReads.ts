@@ -48,12 +48,13 @@ export function checkRead(
   { committed, acknowledged }: ReadFloor,
   { index, seen, asLeader }: { readonly index: number; readonly seen: number; readonly asLeader: boolean },
 ): void {
-  history.mark(asLeader ? "read by a leader" : "read by a follower");
+  history.probe(asLeader ? "read by a leader" : "read by a follower");
   history.require(
     index >= committed && seen >= index && seen >= acknowledged,
     "linearizable reads",
     () =>
-      `${host.name} serves a read at index ${index} with ${seen} applied, but ${committed} were ` + `committed and ${acknowledged} acknowledged before the read began`,
+      `${host.name} serves a read at index ${index} with ${seen} applied, but ${committed} were ` +
+      `committed and ${acknowledged} acknowledged before the read began`,
   );
 }
 
@@ -64,6 +65,6 @@ export function abortAfter(
   timeoutMs: number,
 ): { signal: AbortSignal; cancel: () => void } {
   const controller = new AbortController();
-  const cancel = cluster.world.timeline.schedule(timeoutMs, host.process, () => controller.abort());
+  const cancel = cluster.world.scheduler.schedule(timeoutMs, host.process, () => controller.abort());
   return { signal: controller.signal, cancel };
 }

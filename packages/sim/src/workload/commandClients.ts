@@ -10,14 +10,14 @@ import { OperationRecorder } from "../checker/operationRecorder.ts";
 import type { SimulatedCluster, SimulatedHost } from "../cluster/cluster.ts";
 import type { History } from "../invariants/history.ts";
 import type { AnyMachineUnderTest } from "../machine/machineUnderTest.ts";
-import { type Replicas, shownCommand } from "../machine/replicas.ts";
+import { formatCommand, type Replicas } from "../machine/replicas.ts";
 import { abortAfter, readAt } from "./bareReads.ts";
 import type { ClientOperation } from "./operation.ts";
-import { emptyStats, type Happening, type Workload, type WorkloadStats } from "./workload.ts";
+import { emptyStats, type Workload, type WorkloadEvent, type WorkloadStats } from "./workload.ts";
 
 type Command = Extract<ClientOperation, { kind: "command" }>;
 
-export type Answer =
+export type CommandOutcome =
   | { readonly kind: "ok"; readonly result: unknown }
   /** `failed` means that the command had no effect. */
   | { readonly kind: "failed" | "unknown"; readonly reason: string };
@@ -26,7 +26,7 @@ export type Answer =
 interface Copy {
   readonly atMs: number;
   readonly node: string;
-  readonly isRepetition: boolean;
+  readonly isRetry: boolean;
 }
 
 const pauseMs = 50;
@@ -54,7 +54,7 @@ export class CommandWorkload implements Workload {
   }
 
   /** Custom commands come only from a schedule or from `send`. */
-  draw(): undefined {
+  generate(): undefined {
     return undefined;
   }
 
@@ -85,7 +85,7 @@ export class CommandWorkload implements Workload {
     return readAt(this.cluster, host, timeoutMs, this.acknowledgedIndex, this.stats);
   }
 
-  checkFinally(): void {
+  checkFinalState(): void {
     const { model } = this.subject;
     if (model === undefined) return;
     const verdict = checkLinearizability(model, this.recorder.operations());
@@ -93,7 +93,7 @@ export class CommandWorkload implements Workload {
   }
 
   /** Resolves with the final outcome. Throws if `encode` throws. */
-  send(operation: Command): Promise<Answer> {
+  send(operation: Command): Promise<CommandOutcome> {
     return this.deliver(operation, this.replicas.encode(operation.command));
   }
 
@@ -101,81 +101,81 @@ export class CommandWorkload implements Workload {
     return running?.replica === undefined ? undefined : this.subject.state(running.replica.machine);
   }
 
-  repetitions(): readonly Happening[] {
+  retries(): readonly WorkloadEvent[] {
     return this.repeated.flatMap(({ client, copies, data }) => {
-      const command = shownCommand(this.replicas.sentAs(data));
+      const command = formatCommand(this.replicas.sentAs(data));
       const entries = this.replicas.entriesOf(data);
       return [
-        ...copies.map(({ atMs, isRepetition, node }) => ({
+        ...copies.map(({ atMs, isRetry, node }) => ({
           atMs,
-          sentence: isRepetition
+          message: isRetry
             ? `client ${client} resends ${command} to ${node} after an unknown outcome`
             : `${command} goes to ${node}`,
         })),
         ...entries.map(({ atMs, by, index }) => ({
           atMs,
-          sentence: `${command} is applied as entry ${index}, on ${by} first`,
+          message: `${command} is applied as entry ${index}, on ${by} first`,
         })),
       ];
     });
   }
 
-  private async deliver({ client, command, timeoutMs }: Command, data: Uint8Array): Promise<Answer> {
-    const { timeline, trace } = this.cluster.world;
+  private async deliver({ client, command, timeoutMs }: Command, data: Uint8Array): Promise<CommandOutcome> {
+    const { scheduler, trace } = this.cluster.world;
     const open = this.recorder.call(`${client}`, command);
-    const ended = trace.observer?.operated(`client ${client}`, "write", shownCommand(command));
-    const untilMs = timeline.nowMs + timeoutMs;
+    const ended = trace.observer?.operated(`client ${client}`, "write", formatCommand(command));
+    const untilMs = scheduler.nowMs + timeoutMs;
     const copies: Copy[] = [];
-    let uncertain: Answer | undefined;
-    let answer: Answer;
-    for (let repetitions = this.subject.retries ?? 0; ; ) {
-      const host = this.believedLeader(client);
+    let uncertain: CommandOutcome | undefined;
+    let response: CommandOutcome;
+    for (let retries = this.subject.retries ?? 0; ; ) {
+      const host = this.presumedLeader(client);
       const node = host?.name ?? "nobody";
-      copies.push({ atMs: timeline.nowMs, node, isRepetition: uncertain !== undefined });
+      copies.push({ atMs: scheduler.nowMs, node, isRetry: uncertain !== undefined });
       if (copies.length > 1 && uncertain !== undefined && !this.repeated.some((it) => it.copies === copies)) {
         this.repeated.push({ client, data, copies });
       }
-      answer = await this.ask(host, client, command, data, untilMs - timeline.nowMs);
-      if (answer.kind === "ok") {
+      response = await this.request(host, client, command, data, untilMs - scheduler.nowMs);
+      if (response.kind === "ok") {
         this.stats.acknowledged += 1;
-        open.ok(answer.result);
+        open.ok(response.result);
         ended?.("ok");
-        return answer;
+        return response;
       }
-      trace.note(`c${client}`, `${shownCommand(command)} ${answer.kind}: ${answer.reason}`);
+      trace.note(`c${client}`, `${formatCommand(command)} ${response.kind}: ${response.reason}`);
       // A definite failure cannot cause a duplicate, so it is not reported.
-      if (answer.kind === "failed") copies.pop();
-      if (answer.kind === "unknown") {
-        uncertain = answer;
-        repetitions -= 1;
-        if (repetitions < 0) break;
+      if (response.kind === "failed") copies.pop();
+      if (response.kind === "unknown") {
+        uncertain = response;
+        retries -= 1;
+        if (retries < 0) break;
       }
-      if (timeline.nowMs + pauseMs >= untilMs) break;
+      if (scheduler.nowMs + pauseMs >= untilMs) break;
       await this.passed(pauseMs);
     }
     const outcome = uncertain === undefined ? "failed" : "unknown";
     this.stats[outcome] += 1;
     open[outcome]();
     ended?.(outcome);
-    return uncertain ?? answer;
+    return uncertain ?? response;
   }
 
   /** Makes one attempt, which ends when the node responds, dies or times out. */
-  private ask(
+  private request(
     host: SimulatedHost | undefined,
     client: number,
     command: unknown,
     data: Uint8Array,
     timeoutMs: number,
-  ): Promise<Answer> {
-    const { timeline, trace } = this.cluster.world;
+  ): Promise<CommandOutcome> {
+    const { scheduler, trace } = this.cluster.world;
     if (host?.running === undefined) return Promise.resolve({ kind: "failed", reason: "no node is running" });
     const { raft } = host.running;
-    trace.note(`c${client}`, `asks ${host.name} to apply ${shownCommand(command)}`);
+    trace.note(`c${client}`, `asks ${host.name} to apply ${formatCommand(command)}`);
     return new Promise((resolve, reject) => {
       const gaveUp = (reason: string) => (): void => resolve({ kind: "unknown", reason });
-      const forget = timeline.schedule(timeoutMs, undefined, gaveUp("timed out"));
-      host.process?.atDeath(gaveUp(`${host.name} died`));
+      const forget = scheduler.schedule(timeoutMs, undefined, gaveUp("timed out"));
+      host.process?.onExit(gaveUp(`${host.name} died`));
       const abort = abortAfter(this.cluster, host, timeoutMs);
       raft
         .propose(data, { signal: abort.signal })
@@ -198,7 +198,7 @@ export class CommandWorkload implements Workload {
   }
 
   /** If several nodes claim leadership, different clients choose different ones. */
-  private believedLeader(client: number): SimulatedHost | undefined {
+  private presumedLeader(client: number): SimulatedHost | undefined {
     const there = this.cluster.up().filter((host) => host.running !== undefined);
     const leaders = there.filter((host) => host.member?.state?.role === "leader");
     const known = leaders.length > 0 ? leaders : there;
@@ -211,13 +211,13 @@ export class CommandWorkload implements Workload {
       this.history.commitIndex >= index && this.replicas.isAppliedAt(index, data),
       "durability",
       () =>
-        `${host.name} acknowledges ${shownCommand(command)} at index ${index}, but a different entry was applied`,
+        `${host.name} acknowledges ${formatCommand(command)} at index ${index}, but a different entry was applied`,
     );
   }
 
   private passed(delayMs: number): Promise<void> {
     return new Promise((resolve) => {
-      this.cluster.world.timeline.schedule(delayMs, undefined, resolve);
+      this.cluster.world.scheduler.schedule(delayMs, undefined, resolve);
     });
   }
 }

@@ -16,12 +16,12 @@ export function depart(
   { world, checks }: SimulatedCluster,
   { name, process, cluster }: Departing,
   kind: "client" | "lease client",
-  isPolite: boolean,
+  isGraceful: boolean,
   isSilent: boolean,
 ): void {
-  world.trace.note(name, isPolite ? "leaves" : "vanishes");
-  checks.history.mark(`${kind} ${isPolite ? "left" : "vanished"}`);
-  if (isPolite) {
+  world.trace.note(name, isGraceful ? "leaves" : "crashes");
+  checks.history.probe(`${kind} ${isGraceful ? "left" : "crashed"}`);
+  if (isGraceful) {
     void cluster.close();
     return;
   }

@@ -16,13 +16,13 @@ export class LeaseCandidate {
   readonly name: string;
   readonly ttlMs: number;
   private readonly client: ConnectedClient;
-  private readonly site: SimulatedCluster;
+  private readonly cluster: SimulatedCluster;
   private lease: Lease | undefined;
   /** The error code if the acquire failed. */
   private refusal: string | undefined;
 
-  constructor(site: SimulatedCluster, client: ConnectedClient) {
-    this.site = site;
+  constructor(cluster: SimulatedCluster, client: ConnectedClient) {
+    this.cluster = cluster;
     this.client = client;
     this.name = client.name;
     this.ttlMs = client.sessionTtlMs;
@@ -40,30 +40,30 @@ export class LeaseCandidate {
   }
 
   /** Starts acquiring `lease` in the background. */
-  ask(lease: string, timeoutMs: number, ttlMs: number = this.ttlMs): void {
+  request(lease: string, timeoutMs: number, ttlMs: number = this.ttlMs): void {
     void this.acquire(lease, timeoutMs, ttlMs);
   }
 
   /** Returns true if the leader's store has this client in the queue of `lease`. */
   isQueued(lease: string): boolean {
-    const leader = this.site.leader();
+    const leader = this.cluster.leader();
     const { queue } = leader?.running?.store?.host.store.leases.get(lease) ?? {};
     return queue?.some(({ holder }) => holder === this.name) === true;
   }
 
   /** Returns true if there is a leader and its store no longer grants `lease` to this client. */
   hasExpired(lease: string): boolean {
-    const state = this.site.leader()?.running?.store?.host.store.leases.get(lease);
+    const state = this.cluster.leader()?.running?.store?.host.store.leases.get(lease);
     return state !== undefined && state.grant?.holder !== this.name;
   }
 
   /** Kills the client. If `isSilent`, nodes do not see its connections close. */
-  vanish(isSilent: boolean): void {
-    depart(this.site, this.client, "lease client", false, isSilent);
+  crash(isSilent: boolean): void {
+    depart(this.cluster, this.client, "lease client", false, isSilent);
   }
 
   leave(): void {
-    depart(this.site, this.client, "lease client", true, false);
+    depart(this.cluster, this.client, "lease client", true, false);
   }
 
   private async acquire(lease: string, timeoutMs: number, ttlMs: number): Promise<void> {

@@ -6,7 +6,7 @@
  * checked.
  */
 import type { Lease } from "@quorate/client";
-import { type Command, type CommandResult, decodeProposal, type LeaseAt } from "@quorate/client/protocol";
+import { type Command, type CommandResult, decodeProposal, type LeaseRef } from "@quorate/client/protocol";
 import type { Acquisition, LeaseState, StoreState } from "@quorate/kv/machine";
 import { type Entry, QuorateError } from "@quorate/raft";
 import type { History } from "../invariants/history.ts";
@@ -24,7 +24,7 @@ export interface Held {
 }
 
 /** The last observed state of a held lease, on the holder's clock. */
-interface Belief extends Held {
+interface TrackedLease extends Held {
   deadlineMs: number;
   /** `bootMs` minus `nowMs`. It grows while the machine and its timers are suspended. */
   readonly sleptMs: number;
@@ -55,7 +55,7 @@ export class LeaseOracle {
   private readonly known = new Map<string, LeaseState>();
   private readonly forced = new Set<number>();
   private readonly fencedOnce = new Set<string>();
-  private believed: Belief[] = [];
+  private leases: TrackedLease[] = [];
 
   constructor(history: History, bound: ClockBound) {
     this.history = history;
@@ -73,7 +73,7 @@ export class LeaseOracle {
       if (command.fence !== undefined) this.wroteFenced(command.fence, result, id);
       return false;
     }
-    markCommand(this.history, command, result);
+    probeCommand(this.history, command, result);
     for (const name of leaseNames) {
       const now = state.leases.get(name);
       if (now === undefined || now.changed !== entry.index) continue;
@@ -85,21 +85,21 @@ export class LeaseOracle {
   }
 
   /** Called when a client's acquire resolves. */
-  given(held: Held): void {
+  acquired(held: Held): void {
     const { lease, process } = held;
     const { clock } = process;
     const deadlineMs = clock.bootMs() + lease.remainingMs();
     const sleptMs = clock.bootMs() - clock.nowMs();
-    this.believed.push({ ...held, deadlineMs, sleptMs, silentSinceMs: undefined });
+    this.leases.push({ ...held, deadlineMs, sleptMs, silentSinceMs: undefined });
     for (const name of lease.names) {
-      const inForce = this.known.get(name)?.grant?.term;
-      if (inForce !== lease.term) this.endedUnder(held, name, `term ${inForce ?? "none"} is in force`);
+      const effective = this.known.get(name)?.grant?.term;
+      if (effective !== lease.term) this.endedUnder(held, name, `term ${effective ?? "none"} is in force`);
     }
-    this.look();
+    this.afterEvent();
   }
 
   /** Verifies `lease.check()`, which a holder should call before each write. */
-  asked(lease: Lease): void {
+  verifyCheck(lease: Lease): void {
     const leftMs = lease.remainingMs();
     const remainingMs = passes(lease);
     this.history.require(
@@ -110,66 +110,64 @@ export class LeaseOracle {
   }
 
   /** Called after each event. That is sufficient, because a lease becomes valid only during an event. */
-  look(): void {
-    if (this.believed.length === 0) return;
-    this.believed = this.believed.filter(
+  afterEvent(): void {
+    if (this.leases.length === 0) return;
+    this.leases = this.leases.filter(
       ({ lease, process }) => process.isAlive && lease.status !== "lost" && lease.status !== "released",
     );
-    for (const belief of this.believed) this.lookAtBelief(belief);
-    if (this.believed.length > 1) for (const name of leaseNames) this.lookAt(name);
+    for (const tracked of this.leases) this.checkDeadline(tracked);
+    if (this.leases.length > 1) for (const name of leaseNames) this.checkExclusion(name);
   }
 
-  private lookAtBelief(belief: Belief): void {
-    const { lease, process } = belief;
+  private checkDeadline(tracked: TrackedLease): void {
+    const { lease, process } = tracked;
     const nowMs = process.clock.bootMs();
     const remainingMs = lease.remainingMs();
     if (remainingMs === 0) {
-      this.lookAtSignal(belief);
+      this.checkSignal(tracked);
       return;
     }
-    belief.silentSinceMs = undefined;
+    tracked.silentSinceMs = undefined;
     this.history.require(
-      nowMs + remainingMs <= belief.sentMs() + belief.ttlMs,
+      nowMs + remainingMs <= tracked.sentMs() + tracked.ttlMs,
       "lease deadline",
       () =>
-        `${wordsOf(belief)} for another ${remainingMs} ms, which is more than one TTL after its last message`,
+        `${describeHolder(tracked)} for another ${remainingMs} ms, which is more than one TTL after its last message`,
     );
     this.history.require(
-      nowMs <= belief.deadlineMs,
+      nowMs <= tracked.deadlineMs,
       "lease deadline",
-      () => `${wordsOf(belief)} again, ${nowMs - belief.deadlineMs} ms after its deadline`,
+      () => `${describeHolder(tracked)} again, ${nowMs - tracked.deadlineMs} ms after its deadline`,
     );
-    belief.deadlineMs = nowMs + remainingMs;
+    tracked.deadlineMs = nowMs + remainingMs;
   }
 
   /** Checks that the signal aborts on time. After a suspend, timers are late and only `check()` is reliable. */
-  private lookAtSignal(belief: Belief): void {
-    const { process } = belief;
+  private checkSignal(tracked: TrackedLease): void {
+    const { process } = tracked;
     const { clock } = process;
-    const { nowMs } = this.history.timeline;
-    if (process.isPaused || clock.bootMs() - clock.nowMs() > belief.sleptMs) {
-      belief.silentSinceMs = undefined;
+    const { nowMs } = this.history.scheduler;
+    if (process.isPaused || clock.bootMs() - clock.nowMs() > tracked.sleptMs) {
+      tracked.silentSinceMs = undefined;
       return;
     }
-    belief.silentSinceMs ??= nowMs;
+    tracked.silentSinceMs ??= nowMs;
     this.history.require(
-      nowMs - belief.silentSinceMs <= signalWithinMs,
+      nowMs - tracked.silentSinceMs <= signalWithinMs,
       "lease deadline",
-      () => `${wordsOf(belief)} past its deadline, but its signal has not aborted`,
+      () => `${describeHolder(tracked)} past its deadline, but its signal has not aborted`,
     );
   }
 
-  private lookAt(name: string): void {
-    const believers = this.believed.filter(
-      ({ lease }) => lease.names.includes(name) && lease.remainingMs() > 0,
-    );
-    if (believers.length < 2) return;
-    if (believers.some(({ lease }) => this.forced.has(lease.term))) {
-      this.history.mark("two believers after a forced break");
+  private checkExclusion(name: string): void {
+    const holders = this.leases.filter(({ lease }) => lease.names.includes(name) && lease.remainingMs() > 0);
+    if (holders.length < 2) return;
+    if (holders.some(({ lease }) => this.forced.has(lease.term))) {
+      this.history.probe("two holders after a forced break");
       return;
     }
-    const ttlMs = Math.max(...believers.map((held) => held.ttlMs));
-    this.failWithinBound(ttlMs, () => `${believers.map(wordsOf).join(", and ")} at the same time`);
+    const ttlMs = Math.max(...holders.map((held) => held.ttlMs));
+    this.failWithinBound(ttlMs, () => `${holders.map(describeHolder).join(", and ")} at the same time`);
   }
 
   private changed(name: string, before: LeaseState | undefined, now: LeaseState, command: Command): void {
@@ -185,19 +183,19 @@ export class LeaseOracle {
     );
     if (old !== undefined && grant?.ticket !== old.ticket) this.ended(name, old, command);
     if (isAnother) {
-      if (grant.claimed) history.mark("lease granted at once");
-      else history.mark(passedOn[command.kind] ?? `lease granted by ${command.kind}`);
+      if (grant.claimed) history.probe("lease granted immediately");
+      else history.probe(passedOn[command.kind] ?? `lease granted by ${command.kind}`);
     } else if (grant !== undefined && old !== undefined) {
-      if (grant.claimed && !old.claimed) history.mark("lease claimed");
-      if (grant.ending !== "none" && old.ending === "none") history.mark("lease ending");
-      if (grant.handover && !old.handover) history.mark("lease asked for by another");
+      if (grant.claimed && !old.claimed) history.probe("lease claimed");
+      if (grant.ending !== "none" && old.ending === "none") history.probe("lease ending");
+      if (grant.handover && !old.handover) history.probe("lease handover requested");
     }
-    if (now.delayMs > 0) history.mark("lease delayed after an unclean loss");
+    if (now.delayMs > 0) history.probe("lease delayed after an unclean loss");
   }
 
   private ended(name: string, old: Acquisition, command: Command): void {
-    if (!old.claimed) this.history.mark("lease ended before it was claimed");
-    const held = this.believed.find(({ lease }) => lease.term === old.term && lease.names.includes(name));
+    if (!old.claimed) this.history.probe("lease ended before it was claimed");
+    const held = this.leases.find(({ lease }) => lease.term === old.term && lease.names.includes(name));
     if (command.kind === "breakLease" && command.force) this.forced.add(old.term);
     else if (held !== undefined) this.endedUnder(held, name, `${command.kind} ended it`);
   }
@@ -205,32 +203,35 @@ export class LeaseOracle {
   private endedUnder(held: Held, name: string, how: string): void {
     const { lease, process, ttlMs } = held;
     if (!process.isAlive || lease.remainingMs() === 0 || this.forced.has(lease.term)) return;
-    this.failWithinBound(ttlMs, () => `${wordsOf(held)}, but the grant of ${name} is over: ${how}`);
+    this.failWithinBound(ttlMs, () => `${describeHolder(held)}, but the grant of ${name} is over: ${how}`);
   }
 
   /**
    * Reports a violation, unless a clock was out of bounds recently. A clock fault shows its effects within a
    * TTL.
    */
-  private failWithinBound(ttlMs: number, sentence: () => string): void {
-    if (this.bound.holdsSince(this.history.timeline.nowMs - 2 * ttlMs)) {
-      this.history.fail("lease exclusion", sentence());
-    } else this.history.mark("lease overlap with clocks out of bound");
+  private failWithinBound(ttlMs: number, message: () => string): void {
+    if (this.bound.holdsSince(this.history.scheduler.nowMs - 2 * ttlMs)) {
+      this.history.fail("lease exclusion", message());
+    } else this.history.probe("lease overlap with clocks out of bound");
   }
 
-  private wroteFenced(fence: LeaseAt, result: CommandResult, id: string): void {
+  private wroteFenced(fence: LeaseRef, result: CommandResult, id: string): void {
     // A retry returns the result of the first attempt.
     if (this.fencedOnce.has(id)) return;
     this.fencedOnce.add(id);
     const grant = this.known.get(fence.name)?.grant;
-    const inForce = grant?.claimed === true ? grant.term : undefined;
-    if (result.kind === "staleFence") this.history.mark("fenced write refused");
-    if (result.kind === "put") this.history.mark("fenced write taken");
+    const effective = grant?.claimed === true ? grant.term : undefined;
+    if (result.kind === "staleFence") this.history.probe("fenced write refused");
+    if (result.kind === "put") this.history.probe("fenced write accepted");
     this.history.require(
-      result.kind === "put" ? inForce === fence.term : result.kind !== "staleFence" || inForce !== fence.term,
+      result.kind === "put"
+        ? effective === fence.term
+        : result.kind !== "staleFence" || effective !== fence.term,
       "fencing",
       () =>
-        `a write fenced by term ${fence.term} of ${fence.name} returned ${result.kind}, ` + `but ${inForce === undefined ? "the lease was free" : `term ${inForce} was in force`}`,
+        `a write fenced by term ${fence.term} of ${fence.name} returned ${result.kind}, ` +
+        `but ${effective === undefined ? "the lease was free" : `term ${effective} was in force`}`,
     );
   }
 }
@@ -245,17 +246,17 @@ function passes(lease: Lease): number {
   }
 }
 
-function markCommand(history: History, command: Command, result: CommandResult): void {
-  if (result.kind === "acquireCancelled") history.mark("acquire cancelled");
-  if (result.kind === "leaseQueued") history.mark("acquire queued");
-  if (result.kind === "leaseUnavailable") history.mark("acquire refused: not free");
-  if (result.kind === "leaseNotHeld") history.mark(`${command.kind} of a grant that was over`);
-  if (command.kind === "markSilence") history.mark("silence of a session logged");
-  if (command.kind === "renewSessions") history.mark("renewal logged, over a silence mark");
-  if (command.kind === "expireSessions") history.mark("sessions expired");
-  if (command.kind === "leasesDue") for (const { what } of command.due) history.mark(`lease timer ${what}`);
+function probeCommand(history: History, command: Command, result: CommandResult): void {
+  if (result.kind === "acquireCancelled") history.probe("acquire cancelled");
+  if (result.kind === "leaseQueued") history.probe("acquire queued");
+  if (result.kind === "leaseUnavailable") history.probe("acquire refused: not free");
+  if (result.kind === "leaseNotHeld") history.probe(`${command.kind} of a grant that was over`);
+  if (command.kind === "checkpointSessions") history.probe("session idle time checkpointed");
+  if (command.kind === "renewSessions") history.probe("renewal logged after a checkpoint");
+  if (command.kind === "expireSessions") history.probe("sessions expired");
+  if (command.kind === "leasesDue") for (const { what } of command.due) history.probe(`lease timer ${what}`);
 }
 
-function wordsOf({ lease, name }: Held): string {
+function describeHolder({ lease, name }: Held): string {
   return `${name} holds ${lease.names.join(" and ")} with term ${lease.term}`;
 }

@@ -25,7 +25,7 @@ export type ClientOperation =
    * The client closes if `graceful`, and is killed otherwise. If `silent`, nodes do not see its connections
    * close.
    */
-  | { readonly kind: "leave"; readonly client: number; readonly polite: boolean; readonly silent: boolean }
+  | { readonly kind: "leave"; readonly client: number; readonly graceful: boolean; readonly silent: boolean }
   | LeaseOperation;
 
 /** The traffic that a lease client loses during a cut. */
@@ -41,7 +41,7 @@ export type LeaseOperation =
       readonly kind: "acquire";
       readonly client: number;
       readonly names: readonly string[];
-      readonly patienceMs: number;
+      readonly timeoutMs: number;
       readonly holdMs: number;
       readonly ttlMs: number;
       readonly priority: number;
@@ -60,7 +60,7 @@ export type LeaseOperation =
   | {
       readonly kind: "leaseLeave";
       readonly client: number;
-      readonly polite: boolean;
+      readonly graceful: boolean;
       readonly silent: boolean;
     }
   | {
@@ -76,9 +76,9 @@ export type LeaseOperation =
       readonly lost: (typeof cutDirections)[number];
       readonly forMs: number;
     }
-  | { readonly kind: "leaseClock"; readonly client: number; readonly rate: number; readonly forMs: number };
+  | { readonly kind: "leaseDrift"; readonly client: number; readonly rate: number; readonly forMs: number };
 
-export function isOfLeases(operation: ClientOperation): operation is LeaseOperation {
+export function isLeaseOperation(operation: ClientOperation): operation is LeaseOperation {
   switch (operation.kind) {
     case "write":
     case "read":

@@ -33,7 +33,7 @@ export class StoreOracle {
   private readonly newest = new Map<string, number>();
   private storeRevision = 0;
   /** The highest revision that any client has observed. */
-  private toldRevision = 0;
+  private highestObserved = 0;
 
   constructor(history: History) {
     this.history = history;
@@ -47,18 +47,18 @@ export class StoreOracle {
   /** Checks an entry when it is first applied. Returns the serial if a write took effect. */
   applied(entry: Entry, result: unknown): number | undefined {
     if (entry.kind !== "command") return undefined;
-    const answer = result as CommandResult;
-    if (answer.kind !== "put" && answer.kind !== "conflict") return undefined;
+    const response = result as CommandResult;
+    if (response.kind !== "put" && response.kind !== "conflict") return undefined;
     const decoded = decodeProposal(entry.data);
     if (decoded.kind !== "proposal" || decoded.proposal.command.kind !== "put") return undefined;
     const { key, value, condition } = decoded.proposal.command;
     const serial = serialOf(value);
-    if (answer.kind === "conflict")
-      this.refused(serial, this.newest.get(key) ?? 0, answer.modRevision, condition);
-    else if (answer.revision <= this.storeRevision) this.repeated(serial, answer.revision);
+    if (response.kind === "conflict")
+      this.refused(serial, this.newest.get(key) ?? 0, response.modRevision, condition);
+    else if (response.revision <= this.storeRevision) this.repeated(serial, response.revision);
     else {
-      this.tookEffect(serial, answer.revision, entry.index, this.newest.get(key) ?? 0, condition);
-      this.newest.set(key, answer.revision);
+      this.tookEffect(serial, response.revision, entry.index, this.newest.get(key) ?? 0, condition);
+      this.newest.set(key, response.revision);
       return serial;
     }
     return undefined;
@@ -104,7 +104,7 @@ export class StoreOracle {
       isMet(condition, before),
       "linearizable reads",
       () =>
-        `write ${serial} took effect at ${revision} on the condition ${wordsOf(condition)}, though the key was at ${before}`,
+        `write ${serial} took effect at ${revision} on the condition ${formatCondition(condition)}, though the key was at ${before}`,
     );
     this.effects.set(serial, { revision, index });
     this.storeRevision = revision;
@@ -113,7 +113,7 @@ export class StoreOracle {
 
   /** A retry must return the result of the first attempt and change nothing. */
   private repeated(serial: number, revision: number): void {
-    this.history.mark("repetition answered from the session");
+    this.history.probe("retry deduplicated");
     const first = this.effects.get(serial)?.revision;
     this.history.require(
       first === revision,
@@ -123,16 +123,16 @@ export class StoreOracle {
     );
   }
 
-  private refused(serial: number, newest: number, told: number, condition: Condition): void {
-    this.history.mark("conditional write refused");
+  private refused(serial: number, newest: number, reported: number, condition: Condition): void {
+    this.history.probe("conditional write refused");
     // A retry returns the result of the first attempt.
-    const isCurrent = told === newest && !isMet(condition, newest);
-    const isOlder = told < newest && !isMet(condition, told);
+    const isCurrent = reported === newest && !isMet(condition, newest);
+    const isOlder = reported < newest && !isMet(condition, reported);
     this.history.require(
       isCurrent || isOlder,
       "linearizable reads",
       () =>
-        `write ${serial} on the condition ${wordsOf(condition)} was refused with revision ${told}, ` +
+        `write ${serial} on the condition ${formatCondition(condition)} was refused with revision ${reported}, ` +
         `though the key was at ${newest}`,
     );
   }
@@ -142,8 +142,8 @@ export class StoreOracle {
     return { revision: this.floors.get(key) ?? 0 };
   }
 
-  get told(): number {
-    return this.toldRevision;
+  get observedRevision(): number {
+    return this.highestObserved;
   }
 
   /** Returns the serial of the write at a revision, if any. */
@@ -163,7 +163,7 @@ export class StoreOracle {
   }
 
   /** A historical read must return the newest write to the key at or before `revision`. */
-  readPast(client: string, key: string, revision: number, serial: unknown): void {
+  checkHistoricalRead(client: string, key: string, revision: number, serial: unknown): void {
     let at = revision;
     while (at > 0 && this.writeAt(at)?.key !== key) at -= 1;
     const written = this.serialAt.get(at);
@@ -176,23 +176,25 @@ export class StoreOracle {
     );
   }
 
-  wrote(client: string, key: string, serial: number, revision: number, toldBefore: number): void {
+  wrote(client: string, key: string, serial: number, revision: number, observedBefore: number): void {
     this.acknowledged.set(serial, revision);
     this.history.require(
       this.serialAt.get(revision) === serial,
       "durability",
       () =>
-        `${client} received revision ${revision} for write ${serial}, ` + `but that revision is write ${this.serialAt.get(revision)}`,
+        `${client} received revision ${revision} for write ${serial}, ` +
+        `but that revision is write ${this.serialAt.get(revision)}`,
     );
     this.history.require(
-      revision > toldBefore,
+      revision > observedBefore,
       "linearizable reads",
-      () => `${client} wrote revision ${revision}, but revision ${toldBefore} was observed before the write began`,
+      () =>
+        `${client} wrote revision ${revision}, but revision ${observedBefore} was observed before the write began`,
     );
-    this.saw(key, revision);
+    this.observe(key, revision);
   }
 
-  didNotWrite(serial: number): void {
+  writeFailed(serial: number): void {
     this.failed.add(serial);
   }
 
@@ -204,24 +206,25 @@ export class StoreOracle {
       () =>
         `${client} read ${key} at revision ${revision}, but revision ${floor.revision} was observed before the read began`,
     );
-    if (revision !== 0) this.isReal(client, key, revision, serial);
-    this.saw(key, revision);
+    if (revision !== 0) this.checkNoPhantom(client, key, revision, serial);
+    this.observe(key, revision);
   }
 
   /** Checks that the value was written to this key at this revision. */
-  private isReal(client: string, key: string, revision: number, serial: number | undefined): void {
+  private checkNoPhantom(client: string, key: string, revision: number, serial: number | undefined): void {
     const written = this.serialAt.get(revision);
     const home = written === undefined ? undefined : this.begun.get(written);
     this.history.require(
       written !== undefined && (serial === undefined || serial === written) && home === key,
       "linearizable reads",
       () =>
-        `${client} read ${serial === undefined ? "" : `write ${serial} in `}${key} at revision ${revision}, ` + `but that revision has ${written === undefined ? "no write" : `write ${written} to ${home}`}`,
+        `${client} read ${serial === undefined ? "" : `write ${serial} in `}${key} at revision ${revision}, ` +
+        `but that revision has ${written === undefined ? "no write" : `write ${written} to ${home}`}`,
     );
   }
 
   /** `state` maps each key to its revision on a converged node. */
-  checkFinally(state?: ReadonlyMap<string, number>): void {
+  checkFinalState(state?: ReadonlyMap<string, number>): void {
     for (const [serial, revision] of this.acknowledged) {
       const effect = this.effects.get(serial);
       this.history.require(
@@ -248,9 +251,9 @@ export class StoreOracle {
     }
   }
 
-  private saw(key: string, revision: number): void {
+  private observe(key: string, revision: number): void {
     this.floors.set(key, Math.max(this.floors.get(key) ?? 0, revision));
-    this.toldRevision = Math.max(this.toldRevision, revision);
+    this.highestObserved = Math.max(this.highestObserved, revision);
   }
 }
 
@@ -265,7 +268,7 @@ function isMet(condition: Condition, revision: number): boolean {
   }
 }
 
-function wordsOf(condition: Condition): string {
+function formatCondition(condition: Condition): string {
   return condition.kind === "revision" ? `revision ${condition.revision}` : condition.kind;
 }
 

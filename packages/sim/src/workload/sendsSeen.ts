@@ -1,7 +1,7 @@
 /** Wraps a network port to call `sent` before each frame. */
 import type { Channel, Network } from "@quorate/raft";
 
-export function sendsSeen(network: Network, sent: () => void): Network {
+export function observeSends(network: Network, sent: () => void): Network {
   const seen = (channel: Channel): Channel => ({
     get bufferedBytes() {
       return channel.bufferedBytes;
@@ -15,8 +15,8 @@ export function sendsSeen(network: Network, sent: () => void): Network {
   });
   return {
     async dial(address, hello, options) {
-      const { channel, hello: answer } = await network.dial(address, hello, options);
-      return { channel: seen(channel), hello: answer };
+      const { channel, hello: response } = await network.dial(address, hello, options);
+      return { channel: seen(channel), hello: response };
     },
     listen: (address, accept) => network.listen(address, accept),
   };

@@ -5,7 +5,7 @@
 import type { Listed } from "../cluster/listMachine.ts";
 import type { FaultyCluster, FaultyHost } from "../faults/faultyCluster.ts";
 import type { History } from "../invariants/history.ts";
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import type { ClientOperation } from "./operation.ts";
 
 export class SerialOracle {
@@ -38,12 +38,12 @@ export class SerialOracle {
     );
   }
 
-  didNotWrite(serial: number): void {
+  writeFailed(serial: number): void {
     this.failed.add(serial);
   }
 
   /** Checks the converged log at the end of a run. */
-  checkFinally(serials: readonly number[]): void {
+  checkFinalState(serials: readonly number[]): void {
     const counts = new Map<number, number>();
     for (const serial of serials) counts.set(serial, (counts.get(serial) ?? 0) + 1);
     for (const [serial, count] of counts) {
@@ -61,18 +61,18 @@ export class SerialOracle {
 }
 
 /** Generates a read on any node, or a write that usually goes to a leader. */
-export function drawSerialOperation(
+export function generateSerialOperation(
   cluster: FaultyCluster,
-  chance: Chance,
+  random: DeterministicRandom,
   readShare: number,
 ): ClientOperation | undefined {
   const hosts = cluster.hosts.filter((host) => host.isUp && host.running !== undefined && !host.isPaused);
   if (hosts.length === 0) return undefined;
-  const any = chance.pick(hosts);
-  const isRead = chance.happens(readShare);
+  const any = random.pick(hosts);
+  const isRead = random.happens(readShare);
   const leaders = hosts.filter((host) => host.member?.state?.role === "leader");
-  const timeoutMs = chance.between(50, 2_000);
+  const timeoutMs = random.between(50, 2_000);
   if (isRead) return { kind: "read", node: any.name, timeoutMs };
-  const writer = leaders.length > 0 && chance.happens(0.9) ? chance.pick(leaders) : any;
+  const writer = leaders.length > 0 && random.happens(0.9) ? random.pick(leaders) : any;
   return { kind: "write", node: writer.name, timeoutMs };
 }

@@ -3,28 +3,28 @@ import { QuorateError } from "@quorate/raft";
 import type { SimulatedCluster, SimulatedHost } from "../cluster/cluster.ts";
 import { encodeSerial } from "../cluster/listMachine.ts";
 import { outcomeOf } from "../recording/outcomeOf.ts";
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import { abortAfter, readAt } from "./bareReads.ts";
 import type { ClientOperation } from "./operation.ts";
-import { drawSerialOperation, SerialOracle } from "./serialOracle.ts";
+import { generateSerialOperation, SerialOracle } from "./serialOracle.ts";
 import { emptyStats, type Workload, type WorkloadStats } from "./workload.ts";
 
 export class SerialWorkload implements Workload {
   readonly stats: WorkloadStats = emptyStats();
   readonly oracle: SerialOracle;
   private readonly cluster: SimulatedCluster;
-  private readonly chance: Chance;
+  private readonly random: DeterministicRandom;
   private readonly readShare: number;
 
   constructor(cluster: SimulatedCluster, readShare: number) {
     this.cluster = cluster;
     this.oracle = new SerialOracle(cluster.checks.history);
-    this.chance = cluster.world.chance("workload");
+    this.random = cluster.world.random("workload");
     this.readShare = readShare;
   }
 
-  draw(): ClientOperation | undefined {
-    return drawSerialOperation(this.cluster, this.chance, this.readShare);
+  generate(): ClientOperation | undefined {
+    return generateSerialOperation(this.cluster, this.random, this.readShare);
   }
 
   perform(operation: ClientOperation): void {
@@ -35,7 +35,7 @@ export class SerialWorkload implements Workload {
   }
 
   operate(): void {
-    const operation = this.draw();
+    const operation = this.generate();
     if (operation !== undefined) this.perform(operation);
   }
 
@@ -69,8 +69,8 @@ export class SerialWorkload implements Workload {
     return readAt(this.cluster, host, timeoutMs, this.oracle.acknowledgedIndex, this.stats);
   }
 
-  checkFinally(host: SimulatedHost): void {
-    this.oracle.checkFinally(host.running?.list?.machine.serials ?? []);
+  checkFinalState(host: SimulatedHost): void {
+    this.oracle.checkFinalState(host.running?.list?.machine.serials ?? []);
   }
 
   private writeFailed(host: SimulatedHost, serial: number, error: unknown): void {
@@ -81,7 +81,7 @@ export class SerialWorkload implements Workload {
     );
     if (error.outcome === "none") {
       this.stats.failed += 1;
-      this.oracle.didNotWrite(serial);
+      this.oracle.writeFailed(serial);
     } else this.stats.unknown += 1;
   }
 }

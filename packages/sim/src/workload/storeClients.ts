@@ -12,32 +12,32 @@ import { traceLogger } from "../cluster/assembly.ts";
 import type { SimulatedCluster, SimulatedHost } from "../cluster/cluster.ts";
 import { clientsHost } from "../network/network.ts";
 import { outcomeOf } from "../recording/outcomeOf.ts";
-import type { Chance } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/chance.ts";
 import type { SimulatedProcess } from "../world/process.ts";
 import type { ClientCall, ClientHistory } from "./clientHistory.ts";
 import { depart } from "./departure.ts";
 import { LeaseClients } from "./leaseClients.ts";
-import { type ClientOperation, isOfLeases } from "./operation.ts";
+import { type ClientOperation, isLeaseOperation } from "./operation.ts";
 import { StoreOracle } from "./oracle.ts";
-import { WatchWitness } from "./watchWitness.ts";
+import { WatchChecker } from "./watchWitness.ts";
 import { emptyStats, type Workload, type WorkloadStats } from "./workload.ts";
 
 const keys = ["k/a", "k/b", "k/c", "k/d"] as const;
 const clientsAtOnce = 3;
-const maxUnderWay = 4;
+const maxInFlight = 4;
 /** One in this many reads is historical. */
-const pastOneIn = 8;
-const watchPatienceMs = 60_000;
+const historicalOneIn = 8;
+const watchTimeoutMs = 60_000;
 
 interface StoreClient {
   readonly name: string;
   readonly process: SimulatedProcess;
   readonly cluster: Cluster;
-  readonly witness: WatchWitness;
-  underWay: number;
+  readonly watchChecker: WatchChecker;
+  inFlight: number;
 }
 
-interface Asked {
+interface RequestInfo {
   readonly key: string;
   readonly timeoutMs?: number;
   /** The client whose in-flight count includes this request. */
@@ -49,12 +49,12 @@ export class StoreWorkload implements Workload {
   readonly oracle: StoreOracle;
   private readonly cluster: SimulatedCluster;
   /** Used only by `generate`, so that a replay does not depend on it. */
-  private readonly drawing: Chance;
+  private readonly generator: DeterministicRandom;
   /** Generates client settings and the operations of the liveness checks. */
-  private readonly chance: Chance;
+  private readonly random: DeterministicRandom;
   private readonly readShare: number;
   /** Generates watched keys and history limits. */
-  private readonly watching: Chance;
+  private readonly watching: DeterministicRandom;
   private getsBegun = 0;
   private readonly clients: (StoreClient | undefined)[] = [];
   private clientsMade = 0;
@@ -71,16 +71,16 @@ export class StoreWorkload implements Workload {
     leaseClients: number = 0,
   ) {
     this.recorded = recorded;
-    this.leases = new LeaseClients(cluster, leaseClients, (key) => this.begunSerial(key));
+    this.leases = new LeaseClients(cluster, leaseClients, (key) => this.beginWrite(key));
     this.cluster = cluster;
-    this.drawing = cluster.world.chance("workload");
-    this.chance = cluster.world.chance("clients");
+    this.generator = cluster.world.random("workload");
+    this.random = cluster.world.random("clients");
     this.readShare = readShare;
-    this.watching = cluster.world.chance("watches");
+    this.watching = cluster.world.random("watches");
     this.oracle = new StoreOracle(cluster.checks.history);
     cluster.checks.application.onFirst = (entry, result, state) => {
       const store = state as StoreState;
-      if (this.leases.areThere && this.leases.oracle.applied(entry, result as CommandResult, store)) {
+      if (this.leases.hasClients && this.leases.oracle.applied(entry, result as CommandResult, store)) {
         this.oracle.revisionIs(store.revision);
         return;
       }
@@ -89,26 +89,26 @@ export class StoreWorkload implements Workload {
     };
   }
 
-  draw(): ClientOperation | undefined {
-    const { drawing } = this;
-    const client = drawing.below(clientsAtOnce);
-    const choice = drawing.fraction();
-    const key = drawing.pick(keys);
+  generate(): ClientOperation | undefined {
+    const { generator } = this;
+    const client = generator.below(clientsAtOnce);
+    const choice = generator.fraction();
+    const key = generator.pick(keys);
     if (choice < 0.004) {
-      return { kind: "leave", client, polite: drawing.happens(0.5), silent: drawing.happens(0.5) };
+      return { kind: "leave", client, graceful: generator.happens(0.5), silent: generator.happens(0.5) };
     }
-    if ((this.clients[client]?.underWay ?? 0) >= maxUnderWay) return undefined;
+    if ((this.clients[client]?.inFlight ?? 0) >= maxInFlight) return undefined;
     if (choice < this.readShare) return { kind: "get", client, key };
-    return { kind: "put", client, key, conditional: drawing.happens(0.2) };
+    return { kind: "put", client, key, conditional: generator.happens(0.2) };
   }
 
   perform(operation: ClientOperation): void {
-    if (isOfLeases(operation)) this.leases.perform(operation);
+    if (isLeaseOperation(operation)) this.leases.perform(operation);
     if (operation.kind !== "get" && operation.kind !== "put" && operation.kind !== "leave") return;
     const place = operation.client;
     if (operation.kind === "leave") {
       const leaving = this.clients[place];
-      if (leaving !== undefined) this.leave(leaving, operation.polite, operation.silent);
+      if (leaving !== undefined) this.leave(leaving, operation.graceful, operation.silent);
       return;
     }
     this.clients[place] ??= this.connect();
@@ -118,41 +118,41 @@ export class StoreWorkload implements Workload {
     else void this.put(client.name, client.cluster, { key, client, conditional: operation.conditional });
   }
 
-  drawLease(): ClientOperation | undefined {
-    return this.leases.draw();
+  generateLeaseOperation(): ClientOperation | undefined {
+    return this.leases.generate();
   }
 
-  look(): void {
-    this.leases.oracle.look();
+  afterEvent(): void {
+    this.leases.oracle.afterEvent();
   }
 
   operate(): void {
-    const operation = this.draw();
+    const operation = this.generate();
     if (operation !== undefined) this.perform(operation);
   }
 
   write(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
     const store = host.running?.store;
     if (store === undefined) return Promise.resolve(false);
-    const key = this.chance.pick(keys);
-    return this.put(host.name, store, { key, timeoutMs, conditional: this.chance.happens(0.2) });
+    const key = this.random.pick(keys);
+    return this.put(host.name, store, { key, timeoutMs, conditional: this.random.happens(0.2) });
   }
 
   read(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
     const store = host.running?.store;
     if (store === undefined) return Promise.resolve(false);
-    return this.get(host.name, store, { key: this.chance.pick(keys), timeoutMs });
+    return this.get(host.name, store, { key: this.random.pick(keys), timeoutMs });
   }
 
   takesWrites(): boolean {
     return true;
   }
 
-  checkFinally(host: SimulatedHost): void {
+  checkFinalState(host: SimulatedHost): void {
     const pairs = host.running?.store?.host.store.pairs;
     const revisions = new Map<string, number>();
     for (const { key, modRevision } of pairs?.pairs() ?? []) revisions.set(key, modRevision);
-    this.oracle.checkFinally(pairs === undefined ? undefined : revisions);
+    this.oracle.checkFinalState(pairs === undefined ? undefined : revisions);
   }
 
   checkHistory(): number {
@@ -169,7 +169,7 @@ export class StoreWorkload implements Workload {
     this.clientsMade += 1;
     const name = `k${this.clientsMade}`;
     const process = world.process(name);
-    const random = world.chance(`client ${name}`);
+    const random = world.random(`client ${name}`);
     const cluster = createCluster(
       {
         network: world.network.portOf(process, clientsHost),
@@ -178,53 +178,63 @@ export class StoreWorkload implements Workload {
         logger: traceLogger(world, name),
       },
       {
-        endpoints: this.chance.shuffled(this.cluster.hosts).map((host) => host.address),
-        requestTimeoutMs: this.chance.pick([300, 1_000, 5_000]),
+        endpoints: this.random.shuffled(this.cluster.hosts).map((host) => host.address),
+        requestTimeoutMs: this.random.pick([300, 1_000, 5_000]),
         sessionTtlMs,
         session: true,
       },
     );
     const key = this.watching.happens(0.5) ? undefined : this.watching.pick(keys);
-    const witness = new WatchWitness(this.cluster.checks.history, this.oracle, name, key);
-    void this.watch(cluster, witness);
+    const watchChecker = new WatchChecker(this.cluster.checks.history, this.oracle, name, key);
+    void this.watch(cluster, watchChecker);
     if (this.watching.happens(0.3)) void this.limitHistory(cluster, 1 + this.watching.below(40));
-    return { name, process, cluster, witness, underWay: 0 };
+    return { name, process, cluster, watchChecker, inFlight: 0 };
   }
 
   leave(
     client: StoreClient,
-    isPolite: boolean = this.chance.happens(0.5),
-    isSilent: boolean = this.chance.happens(0.5),
+    isGraceful: boolean = this.random.happens(0.5),
+    isSilent: boolean = this.random.happens(0.5),
   ): void {
     const at = this.clients.indexOf(client);
     if (at >= 0) this.clients[at] = undefined;
-    depart(this.cluster, client, "client", isPolite, isSilent);
+    depart(this.cluster, client, "client", isGraceful, isSilent);
   }
 
   /** Describes the open watches that are missing events, or returns undefined if there are none. */
-  untold(): string | undefined {
-    const lacking = this.clients.filter((client) => client !== undefined && !client.witness.isComplete);
-    return lacking.length === 0 ? undefined : lacking.map((client) => client?.witness.words).join(", ");
+  incompleteWatches(): string | undefined {
+    const lacking = this.clients.filter((client) => client !== undefined && !client.watchChecker.isComplete);
+    return lacking.length === 0
+      ? undefined
+      : lacking.map((client) => client?.watchChecker.description).join(", ");
   }
 
   /** Watches until the client closes, and starts again after a compaction. */
-  private async watch(cluster: Cluster, witness: WatchWitness): Promise<void> {
+  private async watch(cluster: Cluster, watchChecker: WatchChecker): Promise<void> {
     for (;;) {
-      const toldBefore = this.oracle.told;
-      const watch = cluster.kv.watch(witness.key ?? { prefix: "" }, { progress: true });
+      const observedBefore = this.oracle.observedRevision;
+      const watch = cluster.kv.watch(watchChecker.key ?? { prefix: "" }, { progress: true });
       try {
-        const { revision } = await watch.started({ timeoutMs: watchPatienceMs });
-        witness.began(revision, toldBefore);
+        const { revision } = await watch.started({ timeoutMs: watchTimeoutMs });
+        watchChecker.began(revision, observedBefore);
         for await (const event of watch) {
-          if (event.kind === "progress") witness.progressed(event.revision);
-          else witness.told(event.key, event.revision, event.kind === "put" ? event.entry.value : undefined);
+          if (event.kind === "progress") watchChecker.progressed(event.revision);
+          else
+            watchChecker.delivered(
+              event.key,
+              event.revision,
+              event.kind === "put" ? event.entry.value : undefined,
+            );
         }
       } catch (error) {
         if (!(error instanceof QuorateError)) throw error;
         await watch.return();
-        if (isCompacted(error)) witness.compacted(error.floor);
+        if (isCompacted(error)) watchChecker.compacted(error.oldestRevision);
         else if (error.code !== "TIMED_OUT") {
-          this.cluster.world.trace.note(witness.client, `its watch ended: ${error.code}: ${error.message}`);
+          this.cluster.world.trace.note(
+            watchChecker.client,
+            `its watch ended: ${error.code}: ${error.message}`,
+          );
           return;
         }
       }
@@ -232,7 +242,7 @@ export class StoreWorkload implements Workload {
   }
 
   /** Registers a write to `key` and returns its serial. */
-  private begunSerial(key: string): number {
+  private beginWrite(key: string): number {
     this.lastSerial += 1;
     this.oracle.begins(key, this.lastSerial);
     return this.lastSerial;
@@ -241,14 +251,14 @@ export class StoreWorkload implements Workload {
   private async put(
     name: string,
     cluster: Cluster,
-    { key, conditional, timeoutMs, client }: Asked & { readonly conditional: boolean },
+    { key, conditional, timeoutMs, client }: RequestInfo & { readonly conditional: boolean },
   ): Promise<boolean> {
-    const serial = this.begunSerial(key);
+    const serial = this.beginWrite(key);
     const floor = this.oracle.floor(key);
-    const toldBefore = this.oracle.told;
+    const observedBefore = this.oracle.observedRevision;
     const ended = this.cluster.world.trace.observer?.operated(name, "write", `${key} ← ${serial}`);
     const call = this.recordPut(name, key, serial, conditional ? floor.revision : undefined);
-    if (client !== undefined) client.underWay += 1;
+    if (client !== undefined) client.inFlight += 1;
     try {
       const { revision } = await cluster.kv.put(key, serial, {
         ...(conditional ? conditionOn(floor.revision) : {}),
@@ -257,7 +267,7 @@ export class StoreWorkload implements Workload {
       this.stats.acknowledged += 1;
       ended?.("ok");
       call?.ok({ kind: "done" });
-      this.oracle.wrote(name, key, serial, revision, toldBefore);
+      this.oracle.wrote(name, key, serial, revision, observedBefore);
       return true;
     } catch (error) {
       ended?.(outcomeOf(error));
@@ -266,7 +276,7 @@ export class StoreWorkload implements Workload {
       this.writeFailed(name, serial, error);
       return isConflict(error);
     } finally {
-      if (client !== undefined) client.underWay -= 1;
+      if (client !== undefined) client.inFlight -= 1;
     }
   }
 
@@ -286,19 +296,23 @@ export class StoreWorkload implements Workload {
     this.cluster.world.trace.note(name, `write ${serial} failed: ${error.code}, outcome ${error.outcome}`);
     if (error.outcome === "none") {
       this.stats.failed += 1;
-      this.oracle.didNotWrite(serial);
+      this.oracle.writeFailed(serial);
     } else this.stats.unknown += 1;
   }
 
-  private async get(name: string, cluster: Cluster, { key, timeoutMs, client }: Asked): Promise<boolean> {
+  private async get(
+    name: string,
+    cluster: Cluster,
+    { key, timeoutMs, client }: RequestInfo,
+  ): Promise<boolean> {
     this.getsBegun += 1;
-    if (this.getsBegun % pastOneIn === 0 && this.oracle.told > 0) {
-      return this.getPast(name, cluster, { key, ...(timeoutMs === undefined ? {} : { timeoutMs }) });
+    if (this.getsBegun % historicalOneIn === 0 && this.oracle.observedRevision > 0) {
+      return this.getHistorical(name, cluster, { key, ...(timeoutMs === undefined ? {} : { timeoutMs }) });
     }
     const floor = this.oracle.floor(key);
     const ended = this.cluster.world.trace.observer?.operated(name, "read", key);
     const call = this.recorded?.get(name, key);
-    if (client !== undefined) client.underWay += 1;
+    if (client !== undefined) client.inFlight += 1;
     try {
       const pair = await cluster.kv.get(key, timeoutMs === undefined ? {} : { timeoutMs });
       this.stats.reads += 1;
@@ -314,7 +328,7 @@ export class StoreWorkload implements Workload {
       this.stats.readsFailed += 1;
       return false;
     } finally {
-      if (client !== undefined) client.underWay -= 1;
+      if (client !== undefined) client.inFlight -= 1;
     }
   }
 
@@ -328,23 +342,28 @@ export class StoreWorkload implements Workload {
   }
 
   /** Reads at an observed revision. Every node must return the same value or report compaction. */
-  private async getPast(name: string, cluster: Cluster, { key, timeoutMs }: Asked): Promise<boolean> {
-    const { told } = this.oracle;
-    const revision = 1 + ((this.getsBegun * 7_919) % told);
+  private async getHistorical(
+    name: string,
+    cluster: Cluster,
+    { key, timeoutMs }: RequestInfo,
+  ): Promise<boolean> {
+    const { observedRevision } = this.oracle;
+    const revision = 1 + ((this.getsBegun * 7_919) % observedRevision);
     try {
       const pair = await cluster.kv.get(key, { revision, ...(timeoutMs === undefined ? {} : { timeoutMs }) });
       this.stats.reads += 1;
-      this.oracle.readPast(name, key, revision, pair?.value);
+      this.oracle.checkHistoricalRead(name, key, revision, pair?.value);
       return true;
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       if (isCompacted(error)) {
         const { history } = this.cluster.checks;
-        history.mark("read of the past refused");
+        history.probe("historical read compacted");
         history.require(
-          error.floor > revision && error.floor <= this.oracle.revision,
+          error.oldestRevision > revision && error.oldestRevision <= this.oracle.revision,
           "linearizable reads",
-          () => `${name} received COMPACTED for revision ${revision}, with oldest revision ${error.floor}`,
+          () =>
+            `${name} received COMPACTED for revision ${revision}, with oldest revision ${error.oldestRevision}`,
         );
         return true;
       }

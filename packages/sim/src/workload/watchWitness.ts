@@ -5,7 +5,7 @@
 import type { History } from "../invariants/history.ts";
 import type { StoreOracle } from "./oracle.ts";
 
-export class WatchWitness {
+export class WatchChecker {
   private readonly history: History;
   private readonly oracle: StoreOracle;
   readonly client: string;
@@ -25,20 +25,22 @@ export class WatchWitness {
    * Called when the watch starts after `revision`. `observedBefore` is the highest revision seen before the
    * request.
    */
-  began(revision: number, toldBefore: number): void {
+  began(revision: number, observedBefore: number): void {
     this.require(
-      revision >= toldBefore && revision <= this.oracle.revision,
-      () => `starts after revision ${revision}, but revision ${toldBefore} was observed before the request`,
+      revision >= observedBefore && revision <= this.oracle.revision,
+      () =>
+        `starts after revision ${revision}, but revision ${observedBefore} was observed before the request`,
     );
     this.last = revision;
   }
 
-  told(key: string, revision: number, serial: unknown): void {
+  delivered(key: string, revision: number, serial: unknown): void {
     const written = this.oracle.writeAt(revision);
     this.require(
       written?.key === key && written.serial === serial,
       () =>
-        `delivers write ${String(serial)} to ${key} at revision ${revision}, but that revision has ` + `${written === undefined ? "no write" : `write ${written.serial} to ${written.key}`}`,
+        `delivers write ${String(serial)} to ${key} at revision ${revision}, but that revision has ` +
+        `${written === undefined ? "no write" : `write ${written.serial} to ${written.key}`}`,
     );
     const { last = revision } = this;
     this.require(revision > last, () => `delivers revision ${revision} after ${last}`);
@@ -57,17 +59,17 @@ export class WatchWitness {
   }
 
   /** Called when the watch ends because of compaction. */
-  compacted(floor: number): void {
-    const { last = floor } = this;
-    this.history.mark("watch told that history was cut away");
+  compacted(oldestRevision: number): void {
+    const { last = oldestRevision } = this;
+    this.history.probe("watch compacted");
     this.require(
-      floor > last && floor <= this.oracle.revision,
-      () => `reports compaction before revision ${floor}, but had delivered up to ${last}`,
+      oldestRevision > last && oldestRevision <= this.oracle.revision,
+      () => `reports compaction before revision ${oldestRevision}, but had delivered up to ${last}`,
     );
     this.last = undefined;
   }
 
-  get words(): string {
+  get description(): string {
     const upTo = this.last === undefined ? "not started" : `at revision ${this.last}`;
     return `${this.client}'s watch of ${this.key ?? "all keys"} (${upTo}, store at ${this.oracle.revision})`;
   }
@@ -90,11 +92,11 @@ export class WatchWitness {
     return undefined;
   }
 
-  private require(holds: boolean, sentence: () => string): void {
+  private require(holds: boolean, message: () => string): void {
     this.history.require(
       holds,
       "complete watches",
-      () => `${this.client}'s watch of ${this.key ?? "all keys"} ${sentence()}`,
+      () => `${this.client}'s watch of ${this.key ?? "all keys"} ${message()}`,
     );
   }
 }

@@ -16,15 +16,15 @@ export function emptyStats(): WorkloadStats {
 }
 
 /** A notable event and its time, in virtual milliseconds from the start. */
-export interface Happening {
+export interface WorkloadEvent {
   readonly atMs: number;
-  readonly sentence: string;
+  readonly message: string;
 }
 
 /** The lease workload as the liveness phase uses it. */
 export interface LeaseLiveness {
   /** True if this run has lease clients. */
-  readonly areWanted: boolean;
+  readonly isEnabled: boolean;
   /** The longest session TTL of any lease client. */
   readonly longestTtlMs: number;
   /** Describes a lease on the leader that has a departed holder, or has waiters but no holder. */
@@ -36,14 +36,14 @@ export interface LeaseLiveness {
 export interface Workload {
   readonly stats: WorkloadStats;
   /** Generates a random operation. Returns undefined if the chosen client is busy or no node is available. */
-  draw(): ClientOperation | undefined;
+  generate(): ClientOperation | undefined;
   perform(operation: ClientOperation): void;
   /** Generates a lease operation. These are scheduled at a separate rate. */
-  drawLease?(): ClientOperation | undefined;
+  generateLeaseOperation?(): ClientOperation | undefined;
   /** Omitted if the layer has no leases. */
   readonly leases?: LeaseLiveness;
   /** Called after each event. */
-  look?(): void;
+  afterEvent?(): void;
   /** Generates and performs one operation. */
   operate(): void;
   /** Performs one write through `host`, and resolves with true on success. `read` does the same for a read. */
@@ -52,11 +52,11 @@ export interface Workload {
   /** Returns true if this node accepts writes. */
   takesWrites(host: FaultyHost): boolean;
   /** Checks on a converged node that all acknowledged writes are present and all failed writes are absent. */
-  checkFinally(host: FaultyHost): void;
+  checkFinalState(host: FaultyHost): void;
   /** Describes the open watches that are missing events, if any. */
-  untold?(): string | undefined;
+  incompleteWatches?(): string | undefined;
   /** Checks the recorded history for linearizability and returns the number of operations. */
   checkHistory?(): number;
   /** Returns the commands that were resent after an unknown outcome, and where each copy was applied. */
-  repetitions?(): readonly Happening[];
+  retries?(): readonly WorkloadEvent[];
 }

@@ -4,9 +4,9 @@
  * machine.
  */
 import type { Random } from "@quorate/raft";
-import { mixNumber, mixText } from "./mix.ts";
+import { hashNumber, hashText } from "./mix.ts";
 
-export interface Chance extends Random {
+export interface DeterministicRandom extends Random {
   /** A multiple of 2^-32 in [0, 1). */
   fraction(): number;
   /** An integer in [0, count). */
@@ -40,10 +40,10 @@ function naturalLog(value: number): number {
   return 2 * sum - halvings * Math.LN2;
 }
 
-export function chanceFrom(seed: number, stream: string): Chance {
-  let a = mixNumber(mixText(0x811c9dc5, stream), seed);
-  let b = mixNumber(a, seed + 1);
-  let c = mixNumber(b, seed + 2);
+export function createRandom(seed: number, stream: string): DeterministicRandom {
+  let a = hashNumber(hashText(0x811c9dc5, stream), seed);
+  let b = hashNumber(a, seed + 1);
+  let c = hashNumber(b, seed + 2);
   let counter = 1;
   const uint32 = (): number => {
     const sum = (a + b + counter) | 0;

@@ -2,18 +2,18 @@
  * Tracks when a clock last exceeded the drift that leases tolerate. Beyond that drift, only fencing is
  * guaranteed.
  */
-import type { Timeline } from "./timeline.ts";
+import type { Scheduler } from "./timeline.ts";
 
 /** Two clocks within this fraction of true time differ by at most the 2% that leases tolerate. */
 const allowedDrift = 0.0099;
 
 export class ClockBound {
-  private readonly timeline: Timeline;
+  private readonly scheduler: Scheduler;
   private readonly off = new Set<object>();
   private lastOffMs = Number.NEGATIVE_INFINITY;
 
-  constructor(timeline: Timeline) {
-    this.timeline = timeline;
+  constructor(scheduler: Scheduler) {
+    this.scheduler = scheduler;
   }
 
   /** Records a change of a clock's rate. */
@@ -22,13 +22,13 @@ export class ClockBound {
     else this.forget(clock);
   }
 
-  leapt(): void {
-    this.lastOffMs = this.timeline.nowMs;
+  recordBump(): void {
+    this.lastOffMs = this.scheduler.nowMs;
   }
 
   /** Called when a clock is within bounds again or its process has ended. */
   forget(clock: object): void {
-    if (this.off.delete(clock)) this.lastOffMs = this.timeline.nowMs;
+    if (this.off.delete(clock)) this.lastOffMs = this.scheduler.nowMs;
   }
 
   /** Returns true if all clocks have been within bounds since `trueMs`. */

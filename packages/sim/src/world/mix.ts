@@ -4,13 +4,13 @@
  */
 
 /** FNV-1a over UTF-16 code units. */
-export function mixText(hash: number, text: string): number {
+export function hashText(hash: number, text: string): number {
   let mixed = hash;
   for (let at = 0; at < text.length; at += 1) mixed = Math.imul(mixed ^ text.charCodeAt(at), 0x01000193);
   return mixed | 0;
 }
 
-export function mixNumber(hash: number, value: number): number {
+export function hashNumber(hash: number, value: number): number {
   const whole = value | 0;
   const low = Math.imul(hash ^ whole, 0x85ebca6b);
   const above = value === whole ? 0 : (value / 0x1_0000_0000) | 0;
@@ -18,7 +18,7 @@ export function mixNumber(hash: number, value: number): number {
   return high ^ (high >>> 16);
 }
 
-export function mixBytes(hash: number, bytes: Uint8Array): number {
+export function hashBytes(hash: number, bytes: Uint8Array): number {
   let mixed = hash ^ bytes.length;
   for (let at = 0; at < bytes.length; at += 1) mixed = Math.imul(mixed ^ (bytes[at] as number), 0x01000193);
   return mixed | 0;
@@ -28,37 +28,37 @@ const remembered = new Map<string, number>();
 const maxRemembered = 4_096;
 
 /** Hashes a frequently repeated string, with a cache. */
-export function mixName(hash: number, name: string): number {
+export function hashName(hash: number, name: string): number {
   let own = remembered.get(name);
   if (own === undefined) {
-    own = mixText(0x811c9dc5, name);
+    own = hashText(0x811c9dc5, name);
     if (remembered.size < maxRemembered && name.length <= 64) remembered.set(name, own);
   }
-  return mixNumber(hash, own);
+  return hashNumber(hash, own);
 }
 
 /** Hashes plain data recursively. */
-export function mixValue(hash: number, value: unknown): number {
+export function hashValue(hash: number, value: unknown): number {
   switch (typeof value) {
     case "string":
-      return mixName(mixNumber(hash, 1), value);
+      return hashName(hashNumber(hash, 1), value);
     case "number":
-      return mixNumber(mixNumber(hash, 2), value * 8);
+      return hashNumber(hashNumber(hash, 2), value * 8);
     case "boolean":
-      return mixNumber(hash, value ? 3 : 4);
+      return hashNumber(hash, value ? 3 : 4);
     case "object":
       break;
     default:
-      return mixNumber(hash, 5);
+      return hashNumber(hash, 5);
   }
-  if (value === null) return mixNumber(hash, 6);
-  if (ArrayBuffer.isView(value) && value instanceof Uint8Array) return mixBytes(mixNumber(hash, 7), value);
-  let mixed = mixNumber(hash, 8);
+  if (value === null) return hashNumber(hash, 6);
+  if (ArrayBuffer.isView(value) && value instanceof Uint8Array) return hashBytes(hashNumber(hash, 7), value);
+  let mixed = hashNumber(hash, 8);
   if (Array.isArray(value)) {
-    for (const item of value) mixed = mixValue(mixed, item);
+    for (const item of value) mixed = hashValue(mixed, item);
     return mixed;
   }
   const fields = value as Readonly<Record<string, unknown>>;
-  for (const key in fields) mixed = mixValue(mixName(mixed, key), fields[key]);
+  for (const key in fields) mixed = hashValue(hashName(mixed, key), fields[key]);
   return mixed;
 }

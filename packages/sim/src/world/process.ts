@@ -4,16 +4,16 @@
  */
 import type { ClockBound } from "./clockBound.ts";
 import { ProcessClock } from "./processClock.ts";
-import type { Occurrence, Timeline } from "./timeline.ts";
+import type { Scheduler, Task } from "./timeline.ts";
 
 export class SimulatedProcess {
   readonly name: string;
   readonly clock: ProcessClock;
   isAlive = true;
   isPaused = false;
-  private readonly timeline: Timeline;
-  private readonly deathWatchers = new Set<() => void>();
-  private held: Occurrence[] = [];
+  private readonly scheduler: Scheduler;
+  private readonly exitListeners = new Set<() => void>();
+  private held: Task[] = [];
   /** When the machine was suspended, or undefined if it is awake. */
   suspendedSinceMs: number | undefined;
   /** The time that each event takes. It is 0 unless the process is starved. */
@@ -21,22 +21,22 @@ export class SimulatedProcess {
   /** The longest time that an event has waited since the last call of `starve`. */
   longestDelayMs = 0;
   private freeAtMs = 0;
-  private backlog: Occurrence[] = [];
+  private backlog: Task[] = [];
   private isWaking = false;
   /** The backlog task that runs next. */
-  private released: Occurrence | undefined;
-  private doom: { left: number; readonly strike: () => void } | undefined;
+  private released: Task | undefined;
+  private pendingCrash: { left: number; readonly inject: () => void } | undefined;
 
-  constructor(name: string, timeline: Timeline, originMs: number, bound?: ClockBound) {
+  constructor(name: string, scheduler: Scheduler, originMs: number, bound?: ClockBound) {
     this.name = name;
-    this.timeline = timeline;
-    this.clock = new ProcessClock(timeline, this, originMs, bound);
-    if (bound !== undefined) this.atDeath(() => bound.forget(this.clock));
+    this.scheduler = scheduler;
+    this.clock = new ProcessClock(scheduler, this, originMs, bound);
+    if (bound !== undefined) this.onExit(() => bound.forget(this.clock));
   }
 
   /** Registers a callback that runs once, when the process dies. */
-  atDeath(watcher: () => void): void {
-    this.deathWatchers.add(watcher);
+  onExit(watcher: () => void): void {
+    this.exitListeners.add(watcher);
   }
 
   kill(): void {
@@ -44,8 +44,8 @@ export class SimulatedProcess {
     this.isAlive = false;
     this.held = [];
     this.backlog = [];
-    this.doom = undefined;
-    for (const watcher of this.deathWatchers) watcher();
+    this.pendingCrash = undefined;
+    for (const watcher of this.exitListeners) watcher();
   }
 
   pause(): void {
@@ -56,7 +56,7 @@ export class SimulatedProcess {
   suspend(): void {
     if (this.isPaused) return;
     this.isPaused = true;
-    this.suspendedSinceMs = this.timeline.nowMs;
+    this.suspendedSinceMs = this.scheduler.nowMs;
   }
 
   /** If `timersFirst`, due timers run before pending I/O. An event loop may use either order. */
@@ -66,20 +66,20 @@ export class SimulatedProcess {
     const held = this.held;
     this.held = [];
     if (this.suspendedSinceMs !== undefined) {
-      this.wakeUp(held, this.timeline.nowMs - this.suspendedSinceMs);
+      this.wakeUp(held, this.scheduler.nowMs - this.suspendedSinceMs);
       return;
     }
     if (!timersFirst) {
-      this.timeline.reschedule(held);
+      this.scheduler.reschedule(held);
       return;
     }
-    this.timeline.reschedule(held.filter((one) => one.isTimer));
-    this.timeline.reschedule(held.filter((one) => !one.isTimer));
+    this.scheduler.reschedule(held.filter((one) => one.isTimer));
+    this.scheduler.reschedule(held.filter((one) => !one.isTimer));
   }
 
   /** Holds a task until the process resumes. */
-  hold(occurrence: Occurrence): void {
-    this.held.push(occurrence);
+  hold(task: Task): void {
+    this.held.push(task);
   }
 
   /** Makes each event take `eventMs` and delay the next one. 0 ends the starvation. */
@@ -90,50 +90,50 @@ export class SimulatedProcess {
     const { backlog } = this;
     this.backlog = [];
     this.released = undefined;
-    this.timeline.reschedule(backlog);
+    this.scheduler.reschedule(backlog);
   }
 
   /** Calls `inject` after `count` interactions. An interaction is an event or a port call. */
-  doomAt(count: number, strike: () => void): void {
-    this.doom = { left: count, strike };
+  injectAt(count: number, inject: () => void): void {
+    this.pendingCrash = { left: count, inject };
   }
 
-  spare(): void {
-    this.doom = undefined;
+  cancelCrash(): void {
+    this.pendingCrash = undefined;
   }
 
   /** Counts an interaction, which may kill the process. Ports call this before they do any work. */
-  interacts(): void {
-    const { doom } = this;
-    if (doom === undefined) return;
-    doom.left -= 1;
-    if (doom.left > 0) return;
-    this.doom = undefined;
-    doom.strike();
+  countInteraction(): void {
+    const { pendingCrash } = this;
+    if (pendingCrash === undefined) return;
+    pendingCrash.left -= 1;
+    if (pendingCrash.left > 0) return;
+    this.pendingCrash = undefined;
+    pendingCrash.inject();
   }
 
   /** Returns true if a due task may run now. Otherwise the process keeps the task for later, or has died. */
-  takes(occurrence: Occurrence): boolean {
+  takes(task: Task): boolean {
     if (this.isPaused) {
-      if (occurrence === this.released) this.released = undefined;
-      this.hold(occurrence);
+      if (task === this.released) this.released = undefined;
+      this.hold(task);
       return false;
     }
-    if (this.eventMs > 0 && !this.hasTimeFor(occurrence)) return false;
-    if (this.doom !== undefined) this.interacts();
+    if (this.eventMs > 0 && !this.hasTimeFor(task)) return false;
+    if (this.pendingCrash !== undefined) this.countInteraction();
     return this.isAlive;
   }
 
-  private hasTimeFor(occurrence: Occurrence): boolean {
-    const { nowMs } = this.timeline;
+  private hasTimeFor(task: Task): boolean {
+    const { nowMs } = this.scheduler;
     const isNext = this.backlog.length === 0 && this.released === undefined && nowMs >= this.freeAtMs;
-    if (occurrence === this.released || isNext) {
+    if (task === this.released || isNext) {
       this.released = undefined;
       this.freeAtMs = nowMs + this.eventMs;
       if (this.backlog.length > 0) this.wakeWhenFree();
       return true;
     }
-    this.backlog.push(occurrence);
+    this.backlog.push(task);
     this.longestDelayMs = Math.max(this.longestDelayMs, this.backlog.length * this.eventMs);
     this.wakeWhenFree();
     return false;
@@ -142,20 +142,20 @@ export class SimulatedProcess {
   private wakeWhenFree(): void {
     if (this.isWaking || this.released !== undefined) return;
     this.isWaking = true;
-    this.timeline.schedule(this.freeAtMs - this.timeline.nowMs, undefined, () => {
+    this.scheduler.schedule(this.freeAtMs - this.scheduler.nowMs, undefined, () => {
       this.isWaking = false;
       while (this.released === undefined && this.backlog.length > 0) {
-        this.released = this.timeline.reschedule(this.backlog.splice(0, 1))[0];
+        this.released = this.scheduler.reschedule(this.backlog.splice(0, 1))[0];
       }
     });
   }
 
-  private wakeUp(held: readonly Occurrence[], forMs: number): void {
+  private wakeUp(held: readonly Task[], forMs: number): void {
     this.suspendedSinceMs = undefined;
-    this.clock.stoodStill(forMs);
-    this.timeline.retime(this, (trueMs) => trueMs + forMs);
-    this.timeline.reschedule(held.filter((one) => !one.isTimer));
+    this.clock.recordSuspend(forMs);
+    this.scheduler.retime(this, (trueMs) => trueMs + forMs);
+    this.scheduler.reschedule(held.filter((one) => !one.isTimer));
     for (const timer of held.filter((one) => one.isTimer))
-      this.timeline.reschedule([timer], timer.atMs + forMs);
+      this.scheduler.reschedule([timer], timer.atMs + forMs);
   }
 }

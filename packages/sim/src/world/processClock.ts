@@ -6,10 +6,10 @@
 import type { Cancel, Clock } from "@quorate/raft";
 import type { ClockBound } from "./clockBound.ts";
 import type { SimulatedProcess } from "./process.ts";
-import { quantised, type Timeline } from "./timeline.ts";
+import { quantised, type Scheduler } from "./timeline.ts";
 
 export class ProcessClock implements Clock {
-  private readonly timeline: Timeline;
+  private readonly scheduler: Scheduler;
   private readonly process: SimulatedProcess;
   private readonly bound: ClockBound | undefined;
   private rate = 1;
@@ -18,11 +18,11 @@ export class ProcessClock implements Clock {
   private atMs: number;
   private suspendedMs = 0;
 
-  constructor(timeline: Timeline, process: SimulatedProcess, originMs: number, bound?: ClockBound) {
-    this.timeline = timeline;
+  constructor(scheduler: Scheduler, process: SimulatedProcess, originMs: number, bound?: ClockBound) {
+    this.scheduler = scheduler;
     this.process = process;
     this.bound = bound;
-    this.sinceMs = timeline.nowMs;
+    this.sinceMs = scheduler.nowMs;
     this.atMs = quantised(originMs);
   }
 
@@ -36,14 +36,14 @@ export class ProcessClock implements Clock {
   }
 
   after(delayMs: number, fn: () => void): Cancel {
-    this.process.interacts();
+    this.process.countInteraction();
     const wait = this.rate === 1 ? delayMs : this.trueWaitMs(this.nowMs() + quantised(Math.max(0, delayMs)));
-    return this.timeline.schedule(Math.max(0, wait - this.sleepsForMs), this.process, fn, true);
+    return this.scheduler.schedule(Math.max(0, wait - this.sleepsForMs), this.process, fn, true);
   }
 
   defer(fn: () => void): void {
-    this.process.interacts();
-    this.timeline.schedule(0, this.process, fn);
+    this.process.countInteraction();
+    this.scheduler.schedule(0, this.process, fn);
   }
 
   /** Makes the clock run `rate` times as fast as true time. */
@@ -58,26 +58,26 @@ export class ProcessClock implements Clock {
   }
 
   /** Moves the clock forward. Timers that become due fire immediately. */
-  leap(byMs: number): void {
-    this.bound?.leapt();
+  bump(byMs: number): void {
+    this.bound?.recordBump();
     this.change(() => {
       this.atMs += quantised(byMs);
     });
   }
 
   /** Accounts for a suspend of `forMs` in true time. Timers keep their remaining delay. */
-  stoodStill(forMs: number): void {
+  recordSuspend(forMs: number): void {
     this.sinceMs += forMs;
     this.suspendedMs += quantised(forMs * this.rate);
   }
 
   /** The current true time, or the start of the suspend if the machine is suspended. */
   private get runsUntilMs(): number {
-    return this.process.suspendedSinceMs ?? this.timeline.nowMs;
+    return this.process.suspendedSinceMs ?? this.scheduler.nowMs;
   }
 
   private get sleepsForMs(): number {
-    return this.timeline.nowMs - this.runsUntilMs;
+    return this.scheduler.nowMs - this.runsUntilMs;
   }
 
   private shownAt(trueMs: number): number {
@@ -96,13 +96,13 @@ export class ProcessClock implements Clock {
   /** Changes the clock, and reschedules timers so that they keep their local deadlines. */
   private change(run: () => void): void {
     const dueMs = new Map<number, number>();
-    this.timeline.retime(this.process, (trueMs) => {
+    this.scheduler.retime(this.process, (trueMs) => {
       dueMs.set(trueMs, this.shownAt(trueMs));
       return trueMs;
     });
     run();
-    this.timeline.retime(this.process, (trueMs) =>
-      Math.max(this.timeline.nowMs, this.runsUntilMs + this.trueWaitMs(dueMs.get(trueMs) as number)),
+    this.scheduler.retime(this.process, (trueMs) =>
+      Math.max(this.scheduler.nowMs, this.runsUntilMs + this.trueWaitMs(dueMs.get(trueMs) as number)),
     );
   }
 }

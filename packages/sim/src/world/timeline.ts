@@ -8,7 +8,7 @@
 import type { Cancel } from "@quorate/raft";
 import type { SimulatedProcess } from "./process.ts";
 
-export interface Occurrence {
+export interface Task {
   atMs: number;
   readonly order: number;
   /** The process that runs the task, or undefined for a task of the simulator itself. */
@@ -28,13 +28,13 @@ export function quantised(ms: number): number {
   return Math.ceil(ms * 8) / 8;
 }
 
-function isBefore(left: Occurrence, right: Occurrence): boolean {
+function isBefore(left: Task, right: Task): boolean {
   return left.atMs < right.atMs || (left.atMs === right.atMs && left.order < right.order);
 }
 
-export class Timeline {
+export class Scheduler {
   nowMs = 0;
-  private readonly heap: Occurrence[] = [];
+  private readonly heap: Task[] = [];
   private scheduled = 0;
   private scripted = 0;
 
@@ -49,9 +49,9 @@ export class Timeline {
     run: () => void,
     isTimer: boolean = false,
   ): Cancel {
-    const occurrence = this.place(delayMs, owner, run, isTimer);
+    const task = this.place(delayMs, owner, run, isTimer);
     return () => {
-      occurrence.run = undefined;
+      task.run = undefined;
     };
   }
 
@@ -61,12 +61,12 @@ export class Timeline {
     owner: SimulatedProcess | undefined,
     run: () => void,
     isTimer: boolean = false,
-  ): Occurrence {
+  ): Task {
     this.scheduled += 1;
     const atMs = this.nowMs + quantised(Math.max(0, delayMs));
-    const occurrence: Occurrence = { atMs, order: this.scheduled, owner, isTimer, run };
-    this.push(occurrence);
-    return occurrence;
+    const task: Task = { atMs, order: this.scheduled, owner, isTimer, run };
+    this.push(task);
+    return task;
   }
 
   /**
@@ -82,27 +82,27 @@ export class Timeline {
 
   /** Reschedules the timers of `owner`. `timeOf` maps each old time to a new one. */
   retime(owner: SimulatedProcess, timeOf: (atMs: number) => number): void {
-    for (const occurrence of this.heap.splice(0)) {
-      if (occurrence.owner === owner && occurrence.isTimer) {
-        occurrence.atMs = Math.max(this.nowMs, timeOf(occurrence.atMs));
+    for (const task of this.heap.splice(0)) {
+      if (task.owner === owner && task.isTimer) {
+        task.atMs = Math.max(this.nowMs, timeOf(task.atMs));
       }
-      this.push(occurrence);
+      this.push(task);
     }
   }
 
   /** Requeues held tasks in order at `atMs`, and returns their replacements. */
-  reschedule(held: readonly Occurrence[], atMs: number = this.nowMs): readonly Occurrence[] {
-    const placed: Occurrence[] = [];
-    for (const occurrence of held) {
-      if (occurrence.run === undefined) continue;
+  reschedule(held: readonly Task[], atMs: number = this.nowMs): readonly Task[] {
+    const placed: Task[] = [];
+    for (const task of held) {
+      if (task.run === undefined) continue;
       this.scheduled += 1;
       // Delegate to the original task, so that its cancel function still works.
-      const again: Occurrence = {
+      const again: Task = {
         atMs,
         order: this.scheduled,
-        owner: occurrence.owner,
-        isTimer: occurrence.isTimer,
-        run: () => occurrence.run?.(),
+        owner: task.owner,
+        isTimer: task.isTimer,
+        run: () => task.run?.(),
       };
       this.push(again);
       placed.push(again);
@@ -129,32 +129,31 @@ export class Timeline {
     }
   }
 
-  private push(occurrence: Occurrence): void {
+  private push(task: Task): void {
     const heap = this.heap;
     let at = heap.length;
-    heap.push(occurrence);
+    heap.push(task);
     while (at > 0) {
       const parent = (at - 1) >> 1;
-      const above = heap[parent] as Occurrence;
-      if (!isBefore(occurrence, above)) break;
+      const above = heap[parent] as Task;
+      if (!isBefore(task, above)) break;
       heap[at] = above;
       at = parent;
     }
-    heap[at] = occurrence;
+    heap[at] = task;
   }
 
   private pop(): void {
     const heap = this.heap;
-    const last = heap.pop() as Occurrence;
+    const last = heap.pop() as Task;
     if (heap.length === 0) return;
     let at = 0;
     for (;;) {
       let child = 2 * at + 1;
       if (child >= heap.length) break;
       const right = child + 1;
-      if (right < heap.length && isBefore(heap[right] as Occurrence, heap[child] as Occurrence))
-        child = right;
-      const below = heap[child] as Occurrence;
+      if (right < heap.length && isBefore(heap[right] as Task, heap[child] as Task)) child = right;
+      const below = heap[child] as Task;
       if (!isBefore(below, last)) break;
       heap[at] = below;
       at = child;

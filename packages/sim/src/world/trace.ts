@@ -3,8 +3,8 @@
  * the same hash. Lines are formatted lazily, because formatting costs more than the events themselves.
  */
 import type { RunObserver } from "../recording/runObserver.ts";
-import { mixBytes, mixName, mixNumber, mixText } from "./mix.ts";
-import type { Timeline } from "./timeline.ts";
+import { hashBytes, hashName, hashNumber, hashText } from "./mix.ts";
+import type { Scheduler } from "./timeline.ts";
 
 interface Noted {
   atMs: number;
@@ -15,8 +15,8 @@ interface Noted {
 /** An immutable line that is formatted on demand. */
 export interface TraceLine {
   /** Mixes all data that the formatted line shows into the hash. */
-  mix(hash: number): number;
-  words(): string;
+  hash(hash: number): number;
+  format(): string;
 }
 
 export class Trace {
@@ -27,20 +27,20 @@ export class Trace {
   /** A ring buffer whose oldest line is at `count % kept`. Its objects are reused to avoid allocation. */
   private readonly ring: Noted[] = [];
   private readonly kept: number;
-  private readonly timeline: Timeline;
+  private readonly scheduler: Scheduler;
   private readonly listener: ((line: string) => void) | undefined;
 
-  constructor(timeline: Timeline, kept: number, listener?: (line: string) => void) {
-    this.timeline = timeline;
+  constructor(scheduler: Scheduler, kept: number, listener?: (line: string) => void) {
+    this.scheduler = scheduler;
     this.kept = kept;
     this.listener = listener;
   }
 
   /** Adds a line. `who` names a node, a client or a part of the simulator. */
   note(who: string, what: string | TraceLine): void {
-    const atMs = this.timeline.nowMs;
-    const before = mixName(mixNumber(this.hash, atMs * 8), who);
-    this.hash = typeof what === "string" ? mixText(before, what) : what.mix(before);
+    const atMs = this.scheduler.nowMs;
+    const before = hashName(hashNumber(this.hash, atMs * 8), who);
+    this.hash = typeof what === "string" ? hashText(before, what) : what.hash(before);
     if (this.kept > 0) this.keep(atMs, who, what);
     this.count += 1;
     this.listener?.(textOf({ atMs, who, what }));
@@ -58,11 +58,11 @@ export class Trace {
 
   /** Adds bytes to the hash without adding a line. */
   absorb(bytes: Uint8Array): void {
-    this.hash = mixBytes(this.hash, bytes);
+    this.hash = hashBytes(this.hash, bytes);
   }
 
   hashText(): string {
-    return (mixNumber(this.hash, this.count) >>> 0).toString(16).padStart(8, "0");
+    return (hashNumber(this.hash, this.count) >>> 0).toString(16).padStart(8, "0");
   }
 
   lastLines(): readonly string[] {
@@ -76,6 +76,6 @@ export class Trace {
 }
 
 function textOf({ atMs, who, what }: Noted): string {
-  const words = typeof what === "string" ? what : what.words();
-  return `${atMs.toFixed(3).padStart(12)}  ${who.padEnd(4)} ${words}`;
+  const text = typeof what === "string" ? what : what.format();
+  return `${atMs.toFixed(3).padStart(12)}  ${who.padEnd(4)} ${text}`;
 }

@@ -4,10 +4,10 @@
  */
 import { SimulatedNetwork } from "../network/network.ts";
 import { Paths } from "../network/paths.ts";
-import { type Chance, chanceFrom } from "./chance.ts";
+import { createRandom, type DeterministicRandom } from "./chance.ts";
 import { ClockBound } from "./clockBound.ts";
 import { SimulatedProcess } from "./process.ts";
-import { Timeline } from "./timeline.ts";
+import { Scheduler } from "./timeline.ts";
 import { Trace } from "./trace.ts";
 
 /** Captured at load time, before fake timers or traps can replace them. */
@@ -19,8 +19,8 @@ const eventsBetweenMacrotasks = 256;
 
 export class World {
   readonly seed: number;
-  readonly timeline: Timeline = new Timeline();
-  readonly clockBound: ClockBound = new ClockBound(this.timeline);
+  readonly scheduler: Scheduler = new Scheduler();
+  readonly clockBound: ClockBound = new ClockBound(this.scheduler);
   readonly trace: Trace;
   readonly paths: Paths;
   readonly network: SimulatedNetwork;
@@ -34,7 +34,7 @@ export class World {
    */
   readonly followsPromises: boolean;
   settlesPromises = false;
-  private readonly origins: Chance;
+  private readonly origins: DeterministicRandom;
 
   constructor(
     seed: number,
@@ -46,21 +46,26 @@ export class World {
   ) {
     this.seed = seed;
     this.followsPromises = options.followsPromises ?? true;
-    this.trace = new Trace(this.timeline, options.keptLines, options.onLine);
-    this.paths = new Paths(this.chance("network"));
+    this.trace = new Trace(this.scheduler, options.keptLines, options.onLine);
+    this.paths = new Paths(this.random("network"));
     this.network = new SimulatedNetwork(this);
-    this.origins = this.chance("clock origins");
+    this.origins = this.random("clock origins");
   }
 
-  chance(stream: string): Chance {
-    return chanceFrom(this.seed, stream);
+  random(stream: string): DeterministicRandom {
+    return createRandom(this.seed, stream);
   }
 
   /** Creates a process with a random clock origin, to expose code that compares times across processes. */
   process(name: string): SimulatedProcess {
-    const created = new SimulatedProcess(name, this.timeline, this.origins.below(1_000_000), this.clockBound);
+    const created = new SimulatedProcess(
+      name,
+      this.scheduler,
+      this.origins.below(1_000_000),
+      this.clockBound,
+    );
     this.processes.add(created);
-    created.atDeath(() => this.processes.delete(created));
+    created.onExit(() => this.processes.delete(created));
     return created;
   }
 
@@ -71,7 +76,7 @@ export class World {
         try {
           let run: (() => void) | undefined;
           do {
-            run = isDone() ? undefined : this.timeline.next(untilMs);
+            run = isDone() ? undefined : this.scheduler.next(untilMs);
             if (run === undefined) {
               resolve();
               return;

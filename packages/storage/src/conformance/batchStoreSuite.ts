@@ -9,10 +9,10 @@ export interface BatchStoreUnderTest {
 }
 
 /** Receives an empty store. The suite closes the store that it returns. */
-type Body = (store: BatchStore, test: BatchStoreUnderTest) => Promise<BatchStore>;
+type BatchStoreCase = (store: BatchStore, test: BatchStoreUnderTest) => Promise<BatchStore>;
 
 export function batchStoreSuite(make: () => Promise<BatchStoreUnderTest>): readonly ConformanceCase[] {
-  return cases.map(([name, body]) => ({
+  return batchStoreCases.map(([name, body]) => ({
     name,
     run: async () => {
       const test = await make();
@@ -22,7 +22,7 @@ export function batchStoreSuite(make: () => Promise<BatchStoreUnderTest>): reado
   }));
 }
 
-const cases: readonly (readonly [name: string, body: Body])[] = [
+const batchStoreCases: readonly (readonly [name: string, body: BatchStoreCase])[] = [
   [
     "returns stored values, and undefined for a missing key",
     async (store) => {

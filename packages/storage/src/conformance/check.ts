@@ -9,16 +9,16 @@ export interface ConformanceCase {
   run(): Promise<void>;
 }
 
-export function check(condition: boolean, sentence: string): void {
-  if (!condition) throw new Error(`Conformance check failed: ${sentence}`);
+export function check(condition: boolean, message: string): void {
+  if (!condition) throw new Error(`Conformance check failed: ${message}`);
 }
 
-export async function checkRejects(promise: Promise<unknown>, sentence: string): Promise<void> {
+export async function checkRejects(promise: Promise<unknown>, message: string): Promise<void> {
   const rejected = await promise.then(
     () => false,
     () => true,
   );
-  check(rejected, sentence);
+  check(rejected, message);
 }
 
 export function bytes(...values: readonly number[]): Uint8Array {

@@ -50,7 +50,10 @@ export function slotFileSuite(make: () => Promise<SlotFileUnderTest>): readonly 
     withFile("accepts content up to the slot size", async (file) => {
       await file.write(0, new Uint8Array(slotBytes).fill(7));
       await expectSlots(file, Array(slotBytes).fill(7), []);
-      await checkRejects(file.write(1, new Uint8Array(slotBytes + 1)), "content larger than a slot is rejected");
+      await checkRejects(
+        file.write(1, new Uint8Array(slotBytes + 1)),
+        "content larger than a slot is rejected",
+      );
       return file;
     }),
   ];
@@ -61,6 +64,9 @@ async function expectSlots(file: SlotFile, zero: readonly number[], one: readonl
   check(content !== undefined, "the file exists");
   const wanted = [zero, one].map((start) => bytes(...start, ...Array(slotBytes - start.length).fill(0)));
   for (const at of [0, 1] as const) {
-    check(content !== undefined && equalBytes(content[at], wanted[at]!), `slot ${at} contains the written bytes`);
+    check(
+      content !== undefined && equalBytes(content[at], wanted[at]!),
+      `slot ${at} contains the written bytes`,
+    );
   }
 }

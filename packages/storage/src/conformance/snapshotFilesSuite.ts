@@ -9,10 +9,10 @@ export interface SnapshotFilesUnderTest {
 }
 
 /** Receives an empty set of files. The suite closes the set that it returns. */
-type Body = (files: SnapshotFiles, test: SnapshotFilesUnderTest) => Promise<SnapshotFiles>;
+type SnapshotFilesCase = (files: SnapshotFiles, test: SnapshotFilesUnderTest) => Promise<SnapshotFiles>;
 
 export function snapshotFilesSuite(make: () => Promise<SnapshotFilesUnderTest>): readonly ConformanceCase[] {
-  return cases.map(([name, body]) => ({
+  return snapshotFilesCases.map(([name, body]) => ({
     name,
     run: async () => {
       const test = await make();
@@ -22,7 +22,7 @@ export function snapshotFilesSuite(make: () => Promise<SnapshotFilesUnderTest>):
   }));
 }
 
-const cases: readonly (readonly [name: string, body: Body])[] = [
+const snapshotFilesCases: readonly (readonly [name: string, body: SnapshotFilesCase])[] = [
   [
     "starts empty",
     async (files) => {
@@ -133,5 +133,8 @@ async function expectPart(
   wanted: number[],
 ): Promise<void> {
   const part = await files.read("a", offset, maxBytes);
-  check(equalBytes(part, bytes(...wanted)), `reading ${maxBytes} bytes at offset ${offset} returns ${wanted}`);
+  check(
+    equalBytes(part, bytes(...wanted)),
+    `reading ${maxBytes} bytes at offset ${offset} returns ${wanted}`,
+  );
 }

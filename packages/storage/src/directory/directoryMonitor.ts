@@ -22,13 +22,13 @@ export class DirectoryMonitor {
 
   constructor(layout: Layout) {
     this.#layout = layout;
-    this.#statUnchanged(layout.witness);
+    this.#statUnchanged(layout.superblock);
   }
 
   /** Rejects if a write that just completed did not go to the files at the directory's path. */
   async check(): Promise<void> {
     const { log } = this.#layout;
-    this.#statUnchanged(this.#layout.witness);
+    this.#statUnchanged(this.#layout.superblock);
     const { mtimeMs, mtimeNs } = this.#statUnchanged(log);
     if (mtimeNs === this.#listedAtNs) return;
     const names = await filesIn(log);

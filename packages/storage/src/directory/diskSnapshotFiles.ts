@@ -31,7 +31,7 @@ export class DiskSnapshotFiles implements SnapshotFiles {
 
   async create(name: string): Promise<void> {
     if (this.closed) throw new QuorateError("CLOSED", `The snapshot files in ${this.folder} are closed.`);
-    await this.letGo(name);
+    await this.release(name);
     await createDirectory(this.folder);
     this.handles.set(name, await openFile(this.path(name), "w"));
   }
@@ -49,12 +49,12 @@ export class DiskSnapshotFiles implements SnapshotFiles {
   }
 
   async rename(from: string, to: string): Promise<void> {
-    await this.letGo(from);
+    await this.release(from);
     await retryTransient(() => rename(this.path(from), this.path(to)));
   }
 
   async remove(name: string): Promise<void> {
-    await this.letGo(name);
+    await this.release(name);
     await retryTransient(() => unlink(this.path(name))).catch(ignoreMissing);
   }
 
@@ -80,7 +80,7 @@ export class DiskSnapshotFiles implements SnapshotFiles {
 
   async close(): Promise<void> {
     this.closed = true;
-    for (const name of [...this.handles.keys()]) await this.letGo(name);
+    for (const name of [...this.handles.keys()]) await this.release(name);
   }
 
   private path(name: string): string {
@@ -93,7 +93,7 @@ export class DiskSnapshotFiles implements SnapshotFiles {
     return handle;
   }
 
-  private async letGo(name: string): Promise<void> {
+  private async release(name: string): Promise<void> {
     const handle = this.handles.get(name);
     this.handles.delete(name);
     await handle?.close();

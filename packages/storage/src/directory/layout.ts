@@ -9,13 +9,14 @@
  */
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
+import { preReleaseFormat } from "../log/stateRecord.ts";
 import { retryTransient } from "../transientErrors.ts";
 import { ignoreMissing } from "./durableFiles.ts";
 
 export interface Layout {
   readonly directory: string;
   readonly identity: string;
-  readonly witness: string;
+  readonly superblock: string;
   readonly log: string;
   readonly snapshots: string;
   readonly lock: string;
@@ -25,11 +26,16 @@ export function layoutOf(directory: string): Layout {
   return {
     directory,
     identity: join(directory, "identity.json"),
-    witness: join(directory, "witness"),
+    superblock: join(directory, "superblock"),
     log: join(directory, "log"),
     snapshots: join(directory, "snapshots"),
     lock: join(directory, "lock"),
   };
+}
+
+/** Pre-release builds had another name for the superblock. Their directories must not be mistaken for new ones. */
+export async function assertCurrentLayout({ directory }: Layout): Promise<void> {
+  if ((await filesIn(directory)).includes("witness")) throw preReleaseFormat();
 }
 
 /** Lists a directory. Returns an empty array if it does not exist. */

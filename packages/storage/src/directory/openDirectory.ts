@@ -18,12 +18,12 @@ import {
   randomHex,
 } from "@quorate/raft";
 import {
-  corruptionSentence,
+  corruptionMessage,
   isCorruption,
   LevelOpenError,
   openLevelBatchStore,
 } from "../level/levelBatchStore.ts";
-import { newbornSlots, openLog } from "../log/openLog.ts";
+import { initialSlots, openLog } from "../log/openLog.ts";
 import { decodeSlots } from "../log/slot.ts";
 import { inUse, lockDirectory, removeLockFile, type Unlock, writeLockFile } from "./directoryLock.ts";
 import { DirectoryMonitor } from "./directoryMonitor.ts";
@@ -31,7 +31,7 @@ import { DiskSlotFile, slotFileContent, slotsOf } from "./diskSlotFile.ts";
 import { DiskSnapshotFiles } from "./diskSnapshotFiles.ts";
 import { createDirectory, createDurably, readIfPresent } from "./durableFiles.ts";
 import { readIdentity, writeIdentity } from "./identityFile.ts";
-import { filesIn, type Layout, layoutOf } from "./layout.ts";
+import { assertCurrentLayout, filesIn, type Layout, layoutOf } from "./layout.ts";
 import {
   archivePrefix,
   assertNoPartialRestore,
@@ -142,15 +142,16 @@ async function lockAndRun<Result>(
 async function openLocked(layout: Layout, unlock: Unlock, options: DirectoryOptions): Promise<LogStore> {
   const { nodeId, random, logger } = options;
   await assertNoPartialRestore(layout);
+  await assertCurrentLayout(layout);
   const identity = await readIdentity(layout.identity);
-  if (identity !== undefined && identity.nodeId !== nodeId) throw anotherNodes(layout, identity, nodeId);
-  if (!(await isMade(layout))) await make(layout, { nodeId, incarnation: randomHex(random, 16) });
+  if (identity !== undefined && identity.nodeId !== nodeId) throw wrongNodeError(layout, identity, nodeId);
+  if (!(await isCreated(layout))) await create(layout, { nodeId, incarnation: randomHex(random, 16) });
   const monitor = new DirectoryMonitor(layout);
   const batches = locked(layout, await openDatabase(layout), monitor, unlock);
   await closeOnError(batches, writeLockFile(layout));
   const store = await openLog({
     batches,
-    slots: new DiskSlotFile(layout.witness),
+    slots: new DiskSlotFile(layout.superblock),
     snapshots: new DiskSnapshotFiles(layout.snapshots),
     nodeId,
     random,
@@ -189,24 +190,25 @@ function withCloseTimeout({ directory }: Layout, closing: Promise<void>): Promis
  * Throws if the superblock's format is unsupported. This check must precede opening LevelDB, which changes
  * its files.
  */
-async function isMade(layout: Layout): Promise<boolean> {
-  const witness = await readIfPresent(layout.witness);
-  if (witness !== undefined) {
-    decodeSlots(slotsOf(witness));
+async function isCreated(layout: Layout): Promise<boolean> {
+  const superblock = await readIfPresent(layout.superblock);
+  if (superblock !== undefined) {
+    decodeSlots(slotsOf(superblock));
     return true;
   }
   if ((await filesIn(layout.log)).length === 0) return false;
   throw new QuorateError(
     "DATA_LOST",
-    `${layout.directory}: the superblock file is missing, so the node's last vote is unknown. ` + "The node cannot start, because it could vote twice in one term. The cluster continues without it.",
+    `${layout.directory}: the superblock file is missing, so the node's last vote is unknown. ` +
+      "The node cannot start, because it could vote twice in one term. The cluster continues without it.",
   );
 }
 
 /** Overwrites the remains of an interrupted creation. That is safe, because no peer saw the old incarnation. */
-async function make(layout: Layout, identity: Identity): Promise<void> {
+async function create(layout: Layout, identity: Identity): Promise<void> {
   await writeIdentity(layout.identity, identity);
-  const [zero, one] = newbornSlots(identity.nodeId, identity.incarnation);
-  await createDurably(layout.witness, slotFileContent(zero, one));
+  const [zero, one] = initialSlots(identity.nodeId, identity.incarnation);
+  await createDurably(layout.superblock, slotFileContent(zero, one));
 }
 
 async function openDatabase(layout: Layout): Promise<BatchStore> {
@@ -218,7 +220,7 @@ async function openDatabase(layout: Layout): Promise<BatchStore> {
     if (!(error instanceof LevelOpenError)) throw error;
     if (error.failure === "locked") throw await inUse(layout);
     if (error.failure === "failed") throw failed(layout.directory, error);
-    if (!(await promisedNothing(layout))) throw corrupt(layout, error);
+    if (!(await hasNoWrites(layout))) throw corrupt(layout, error);
     await rm(layout.log, { recursive: true });
     await createDirectory(layout.log);
     return await openLevelBatchStore(layout.log);
@@ -229,10 +231,10 @@ async function openDatabase(layout: Layout): Promise<BatchStore> {
  * Returns true if both slots are valid and record no write. A corrupt database then comes from an interrupted
  * creation.
  */
-async function promisedNothing(layout: Layout): Promise<boolean> {
-  const content = await readIfPresent(layout.witness);
+async function hasNoWrites(layout: Layout): Promise<boolean> {
+  const content = await readIfPresent(layout.superblock);
   const slots = content && decodeSlots(slotsOf(content));
-  return slots?.every((slot) => slot?.k === 0) ?? false;
+  return slots?.every((slot) => slot?.sequence === 0) ?? false;
 }
 
 /** Checks the directory after every write, and unlocks it after the database is closed. */
@@ -257,20 +259,20 @@ async function repairIdentity(layout: Layout, identity: Identity): Promise<void>
   await writeIdentity(layout.identity, identity);
 }
 
-function anotherNodes({ directory }: Layout, found: Identity, wanted: NodeId): QuorateError {
+function wrongNodeError({ directory }: Layout, found: Identity, wanted: NodeId): QuorateError {
   return new QuorateError(
     "WRONG_DIRECTORY",
-    `${directory} belongs to node "${found.nodeId}", but this is node "${wanted}". Use the data ` + `directory of "${wanted}", or start the node as "${found.nodeId}". Nothing was changed.`,
+    `${directory} belongs to node "${found.nodeId}", but this is node "${wanted}". Use the data ` +
+      `directory of "${wanted}", or start the node as "${found.nodeId}". Nothing was changed.`,
   );
 }
 
 function failed(directory: string, cause: Error): QuorateError {
-  const advice =
-    "Check for a full or failing disk and for missing permissions, then restart the node.";
+  const advice = "Check for a full or failing disk and for missing permissions, then restart the node.";
   return new QuorateError("STORAGE_FAILED", `${directory}: ${cause.message}. ${advice}`, { cause });
 }
 
 /** A database that LevelDB reports as corrupt is never written to, because its next compaction would fail. */
 function corrupt({ directory, log }: Layout, cause: Error): QuorateError {
-  return new QuorateError("DATA_LOST", `${directory}: ${corruptionSentence(log, cause)}`, { cause });
+  return new QuorateError("DATA_LOST", `${directory}: ${corruptionMessage(log, cause)}`, { cause });
 }

@@ -1,13 +1,13 @@
 /** The offline check of a data directory, which `quorate doctor` prints. */
-import type { Floor, Identity, MemberId } from "@quorate/raft";
-import type { Evidence } from "../log/evidence.ts";
+import type { Identity, MemberId, RecoveryTarget } from "@quorate/raft";
+import type { StoredState } from "../log/evidence.ts";
 import type { Finding } from "../log/finding.ts";
-import type { Judgement } from "../log/judgement.ts";
-import { outcomeSentence, type Recovery } from "../log/recovery.ts";
+import type { RecoveryDecision } from "../log/judgement.ts";
+import { outcomeMessage, type RecoveryPlan } from "../log/recovery.ts";
 import type { StateRecord } from "../log/stateRecord.ts";
 
 /** The state in which a node would start. `refused` means that it would not start. */
-export type Prognosis = "voter" | "mute" | "lost" | "unborn" | "new" | "refused";
+export type StartupOutcome = "voter" | "recovering" | "metadataLost" | "uninitialized" | "new" | "refused";
 
 export interface Report {
   readonly directory: string;
@@ -16,7 +16,7 @@ export interface Report {
   readonly identity: Identity | undefined;
   readonly clusterId: string | undefined;
   /** The number of times that the directory has been opened. */
-  readonly boot: number | undefined;
+  readonly bootCount: number | undefined;
   /** The latest write in the database and in each superblock slot. Undefined if the record is missing or corrupt. */
   readonly sequence: {
     readonly database: number | undefined;
@@ -24,11 +24,11 @@ export interface Report {
   };
   readonly term: number | undefined;
   readonly vote: MemberId | undefined;
-  readonly floor: Floor | undefined;
+  readonly recoveryTarget: RecoveryTarget | undefined;
   readonly log: LogReport | undefined;
   /** The snapshots that the node would keep, newest first. */
   readonly snapshots: readonly SnapshotReport[];
-  readonly prognosis: Prognosis;
+  readonly startupOutcome: StartupOutcome;
   /** A description of the startup outcome. */
   readonly verdict: string;
   /** A description of each difference from a clean shutdown. */
@@ -61,31 +61,34 @@ export interface Inspection {
   readonly directory: string;
   readonly pid: number | undefined;
   readonly identity: Identity | undefined;
-  readonly evidence: Evidence | undefined;
-  readonly judgement: Judgement;
-  readonly recovery: Recovery | undefined;
+  readonly stored: StoredState | undefined;
+  readonly decision: RecoveryDecision;
+  readonly plan: RecoveryPlan | undefined;
   readonly snapshots: readonly SnapshotReport[];
 }
 
 export function reportOf(inspection: Inspection): Report {
-  const { directory, pid, identity, evidence, judgement, recovery, snapshots } = inspection;
-  const record = judgement.kind === "open" ? judgement.record : evidence && highest(evidence);
-  const slots = evidence?.slots;
+  const { directory, pid, identity, stored, decision, plan, snapshots } = inspection;
+  const record = decision.kind === "open" ? decision.record : stored && highest(stored);
+  const slots = stored?.slots;
   return {
     directory,
     pid,
     identity,
     clusterId: record?.membership?.clusterId,
-    boot: record?.boot,
-    sequence: { database: evidence?.database?.k, slots: slots && [slots[0]?.k, slots[1]?.k] },
+    bootCount: record?.bootCount,
+    sequence: {
+      database: stored?.database?.sequence,
+      slots: slots && [slots[0]?.sequence, slots[1]?.sequence],
+    },
     term: record?.term,
     vote: record?.vote,
-    floor: recovery?.floor ?? record?.floor,
-    log: recovery && logReport(recovery),
+    recoveryTarget: plan?.recoveryTarget ?? record?.recoveryTarget,
+    log: plan && logReport(plan),
     snapshots,
-    prognosis: prognosisOf(judgement, recovery),
-    verdict: verdictOf(judgement, recovery),
-    findings: (recovery?.findings ?? []).map(sentence),
+    startupOutcome: startupOutcomeOf(decision, plan),
+    verdict: verdictOf(decision, plan),
+    findings: (plan?.findings ?? []).map(formatFinding),
   };
 }
 
@@ -96,26 +99,26 @@ export function refusalReport(
   identity: Identity | undefined,
   reason: string,
 ): Report {
-  const judgement: Judgement = { kind: "refuse", code: "DATA_LOST", reason };
+  const decision: RecoveryDecision = { kind: "refuse", code: "DATA_LOST", reason };
   return reportOf({
     directory,
     pid,
     identity,
-    evidence: undefined,
-    judgement,
-    recovery: undefined,
+    stored: undefined,
+    decision,
+    plan: undefined,
     snapshots: [],
   });
 }
 
-function highest({ database, slots }: Evidence): StateRecord | undefined {
+function highest({ database, slots }: StoredState): StateRecord | undefined {
   const records = [database, slots?.[0], slots?.[1]].filter((record) => record !== undefined);
-  return records.sort((one, other) => other.k - one.k)[0];
+  return records.sort((one, other) => other.sequence - one.sequence)[0];
 }
 
-function logReport({ boundary, scan, record }: Recovery): LogReport {
+function logReport({ lastIncluded, scan, record }: RecoveryPlan): LogReport {
   return {
-    firstIndex: boundary.index + 1,
+    firstIndex: lastIncluded.index + 1,
     lastIndex: record.last.index,
     verifiedTo: scan.tail.last.index,
     verifiedTerm: scan.tail.last.term,
@@ -123,18 +126,18 @@ function logReport({ boundary, scan, record }: Recovery): LogReport {
   };
 }
 
-function prognosisOf(judgement: Judgement, recovery: Recovery | undefined): Prognosis {
-  if (judgement.kind === "refuse") return "refused";
-  return judgement.kind === "create" || recovery === undefined ? "new" : recovery.outcome;
+function startupOutcomeOf(decision: RecoveryDecision, plan: RecoveryPlan | undefined): StartupOutcome {
+  if (decision.kind === "refuse") return "refused";
+  return decision.kind === "create" || plan === undefined ? "new" : plan.outcome;
 }
 
-function verdictOf(judgement: Judgement, recovery: Recovery | undefined): string {
-  if (judgement.kind === "refuse") return `The node would refuse to start. ${judgement.reason}`;
-  if (recovery === undefined)
+function verdictOf(decision: RecoveryDecision, plan: RecoveryPlan | undefined): string {
+  if (decision.kind === "refuse") return `The node would refuse to start. ${decision.reason}`;
+  if (plan === undefined)
     return "The directory has no data. The node starts as a new node that belongs to no cluster.";
-  return outcomeSentence(recovery);
+  return outcomeMessage(plan);
 }
 
-function sentence({ text }: Finding): string {
+function formatFinding({ text }: Finding): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
 }

@@ -25,13 +25,13 @@ export class LevelOpenError extends Error {
 type Database = Level<Uint8Array, Uint8Array>;
 
 /** Adding this many operations to a batch blocks the event loop for 1 to 2 ms. */
-const portionOperations = 512;
+const operationsPerTurn = 512;
 
 /** The maximum number of bytes that one native iterator call returns. */
-const hopBytes = 1024 * 1024;
+const maxReadBytes = 1024 * 1024;
 
 /** A larger batch is not reused, because it would keep its memory allocated. */
-const keptBatchBytes = 4 * 1024 * 1024;
+const maxReusedBatchBytes = 4 * 1024 * 1024;
 
 type Batch = ReturnType<Database["batch"]>;
 
@@ -78,7 +78,7 @@ export class LevelBatchStore implements BatchStore {
         else batch.del(operation.key);
         bytes += operation.key.length + (operation.kind === "put" ? operation.value.length : 0);
         taken += 1;
-        if (taken % portionOperations === 0) await nextTurn();
+        if (taken % operationsPerTurn === 0) await nextTurn();
       }
       // This retries only if LevelDB cannot open its next file, which happens before it writes anything.
       await retryTransient(() => (batch as unknown as Writable)._write({ sync: true }));
@@ -87,7 +87,7 @@ export class LevelBatchStore implements BatchStore {
       throw error;
     }
     // The write succeeded even if the database, and with it the batch, was closed in the meantime.
-    if (this.idleBatch === undefined && bytes <= keptBatchBytes && this.database.status === "open") {
+    if (this.idleBatch === undefined && bytes <= maxReusedBatchBytes && this.database.status === "open") {
       this.idleBatch = batch.clear();
     } else await batch.close();
   }
@@ -110,14 +110,14 @@ export class LevelBatchStore implements BatchStore {
       lt: to,
       limit: limit + 1,
       fillCache: false,
-      highWaterMarkBytes: hopBytes,
+      highWaterMarkBytes: maxReadBytes,
     });
     try {
       const pairs: [Uint8Array, Uint8Array][] = [];
       for (;;) {
-        const hop = await iterator.nextv(limit - pairs.length);
-        for (const pair of hop) pairs.push(pair);
-        if (hop.length === 0 || pairs.length >= limit) break;
+        const chunk = await iterator.nextv(limit - pairs.length);
+        for (const pair of chunk) pairs.push(pair);
+        if (chunk.length === 0 || pairs.length >= limit) break;
       }
       // The last result stays in native memory until the next read or garbage collection. Release it now.
       await iterator.nextv(1);
@@ -139,9 +139,11 @@ export function isCorruption(error: unknown): error is Error {
 }
 
 /** Explains how to recover from the corrupt database at `path`. */
-export function corruptionSentence(path: string, error: Error): string {
+export function corruptionMessage(path: string, error: Error): string {
   return (
-    `The database is corrupt (${error.message}). The node cannot start. Its term and vote are ` + `preserved in the superblock file, so you can move ${path} away and restart the node. ` + "It will not vote until it has recovered its log from the leader."
+    `The database is corrupt (${error.message}). The node cannot start. Its term and vote are ` +
+    `preserved in the superblock file, so you can move ${path} away and restart the node. ` +
+    "It will not vote until it has recovered its log from the leader."
   );
 }
 

@@ -1,12 +1,19 @@
-import { asIndex, asTerm, type Floor, type Index, QuorateError, type SnapshotFiles } from "@quorate/raft";
+import {
+  asIndex,
+  asTerm,
+  type Index,
+  QuorateError,
+  type RecoveryTarget,
+  type SnapshotFiles,
+} from "@quorate/raft";
 import { type FoundSnapshots, isIntact, type StoredSnapshot } from "../snapshots/findSnapshots.ts";
 import { type Finding, loss } from "./finding.ts";
 import type { Scan } from "./scan.ts";
 import { origin, type Position, type StateRecord } from "./stateRecord.ts";
 import { Tail } from "./tail.ts";
 
-export interface Base {
-  readonly boundary: Position;
+export interface LogBase {
+  readonly lastIncluded: Position;
   /** The scan of the retained log, starting after `lastIncluded`. */
   readonly scan: Scan;
   /** Entries after this one are removed. */
@@ -14,11 +21,11 @@ export interface Base {
   /** At most two snapshots, newest first. The newest has been verified. */
   readonly kept: readonly StoredSnapshot[];
   /** True if no snapshot covers the compacted entries, which makes the whole log unusable. */
-  readonly stateIsGone: boolean;
+  readonly isStateLost: boolean;
   readonly findings: readonly Finding[];
 }
 
-export interface Remains {
+export interface BaseCandidates {
   readonly record: StateRecord;
   readonly scan: Scan;
   /** The end of the verified part of the log. */
@@ -37,59 +44,60 @@ export interface Remains {
  * data.
  * - If the log was compacted and no snapshot is intact, the node must recover everything from the leader.
  */
-export async function chooseBase(files: SnapshotFiles, remains: Remains): Promise<Base> {
-  const { record, scan, keepTo } = remains;
-  const { boundary } = record;
-  const { kept, findings } = await usable(files, remains);
+export async function chooseBase(files: SnapshotFiles, candidates: BaseCandidates): Promise<LogBase> {
+  const { record, scan, keepTo } = candidates;
+  const { lastIncluded } = record;
+  const { kept, findings } = await usableSnapshots(files, candidates);
   const newest = kept[0];
-  if (newest === undefined && boundary.index > 0) {
+  if (newest === undefined && lastIncluded.index > 0) {
     const start: Position = { ...origin, chain: record.membership?.genesis ?? 0 };
-    const gone = loss(`no intact snapshot is left, and the log begins after entry ${boundary.index}`);
-    return { ...anew(start, scan), kept, stateIsGone: true, findings: [...findings, gone] };
+    const gone = loss(`no intact snapshot is left, and the log begins after entry ${lastIncluded.index}`);
+    return { ...emptyLogAt(start, scan), kept, isStateLost: true, findings: [...findings, gone] };
   }
-  if (newest !== undefined && newest.header.boundary.index > keepTo) {
+  if (newest !== undefined && newest.header.lastIncluded.index > keepTo) {
     const { header } = newest;
-    const start: Position = { ...header.boundary, chain: header.chain };
-    return { ...anew(start, scan), kept: [newest], stateIsGone: false, findings };
+    const start: Position = { ...header.lastIncluded, chain: header.chain };
+    return { ...emptyLogAt(start, scan), kept: [newest], isStateLost: false, findings };
   }
-  return { boundary, scan, keepTo, kept, stateIsGone: false, findings };
+  return { lastIncluded, scan, keepTo, kept, isStateLost: false, findings };
 }
 
 /** Returns an empty log at `start`. */
-function anew(start: Position, { fault }: Scan): Pick<Base, "boundary" | "scan" | "keepTo"> {
+function emptyLogAt(start: Position, { fault }: Scan): Pick<LogBase, "lastIncluded" | "scan" | "keepTo"> {
   const scan: Scan = { tail: new Tail(start), termRuns: [], configurations: [], fault, surplus: true };
-  return { boundary: start, scan, keepTo: start.index };
+  return { lastIncluded: start, scan, keepTo: start.index };
 }
 
 /** Selects the newest intact snapshot and its predecessor. */
-async function usable(
+async function usableSnapshots(
   files: SnapshotFiles,
-  remains: Remains,
+  candidates: BaseCandidates,
 ): Promise<{ readonly kept: readonly StoredSnapshot[]; readonly findings: readonly Finding[] }> {
   const kept: StoredSnapshot[] = [];
   const findings: Finding[] = [];
-  for (const name of remains.found.unusable) findings.push(loss(`${name} is not a usable snapshot`));
-  for (const snapshot of remains.found.whole) {
+  for (const name of candidates.found.unusable) findings.push(loss(`${name} is not a usable snapshot`));
+  for (const snapshot of candidates.found.complete) {
     if (kept.length === 2) break;
-    if (!(await fits(snapshot, remains))) continue;
-    const damage = kept.length > 0 ? undefined : await damageOf(files, snapshot);
+    if (!(await matchesLog(snapshot, candidates))) continue;
+    const damage = kept.length > 0 ? undefined : await corruptionOf(files, snapshot);
     if (damage === undefined) kept.push(snapshot);
-    else findings.push(loss(`the snapshot at entry ${snapshot.header.boundary.index} ${damage}`));
+    else findings.push(loss(`the snapshot at entry ${snapshot.header.lastIncluded.index} ${damage}`));
   }
   return { kept, findings };
 }
 
-async function fits({ header }: StoredSnapshot, remains: Remains): Promise<boolean> {
-  const { record, keepTo } = remains;
-  const { index, term } = header.boundary;
-  if (index < record.boundary.index || index > record.last.index) return false;
+async function matchesLog({ header }: StoredSnapshot, candidates: BaseCandidates): Promise<boolean> {
+  const { record, keepTo } = candidates;
+  const { index, term } = header.lastIncluded;
+  if (index < record.lastIncluded.index || index > record.last.index) return false;
   if (index > keepTo) return true;
-  const position = index === record.boundary.index ? record.boundary : await remains.positionAt(index);
+  const position =
+    index === record.lastIncluded.index ? record.lastIncluded : await candidates.positionAt(index);
   return position?.term === term && position.chain === header.chain;
 }
 
 /** Describes the problem with a snapshot, or returns undefined. An unreadable file counts as corrupt. */
-async function damageOf(files: SnapshotFiles, snapshot: StoredSnapshot): Promise<string | undefined> {
+async function corruptionOf(files: SnapshotFiles, snapshot: StoredSnapshot): Promise<string | undefined> {
   try {
     return (await isIntact(files, snapshot)) ? undefined : "is corrupt";
   } catch (error) {
@@ -101,10 +109,13 @@ async function damageOf(files: SnapshotFiles, snapshot: StoredSnapshot): Promise
 }
 
 /** Returns a recovery target that covers both the previous target and the end of the lost log. */
-export function raisedFloor(floor: Floor | undefined, { last }: StateRecord): Floor {
-  if (floor === undefined) return { lastIndex: last.index, lastTerm: last.term };
+export function raiseRecoveryTarget(
+  recoveryTarget: RecoveryTarget | undefined,
+  { last }: StateRecord,
+): RecoveryTarget {
+  if (recoveryTarget === undefined) return { lastIndex: last.index, lastTerm: last.term };
   return {
-    lastIndex: asIndex(Math.max(last.index, floor.lastIndex)),
-    lastTerm: asTerm(Math.max(last.term, floor.lastTerm)),
+    lastIndex: asIndex(Math.max(last.index, recoveryTarget.lastIndex)),
+    lastTerm: asTerm(Math.max(last.term, recoveryTarget.lastTerm)),
   };
 }

@@ -7,49 +7,49 @@
 import {
   asIndex,
   type BatchOperation,
-  type Birth,
-  type Boundary,
+  type BootstrapRecord,
   type Entry,
   type Identity,
   type Index,
   incarnationOf,
   invariant,
+  type LastIncluded,
+  type Lifecycle,
   type Logger,
   type LogStore,
   type MemberId,
   nodeIdOf,
+  type PeerWatermark,
   type Persist,
   QuorateError,
   type RestoredState,
-  type Seen,
   type SnapshotFiles,
   type SnapshotHeader,
-  type Standing,
 } from "@quorate/raft";
 import { FileSnapshotStore, type SnapshotContext } from "../snapshots/fileSnapshotStore.ts";
 import type { StoredSnapshot } from "../snapshots/findSnapshots.ts";
-import { encodeBirth } from "./birthRecord.ts";
+import { encodeBootstrap } from "./birthRecord.ts";
 import { equalBytes } from "./bytes.ts";
-import { EntryRun } from "./entryRun.ts";
-import { birthKey, deletions, seenKey } from "./keys.ts";
+import { EntryEncoder } from "./entryRun.ts";
+import { bootstrapKey, deletions, peersKey } from "./keys.ts";
 import { positionAt, type ReadResult, readEntries } from "./readEntries.ts";
 import { restoredState } from "./restoredState.ts";
 import { scanLog } from "./scan.ts";
-import { encodeSeen, maxSeenMembers } from "./seenRecord.ts";
+import { encodeWatermarks, maxWatermarks } from "./seenRecord.ts";
 import type { Membership, Position, StateRecord } from "./stateRecord.ts";
 import type { Tail } from "./tail.ts";
-import { type Stores, writeWitnessed } from "./witness.ts";
+import { type Stores, writeBatchAndSuperblock } from "./witness.ts";
 
 /** The stores and their state after crash recovery. */
-export interface Opened {
+export interface RecoveredLog {
   readonly stores: Stores;
   /** The directory's path, for messages. */
   readonly location: string;
   /** The durable state record that recovery wrote. */
   readonly record: StateRecord;
   readonly tail: Tail;
-  readonly standing: Standing;
-  readonly seen: Map<MemberId, Seen>;
+  readonly lifecycle: Lifecycle;
+  readonly peerWatermarks: Map<MemberId, PeerWatermark>;
   readonly snapshots: SnapshotFiles;
   readonly kept: readonly StoredSnapshot[];
   readonly logger: Logger;
@@ -59,104 +59,119 @@ export interface Opened {
 const maxReasonLength = 150;
 
 /** Entries are deleted in batches, so that other writes can run in between. */
-const deletedAtOnce = 512;
+const deletesPerBatch = 512;
 
 export class ChainedLog implements LogStore {
   readonly identity: Identity;
-  readonly boot: number;
+  readonly bootCount: number;
   readonly snapshots: FileSnapshotStore;
   private readonly stores: Stores;
   private readonly location: string;
   private readonly tail: Tail;
-  private readonly seenPeers: Map<MemberId, Seen>;
+  private readonly watermarksByPeer: Map<MemberId, PeerWatermark>;
   private record: StateRecord;
-  private currentStanding: Standing;
+  private currentLifecycle: Lifecycle;
   private failure: QuorateError | undefined;
   private lastStep: Promise<void> = Promise.resolve();
   private closing: Promise<void> | undefined;
 
-  constructor(opened: Opened) {
-    const { member, boot } = opened.record;
+  constructor(opened: RecoveredLog) {
+    const { member, bootCount } = opened.record;
     this.identity = { nodeId: nodeIdOf(member), incarnation: incarnationOf(member) };
-    this.boot = boot;
+    this.bootCount = bootCount;
     this.stores = opened.stores;
     this.location = opened.location;
     this.tail = opened.tail;
-    this.seenPeers = opened.seen;
+    this.watermarksByPeer = opened.peerWatermarks;
     this.record = opened.record;
-    this.currentStanding = opened.standing;
+    this.currentLifecycle = opened.lifecycle;
     const { snapshots: files, location, logger, kept } = opened;
     const context: SnapshotContext = {
       files,
       location,
       logger,
-      chainAt: (boundary) => this.chainAt(boundary),
-      begins: () => this.record.boundary,
+      chainAt: (lastIncluded) => this.chainAt(lastIncluded),
+      logStart: () => this.record.lastIncluded,
       membership: () => this.membership(),
     };
     this.snapshots = new FileSnapshotStore(context, kept);
   }
 
   get sequence(): number {
-    return this.record.k;
+    return this.record.sequence;
   }
 
-  get standing(): Standing {
-    return this.currentStanding;
+  get lifecycle(): Lifecycle {
+    return this.currentLifecycle;
   }
 
-  get seen(): ReadonlyMap<MemberId, Seen> {
-    return this.seenPeers;
+  get peerWatermarks(): ReadonlyMap<MemberId, PeerWatermark> {
+    return this.watermarksByPeer;
   }
 
-  promise(founder: MemberId): Promise<void> {
-    return this.inTurn(async () => {
-      const { currentStanding: standing } = this;
-      if (standing.kind !== "unborn") throw this.refused(`it already belongs to a cluster (${standing.kind})`);
-      if (standing.promisedTo === founder) return;
-      if (standing.promisedTo !== undefined) throw this.refused(promisedElsewhere(standing.promisedTo));
-      await this.commit([], { promisedTo: founder });
-      this.currentStanding = { kind: "unborn", promisedTo: founder };
+  promise(coordinator: MemberId): Promise<void> {
+    return this.enqueue(async () => {
+      const { currentLifecycle: lifecycle } = this;
+      if (lifecycle.kind !== "uninitialized")
+        throw this.refused(`it already belongs to a cluster (${lifecycle.kind})`);
+      if (lifecycle.promisedTo === coordinator) return;
+      if (lifecycle.promisedTo !== undefined) throw this.refused(promisedElsewhere(lifecycle.promisedTo));
+      await this.commit([], { promisedTo: coordinator });
+      this.currentLifecycle = { kind: "uninitialized", promisedTo: coordinator };
     });
   }
 
-  bear(birth: Birth): Promise<RestoredState> {
-    return this.inTurn(async () => {
-      const { bytes, genesis } = encodeBirth(birth);
-      const { currentStanding: standing, record } = this;
+  initialize(bootstrap: BootstrapRecord): Promise<RestoredState> {
+    return this.enqueue(async () => {
+      const { bytes, genesis } = encodeBootstrap(bootstrap);
+      const { currentLifecycle: lifecycle, record } = this;
       const { membership } = record;
-      if (standing.kind === "born") {
-        if (equalBytes(encodeBirth(standing.birth).bytes, bytes)) return standing.restored;
-        throw this.refused(`it is already a member of cluster ${standing.birth.clusterId}`);
+      if (lifecycle.kind === "initialized") {
+        if (equalBytes(encodeBootstrap(lifecycle.bootstrap).bytes, bytes)) return lifecycle.restored;
+        throw this.refused(`it is already a member of cluster ${lifecycle.bootstrap.clusterId}`);
       }
       if (membership !== undefined && membership.genesis !== genesis) {
-        throw this.refused(`it was a member of cluster ${membership.clusterId}, which has a different bootstrap record`);
+        throw this.refused(
+          `it was a member of cluster ${membership.clusterId}, which has a different bootstrap record`,
+        );
       }
-      const put: BatchOperation = { kind: "put", key: birthKey, value: bytes };
-      const start: Position = { ...record.boundary, chain: genesis };
-      const newborn = { membership: { clusterId: birth.clusterId, genesis }, boundary: start, last: start };
-      await this.commit([put], membership === undefined ? newborn : {});
+      const put: BatchOperation = { kind: "put", key: bootstrapKey, value: bytes };
+      const start: Position = { ...record.lastIncluded, chain: genesis };
+      const initial = {
+        membership: { clusterId: bootstrap.clusterId, genesis },
+        lastIncluded: start,
+        last: start,
+      };
+      await this.commit([put], membership === undefined ? initial : {});
       if (membership === undefined) this.tail.cutTo(start);
-      const restored = await this.restore(birth);
-      this.currentStanding = { kind: "born", birth, restored };
+      const restored = await this.restore(bootstrap);
+      this.currentLifecycle = { kind: "initialized", bootstrap, restored };
       return restored;
     });
   }
 
   write(persist: Persist): Promise<void> {
-    return this.inTurn(async () => {
-      invariant(this.currentStanding.kind === "born", "the log is initialized before it is written to");
-      const { term, vote, floor, truncateFrom, entries } = persist;
-      const doomed: BatchOperation[] = [];
+    return this.enqueue(async () => {
+      invariant(
+        this.currentLifecycle.kind === "initialized",
+        "the log is initialized before it is written to",
+      );
+      const { term, vote, recoveryTarget, truncateFrom, entries } = persist;
+      const obsolete: BatchOperation[] = [];
       let kept = this.tail.last;
       if (truncateFrom !== undefined && truncateFrom <= kept.index) {
-        doomed.push(...deletions(truncateFrom, kept.index));
+        obsolete.push(...deletions(truncateFrom, kept.index));
         kept = await this.positionOf(asIndex(truncateFrom - 1));
       }
-      const run = new EntryRun(kept, entries);
-      await this.commit(chained(doomed, run.operations()), () => ({ term, vote, floor, last: run.last }));
+      const encoder = new EntryEncoder(kept, entries);
+      await this.commit(concat(obsolete, encoder.operations()), () => ({
+        term,
+        vote,
+        recoveryTarget,
+        last: encoder.last,
+      }));
       if (kept.index < this.tail.last.index) this.tail.cutTo(kept);
-      for (const position of run.positions) this.tail.push(position);
+      for (const position of encoder.positions) this.tail.push(position);
     });
   }
 
@@ -165,7 +180,7 @@ export class ChainedLog implements LogStore {
     const early = await this.readNow(from, to, maxBytes);
     if (early.kind === "entries") return early.entries;
     // A concurrent truncation looks like corruption, so read again while no write is in flight.
-    return this.inTurn(async () => {
+    return this.enqueue(async () => {
       const settled = await this.readNow(from, to, maxBytes);
       if (settled.kind === "entries") return settled.entries;
       throw this.checksumFault(settled.fault);
@@ -173,12 +188,15 @@ export class ChainedLog implements LogStore {
   }
 
   async compact(upTo: Index): Promise<void> {
-    const from = await this.inTurn(async () => {
-      const { index } = this.record.boundary;
+    const from = await this.enqueue(async () => {
+      const { index } = this.record.lastIncluded;
       if (upTo <= index) return upTo;
       const compactableTo = this.snapshots.compactableTo ?? index;
-      invariant(upTo <= compactableTo, "compaction stops at the older of two snapshots", { upTo, compactableTo });
-      await this.commit([], { boundary: await this.positionOf(upTo) });
+      invariant(upTo <= compactableTo, "compaction stops at the older of two snapshots", {
+        upTo,
+        compactableTo,
+      });
+      await this.commit([], { lastIncluded: await this.positionOf(upTo) });
       return index;
     });
     await this.deleteEntries(from, upTo);
@@ -186,45 +204,47 @@ export class ChainedLog implements LogStore {
 
   async install(header: SnapshotHeader): Promise<RestoredState> {
     const snapshot = this.snapshots.receivedOf(header);
-    const { index } = header.boundary;
-    const [from, restored] = await this.inTurn(async () => {
-      const { currentStanding: standing } = this;
-      invariant(standing.kind === "born", "the log is initialized before a snapshot is installed");
-      const { boundary } = this.record;
-      invariant(index > boundary.index, "an installed snapshot is newer than the compacted entries", { index });
-      await this.begin(header);
+    const { index } = header.lastIncluded;
+    const [from, restored] = await this.enqueue(async () => {
+      const { currentLifecycle: lifecycle } = this;
+      invariant(lifecycle.kind === "initialized", "the log is initialized before a snapshot is installed");
+      const { lastIncluded } = this.record;
+      invariant(index > lastIncluded.index, "an installed snapshot is newer than the compacted entries", {
+        index,
+      });
+      await this.startAtSnapshot(header);
       this.snapshots.installed(snapshot);
-      const state = await this.restore(standing.birth);
-      this.currentStanding = { ...standing, restored: state };
-      return [boundary.index, state] as const;
+      const state = await this.restore(lifecycle.bootstrap);
+      this.currentLifecycle = { ...lifecycle, restored: state };
+      return [lastIncluded.index, state] as const;
     });
     await this.deleteEntries(from, index);
     return restored;
   }
 
-  async remember(peer: MemberId, seen: Seen): Promise<void> {
+  async recordPeer(peer: MemberId, watermark: PeerWatermark): Promise<void> {
     this.assertUsable();
-    const known = this.seenPeers.get(peer) ?? { start: "", boot: 0, sequence: 0 };
-    const raised: Seen = {
-      start: seen.start,
-      boot: Math.max(known.boot, seen.boot),
-      sequence: Math.max(known.sequence, seen.sequence),
+    const known = this.watermarksByPeer.get(peer) ?? { runId: "", bootCount: 0, sequence: 0 };
+    const raised: PeerWatermark = {
+      runId: watermark.runId,
+      bootCount: Math.max(known.bootCount, watermark.bootCount),
+      sequence: Math.max(known.sequence, watermark.sequence),
     };
-    this.seenPeers.delete(peer);
-    this.seenPeers.set(peer, raised);
-    for (const oldest of this.seenPeers.keys()) {
-      if (this.seenPeers.size <= maxSeenMembers) break;
-      this.seenPeers.delete(oldest);
+    this.watermarksByPeer.delete(peer);
+    this.watermarksByPeer.set(peer, raised);
+    for (const oldest of this.watermarksByPeer.keys()) {
+      if (this.watermarksByPeer.size <= maxWatermarks) break;
+      this.watermarksByPeer.delete(oldest);
     }
-    if (raised.boot === known.boot && raised.start === known.start) return;
-    await this.inTurn(async () => {
-      const { bytes, checksum } = encodeSeen(this.seenPeers);
-      await this.commit([{ kind: "put", key: seenKey, value: bytes }], { seen: checksum });
+    if (raised.bootCount === known.bootCount && raised.runId === known.runId) return;
+    await this.enqueue(async () => {
+      const { bytes, checksum } = encodeWatermarks(this.watermarksByPeer);
+      await this.commit([{ kind: "put", key: peersKey, value: bytes }], { peersChecksum: checksum });
     });
   }
 
   quarantine(reason: string): Promise<void> {
-    return this.inTurn(async () => {
+    return this.enqueue(async () => {
       const kept = reason.slice(0, maxReasonLength);
       await this.commit([], { quarantine: kept });
       this.failure = new QuorateError("DATA_LOST", `${this.location} is quarantined: ${kept}`);
@@ -243,38 +263,38 @@ export class ChainedLog implements LogStore {
   }
 
   /** Atomically moves the start of the log to the snapshot. Keeps later entries only if they chain to it. */
-  private async begin({ boundary, chain }: SnapshotHeader): Promise<void> {
+  private async startAtSnapshot({ lastIncluded, chain }: SnapshotHeader): Promise<void> {
     const { record } = this;
-    const start: Position = { ...boundary, chain };
+    const start: Position = { ...lastIncluded, chain };
     const before = record.last.index < start.index ? undefined : await this.positionOf(start.index);
     const follows = before?.term === start.term;
     if (follows && before.chain !== chain) {
       throw this.checksumFault(`entry ${start.index} does not match the snapshot's last entry`);
     }
-    const doomed = follows ? [] : deletions(start.index + 1, record.last.index);
-    const risen = start.term > record.term;
-    await this.commit(doomed, {
-      boundary: start,
+    const obsolete = follows ? [] : deletions(start.index + 1, record.last.index);
+    const isNewTerm = start.term > record.term;
+    await this.commit(obsolete, {
+      lastIncluded: start,
       last: follows ? record.last : start,
-      term: risen ? start.term : record.term,
-      vote: risen ? undefined : record.vote,
+      term: isNewTerm ? start.term : record.term,
+      vote: isNewTerm ? undefined : record.vote,
     });
     if (!follows) this.tail.restart(start);
   }
 
   /** Deletes the compacted entries in (`from`, `to`]. */
   private async deleteEntries(from: Index, to: Index): Promise<void> {
-    for (let first = from + 1; first <= to; first += deletedAtOnce) {
-      const last = Math.min(to, first + deletedAtOnce - 1);
-      await this.inTurn(async () => {
+    for (let first = from + 1; first <= to; first += deletesPerBatch) {
+      const last = Math.min(to, first + deletesPerBatch - 1);
+      await this.enqueue(async () => {
         const removal = this.stores.batches.write(deletions(first, last));
-        await this.writing(removal, `Removing entries ${first} to ${last} from`);
+        await this.guardWrite(removal, `Removing entries ${first} to ${last} from`);
       });
     }
   }
 
-  private async chainAt({ index, term }: Boundary): Promise<number> {
-    const position = await this.inTurn(() => this.positionOf(index));
+  private async chainAt({ index, term }: LastIncluded): Promise<number> {
+    const position = await this.enqueue(() => this.positionOf(index));
     invariant(position.term === term, "the snapshot's last entry is in the log", { index, term });
     return position.chain;
   }
@@ -286,30 +306,33 @@ export class ChainedLog implements LogStore {
   }
 
   private readNow(from: Index, to: Index, maxBytes: number): Promise<ReadResult> {
-    if (from <= this.record.boundary.index) return Promise.resolve({ kind: "entries", entries: [] });
+    if (from <= this.record.lastIncluded.index) return Promise.resolve({ kind: "entries", entries: [] });
     const end = asIndex(Math.min(to, this.tail.last.index));
-    return this.reading(readEntries(this.stores.batches, this.tail, from, end, maxBytes));
+    return this.guardRead(readEntries(this.stores.batches, this.tail, from, end, maxBytes));
   }
 
-  private async restore(birth: Birth): Promise<RestoredState> {
-    const { boundary, last } = this.record;
-    const scan = await this.reading(scanLog(this.stores.batches, boundary, last));
+  private async restore(bootstrap: BootstrapRecord): Promise<RestoredState> {
+    const { lastIncluded, last } = this.record;
+    const scan = await this.guardRead(scanLog(this.stores.batches, lastIncluded, last));
     if (scan.fault !== undefined) throw this.checksumFault(scan.fault);
-    return restoredState(this.record, birth, scan, this.snapshots.kept[0]);
+    return restoredState(this.record, bootstrap, scan, this.snapshots.kept[0]);
   }
 
   /** `index` must be between `lastIncluded` and the end of the log, inclusive. */
   private async positionOf(index: Index): Promise<Position> {
-    const { boundary, last } = this.record;
-    invariant(index >= boundary.index && index <= last.index, "the entry is in the log", { index, boundary });
-    if (index === boundary.index) return boundary;
-    const position = await this.reading(positionAt(this.stores.batches, this.tail, index));
+    const { lastIncluded, last } = this.record;
+    invariant(index >= lastIncluded.index && index <= last.index, "the entry is in the log", {
+      index,
+      lastIncluded,
+    });
+    if (index === lastIncluded.index) return lastIncluded;
+    const position = await this.guardRead(positionAt(this.stores.batches, this.tail, index));
     if (position !== undefined) return position;
     throw this.checksumFault(`entry ${index} is missing or corrupt`);
   }
 
   /** A failed read is as permanent as a failed write. */
-  private async reading<T>(result: Promise<T>): Promise<T> {
+  private async guardRead<T>(result: Promise<T>): Promise<T> {
     try {
       return await result;
     } catch (cause) {
@@ -323,30 +346,33 @@ export class ChainedLog implements LogStore {
     change: Partial<StateRecord> | (() => Partial<StateRecord>),
   ): Promise<void> {
     const before = this.record;
-    const k = before.k + 1;
+    const sequence = before.sequence + 1;
     const recordOf = (): StateRecord => ({
       ...before,
       ...(typeof change === "function" ? change() : change),
-      k,
+      sequence,
     });
-    this.record = await this.writing(writeWitnessed(this.stores, operations, recordOf), `Write ${k} to`);
+    this.record = await this.guardWrite(
+      writeBatchAndSuperblock(this.stores, operations, recordOf),
+      `Write ${sequence} to`,
+    );
   }
 
-  private async writing<T>(result: Promise<T>, what: string): Promise<T> {
+  private async guardWrite<T>(result: Promise<T>, action: string): Promise<T> {
     try {
       return await result;
     } catch (cause) {
       throw this.fail(
-        `${what} ${this.location} failed (${messageOf(cause)}). The write was not ` + "acknowledged, but it may have reached the disk.",
+        `${action} ${this.location} failed (${messageOf(cause)}). The write was not ` +
+          "acknowledged, but it may have reached the disk.",
         cause,
       );
     }
   }
 
-  private fail(sentence: string, cause: unknown): QuorateError {
-    const advice =
-      "The node is stopping. Check for a full or failing disk, then restart the node.";
-    this.failure ??= new QuorateError("STORAGE_FAILED", `${sentence} ${advice}`, {
+  private fail(message: string, cause: unknown): QuorateError {
+    const advice = "The node is stopping. Check for a full or failing disk, then restart the node.";
+    this.failure ??= new QuorateError("STORAGE_FAILED", `${message} ${advice}`, {
       outcome: "unknown",
       cause,
     });
@@ -357,8 +383,8 @@ export class ChainedLog implements LogStore {
     return this.fail(`Checksum failure in ${this.location}: ${fault}.`, undefined);
   }
 
-  private refused(why: string): QuorateError {
-    return new QuorateError("REFUSED", `Node ${this.identity.nodeId} rejected the bootstrap: ${why}.`);
+  private refused(reason: string): QuorateError {
+    return new QuorateError("REFUSED", `Node ${this.identity.nodeId} rejected the bootstrap: ${reason}.`);
   }
 
   private assertUsable(): void {
@@ -368,7 +394,7 @@ export class ChainedLog implements LogStore {
   }
 
   /** Runs steps one at a time in call order. No step runs after a failure. */
-  private inTurn<T>(step: () => Promise<T>): Promise<T> {
+  private enqueue<T>(step: () => Promise<T>): Promise<T> {
     const result = this.lastStep.then(() => {
       if (this.failure !== undefined) throw this.failure;
       return step();
@@ -381,13 +407,13 @@ export class ChainedLog implements LogStore {
   }
 }
 
-function* chained<T>(first: Iterable<T>, then: Iterable<T>): Generator<T, void> {
+function* concat<T>(first: Iterable<T>, then: Iterable<T>): Generator<T, void> {
   yield* first;
   yield* then;
 }
 
-function promisedElsewhere(founder: MemberId): string {
-  return `it has already promised to join coordinator ${founder}. Its directory has no data yet, so you can delete it to reset the node`;
+function promisedElsewhere(coordinator: MemberId): string {
+  return `it has already promised to join coordinator ${coordinator}. Its directory has no data yet, so you can delete it to reset the node`;
 }
 
 function messageOf(cause: unknown): string {

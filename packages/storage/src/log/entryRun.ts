@@ -4,7 +4,7 @@ import { entryKey } from "./keys.ts";
 import type { Position } from "./stateRecord.ts";
 
 /** Encodes entries as the batch consumes them, so a large batch is neither built at once nor held twice. */
-export class EntryRun {
+export class EntryEncoder {
   /** The positions of the entries encoded so far. */
   readonly positions: Position[] = [];
   private readonly entries: readonly Entry[];

@@ -1,23 +1,23 @@
 import { asIndex, type BatchStore, type SlotFile } from "@quorate/raft";
-import { birthKey, entriesEnd, entryKey, firstKey, lastKey, recordKey, seenKey } from "./keys.ts";
+import { bootstrapKey, entriesEnd, entryKey, firstKey, lastKey, peersKey, recordKey } from "./keys.ts";
 import { decodeSlots, type Slots } from "./slot.ts";
 import { decodeStateRecord, type StateRecord } from "./stateRecord.ts";
 
 /** The contents of the database and the superblock before recovery. */
-export interface Evidence {
+export interface StoredState {
   /** Undefined if there is no superblock file. A corrupt slot is undefined too. */
   readonly slots: Slots | undefined;
   /** The database's state record. Undefined if it is missing or corrupt. */
   readonly database: StateRecord | undefined;
   /** True if the database has no keys. */
   readonly empty: boolean;
-  readonly holdsEntries: boolean;
+  readonly hasEntries: boolean;
   /** The raw bytes, not yet verified. */
-  readonly birth: Uint8Array | undefined;
-  readonly seen: Uint8Array | undefined;
+  readonly bootstrap: Uint8Array | undefined;
+  readonly peerWatermarks: Uint8Array | undefined;
 }
 
-export async function gatherEvidence(batches: BatchStore, slotFile: SlotFile): Promise<Evidence> {
+export async function readStoredState(batches: BatchStore, slotFile: SlotFile): Promise<StoredState> {
   const slots = decodeSlots(await slotFile.read());
   const record = await batches.get(recordKey);
   const entries = await batches.range(entryKey(asIndex(0)), entriesEnd, 1);
@@ -25,8 +25,8 @@ export async function gatherEvidence(batches: BatchStore, slotFile: SlotFile): P
     slots,
     database: record === undefined ? undefined : decodeStateRecord(record),
     empty: (await batches.range(firstKey, lastKey, 1)).length === 0,
-    holdsEntries: entries.length > 0,
-    birth: await batches.get(birthKey),
-    seen: await batches.get(seenKey),
+    hasEntries: entries.length > 0,
+    bootstrap: await batches.get(bootstrapKey),
+    peerWatermarks: await batches.get(peersKey),
   };
 }

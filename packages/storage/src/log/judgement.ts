@@ -20,10 +20,10 @@
  */
 import { type NodeId, nodeIdOf } from "@quorate/raft";
 import { equalBytes } from "./bytes.ts";
-import type { Evidence } from "./evidence.ts";
+import type { StoredState } from "./evidence.ts";
 import { encodeStateRecord, type StateRecord } from "./stateRecord.ts";
 
-export type Judgement =
+export type RecoveryDecision =
   /** The stores are empty, or their creation was interrupted. */
   | { readonly kind: "create" }
   /** The node must not start. `reason` is the error message. */
@@ -35,47 +35,56 @@ export type Judgement =
       /** The number of batches by which the database is behind the superblock. */
       readonly lostBatches: number;
       /** True if the node crashed after writing the batch and before writing the superblock. */
-      readonly unwitnessed: boolean;
+      readonly isSuperblockBehind: boolean;
     };
 
-const staysOut =
-  "The node cannot start, because it could vote twice in one term. The cluster continues without it. " + "Keep the directory if you want to inspect it with `quorate doctor`.";
+const cannotStartMessage =
+  "The node cannot start, because it could vote twice in one term. The cluster continues without it. " +
+  "Keep the directory if you want to inspect it with `quorate doctor`.";
 
 /** A pure function. If `mayCreate` is false, the stores were already created, so empty stores mean data loss. */
-export function judge(evidence: Evidence, nodeId: NodeId, mayCreate: boolean): Judgement {
-  const { slots, database, empty } = evidence;
+export function decideRecovery(stored: StoredState, nodeId: NodeId, mayCreate: boolean): RecoveryDecision {
+  const { slots, database, empty } = stored;
   const records = [database, slots?.[0], slots?.[1]].filter((record) => record !== undefined);
-  const stranger = records.find((record) => nodeIdOf(record.member) !== nodeId);
-  if (stranger !== undefined) return anotherNode(nodeIdOf(stranger.member), nodeId);
+  const foreign = records.find((record) => nodeIdOf(record.member) !== nodeId);
+  if (foreign !== undefined) return wrongNode(nodeIdOf(foreign.member), nodeId);
   const quarantined = records.find((record) => record.quarantine !== undefined);
   if (quarantined !== undefined)
     return lost(`it was quarantined: ${quarantined.quarantine?.replace(/[.\s]+$/, "")}.`);
-  if (new Set(records.map((record) => record.member)).size > 1) return lost(mixed);
+  if (new Set(records.map((record) => record.member)).size > 1) return lost(mismatchMessage);
   if (mayCreate && empty && (slots === undefined || unfinished(slots))) return { kind: "create" };
   if (slots === undefined) return lost("the superblock file is missing, so the node's last vote is unknown.");
   const [zero, one] = slots;
-  const witness = newest(zero, one);
-  if (witness === undefined) return lost("both superblock slots are corrupt.");
-  const oneBad = zero === undefined || one === undefined;
-  if (oneBad && (database === undefined || database.k <= witness.k))
-    return lost(oneSlotLeft(witness, database));
-  return compare(witness, database);
+  const superblock = newest(zero, one);
+  if (superblock === undefined) return lost("both superblock slots are corrupt.");
+  const isOneSlotCorrupt = zero === undefined || one === undefined;
+  if (isOneSlotCorrupt && (database === undefined || database.sequence <= superblock.sequence))
+    return lost(oneSlotMessage(superblock, database));
+  return compare(superblock, database);
 }
 
-function compare(witness: StateRecord, database: StateRecord | undefined): Judgement {
+function compare(superblock: StateRecord, database: StateRecord | undefined): RecoveryDecision {
   if (database === undefined) {
-    return { kind: "open", record: witness, lostBatches: witness.k, unwitnessed: false };
+    return { kind: "open", record: superblock, lostBatches: superblock.sequence, isSuperblockBehind: false };
   }
-  if (contradict(witness, database)) return lost(mixed);
-  if (database.k > witness.k) return { kind: "open", record: database, lostBatches: 0, unwitnessed: true };
-  return { kind: "open", record: witness, lostBatches: witness.k - database.k, unwitnessed: false };
+  if (contradict(superblock, database)) return lost(mismatchMessage);
+  if (database.sequence > superblock.sequence)
+    return { kind: "open", record: database, lostBatches: 0, isSuperblockBehind: true };
+  return {
+    kind: "open",
+    record: superblock,
+    lostBatches: superblock.sequence - database.sequence,
+    isSuperblockBehind: false,
+  };
 }
 
 /** Returns true if the two records cannot come from the same directory. */
-function contradict(witness: StateRecord, database: StateRecord): boolean {
-  if (database.k === witness.k) return !equalBytes(encodeStateRecord(database), encodeStateRecord(witness));
-  const [older, newer] = database.k > witness.k ? [witness, database] : [database, witness];
-  if (older.boot > newer.boot || older.term > newer.term) return true;
+function contradict(superblock: StateRecord, database: StateRecord): boolean {
+  if (database.sequence === superblock.sequence)
+    return !equalBytes(encodeStateRecord(database), encodeStateRecord(superblock));
+  const [older, newer] =
+    database.sequence > superblock.sequence ? [superblock, database] : [database, superblock];
+  if (older.bootCount > newer.bootCount || older.term > newer.term) return true;
   return older.membership !== undefined && older.membership.genesis !== newer.membership?.genesis;
 }
 
@@ -83,34 +92,36 @@ function contradict(witness: StateRecord, database: StateRecord): boolean {
 function unfinished(slots: readonly [StateRecord | undefined, StateRecord | undefined]): boolean {
   const [zero, one] = slots;
   if (zero !== undefined && one !== undefined) return false;
-  return (zero?.k ?? 0) === 0 && (one?.k ?? 0) === 0;
+  return (zero?.sequence ?? 0) === 0 && (one?.sequence ?? 0) === 0;
 }
 
 function newest(zero: StateRecord | undefined, one: StateRecord | undefined): StateRecord | undefined {
   if (zero === undefined || one === undefined) return zero ?? one;
-  return one.k > zero.k ? one : zero;
+  return one.sequence > zero.sequence ? one : zero;
 }
 
-const mixed =
+const mismatchMessage =
   "the database and the superblock do not match. One of them comes from another directory or a backup.";
 
-function oneSlotLeft(witness: StateRecord, database: StateRecord | undefined): string {
-  const held = database === undefined ? "has no state record" : `ends at write ${database.k}`;
+function oneSlotMessage(superblock: StateRecord, database: StateRecord | undefined): string {
+  const held = database === undefined ? "has no state record" : `ends at write ${database.sequence}`;
   return (
-    `one superblock slot is corrupt, the other is at write ${witness.k}, and the ` + `database ${held}. The last vote may have been lost.`
+    `one superblock slot is corrupt, the other is at write ${superblock.sequence}, and the ` +
+    `database ${held}. The last vote may have been lost.`
   );
 }
 
-function lost(what: string): Judgement {
+function lost(detail: string): RecoveryDecision {
   return {
     kind: "refuse",
     code: "DATA_LOST",
-    reason: `This node's data cannot be trusted: ${what} ${staysOut}`,
+    reason: `This node's data cannot be trusted: ${detail} ${cannotStartMessage}`,
   };
 }
 
-function anotherNode(found: NodeId, wanted: NodeId): Judgement {
+function wrongNode(found: NodeId, wanted: NodeId): RecoveryDecision {
   const reason =
-    `The data belongs to node "${found}", but this is node "${wanted}". Use the data directory of ` + `"${wanted}", or start the node as "${found}". Nothing was changed.`;
+    `The data belongs to node "${found}", but this is node "${wanted}". Use the data directory of ` +
+    `"${wanted}", or start the node as "${found}". Nothing was changed.`;
   return { kind: "refuse", code: "WRONG_DIRECTORY", reason };
 }

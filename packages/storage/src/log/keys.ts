@@ -11,9 +11,9 @@ import { getUint53, putUint53 } from "./bytes.ts";
 
 const entryPrefix = 0x65;
 
-export const birthKey: Uint8Array = Buffer.from("m/birth");
+export const bootstrapKey: Uint8Array = Buffer.from("m/bootstrap");
 export const recordKey: Uint8Array = Buffer.from("m/record");
-export const seenKey: Uint8Array = Buffer.from("m/seen");
+export const peersKey: Uint8Array = Buffer.from("m/peers");
 
 export function entryKey(index: Index): Uint8Array {
   const key = new Uint8Array(9);

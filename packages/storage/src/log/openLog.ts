@@ -17,6 +17,7 @@ import {
   guardLogger,
   type Index,
   invariant,
+  type Lifecycle,
   type Logger,
   type LogStore,
   memberId,
@@ -26,18 +27,17 @@ import {
   randomHex,
   type SlotFile,
   type SnapshotFiles,
-  type Standing,
 } from "@quorate/raft";
 import { ChainedLog } from "./chainedLog.ts";
-import { type Evidence, gatherEvidence } from "./evidence.ts";
-import { judge } from "./judgement.ts";
-import { birthKey, entriesEnd, entryKey } from "./keys.ts";
+import { readStoredState, type StoredState } from "./evidence.ts";
+import { decideRecovery } from "./judgement.ts";
+import { bootstrapKey, entriesEnd, entryKey } from "./keys.ts";
 import { positionAt } from "./readEntries.ts";
-import { outcomeSentence, planRecovery, type Recovery } from "./recovery.ts";
+import { outcomeMessage, planRecovery, type RecoveryPlan } from "./recovery.ts";
 import { restoredState } from "./restoredState.ts";
 import { encodeSlot } from "./slot.ts";
-import { encodeStateRecord, newbornRecord, type Position, type StateRecord } from "./stateRecord.ts";
-import { type Stores, writeWitness, writeWitnessed } from "./witness.ts";
+import { encodeStateRecord, initialRecord, type Position, type StateRecord } from "./stateRecord.ts";
+import { type Stores, writeBatchAndSuperblock, writeSuperblock } from "./witness.ts";
 
 export interface LogOptions {
   readonly batches: BatchStore;
@@ -80,90 +80,111 @@ async function open(options: LogOptions): Promise<ChainedLog> {
   const { batches, slots, snapshots, nodeId, location = defaultLocation, mayCreate = true } = options;
   const logger = guardLogger(options.logger);
   const stores: Stores = { batches, slots };
-  let evidence = await gatherEvidence(batches, slots);
-  let judgement = judge(evidence, nodeId, mayCreate);
-  if (judgement.kind === "create") {
-    evidence = await create(options, stores);
-    judgement = judge(evidence, nodeId, false);
+  let stored = await readStoredState(batches, slots);
+  let decision = decideRecovery(stored, nodeId, mayCreate);
+  if (decision.kind === "create") {
+    stored = await create(options, stores);
+    decision = decideRecovery(stored, nodeId, false);
   }
-  if (judgement.kind === "refuse") throw new QuorateError(judgement.code, `${location}: ${judgement.reason}`);
-  invariant(judgement.kind === "open", "a newly created log can be opened");
-  const recovery = await planRecovery({ batches, snapshots }, evidence, judgement);
-  report(logger, location, recovery);
-  if (judgement.unwitnessed) await writeWitness(stores, judgement.record);
-  return recover({ stores, snapshots, location, logger }, evidence, recovery);
+  if (decision.kind === "refuse") throw new QuorateError(decision.code, `${location}: ${decision.reason}`);
+  invariant(decision.kind === "open", "a newly created log can be opened");
+  const plan = await planRecovery({ batches, snapshots }, stored, decision);
+  report(logger, location, plan);
+  if (decision.isSuperblockBehind) await writeSuperblock(stores, decision.record);
+  return recover({ stores, snapshots, location, logger }, stored, plan);
 }
 
 /** Creates a new incarnation. An interrupted creation acknowledged nothing, so it is safe to overwrite. */
-async function create({ nodeId, random }: LogOptions, { batches, slots }: Stores): Promise<Evidence> {
-  const [zero, one] = newbornSlots(nodeId, randomHex(random, 16));
+async function create({ nodeId, random }: LogOptions, { batches, slots }: Stores): Promise<StoredState> {
+  const [zero, one] = initialSlots(nodeId, randomHex(random, 16));
   await slots.write(0, zero);
   await slots.write(1, one);
-  return gatherEvidence(batches, slots);
+  return readStoredState(batches, slots);
 }
 
 /** Returns the content of both slots in a new directory. */
-export function newbornSlots(nodeId: NodeId, incarnation: string): readonly [Uint8Array, Uint8Array] {
-  const content = encodeSlot(encodeStateRecord(newbornRecord(memberId(nodeId, incarnation))));
+export function initialSlots(nodeId: NodeId, incarnation: string): readonly [Uint8Array, Uint8Array] {
+  const content = encodeSlot(encodeStateRecord(initialRecord(memberId(nodeId, incarnation))));
   return [content, content];
 }
 
-interface Place {
+interface RecoveryContext {
   readonly stores: Stores;
   readonly snapshots: SnapshotFiles;
   readonly location: string;
   readonly logger: Logger;
 }
 
-async function recover(place: Place, evidence: Evidence, recovery: Recovery): Promise<ChainedLog> {
-  const { stores, snapshots } = place;
-  const { scan, seen, birth } = recovery;
-  const last = await keptPosition(stores.batches, recovery);
-  if (recovery.cleanUp) await removeEntries(stores.batches, asIndex(last.index + 1), entriesEnd);
+async function recover(
+  context: RecoveryContext,
+  stored: StoredState,
+  plan: RecoveryPlan,
+): Promise<ChainedLog> {
+  const { stores, snapshots } = context;
+  const { scan, peerWatermarks, bootstrap } = plan;
+  const last = await keptPosition(stores.batches, plan);
+  if (plan.cleanUp) await removeEntries(stores.batches, asIndex(last.index + 1), entriesEnd);
   scan.tail.cutTo(last);
-  const record = openingRecord(recovery, last);
+  const record = openingRecord(plan, last);
   const operations: BatchOperation[] = [];
-  if (record.membership === undefined && evidence.birth !== undefined) {
-    operations.push({ kind: "delete", key: birthKey });
+  if (record.membership === undefined && stored.bootstrap !== undefined) {
+    operations.push({ kind: "delete", key: bootstrapKey });
   }
-  await writeWitnessed(stores, operations, () => record);
+  await writeBatchAndSuperblock(stores, operations, () => record);
   // Compaction and snapshot installation move `lastIncluded` first, so a crash can leave entries before it.
-  await removeEntries(stores.batches, asIndex(0), entryKey(asIndex(record.boundary.index + 1)));
-  for (const name of recovery.leftovers) await snapshots.remove(name);
-  const standing = standingOf(record, recovery);
-  invariant(standing.kind !== "born" || birth !== undefined, "an initialized node has a bootstrap record");
-  return new ChainedLog({ ...place, record, tail: scan.tail, standing, seen, kept: recovery.snapshots });
+  await removeEntries(stores.batches, asIndex(0), entryKey(asIndex(record.lastIncluded.index + 1)));
+  for (const name of plan.leftovers) await snapshots.remove(name);
+  const lifecycle = lifecycleOf(record, plan);
+  invariant(
+    lifecycle.kind !== "initialized" || bootstrap !== undefined,
+    "an initialized node has a bootstrap record",
+  );
+  return new ChainedLog({
+    ...context,
+    record,
+    tail: scan.tail,
+    lifecycle,
+    peerWatermarks,
+    kept: plan.snapshots,
+  });
 }
 
-function openingRecord(recovery: Recovery, last: Position): StateRecord {
-  const { record, boundary, floor, seen } = recovery;
+function openingRecord(plan: RecoveryPlan, last: Position): StateRecord {
+  const { record, lastIncluded, recoveryTarget, peerWatermarks } = plan;
   const term = asTerm(Math.max(record.term, last.term));
   return {
     ...record,
-    k: record.k + 1,
-    boot: record.boot + 1,
+    sequence: record.sequence + 1,
+    bootCount: record.bootCount + 1,
     term,
     vote: term > record.term ? undefined : record.vote,
-    floor,
-    boundary,
+    recoveryTarget,
+    lastIncluded,
     last,
-    seen: seen.size === 0 ? 0 : record.seen,
+    peersChecksum: peerWatermarks.size === 0 ? 0 : record.peersChecksum,
   };
 }
 
-function standingOf(record: StateRecord, { birth, scan, snapshots }: Recovery): Standing {
-  const { membership, promisedTo, floor, last } = record;
-  if (membership === undefined) return { kind: "unborn", promisedTo };
-  if (birth === undefined) {
+function lifecycleOf(record: StateRecord, { bootstrap, scan, snapshots }: RecoveryPlan): Lifecycle {
+  const { membership, promisedTo, recoveryTarget, last } = record;
+  if (membership === undefined) return { kind: "uninitialized", promisedTo };
+  if (bootstrap === undefined) {
     const { clusterId } = membership;
-    return { kind: "lost", clusterId, floor: floor ?? { lastIndex: last.index, lastTerm: last.term } };
+    return {
+      kind: "metadataLost",
+      clusterId,
+      recoveryTarget: recoveryTarget ?? { lastIndex: last.index, lastTerm: last.term },
+    };
   }
-  const restored = restoredState(record, birth, scan, snapshots[0]?.header);
-  return { kind: "born", birth, restored };
+  const restored = restoredState(record, bootstrap, scan, snapshots[0]?.header);
+  return { kind: "initialized", bootstrap, restored };
 }
 
-async function keptPosition(batches: BatchStore, { scan, keepTo, boundary }: Recovery): Promise<Position> {
-  if (keepTo === boundary.index) return boundary;
+async function keptPosition(
+  batches: BatchStore,
+  { scan, keepTo, lastIncluded }: RecoveryPlan,
+): Promise<Position> {
+  if (keepTo === lastIncluded.index) return lastIncluded;
   const position = await positionAt(batches, scan.tail, keepTo);
   if (position !== undefined) return position;
   throw new QuorateError(
@@ -179,24 +200,23 @@ async function keptPosition(batches: BatchStore, { scan, keepTo, boundary }: Rec
 async function removeEntries(batches: BatchStore, first: Index, end: Uint8Array): Promise<void> {
   let from = entryKey(first);
   for (;;) {
-    const doomed = await batches.range(from, end, 512);
-    if (doomed.length === 0) return;
-    await batches.write(doomed.map(([key]) => ({ kind: "delete", key })));
-    from = doomed.at(-1)![0]; // Resume here, or LevelDB would scan all deleted keys again.
+    const obsolete = await batches.range(from, end, 512);
+    if (obsolete.length === 0) return;
+    await batches.write(obsolete.map(([key]) => ({ kind: "delete", key })));
+    from = obsolete.at(-1)![0]; // Resume here, or LevelDB would scan all deleted keys again.
   }
 }
 
-function report(logger: Logger, location: string, recovery: Recovery): void {
-  const { findings, outcome } = recovery;
+function report(logger: Logger, location: string, plan: RecoveryPlan): void {
+  const { findings, outcome } = plan;
   for (const { kind, text } of findings) {
     if (kind === "note") logger.info({ location }, `${location}: ${text}.`);
-    else logger.warn({ location, outcome }, `${location}: ${text}. ${outcomeSentence(recovery)}`);
+    else logger.warn({ location, outcome }, `${location}: ${text}. ${outcomeMessage(plan)}`);
   }
 }
 
 function failedToOpen(cause: unknown, location: string): QuorateError {
   const detail = cause instanceof Error ? cause.message : String(cause);
-  const advice =
-    "Check for a full or failing disk and for missing permissions, then restart the node.";
+  const advice = "Check for a full or failing disk and for missing permissions, then restart the node.";
   return new QuorateError("STORAGE_FAILED", `Opening ${location} failed: ${detail}. ${advice}`, { cause });
 }

@@ -4,46 +4,46 @@
  */
 import {
   type BatchStore,
-  type Birth,
-  type Floor,
+  type BootstrapRecord,
   type Index,
   type MemberId,
-  reachesFloor,
-  type Seen,
+  type PeerWatermark,
+  type RecoveryTarget,
+  reachesRecoveryTarget,
   type SnapshotFiles,
   type Term,
 } from "@quorate/raft";
 import { findSnapshots, type StoredSnapshot } from "../snapshots/findSnapshots.ts";
-import { type Base, chooseBase, raisedFloor } from "./base.ts";
-import { decodeBirth } from "./birthRecord.ts";
-import type { Evidence } from "./evidence.ts";
+import { chooseBase, type LogBase, raiseRecoveryTarget } from "./base.ts";
+import { decodeBootstrap } from "./birthRecord.ts";
+import type { StoredState } from "./evidence.ts";
 import { type Finding, loss, note } from "./finding.ts";
-import type { Judgement } from "./judgement.ts";
+import type { RecoveryDecision } from "./judgement.ts";
 import { positionAt } from "./readEntries.ts";
 import { keptEnd, type Scan, scanLog } from "./scan.ts";
-import { decodeSeen } from "./seenRecord.ts";
+import { decodeWatermarks } from "./seenRecord.ts";
 import type { Position, StateRecord } from "./stateRecord.ts";
 
-export type OpenJudgement = Extract<Judgement, { kind: "open" }>;
+export type OpenDecision = Extract<RecoveryDecision, { kind: "open" }>;
 
-export interface Recovery {
+export interface RecoveryPlan {
   /** `recovering` means that the node is initialized, but its log ends before the recovery target. */
-  readonly outcome: "unborn" | "lost" | "mute" | "voter";
+  readonly outcome: "uninitialized" | "metadataLost" | "recovering" | "voter";
   readonly record: StateRecord;
-  readonly birth: Birth | undefined;
+  readonly bootstrap: BootstrapRecord | undefined;
   /** The position before the first retained entry. */
-  readonly boundary: Position;
+  readonly lastIncluded: Position;
   readonly scan: Scan;
   /** Entries after this one are removed. */
   readonly keepTo: Index;
-  readonly floor: Floor | undefined;
+  readonly recoveryTarget: RecoveryTarget | undefined;
   /** True if the store contains data that is not part of the retained log. */
   readonly cleanUp: boolean;
   /** At most two snapshots, newest first. */
   readonly snapshots: readonly StoredSnapshot[];
   /** The names of the snapshot files to delete. */
   readonly leftovers: readonly string[];
-  readonly seen: Map<MemberId, Seen>;
+  readonly peerWatermarks: Map<MemberId, PeerWatermark>;
   readonly findings: readonly Finding[];
 }
 
@@ -54,17 +54,18 @@ export interface Sources {
 
 export async function planRecovery(
   { batches, snapshots }: Sources,
-  evidence: Evidence,
-  judgement: OpenJudgement,
-): Promise<Recovery> {
-  const { record } = judgement;
+  stored: StoredState,
+  decision: OpenDecision,
+): Promise<RecoveryPlan> {
+  const { record } = decision;
   const { membership, last } = record;
-  const scan = await scanLog(batches, record.boundary, last);
-  const born = membership !== undefined;
-  const birth = born && evidence.birth ? decodeBirth(evidence.birth, membership.genesis) : undefined;
+  const scan = await scanLog(batches, record.lastIncluded, last);
+  const initialized = membership !== undefined;
+  const bootstrap =
+    initialized && stored.bootstrap ? decodeBootstrap(stored.bootstrap, membership.genesis) : undefined;
   const faulty = scan.fault !== undefined;
-  const lost = born && birth === undefined;
-  const verifiedTo = faulty ? keptEnd(scan, last.index, last.term, record.boundary) : last.index;
+  const lost = initialized && bootstrap === undefined;
+  const verifiedTo = faulty ? keptEnd(scan, last.index, last.term, record.lastIncluded) : last.index;
   const found = await findSnapshots(snapshots, membership);
   const base = await chooseBase(snapshots, {
     record,
@@ -73,65 +74,99 @@ export async function planRecovery(
     found,
     positionAt: (index) => positionAt(batches, scan.tail, index),
   });
-  const floor = faulty || lost || base.stateIsGone ? raisedFloor(record.floor, record) : record.floor;
-  const seen = decodeSeen(evidence.seen, record.seen);
+  const recoveryTarget =
+    faulty || lost || base.isStateLost
+      ? raiseRecoveryTarget(record.recoveryTarget, record)
+      : record.recoveryTarget;
+  const watermarks = decodeWatermarks(stored.peerWatermarks, record.peersChecksum);
   const kept = new Set(base.kept.map(({ name }) => name));
   return {
-    outcome: !born ? "unborn" : lost ? "lost" : isMute(base, floor) ? "mute" : "voter",
+    outcome: !initialized
+      ? "uninitialized"
+      : lost
+        ? "metadataLost"
+        : isRecovering(base, recoveryTarget)
+          ? "recovering"
+          : "voter",
     record,
-    birth,
-    boundary: base.boundary,
+    bootstrap,
+    lastIncluded: base.lastIncluded,
     scan: base.scan,
     keepTo: base.keepTo,
-    floor,
-    cleanUp: faulty || base.scan.surplus || (!born && evidence.birth !== undefined),
+    recoveryTarget,
+    cleanUp: faulty || base.scan.surplus || (!initialized && stored.bootstrap !== undefined),
     snapshots: base.kept,
     leftovers: found.names.filter((name) => !kept.has(name)),
-    seen: seen ?? new Map<MemberId, Seen>(),
+    peerWatermarks: watermarks ?? new Map<MemberId, PeerWatermark>(),
     findings: [
-      ...batchFindings(evidence, judgement),
+      ...batchFindings(stored, decision),
       ...logFindings(scan, record, base),
       ...base.findings,
       ...(lost ? [loss("the bootstrap record is missing or corrupt")] : []),
-      ...(seen === undefined ? [loss("the peer watermarks were lost and will be collected again")] : []),
+      ...(watermarks === undefined
+        ? [loss("the peer watermarks were lost and will be collected again")]
+        : []),
     ],
   };
 }
 
-function isMute({ scan, keepTo, boundary }: Base, floor: Floor | undefined): boolean {
-  return floor !== undefined && !reachesFloor(floor, keepTo, termAt(scan, keepTo, boundary.term));
+function isRecovering(
+  { scan, keepTo, lastIncluded }: LogBase,
+  recoveryTarget: RecoveryTarget | undefined,
+): boolean {
+  return (
+    recoveryTarget !== undefined &&
+    !reachesRecoveryTarget(recoveryTarget, keepTo, termAt(scan, keepTo, lastIncluded.term))
+  );
 }
 
 /** The term of a scanned entry. */
-export function termAt(scan: Scan, index: Index, boundaryTerm: Term): Term {
-  return scan.termRuns.findLast((run) => run.firstIndex <= index)?.term ?? boundaryTerm;
+export function termAt(scan: Scan, index: Index, lastIncludedTerm: Term): Term {
+  return scan.termRuns.findLast((run) => run.firstIndex <= index)?.term ?? lastIncludedTerm;
 }
 
-function batchFindings(evidence: Evidence, { record, lostBatches, unwitnessed }: OpenJudgement): Finding[] {
+function batchFindings(
+  stored: StoredState,
+  { record, lostBatches, isSuperblockBehind }: OpenDecision,
+): Finding[] {
   const findings: Finding[] = [];
-  const torn = evidence.slots?.indexOf(undefined) ?? -1;
+  const torn = stored.slots?.indexOf(undefined) ?? -1;
   if (torn >= 0) {
-    findings.push(note(`slot ${torn} of the superblock was torn; write ${record.k} is complete in the database`));
-  } else if (unwitnessed) {
-    findings.push(note(`the node stopped before write ${record.k} reached the superblock; the write is kept`));
+    findings.push(
+      note(`slot ${torn} of the superblock was torn; write ${record.sequence} is complete in the database`),
+    );
+  } else if (isSuperblockBehind) {
+    findings.push(
+      note(`the node stopped before write ${record.sequence} reached the superblock; the write is kept`),
+    );
   }
-  if (lostBatches > 0 && evidence.database === undefined) {
-    findings.push(loss(`the database has no state record, but the superblock is at write ${record.k}`));
+  if (lostBatches > 0 && stored.database === undefined) {
+    findings.push(
+      loss(`the database has no state record, but the superblock is at write ${record.sequence}`),
+    );
   } else if (lostBatches > 0) {
     findings.push(
-      loss(`the database lost its last writes (${lostBatches}); the superblock is at write ${record.k}`),
+      loss(
+        `the database lost its last writes (${lostBatches}); the superblock is at write ${record.sequence}`,
+      ),
     );
   }
   return findings;
 }
 
-function logFindings({ fault, surplus }: Scan, { boundary, last }: StateRecord, base: Base): Finding[] {
+function logFindings(
+  { fault, surplus }: Scan,
+  { lastIncluded, last }: StateRecord,
+  base: LogBase,
+): Finding[] {
   if (fault !== undefined) {
-    const first = boundary.index + 1;
+    const first = lastIncluded.index + 1;
     return [
-      base.keepTo > base.boundary.index || base.boundary.index === boundary.index
-        ? loss(`${fault}; the log had entries ${first} to ${last.index}, and those after ${base.keepTo} cannot be trusted`)
-        : loss(`${fault}; the log restarts from the intact snapshot at entry ${base.boundary.index}`),
+      base.keepTo > base.lastIncluded.index || base.lastIncluded.index === lastIncluded.index
+        ? loss(
+            `${fault}; the log had entries ${first} to ${last.index}, and those after ${base.keepTo} cannot be trusted`,
+          )
+        : loss(`${fault}; the log restarts from the intact snapshot at entry ${base.lastIncluded.index}`),
     ];
   }
   if (surplus) return [loss("truncated entries have reappeared after the end of the log")];
@@ -139,20 +174,22 @@ function logFindings({ fault, surplus }: Scan, { boundary, last }: StateRecord, 
 }
 
 /** Describes how the node starts. */
-export function outcomeSentence(recovery: Recovery): string {
-  const { outcome, floor, record } = recovery;
+export function outcomeMessage(plan: RecoveryPlan): string {
+  const { outcome, recoveryTarget, record } = plan;
   switch (outcome) {
     case "voter":
       return "The node starts as a voter with all acknowledged data.";
-    case "unborn":
+    case "uninitialized":
       return "The node starts uninitialized, because it has not joined a cluster yet.";
-    case "lost":
+    case "metadataLost":
       return (
-        `The node is a member of cluster ${record.membership?.clusterId}. It cannot vote until it has ` + "recovered its bootstrap record and log from its peers. No action is needed."
+        `The node is a member of cluster ${record.membership?.clusterId}. It cannot vote until it has ` +
+        "recovered its bootstrap record and log from its peers. No action is needed."
       );
-    case "mute":
+    case "recovering":
       return (
-        `The node cannot vote until it has recovered its log up to entry ` + `${floor?.lastIndex} from the leader. No action is needed.`
+        `The node cannot vote until it has recovered its log up to entry ` +
+        `${recoveryTarget?.lastIndex} from the leader. No action is needed.`
       );
   }
 }

@@ -1,6 +1,6 @@
 import {
   asIndex,
-  type Birth,
+  type BootstrapRecord,
   type ConfigurationAt,
   decodeConfiguration,
   type Entry,
@@ -15,18 +15,18 @@ import type { StateRecord } from "./stateRecord.ts";
 /** Builds the Raft core's initial state from the stored records, the newest snapshot and a verified scan. */
 export function restoredState(
   record: StateRecord,
-  birth: Birth,
+  bootstrap: BootstrapRecord,
   { termRuns, configurations }: Pick<Scan, "termRuns" | "configurations">,
   snapshot: SnapshotHeader | undefined,
 ): RestoredState {
-  const { term, vote, floor, boundary, last, boot } = record;
-  const first = snapshot?.configuration ?? { index: asIndex(0), configuration: birth.configuration };
-  const from = snapshot?.boundary.index ?? 0;
+  const { term, vote, recoveryTarget, lastIncluded, last, bootCount } = record;
+  const first = snapshot?.configuration ?? { index: asIndex(0), configuration: bootstrap.configuration };
+  const from = snapshot?.lastIncluded.index ?? 0;
   return {
     term,
     vote,
-    floor,
-    boundary: { index: boundary.index, term: boundary.term },
+    recoveryTarget,
+    lastIncluded: { index: lastIncluded.index, term: lastIncluded.term },
     snapshot,
     lastIndex: last.index,
     termRuns: termRuns.filter((run) => run.firstIndex <= last.index),
@@ -34,7 +34,7 @@ export function restoredState(
       first,
       ...configurations.filter(({ index }) => index > from && index <= last.index).map(configurationOf),
     ],
-    boot,
+    bootCount,
   };
 }
 

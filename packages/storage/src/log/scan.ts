@@ -20,7 +20,7 @@ export interface Scan {
   readonly surplus: boolean;
 }
 
-interface Progress {
+interface ScanProgress {
   readonly tail: Tail;
   readonly termRuns: TermRun[];
   readonly configurations: Entry[];
@@ -32,8 +32,8 @@ interface Progress {
  * LevelDB may have lost any batch silently. So an entry may be missing or corrupt, or an overwritten or
  * deleted entry may have reappeared.
  */
-export async function scanLog(batches: BatchStore, boundary: Position, last: Position): Promise<Scan> {
-  const progress: Progress = { tail: new Tail(boundary), termRuns: [], configurations: [] };
+export async function scanLog(batches: BatchStore, lastIncluded: Position, last: Position): Promise<Scan> {
+  const progress: ScanProgress = { tail: new Tail(lastIncluded), termRuns: [], configurations: [] };
   const fault = (await verifyUpTo(batches, progress, last)) ?? endFault(progress.tail, last);
   const beyond = await batches.range(entryKey(asIndex(last.index + 1)), entriesEnd, 1);
   return { ...progress, fault, surplus: beyond.length > 0 };
@@ -41,7 +41,7 @@ export async function scanLog(batches: BatchStore, boundary: Position, last: Pos
 
 async function verifyUpTo(
   batches: BatchStore,
-  progress: Progress,
+  progress: ScanProgress,
   last: Position,
 ): Promise<string | undefined> {
   const { tail } = progress;
@@ -53,7 +53,7 @@ async function verifyUpTo(
     if (chunk.length === 0) return `entry ${next} is missing`;
     let bytes = 0;
     for (const [key, value] of chunk) {
-      const fault = take(progress, key, value);
+      const fault = verifyEntry(progress, key, value);
       if (fault !== undefined) return fault;
       bytes += value.length;
     }
@@ -62,7 +62,7 @@ async function verifyUpTo(
   return undefined;
 }
 
-function take(progress: Progress, key: Uint8Array, value: Uint8Array): string | undefined {
+function verifyEntry(progress: ScanProgress, key: Uint8Array, value: Uint8Array): string | undefined {
   const { tail, termRuns, configurations } = progress;
   const { index: previousIndex, chain: previous } = tail.last;
   const index = asIndex(previousIndex + 1);
@@ -94,10 +94,10 @@ function endFault(tail: Tail, last: Position): string | undefined {
  * A verified entry may still be stale, if the batch that replaced it was lost. So only an append from the
  * leader may bring the log up to the target.
  */
-export function keptEnd(scan: Scan, floorIndex: Index, floorTerm: Term, boundary: Position): Index {
-  let index = Math.min(scan.tail.last.index, floorIndex - 1);
+export function keptEnd(scan: Scan, targetIndex: Index, targetTerm: Term, lastIncluded: Position): Index {
+  let index = Math.min(scan.tail.last.index, targetIndex - 1);
   for (const run of scan.termRuns) {
-    if (run.term > floorTerm) index = Math.min(index, run.firstIndex - 1);
+    if (run.term > targetTerm) index = Math.min(index, run.firstIndex - 1);
   }
-  return asIndex(Math.max(index, boundary.index));
+  return asIndex(Math.max(index, lastIncluded.index));
 }

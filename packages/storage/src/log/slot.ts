@@ -6,8 +6,8 @@ const copyBytes = slotBytes / 2;
 export type Slots = readonly [StateRecord | undefined, StateRecord | undefined];
 
 /** Returns the slot for the write with this sequence number. */
-export function slotOf(k: number): 0 | 1 {
-  return k % 2 === 0 ? 0 : 1;
+export function slotOf(sequence: number): 0 | 1 {
+  return sequence % 2 === 0 ? 0 : 1;
 }
 
 /**
@@ -34,12 +34,12 @@ function decodeSlot(content: Uint8Array, slot: 0 | 1): StateRecord | undefined {
     decodeStateRecord(content.subarray(0, copyBytes)),
     decodeStateRecord(content.subarray(copyBytes)),
   ];
-  const [one, other] = copies.map((record) => (inPlace(record, slot) ? record : undefined));
+  const [one, other] = copies.map((record) => (isInOwnSlot(record, slot) ? record : undefined));
   if (one === undefined || other === undefined) return one ?? other;
-  return one.k > other.k ? one : other;
+  return one.sequence > other.sequence ? one : other;
 }
 
 /** A record in the wrong slot comes from a misdirected write. Sequence 0 is valid in both slots. */
-function inPlace(record: StateRecord | undefined, slot: 0 | 1): boolean {
-  return record !== undefined && (record.k === 0 || slotOf(record.k) === slot);
+function isInOwnSlot(record: StateRecord | undefined, slot: 0 | 1): boolean {
+  return record !== undefined && (record.sequence === 0 || slotOf(record.sequence) === slot);
 }

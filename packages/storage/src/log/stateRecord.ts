@@ -9,11 +9,11 @@ import { crc32 } from "node:zlib";
 import {
   asIndex,
   asTerm,
-  type Floor,
   type Index,
   isMemberId,
   type MemberId,
   QuorateError,
+  type RecoveryTarget,
   type Term,
 } from "@quorate/raft";
 import { getUint32, putUint32 } from "./bytes.ts";
@@ -25,14 +25,16 @@ export const magic = "quorate";
 
 /** Throws `WRONG_DIRECTORY` if a record with a valid checksum is in an unsupported format. */
 export function assertFormat(record: Fields, supported: number): void {
-  if (record.magic !== magic) {
-    throw new QuorateError(
-      "WRONG_DIRECTORY",
-      "The data was written by a pre-release build of Quorate, and this version cannot read it. " +
-        "Export the keys with that build, and write them to a new cluster. Nothing was changed.",
-    );
-  }
+  if (record.magic !== magic) throw preReleaseFormat();
   if (record.format !== supported) throw newerFormat(record.format, supported);
+}
+
+export function preReleaseFormat(): QuorateError {
+  return new QuorateError(
+    "WRONG_DIRECTORY",
+    "The data was written by a pre-release build of Quorate, and this version cannot read it. " +
+      "Export the keys with that build, and write them to a new cluster. Nothing was changed.",
+  );
 }
 
 /** A log position and its chain value. */
@@ -52,19 +54,19 @@ export interface Membership {
 export interface StateRecord {
   readonly member: MemberId;
   /** Increases by one with each batch. */
-  readonly k: number;
-  readonly boot: number;
+  readonly sequence: number;
+  readonly bootCount: number;
   readonly term: Term;
   readonly vote: MemberId | undefined;
-  readonly floor: Floor | undefined;
+  readonly recoveryTarget: RecoveryTarget | undefined;
   /** The log contains the entries after `lastIncluded`, up to and including `last`. */
-  readonly boundary: Position;
+  readonly lastIncluded: Position;
   readonly last: Position;
   /** Undefined while the node is uninitialized. */
   readonly membership: Membership | undefined;
   readonly promisedTo: MemberId | undefined;
   /** The checksum of the stored peer watermarks. */
-  readonly seen: number;
+  readonly peersChecksum: number;
   readonly quarantine: string | undefined;
 }
 
@@ -83,23 +85,24 @@ export function decodeStateRecord(bytes: Uint8Array): StateRecord | undefined {
   if (bytes.length < 8) return undefined;
   const end = 8 + getUint32(bytes, 4);
   if (end > bytes.length || crc32(bytes.subarray(4, end)) !== getUint32(bytes, 0)) return undefined;
-  const value: unknown = parse(Buffer.from(bytes.subarray(8, end)).toString("utf8"));
+  const value: unknown = parseJson(Buffer.from(bytes.subarray(8, end)).toString("utf8"));
   if (!isObject(value)) return undefined;
   assertFormat(value, recordFormat);
-  return validated(value);
+  return validateRecord(value);
 }
 
 /** Returns the error for data that a later version wrote. */
 export function newerFormat(format: unknown, known: number): QuorateError {
   return new QuorateError(
     "WRONG_DIRECTORY",
-    `The data has format ${String(format)}; this version reads up to format ${known}. ` + "Use the version that wrote it. Nothing was changed.",
+    `The data has format ${String(format)}; this version reads up to format ${known}. ` +
+      "Use the version that wrote it. Nothing was changed.",
   );
 }
 
 export type Fields = Readonly<Record<string, unknown>>;
 
-export function parse(text: string): unknown {
+export function parseJson(text: string): unknown {
   try {
     return JSON.parse(text);
   } catch {
@@ -123,7 +126,7 @@ function isPosition(value: unknown): value is Position {
   return isObject(value) && isCount(value.index) && isCount(value.term) && isCount(value.chain);
 }
 
-function isFloor(value: unknown): value is Floor {
+function isRecoveryTarget(value: unknown): value is RecoveryTarget {
   return isObject(value) && isCount(value.lastIndex) && isCount(value.lastTerm);
 }
 
@@ -132,29 +135,47 @@ export function isMembership(value: unknown): value is Membership {
 }
 
 /** Validates the shape. A checksum proves only that the bytes are unchanged. */
-function validated(value: Fields): StateRecord | undefined {
-  const { member, k, boot, term, vote, floor, boundary, last, membership, promisedTo, seen, quarantine } =
-    value;
-  if (!isMember(member) || !isCount(k) || !isCount(boot) || !isCount(term) || !isCount(seen))
+function validateRecord(value: Fields): StateRecord | undefined {
+  const {
+    member,
+    sequence,
+    bootCount,
+    term,
+    vote,
+    recoveryTarget,
+    lastIncluded,
+    last,
+    membership,
+    promisedTo,
+    peersChecksum,
+    quarantine,
+  } = value;
+  if (
+    !isMember(member) ||
+    !isCount(sequence) ||
+    !isCount(bootCount) ||
+    !isCount(term) ||
+    !isCount(peersChecksum)
+  )
     return undefined;
-  if (!isPosition(boundary) || !isPosition(last)) return undefined;
+  if (!isPosition(lastIncluded) || !isPosition(last)) return undefined;
   if (vote !== undefined && !isMember(vote)) return undefined;
-  if (floor !== undefined && !isFloor(floor)) return undefined;
+  if (recoveryTarget !== undefined && !isRecoveryTarget(recoveryTarget)) return undefined;
   if (membership !== undefined && !isMembership(membership)) return undefined;
   if (promisedTo !== undefined && !isMember(promisedTo)) return undefined;
   if (quarantine !== undefined && typeof quarantine !== "string") return undefined;
   return {
     member,
-    k,
-    boot,
+    sequence,
+    bootCount,
     term: asTerm(term),
     vote,
-    floor,
-    boundary,
+    recoveryTarget,
+    lastIncluded,
     last,
     membership,
     promisedTo,
-    seen,
+    peersChecksum,
     quarantine,
   };
 }
@@ -162,19 +183,19 @@ function validated(value: Fields): StateRecord | undefined {
 export const origin: Position = { index: asIndex(0), term: asTerm(0), chain: 0 };
 
 /** Returns the state record of a new directory. */
-export function newbornRecord(member: MemberId): StateRecord {
+export function initialRecord(member: MemberId): StateRecord {
   return {
     member,
-    k: 0,
-    boot: 0,
+    sequence: 0,
+    bootCount: 0,
     term: asTerm(0),
     vote: undefined,
-    floor: undefined,
-    boundary: origin,
+    recoveryTarget: undefined,
+    lastIncluded: origin,
     last: origin,
     membership: undefined,
     promisedTo: undefined,
-    seen: 0,
+    peersChecksum: 0,
     quarantine: undefined,
   };
 }

@@ -19,25 +19,25 @@ export interface Stores {
  * Writes `operations` and the state record as one batch, then writes the superblock. Resolves with the record
  * when both are durable. Calls `recordOf` after `operations` has been consumed.
  */
-export async function writeWitnessed(
+export async function writeBatchAndSuperblock(
   { batches, slots }: Stores,
   operations: Iterable<BatchOperation>,
   recordOf: () => StateRecord,
 ): Promise<StateRecord> {
-  let made = undefined as { readonly record: StateRecord; readonly value: Uint8Array } | undefined;
+  let encoded = undefined as { readonly record: StateRecord; readonly value: Uint8Array } | undefined;
   function* all(): Generator<BatchOperation, void> {
     yield* operations;
     const record = recordOf();
-    made = { record, value: encodeStateRecord(record) };
-    yield { kind: "put", key: recordKey, value: made.value };
+    encoded = { record, value: encodeStateRecord(record) };
+    yield { kind: "put", key: recordKey, value: encoded.value };
   }
   await batches.write(all());
-  invariant(made !== undefined, "a batch store consumes all operations of a batch");
-  await slots.write(slotOf(made.record.k), encodeSlot(made.value));
-  return made.record;
+  invariant(encoded !== undefined, "a batch store consumes all operations of a batch");
+  await slots.write(slotOf(encoded.record.sequence), encodeSlot(encoded.value));
+  return encoded.record;
 }
 
 /** Completes a superblock write that a crash interrupted. */
-export async function writeWitness({ slots }: Stores, record: StateRecord): Promise<void> {
-  await slots.write(slotOf(record.k), encodeSlot(encodeStateRecord(record)));
+export async function writeSuperblock({ slots }: Stores, record: StateRecord): Promise<void> {
+  await slots.write(slotOf(record.sequence), encodeSlot(encodeStateRecord(record)));
 }

@@ -38,8 +38,8 @@ export class MemoryBatchStore implements BatchStore {
 
   async range(from: Uint8Array, to: Uint8Array, limit: number): Promise<MemoryContents> {
     this.assertOpen();
-    const end = this.placeOf(textOf(to));
-    const start = this.placeOf(textOf(from));
+    const end = this.lowerBound(textOf(to));
+    const start = this.lowerBound(textOf(from));
     const keys = this.keys.slice(start, Math.min(end, start + limit));
     return keys.map((key) => [bytesOf(key), this.values.get(key)!]);
   }
@@ -50,17 +50,17 @@ export class MemoryBatchStore implements BatchStore {
 
   private put(key: Uint8Array, value: Uint8Array): void {
     const text = textOf(key);
-    if (!this.values.has(text)) this.keys.splice(this.placeOf(text), 0, text);
+    if (!this.values.has(text)) this.keys.splice(this.lowerBound(text), 0, text);
     this.values.set(text, Uint8Array.from(value));
   }
 
   private delete(key: Uint8Array): void {
     const text = textOf(key);
-    if (this.values.delete(text)) this.keys.splice(this.placeOf(text), 1);
+    if (this.values.delete(text)) this.keys.splice(this.lowerBound(text), 1);
   }
 
   /** Returns the position of the first key that is not less than `key`. */
-  private placeOf(key: string): number {
+  private lowerBound(key: string): number {
     let low = 0;
     let high = this.keys.length;
     while (low < high) {

@@ -5,10 +5,10 @@
  * reader releases it. After a crash, the log's state record determines which snapshots are valid.
  */
 import {
-  type Boundary,
   type ConfigurationAt,
   type Index,
   invariant,
+  type LastIncluded,
   type Logger,
   QuorateError,
   type SnapshotFiles,
@@ -35,9 +35,9 @@ export interface SnapshotContext {
   readonly location: string;
   readonly logger: Logger;
   /** Returns the chain value of an entry in the log, or of the last compacted entry. */
-  chainAt(boundary: Boundary): Promise<number>;
+  chainAt(lastIncluded: LastIncluded): Promise<number>;
   /** Returns the last compacted entry. */
-  begins(): Boundary;
+  logStart(): LastIncluded;
   membership(): Membership;
 }
 
@@ -56,10 +56,10 @@ export class FileSnapshotStore implements SnapshotStore {
   /** The number of readers of each file. */
   private readonly readers = new Map<string, number>();
   /** Obsolete files that still have readers. */
-  private readonly doomed = new Map<string, SnapshotHeader>();
+  private readonly obsolete = new Map<string, SnapshotHeader>();
   private removals: Promise<void> = Promise.resolve();
   /** File operations that have not completed. */
-  private readonly underWay = new Set<Promise<unknown>>();
+  private readonly inFlight = new Set<Promise<unknown>>();
   private isClosed = false;
 
   constructor(context: SnapshotContext, kept: readonly StoredSnapshot[]) {
@@ -72,14 +72,17 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   get compactableTo(): Index | undefined {
-    return this.stored[maxKept - 1]?.header.boundary.index;
+    return this.stored[maxKept - 1]?.header.lastIncluded.index;
   }
 
-  async write(boundary: Boundary, configuration: ConfigurationAt): Promise<SnapshotWriter> {
+  async write(lastIncluded: LastIncluded, configuration: ConfigurationAt): Promise<SnapshotWriter> {
     invariant(this.writing === undefined, "one snapshot is written at a time");
-    const newest = this.stored[0]?.header.boundary.index ?? 0;
-    invariant(boundary.index > newest, "a snapshot is newer than those before it", { boundary, newest });
-    const writer = this.writerAt(boundary, configuration);
+    const newest = this.stored[0]?.header.lastIncluded.index ?? 0;
+    invariant(lastIncluded.index > newest, "a snapshot is newer than those before it", {
+      lastIncluded,
+      newest,
+    });
+    const writer = this.writerAt(lastIncluded, configuration);
     this.writing = writer;
     try {
       await writer.begin();
@@ -91,7 +94,7 @@ export class FileSnapshotStore implements SnapshotStore {
   }
 
   private writerAt(
-    boundary: Boundary,
+    lastIncluded: LastIncluded,
     configuration: ConfigurationAt,
   ): SnapshotWriter & { begin(): Promise<void> } {
     let file: PartialFile | undefined;
@@ -100,22 +103,25 @@ export class FileSnapshotStore implements SnapshotStore {
       if (this.writing === writer) this.writing = undefined;
     };
     const open = (): PartialFile => {
-      invariant(file !== undefined && this.writing === writer, "a snapshot writer is not used after finish or abort");
+      invariant(
+        file !== undefined && this.writing === writer,
+        "a snapshot writer is not used after finish or abort",
+      );
       return file;
     };
     const writer = {
-      boundary,
+      lastIncluded,
       begin: async (): Promise<void> => {
-        chain = await this.context.chainAt(boundary);
-        file = await this.storing(() => PartialFile.begin(this.context.files, writingName));
+        chain = await this.context.chainAt(lastIncluded);
+        file = await this.runIo(() => PartialFile.begin(this.context.files, writingName));
       },
-      write: (chunk: Uint8Array): Promise<void> => this.storing(() => open().append(chunk)),
+      write: (chunk: Uint8Array): Promise<void> => this.runIo(() => open().append(chunk)),
       finish: async (): Promise<SnapshotHeader> => {
         const { bytes, checksum } = open();
-        const header: SnapshotHeader = { boundary, chain, configuration, bytes, checksum };
-        if (boundary.index < this.context.begins().index) throw this.overtaken(boundary);
-        await this.storing(async () => {
-          const name = await open().seal({ header, membership: this.context.membership() });
+        const header: SnapshotHeader = { lastIncluded, chain, configuration, bytes, checksum };
+        if (lastIncluded.index < this.context.logStart().index) throw this.obsoleteError(lastIncluded);
+        await this.runIo(async () => {
+          const name = await open().commit({ header, membership: this.context.membership() });
           ended();
           this.keep({ header, name });
         });
@@ -126,14 +132,15 @@ export class FileSnapshotStore implements SnapshotStore {
         ended();
         // If the store is closed, the next start removes the file.
         const left = file;
-        if (left !== undefined && !this.isClosed) await this.storing(() => left.remove());
+        if (left !== undefined && !this.isClosed) await this.runIo(() => left.remove());
       },
     };
     return writer;
   }
 
   async receive(header: SnapshotHeader): Promise<SnapshotReceiver> {
-    if (this.received !== undefined && sameSnapshot(this.received.header, header)) return whole(header);
+    if (this.received !== undefined && sameSnapshot(this.received.header, header))
+      return completedReceiver(header);
     const unfinished = this.receiving;
     const resumes =
       unfinished !== undefined && sameSnapshot(unfinished.header, header) && !unfinished.file.isBroken;
@@ -141,7 +148,7 @@ export class FileSnapshotStore implements SnapshotStore {
       // A new object invalidates the previous receiver.
       this.receiving = { header, file: unfinished.file };
     } else {
-      const file = await this.storing(() => PartialFile.begin(this.context.files, receivingName));
+      const file = await this.runIo(() => PartialFile.begin(this.context.files, receivingName));
       this.receiving = { header, file };
     }
     return this.receiverOf(this.receiving);
@@ -152,18 +159,18 @@ export class FileSnapshotStore implements SnapshotStore {
     const discard = async (): Promise<void> => {
       if (this.receiving !== receiving) return;
       this.receiving = undefined;
-      if (!this.isClosed) await this.storing(() => file.remove());
+      if (!this.isClosed) await this.runIo(() => file.remove());
     };
-    const damaged = async (what: string): Promise<never> => {
+    const rejectCorrupt = async (what: string): Promise<never> => {
       await discard();
-      throw new QuorateError("SNAPSHOT_DAMAGED", `The snapshot at entry ${header.boundary.index} ${what}.`);
+      throw new QuorateError(
+        "SNAPSHOT_CORRUPT",
+        `The snapshot at entry ${header.lastIncluded.index} ${what}.`,
+      );
     };
     const assertCurrent = (): void => {
       if (this.receiving === receiving) return;
-      throw new QuorateError(
-        "INVALID_ARGUMENT",
-        "This snapshot receiver has ended or was replaced.",
-      );
+      throw new QuorateError("INVALID_ARGUMENT", "This snapshot receiver has ended or was replaced.");
     };
     return {
       header,
@@ -176,16 +183,17 @@ export class FileSnapshotStore implements SnapshotStore {
           const detail = `Expected a chunk at offset ${file.bytes}. Received offset ${offset}.`;
           throw new QuorateError("INVALID_ARGUMENT", detail);
         }
-        if (offset + chunk.length > header.bytes) await damaged("exceeds the size in its header");
-        await this.storing(() => file.append(chunk));
+        if (offset + chunk.length > header.bytes) await rejectCorrupt("exceeds the size in its header");
+        await this.runIo(() => file.append(chunk));
       },
       finish: async () => {
         assertCurrent();
-        if (file.bytes !== header.bytes) await damaged(`has ${file.bytes} bytes, not ${header.bytes}`);
-        if (file.checksum !== header.checksum) await damaged("does not match the checksum in its header");
-        const name = await this.storing(() => file.seal({ header, membership: this.context.membership() }));
+        if (file.bytes !== header.bytes) await rejectCorrupt(`has ${file.bytes} bytes, not ${header.bytes}`);
+        if (file.checksum !== header.checksum)
+          await rejectCorrupt("does not match the checksum in its header");
+        const name = await this.runIo(() => file.commit({ header, membership: this.context.membership() }));
         this.receiving = undefined;
-        this.letGo(this.received);
+        this.release(this.received);
         this.received = { header, name };
       },
       abort: discard,
@@ -195,11 +203,11 @@ export class FileSnapshotStore implements SnapshotStore {
   async read(header: SnapshotHeader, offset: number, maxBytes: number): Promise<Uint8Array> {
     const name = this.nameOf(header);
     const wanted = Math.min(maxBytes, maxReadBytes, Math.max(0, header.bytes - offset));
-    const piece = await this.storing(() => this.context.files.read(name, preamble.length + offset, wanted));
+    const piece = await this.runIo(() => this.context.files.read(name, preamble.length + offset, wanted));
     if (piece.length === wanted) return piece;
     throw new QuorateError(
-      "SNAPSHOT_DAMAGED",
-      `The snapshot at entry ${header.boundary.index} is truncated.`,
+      "SNAPSHOT_CORRUPT",
+      `The snapshot at entry ${header.lastIncluded.index} is truncated.`,
     );
   }
 
@@ -213,7 +221,7 @@ export class FileSnapshotStore implements SnapshotStore {
       const left = this.readers.get(name)! - 1;
       if (left > 0) this.readers.set(name, left);
       else this.readers.delete(name);
-      if (left === 0 && this.doomed.delete(name)) this.removeFile(name);
+      if (left === 0 && this.obsolete.delete(name)) this.removeFile(name);
     };
   }
 
@@ -222,7 +230,7 @@ export class FileSnapshotStore implements SnapshotStore {
     if (this.received !== undefined && sameSnapshot(this.received.header, header)) return this.received;
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `Cannot install the snapshot at entry ${header.boundary.index}, because it was not received completely.`,
+      `Cannot install the snapshot at entry ${header.lastIncluded.index}, because it was not received completely.`,
     );
   }
 
@@ -231,13 +239,13 @@ export class FileSnapshotStore implements SnapshotStore {
     this.received = undefined;
     const before = this.stored;
     this.stored = [snapshot];
-    for (const one of before) if (one.name !== snapshot.name) this.letGo(one);
+    for (const one of before) if (one.name !== snapshot.name) this.release(one);
   }
 
   /** Waits for operations in flight. The store does not access the directory afterwards. */
   async close(): Promise<void> {
     this.isClosed = true;
-    while (this.underWay.size > 0) await Promise.allSettled(this.underWay);
+    while (this.inFlight.size > 0) await Promise.allSettled(this.inFlight);
     await this.removals;
     await this.context.files.close();
   }
@@ -245,12 +253,12 @@ export class FileSnapshotStore implements SnapshotStore {
   private keep(snapshot: StoredSnapshot): void {
     const all = [snapshot, ...this.stored];
     this.stored = all.slice(0, maxKept);
-    for (const one of all.slice(maxKept)) this.letGo(one);
+    for (const one of all.slice(maxKept)) this.release(one);
   }
 
-  private letGo(snapshot: StoredSnapshot | undefined): void {
+  private release(snapshot: StoredSnapshot | undefined): void {
     if (snapshot === undefined) return;
-    if (this.readers.has(snapshot.name)) this.doomed.set(snapshot.name, snapshot.header);
+    if (this.readers.has(snapshot.name)) this.obsolete.set(snapshot.name, snapshot.header);
     else this.removeFile(snapshot.name);
   }
 
@@ -273,31 +281,31 @@ export class FileSnapshotStore implements SnapshotStore {
   private nameOf(header: SnapshotHeader): string {
     const held = this.stored.find((one) => sameSnapshot(one.header, header));
     if (held !== undefined) return held.name;
-    for (const [name, doomed] of this.doomed) if (sameSnapshot(doomed, header)) return name;
+    for (const [name, obsolete] of this.obsolete) if (sameSnapshot(obsolete, header)) return name;
     throw new QuorateError(
       "UNAVAILABLE",
-      `The snapshot at entry ${header.boundary.index} is no longer kept.`,
+      `The snapshot at entry ${header.lastIncluded.index} is no longer kept.`,
     );
   }
 
-  private overtaken({ index }: Boundary): QuorateError {
+  private obsoleteError({ index }: LastIncluded): QuorateError {
     return new QuorateError(
       "UNAVAILABLE",
       `The snapshot at entry ${index} is obsolete, because the log now starts after it.`,
     );
   }
 
-  private async storing<T>(begin: () => Promise<T>): Promise<T> {
+  private async runIo<T>(begin: () => Promise<T>): Promise<T> {
     if (this.isClosed)
       throw new QuorateError("CLOSED", `The snapshots in ${this.context.location} are closed.`);
     const result = begin();
-    this.underWay.add(result);
+    this.inFlight.add(result);
     try {
       return await result;
     } catch (cause) {
       throw this.failed("Reading or writing", cause);
     } finally {
-      this.underWay.delete(result);
+      this.inFlight.delete(result);
     }
   }
 
@@ -313,7 +321,7 @@ export class FileSnapshotStore implements SnapshotStore {
 }
 
 /** Returns a receiver for a snapshot that has already been received completely. */
-function whole(header: SnapshotHeader): SnapshotReceiver {
+function completedReceiver(header: SnapshotHeader): SnapshotReceiver {
   const nothing = (): Promise<void> => Promise.resolve();
   return { header, offset: header.bytes, write: nothing, finish: nothing, abort: nothing };
 }

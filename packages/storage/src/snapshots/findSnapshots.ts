@@ -12,7 +12,7 @@ import {
 } from "./snapshotFile.ts";
 
 /** The size of one read. */
-const pieceBytes = 1_048_576;
+const readChunkBytes = 1_048_576;
 
 export interface StoredSnapshot {
   readonly header: SnapshotHeader;
@@ -21,7 +21,7 @@ export interface StoredSnapshot {
 
 export interface FoundSnapshots {
   /** This cluster's snapshots with a valid trailer, newest first. Their content is not verified yet. */
-  readonly whole: readonly StoredSnapshot[];
+  readonly complete: readonly StoredSnapshot[];
   /** Files that are named like a snapshot, but are malformed or belong to another cluster. */
   readonly unusable: readonly string[];
   /** Names of all files. */
@@ -32,29 +32,29 @@ export async function findSnapshots(
   files: SnapshotFiles,
   membership: Membership | undefined,
 ): Promise<FoundSnapshots> {
-  const whole: StoredSnapshot[] = [];
+  const complete: StoredSnapshot[] = [];
   const unusable: string[] = [];
   const listed = await files.list();
   for (const file of listed) {
     if (!isSnapshotName(file.name)) continue;
-    const described = await describe(files, file);
+    const described = await readTrailer(files, file);
     if (described !== undefined && described.membership.genesis === membership?.genesis) {
-      whole.push({ header: described.header, name: file.name });
+      complete.push({ header: described.header, name: file.name });
     } else {
       unusable.push(file.name);
     }
   }
-  whole.sort((one, other) => newerFirst(one.header, other.header));
+  complete.sort((one, other) => newerFirst(one.header, other.header));
   unusable.sort();
-  return { whole, unusable, names: listed.map(({ name }) => name).sort() };
+  return { complete, unusable, names: listed.map(({ name }) => name).sort() };
 }
 
 function newerFirst(one: SnapshotHeader, other: SnapshotHeader): number {
-  return other.boundary.index - one.boundary.index || other.boundary.term - one.boundary.term;
+  return other.lastIncluded.index - one.lastIncluded.index || other.lastIncluded.term - one.lastIncluded.term;
 }
 
 /** Reads the trailer. Returns undefined if it is missing or corrupt. Throws if the format is unsupported. */
-export async function describe(
+export async function readTrailer(
   files: SnapshotFiles,
   { name, bytes }: SnapshotFile,
 ): Promise<DescribedSnapshot | undefined> {
@@ -73,7 +73,7 @@ export async function isIntact(files: SnapshotFiles, { header, name }: StoredSna
   if (!equalBytes(await files.read(name, 0, preamble.length), preamble)) return false;
   let sum = 0;
   for (let offset = 0; offset < header.bytes; ) {
-    const wanted = Math.min(pieceBytes, header.bytes - offset);
+    const wanted = Math.min(readChunkBytes, header.bytes - offset);
     const piece = await files.read(name, preamble.length + offset, wanted);
     if (piece.length !== wanted) return false;
     sum = crc32(piece, sum);

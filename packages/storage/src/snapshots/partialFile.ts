@@ -44,7 +44,7 @@ export class PartialFile {
   }
 
   async append(chunk: Uint8Array): Promise<void> {
-    await this.trying(async () => {
+    await this.guard(async () => {
       await this.files.append(this.name, chunk);
       this.length += chunk.length;
       this.sum = crc32(chunk, this.sum);
@@ -56,14 +56,17 @@ export class PartialFile {
   }
 
   /** Makes the file durable under its final name, and returns that name. */
-  async seal(described: DescribedSnapshot, sealed: string = fileNameOf(described.header)): Promise<string> {
-    await this.trying(async () => {
+  async commit(
+    described: DescribedSnapshot,
+    finalName: string = fileNameOf(described.header),
+  ): Promise<string> {
+    await this.guard(async () => {
       await this.files.append(this.name, encodeTrailer(described));
       await this.files.sync(this.name);
-      await this.files.rename(this.name, sealed);
+      await this.files.rename(this.name, finalName);
       await this.files.syncNames();
     });
-    return sealed;
+    return finalName;
   }
 
   async remove(): Promise<void> {
@@ -71,7 +74,7 @@ export class PartialFile {
     await this.files.remove(this.name);
   }
 
-  private async trying(step: () => Promise<void>): Promise<void> {
+  private async guard(step: () => Promise<void>): Promise<void> {
     try {
       await step();
     } catch (error) {

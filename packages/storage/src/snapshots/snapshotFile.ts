@@ -25,7 +25,7 @@ import {
   isObject,
   type Membership,
   magic,
-  parse,
+  parseJson,
 } from "../log/stateRecord.ts";
 
 export const snapshotFormat = 1;
@@ -68,17 +68,18 @@ export function encodeTrailer({ header, membership }: DescribedSnapshot): Uint8A
 export function decodeTrailer(bytes: Uint8Array): DescribedSnapshot | undefined {
   if (bytes.length < 8 || getUint32(bytes, 4) !== bytes.length - 8) return undefined;
   if (crc32(bytes.subarray(4)) !== getUint32(bytes, 0)) return undefined;
-  const value = parse(Buffer.from(bytes.subarray(8)).toString("utf8"));
+  const value = parseJson(Buffer.from(bytes.subarray(8)).toString("utf8"));
   if (!isObject(value)) return undefined;
   assertFormat(value, snapshotFormat);
-  const { boundary, chain, bytes: length, checksum, membership } = value;
+  const { lastIncluded, chain, bytes: length, checksum, membership } = value;
   const configuration = configurationOf(value.configurationIndex, value.configuration);
-  if (!isObject(boundary) || !isCount(boundary.index) || !isCount(boundary.term)) return undefined;
+  if (!isObject(lastIncluded) || !isCount(lastIncluded.index) || !isCount(lastIncluded.term))
+    return undefined;
   if (!isCount(chain) || !isCount(length) || !isCount(checksum)) return undefined;
   if (configuration === undefined || !isMembership(membership)) return undefined;
   return {
     header: {
-      boundary: { index: asIndex(boundary.index), term: asTerm(boundary.term) },
+      lastIncluded: { index: asIndex(lastIncluded.index), term: asTerm(lastIncluded.term) },
       chain,
       configuration,
       bytes: length,
@@ -97,9 +98,9 @@ function configurationOf(index: unknown, members: unknown): ConfigurationAt | un
 const suffix = ".snapshot";
 
 /** Returns a name that sorts by index. It includes the checksum, so different contents get different names. */
-export function fileNameOf({ boundary, checksum }: SnapshotHeader): string {
-  const index = String(boundary.index).padStart(16, "0");
-  return `${index}-${boundary.term}-${checksum.toString(16).padStart(8, "0")}${suffix}`;
+export function fileNameOf({ lastIncluded, checksum }: SnapshotHeader): string {
+  const index = String(lastIncluded.index).padStart(16, "0");
+  return `${index}-${lastIncluded.term}-${checksum.toString(16).padStart(8, "0")}${suffix}`;
 }
 
 export function isSnapshotName(name: string): boolean {
@@ -108,8 +109,8 @@ export function isSnapshotName(name: string): boolean {
 
 export function sameSnapshot(one: SnapshotHeader, other: SnapshotHeader): boolean {
   return (
-    one.boundary.index === other.boundary.index &&
-    one.boundary.term === other.boundary.term &&
+    one.lastIncluded.index === other.lastIncluded.index &&
+    one.lastIncluded.term === other.lastIncluded.term &&
     one.chain === other.chain &&
     one.bytes === other.bytes &&
     one.checksum === other.checksum

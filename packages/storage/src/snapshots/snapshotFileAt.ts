@@ -7,34 +7,34 @@ import { basename, dirname, join, resolve } from "node:path";
 import { QuorateError, type SnapshotHeader } from "@quorate/raft";
 import { DiskSnapshotFiles } from "../directory/diskSnapshotFiles.ts";
 import type { Membership } from "../log/stateRecord.ts";
-import { describe, isIntact } from "./findSnapshots.ts";
+import { isIntact, readTrailer } from "./findSnapshots.ts";
 import { PartialFile } from "./partialFile.ts";
 import { type DescribedSnapshot, preamble } from "./snapshotFile.ts";
 
-const pieceBytes = 1_048_576;
+const readChunkBytes = 1_048_576;
 
 /** The snapshot metadata that is known before the content is written. */
-export type SnapshotFacts = Omit<SnapshotHeader, "bytes" | "checksum"> & {
+export type SnapshotMetadata = Omit<SnapshotHeader, "bytes" | "checksum"> & {
   readonly membership: Membership;
 };
 
 /** Writes `content` to `path` atomically and durably. Rejects with `INVALID_ARGUMENT` if the file exists. */
 export async function writeSnapshotFile(
   path: string,
-  facts: SnapshotFacts,
+  metadata: SnapshotMetadata,
   content: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
 ): Promise<SnapshotHeader> {
   const name = basename(path);
-  if (await isThere(path)) {
+  if (await exists(path)) {
     throw new QuorateError("INVALID_ARGUMENT", `${path} already exists. Choose another file name.`);
   }
   const files = new DiskSnapshotFiles(dirname(resolve(path)));
   const file = await PartialFile.begin(files, `${name}.${process.pid}.partial`);
   try {
     for await (const chunk of content) await file.append(chunk);
-    const { membership, ...known } = facts;
+    const { membership, ...known } = metadata;
     const header: SnapshotHeader = { ...known, bytes: file.bytes, checksum: file.checksum };
-    await file.seal({ header, membership }, name);
+    await file.commit({ header, membership }, name);
     return header;
   } catch (error) {
     await file.remove();
@@ -55,30 +55,30 @@ export async function inspectSnapshotFile(path: string): Promise<DescribedSnapsh
   if (file === undefined) {
     throw new QuorateError("INVALID_ARGUMENT", `The file ${join(dirname(path), name)} does not exist.`);
   }
-  const described = await describe(files, file);
+  const described = await readTrailer(files, file);
   if (described === undefined) {
-    throw new QuorateError("SNAPSHOT_DAMAGED", `${path} is not a snapshot, or its trailer is missing or corrupt.`);
+    throw new QuorateError(
+      "SNAPSHOT_CORRUPT",
+      `${path} is not a snapshot, or its trailer is missing or corrupt.`,
+    );
   }
   if (await isIntact(files, { header: described.header, name })) return described;
   throw new QuorateError(
-    "SNAPSHOT_DAMAGED",
+    "SNAPSHOT_CORRUPT",
     `${path} is corrupt: its content does not match its checksum. Use another snapshot.`,
   );
 }
 
 /** Yields the content without verifying it. Call `inspectSnapshotFile` first. */
-export async function* contentOfSnapshotFile(
-  path: string,
-  { bytes }: SnapshotHeader,
-): AsyncIterable<Uint8Array> {
+export async function* readSnapshotFile(path: string, { bytes }: SnapshotHeader): AsyncIterable<Uint8Array> {
   const files = new DiskSnapshotFiles(dirname(resolve(path)));
-  for (let offset = 0; offset < bytes; offset += pieceBytes) {
-    const wanted = Math.min(pieceBytes, bytes - offset);
+  for (let offset = 0; offset < bytes; offset += readChunkBytes) {
+    const wanted = Math.min(readChunkBytes, bytes - offset);
     yield await files.read(basename(path), preamble.length + offset, wanted);
   }
 }
 
-async function isThere(path: string): Promise<boolean> {
+async function exists(path: string): Promise<boolean> {
   return access(path).then(
     () => true,
     () => false,

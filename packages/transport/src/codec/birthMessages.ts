@@ -4,23 +4,25 @@ import { asText, isAddress, isClusterId, isListOf, isMember, isNode, isText, isT
 import { tags } from "./tags.ts";
 
 type Of<Kind extends PeerMessage["kind"]> = Extract<PeerMessage, { kind: Kind }>;
-type BirthMessage = Of<"birthQuery" | "birthPromise" | "birthRefusal" | "birthNotice" | "birthAck">;
-type PeerAddresses = Of<"birthQuery">["peers"];
+type BootstrapMessage = Of<
+  "bootstrapPrepare" | "bootstrapPromise" | "bootstrapReject" | "bootstrapCommit" | "bootstrapAck"
+>;
+type PeerAddresses = Of<"bootstrapPrepare">["peers"];
 
-export function writeBirthMessage(message: BirthMessage): unknown[] {
+export function writeBootstrapMessage(message: BootstrapMessage): unknown[] {
   switch (message.kind) {
-    case "birthQuery":
-      return [tags.birthQuery, writePeers(message.peers)];
-    case "birthPromise":
-      return [tags.birthPromise, message.founder, writePeers(message.peers)];
-    case "birthRefusal":
-      return [tags.birthRefusal, asText(message.reason, maxReasonLength)];
-    case "birthNotice": {
-      const { clusterId, configuration } = message.birth;
-      return [tags.birthNotice, clusterId, configuration.voters.map(({ id, address }) => [id, address])];
+    case "bootstrapPrepare":
+      return [tags.bootstrapPrepare, writePeers(message.peers)];
+    case "bootstrapPromise":
+      return [tags.bootstrapPromise, message.coordinator, writePeers(message.peers)];
+    case "bootstrapReject":
+      return [tags.bootstrapReject, asText(message.reason, maxReasonLength)];
+    case "bootstrapCommit": {
+      const { clusterId, configuration } = message.bootstrap;
+      return [tags.bootstrapCommit, clusterId, configuration.voters.map(({ id, address }) => [id, address])];
     }
-    case "birthAck":
-      return [tags.birthAck, message.clusterId];
+    case "bootstrapAck":
+      return [tags.bootstrapAck, message.clusterId];
     default:
       return unreachable(message);
   }
@@ -30,32 +32,32 @@ function writePeers(peers: PeerAddresses): unknown[] {
   return peers.map(({ nodeId, address }) => [nodeId, address]);
 }
 
-export function readBirthMessage(fields: readonly unknown[]): BirthMessage | undefined {
+export function readBootstrapMessage(fields: readonly unknown[]): BootstrapMessage | undefined {
   switch (fields[0]) {
-    case tags.birthQuery: {
+    case tags.bootstrapPrepare: {
       const peers = readPeers(fields[1]);
-      return peers === undefined || fields.length !== 2 ? undefined : { kind: "birthQuery", peers };
+      return peers === undefined || fields.length !== 2 ? undefined : { kind: "bootstrapPrepare", peers };
     }
-    case tags.birthPromise: {
-      const [, founder, list] = fields;
+    case tags.bootstrapPromise: {
+      const [, coordinator, list] = fields;
       const peers = readPeers(list);
-      if (peers === undefined || fields.length !== 3 || !isMember(founder)) return undefined;
-      return { kind: "birthPromise", founder, peers };
+      if (peers === undefined || fields.length !== 3 || !isMember(coordinator)) return undefined;
+      return { kind: "bootstrapPromise", coordinator, peers };
     }
-    case tags.birthRefusal: {
+    case tags.bootstrapReject: {
       const [, reason] = fields;
       if (fields.length !== 2 || !isText(reason, maxReasonLength)) return undefined;
-      return { kind: "birthRefusal", reason };
+      return { kind: "bootstrapReject", reason };
     }
-    case tags.birthNotice: {
+    case tags.bootstrapCommit: {
       const [, clusterId, voters] = fields;
       const configuration = readConfiguration(voters);
       if (configuration === undefined || fields.length !== 3 || !isClusterId(clusterId)) return undefined;
-      return { kind: "birthNotice", birth: { clusterId, configuration } };
+      return { kind: "bootstrapCommit", bootstrap: { clusterId, configuration } };
     }
-    case tags.birthAck: {
+    case tags.bootstrapAck: {
       const [, clusterId] = fields;
-      return fields.length === 2 && isClusterId(clusterId) ? { kind: "birthAck", clusterId } : undefined;
+      return fields.length === 2 && isClusterId(clusterId) ? { kind: "bootstrapAck", clusterId } : undefined;
     }
     default:
       return undefined;
@@ -65,20 +67,20 @@ export function readBirthMessage(fields: readonly unknown[]): BirthMessage | und
 type Pair<Name> = readonly [Name, string];
 
 function readPeers(value: unknown): PeerAddresses | undefined {
-  const isPair = (item: unknown): item is Pair<Of<"birthQuery">["peers"][number]["nodeId"]> =>
+  const isPair = (item: unknown): item is Pair<Of<"bootstrapPrepare">["peers"][number]["nodeId"]> =>
     isTuple(item, 2) && isNode(item[0]) && isAddress(item[1]);
-  if (!isListOf(value, maxListedNodes, isPair) || !namesEachOnce(value)) return undefined;
+  if (!isListOf(value, maxListedNodes, isPair) || !hasUniqueNames(value)) return undefined;
   return value.map(([nodeId, address]) => ({ nodeId, address }));
 }
 
 function readConfiguration(value: unknown): Configuration | undefined {
   const isPair = (item: unknown): item is Pair<Member["id"]> =>
     isTuple(item, 2) && isMember(item[0]) && isAddress(item[1]);
-  if (!isListOf(value, maxListedNodes, isPair) || !namesEachOnce(value)) return undefined;
+  if (!isListOf(value, maxListedNodes, isPair) || !hasUniqueNames(value)) return undefined;
   return value.length === 0 ? undefined : votersOnly(value.map(([id, address]) => ({ id, address })));
 }
 
 /** A duplicate voter would be counted twice. */
-function namesEachOnce(pairs: readonly Pair<string>[]): boolean {
+function hasUniqueNames(pairs: readonly Pair<string>[]): boolean {
   return new Set(pairs.map(([name]) => name)).size === pairs.length;
 }

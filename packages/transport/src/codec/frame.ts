@@ -9,7 +9,7 @@
  */
 import type { PeerMessage } from "@quorate/raft";
 import { isCount } from "./fields.ts";
-import { type Keep, readMessage, writeMessage } from "./messages.ts";
+import { type CopyBytes, readMessage, writeMessage } from "./messages.ts";
 import { pack, unpack } from "./positional.ts";
 
 export interface Frame {
@@ -29,10 +29,10 @@ export function decodeFrame(bytes: Uint8Array): Frame | undefined {
   if (!Array.isArray(fields)) return undefined;
   const sequence: unknown = fields[0];
   if (!isCount(sequence)) return undefined;
-  const keep = copier(bytes.length);
+  const copyBytes = copier(bytes.length);
   const messages: PeerMessage[] = [];
   for (let at = 1; at < fields.length; at += 1) {
-    const message = readMessage(fields[at], keep);
+    const message = readMessage(fields[at], copyBytes);
     if (message === undefined) return undefined;
     messages.push(message);
   }
@@ -40,7 +40,7 @@ export function decodeFrame(bytes: Uint8Array): Frame | undefined {
 }
 
 /** Returns a function that copies the byte strings of a frame into one buffer, allocated on first use. */
-function copier(frameBytes: number): Keep {
+function copier(frameBytes: number): CopyBytes {
   let buffer: Uint8Array | undefined;
   let used = 0;
   return (bytes) => {

@@ -13,7 +13,7 @@ import {
   unreachable,
 } from "@quorate/raft";
 import { maxFrameBytes } from "../limits.ts";
-import { readBirthMessage, writeBirthMessage } from "./birthMessages.ts";
+import { readBootstrapMessage, writeBootstrapMessage } from "./birthMessages.ts";
 import { isBytes, isCount, isFlag, isTuple, isWithin } from "./fields.ts";
 import {
   readSnapshotChunk,
@@ -24,7 +24,7 @@ import {
 import { tags } from "./tags.ts";
 
 /** Copies bytes out of the receive buffer. */
-export type Keep = (bytes: Uint8Array) => Uint8Array;
+export type CopyBytes = (bytes: Uint8Array) => Uint8Array;
 
 type Of<Kind extends PeerMessage["kind"]> = Extract<PeerMessage, { kind: Kind }>;
 
@@ -47,25 +47,25 @@ export function writeMessage(message: PeerMessage): unknown[] {
     case "appendResponse":
       return writeAppendResponse(message);
     case "heartbeat":
-      return [tags.heartbeat, message.term, message.session, message.commitIndex, message.token];
+      return [tags.heartbeat, message.term, message.epoch, message.commitIndex, message.token];
     case "heartbeatResponse":
-      return [tags.heartbeatResponse, message.term, message.session, message.token];
+      return [tags.heartbeatResponse, message.term, message.epoch, message.token];
     case "readIndexRequest":
-      return [tags.readIndexRequest, message.term, message.requestId.boot, message.requestId.counter];
+      return [tags.readIndexRequest, message.term, message.requestId.bootCount, message.requestId.counter];
     case "readIndexResponse": {
       const { term, requestId, readIndex } = message;
-      return [tags.readIndexResponse, term, requestId.boot, requestId.counter, readIndex];
+      return [tags.readIndexResponse, term, requestId.bootCount, requestId.counter, readIndex];
     }
     case "snapshotChunk":
       return writeSnapshotChunk(message);
     case "snapshotResponse":
       return writeSnapshotResponse(message);
-    case "birthQuery":
-    case "birthPromise":
-    case "birthRefusal":
-    case "birthNotice":
-    case "birthAck":
-      return writeBirthMessage(message);
+    case "bootstrapPrepare":
+    case "bootstrapPromise":
+    case "bootstrapReject":
+    case "bootstrapCommit":
+    case "bootstrapAck":
+      return writeBootstrapMessage(message);
     default:
       return unreachable(message);
   }
@@ -73,27 +73,27 @@ export function writeMessage(message: PeerMessage): unknown[] {
 
 /** Each entry adds three fields after the fixed fields. Entry indexes are derived from `prevIndex`. */
 function writeAppend(message: Of<"appendRequest">): unknown[] {
-  const { term, session, prevIndex, prevTerm, commitIndex } = message;
-  const fields: unknown[] = [tags.appendRequest, term, session, prevIndex, prevTerm, commitIndex];
+  const { term, epoch, prevIndex, prevTerm, commitIndex } = message;
+  const fields: unknown[] = [tags.appendRequest, term, epoch, prevIndex, prevTerm, commitIndex];
   for (const entry of message.entries) fields.push(entry.term, entryKinds.indexOf(entry.kind), entry.data);
   return fields;
 }
 
 function writeAppendResponse(message: Of<"appendResponse">): unknown[] {
-  const { term, session, result } = message;
+  const { term, epoch, result } = message;
   switch (result.kind) {
     case "matched":
-      return [tags.appendMatched, term, session, result.matchIndex];
+      return [tags.appendMatched, term, epoch, result.matchIndex];
     case "rejected": {
       const { rejectedIndex, hintIndex, hintTerm } = result;
-      return [tags.appendRejected, term, session, rejectedIndex, hintIndex, hintTerm];
+      return [tags.appendRejected, term, epoch, rejectedIndex, hintIndex, hintTerm];
     }
     default:
       return unreachable(result);
   }
 }
 
-export function readMessage(fields: unknown, keep: Keep): PeerMessage | undefined {
+export function readMessage(fields: unknown, copyBytes: CopyBytes): PeerMessage | undefined {
   if (!Array.isArray(fields)) return undefined;
   switch (fields[0]) {
     case tags.preVoteRequest:
@@ -109,7 +109,7 @@ export function readMessage(fields: unknown, keep: Keep): PeerMessage | undefine
     case tags.voteResponse:
       return readVoteResponse("voteResponse", fields);
     case tags.appendRequest:
-      return readAppend(fields, keep);
+      return readAppend(fields, copyBytes);
     case tags.appendMatched:
       return readMatched(fields);
     case tags.appendRejected:
@@ -123,11 +123,11 @@ export function readMessage(fields: unknown, keep: Keep): PeerMessage | undefine
     case tags.readIndexResponse:
       return readReadIndexResponse(fields);
     case tags.snapshotChunk:
-      return readSnapshotChunk(fields, keep);
+      return readSnapshotChunk(fields, copyBytes);
     case tags.snapshotResponse:
       return readSnapshotResponse(counts(fields, 6));
     default:
-      return readBirthMessage(fields);
+      return readBootstrapMessage(fields);
   }
 }
 
@@ -175,11 +175,11 @@ function readVoteResponse(
 
 const appendFields = 6;
 
-function readAppend(fields: Fields, keep: Keep): Of<"appendRequest"> | undefined {
+function readAppend(fields: Fields, copyBytes: CopyBytes): Of<"appendRequest"> | undefined {
   if (fields.length < appendFields || (fields.length - appendFields) % 3 !== 0) return undefined;
   const fixed = counts(fields.slice(0, appendFields), appendFields);
   if (fixed === undefined) return undefined;
-  const { 1: term, 2: session, 3: prevIndex, 4: prevTerm, 5: commitIndex } = fixed;
+  const { 1: term, 2: epoch, 3: prevIndex, 4: prevTerm, 5: commitIndex } = fixed;
   const entries: Entry[] = [];
   let before = prevTerm;
   for (let at = appendFields; at < fields.length; at += 3) {
@@ -191,13 +191,13 @@ function readAppend(fields: Fields, keep: Keep): Of<"appendRequest"> | undefined
     // Terms never decrease along a log, and never exceed the leader's term.
     if (!isWithin(entryTerm, Math.max(before, 1), term) || !isCount(index)) return undefined;
     if (kind === undefined || !isBytes(data, maxFrameBytes)) return undefined;
-    entries.push({ term: asTerm(entryTerm), index: asIndex(index), kind, data: keep(data) });
+    entries.push({ term: asTerm(entryTerm), index: asIndex(index), kind, data: copyBytes(data) });
     before = entryTerm;
   }
   return {
     kind: "appendRequest",
     term: asTerm(term),
-    session,
+    epoch,
     prevIndex: asIndex(prevIndex),
     prevTerm: asTerm(prevTerm),
     commitIndex: asIndex(commitIndex),
@@ -208,43 +208,43 @@ function readAppend(fields: Fields, keep: Keep): Of<"appendRequest"> | undefined
 function readMatched(fields: Fields): Of<"appendResponse"> | undefined {
   const all = counts(fields, 4);
   if (all === undefined) return undefined;
-  const { 1: term, 2: session, 3: matchIndex } = all;
+  const { 1: term, 2: epoch, 3: matchIndex } = all;
   const result = { kind: "matched", matchIndex: asIndex(matchIndex) } as const;
-  return { kind: "appendResponse", term: asTerm(term), session, result };
+  return { kind: "appendResponse", term: asTerm(term), epoch, result };
 }
 
 function readRejected(fields: Fields): Of<"appendResponse"> | undefined {
   const all = counts(fields, 6);
   if (all === undefined) return undefined;
-  const { 1: term, 2: session, 3: rejected, 4: hint, 5: hintTerm } = all;
+  const { 1: term, 2: epoch, 3: rejected, 4: hint, 5: hintTerm } = all;
   const result = {
     kind: "rejected",
     rejectedIndex: asIndex(rejected),
     hintIndex: asIndex(hint),
     hintTerm: asTerm(hintTerm),
   } as const;
-  return { kind: "appendResponse", term: asTerm(term), session, result };
+  return { kind: "appendResponse", term: asTerm(term), epoch, result };
 }
 
 function readHeartbeat(fields: Fields): Of<"heartbeat"> | undefined {
   const all = counts(fields, 5);
   if (all === undefined) return undefined;
-  const { 1: term, 2: session, 3: commitIndex, 4: token } = all;
-  return { kind: "heartbeat", term: asTerm(term), session, commitIndex: asIndex(commitIndex), token };
+  const { 1: term, 2: epoch, 3: commitIndex, 4: token } = all;
+  return { kind: "heartbeat", term: asTerm(term), epoch, commitIndex: asIndex(commitIndex), token };
 }
 
 function readHeartbeatResponse(fields: Fields): Of<"heartbeatResponse"> | undefined {
   const all = counts(fields, 4);
   if (all === undefined) return undefined;
-  const { 1: term, 2: session, 3: token } = all;
-  return { kind: "heartbeatResponse", term: asTerm(term), session, token };
+  const { 1: term, 2: epoch, 3: token } = all;
+  return { kind: "heartbeatResponse", term: asTerm(term), epoch, token };
 }
 
 function readReadIndexRequest(fields: Fields): Of<"readIndexRequest"> | undefined {
   const all = counts(fields, 4);
   if (all === undefined) return undefined;
-  const { 1: term, 2: boot, 3: counter } = all;
-  return { kind: "readIndexRequest", term: asTerm(term), requestId: { boot, counter } };
+  const { 1: term, 2: bootCount, 3: counter } = all;
+  return { kind: "readIndexRequest", term: asTerm(term), requestId: { bootCount, counter } };
 }
 
 function readReadIndexResponse(fields: Fields): Of<"readIndexResponse"> | undefined {
@@ -252,6 +252,6 @@ function readReadIndexResponse(fields: Fields): Of<"readIndexResponse"> | undefi
   const all = counts(fields.slice(0, 4), 4);
   if (all === undefined || fields.length !== 5) return undefined;
   if (!isWithin(readIndex, -1, Number.MAX_SAFE_INTEGER)) return undefined;
-  const { 1: term, 2: boot, 3: counter } = all;
-  return { kind: "readIndexResponse", term: asTerm(term), requestId: { boot, counter }, readIndex };
+  const { 1: term, 2: bootCount, 3: counter } = all;
+  return { kind: "readIndexResponse", term: asTerm(term), requestId: { bootCount, counter }, readIndex };
 }

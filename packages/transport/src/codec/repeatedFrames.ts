@@ -2,9 +2,9 @@ import type { PeerMessage } from "@quorate/raft";
 import { decodeFrame, encodeFrame, type Frame } from "./frame.ts";
 
 /** A frame with one heartbeat has at most 48 bytes: five numbers of nine bytes, plus framing. */
-const maxRememberedBytes = 64;
+const maxCachedBytes = 64;
 
-type IdleTalk = Extract<PeerMessage, { kind: "heartbeat" | "heartbeatResponse" }>;
+type HeartbeatMessage = Extract<PeerMessage, { kind: "heartbeat" | "heartbeatResponse" }>;
 
 /**
  * Encodes the frames of one link, and caches the last heartbeat frame, which an idle link repeats twenty
@@ -12,13 +12,13 @@ type IdleTalk = Extract<PeerMessage, { kind: "heartbeat" | "heartbeatResponse" }
  */
 export class FrameEncoder {
   #sequence = -1;
-  #message: IdleTalk | undefined;
+  #message: HeartbeatMessage | undefined;
   #bytes: Uint8Array | undefined;
 
   /** The caller must not modify the result, because it may be sent again. */
   encode(sequence: number, messages: readonly PeerMessage[]): Uint8Array {
     const message = messages.length === 1 ? messages[0] : undefined;
-    if (message === undefined || !isIdleTalk(message)) return encodeFrame(sequence, messages);
+    if (message === undefined || !isHeartbeat(message)) return encodeFrame(sequence, messages);
     if (this.#bytes === undefined || sequence !== this.#sequence || !isSame(message, this.#message)) {
       this.#bytes = encodeFrame(sequence, messages);
       this.#sequence = sequence;
@@ -34,11 +34,11 @@ export class FrameDecoder {
 
   /** Like `decodeFrame`, but returns the cached frame for a repeated heartbeat. */
   decode(bytes: Uint8Array): Frame | undefined {
-    if (bytes.length > maxRememberedBytes) return decodeFrame(bytes);
+    if (bytes.length > maxCachedBytes) return decodeFrame(bytes);
     if (this.#bytes !== undefined && areEqual(bytes, this.#bytes)) return this.#frame;
     const frame = decodeFrame(bytes);
     const message = frame?.messages.length === 1 ? frame.messages[0] : undefined;
-    if (message !== undefined && isIdleTalk(message)) {
+    if (message !== undefined && isHeartbeat(message)) {
       this.#bytes = new Uint8Array(bytes); // `Buffer.slice` would not copy.
       this.#frame = frame;
     }
@@ -46,12 +46,12 @@ export class FrameDecoder {
   }
 }
 
-function isIdleTalk(message: PeerMessage): message is IdleTalk {
+function isHeartbeat(message: PeerMessage): message is HeartbeatMessage {
   return message.kind === "heartbeat" || message.kind === "heartbeatResponse";
 }
 
-function isSame(a: IdleTalk, b: IdleTalk | undefined): boolean {
-  if (b === undefined || a.term !== b.term || a.session !== b.session || a.token !== b.token) return false;
+function isSame(a: HeartbeatMessage, b: HeartbeatMessage | undefined): boolean {
+  if (b === undefined || a.term !== b.term || a.epoch !== b.epoch || a.token !== b.token) return false;
   if (a.kind === "heartbeat") return b.kind === "heartbeat" && a.commitIndex === b.commitIndex;
   return a.kind === b.kind;
 }

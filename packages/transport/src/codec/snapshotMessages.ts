@@ -15,35 +15,35 @@ type Of<Kind extends PeerMessage["kind"]> = Extract<PeerMessage, { kind: Kind }>
 const maxChecksum = 0xffff_ffff;
 
 /** Each chunk repeats the snapshot header, so the receiver needs no state from earlier chunks. */
-export function writeSnapshotChunk({ term, session, header, offset, data }: Of<"snapshotChunk">): unknown[] {
-  const { boundary, chain, configuration, bytes, checksum } = header;
+export function writeSnapshotChunk({ term, epoch, header, offset, data }: Of<"snapshotChunk">): unknown[] {
+  const { lastIncluded, chain, configuration, bytes, checksum } = header;
   const members = encodeConfiguration(configuration.configuration);
   return [
     tags.snapshotChunk,
     term,
-    session,
-    [boundary.index, boundary.term, chain, configuration.index, members, bytes, checksum],
+    epoch,
+    [lastIncluded.index, lastIncluded.term, chain, configuration.index, members, bytes, checksum],
     offset,
     data,
   ];
 }
 
 export function writeSnapshotResponse(message: Of<"snapshotResponse">): unknown[] {
-  const { term, session, index, answers, offset } = message;
-  return [tags.snapshotResponse, term, session, index, answers, offset];
+  const { term, epoch, index, requestOffset, offset } = message;
+  return [tags.snapshotResponse, term, epoch, index, requestOffset, offset];
 }
 
 export function readSnapshotChunk(
   fields: readonly unknown[],
-  keep: (bytes: Uint8Array) => Uint8Array,
+  copyBytes: (bytes: Uint8Array) => Uint8Array,
 ): Of<"snapshotChunk"> | undefined {
   if (!isTuple(fields, 6)) return undefined;
-  const [, term, session, named, offset, data] = fields;
+  const [, term, epoch, named, offset, data] = fields;
   const header = readHeader(named);
-  if (header === undefined || !isCount(term) || !isCount(session)) return undefined;
+  if (header === undefined || !isCount(term) || !isCount(epoch)) return undefined;
   if (!isBytes(data, maxChunkBytes) || !isWithin(offset, 0, header.bytes - data.length)) return undefined;
-  if (header.boundary.term > term) return undefined;
-  return { kind: "snapshotChunk", term: asTerm(term), session, header, offset, data: keep(data) };
+  if (header.lastIncluded.term > term) return undefined;
+  return { kind: "snapshotChunk", term: asTerm(term), epoch, header, offset, data: copyBytes(data) };
 }
 
 function readHeader(fields: unknown): SnapshotHeader | undefined {
@@ -56,7 +56,7 @@ function readHeader(fields: unknown): SnapshotHeader | undefined {
   const configuration = isBytes(members, maxConfigurationBytes) ? decodeConfiguration(members) : undefined;
   if (configuration === undefined) return undefined;
   return {
-    boundary: { index: asIndex(index), term: asTerm(term) },
+    lastIncluded: { index: asIndex(index), term: asTerm(term) },
     chain,
     configuration: { index: asIndex(at), configuration },
     bytes,
@@ -69,6 +69,13 @@ export function readSnapshotResponse(
   all: readonly [number, number, number, number, number, number] | undefined,
 ): Of<"snapshotResponse"> | undefined {
   if (all === undefined) return undefined;
-  const [, term, session, index, answers, offset] = all;
-  return { kind: "snapshotResponse", term: asTerm(term), session, index: asIndex(index), answers, offset };
+  const [, term, epoch, index, requestOffset, offset] = all;
+  return {
+    kind: "snapshotResponse",
+    term: asTerm(term),
+    epoch,
+    index: asIndex(index),
+    requestOffset,
+    offset,
+  };
 }

@@ -9,9 +9,9 @@
  * The transport has no Raft logic. The node decides which peers may connect and handles all messages.
  */
 import {
-  type Answer,
   type Clock,
   guardLogger,
+  type HandshakeResult,
   type Hello,
   invariant,
   type Logger,
@@ -29,8 +29,8 @@ import {
 import { frameTargetBytes } from "../limits.ts";
 import { IncomingLinks } from "./incomingLinks.ts";
 import { OpenChannels } from "./openChannels.ts";
-import { type LinkWorld, OutgoingLink } from "./outgoingLink.ts";
-import { defaultPace, type Pace } from "./pace.ts";
+import { type LinkContext, OutgoingLink } from "./outgoingLink.ts";
+import { defaultLinkSettings, type LinkSettings } from "./pace.ts";
 import { peerVersions, type VersionRange } from "./versions.ts";
 
 export interface TransportOptions {
@@ -39,7 +39,7 @@ export interface TransportOptions {
   readonly random: Random;
   /** Default: no logging. */
   readonly logger?: Logger;
-  readonly pace?: Partial<Pace>;
+  readonly linkSettings?: Partial<LinkSettings>;
   /** The protocol versions to offer. A narrower range imitates an older release. Default: all supported versions. */
   readonly versions?: VersionRange;
 }
@@ -53,7 +53,7 @@ export interface TransportOptions {
  */
 export interface PeerTransport extends Transport {
   /** Accepts or refuses a peer's hello with the node's `admit` handler, before any frame is decoded. */
-  accept(hello: Hello): Answer;
+  accept(hello: Hello): HandshakeResult;
 }
 
 export function createTransport(options: TransportOptions): PeerTransport {
@@ -62,40 +62,40 @@ export function createTransport(options: TransportOptions): PeerTransport {
 
 class Links implements PeerTransport {
   readonly #options: TransportOptions;
-  readonly #pace: Pace;
+  readonly #settings: LinkSettings;
   readonly #channels = new OpenChannels();
   readonly #outgoing = new Map<NodeId, OutgoingLink>();
-  #world: LinkWorld | undefined;
+  #context: LinkContext | undefined;
   #incoming: IncomingLinks | undefined;
   #isClosing = false;
   #closed: Promise<void> | undefined;
 
   constructor(options: TransportOptions) {
     this.#options = options;
-    this.#pace = Object.freeze({ ...defaultPace, ...options.pace });
+    this.#settings = Object.freeze({ ...defaultLinkSettings, ...options.linkSettings });
   }
 
   start(handlers: TransportHandlers): void {
-    invariant(this.#world === undefined, "a transport is started once");
+    invariant(this.#context === undefined, "a transport is started once");
     const { network, clock, random, versions = peerVersions } = this.#options;
     const logger = guardLogger(this.#options.logger);
-    const heard = this.#whileOpen(handlers);
-    this.#world = {
+    const guarded = this.#whileOpen(handlers);
+    this.#context = {
       network,
       clock,
       random,
       logger,
       versions,
-      pace: this.#pace,
-      handlers: heard,
+      linkSettings: this.#settings,
+      handlers: guarded,
       channels: this.#channels,
     };
-    this.#incoming = new IncomingLinks(this.#world, (peer: PeerHello) => {
-      this.#outgoing.get(nodeIdOf(peer.member))?.peerAppeared(peer);
+    this.#incoming = new IncomingLinks(this.#context, (peer: PeerHello) => {
+      this.#outgoing.get(nodeIdOf(peer.member))?.onPeerConnected(peer);
     });
   }
 
-  accept(hello: Hello): Answer {
+  accept(hello: Hello): HandshakeResult {
     if (this.#isClosing) return { kind: "refuse", code: "CLOSING", reason: "This node is closing." };
     if (this.#incoming === undefined) {
       return { kind: "refuse", code: "STARTING", reason: "This node is starting. Try again shortly." };
@@ -104,10 +104,10 @@ class Links implements PeerTransport {
   }
 
   setPeers(peers: readonly PeerTarget[]): void {
-    const world = this.#world;
-    invariant(world !== undefined, "a transport is started before it is given peers");
+    const context = this.#context;
+    invariant(context !== undefined, "a transport is started before it is given peers");
     if (this.#isClosing) return;
-    const self = nodeIdOf(world.handlers.hello().member);
+    const self = nodeIdOf(context.handlers.hello().member);
     const wanted = new Map(peers.filter(({ nodeId }) => nodeId !== self).map((peer) => [peer.nodeId, peer]));
     for (const [node, link] of [...this.#outgoing]) {
       if (wanted.has(node)) continue;
@@ -117,15 +117,15 @@ class Links implements PeerTransport {
     for (const [node, target] of wanted) {
       const link = this.#outgoing.get(node);
       if (link !== undefined) link.setTarget(target);
-      else this.#outgoing.set(node, new OutgoingLink(world, target, this.#incoming?.addressOf(node)));
+      else this.#outgoing.set(node, new OutgoingLink(context, target, this.#incoming?.addressOf(node)));
     }
   }
 
   send(to: MemberId, messages: readonly PeerMessage[]): void {
     const link = this.#outgoing.get(nodeIdOf(to));
-    if (this.#world === undefined || link?.member !== to || !link.canSend()) return;
+    if (this.#context === undefined || link?.member !== to || !link.canSend()) return;
     if (messages.length === 0) return;
-    const sequence = this.#world.handlers.sequence();
+    const sequence = this.#context.handlers.sequence();
     if (messages.length === 1) link.send(sequence, messages);
     else for (const part of frameParts(messages)) link.send(sequence, part);
   }
@@ -141,10 +141,10 @@ class Links implements PeerTransport {
     for (const link of this.#outgoing.values()) link.close("this node is closing");
     this.#outgoing.clear();
     let cancel = (): void => {};
-    const tooLong = new Promise<void>((resolve) => {
-      cancel = this.#options.clock.after(this.#pace.closeTimeoutMs, resolve);
+    const timeout = new Promise<void>((resolve) => {
+      cancel = this.#options.clock.after(this.#settings.closeTimeoutMs, resolve);
     });
-    await Promise.race([this.#channels.none(), tooLong]);
+    await Promise.race([this.#channels.allClosed(), timeout]);
     cancel();
   }
 
@@ -155,9 +155,9 @@ class Links implements PeerTransport {
       hello: () => handlers.hello(),
       sequence: () => handlers.sequence(),
       admit: (peer) => handlers.admit(peer),
-      linked: (peer) => isOpen() && handlers.linked(peer),
+      connected: (peer) => isOpen() && handlers.connected(peer),
       received: (from, sequence, messages) => isOpen() && handlers.received(from, sequence, messages),
-      unlinked: (peer) => isOpen() && handlers.unlinked(peer),
+      disconnected: (peer) => isOpen() && handlers.disconnected(peer),
       lost: (peer, cause) => isOpen() && handlers.lost(peer, cause),
       refusedBy: (node, refusal) => isOpen() && handlers.refusedBy(node, refusal),
     };
@@ -171,7 +171,7 @@ function frameParts(messages: readonly PeerMessage[]): readonly (readonly PeerMe
   let part: PeerMessage[] = [];
   let bytes = 0;
   for (const message of messages) {
-    const size = roughBytes(message);
+    const size = estimateBytes(message);
     if (part.length > 0 && bytes + size > frameTargetBytes) {
       parts.push(part);
       part = [];
@@ -186,7 +186,7 @@ function frameParts(messages: readonly PeerMessage[]): readonly (readonly PeerMe
 
 const overheadBytes = 16;
 
-function roughBytes(message: PeerMessage): number {
+function estimateBytes(message: PeerMessage): number {
   if (message.kind === "snapshotChunk") return overheadBytes + message.data.length;
   if (message.kind !== "appendRequest") return overheadBytes;
   let bytes = overheadBytes;

@@ -1,7 +1,7 @@
 import {
-  type Answer,
   type Channel,
   type CloseCause,
+  type HandshakeResult,
   type Hello,
   type MemberId,
   type NodeId,
@@ -11,7 +11,7 @@ import {
 } from "@quorate/raft";
 import { FrameDecoder } from "../codec/repeatedFrames.ts";
 import { maxIncomingPeers } from "../limits.ts";
-import type { LinkWorld } from "./outgoingLink.ts";
+import type { LinkContext } from "./outgoingLink.ts";
 import { readPeerHello, writePeerHello } from "./peerHello.ts";
 import { negotiate } from "./versions.ts";
 
@@ -27,29 +27,29 @@ interface Incoming {
  * is logged and closes only its own connection.
  */
 export class IncomingLinks {
-  readonly #world: LinkWorld;
-  readonly #appeared: (peer: PeerHello) => void;
+  readonly #context: LinkContext;
+  readonly #onPeerConnected: (peer: PeerHello) => void;
   readonly #current = new Map<MemberId, Incoming>();
   #accepted = 0;
   #isClosed = false;
 
   /** The callback runs whenever a peer opens a connection. */
-  constructor(world: LinkWorld, appeared: (peer: PeerHello) => void) {
-    this.#world = world;
-    this.#appeared = appeared;
+  constructor(context: LinkContext, onPeerConnected: (peer: PeerHello) => void) {
+    this.#context = context;
+    this.#onPeerConnected = onPeerConnected;
   }
 
-  accept(hello: Hello): Answer {
-    const peer = this.#judge(hello);
+  accept(hello: Hello): HandshakeResult {
+    const peer = this.#validate(hello);
     if ("kind" in peer) {
-      this.#world.logger.info({ code: peer.code, node: hello.node }, `Refused a peer: ${peer.reason}`);
+      this.#context.logger.info({ code: peer.code, node: hello.node }, `Refused a peer: ${peer.reason}`);
       return peer;
     }
     this.#accepted += 1;
     const order = this.#accepted;
     return {
       kind: "accept",
-      hello: writePeerHello(this.#world.handlers.hello(), this.#world.versions),
+      hello: writePeerHello(this.#context.handlers.hello(), this.#context.versions),
       opened: (channel) => this.#opened(channel, peer, order),
     };
   }
@@ -64,18 +64,18 @@ export class IncomingLinks {
     for (const { channel } of [...this.#current.values()]) channel.close("this node is closing");
   }
 
-  #judge(hello: Hello): PeerHello | Refusal {
+  #validate(hello: Hello): PeerHello | Refusal {
     if (this.#isClosed) return refuse("CLOSING", "This node is closing.");
     // Check versions first, because a later protocol may use different hello fields.
-    const agreed = negotiate(this.#world.versions, hello.protocol);
+    const agreed = negotiate(this.#context.versions, hello.protocol);
     if (agreed.kind === "refuse") return agreed;
     const peer = readPeerHello(hello);
     if (typeof peer === "string") return refuse("HELLO", peer);
-    const self = nodeIdOf(this.#world.handlers.hello().member);
+    const self = nodeIdOf(this.#context.handlers.hello().member);
     if (hello.to !== self) {
       return refuse("WRONG_NODE", `Expected node ${hello.to ?? "(none)"}, but this is node ${self}.`);
     }
-    const refusal = this.#world.handlers.admit(peer);
+    const refusal = this.#context.handlers.admit(peer);
     if (refusal !== undefined) return refusal;
     if (this.#current.size >= maxIncomingPeers && !this.#current.has(peer.member)) {
       return refuse("BUSY", `This node has reached its limit of ${maxIncomingPeers} peer connections.`);
@@ -92,32 +92,29 @@ export class IncomingLinks {
     this.#current.set(peer.member, { channel, peer, order });
     older?.channel.close("replaced by a newer connection");
     const decoder = new FrameDecoder();
-    this.#world.channels.open(channel, {
+    this.#context.channels.open(channel, {
       frame: (bytes) => this.#received(channel, peer.member, decoder, bytes),
       closed: (cause, reason) => this.#ended(channel, peer.member, cause, reason),
     });
-    this.#world.logger.debug({ peer: peer.member, address: peer.address }, `${peer.member} has connected.`);
-    this.#appeared(peer);
+    this.#context.logger.debug({ peer: peer.member, address: peer.address }, `${peer.member} has connected.`);
+    this.#onPeerConnected(peer);
   }
 
   #received(channel: Channel, member: MemberId, decoder: FrameDecoder, bytes: Uint8Array): void {
     const frame = decoder.decode(bytes);
     if (frame === undefined) {
       const fields = { peer: member, bytes: bytes.length };
-      this.#world.logger.warn(
-        fields,
-        `Closing the connection from ${member}: it sent a malformed frame.`,
-      );
+      this.#context.logger.warn(fields, `Closing the connection from ${member}: it sent a malformed frame.`);
       channel.close("malformed frame");
       return;
     }
-    this.#world.handlers.received(member, frame.sequence, frame.messages);
+    this.#context.handlers.received(member, frame.sequence, frame.messages);
   }
 
   #ended(channel: Channel, member: MemberId, cause: CloseCause, reason: string): void {
     if (this.#current.get(member)?.channel === channel) this.#current.delete(member);
-    this.#world.logger.debug({ peer: member, cause, reason }, `The connection from ${member} closed.`);
-    this.#world.handlers.lost(member, cause);
+    this.#context.logger.debug({ peer: member, cause, reason }, `The connection from ${member} closed.`);
+    this.#context.handlers.lost(member, cause);
   }
 }
 

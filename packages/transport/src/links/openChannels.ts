@@ -3,7 +3,7 @@ import type { Channel, ChannelHandlers } from "@quorate/raft";
 /** Tracks open channels, so that the transport can wait for all of them to close. */
 export class OpenChannels {
   readonly #open = new Set<Channel>();
-  #whenNone: (() => void) | undefined;
+  #onAllClosed: (() => void) | undefined;
 
   /** Opens the channel and tracks it until it closes. */
   open(channel: Channel, handlers: ChannelHandlers): void {
@@ -13,15 +13,15 @@ export class OpenChannels {
       closed: (cause, reason) => {
         this.#open.delete(channel);
         handlers.closed(cause, reason);
-        if (this.#open.size === 0) this.#whenNone?.();
+        if (this.#open.size === 0) this.#onAllClosed?.();
       },
     });
   }
 
-  none(): Promise<void> {
+  allClosed(): Promise<void> {
     if (this.#open.size === 0) return Promise.resolve();
     return new Promise((resolve) => {
-      this.#whenNone = resolve;
+      this.#onAllClosed = resolve;
     });
   }
 }

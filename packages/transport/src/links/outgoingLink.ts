@@ -28,68 +28,68 @@ import {
 } from "@quorate/raft";
 import { FrameEncoder } from "../codec/repeatedFrames.ts";
 import type { OpenChannels } from "./openChannels.ts";
-import { type Pace, refusedRetryMs, retryMs } from "./pace.ts";
+import { type LinkSettings, refusedRetryMs, retryMs } from "./pace.ts";
 import { readPeerHello, writePeerHello } from "./peerHello.ts";
 import { negotiate, type VersionRange } from "./versions.ts";
 
 /** The dependencies that all links of a node share. */
-export interface LinkWorld {
+export interface LinkContext {
   readonly network: Network;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   readonly versions: VersionRange;
-  readonly pace: Pace;
+  readonly linkSettings: LinkSettings;
   readonly handlers: TransportHandlers;
   readonly channels: OpenChannels;
 }
 
-interface Standing {
-  readonly kind: "standing";
+interface Connected {
+  readonly kind: "connected";
   readonly channel: Channel;
   readonly peer: PeerHello;
   readonly sinceMs: number;
   /** Set while the send buffer is over its limit. The timer closes the link unless the buffer drains. */
-  jam: Cancel | undefined;
+  cancelCongestionTimer: Cancel | undefined;
 }
 
 type State =
   | { readonly kind: "waiting"; readonly cancel: Cancel }
   | { readonly kind: "dialling"; readonly abort: AbortController; again: boolean }
-  | Standing
+  | Connected
   | { readonly kind: "closed" };
 
 type Attempt = "linked" | "unreachable" | "refused";
 
 /** These refusals are temporary, so they are retried as quickly as an unreachable peer. */
-const passingRefusals: ReadonlySet<string> = new Set(["BUSY", "STARTING", "CLOSING", "WRONG_NODE"]);
+const transientRefusals: ReadonlySet<string> = new Set(["BUSY", "STARTING", "CLOSING", "WRONG_NODE"]);
 
-const maxComplaints = 32;
+const maxLoggedFailures = 32;
 
 export class OutgoingLink {
-  readonly #world: LinkWorld;
+  readonly #context: LinkContext;
   readonly #node: NodeId;
   #target: PeerTarget;
   /** The address that the peer advertised when it last connected to this node. */
-  #shownAddress: string | undefined;
+  #advertisedAddress: string | undefined;
   #state: State = { kind: "closed" };
   #failures = 0;
   /** The failure messages logged since the link was last connected. */
-  readonly #complaints = new Set<string>();
+  readonly #loggedFailures = new Set<string>();
   readonly #encoder = new FrameEncoder();
 
   /** `advertisedAddress` is set if the peer has already connected to this node. */
-  constructor(world: LinkWorld, target: PeerTarget, shownAddress: string | undefined) {
-    this.#world = world;
+  constructor(context: LinkContext, target: PeerTarget, advertisedAddress: string | undefined) {
+    this.#context = context;
     this.#node = target.nodeId;
     this.#target = target;
-    this.#shownAddress = shownAddress;
+    this.#advertisedAddress = advertisedAddress;
     this.#dial();
   }
 
   /** The connected member, if any. */
   get member(): MemberId | undefined {
-    return this.#state.kind === "standing" ? this.#state.peer.member : undefined;
+    return this.#state.kind === "connected" ? this.#state.peer.member : undefined;
   }
 
   /**
@@ -110,11 +110,11 @@ export class OutgoingLink {
   }
 
   /** Dials immediately, because an incoming connection shows that the peer is up. */
-  peerAppeared(peer: PeerHello): void {
-    this.#shownAddress = peer.address;
+  onPeerConnected(peer: PeerHello): void {
+    this.#advertisedAddress = peer.address;
     const state = this.#state;
-    if (state.kind !== "standing") this.#dialNow();
-    else if (state.peer.member !== peer.member || state.peer.boot < peer.boot) {
+    if (state.kind !== "connected") this.#dialNow();
+    else if (state.peer.member !== peer.member || state.peer.bootCount < peer.bootCount) {
       // The peer restarted without closing the old connection, for example after a power failure.
       state.channel.close("the peer restarted");
       this.#dial();
@@ -138,20 +138,22 @@ export class OutgoingLink {
   /** Returns false if the link is down or its send buffer is full. Call this before encoding a frame. */
   canSend(): boolean {
     const state = this.#state;
-    if (state.kind !== "standing") return false;
-    const { maxBufferedBytes, maxJamMs } = this.#world.pace;
+    if (state.kind !== "connected") return false;
+    const { maxBufferedBytes, maxCongestionMs } = this.#context.linkSettings;
     if (state.channel.bufferedBytes <= maxBufferedBytes) {
-      state.jam?.();
-      state.jam = undefined;
+      state.cancelCongestionTimer?.();
+      state.cancelCongestionTimer = undefined;
       return true;
     }
-    state.jam ??= this.#world.clock.after(maxJamMs, () => this.#endJam(state));
+    state.cancelCongestionTimer ??= this.#context.clock.after(maxCongestionMs, () =>
+      this.#closeIfCongested(state),
+    );
     return false;
   }
 
   /** Sends one frame. */
   send(sequence: number, messages: readonly PeerMessage[]): void {
-    if (this.#state.kind === "standing") this.#state.channel.send(this.#encoder.encode(sequence, messages));
+    if (this.#state.kind === "connected") this.#state.channel.send(this.#encoder.encode(sequence, messages));
   }
 
   close(reason: string): void {
@@ -164,22 +166,23 @@ export class OutgoingLink {
       case "dialling":
         state.abort.abort();
         break;
-      case "standing":
-        state.jam?.();
+      case "connected":
+        state.cancelCongestionTimer?.();
         state.channel.close(reason);
         break;
       default:
     }
   }
 
-  #endJam(state: Standing): void {
-    state.jam = undefined;
-    if (this.#state !== state || state.channel.bufferedBytes <= this.#world.pace.maxBufferedBytes) return;
-    const { maxJamMs } = this.#world.pace;
+  #closeIfCongested(state: Connected): void {
+    state.cancelCongestionTimer = undefined;
+    if (this.#state !== state || state.channel.bufferedBytes <= this.#context.linkSettings.maxBufferedBytes)
+      return;
+    const { maxCongestionMs } = this.#context.linkSettings;
     const buffered = state.channel.bufferedBytes;
     this.#log(
       "warn",
-      `Closing the link to ${this.#node}: the send buffer has been full for ${maxJamMs} ms.`,
+      `Closing the link to ${this.#node}: the send buffer has been full for ${maxCongestionMs} ms.`,
       {
         buffered,
       },
@@ -201,18 +204,20 @@ export class OutgoingLink {
   }
 
   #wait(after: "unreachable" | "refused"): void {
-    const { clock, pace, random } = this.#world;
+    const { clock, linkSettings, random } = this.#context;
     this.#failures += 1;
     const delayMs =
-      after === "refused" ? refusedRetryMs(pace, random) : retryMs(pace, this.#failures, random);
+      after === "refused"
+        ? refusedRetryMs(linkSettings, random)
+        : retryMs(linkSettings, this.#failures, random);
     this.#state = { kind: "waiting", cancel: clock.after(delayMs, () => this.#dial()) };
   }
 
   /** Tries each address in order, without a delay between attempts. */
   async #tryAll(signal: AbortSignal): Promise<Attempt> {
     let result: Attempt = "unreachable";
-    const shown = this.#shownAddress === undefined ? [] : [this.#shownAddress];
-    for (const address of new Set([...this.#target.addresses, ...shown])) {
+    const advertised = this.#advertisedAddress === undefined ? [] : [this.#advertisedAddress];
+    for (const address of new Set([...this.#target.addresses, ...advertised])) {
       const attempt = await this.#try(address, signal);
       if (attempt === "linked" || signal.aborted) return attempt;
       if (attempt === "refused") result = "refused";
@@ -221,25 +226,25 @@ export class OutgoingLink {
   }
 
   async #try(address: string, signal: AbortSignal): Promise<Attempt> {
-    const { network, handlers, pace, versions } = this.#world;
+    const { network, handlers, linkSettings, versions } = this.#context;
     const hello = writePeerHello(handlers.hello(), versions, this.#node);
-    let answer: { readonly channel: Channel; readonly hello: Hello };
+    let response: { readonly channel: Channel; readonly hello: Hello };
     try {
-      answer = await network.dial(address, hello, { signal, timeoutMs: pace.dialTimeoutMs });
+      response = await network.dial(address, hello, { signal, timeoutMs: linkSettings.dialTimeoutMs });
     } catch (error) {
       return signal.aborted ? "unreachable" : this.#dialFailed(address, error);
     }
     if (signal.aborted) {
-      answer.channel.close("dial cancelled");
+      response.channel.close("dial cancelled");
       return "unreachable";
     }
     try {
-      return this.#judge(address, answer.channel, answer.hello);
+      return this.#validate(address, response.channel, response.hello);
     } catch (error) {
-      this.#world.logger.error({ err: error, peer: this.#node }, "A connection handler failed.");
+      this.#context.logger.error({ err: error, peer: this.#node }, "A connection handler failed.");
       // If the link is already established, its close handler schedules the next attempt.
       const attempt = this.#state.kind === "dialling" ? "unreachable" : "linked";
-      answer.channel.close("internal error");
+      response.channel.close("internal error");
       return attempt;
     }
   }
@@ -247,78 +252,77 @@ export class OutgoingLink {
   #dialFailed(address: string, error: unknown): Attempt {
     if (error instanceof ConnectionRefusedError) {
       const { refusal } = error;
-      const passes = passingRefusals.has(refusal.code);
-      this.#complain(passes ? "info" : "warn", `${this.#node} at ${error.message}`, { code: refusal.code });
-      if (refusal.code !== "WRONG_NODE") this.#world.handlers.refusedBy(this.#node, refusal);
-      return passes ? "unreachable" : "refused";
+      const isTransient = transientRefusals.has(refusal.code);
+      this.#logOnce(isTransient ? "info" : "warn", `${this.#node} at ${error.message}`, {
+        code: refusal.code,
+      });
+      if (refusal.code !== "WRONG_NODE") this.#context.handlers.refusedBy(this.#node, refusal);
+      return isTransient ? "unreachable" : "refused";
     }
     const reason = error instanceof Error ? error.message : String(error);
-    this.#complain("info", `Cannot connect to ${this.#node} at ${address}: ${reason}`, {});
+    this.#logOnce("info", `Cannot connect to ${this.#node} at ${address}: ${reason}`, {});
     return error instanceof QuorateError && error.code === "REFUSED" ? "refused" : "unreachable";
   }
 
   /** Validates the hello of a peer that accepted the connection, before anything is sent. */
-  #judge(address: string, channel: Channel, hello: Hello): Attempt {
+  #validate(address: string, channel: Channel, hello: Hello): Attempt {
     const peer = readPeerHello(hello);
-    if (typeof peer === "string") return this.#turnAway(address, channel, peer, "refused");
+    if (typeof peer === "string") return this.#reject(address, channel, peer, "refused");
     if (nodeIdOf(peer.member) !== this.#node) {
       const found = `Expected node ${this.#node}, but found node ${nodeIdOf(peer.member)}.`;
-      return this.#turnAway(address, channel, found, "unreachable");
+      return this.#reject(address, channel, found, "unreachable");
     }
-    const agreed = negotiate(this.#world.versions, hello.protocol);
-    if (agreed.kind === "refuse") return this.#turnAway(address, channel, agreed.reason, "refused");
-    const refusal = this.#world.handlers.admit(peer);
-    if (refusal !== undefined) return this.#turnAway(address, channel, refusal.reason, "refused");
-    this.#stand(channel, peer);
+    const agreed = negotiate(this.#context.versions, hello.protocol);
+    if (agreed.kind === "refuse") return this.#reject(address, channel, agreed.reason, "refused");
+    const refusal = this.#context.handlers.admit(peer);
+    if (refusal !== undefined) return this.#reject(address, channel, refusal.reason, "refused");
+    this.#establish(channel, peer);
     return "linked";
   }
 
-  #turnAway(address: string, channel: Channel, reason: string, attempt: Attempt): Attempt {
+  #reject(address: string, channel: Channel, reason: string, attempt: Attempt): Attempt {
     channel.close(reason.slice(0, 120));
-    this.#complain("warn", `Rejected peer ${this.#node} at ${address}: ${reason}`, {});
+    this.#logOnce("warn", `Rejected peer ${this.#node} at ${address}: ${reason}`, {});
     return attempt;
   }
 
-  #stand(channel: Channel, peer: PeerHello): void {
-    const { channels, clock, handlers } = this.#world;
+  #establish(channel: Channel, peer: PeerHello): void {
+    const { channels, clock, handlers } = this.#context;
     const sinceMs = clock.nowMs();
-    const state: Standing = { kind: "standing", channel, peer, sinceMs, jam: undefined };
+    const state: Connected = { kind: "connected", channel, peer, sinceMs, cancelCongestionTimer: undefined };
     this.#state = state;
-    this.#complaints.clear();
+    this.#loggedFailures.clear();
     channels.open(channel, {
       frame: () => {
-        this.#log(
-          "warn",
-          `Closing the link to ${peer.member}: received a frame on a send-only connection.`,
-        );
+        this.#log("warn", `Closing the link to ${peer.member}: received a frame on a send-only connection.`);
         channel.close("unexpected frame on a send-only connection");
       },
       closed: (cause, reason) => this.#ended(state, cause, reason),
     });
     if (this.#state !== state) return;
     this.#log("info", `Connected to ${peer.member}.`, { address: peer.address });
-    handlers.linked(peer);
+    handlers.connected(peer);
   }
 
-  #ended(state: Standing, cause: CloseCause, reason: string): void {
-    state.jam?.();
-    const { clock, handlers, pace } = this.#world;
+  #ended(state: Connected, cause: CloseCause, reason: string): void {
+    state.cancelCongestionTimer?.();
+    const { clock, handlers, linkSettings } = this.#context;
     if (this.#state === state) {
-      if (clock.nowMs() - state.sinceMs >= pace.stoodMs) this.#failures = 0;
+      if (clock.nowMs() - state.sinceMs >= linkSettings.stableAfterMs) this.#failures = 0;
       this.#wait("unreachable");
     }
     this.#log("info", `Disconnected from ${state.peer.member}.`, { cause, reason });
-    if (this.member !== state.peer.member) handlers.unlinked(state.peer.member);
+    if (this.member !== state.peer.member) handlers.disconnected(state.peer.member);
     handlers.lost(state.peer.member, cause);
   }
 
   /** Logs a message at `level` the first time, and at debug level when it repeats. */
-  #complain(level: "info" | "warn", message: string, fields: Record<string, unknown>): void {
-    this.#log(this.#complaints.has(message) ? "debug" : level, message, fields);
-    if (this.#complaints.size < maxComplaints) this.#complaints.add(message);
+  #logOnce(level: "info" | "warn", message: string, fields: Record<string, unknown>): void {
+    this.#log(this.#loggedFailures.has(message) ? "debug" : level, message, fields);
+    if (this.#loggedFailures.size < maxLoggedFailures) this.#loggedFailures.add(message);
   }
 
   #log(level: "debug" | "info" | "warn", message: string, fields: Record<string, unknown> = {}): void {
-    this.#world.logger[level]({ peer: this.#node, ...fields }, message);
+    this.#context.logger[level]({ peer: this.#node, ...fields }, message);
   }
 }

@@ -7,42 +7,42 @@
  */
 import type { Random } from "@quorate/raft";
 
-export interface Pace {
+export interface LinkSettings {
   readonly dialTimeoutMs: number;
   /** The first retry delay. It doubles after each failure, up to `retryMaxMs`. */
   readonly retryMinMs: number;
   readonly retryMaxMs: number;
   readonly refusedRetryMs: number;
   /** A connection resets the back-off only if it stays open this long. */
-  readonly stoodMs: number;
+  readonly stableAfterMs: number;
   /** Messages are dropped while the send buffer is larger than this. */
   readonly maxBufferedBytes: number;
   /** The link is closed if the send buffer stays over its limit this long. */
-  readonly maxJamMs: number;
+  readonly maxCongestionMs: number;
   /** How long `close` waits for the closing handshakes. */
   readonly closeTimeoutMs: number;
 }
 
-export const defaultPace: Pace = {
+export const defaultLinkSettings: LinkSettings = {
   dialTimeoutMs: 2_000,
   retryMinMs: 20,
   retryMaxMs: 1_000,
   refusedRetryMs: 5_000,
-  stoodMs: 1_000,
+  stableAfterMs: 1_000,
   maxBufferedBytes: 8 * 1024 * 1024,
-  maxJamMs: 5_000,
+  maxCongestionMs: 5_000,
   closeTimeoutMs: 2_000,
 };
 
 /** Returns 50 to 100 % of the exponential delay after `failures` consecutive failures (at least 1). */
-export function retryMs(pace: Pace, failures: number, random: Random): number {
-  const fullMs = Math.min(pace.retryMaxMs, pace.retryMinMs * 2 ** Math.min(failures - 1, 30));
+export function retryMs(linkSettings: LinkSettings, failures: number, random: Random): number {
+  const fullMs = Math.min(linkSettings.retryMaxMs, linkSettings.retryMinMs * 2 ** Math.min(failures - 1, 30));
   return fullMs * (0.5 + fraction(random) / 2);
 }
 
 /** Returns 75 to 125 % of the configured delay after a refusal. */
-export function refusedRetryMs(pace: Pace, random: Random): number {
-  return pace.refusedRetryMs * (0.75 + fraction(random) / 2);
+export function refusedRetryMs(linkSettings: LinkSettings, random: Random): number {
+  return linkSettings.refusedRetryMs * (0.75 + fraction(random) / 2);
 }
 
 function fraction(random: Random): number {

@@ -1,11 +1,11 @@
 /**
- * What members show each other when a link is made, as the fields of a hello:
+ * The hello that members exchange when they connect:
  *
- *     role=peer  protocol=1-1  cluster=9f86…  node=a  incarnation=d081884c7d659a2f  start=60b725f10c9c85c7
- *     boot=4  sequence=1207  address=ws://10.0.0.1:7101  priority=10  machine=2  to=b
+ *     role=peer  protocol=1-1  cluster=9f86…  node=a  incarnation=d081884c7d659a2f  run-id=60b725f10c9c85c7
+ *     boot-count=4  sequence=1207  address=ws://10.0.0.1:7101  priority=10  machine=1  to=b
  *
- * `cluster` is missing while the node is unborn; `to` is only in the dialler's: whom it means to reach.
- * `machine` is the newest state machine version that the node supports. `priority` and `machine` default to 1.
+ * An uninitialized node omits `cluster`. Only the dialler sends `to`, the node that it expects. `machine` is the
+ * latest state machine version that the node supports. `priority` and `machine` default to 1.
  */
 import {
   type Hello,
@@ -30,8 +30,8 @@ export function writePeerHello(peer: PeerHello, versions: VersionRange, to?: Nod
     ...(peer.clusterId === undefined ? {} : { cluster: peer.clusterId }),
     node: nodeIdOf(peer.member),
     incarnation: incarnationOf(peer.member),
-    start: peer.start,
-    boot: String(peer.boot),
+    "run-id": peer.runId,
+    "boot-count": String(peer.bootCount),
     sequence: String(peer.sequence),
     address: peer.address,
     priority: String(peer.priority),
@@ -42,15 +42,15 @@ export function writePeerHello(peer: PeerHello, versions: VersionRange, to?: Nod
 
 /** Returns the parsed hello, or an error message that names the invalid field. */
 export function readPeerHello(hello: Hello): PeerHello | string {
-  const { role, cluster, node, incarnation, start, address } = hello;
+  const { role, cluster, node, incarnation, "run-id": runId, address } = hello;
   if (role !== peerRole) return fault("role", role);
   if (cluster !== undefined && !isClusterId(cluster)) return fault("cluster", cluster);
   if (!isNode(node)) return fault("node", node);
   if (incarnation === undefined || !isIncarnation(incarnation)) return fault("incarnation", incarnation);
-  if (start === undefined || !isIncarnation(start)) return fault("start", start);
+  if (runId === undefined || !isIncarnation(runId)) return fault("run-id", runId);
   if (!isAddress(address)) return fault("address", address);
-  const boot = readCount(hello.boot);
-  if (boot === undefined) return fault("boot", hello.boot);
+  const bootCount = readCount(hello["boot-count"]);
+  if (bootCount === undefined) return fault("boot-count", hello["boot-count"]);
   const sequence = readCount(hello.sequence);
   if (sequence === undefined) return fault("sequence", hello.sequence);
   const priority = readCount(hello.priority ?? "1");
@@ -62,8 +62,8 @@ export function readPeerHello(hello: Hello): PeerHello | string {
   return {
     member: memberId(node, incarnation),
     clusterId: cluster,
-    start,
-    boot,
+    runId,
+    bootCount,
     sequence,
     address,
     priority,
@@ -72,8 +72,8 @@ export function readPeerHello(hello: Hello): PeerHello | string {
 }
 
 function fault(field: string, value: string | undefined): string {
-  const shown = value === undefined ? "is missing" : `is ${JSON.stringify(value.slice(0, 80))}`;
-  return `Invalid peer hello: field ${field} ${shown}.`;
+  const received = value === undefined ? "is missing" : `is ${JSON.stringify(value.slice(0, 80))}`;
+  return `Invalid peer hello: field ${field} ${received}.`;
 }
 
 function readCount(text: string | undefined): number | undefined {

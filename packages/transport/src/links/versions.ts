@@ -36,11 +36,12 @@ export function negotiate(own: VersionRange, theirs: string | undefined): Negoti
     const version = Math.min(own.max, range.max);
     if (version >= Math.max(own.min, range.min)) return { kind: "agreed", version };
   }
-  const shown = range === undefined ? "an invalid version range" : `versions ${formatVersions(range)}`;
+  const received = range === undefined ? "an invalid version range" : `versions ${formatVersions(range)}`;
   return {
     kind: "refuse",
     code: "VERSION",
     reason:
-      `Protocol mismatch: received ${shown}, but this node supports versions ${formatVersions(own)}. ` + "Upgrade the older side. Consecutive releases are compatible.",
+      `Protocol mismatch: received ${received}, but this node supports versions ${formatVersions(own)}. ` +
+      "Upgrade the older side. Consecutive releases are compatible.",
   };
 }

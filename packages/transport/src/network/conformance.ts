@@ -4,10 +4,10 @@
  * A case rejects if the adapter violates the contract. Each case opens and closes its own connections.
  */
 import {
-  type Answer,
   type Channel,
   type CloseCause,
   ConnectionRefusedError,
+  type HandshakeResult,
   type Hello,
   invariant,
   type Listener,
@@ -97,7 +97,7 @@ async function connect(subject: NetworkUnderTest): Promise<Connection> {
   const channel = new Promise<Channel>((resolve) => {
     taken = resolve;
   });
-  const accept = (): Answer => ({ kind: "accept", hello: {}, opened: (opened) => taken?.(opened) });
+  const accept = (): HandshakeResult => ({ kind: "accept", hello: {}, opened: (opened) => taken?.(opened) });
   const listener = await subject.until(subject.network.listen(subject.listenAddress, accept));
   const { channel: near } = await subject.until(subject.network.dial(listener.address, {}, dialOptions));
   const accepted = new Side(await subject.until(channel));
@@ -134,13 +134,13 @@ function bytes(...values: number[]): Uint8Array {
   return Uint8Array.from(values);
 }
 
-const meetingCases: readonly NetworkCase[] = [
+const handshakeCases: readonly NetworkCase[] = [
   {
     name: "exchanges hellos before any frame",
     async run(subject) {
-      let shown: Hello | undefined;
-      const accept = (hello: Hello): Answer => {
-        shown = hello;
+      let received: Hello | undefined;
+      const accept = (hello: Hello): HandshakeResult => {
+        received = hello;
         return {
           kind: "accept",
           hello: { role: "answer", "with-dash": "a b" },
@@ -152,16 +152,18 @@ const meetingCases: readonly NetworkCase[] = [
       const answer = await subject.until(subject.network.dial(listener.address, hello, dialOptions));
       answer.channel.close("done");
       await subject.until(listener.close());
-      invariant(same(shown, hello), "the listener sees the dialler's hello", { shown });
+      invariant(same(received, hello), "the listener sees the dialler's hello", { received });
       const expected = { role: "answer", "with-dash": "a b" };
-      invariant(same(answer.hello, expected), "the dialler sees the listener's hello", { hello: answer.hello });
+      invariant(same(answer.hello, expected), "the dialler sees the listener's hello", {
+        hello: answer.hello,
+      });
     },
   },
   {
     name: "delivers the code and reason of a refusal",
     async run(subject) {
       const reason = "This node belongs to another cluster. Compare the cluster ids.";
-      const accept = (): Answer => ({ kind: "refuse", code: "OTHER_CLUSTER", reason });
+      const accept = (): HandshakeResult => ({ kind: "refuse", code: "OTHER_CLUSTER", reason });
       const listener = await subject.until(subject.network.listen(subject.listenAddress, accept));
       const error = await subject.until(failure(subject.network.dial(listener.address, {}, dialOptions)));
       await subject.until(listener.close());
@@ -197,7 +199,7 @@ const meetingCases: readonly NetworkCase[] = [
   {
     name: "rejects a second listener on the same address",
     async run(subject) {
-      const accept = (): Answer => ({ kind: "refuse", code: "NO", reason: "No." });
+      const accept = (): HandshakeResult => ({ kind: "refuse", code: "NO", reason: "No." });
       const listener = await subject.until(subject.network.listen(subject.listenAddress, accept));
       const error = await subject.until(failure(subject.network.listen(listener.address, accept)));
       await subject.until(listener.close());
@@ -208,7 +210,7 @@ const meetingCases: readonly NetworkCase[] = [
   {
     name: "frees the address of a closed listener",
     async run(subject) {
-      const accept = (): Answer => ({ kind: "refuse", code: "NO", reason: "No." });
+      const accept = (): HandshakeResult => ({ kind: "refuse", code: "NO", reason: "No." });
       const first = await subject.until(subject.network.listen(subject.listenAddress, accept));
       await subject.until(first.close());
       const second = await subject.until(subject.network.listen(first.address, accept));
@@ -362,4 +364,4 @@ function same(left: unknown, right: unknown): boolean {
   return JSON.stringify(left, ordered) === JSON.stringify(right, ordered);
 }
 
-export const networkConformance: readonly NetworkCase[] = [...meetingCases, ...frameCases, ...endCases];
+export const networkConformance: readonly NetworkCase[] = [...handshakeCases, ...frameCases, ...endCases];

@@ -9,7 +9,7 @@ import { maxHelloFields, maxHelloValueLength } from "../limits.ts";
 const fieldName = /^[a-z][a-z0-9-]{0,31}$/;
 
 /** Describes the problem with a hello, or returns undefined if it is valid. */
-export function helloFault(hello: Hello): string | undefined {
+export function validateHello(hello: Hello): string | undefined {
   const fields = Object.entries(hello);
   if (fields.length > maxHelloFields) {
     return `a hello may have at most ${maxHelloFields} fields, but this one has ${fields.length}`;
@@ -25,7 +25,6 @@ export function helloFault(hello: Hello): string | undefined {
 
 /** Throws `INVALID_ARGUMENT` if an outgoing hello is invalid. */
 export function checkHello(hello: Hello): void {
-  const fault = helloFault(hello);
-  if (fault !== undefined)
-    throw new QuorateError("INVALID_ARGUMENT", `Invalid hello: ${fault}.`);
+  const fault = validateHello(hello);
+  if (fault !== undefined) throw new QuorateError("INVALID_ARGUMENT", `Invalid hello: ${fault}.`);
 }

@@ -3,12 +3,12 @@
  * its own network for that. Frames are delivered in a later turn, without being copied.
  */
 import {
-  type Answer,
   type Channel,
   type ChannelHandlers,
   type CloseCause,
   ConnectionRefusedError,
   type DialOptions,
+  type HandshakeResult,
   type Hello,
   type Listener,
   type Network,
@@ -22,7 +22,10 @@ export interface MemoryNetworkOptions {
   readonly defer?: (fn: () => void) => void;
 }
 
-type Listening = { readonly accept: (hello: Hello) => Answer; readonly channels: Set<MemoryChannel> };
+type Listening = {
+  readonly accept: (hello: Hello) => HandshakeResult;
+  readonly channels: Set<MemoryChannel>;
+};
 
 const firstFreePort = 49_152;
 

@@ -17,7 +17,7 @@ import {
 import { WebSocket } from "ws";
 
 import { parseAddress } from "../network/address.ts";
-import { checkHello, helloFault } from "../network/helloFields.ts";
+import { checkHello, validateHello } from "../network/helloFields.ts";
 import {
   challengeHeader,
   headerOf,
@@ -27,9 +27,9 @@ import {
   proofHeader,
   readRefusal,
 } from "./helloHeaders.ts";
-import type { Liveness } from "./liveness.ts";
+import type { KeepAlive } from "./liveness.ts";
 import { type ResolvedOptions, socketSettings } from "./options.ts";
-import { isChallenge, isProof, newNonce, type ProofFacts, prove, refusalFacts } from "./secret.ts";
+import { isChallenge, newNonce, type ProofInput, prove, refusalProofInput, verifyProof } from "./secret.ts";
 import { WebSocketChannel } from "./webSocketChannel.ts";
 
 export interface Dialled {
@@ -41,7 +41,7 @@ interface Attempt {
   readonly address: string;
   readonly hello: Hello;
   readonly options: ResolvedOptions;
-  readonly liveness: Liveness;
+  readonly keepAlive: KeepAlive;
   /** Sends the challenge request and the upgrade on one connection, so a load balancer cannot separate them. */
   readonly agent: Agent;
   /** Aborted by the caller's signal or by the timeout. */
@@ -53,38 +53,41 @@ export async function dialWebSocket(
   hello: Hello,
   dialOptions: DialOptions,
   options: ResolvedOptions,
-  liveness: Liveness,
+  keepAlive: KeepAlive,
 ): Promise<Dialled> {
   const { secure } = parseAddress(address);
   checkHello(hello);
   const { signal, timeoutMs } = dialOptions;
   const abort = new AbortController();
-  const giveUp = (): void => {
+  const onAbort = (): void => {
     abort.abort(new QuorateError("ABORTED", `The connection attempt to ${address} was aborted.`));
   };
-  if (signal.aborted) giveUp();
-  signal.addEventListener("abort", giveUp, { once: true });
-  const timer = setTimeout(() => abort.abort(failed(address, `no response within ${timeoutMs} ms`)), timeoutMs);
+  if (signal.aborted) onAbort();
+  signal.addEventListener("abort", onAbort, { once: true });
+  const timer = setTimeout(
+    () => abort.abort(failed(address, `no response within ${timeoutMs} ms`)),
+    timeoutMs,
+  );
   const agent = new (secure ? SecureAgent : Agent)({ keepAlive: true, maxSockets: 1 });
   try {
-    const attempt = { address, hello, options, liveness, agent, signal: abort.signal };
+    const attempt = { address, hello, options, keepAlive, agent, signal: abort.signal };
     abort.signal.throwIfAborted();
-    const facts = options.secret === undefined ? undefined : await askForChallenge(attempt);
+    const proofInput = options.secret === undefined ? undefined : await requestChallenge(attempt);
     abort.signal.throwIfAborted();
-    return await upgrade(attempt, facts);
+    return await upgrade(attempt, proofInput);
   } finally {
     agent.destroy(); // An upgraded socket no longer belongs to it.
     clearTimeout(timer);
-    signal.removeEventListener("abort", giveUp);
+    signal.removeEventListener("abort", onAbort);
   }
 }
 
-function upgrade(attempt: Attempt, facts: ProofFacts | undefined): Promise<Dialled> {
-  const { address, hello, options, liveness, signal } = attempt;
+function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<Dialled> {
+  const { address, hello, options, keepAlive, signal } = attempt;
   return new Promise((resolve, reject) => {
     const webSocket = new WebSocket(address, {
       ...tlsOf(options),
-      headers: { ...helloToHeaders(hello), ...proofHeaders(options.secret, facts) },
+      headers: { ...helloToHeaders(hello), ...proofHeaders(options.secret, proofInput) },
       ...socketSettings(options),
       agent: attempt.agent,
       followRedirects: false,
@@ -100,7 +103,7 @@ function upgrade(attempt: Attempt, facts: ProofFacts | undefined): Promise<Diall
     // This listener stays attached after a failure, because `terminate` emits another error.
     webSocket.on("error", (error) => end(failed(address, error.message, error)));
     webSocket.on("unexpected-response", (_request, response) => {
-      void readBody(response).then((body) => end(notUpgraded(attempt, facts, response, body)), end);
+      void readBody(response).then((body) => end(notUpgraded(attempt, proofInput, response, body)), end);
     });
     webSocket.once("upgrade", (response) => {
       answer = response;
@@ -108,47 +111,47 @@ function upgrade(attempt: Attempt, facts: ProofFacts | undefined): Promise<Diall
     webSocket.once("open", () => {
       const response = answer as IncomingMessage;
       const theirs = headersToHello(response.headers);
-      const fault = answerFault(attempt, facts, theirs, headerOf(response.headers, proofHeader));
+      const fault = validateResponse(attempt, proofInput, theirs, headerOf(response.headers, proofHeader));
       if (fault !== undefined) {
         end(fault);
         return;
       }
       signal.removeEventListener("abort", onAbort);
       webSocket.removeAllListeners("error");
-      const channel = new WebSocketChannel(webSocket, response.socket as Socket, liveness, options.logger);
+      const channel = new WebSocketChannel(webSocket, response.socket as Socket, keepAlive, options.logger);
       resolve({ channel, hello: theirs });
     });
   });
 }
 
 /** Returns an error if the hello or proof in a successful upgrade response is invalid. */
-function answerFault(
+function validateResponse(
   { address, options }: Attempt,
-  facts: ProofFacts | undefined,
+  proofInput: ProofInput | undefined,
   theirs: Hello,
   proof: string | undefined,
 ): QuorateError | undefined {
-  const fault = helloFault(theirs);
+  const fault = validateHello(theirs);
   if (fault !== undefined) return failed(address, fault);
-  if (options.secret === undefined || facts === undefined) return undefined;
-  if (isProof(options.secret, { ...facts, answer: theirs }, proof)) return undefined;
-  return new QuorateError(
-    "REFUSED",
-    `${address} failed to prove that it knows the shared secret.`,
-  );
+  if (options.secret === undefined || proofInput === undefined) return undefined;
+  if (verifyProof(options.secret, { ...proofInput, answer: theirs }, proof)) return undefined;
+  return new QuorateError("REFUSED", `${address} failed to prove that it knows the shared secret.`);
 }
 
-function proofHeaders(secret: string | undefined, facts: ProofFacts | undefined): Record<string, string> {
-  if (secret === undefined || facts === undefined) return {};
+function proofHeaders(
+  secret: string | undefined,
+  proofInput: ProofInput | undefined,
+): Record<string, string> {
+  if (secret === undefined || proofInput === undefined) return {};
   return {
-    [challengeHeader]: facts.challenge,
-    [nonceHeader]: facts.nonce,
-    [proofHeader]: prove(secret, facts),
+    [challengeHeader]: proofInput.challenge,
+    [nonceHeader]: proofInput.nonce,
+    [proofHeader]: prove(secret, proofInput),
   };
 }
 
 /** Fetches a challenge with a plain HTTP request. */
-async function askForChallenge(attempt: Attempt): Promise<ProofFacts> {
+async function requestChallenge(attempt: Attempt): Promise<ProofInput> {
   const { address, hello, options, agent, signal } = attempt;
   const { secure } = parseAddress(address);
   const url = address.replace(/^ws/, "http");
@@ -204,7 +207,7 @@ async function readBody(response: IncomingMessage): Promise<string> {
 
 function notUpgraded(
   { address, options: { secret } }: Attempt,
-  facts: ProofFacts | undefined,
+  proofInput: ProofInput | undefined,
   response: IncomingMessage,
   body: string,
 ): QuorateError {
@@ -218,8 +221,8 @@ function notUpgraded(
   // Some refusals stop a node, so they count only if the listener knows the secret. The others are retried.
   const isAuthentic =
     secret === undefined ||
-    facts === undefined ||
-    isProof(secret, refusalFacts(facts, refusal.code), headerOf(response.headers, proofHeader));
+    proofInput === undefined ||
+    verifyProof(secret, refusalProofInput(proofInput, refusal.code), headerOf(response.headers, proofHeader));
   if (isAuthentic || refusal.code === "SECRET") return new ConnectionRefusedError(address, refusal);
   return failed(address, refusal.reason.replace(/\.$/, ""));
 }

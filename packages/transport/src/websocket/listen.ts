@@ -10,8 +10,8 @@ import { createServer as createSecureServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import {
-  type Answer,
   type Channel,
+  type HandshakeResult,
   type Hello,
   type Listener,
   QuorateError,
@@ -20,7 +20,7 @@ import {
 import { WebSocketServer } from "ws";
 import { peerRole } from "../links/peerHello.ts";
 import { type Address, formatAddress, parseAddress } from "../network/address.ts";
-import { checkHello, helloFault } from "../network/helloFields.ts";
+import { checkHello, validateHello } from "../network/helloFields.ts";
 import {
   challengeHeader,
   headerOf,
@@ -30,33 +30,33 @@ import {
   proofHeader,
 } from "./helloHeaders.ts";
 import { type HostPolicy, hostPolicy } from "./hostPolicy.ts";
-import type { Liveness } from "./liveness.ts";
+import type { KeepAlive } from "./liveness.ts";
 import { type ResolvedOptions, socketSettings } from "./options.ts";
-import { PlainAnswers } from "./pages.ts";
-import { answerAndEnd, refuse } from "./refusalAnswers.ts";
-import { Challenges, isProof, type ProofFacts, prove, refusalFacts } from "./secret.ts";
+import { HttpHandler } from "./pages.ts";
+import { refuse, respondAndClose } from "./refusalAnswers.ts";
+import { Challenges, type ProofInput, prove, refusalProofInput, verifyProof } from "./secret.ts";
 import { SocketBudget } from "./socketBudget.ts";
 import { WebSocketChannel } from "./webSocketChannel.ts";
 
 export async function listenWebSocket(
   address: string,
-  accept: (hello: Hello) => Answer,
+  accept: (hello: Hello) => HandshakeResult,
   options: ResolvedOptions,
-  liveness: Liveness,
+  keepAlive: KeepAlive,
 ): Promise<Listener> {
-  const port = new WebSocketPort(parseAddress(address), accept, options, liveness);
+  const port = new WebSocketListener(parseAddress(address), accept, options, keepAlive);
   await port.listen();
   return port;
 }
 
-class WebSocketPort implements Listener {
-  readonly #wanted: Address;
-  readonly #accept: (hello: Hello) => Answer;
+class WebSocketListener implements Listener {
+  readonly #requestedAddress: Address;
+  readonly #accept: (hello: Hello) => HandshakeResult;
   readonly #options: ResolvedOptions;
-  readonly #liveness: Liveness;
+  readonly #keepAlive: KeepAlive;
   readonly #server: Server;
   readonly #upgrader: WebSocketServer;
-  readonly #answers = new WeakMap<IncomingMessage, Readonly<Record<string, string>>>();
+  readonly #responseHeaders = new WeakMap<IncomingMessage, Readonly<Record<string, string>>>();
   readonly #challenges = new Challenges();
   readonly #channels = new Set<WebSocketChannel>();
   readonly #budget: SocketBudget;
@@ -66,37 +66,39 @@ class WebSocketPort implements Listener {
 
   constructor(
     wanted: Address,
-    accept: (hello: Hello) => Answer,
+    accept: (hello: Hello) => HandshakeResult,
     options: ResolvedOptions,
-    liveness: Liveness,
+    keepAlive: KeepAlive,
   ) {
-    this.#wanted = wanted;
+    this.#requestedAddress = wanted;
     this.#accept = accept;
     this.#options = options;
-    this.#liveness = liveness;
+    this.#keepAlive = keepAlive;
     this.#server = makeServer(wanted, options);
     this.#budget = new SocketBudget(options.maxConnections);
     this.#hostPolicy = hostPolicy(wanted, options);
-    const plain = new PlainAnswers(options, this.#challenges, this.#budget, this.#hostPolicy);
+    const http = new HttpHandler(options, this.#challenges, this.#budget, this.#hostPolicy);
     this.#server.on("connection", (socket) => this.#budget.add(socket));
-    this.#server.on("request", (request, response) => void plain.answer(request, response));
+    this.#server.on("request", (request, response) => void http.handle(request, response));
     this.#server.on("upgrade", (request, socket, head) => {
       try {
         this.#upgrade(request, socket, head);
       } catch (error) {
         options.logger.error({ err: error }, "An upgrade handler failed.");
-        answerAndEnd(socket, 500, "Internal error. See the log of this node.");
+        respondAndClose(socket, 500, "Internal error. See the log of this node.");
       }
     });
-    this.#server.on("connect", (_request, socket) => answerAndEnd(socket, 405, "CONNECT is not supported."));
-    this.#server.on("clientError", (error, socket) => this.#answerGarbage(error, socket));
+    this.#server.on("connect", (_request, socket) =>
+      respondAndClose(socket, 405, "CONNECT is not supported."),
+    );
+    this.#server.on("clientError", (error, socket) => this.#handleClientError(error, socket));
     this.#upgrader = new WebSocketServer({
       ...socketSettings(options),
       noServer: true,
       clientTracking: false,
     });
     this.#upgrader.on("headers", (headers, request) => {
-      for (const [name, value] of Object.entries(this.#answers.get(request) ?? {}))
+      for (const [name, value] of Object.entries(this.#responseHeaders.get(request) ?? {}))
         headers.push(`${name}: ${value}`);
     });
   }
@@ -106,10 +108,10 @@ class WebSocketPort implements Listener {
   }
 
   async listen(): Promise<void> {
-    const { host, port } = this.#wanted;
+    const { host, port } = this.#requestedAddress;
     await new Promise<void>((resolve, reject) => {
       const fail = (error: NodeJS.ErrnoException): void =>
-        reject(listenError(formatAddress(this.#wanted), error));
+        reject(listenError(formatAddress(this.#requestedAddress), error));
       this.#server.once("error", fail);
       this.#server.listen({ host, port, exclusive: true }, () => {
         this.#server.off("error", fail);
@@ -119,10 +121,13 @@ class WebSocketPort implements Listener {
     this.#budget.open();
     // An error on the listening socket, such as EMFILE in accept, does not affect open connections.
     this.#server.on("error", (error) => {
-      this.#options.logger.warn({ error: error.message }, `Error on the listening socket at ${this.#address}.`);
+      this.#options.logger.warn(
+        { error: error.message },
+        `Error on the listening socket at ${this.#address}.`,
+      );
     });
     const real = this.#server.address() as AddressInfo;
-    this.#address = formatAddress({ ...this.#wanted, port: real.port });
+    this.#address = formatAddress({ ...this.#requestedAddress, port: real.port });
   }
 
   close(): Promise<void> {
@@ -136,22 +141,22 @@ class WebSocketPort implements Listener {
   }
 
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
-    const judged = this.#judge(request);
-    if (judged.kind === "refuse") {
-      const { code, reason } = judged.refusal;
+    const admission = this.#validate(request);
+    if (admission.kind === "refuse") {
+      const { code, reason } = admission.refusal;
       this.#options.logger.debug(
         { from: request.socket.remoteAddress, code },
         `Refused a connection: ${reason}`,
       );
-      refuse(socket, judged.status, judged.refusal, judged.headers);
+      refuse(socket, admission.status, admission.refusal, admission.headers);
       return;
     }
-    this.#answers.set(request, judged.headers);
+    this.#responseHeaders.set(request, admission.headers);
     this.#upgrader.handleUpgrade(request, socket, head, (webSocket) => {
       const channel = new WebSocketChannel(
         webSocket,
         socket as Socket,
-        this.#liveness,
+        this.#keepAlive,
         this.#options.logger,
         () => {
           this.#channels.delete(channel);
@@ -159,11 +164,11 @@ class WebSocketPort implements Listener {
       );
       this.#channels.add(channel);
       this.#budget.protect(request.socket);
-      channel.guard(() => judged.opened(channel));
+      channel.guard(() => admission.opened(channel));
     });
   }
 
-  #judge(request: IncomingMessage): Judged {
+  #validate(request: IncomingMessage): Admission {
     if (this.#closed !== undefined) return refused(503, "CLOSING", "This node is closing.");
     const refusal = this.#hostPolicy(request.headers);
     if (refusal !== undefined) return refused(403, refusal.code, refusal.reason);
@@ -171,13 +176,9 @@ class WebSocketPort implements Listener {
     const { secret } = this.#options;
     if (secret === undefined) return this.#admit(hello, undefined);
     const challenge = headerOf(request.headers, challengeHeader) ?? "";
-    const facts = { challenge, nonce: headerOf(request.headers, nonceHeader) ?? "", hello };
-    if (!isProof(secret, facts, headerOf(request.headers, proofHeader))) {
-      return refused(
-        401,
-        "SECRET",
-        "This node requires a shared secret. The secret is missing or wrong.",
-      );
+    const proofInput = { challenge, nonce: headerOf(request.headers, nonceHeader) ?? "", hello };
+    if (!verifyProof(secret, proofInput, headerOf(request.headers, proofHeader))) {
+      return refused(401, "SECRET", "This node requires a shared secret. The secret is missing or wrong.");
     }
     if (!this.#challenges.use(challenge, performance.now())) {
       return refused(
@@ -186,42 +187,44 @@ class WebSocketPort implements Listener {
         "The challenge has expired, was already used, or came from another node.",
       );
     }
-    const judged = this.#admit(hello, facts);
-    if (judged.kind === "accept") return judged;
-    return { ...judged, headers: { [proofHeader]: prove(secret, refusalFacts(facts, judged.refusal.code)) } };
+    const admission = this.#admit(hello, proofInput);
+    if (admission.kind === "accept") return admission;
+    return {
+      ...admission,
+      headers: { [proofHeader]: prove(secret, refusalProofInput(proofInput, admission.refusal.code)) },
+    };
   }
 
   /** Accepts or refuses an authenticated caller. `proofInput` is undefined if there is no secret. */
-  #admit(hello: Hello, facts: ProofFacts | undefined): Judged {
+  #admit(hello: Hello, proofInput: ProofInput | undefined): Admission {
     const { channels, clientChannels } = this.#budget.limits;
     const limit = hello.role === peerRole ? channels : clientChannels;
     if (this.#channels.size >= limit) {
       const advice = limit < this.#options.maxConnections ? " Raise its open file limit to allow more." : "";
       return refused(503, "BUSY", `This node has reached its limit of ${limit} connections.${advice}`);
     }
-    const fault = helloFault(hello);
+    const fault = validateHello(hello);
     if (fault !== undefined) return refused(400, "HELLO", `Invalid hello: ${fault}.`);
     const answer = this.#accept(hello);
     if (answer.kind === "refuse") return refused(403, answer.code, answer.reason);
     checkHello(answer.hello);
-    const headers = { ...helloToHeaders(answer.hello), ...this.#proofOf(facts, answer.hello) };
+    const headers = { ...helloToHeaders(answer.hello), ...this.#proofOf(proofInput, answer.hello) };
     return { kind: "accept", headers, opened: answer.opened };
   }
 
-  #proofOf(facts: ProofFacts | undefined, answer: Hello): Record<string, string> {
+  #proofOf(proofInput: ProofInput | undefined, answer: Hello): Record<string, string> {
     const { secret } = this.#options;
-    if (secret === undefined || facts === undefined) return {};
-    return { [proofHeader]: prove(secret, { ...facts, answer }) };
+    if (secret === undefined || proofInput === undefined) return {};
+    return { [proofHeader]: prove(secret, { ...proofInput, answer }) };
   }
 
-  #answerGarbage(error: NodeJS.ErrnoException, socket: Duplex): void {
+  #handleClientError(error: NodeJS.ErrnoException, socket: Duplex): void {
     const { remoteAddress: from } = socket as Socket;
     const { code = "" } = error;
     this.#options.logger.debug({ from, code }, "Closed a connection without a valid HTTP request.");
-    if (code === "ERR_HTTP_REQUEST_TIMEOUT")
-      answerAndEnd(socket, 408, "The handshake timed out.");
+    if (code === "ERR_HTTP_REQUEST_TIMEOUT") respondAndClose(socket, 408, "The handshake timed out.");
     else if (/^(HPE|ERR_HTTP)_/.test(code)) {
-      answerAndEnd(socket, 400, "This is a Quorate node. Connect with WebSocket.");
+      respondAndClose(socket, 400, "This is a Quorate node. Connect with WebSocket.");
     } else socket.destroy(); // After a reset or a TLS error, no response can be delivered.
   }
 }
@@ -255,7 +258,7 @@ function makeServer({ secure }: Address, options: ResolvedOptions): Server {
   });
 }
 
-type Judged =
+type Admission =
   | {
       readonly kind: "accept";
       readonly headers: Readonly<Record<string, string>>;
@@ -268,7 +271,7 @@ type Judged =
       readonly headers?: Readonly<Record<string, string>>;
     };
 
-function refused(status: number, code: string, reason: string): Judged {
+function refused(status: number, code: string, reason: string): Admission {
   return { kind: "refuse", status, refusal: { kind: "refuse", code, reason } };
 }
 

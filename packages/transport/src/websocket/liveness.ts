@@ -1,13 +1,13 @@
 import { maxSilentIntervals } from "./options.ts";
 
-export interface Living {
+export interface Monitored {
   readonly bytesRead: number;
   ping(): void;
   /** Called if nothing has arrived for `maxSilentIntervals` intervals. */
-  giveUp(): void;
+  timeOut(): void;
 }
 
-interface Pulse {
+interface Activity {
   bytesRead: number;
   silentRounds: number;
 }
@@ -22,39 +22,39 @@ const checksPerTurn = 64;
  * reads the byte count of each socket and pings only idle connections. It counts rounds instead of time, so a
  * paused process does not drop its peers when it resumes.
  */
-export class Liveness {
+export class KeepAlive {
   readonly #intervalMs: number;
-  readonly #pulses = new Map<Living, Pulse>();
+  readonly #activity = new Map<Monitored, Activity>();
   #timer: NodeJS.Timeout | undefined;
 
   constructor(intervalMs: number) {
     this.#intervalMs = intervalMs;
   }
 
-  watch(connection: Living): void {
-    this.#pulses.set(connection, { bytesRead: connection.bytesRead, silentRounds: 0 });
-    this.#timer ??= setInterval(() => this.#round([...this.#pulses]), this.#intervalMs).unref();
+  watch(connection: Monitored): void {
+    this.#activity.set(connection, { bytesRead: connection.bytesRead, silentRounds: 0 });
+    this.#timer ??= setInterval(() => this.#round([...this.#activity]), this.#intervalMs).unref();
   }
 
-  forget(connection: Living): void {
-    this.#pulses.delete(connection);
-    if (this.#pulses.size > 0) return;
+  forget(connection: Monitored): void {
+    this.#activity.delete(connection);
+    if (this.#activity.size > 0) return;
     clearInterval(this.#timer);
     this.#timer = undefined;
   }
 
-  #round(remaining: [Living, Pulse][]): void {
+  #round(remaining: [Monitored, Activity][]): void {
     if (remaining.length > checksPerTurn) setImmediate(() => this.#round(remaining));
-    for (const [connection, pulse] of remaining.splice(0, checksPerTurn)) {
-      if (!this.#pulses.has(connection)) continue;
+    for (const [connection, activity] of remaining.splice(0, checksPerTurn)) {
+      if (!this.#activity.has(connection)) continue;
       const { bytesRead } = connection;
-      if (bytesRead !== pulse.bytesRead) {
-        pulse.bytesRead = bytesRead;
-        pulse.silentRounds = 0;
+      if (bytesRead !== activity.bytesRead) {
+        activity.bytesRead = bytesRead;
+        activity.silentRounds = 0;
         continue;
       }
-      pulse.silentRounds += 1;
-      if (pulse.silentRounds >= maxSilentIntervals) connection.giveUp();
+      activity.silentRounds += 1;
+      if (activity.silentRounds >= maxSilentIntervals) connection.timeOut();
       else connection.ping();
     }
   }

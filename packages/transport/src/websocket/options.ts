@@ -4,13 +4,13 @@ import {
   type Logger,
   type OptionNames,
   QuorateError,
-  refuseUnknownOptions,
+  rejectUnknownOptions,
 } from "@quorate/raft";
 import { maxFrameBytes } from "../limits.ts";
 import { isLoopback, parseAddress } from "../network/address.ts";
 import { checkAllowedHosts } from "./hostPolicy.ts";
-import type { Pages } from "./pages.ts";
-import { sealBytes } from "./sealedFrame.ts";
+import type { HttpRoutes } from "./pages.ts";
+import { checksumBytes } from "./sealedFrame.ts";
 
 /** Certificates and keys are in PEM format. */
 export interface TlsOptions {
@@ -42,7 +42,7 @@ export interface WebSocketNetworkOptions {
   readonly handshakeTimeoutMs?: number;
   readonly closeTimeoutMs?: number;
   /** Handles plain HTTP requests. Default: no routes. */
-  readonly pages?: Pages;
+  readonly routes?: HttpRoutes;
   /** Default: no logging. */
   readonly logger?: Logger;
 }
@@ -56,7 +56,7 @@ export interface ResolvedOptions {
   readonly pingIntervalMs: number;
   readonly handshakeTimeoutMs: number;
   readonly closeTimeoutMs: number;
-  readonly pages: Pages | undefined;
+  readonly routes: HttpRoutes | undefined;
   readonly logger: Logger;
 }
 
@@ -71,7 +71,7 @@ export function socketSettings(options: ResolvedOptions): {
 } {
   return {
     perMessageDeflate: false,
-    maxPayload: options.maxFrameBytes + sealBytes,
+    maxPayload: options.maxFrameBytes + checksumBytes,
     closeTimeout: options.closeTimeoutMs,
   };
 }
@@ -88,7 +88,7 @@ export function resolveOptions(options: WebSocketNetworkOptions): ResolvedOption
     pingIntervalMs: options.pingIntervalMs ?? 2_000,
     handshakeTimeoutMs: options.handshakeTimeoutMs ?? 5_000,
     closeTimeoutMs: options.closeTimeoutMs ?? 1_000,
-    pages: options.pages,
+    routes: options.routes,
     logger: guardLogger(options.logger),
   });
   checkRange("maxFrameBytes", resolved.maxFrameBytes, 1_024, maxFrameBytes);
@@ -116,7 +116,8 @@ export function checkListenAddress(
   }
   if (secure || isLoopback(host) || options.secret !== undefined || options.insecure === true) return;
   throw invalid(
-    `${address} can be reached from other machines, which could read and change the data. ` + "Use a wss:// address with TLS, set a shared secret, or set the insecure option.",
+    `${address} can be reached from other machines, which could read and change the data. ` +
+      "Use a wss:// address with TLS, set a shared secret, or set the insecure option.",
   );
 }
 
@@ -135,7 +136,7 @@ const tlsNames: OptionNames<TlsOptions> = { cert: true, key: true, ca: true, req
 
 /** Every new connection reads these options, and the caller may have cleared its key buffer by then. */
 function copyTls(tls: TlsOptions): TlsOptions {
-  refuseUnknownOptions(tls, { call: "tls", names: tlsNames });
+  rejectUnknownOptions(tls, { call: "tls", names: tlsNames });
   const copy = { ...tls };
   for (const name of ["cert", "key", "ca"] as const) {
     const pem = tls[name];

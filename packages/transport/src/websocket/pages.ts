@@ -9,7 +9,7 @@ import type { ResolvedOptions } from "./options.ts";
 import { type Challenges, isEqual } from "./secret.ts";
 import type { SocketBudget } from "./socketBudget.ts";
 
-export interface PageRequest {
+export interface HttpRequest {
   /** The path without the query, such as `/metrics`. */
   readonly path: string;
   readonly query: URLSearchParams;
@@ -21,7 +21,7 @@ export interface PageRequest {
   readonly disconnect: () => void;
 }
 
-export interface Page {
+export interface HttpResponse {
   readonly status: number;
   readonly contentType: string;
   readonly body: string;
@@ -31,13 +31,13 @@ export interface Page {
  * Returns undefined if no route matches. A promise counts as a long poll. A `queued` response does not,
  * because it waits only for CPU time. A rejection is logged and causes a 500 response.
  */
-export type Pages = (
-  request: PageRequest,
-) => Page | Promise<Page> | { readonly queued: Promise<Page> } | undefined;
+export type HttpRoutes = (
+  request: HttpRequest,
+) => HttpResponse | Promise<HttpResponse> | { readonly queued: Promise<HttpResponse> } | undefined;
 
-const text = "text/plain; charset=utf-8";
+const textContentType = "text/plain; charset=utf-8";
 
-export class PlainAnswers {
+export class HttpHandler {
   readonly #options: ResolvedOptions;
   readonly #challenges: Challenges;
   readonly #budget: SocketBudget;
@@ -57,7 +57,7 @@ export class PlainAnswers {
   }
 
   /** Never rejects. */
-  async answer(request: IncomingMessage, response: ServerResponse): Promise<void> {
+  async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
     // A pipelined request has no socket yet. Serving it would let one connection start any number of requests.
     if (response.socket === null) {
       queueMicrotask(() => request.socket.destroy()); // The previous response is written first, if it is ready.
@@ -69,54 +69,54 @@ export class PlainAnswers {
     } catch (error) {
       this.#options.logger.error({ err: error }, "An HTTP handler failed.");
       if (response.headersSent) response.destroy();
-      else end(response, sentence(500, "Internal error. See the log of this node."));
+      else end(response, textResponse(500, "Internal error. See the log of this node."));
     }
   }
 
-  #route(request: IncomingMessage, response: ServerResponse): Page | Promise<Page> {
-    const { secret, pages } = this.#options;
+  #route(request: IncomingMessage, response: ServerResponse): HttpResponse | Promise<HttpResponse> {
+    const { secret, routes } = this.#options;
     const refusal = this.#hostPolicy(request.headers);
-    if (refusal !== undefined) return sentence(403, refusal.reason);
+    if (refusal !== undefined) return textResponse(403, refusal.reason);
     if (secret !== undefined && headerOf(request.headers, challengeHeader) !== undefined) {
       if (response.shouldKeepAlive) response.setHeader("connection", "keep-alive");
-      response.setHeader(challengeHeader, this.#challenges.give(performance.now()));
-      return sentence(401, "Authenticate with the shared secret.");
+      response.setHeader(challengeHeader, this.#challenges.issue(performance.now()));
+      return textResponse(401, "Authenticate with the shared secret.");
     }
     const url = URL.parse(request.url ?? "/", "http://node");
-    if (url === null) return sentence(400, "The request target is not a valid URL.");
+    if (url === null) return textResponse(400, "The request target is not a valid URL.");
     if (url.pathname === "/") {
       response.setHeader("upgrade", "websocket");
-      return sentence(426, "This is a Quorate node. Connect with WebSocket.");
+      return textResponse(426, "This is a Quorate node. Connect with WebSocket.");
     }
     if (request.method !== "GET" && request.method !== "HEAD") {
-      return sentence(405, "Method not allowed. Use GET or HEAD.");
+      return textResponse(405, "Method not allowed. Use GET or HEAD.");
     }
-    const gone = new AbortController();
-    response.once("close", () => gone.abort());
+    const closed = new AbortController();
+    response.once("close", () => closed.abort());
     const isTrusted = secret === undefined || isEqual(`Bearer ${secret}`, request.headers.authorization);
-    const page = pages?.({
+    const result = routes?.({
       path: url.pathname,
       query: url.searchParams,
       isTrusted,
-      signal: gone.signal,
+      signal: closed.signal,
       disconnect: () => void response.destroy(),
     });
-    if (page !== undefined && "queued" in page) return page.queued;
-    if (page instanceof Promise && isTrusted) return this.#longPoll(request, page);
-    return page ?? sentence(404, "Not found.");
+    if (result !== undefined && "queued" in result) return result.queued;
+    if (result instanceof Promise && isTrusted) return this.#longPoll(request, result);
+    return result ?? textResponse(404, "Not found.");
   }
 
   /** Only requests that wait count towards the limit, so long polls cannot make a health check fail. */
-  async #longPoll(request: IncomingMessage, page: Promise<Page>): Promise<Page> {
+  async #longPoll(request: IncomingMessage, result: Promise<HttpResponse>): Promise<HttpResponse> {
     const { longPolls } = this.#budget.limits;
     if (this.#longPolls >= longPolls) {
-      page.catch(() => {}); // The end of the response aborts the handler.
-      return sentence(503, `This node has reached its limit of ${longPolls} waiting HTTP requests.`);
+      result.catch(() => {}); // The end of the response aborts the handler.
+      return textResponse(503, `This node has reached its limit of ${longPolls} waiting HTTP requests.`);
     }
     const unprotect = this.#budget.protect(request.socket);
     this.#longPolls += 1;
     try {
-      return await page;
+      return await result;
     } finally {
       this.#longPolls -= 1;
       unprotect();
@@ -124,11 +124,11 @@ export class PlainAnswers {
   }
 }
 
-function sentence(status: number, words: string): Page {
-  return { status, contentType: text, body: `${words}\n` };
+function textResponse(status: number, message: string): HttpResponse {
+  return { status, contentType: textContentType, body: `${message}\n` };
 }
 
-function end(response: ServerResponse, { status, contentType, body }: Page): void {
+function end(response: ServerResponse, { status, contentType, body }: HttpResponse): void {
   if (response.destroyed) return;
   response.writeHead(status, { "content-type": contentType, "cache-control": "no-store" }).end(body);
 }

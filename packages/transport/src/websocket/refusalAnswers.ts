@@ -6,10 +6,10 @@ import { maxReasonLength } from "../limits.ts";
 import { refusalHeader } from "./helloHeaders.ts";
 
 /** Writes a complete response to a socket that the HTTP server has released, and closes it. */
-export function answerAndEnd(
+export function respondAndClose(
   socket: Duplex,
   status: number,
-  sentence: string,
+  message: string,
   headers: Readonly<Record<string, string>> = {},
 ): void {
   // The HTTP server has removed its own error listener, and the other side may reset the connection.
@@ -18,7 +18,7 @@ export function answerAndEnd(
     socket.destroy();
     return;
   }
-  const body = `${asText(sentence, maxReasonLength)}\n`;
+  const body = `${asText(message, maxReasonLength)}\n`;
   const head = Object.entries({
     connection: "close",
     "content-type": "text/plain; charset=utf-8",
@@ -36,5 +36,5 @@ export function refuse(
   refusal: Refusal,
   headers: Readonly<Record<string, string>> = {},
 ): void {
-  answerAndEnd(socket, status, refusal.reason, { ...headers, [refusalHeader]: asText(refusal.code, 64) });
+  respondAndClose(socket, status, refusal.reason, { ...headers, [refusalHeader]: asText(refusal.code, 64) });
 }

@@ -15,7 +15,7 @@
 import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import type { Hello } from "@quorate/raft";
 
-export interface ProofFacts {
+export interface ProofInput {
   readonly challenge: string;
   readonly nonce: string;
   readonly hello: Hello;
@@ -35,12 +35,12 @@ export function isChallenge(text: string | undefined): text is string {
  * Returns the input that authenticates a refusal. The field name is not valid in a hello, so the two cannot
  * collide.
  */
-export function refusalFacts(facts: ProofFacts, code: string): ProofFacts {
-  return { ...facts, answer: { "-refusal": code } };
+export function refusalProofInput(proofInput: ProofInput, code: string): ProofInput {
+  return { ...proofInput, answer: { "-refusal": code } };
 }
 
-export function prove(secret: string, facts: ProofFacts): string {
-  const { challenge, nonce, hello, answer } = facts;
+export function prove(secret: string, proofInput: ProofInput): string {
+  const { challenge, nonce, hello, answer } = proofInput;
   const side = answer === undefined ? "dial" : "answer";
   // JSON is unambiguous, so different inputs never produce the same text.
   const text = JSON.stringify(["quorate", side, challenge, nonce, sorted(hello), sorted(answer ?? {})]);
@@ -48,14 +48,14 @@ export function prove(secret: string, facts: ProofFacts): string {
 }
 
 /** Verifies a proof in constant time. */
-export function isProof(secret: string, facts: ProofFacts, shown: string | undefined): boolean {
-  return isEqual(prove(secret, facts), shown);
+export function verifyProof(secret: string, proofInput: ProofInput, received: string | undefined): boolean {
+  return isEqual(prove(secret, proofInput), received);
 }
 
 /** Compares in constant time. */
-export function isEqual(text: string, shown: string | undefined): boolean {
+export function isEqual(text: string, received: string | undefined): boolean {
   const expected = Buffer.from(text);
-  const given = Buffer.from(shown ?? "");
+  const given = Buffer.from(received ?? "");
   return given.length === expected.length && timingSafeEqual(given, expected);
 }
 
@@ -63,7 +63,7 @@ function sorted(hello: Hello): [string, string][] {
   return Object.entries(hello).sort(([left], [right]) => (left < right ? -1 : 1));
 }
 
-const challengeLifeMs = 10_000;
+const challengeTtlMs = 10_000;
 
 /**
  * Issues signed challenges and accepts each one once. Issuing stores nothing, so unauthenticated requests can neither
@@ -73,19 +73,19 @@ export class Challenges {
   readonly #key = randomBytes(32);
   readonly #usedAtMs = new Map<string, number>();
 
-  give(nowMs: number): string {
+  issue(nowMs: number): string {
     return this.#signed(`${Math.floor(nowMs)}.${newNonce()}`);
   }
 
   /** Returns true if this listener issued the challenge recently and it is unused. Verify the proof first. */
   use(challenge: string, nowMs: number): boolean {
     for (const [oldest, usedAtMs] of this.#usedAtMs) {
-      if (nowMs - usedAtMs < challengeLifeMs) break;
+      if (nowMs - usedAtMs < challengeTtlMs) break;
       this.#usedAtMs.delete(oldest);
     }
     const [issuedMs, nonce] = challenge.split(".");
     if (!isEqual(this.#signed(`${issuedMs}.${nonce}`), challenge)) return false;
-    if (nowMs - Number(issuedMs) >= challengeLifeMs || this.#usedAtMs.has(challenge)) return false;
+    if (nowMs - Number(issuedMs) >= challengeTtlMs || this.#usedAtMs.has(challenge)) return false;
     this.#usedAtMs.set(challenge, nowMs);
     return true;
   }

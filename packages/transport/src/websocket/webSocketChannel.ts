@@ -8,8 +8,8 @@ import type { Socket } from "node:net";
 import type { Channel, ChannelHandlers, CloseCause, Logger } from "@quorate/raft";
 import type { RawData, WebSocket } from "ws";
 import { asText } from "../codec/fields.ts";
-import type { Liveness, Living } from "./liveness.ts";
-import { seal, unseal } from "./sealedFrame.ts";
+import type { KeepAlive, Monitored } from "./liveness.ts";
+import { addChecksum, verifyChecksum } from "./sealedFrame.ts";
 
 /** WebSocket close codes (RFC 6455 §7.4.1). */
 const normalClosure = 1_000;
@@ -29,7 +29,7 @@ interface End {
   readonly reason: string;
 }
 
-export class WebSocketChannel implements Channel, Living {
+export class WebSocketChannel implements Channel, Monitored {
   readonly #webSocket: WebSocket;
   readonly #socket: Socket;
   readonly #logger: Logger;
@@ -44,7 +44,7 @@ export class WebSocketChannel implements Channel, Living {
   constructor(
     webSocket: WebSocket,
     socket: Socket,
-    liveness: Liveness,
+    keepAlive: KeepAlive,
     logger: Logger,
     ended: () => void = () => {},
   ) {
@@ -53,24 +53,24 @@ export class WebSocketChannel implements Channel, Living {
     this.#logger = logger;
     webSocket.pause();
     webSocket.on("message", (data, isBinary) => this.guard(() => this.#received(data, isBinary)));
-    webSocket.on("error", (error) => this.#begin({ cause: "failed", reason: error.message }));
+    webSocket.on("error", (error) => this.#setCloseCause({ cause: "failed", reason: error.message }));
     webSocket.on("close", (code, reason) => {
-      liveness.forget(this);
-      this.#begin({ cause: "remote", reason: reason.toString() || `closed with code ${code}` });
+      keepAlive.forget(this);
+      this.#setCloseCause({ cause: "remote", reason: reason.toString() || `closed with code ${code}` });
       this.#isClosed = true;
       ended();
-      this.#tellEnd();
+      this.#notifyClosed();
     });
     socket.on("error", (error: NodeJS.ErrnoException) => {
       const cause = remoteErrors.has(error.code ?? "") ? "remote" : "failed";
-      this.#begin({ cause, reason: error.message });
+      this.#setCloseCause({ cause, reason: error.message });
     });
-    liveness.watch(this);
+    keepAlive.watch(this);
   }
 
   open(handlers: ChannelHandlers): void {
     this.#handlers = handlers;
-    if (this.#isClosed) queueMicrotask(() => this.#tellEnd());
+    if (this.#isClosed) queueMicrotask(() => this.#notifyClosed());
     else {
       if (handlers.readable !== undefined) this.#readOnDemand();
       this.#webSocket.resume();
@@ -99,7 +99,7 @@ export class WebSocketChannel implements Channel, Living {
   }
 
   send(frame: Uint8Array): void {
-    if (this.#end === undefined) this.#webSocket.send(seal(frame));
+    if (this.#end === undefined) this.#webSocket.send(addChecksum(frame));
   }
 
   get bufferedBytes(): number {
@@ -118,10 +118,10 @@ export class WebSocketChannel implements Channel, Living {
     if (this.#end === undefined) this.#webSocket.ping();
   }
 
-  giveUp(): void {
+  timeOut(): void {
     // The other side is not silent if its input is waiting for the owner to read it.
     if (this.#handlers?.readable !== undefined && this.#socket.readableLength > 0) return;
-    this.#begin({ cause: "failed", reason: "keep-alive timed out" });
+    this.#setCloseCause({ cause: "failed", reason: "keep-alive timed out" });
     this.#webSocket.terminate();
   }
 
@@ -141,7 +141,7 @@ export class WebSocketChannel implements Channel, Living {
       this.#finish({ cause: "failed", reason: "unexpected text frame" }, unsupportedData);
       return;
     }
-    const frame = unseal(data as Buffer);
+    const frame = verifyChecksum(data as Buffer);
     if (frame !== undefined) this.#handlers?.frame(frame);
     else this.#finish({ cause: "failed", reason: "frame checksum mismatch" }, protocolError);
   }
@@ -153,11 +153,11 @@ export class WebSocketChannel implements Channel, Living {
     this.#webSocket.resume(); // Read the remote close frame, even if the channel was never opened.
   }
 
-  #begin(end: End): void {
+  #setCloseCause(end: End): void {
     this.#end ??= end;
   }
 
-  #tellEnd(): void {
+  #notifyClosed(): void {
     const handlers = this.#handlers;
     if (handlers === undefined || this.#end === undefined || !this.#isClosed) return;
     this.#handlers = undefined;

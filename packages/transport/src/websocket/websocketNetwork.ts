@@ -1,7 +1,7 @@
 import type { Network } from "@quorate/raft";
 import { dialWebSocket } from "./dial.ts";
 import { listenWebSocket } from "./listen.ts";
-import { Liveness } from "./liveness.ts";
+import { KeepAlive } from "./liveness.ts";
 import { resolveOptions, type WebSocketNetworkOptions } from "./options.ts";
 
 /**
@@ -16,9 +16,9 @@ import { resolveOptions, type WebSocketNetworkOptions } from "./options.ts";
  */
 export function websocketNetwork(options: WebSocketNetworkOptions = {}): Network {
   const resolved = resolveOptions(options);
-  const liveness = new Liveness(resolved.pingIntervalMs);
+  const keepAlive = new KeepAlive(resolved.pingIntervalMs);
   return {
-    dial: (address, hello, dialOptions) => dialWebSocket(address, hello, dialOptions, resolved, liveness),
-    listen: (address, accept) => listenWebSocket(address, accept, resolved, liveness),
+    dial: (address, hello, dialOptions) => dialWebSocket(address, hello, dialOptions, resolved, keepAlive),
+    listen: (address, accept) => listenWebSocket(address, accept, resolved, keepAlive),
   };
 }

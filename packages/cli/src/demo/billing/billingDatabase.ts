@@ -1,6 +1,6 @@
 /**
- * The billing database, a real PostgreSQL (PGlite): charges, and the guard rows that refuse an old term. Its tables
- * allow the damage on purpose, so that only the fence stands between a customer and a second charge.
+ * The billing database runs on PGlite. It deliberately has no unique constraint on charges, so only fencing
+ * prevents a duplicate.
  */
 
 import type { PGlite } from "@electric-sql/pglite";
@@ -10,19 +10,19 @@ import { CommandFailure, exitCodes } from "../../exitCodes.ts";
 export interface Charge {
   readonly period: string;
   readonly customer: number;
-  /** Who asks. */
+  /** The name of the scheduler. */
   readonly by: string;
-  /** Undefined where the period is not fenced. */
+  /** Undefined if the period is not fenced. */
   readonly term: number | undefined;
 }
 
 export interface Totals {
   readonly charges: number;
-  /** Customers with one charge at least, and with more than one. */
+  /** The number of customers with at least one charge. */
   readonly charged: number;
   readonly chargedTwice: number;
   readonly writers: readonly string[];
-  /** Whether no term wrote after a newer one, by the order of the writes. */
+  /** True if no write has a lower term than an earlier write. */
   readonly termsRise: boolean;
 }
 
@@ -42,7 +42,7 @@ export class BillingDatabase {
     this.#database = database;
   }
 
-  /** Takes some seconds: PostgreSQL makes its cluster of databases in memory. */
+  /** Takes a few seconds, because PostgreSQL initializes a database cluster in memory. */
   static async open(): Promise<BillingDatabase> {
     const { PGlite } = await loadPglite();
     const billing = new BillingDatabase(await PGlite.create());
@@ -52,14 +52,14 @@ export class BillingDatabase {
     return billing;
   }
 
-  /** The first act of a new term: from its commit on, older ones are refused. */
+  /** Registers a new term. After this commits, older terms are rejected. */
   async enter(period: string, term: number): Promise<void> {
     await this.#database.transaction((transaction) =>
       this.#fence.guard(transaction, { resource: period, term }),
     );
   }
 
-  /** One transaction: the guard, then the charge. Rejects `StaleTermError`, and has written nothing then. */
+  /** Checks the term and records the charge in one transaction. Rejects with `StaleTermError` for an old term. */
   async charge({ period, customer, by, term }: Charge): Promise<void> {
     await this.#database.transaction(async (transaction) => {
       if (term !== undefined) await this.#fence.guard(transaction, { resource: period, term });
@@ -89,7 +89,7 @@ async function loadPglite(): Promise<typeof import("@electric-sql/pglite")> {
     if ((error as NodeJS.ErrnoException).code !== "ERR_MODULE_NOT_FOUND") throw error;
     throw new CommandFailure(
       exitCodes.failed,
-      "The demo's database is PGlite, which is not installed with quorate: npm install @electric-sql/pglite",
+      "The demo requires PGlite. Install it with: npm install @electric-sql/pglite",
     );
   }
 }

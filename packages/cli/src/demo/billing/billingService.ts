@@ -1,12 +1,8 @@
-/**
- * The billing service: the only way to the billing database. It takes the term from a header and leaves the decision to
- * the database. Tells whoever looks on what it accepted and what it refused.
- */
 import { termFrom, termRefusal } from "@quorate/client/fencing";
 import { type BillingDatabase, StaleTermError } from "./billingDatabase.ts";
-import { type JsonAnswer, type LocalService, serveJson } from "./localHttp.ts";
+import { type JsonResponse, type LocalService, serveJson } from "./localHttp.ts";
 
-export interface Verdict {
+export interface ChargeResult {
   readonly period: string;
   readonly customer: number;
   readonly by: string;
@@ -14,20 +10,24 @@ export interface Verdict {
   readonly accepted: boolean;
 }
 
-interface Asked {
+interface ChargeRequest {
   readonly period: string;
   readonly customer: number;
   readonly by: string;
 }
 
-/** `POST /enter` is the first act of a term, `POST /charge` charges a customer; both with the header `quorate-term`. */
+/**
+ * Serves the billing database over HTTP and reports the result of each charge. `POST /enter` registers a
+ * term, and `POST /charge` charges a customer. Both pass the `quorate-term` header to the database, which
+ * checks it.
+ */
 export function billingService(
   database: BillingDatabase,
   isFenced: (period: string) => boolean,
-  told: (verdict: Verdict) => void,
+  onEvent: (result: ChargeResult) => void,
 ): Promise<LocalService> {
-  return serveJson(async (path, body, headers): Promise<JsonAnswer> => {
-    const { period, customer, by } = body as Asked;
+  return serveJson(async (path, body, headers): Promise<JsonResponse> => {
+    const { period, customer, by } = body as ChargeRequest;
     try {
       const term = isFenced(period) ? termFrom(headers) : undefined;
       if (path === "/enter") {
@@ -36,10 +36,10 @@ export function billingService(
       }
       try {
         await database.charge({ period, customer, by, term });
-        told({ period, customer, by, term, accepted: true });
+        onEvent({ period, customer, by, term, accepted: true });
         return { status: 200, body: {} };
       } catch (error) {
-        if (error instanceof StaleTermError) told({ period, customer, by, term, accepted: false });
+        if (error instanceof StaleTermError) onEvent({ period, customer, by, term, accepted: false });
         throw error;
       }
     } catch (error) {

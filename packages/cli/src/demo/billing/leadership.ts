@@ -1,11 +1,10 @@
-/** Leadership as the billing loop needs it, by a lease of the cluster: one of its own for each chapter. */
 import { connect } from "@quorate/client";
-import type { SchedulerOrders } from "./month.ts";
+import type { SchedulerConfig } from "./month.ts";
 import type { Leadership } from "./scheduler.ts";
 
-/** Waits for the lease, works under it, and gives it back. Rejects with what `work` threw, a lost lease among it. */
+/** Acquires the lease for the period, runs `work` and releases the lease. Rejects if `work` rejects. */
 export async function underLease(
-  { name, period, endpoints, leaseTtlMs }: SchedulerOrders,
+  { name, period, endpoints, leaseTtlMs }: SchedulerConfig,
   work: (leadership: Leadership) => Promise<void>,
 ): Promise<void> {
   const cluster = connect({ endpoints, sessionTtlMs: leaseTtlMs });

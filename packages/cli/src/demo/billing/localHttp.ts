@@ -1,7 +1,7 @@
-/** Small HTTP services on 127.0.0.1 that speak JSON, and their one client. */
+/** A minimal JSON server and client for HTTP on 127.0.0.1. */
 import { createServer, type IncomingMessage } from "node:http";
 
-export interface JsonAnswer {
+export interface JsonResponse {
   readonly status: number;
   readonly body: unknown;
 }
@@ -13,9 +13,9 @@ export interface LocalService {
 
 const maxBodyLength = 10_000;
 
-/** `answer` gives what a POST of `body` to `path` is answered with; what it throws becomes a 500. */
+/** Serves JSON requests. If the handler throws, the response has status 500. */
 export async function serveJson(
-  answer: (path: string, body: unknown, headers: IncomingMessage["headers"]) => Promise<JsonAnswer>,
+  answer: (path: string, body: unknown, headers: IncomingMessage["headers"]) => Promise<JsonResponse>,
 ): Promise<LocalService> {
   const server = createServer((request, response) => {
     void respond(request)
@@ -25,7 +25,7 @@ export async function serveJson(
       .catch(() => response.destroy());
   });
 
-  async function respond(request: IncomingMessage): Promise<JsonAnswer> {
+  async function respond(request: IncomingMessage): Promise<JsonResponse> {
     const { host, origin } = request.headers;
     if (host !== `127.0.0.1:${port}` || origin !== undefined) {
       return { status: 403, body: { error: { message: "Requests from web pages are not allowed." } } };
@@ -63,12 +63,12 @@ async function bodyOf(request: IncomingMessage): Promise<unknown> {
   return JSON.parse(text);
 }
 
-/** Rejects where the service cannot be reached. */
+/** Rejects if the service is unreachable. */
 export async function postJson(
   url: string,
   body: unknown,
   headers: Readonly<Record<string, string>> = {},
-): Promise<JsonAnswer> {
+): Promise<JsonResponse> {
   const answer = await fetch(url, {
     method: "POST",
     headers: { "content-type": "application/json", ...headers },

@@ -1,41 +1,39 @@
-/** The month to be billed, and what the processes of the story tell each other about it. */
+/** Settings and messages shared by the demo and its scheduler processes. */
 
-/** How a chapter of the story bills. */
 export interface BillingRules {
-  /** Its name in the database: one month of its own for each chapter. */
+  /** The billing period. Each scenario uses a different one. */
   readonly period: string;
-  /** `lease`: only whoever has the lease bills. `none`: whoever is there. */
+  /** With `lease`, only the lease holder bills. With `none`, every scheduler does. */
   readonly coordination: "none" | "lease";
   /** Whether the billing service checks terms, and the payment provider is given an idempotency key. */
   readonly fenced: boolean;
 }
 
-export interface SchedulerOrders extends BillingRules {
+export interface SchedulerConfig extends BillingRules {
   /** A, B or C. */
   readonly name: string;
   readonly customers: number;
-  /** How long one invoice takes to make, ms: what lies between the check of the lease and the write. */
+  /** The time to prepare an invoice, which is the delay between the lease check and the write. */
   readonly invoiceMs: number;
   readonly leaseTtlMs: number;
-  /** Of the nodes of the cluster. */
   readonly endpoints: readonly string[];
   readonly billingUrl: string;
   readonly paymentUrl: string;
 }
 
-/** From a scheduler's process. */
+/** A message from a scheduler process. */
 export type SchedulerMessage =
   | { readonly kind: "ready" }
   | { readonly kind: "leads"; readonly term: number; readonly from: number }
-  /** It has checked its lease and makes the invoice now; the write comes next. */
+  /** The scheduler has checked its lease but has not written yet. */
   | { readonly kind: "invoicing"; readonly customer: number }
   | { readonly kind: "lost"; readonly message: string }
   | { readonly kind: "finished" };
 
-/** To a scheduler's process: it is midnight. */
+/** The message that starts a scheduler's billing run. */
 export const midnight = "midnight";
 
-/** What is to happen, whoever does it: the same for an old leader and a new one. */
+/** The idempotency key identifies the payment, so the old and the new leader use the same key. */
 export function paymentKey(period: string, customer: number): string {
   return `charge/${customer}/${period}`;
 }

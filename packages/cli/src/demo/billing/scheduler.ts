@@ -1,48 +1,45 @@
-/**
- * One scheduler: at midnight it bills every customer, on from where its predecessor came to, if it may. Knows leases
- * only as what it needs of them, so that the story without any is the same loop.
- */
+/** The billing loop. It resumes from the previous leader's checkpoint, and also runs without a lease. */
 import { termHeaders } from "@quorate/client/fencing";
 import { postJson } from "./localHttp.ts";
-import { paymentKey, type SchedulerMessage, type SchedulerOrders } from "./month.ts";
+import { paymentKey, type SchedulerConfig, type SchedulerMessage } from "./month.ts";
 
-/** What the loop needs of whatever says that it may bill. */
+/** The lease operations that the billing loop uses. */
 export interface Leadership {
-  /** Undefined where nobody coordinates. */
+  /** Undefined if there is no lease. */
   readonly term: number | undefined;
-  /** Throws when the lease is lost by this process's own clock. */
+  /** Throws if the lease has expired according to the local clock. */
   check(): void;
-  /** The last customer that a predecessor finished; 0: none. */
+  /** Returns the last customer that a previous leader billed, or 0. */
   lastFinished(): Promise<number>;
-  /** Written under the term. */
+  /** Saves a checkpoint, fenced by the term. */
   finished(customer: number): Promise<void>;
 }
 
-/** The billing service refused the term: another scheduler leads by now. */
+/** The billing service rejected the term because another scheduler has taken over. */
 export class TermRefused extends Error {}
 
 export async function bill(
-  orders: SchedulerOrders,
+  config: SchedulerConfig,
   leadership: Leadership,
-  tell: (message: SchedulerMessage) => void,
+  emit: (message: SchedulerMessage) => void,
 ): Promise<void> {
   const { term } = leadership;
-  if (term !== undefined && orders.fenced) await send(orders, term, "enter", 0);
+  if (term !== undefined && config.fenced) await send(config, term, "enter", 0);
   const from = (await leadership.lastFinished()) + 1;
-  if (term !== undefined) tell({ kind: "leads", term, from });
-  for (let customer = from; customer <= orders.customers; customer += 1) {
+  if (term !== undefined) emit({ kind: "leads", term, from });
+  for (let customer = from; customer <= config.customers; customer += 1) {
     leadership.check();
-    tell({ kind: "invoicing", customer });
-    // Between the check and the write there is always some time. Here it is the making of an invoice.
-    await new Promise((resolve) => setTimeout(resolve, orders.invoiceMs));
-    await pay(orders, customer);
-    await send(orders, term, "charge", customer);
+    emit({ kind: "invoicing", customer });
+    // There is always a delay between the check and the write. Here, it is the time to prepare an invoice.
+    await new Promise((resolve) => setTimeout(resolve, config.invoiceMs));
+    await pay(config, customer);
+    await send(config, term, "charge", customer);
     await leadership.finished(customer);
   }
 }
 
 async function send(
-  { billingUrl, period, name }: SchedulerOrders,
+  { billingUrl, period, name }: SchedulerConfig,
   term: number | undefined,
   what: "enter" | "charge",
   customer: number,
@@ -51,11 +48,12 @@ async function send(
   const { status, body } = await postJson(`${billingUrl}/${what}`, { period, customer, by: name }, headers);
   if (status === 409)
     throw new TermRefused(`The billing service refused customer ${customer} under term ${term}.`);
-  if (status !== 200) throw new Error(`The billing service answered ${status}: ${JSON.stringify(body)}`);
+  if (status !== 200)
+    throw new Error(`The billing service returned status ${status}: ${JSON.stringify(body)}`);
 }
 
-async function pay({ paymentUrl, period, fenced }: SchedulerOrders, customer: number): Promise<void> {
+async function pay({ paymentUrl, period, fenced }: SchedulerConfig, customer: number): Promise<void> {
   const headers = fenced ? { "idempotency-key": paymentKey(period, customer) } : {};
   const { status } = await postJson(paymentUrl, { period, customer }, headers);
-  if (status !== 200) throw new Error(`The payment provider answered ${status}.`);
+  if (status !== 200) throw new Error(`The payment provider returned status ${status}.`);
 }

@@ -1,27 +1,24 @@
-/**
- * A scheduler's process as the story sees it: started, told that it is midnight, frozen, woken, ended. A frozen process
- * cannot end by itself, so that `end` kills it.
- */
+/** Controls a scheduler process. `end` uses SIGKILL, because a frozen process cannot exit by itself. */
 import { type ChildProcess, fork } from "node:child_process";
 import { CommandFailure, exitCodes } from "../../exitCodes.ts";
 import { within } from "../within.ts";
-import { midnight, type SchedulerMessage, type SchedulerOrders } from "./month.ts";
+import { midnight, type SchedulerConfig, type SchedulerMessage } from "./month.ts";
 
 const stepMs = 20_000;
 
-type Told = (message: SchedulerMessage) => void;
+type Listener = (message: SchedulerMessage) => void;
 
 export class SchedulerChild {
   readonly name: string;
   readonly #child: ChildProcess;
-  readonly #listeners = new Set<Told>();
+  readonly #listeners = new Set<Listener>();
   readonly #ended: Promise<void>;
   #errors = "";
   #isEnding = false;
 
-  constructor(orders: SchedulerOrders, told: (name: string, message: SchedulerMessage) => void) {
-    this.name = orders.name;
-    this.#child = fork(new URL("./schedulerProcess.js", import.meta.url), [JSON.stringify(orders)], {
+  constructor(config: SchedulerConfig, onEvent: (name: string, message: SchedulerMessage) => void) {
+    this.name = config.name;
+    this.#child = fork(new URL("./schedulerProcess.js", import.meta.url), [JSON.stringify(config)], {
       execArgv: [],
       stdio: ["ignore", "ignore", "pipe", "ipc"],
     });
@@ -29,7 +26,7 @@ export class SchedulerChild {
       this.#errors = (this.#errors + text).slice(-4_000);
     });
     this.#child.on("message", (message) => {
-      told(this.name, message as SchedulerMessage);
+      onEvent(this.name, message as SchedulerMessage);
       for (const listener of this.#listeners) listener(message as SchedulerMessage);
     });
     this.#ended = new Promise((resolve) => {
@@ -37,24 +34,29 @@ export class SchedulerChild {
     });
   }
 
-  /** The next message that `is` takes; rejects where the process ends before, with what it said. */
+  /** Resolves with the next matching message. If the process exits first, rejects with its error output. */
   async next<Message extends SchedulerMessage>(
     what: string,
     is: (message: SchedulerMessage) => message is Message,
   ): Promise<Message> {
-    let listener: Told = () => {};
+    let listener: Listener = () => {};
     const message = new Promise<Message>((resolve, reject) => {
       listener = (candidate) => {
         if (is(candidate)) resolve(candidate);
       };
       this.#listeners.add(listener);
       void this.#ended.then(() => {
-        const words = this.#isEnding ? "" : this.#errors.trim();
-        reject(new CommandFailure(exitCodes.failed, `Scheduler ${this.name} ended before ${what}. ${words}`));
+        const text = this.#isEnding ? "" : this.#errors.trim();
+        reject(
+          new CommandFailure(
+            exitCodes.failed,
+            `Scheduler ${this.name} exited before it could ${what}. ${text}`,
+          ),
+        );
       });
     });
     try {
-      return await within(`scheduler ${this.name}: ${what}`, message, stepMs);
+      return await within(`scheduler ${this.name} to ${what}`, message, stepMs);
     } finally {
       this.#listeners.delete(listener);
     }
@@ -79,7 +81,7 @@ export class SchedulerChild {
   }
 }
 
-/** For `next`: a message of this kind, and of this customer if one is named. */
+/** Creates a filter for `next` that matches a kind and, optionally, a customer. */
 export function ofKind<Kind extends SchedulerMessage["kind"]>(kind: Kind, customer?: number) {
   return (message: SchedulerMessage): message is Extract<SchedulerMessage, { kind: Kind }> =>
     message.kind === kind &&

@@ -1,13 +1,10 @@
-/**
- * Where one chapter of the story is played: its schedulers' processes, and everything that happens to them by time.
- * What happens is said at once, in a line, and drawn at the end of the chapter.
- */
-import type { Verdict } from "./billingService.ts";
-import type { BillingRules, SchedulerMessage, SchedulerOrders } from "./month.ts";
+/** Runs the schedulers of one scenario. Prints events as they occur and records them for the timeline. */
+import type { ChargeResult } from "./billingService.ts";
+import type { BillingRules, SchedulerConfig, SchedulerMessage } from "./month.ts";
 import { SchedulerChild } from "./schedulerChild.ts";
 import { type TimelineEvent, timelineLegend, timelineLines } from "./timeline.ts";
 
-export type World = Pick<SchedulerOrders, "endpoints" | "billingUrl" | "paymentUrl"> & {
+export type Environment = Pick<SchedulerConfig, "endpoints" | "billingUrl" | "paymentUrl"> & {
   readonly customers: number;
   readonly invoiceMs: number;
   readonly leaseTtlMs: number;
@@ -15,28 +12,28 @@ export type World = Pick<SchedulerOrders, "endpoints" | "billingUrl" | "paymentU
 
 export interface Output {
   line(text: string): void;
-  /** Columns of the terminal. */
+  /** The terminal width in columns. */
   readonly width: number;
 }
 
 export const schedulerNames = ["A", "B", "C"] as const;
 export type SchedulerName = (typeof schedulerNames)[number];
 
-type Happening = TimelineEvent extends infer Event
+type EventDetails = TimelineEvent extends infer Event
   ? Event extends TimelineEvent
-    ? Omit<Event, "atMs" | "who">
+    ? Omit<Event, "atMs" | "scheduler">
     : never
   : never;
 
-export class Stage {
+export class ScenarioRun {
   readonly #rules: BillingRules;
-  readonly #world: World;
+  readonly #world: Environment;
   readonly #out: Output;
   readonly #events: TimelineEvent[] = [];
   readonly #children: SchedulerChild[] = [];
   #startMs: number = performance.now();
 
-  constructor(rules: BillingRules, world: World, out: Output) {
+  constructor(rules: BillingRules, world: Environment, out: Output) {
     this.#rules = rules;
     this.#world = world;
     this.#out = out;
@@ -46,33 +43,34 @@ export class Stage {
     return this.#events;
   }
 
-  /** Starts the processes and resolves when each is ready for midnight, which is second 0. */
+  /** Starts the schedulers and waits until they are ready. The timeline begins at that point. */
   async enter(names: readonly SchedulerName[]): Promise<SchedulerChild[]> {
     const { customers, invoiceMs, leaseTtlMs, endpoints, billingUrl, paymentUrl } = this.#world;
     const settings = { customers, invoiceMs, leaseTtlMs, endpoints, billingUrl, paymentUrl };
     const children = names.map((name) => {
-      const orders = { ...this.#rules, ...settings, name };
-      const child = new SchedulerChild(orders, (who, message) => this.#heard(who as SchedulerName, message));
+      const config = { ...this.#rules, ...settings, name };
+      const child = new SchedulerChild(config, (scheduler, message) =>
+        this.#onMessage(scheduler as SchedulerName, message),
+      );
       this.#children.push(child);
       return child;
     });
-    await Promise.all(children.map((child) => child.next("it is ready", isReady)));
+    await Promise.all(children.map((child) => child.next("start", isReady)));
     this.#startMs = performance.now();
     return children;
   }
 
-  /** What the billing service decided. */
-  judged({ by, customer, term, accepted }: Verdict): void {
-    this.happened(by, { kind: accepted ? "accepted" : "refused" });
+  recordCharge({ by, customer, term, accepted }: ChargeResult): void {
+    this.record(by, { kind: accepted ? "accepted" : "refused" });
     if (!accepted)
-      this.say(`${by}'s charge of customer ${customer} under term ${term} is REFUSED by the database`);
+      this.log(`${by}'s charge of customer ${customer} under term ${term} is REFUSED by the database`);
   }
 
-  happened(who: string, happening: Happening): void {
-    this.#events.push({ ...happening, who, atMs: performance.now() - this.#startMs });
+  record(scheduler: string, details: EventDetails): void {
+    this.#events.push({ ...details, scheduler, atMs: performance.now() - this.#startMs });
   }
 
-  say(text: string): void {
+  log(text: string): void {
     const seconds = ((performance.now() - this.#startMs) / 1_000).toFixed(2);
     this.#out.line(`  ${seconds.padStart(5)} s  ${text}`);
   }
@@ -88,24 +86,24 @@ export class Stage {
     this.#out.line(`  ${timelineLegend}`);
   }
 
-  async leave(): Promise<void> {
+  async stop(): Promise<void> {
     await Promise.all(this.#children.map((child) => child.end()));
   }
 
-  #heard(who: SchedulerName, message: SchedulerMessage): void {
+  #onMessage(scheduler: SchedulerName, message: SchedulerMessage): void {
     switch (message.kind) {
       case "leads":
-        this.happened(who, { kind: "leads", term: message.term });
+        this.record(scheduler, { kind: "leads", term: message.term });
         if (message.from <= this.#world.customers) {
-          this.say(`${who} leads in term ${message.term} and ${beginning(message.from)}`);
+          this.log(`${scheduler} leads in term ${message.term} and ${beginning(message.from)}`);
         }
         return;
       case "lost":
-        this.happened(who, { kind: "ended" });
-        this.say(`${who} stops: ${firstSentence(message.message)}`);
+        this.record(scheduler, { kind: "ended" });
+        this.log(`${scheduler} stops: ${firstSentence(message.message)}`);
         return;
       case "finished":
-        this.happened(who, { kind: "ended" });
+        this.record(scheduler, { kind: "ended" });
         return;
       case "ready":
       case "invoicing":
@@ -121,7 +119,7 @@ function isReady(message: SchedulerMessage): message is Extract<SchedulerMessage
 }
 
 function beginning(from: number): string {
-  return from === 1 ? "begins with customer 1" : `goes on with customer ${from}, after the last finished one`;
+  return from === 1 ? "begins with customer 1" : `resumes from the checkpoint at customer ${from}`;
 }
 
 function firstSentence(text: string): string {
@@ -129,5 +127,5 @@ function firstSentence(text: string): string {
 }
 
 function unknownMessage(message: never): never {
-  throw new Error(`A scheduler says what nobody understands: ${JSON.stringify(message)}`);
+  throw new Error(`Unknown scheduler message: ${JSON.stringify(message)}`);
 }

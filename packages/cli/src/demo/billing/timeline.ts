@@ -1,6 +1,5 @@
 /**
- * What happened, drawn as text: a line a scheduler that shows who held which term when, and under it which of its
- * writes were accepted and which refused. Pure: events in, lines out.
+ * Renders each scheduler's lease terms and writes as a text timeline.
  *
  *              0 s                 1 s                 2 s
  *   A term 17  ━━━━━━━━━━━━━━━━━zzzzzzzzzzzzzzzzzzzzzzz╌
@@ -9,14 +8,14 @@
  *     writes                                    ✓   ✓   ✓
  */
 
-export type TimelineEvent = { readonly atMs: number; readonly who: string } & (
+export type TimelineEvent = { readonly atMs: number; readonly scheduler: string } & (
   | { readonly kind: "leads"; readonly term: number }
   | { readonly kind: "frozen" | "woken" | "ended" }
   | { readonly kind: "accepted" | "refused" }
 );
 
 export const timelineLegend =
-  "━ holds the lease   z frozen   ╌ believes it leads   ✓ write accepted   ✗ write refused";
+  "━ holds the lease   z frozen   ╌ stale leader   ✓ write accepted   ✗ write refused";
 
 interface Scale {
   readonly msOfColumn: number;
@@ -25,21 +24,21 @@ interface Scale {
 
 const labelWidth = 12;
 
-/** `width` columns at most; `whos` gives the order of the lines. */
+/** Renders one row per scheduler, in the given order, within `width` columns. */
 export function timelineLines(
   events: readonly TimelineEvent[],
-  whos: readonly string[],
+  schedulers: readonly string[],
   width: number,
 ): string[] {
   const endMs = Math.max(0, ...events.map(({ atMs }) => atMs));
   const columns = Math.max(20, width - labelWidth);
   const scale = { msOfColumn: Math.max(1, (endMs + 1) / columns), columns };
   const lines = [`${"".padEnd(labelWidth)}${ruler(scale)}`];
-  for (const who of whos) {
-    const own = events.filter((event) => event.who === who);
+  for (const scheduler of schedulers) {
+    const own = events.filter((event) => event.scheduler === scheduler);
     const terms = own.flatMap((event) => (event.kind === "leads" ? [event.term] : []));
-    const label = terms.length === 0 ? who : `${who} term ${terms.join(", ")}`;
-    lines.push(`${label.padEnd(labelWidth)}${roleLine(who, events, scale)}`);
+    const label = terms.length === 0 ? scheduler : `${scheduler} term ${terms.join(", ")}`;
+    lines.push(`${label.padEnd(labelWidth)}${roleLine(scheduler, events, scale)}`);
     const writes = writeLine(own, scale);
     if (writes !== "") lines.push(`${"  writes".padEnd(labelWidth)}${writes}`);
   }
@@ -50,40 +49,40 @@ function columnOf(atMs: number, { msOfColumn, columns }: Scale): number {
   return Math.min(columns - 1, Math.floor(atMs / msOfColumn));
 }
 
-/** A mark for each whole second, where there is room for its words. */
+/** Labels each whole second if the label fits. */
 function ruler(scale: Scale): string {
   const line: string[] = Array.from({ length: scale.columns }, () => " ");
   let free = 0;
   for (let second = 0; second * 1_000 <= scale.columns * scale.msOfColumn; second += 1) {
-    const words = `${second} s`;
+    const text = `${second} s`;
     const at = columnOf(second * 1_000, scale);
-    if (at < free || at + words.length > scale.columns) continue;
-    for (const [offset, letter] of [...words].entries()) line[at + offset] = letter;
-    free = at + words.length + 2;
+    if (at < free || at + text.length > scale.columns) continue;
+    for (const [offset, letter] of [...text].entries()) line[at + offset] = letter;
+    free = at + text.length + 2;
   }
   return line.join("");
 }
 
-/** The lease is held from the grant to the next grant, whatever its holder believes by then. */
-function roleLine(who: string, events: readonly TimelineEvent[], scale: Scale): string {
+/** A new grant ends the previous one, even if the previous holder has not noticed. */
+function roleLine(scheduler: string, events: readonly TimelineEvent[], scale: Scale): string {
   return Array.from({ length: scale.columns }, (_, column) => {
     const untilMs = (column + 1) * scale.msOfColumn;
-    // In a column in which much happens, what it ends with is what counts.
+    // If a column covers several events, it shows the final state.
     let holder = "";
-    let believes = false;
+    let actsAsLeader = false;
     let frozen = false;
     for (const event of events) {
       if (event.atMs >= untilMs) break;
-      if (event.kind === "leads") holder = event.who;
-      if (event.who !== who) continue;
-      if (event.kind === "leads") believes = true;
+      if (event.kind === "leads") holder = event.scheduler;
+      if (event.scheduler !== scheduler) continue;
+      if (event.kind === "leads") actsAsLeader = true;
       if (event.kind === "frozen" || event.kind === "woken") frozen = event.kind === "frozen";
-      if (event.kind === "ended") believes = frozen = false;
-      if (event.kind === "ended" && holder === who) holder = "";
+      if (event.kind === "ended") actsAsLeader = frozen = false;
+      if (event.kind === "ended" && holder === scheduler) holder = "";
     }
     if (frozen) return "z";
-    if (holder === who) return "━";
-    return believes ? "╌" : " ";
+    if (holder === scheduler) return "━";
+    return actsAsLeader ? "╌" : " ";
   }).join("");
 }
 

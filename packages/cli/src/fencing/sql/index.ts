@@ -1,2 +1,2 @@
-/** quorate/fencing/sql: a lease's term, checked by the database that the lease protects. */
+/** Checks a lease's term inside the SQL database that the lease protects. */
 export * from "@quorate/client/fencing/sql";

@@ -23,13 +23,14 @@ export interface Timeouts {
 const identifier = /^[A-Za-z_][A-Za-z0-9_]{0,62}$/;
 
 /** Validates and quotes an identifier. A table name may include a schema, as in `billing.fence`. */
-export function quotedName(dialect: SqlDialect, name: string, what: "table" | "column"): string {
+export function quotedName(dialect: SqlDialect, name: string, kind: "table" | "column"): string {
   const parts = typeof name === "string" ? name.split(".") : [];
-  const most = what === "table" ? 2 : 1;
+  const most = kind === "table" ? 2 : 1;
   if (parts.length < 1 || parts.length > most || !parts.every((part) => identifier.test(part))) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `Invalid ${what} name ${JSON.stringify(name)}: use at most 63 letters, digits or underscores, and do not start ` + `with a digit.${what === "table" ? " The form schema.table is also allowed." : ""}`,
+      `Invalid ${kind} name ${JSON.stringify(name)}: use at most 63 letters, digits or underscores, and do not start ` +
+        `with a digit.${kind === "table" ? " The form schema.table is also allowed." : ""}`,
     );
   }
   const mark = dialect === "mysql" ? "`" : '"';
@@ -57,7 +58,10 @@ function plain(text: string): SqlStatement {
  * `idle_in_transaction_session_timeout`. MySQL and MariaDB use `wait_timeout`, which applies to the whole
  * session and is restored afterwards. SQLite has no server that could revoke its lock.
  */
-export function opening(dialect: SqlDialect, { lockTimeoutMs, idleTimeoutMs }: Timeouts): SqlStatement[] {
+export function beginStatements(
+  dialect: SqlDialect,
+  { lockTimeoutMs, idleTimeoutMs }: Timeouts,
+): SqlStatement[] {
   const seconds = (ms: number): number => Math.ceil(ms / 1_000);
   switch (dialect) {
     case "postgresql":
@@ -87,7 +91,7 @@ export function opening(dialect: SqlDialect, { lockTimeoutMs, idleTimeoutMs }: T
 }
 
 /** Returns the statements that restore the session settings after a transaction. */
-export function closing(dialect: SqlDialect): SqlStatement[] {
+export function cleanupStatements(dialect: SqlDialect): SqlStatement[] {
   if (dialect !== "mysql") return [];
   return [
     plain("SET SESSION innodb_lock_wait_timeout = @quorate_lock_wait, SESSION wait_timeout = @quorate_wait"),

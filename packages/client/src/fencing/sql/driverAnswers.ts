@@ -17,7 +17,7 @@ export interface SqlConnection {
 type Row = Readonly<Record<string, unknown>>;
 
 /** Runs one statement and returns the driver's raw result. */
-export async function ask(connection: SqlConnection, { text, params }: SqlStatement): Promise<unknown> {
+export async function execute(connection: SqlConnection, { text, params }: SqlStatement): Promise<unknown> {
   return await connection.query(text, [...params]);
 }
 
@@ -35,8 +35,8 @@ export function requireConnection(connection: SqlConnection): void {
 }
 
 /** Returns the `term` column of the only row, or undefined if there are no rows. Throws if there are several. */
-export function termIn(answer: unknown): number | undefined {
-  const rows = rowsOf(answer);
+export function termIn(result: unknown): number | undefined {
+  const rows = rowsOf(result);
   if (rows.length === 0) return undefined;
   const { term } = rows[0] as Row;
   // Many drivers return BIGINT as a string or a `bigint`, because it could exceed 2^53.
@@ -45,25 +45,26 @@ export function termIn(answer: unknown): number | undefined {
   if (rows.length === 1 && Number.isSafeInteger(value) && value >= 0) return value;
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `Expected one row with a term from 0 to 2^53 - 1, but got ${rows.length} with term ${String(term)}. ` + "Check that the column is a non-null bigint, the key is unique, and the driver returns rows as objects.",
+    `Expected one row with a term from 0 to 2^53 - 1, but got ${rows.length} with term ${String(term)}. ` +
+      "Check that the column is a non-null bigint, the key is unique, and the driver returns rows as objects.",
     { outcome: "unknown" },
   );
 }
 
 /** Returns the number of changed or matched rows (depending on connection flags), or 0 if it is not reported. */
-export function affectedRows(answer: unknown): number {
-  const header: unknown = Array.isArray(answer) ? answer[0] : answer;
+export function affectedRows(result: unknown): number {
+  const header: unknown = Array.isArray(result) ? result[0] : result;
   const count = isRecord(header) ? header.affectedRows : undefined;
   return typeof count === "number" ? count : Number(typeof count === "bigint" ? count : 0);
 }
 
-function rowsOf(answer: unknown): readonly unknown[] {
-  if (isRecord(answer)) return Array.isArray(answer.rows) ? answer.rows : [];
-  if (!Array.isArray(answer)) return [];
-  const [first] = answer as unknown[];
+function rowsOf(result: unknown): readonly unknown[] {
+  if (isRecord(result)) return Array.isArray(result.rows) ? result.rows : [];
+  if (!Array.isArray(result)) return [];
+  const [first] = result as unknown[];
   if (Array.isArray(first)) return first;
   // mysql2 returns [header, undefined] for a statement without rows.
-  return isRecord(first) && "affectedRows" in first ? [] : answer;
+  return isRecord(first) && "affectedRows" in first ? [] : result;
 }
 
 function isRecord(value: unknown): value is Row {

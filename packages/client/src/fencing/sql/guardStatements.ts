@@ -9,20 +9,20 @@
  * transaction is needed. It protects only that row: a stale holder can still write rows that no newer holder
  * has written.
  */
-import type { FencedAct } from "../fencedAct.ts";
+import type { FencedOperation } from "../fencedAct.ts";
 import { placeholder, type SqlDialect, type SqlStatement, unknownDialect } from "./dialects.ts";
 
 export interface GuardStatements {
   /** Locks the row, and raises it to this term unless it has a newer one. */
   readonly claim: SqlStatement;
   /** Selects the row's current term as the column `term`. */
-  readonly look: SqlStatement;
+  readonly lookup: SqlStatement;
   /**
    * The statement whose result determines success. With `claim`, a returned row means success. With `lookup`,
    * compare the selected term, because the result of `claim` cannot distinguish a repeated term from a stale
    * one.
    */
-  readonly judgedBy: "claim" | "look";
+  readonly decidedBy: "claim" | "lookup";
 }
 
 /** `table` must already be quoted. */
@@ -44,8 +44,12 @@ export function createTable(dialect: SqlDialect, table: string): string {
 }
 
 /** `table` must already be quoted. */
-export function guardStatements(dialect: SqlDialect, table: string, act: FencedAct): GuardStatements {
-  return dialect === "mysql" ? mysqlGuard(table, act) : returningGuard(dialect, table, act);
+export function guardStatements(
+  dialect: SqlDialect,
+  table: string,
+  operation: FencedOperation,
+): GuardStatements {
+  return dialect === "mysql" ? mysqlGuard(table, operation) : returningGuard(dialect, table, operation);
 }
 
 /**
@@ -53,7 +57,11 @@ export function guardStatements(dialect: SqlDialect, table: string, act: FencedA
  * if the condition is false. At REPEATABLE READ and above, it may instead reject the transaction with a
  * serialization failure (40001). SQLite allows only one writer at a time.
  */
-function returningGuard(dialect: SqlDialect, table: string, { resource, term }: FencedAct): GuardStatements {
+function returningGuard(
+  dialect: SqlDialect,
+  table: string,
+  { resource, term }: FencedOperation,
+): GuardStatements {
   const [first, second] = [placeholder(dialect, 1), placeholder(dialect, 2)];
   return {
     claim: {
@@ -62,8 +70,8 @@ function returningGuard(dialect: SqlDialect, table: string, { resource, term }: 
         "ON CONFLICT (resource) DO UPDATE SET term = excluded.term WHERE fence.term <= excluded.term RETURNING term",
       params: [resource, term],
     },
-    look: { text: `SELECT term FROM ${table} WHERE resource = ${first}`, params: [resource] },
-    judgedBy: "claim",
+    lookup: { text: `SELECT term FROM ${table} WHERE resource = ${first}`, params: [resource] },
+    decidedBy: "claim",
   };
 }
 
@@ -72,13 +80,13 @@ function returningGuard(dialect: SqlDialect, table: string, { resource, term }: 
  * affected rows depending on a connection flag. So the upsert stores the greater term, and a locking read
  * fetches it. A plain read could see an older snapshot.
  */
-function mysqlGuard(table: string, { resource, term }: FencedAct): GuardStatements {
+function mysqlGuard(table: string, { resource, term }: FencedOperation): GuardStatements {
   return {
     claim: {
       text: `INSERT INTO ${table} (resource, term) VALUES (?, ?) ON DUPLICATE KEY UPDATE term = GREATEST(term, ?)`,
       params: [resource, term, term],
     },
-    look: { text: `SELECT term FROM ${table} WHERE resource = ? FOR UPDATE`, params: [resource] },
-    judgedBy: "look",
+    lookup: { text: `SELECT term FROM ${table} WHERE resource = ? FOR UPDATE`, params: [resource] },
+    decidedBy: "lookup",
   };
 }

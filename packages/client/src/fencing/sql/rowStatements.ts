@@ -21,7 +21,7 @@ export interface RowUpdateStatements {
    * Selects the row's fence as the column `term`. Use it to find out why `write` changed nothing: the row is
    * missing, has a newer term, or (in MySQL) already had these values.
    */
-  readonly look: SqlStatement;
+  readonly lookup: SqlStatement;
 }
 
 const maxColumns = 100;
@@ -48,7 +48,7 @@ export function rowStatements(dialect: SqlDialect, update: RowUpdate): RowUpdate
   const conditions = [...keys.map(equal), `${column} <= ${bind(term)}`].join(" AND ");
   const returning = dialect === "mysql" ? "" : ` RETURNING ${column} AS term`;
   const write = { text: `UPDATE ${target} SET ${assignments} WHERE ${conditions}${returning}`, params };
-  return { write, look: lookAt(dialect, { target, column, keys }) };
+  return { write, lookup: lookupStatement(dialect, { target, column, keys }) };
 }
 
 /** Drivers such as mysql2 expand an object to `name = value, …` and an array to several values. */
@@ -57,7 +57,8 @@ function requirePlainValue([name, value]: Column): void {
     return;
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `The value of column ${JSON.stringify(name)} is an object or an array, which MySQL drivers expand into SQL. ` + "Pass JSON as a string.",
+    `The value of column ${JSON.stringify(name)} is an object or an array, which MySQL drivers expand into SQL. ` +
+      "Pass JSON as a string.",
   );
 }
 
@@ -69,7 +70,7 @@ interface Row {
   readonly keys: readonly Column[];
 }
 
-function lookAt(dialect: SqlDialect, { target, column, keys }: Row): SqlStatement {
+function lookupStatement(dialect: SqlDialect, { target, column, keys }: Row): SqlStatement {
   const params: unknown[] = [];
   const conditions = keys.map(
     ([name, value]) => `${quotedName(dialect, name, "column")} = ${placeholder(dialect, params.push(value))}`,
@@ -79,18 +80,18 @@ function lookAt(dialect: SqlDialect, { target, column, keys }: Row): SqlStatemen
   return { text, params };
 }
 
-function columns(given: unknown, what: "key" | "set", least: number): readonly Column[] {
+function columns(given: unknown, kind: "key" | "set", least: number): readonly Column[] {
   const entries = typeof given === "object" && given !== null ? Object.entries(given) : [];
   if (entries.length < least || entries.length > maxColumns) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      `${what} must be an object with ${least} to ${maxColumns} columns.`,
+      `${kind} must be an object with ${least} to ${maxColumns} columns.`,
     );
   }
-  const empty = entries.find(([, value]) => value === undefined || (what === "key" && value === null));
+  const empty = entries.find(([, value]) => value === undefined || (kind === "key" && value === null));
   if (empty === undefined) return entries;
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `${what} has no value for the column ${JSON.stringify(empty[0])}.`,
+    `${kind} has no value for the column ${JSON.stringify(empty[0])}.`,
   );
 }

@@ -4,13 +4,13 @@
  *   BEGIN ─▶ timeouts ─▶ SAVEPOINT ─▶ claim ─▶ your work ─▶ RELEASE ─▶ COMMIT
  *                                       │ newer term: StaleTermError, ROLLBACK
  */
-import { type OptionNames, QuorateError, refuseUnknownOptions } from "@quorate/raft";
-import { type FencedAct, requireAct } from "../fencedAct.ts";
+import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import { type FencedOperation, requireOperation } from "../fencedAct.ts";
 import { StaleTermError } from "../staleTermError.ts";
 import {
-  closing,
+  beginStatements,
+  cleanupStatements,
   guardSavepoint,
-  opening,
   quotedName,
   type SqlDialect,
   type SqlStatement,
@@ -19,7 +19,7 @@ import {
   type Timeouts,
   unknownDialect,
 } from "./dialects.ts";
-import { affectedRows, ask, requireConnection, type SqlConnection, termIn } from "./driverAnswers.ts";
+import { affectedRows, execute, requireConnection, type SqlConnection, termIn } from "./driverAnswers.ts";
 import { createTable, type GuardStatements, guardStatements } from "./guardStatements.ts";
 import { type RowUpdate, type RowUpdateStatements, rowStatements } from "./rowStatements.ts";
 
@@ -44,7 +44,7 @@ export interface SqlFence {
   /** SQL that creates the guard table if it does not exist. */
   readonly createTable: string;
   /** Returns the guard statements without running them. Run them first in your transaction. */
-  guardStatements(act: FencedAct): GuardStatements;
+  guardStatements(operation: FencedOperation): GuardStatements;
   /** Returns the row fence statements without running them. */
   rowStatements(update: RowUpdate): RowUpdateStatements;
   /**
@@ -53,7 +53,7 @@ export interface SqlFence {
    *
    * Rejects with `StaleTermError` or a database error. In both cases, roll back.
    */
-  guard(connection: SqlConnection, act: FencedAct): Promise<void>;
+  guard(connection: SqlConnection, operation: FencedOperation): Promise<void>;
   /**
    * Runs `work` in a new guarded transaction, commits, and returns the result. A new holder can call it
    * without `work` before reading: after the commit, no older term can write.
@@ -63,7 +63,7 @@ export interface SqlFence {
    */
   transaction<Result = void>(
     connection: SqlConnection,
-    act: FencedAct,
+    operation: FencedOperation,
     work?: () => Result | Promise<Result>,
   ): Promise<Result>;
   /**
@@ -81,16 +81,16 @@ const optionNames: OptionNames<SqlFenceOptions> = { table: true, lockTimeoutMs: 
  */
 export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): SqlFence {
   if (!sqlDialects.includes(dialect)) return unknownDialect(dialect as never);
-  refuseUnknownOptions(options, { call: "sqlFence()", names: optionNames });
+  rejectUnknownOptions(options, { call: "sqlFence()", names: optionNames });
   const table = quotedName(dialect, options.table ?? "quorate_fence", "table");
   const timeouts: Timeouts = Object.freeze({
     lockTimeoutMs: timeout(options.lockTimeoutMs ?? 5_000, "lockTimeoutMs"),
     idleTimeoutMs: timeout(options.idleTimeoutMs ?? 10_000, "idleTimeoutMs"),
   });
 
-  function statementsOf(act: FencedAct): GuardStatements {
-    requireAct(act);
-    return guardStatements(dialect, table, act);
+  function statementsOf(operation: FencedOperation): GuardStatements {
+    requireOperation(operation);
+    return guardStatements(dialect, table, operation);
   }
 
   return {
@@ -99,24 +99,24 @@ export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): Sq
     guardStatements: statementsOf,
     rowStatements: (update) => rowStatements(dialect, update),
     async guard(connection, { resource, term }) {
-      const act = { resource, term };
+      const operation = { resource, term };
       requireConnection(connection);
-      const statements = statementsOf(act);
+      const statements = statementsOf(operation);
       if (dialect === "sqlite") await requireTransaction(connection);
       // The savepoint detects a missing transaction, without which the lock would not last. PostgreSQL then
       // rejects the SAVEPOINT, and MySQL rejects the RELEASE.
-      await ask(connection, bare(`SAVEPOINT ${guardSavepoint}`));
-      await claim(connection, act, statements);
-      await ask(connection, bare(`RELEASE SAVEPOINT ${guardSavepoint}`));
+      await execute(connection, bare(`SAVEPOINT ${guardSavepoint}`));
+      await claim(connection, operation, statements);
+      await execute(connection, bare(`RELEASE SAVEPOINT ${guardSavepoint}`));
     },
     async transaction(connection, { resource, term }, work) {
-      const act = { resource, term };
+      const operation = { resource, term };
       requireConnection(connection);
-      const statements = statementsOf(act);
-      return alone(connection, () =>
+      const statements = statementsOf(operation);
+      return exclusively(connection, () =>
         fenced(connection, { dialect, timeouts }, async () => {
-          await ask(connection, bare(`SAVEPOINT ${savepoint}`));
-          await claim(connection, act, statements);
+          await execute(connection, bare(`SAVEPOINT ${savepoint}`));
+          await claim(connection, operation, statements);
           return (await work?.()) as never;
         }),
       );
@@ -131,59 +131,58 @@ function bare(text: string): SqlStatement {
 
 function timeout(ms: number, name: string): number {
   if (Number.isInteger(ms) && ms >= 1 && ms <= 3_600_000) return ms;
-  throw new QuorateError(
-    "INVALID_ARGUMENT",
-    `${name} is ${ms}; it must be an integer from 1 to 3600000 ms.`,
-  );
+  throw new QuorateError("INVALID_ARGUMENT", `${name} is ${ms}; it must be an integer from 1 to 3600000 ms.`);
 }
 
 async function claim(
   connection: SqlConnection,
-  { resource, term }: FencedAct,
+  { resource, term }: FencedOperation,
   statements: GuardStatements,
 ): Promise<void> {
-  const claimed = termIn(await ask(connection, statements.claim));
-  if (statements.judgedBy === "claim" && claimed === term) return;
-  const found = termIn(await ask(connection, statements.look));
-  if (statements.judgedBy === "look" && found === term) return;
+  const claimed = termIn(await execute(connection, statements.claim));
+  if (statements.decidedBy === "claim" && claimed === term) return;
+  const found = termIn(await execute(connection, statements.lookup));
+  if (statements.decidedBy === "lookup" && found === term) return;
   if (found !== undefined && found > term) throw new StaleTermError(resource, term, found);
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `Expected term ${term} in the guard row of ${JSON.stringify(resource)}, but found ${found ?? "none"}. ` + "Check that the table matches createTable and that query() returns the rows of every statement.",
+    `Expected term ${term} in the guard row of ${JSON.stringify(resource)}, but found ${found ?? "none"}. ` +
+      "Check that the table matches createTable and that query() returns the rows of every statement.",
   );
 }
 
 /** Connections with a guarded transaction in progress. */
-const atWork = new WeakSet<SqlConnection>();
+const busyConnections = new WeakSet<SqlConnection>();
 
 /**
  * Allows one guarded transaction per connection. A second would join or end the first, leaving some writes
  * unguarded. It is rejected, because queueing would deadlock a nested call.
  */
-async function alone<Result>(connection: SqlConnection, run: () => Promise<Result>): Promise<Result> {
-  if (atWork.has(connection)) {
+async function exclusively<Result>(connection: SqlConnection, run: () => Promise<Result>): Promise<Result> {
+  if (busyConnections.has(connection)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "This connection already has a guarded transaction in progress. Nothing was sent. Wait for it or use another " + "connection. To fence several resources in one transaction, use guard().",
+      "This connection already has a guarded transaction in progress. Nothing was sent. Wait for it or use another " +
+        "connection. To fence several resources in one transaction, use guard().",
     );
   }
-  atWork.add(connection);
+  busyConnections.add(connection);
   try {
     return await run();
   } finally {
-    atWork.delete(connection);
+    busyConnections.delete(connection);
   }
 }
 
 /** SQLite needs a separate check, because SAVEPOINT implicitly starts a transaction there. */
 async function requireTransaction(connection: SqlConnection): Promise<void> {
   try {
-    await ask(connection, bare("BEGIN"));
+    await execute(connection, bare("BEGIN"));
   } catch {
     // A transaction is already open, and the failed BEGIN does not affect it.
     return;
   }
-  await ask(connection, bare("ROLLBACK"));
+  await execute(connection, bare("ROLLBACK"));
   throw new QuorateError(
     "INVALID_ARGUMENT",
     "guard() was called outside of a transaction. Run BEGIN IMMEDIATE first. Nothing was written.",
@@ -197,11 +196,11 @@ async function fenced<Result>(
 ): Promise<Result> {
   let isOpen = false;
   try {
-    for (const statement of opening(dialect, timeouts)) await ask(connection, statement);
+    for (const statement of beginStatements(dialect, timeouts)) await execute(connection, statement);
     isOpen = true;
     const result = await work();
     await requireSameTransaction(connection);
-    await ask(connection, bare("COMMIT"));
+    await execute(connection, bare("COMMIT"));
     return result;
   } catch (error) {
     // Report the original error. If the connection was lost, the database rolls back by itself. In SQLite,
@@ -209,18 +208,19 @@ async function fenced<Result>(
     if (isOpen || dialect !== "sqlite") await attempt(connection, bare("ROLLBACK"));
     throw error;
   } finally {
-    for (const statement of closing(dialect)) await attempt(connection, statement);
+    for (const statement of cleanupStatements(dialect)) await attempt(connection, statement);
   }
 }
 
 /** Detects work that committed, explicitly or implicitly, and so continued without the lock. */
 async function requireSameTransaction(connection: SqlConnection): Promise<void> {
   try {
-    await ask(connection, bare(`RELEASE SAVEPOINT ${savepoint}`));
+    await execute(connection, bare(`RELEASE SAVEPOINT ${savepoint}`));
   } catch (cause) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "The guarded transaction ended early. Either the work ended it (DDL statements do so in MySQL), the work " + "ignored a database error, or the connection was lost. Check which writes were committed.",
+      "The guarded transaction ended early. Either the work ended it (DDL statements do so in MySQL), the work " +
+        "ignored a database error, or the connection was lost. Check which writes were committed.",
       { outcome: "unknown", cause },
     );
   }
@@ -228,7 +228,7 @@ async function requireSameTransaction(connection: SqlConnection): Promise<void> 
 
 async function attempt(connection: SqlConnection, statement: SqlStatement): Promise<void> {
   try {
-    await ask(connection, statement);
+    await execute(connection, statement);
   } catch {
     // The next query on this connection will report the same problem.
   }
@@ -239,11 +239,11 @@ async function updateRow(
   dialect: SqlDialect,
   update: RowUpdate,
 ): Promise<boolean> {
-  const { write, look } = rowStatements(dialect, update);
+  const { write, lookup } = rowStatements(dialect, update);
   const { table, term } = update;
-  const answer = await ask(connection, write);
-  if (dialect === "mysql" ? affectedRows(answer) > 0 : termIn(answer) !== undefined) return true;
-  const found = termIn(await ask(connection, look));
+  const result = await execute(connection, write);
+  if (dialect === "mysql" ? affectedRows(result) > 0 : termIn(result) !== undefined) return true;
+  const found = termIn(await execute(connection, lookup));
   if (found !== undefined && found > term) throw new StaleTermError(table, term, found);
   // MySQL does not count a row that already had the new values.
   return dialect === "mysql" && found === term;

@@ -30,9 +30,9 @@ const digest: Field<readonly [number, number]> = {
 
 export const adminCommands = {
   /** Changes the given limits and returns all limits in force. */
-  limitStore: command({ opcode: 19, since: 1, proposer: "client", fields: { limits: limitChanges } }),
+  setLimits: command({ opcode: 19, since: 1, proposer: "client", fields: { limits: limitChanges } }),
   /** Carries the digest of the store on `node` after entry `index`. Each member compares it with its own. */
-  compareStates: command({
+  checkHash: command({
     opcode: 20,
     since: 1,
     proposer: "internal",
@@ -43,7 +43,7 @@ export const adminCommands = {
     opcode: 22,
     since: 1,
     proposer: "internal",
-    fields: { office: proposalTerm, version: positive },
+    fields: { leaderTerm: proposalTerm, version: positive },
   }),
   /** Raises the store revision to `revision` if it is lower. */
   bumpRevision: command({ opcode: 25, since: 1, proposer: "internal", fields: { revision: positive } }),

@@ -1,7 +1,7 @@
 /** The building blocks of the command table: fields, which encode and validate one value, and rows. */
 import type { ByteReader, ByteSink } from "../bytes.ts";
 import { isByteString, maxBatchedItems, maxLeaseNameBytes } from "../limits.ts";
-import { type ByteString, formats, type LeaseAt } from "../types.ts";
+import { type ByteString, formats, type LeaseRef } from "../types.ts";
 
 export interface Field<Value> {
   write(sink: ByteSink, value: Value): void;
@@ -160,7 +160,7 @@ export const nonNegative = integer(0);
 export const positive = integer(1);
 export const valueFormat = oneOf(formats);
 export const leaseNameField = byteString(1, maxLeaseNameBytes);
-export const leaseRef: Field<LeaseAt> = struct({ name: leaseNameField, term: positive });
+export const leaseRef: Field<LeaseRef> = struct({ name: leaseNameField, term: positive });
 
 /** The Raft term in which the leader proposed the command. The command has no effect in an entry of another term. */
 export const proposalTerm = positive;

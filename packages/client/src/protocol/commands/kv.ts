@@ -1,7 +1,7 @@
 /** Commands that write a single key. */
 
 import { maxKeyBytes, maxValueBytes } from "../limits.ts";
-import type { ByteString, Format, LeaseAt } from "../types.ts";
+import type { ByteString, Format, LeaseRef } from "../types.ts";
 import {
   byteArray,
   byteString,
@@ -24,7 +24,7 @@ export interface KeyWrite {
   readonly key: ByteString;
   readonly condition: Condition;
   /** The write takes effect only while this grant is in force. */
-  readonly fence?: LeaseAt;
+  readonly fence?: LeaseRef;
 }
 
 export interface Put extends KeyWrite {

@@ -2,15 +2,15 @@
 
 import {
   maxBreakAfterMs,
-  maxCandidateWordBytes,
+  maxCandidateLabelBytes,
   maxHolderBytes,
   maxLeaseDataBytes,
   maxLockDelayMs,
-  maxNamesAtOnce,
+  maxNamesPerAcquire,
   maxPreference,
   maxPriority,
 } from "../limits.ts";
-import type { ByteString, Format, LeaseAt } from "../types.ts";
+import type { ByteString, Format, LeaseRef } from "../types.ts";
 import {
   byteArray,
   byteString,
@@ -60,7 +60,7 @@ export type DueKind =
 /** The position of each kind is its number on disk. Append only. */
 export const dueKinds: readonly DueKind[] = ["passOn", "revoke", "finish", "endDelay", "grant"];
 
-export interface LeaseDue extends LeaseAt {
+export interface LeaseDue extends LeaseRef {
   readonly what: DueKind;
 }
 
@@ -76,9 +76,9 @@ export interface Acquire {
   /** Orders waiters of equal preference, highest first. Equal priorities are served in order of arrival. */
   readonly priority: number;
   /** Asks a lower-ranked holder to hand the lease over. */
-  readonly asksHandover: boolean;
+  readonly requestHandover: boolean;
   /** Revokes the lease of a lower-ranked holder. */
-  readonly preempts?: true;
+  readonly preempt?: true;
   /** Must be omitted if it equals `plainCandidacy`. */
   readonly candidate?: Candidacy;
   /** A display name in UTF-8. */
@@ -90,7 +90,7 @@ export interface Acquire {
 }
 
 export interface LeaseUpdate {
-  readonly lease: LeaseAt;
+  readonly lease: LeaseRef;
   readonly format: Format;
   readonly data: Uint8Array;
 }
@@ -99,11 +99,11 @@ const leaseData = byteArray(maxLeaseDataBytes);
 const dueFields = { what: oneOf(dueKinds), name: leaseNameField, term: positive };
 const candidacy = struct<Candidacy>({
   preference: integer(0, maxPreference),
-  version: byteString(0, maxCandidateWordBytes),
-  zone: byteString(0, maxCandidateWordBytes),
+  version: byteString(0, maxCandidateLabelBytes),
+  zone: byteString(0, maxCandidateLabelBytes),
 });
 const acquireFields = struct({
-  names: listOf(leaseNameField, maxNamesAtOnce),
+  names: listOf(leaseNameField, maxNamesPerAcquire),
   priority: signedInteger(maxPriority),
   holder: byteString(0, maxHolderBytes),
   format: valueFormat,
@@ -119,11 +119,11 @@ const candidateBit = 8;
 /** One byte of flags, the required fields, and then the candidacy if there is one. */
 const acquireCodec: Field<Acquire> = {
   write(sink, acquire) {
-    const { wait, asksHandover, preempts, candidate } = acquire;
+    const { wait, requestHandover, preempt, candidate } = acquire;
     sink.byte(
       (wait ? waitBit : 0) |
-        (asksHandover ? handoverBit : 0) |
-        (preempts ? preemptBit : 0) |
+        (requestHandover ? handoverBit : 0) |
+        (preempt ? preemptBit : 0) |
         (candidate === undefined ? 0 : candidateBit),
     );
     acquireFields.write(sink, acquire);
@@ -134,9 +134,9 @@ const acquireCodec: Field<Acquire> = {
     if (flags > (waitBit | handoverBit | preemptBit | candidateBit)) reader.fail("its flags are unknown");
     return {
       wait: (flags & waitBit) !== 0,
-      asksHandover: (flags & handoverBit) !== 0,
+      requestHandover: (flags & handoverBit) !== 0,
       ...acquireFields.read(reader, name),
-      ...((flags & preemptBit) === 0 ? {} : { preempts: true }),
+      ...((flags & preemptBit) === 0 ? {} : { preempt: true }),
       ...((flags & candidateBit) === 0 ? {} : { candidate: candidacy.read(reader, "candidate") }),
     };
   },
@@ -159,7 +159,7 @@ export const leaseCommands = {
   /** Reports that the holder's deadline passed, or that it saw a revocation. Its session stays open. */
   loseLease: command({ opcode: 24, since: 1, proposer: "client", fields: { lease: leaseRef } }),
   /** Replaces the data of a held lease. */
-  describeLease: command<LeaseUpdate>({
+  updateLease: command<LeaseUpdate>({
     opcode: 15,
     since: 1,
     proposer: "client",
@@ -179,27 +179,27 @@ export const leaseCommands = {
     opcode: 10,
     since: 1,
     proposer: "internal",
-    fields: { office: proposalTerm, due: listOf(struct<LeaseDue>(dueFields)) },
+    fields: { leaderTerm: proposalTerm, due: listOf(struct<LeaseDue>(dueFields)) },
   }),
   /** Records the progress of lease timers, so that a later leader resumes them. */
-  markTimers: command({
+  checkpointTimers: command({
     opcode: 26,
     since: 1,
     proposer: "internal",
     fields: {
-      office: proposalTerm,
+      leaderTerm: proposalTerm,
       timers: listOf(struct<TimerProgress>({ ...dueFields, remainingMs: positive })),
     },
   }),
   /** Records how much of the grace period is left. */
-  markGrace: command({
+  checkpointGrace: command({
     opcode: 27,
     since: 1,
     proposer: "internal",
-    fields: { office: proposalTerm, remainingMs: positive },
+    fields: { leaderTerm: proposalTerm, remainingMs: positive },
   }),
   /** Ends the grace period after a restore, once every lease of the old cluster has expired. */
-  endGrace: command({ opcode: 21, since: 1, proposer: "internal", fields: { office: proposalTerm } }),
+  endGrace: command({ opcode: 21, since: 1, proposer: "internal", fields: { leaderTerm: proposalTerm } }),
   /** Ends the grace period early. The administrator asserts that no client holds a lease of the old cluster. */
-  grantAtOnce: command({ opcode: 23, since: 1, proposer: "client", fields: {} }),
+  skipGracePeriod: command({ opcode: 23, since: 1, proposer: "client", fields: {} }),
 };

@@ -1,7 +1,7 @@
 /** The results that the state machine returns for commands. */
 
 import { pairOverheadBytes, type StoreLimits } from "../limits.ts";
-import type { ByteString, StoredPair } from "../types.ts";
+import type { ByteString, StoredKeyValue } from "../types.ts";
 import type { TransactionOpResult } from "./txn.ts";
 
 export type CommandResult =
@@ -22,7 +22,7 @@ export type CommandResult =
    * There is no space to store another response for the session. The command had no effect. The client may
    * resend it with the same sequence number after acknowledging earlier responses.
    */
-  | { readonly kind: "answersFull" }
+  | { readonly kind: "responsesFull" }
   | { readonly kind: "malformed"; readonly reason: string }
   /** A store limit was reached. The command had no effect, but consumed its sequence number. */
   | { readonly kind: "refused"; readonly reason: string }
@@ -38,7 +38,7 @@ export type CommandResult =
   | { readonly kind: "quotaExceeded"; readonly neededBytes: number; readonly quotaBytes: number }
   /** The command would read or delete too much at once, and had no effect. `reason` names the limit. */
   | { readonly kind: "tooLarge"; readonly reason: string }
-  | { readonly kind: "storeLimited"; readonly limits: StoreLimits }
+  | { readonly kind: "limitsSet"; readonly limits: StoreLimits }
   /** The result of a no-op entry, a configuration entry, or an outdated expiry. */
   | { readonly kind: "nothing" }
   | LeaseResult;
@@ -70,7 +70,7 @@ export type LeaseResult =
   | { readonly kind: "staleFence"; readonly term: number };
 
 /** Estimates the size of a result from the entries and messages that it contains. */
-export function answerBytes(result: CommandResult): number {
+export function resultBytes(result: CommandResult): number {
   switch (result.kind) {
     case "transacted": {
       let bytes = pairOverheadBytes * (1 + result.results.length);
@@ -91,6 +91,6 @@ export function answerBytes(result: CommandResult): number {
   }
 }
 
-function pairBytes({ key, value }: StoredPair): number {
+function pairBytes({ key, value }: StoredKeyValue): number {
   return pairOverheadBytes + key.length + value.length;
 }

@@ -7,14 +7,14 @@ import { command, type Field, listOf, nonNegative, positive, proposalTerm, struc
 export const sessionWindow = 1_024;
 
 /** A session and its number of logged renewals. A later renewal invalidates the reference. */
-export interface SessionAt {
+export interface SessionRef {
   readonly session: number;
   readonly renewals: number;
 }
 
 /** How long leaders have observed a session to be idle, in total, since its last confirmed renewal. */
-export interface IdleSession extends SessionAt {
-  readonly silentMs: number;
+export interface IdleSession extends SessionRef {
+  readonly idleMs: number;
 }
 
 const timeToLive: Field<number> = {
@@ -23,8 +23,8 @@ const timeToLive: Field<number> = {
   validate: (ttlMs) =>
     isSessionTtl(ttlMs) ? undefined : `its time to live is not from 1 to ${maxSessionTtlMs} milliseconds`,
 };
-const sessionRef = struct<SessionAt>({ session: positive, renewals: nonNegative });
-const idleSession = struct<IdleSession>({ session: positive, renewals: nonNegative, silentMs: positive });
+const sessionRef = struct<SessionRef>({ session: positive, renewals: nonNegative });
+const idleSession = struct<IdleSession>({ session: positive, renewals: nonNegative, idleMs: positive });
 
 export const sessionCommands = {
   /** The session id is the index of the entry. If `ttlMs` is Infinity, the session never expires. */
@@ -42,14 +42,14 @@ export const sessionCommands = {
     opcode: 7,
     since: 1,
     proposer: "internal",
-    fields: { office: proposalTerm, sessions: listOf(sessionRef) },
+    fields: { leaderTerm: proposalTerm, sessions: listOf(sessionRef) },
   }),
   /** Records idle time, so that a later leader does not wait for it again. */
-  markSilence: command({
+  checkpointSessions: command({
     opcode: 8,
     since: 1,
     proposer: "internal",
-    fields: { office: proposalTerm, sessions: listOf(idleSession) },
+    fields: { leaderTerm: proposalTerm, sessions: listOf(idleSession) },
   }),
   /** Clears the recorded idle time of the sessions. */
   renewSessions: command({

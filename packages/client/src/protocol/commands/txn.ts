@@ -17,8 +17,8 @@ import {
   type ByteString,
   type Format,
   type KeyRange,
-  type LeaseAt,
-  type StoredPair,
+  type LeaseRef,
+  type StoredKeyValue,
   unreachable,
 } from "../types.ts";
 import { command, leaseRef, readList, valueFormat } from "./field.ts";
@@ -44,7 +44,7 @@ export type Compare =
       readonly value: Uint8Array;
     }
   /** True if the grant is current and has been claimed. */
-  | { readonly kind: "holds"; readonly lease: LeaseAt };
+  | { readonly kind: "holds"; readonly lease: LeaseRef };
 
 export type TransactionOp =
   | {
@@ -78,8 +78,8 @@ export type TransactionOpResult =
   | { readonly kind: "put" }
   /** `count` is the number of deleted keys. */
   | { readonly kind: "deleted"; readonly count: number }
-  | { readonly kind: "got"; readonly pair: StoredPair | undefined }
-  | { readonly kind: "listed"; readonly pairs: readonly StoredPair[]; readonly more: boolean };
+  | { readonly kind: "got"; readonly pair: StoredKeyValue | undefined }
+  | { readonly kind: "listed"; readonly pairs: readonly StoredKeyValue[]; readonly more: boolean };
 
 export function isInRange(key: ByteString, { from, to }: KeyRange): boolean {
   return key >= from && (to === "" || key < to);
@@ -114,9 +114,7 @@ function branchProblem(ops: readonly TransactionOp[]): string | undefined {
     const problem = opProblem(op);
     if (problem !== undefined) return problem;
   }
-  return isAnyWrittenTwice(ops)
-    ? "it writes a key twice in one branch"
-    : undefined;
+  return isAnyWrittenTwice(ops) ? "it writes a key twice in one branch" : undefined;
 }
 
 function opProblem(op: TransactionOp): string | undefined {

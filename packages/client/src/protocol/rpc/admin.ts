@@ -8,7 +8,7 @@ import {
   maxSnapshotPartBytes,
 } from "../limits.ts";
 import { unreachable } from "../types.ts";
-import { copyOf, everyItem, isBoolean, isBytes, isInteger, isText, isTuple, wordAt } from "./fields.ts";
+import { copyOf, decodeArray, enumAt, isBoolean, isBytes, isInteger, isText, isTuple } from "./fields.ts";
 import type {
   MemberReport,
   MembershipChange,
@@ -27,13 +27,13 @@ export function memberChangeToWire(change: MembershipChange): unknown[] {
 }
 
 export function changesFromWire(value: unknown): MembershipChange[] | undefined {
-  return everyItem(value, maxMembershipChanges, changeFromWire);
+  return decodeArray(value, maxMembershipChanges, changeFromWire);
 }
 
 function changeFromWire(value: unknown): MembershipChange | undefined {
   if (!Array.isArray(value)) return undefined;
-  const [word, member, endpoint]: readonly unknown[] = value;
-  const kind = wordAt(changeKinds, word);
+  const [position, member, endpoint]: readonly unknown[] = value;
+  const kind = enumAt(changeKinds, position);
   if (!isText(member, maxIdChars)) return undefined;
   switch (kind) {
     case undefined:
@@ -56,7 +56,7 @@ export function membershipToWire({ clusterId, index, members }: MembershipReport
 export function membershipFromWire(value: unknown): MembershipReport | undefined {
   if (!isTuple(value, 3)) return undefined;
   const [clusterId, index] = value;
-  const members = everyItem(value[2], maxReportedMembers, memberFromWire);
+  const members = decodeArray(value[2], maxReportedMembers, memberFromWire);
   if (!isText(clusterId, maxIdChars) || !isInteger(index, 0) || members === undefined) return undefined;
   return { clusterId, index, members };
 }
@@ -68,8 +68,8 @@ function memberToWire(report: MemberReport): unknown[] {
 
 function memberFromWire(value: unknown): MemberReport | undefined {
   if (!isTuple(value, 7)) return undefined;
-  const [id, member, endpoint, word, leaving, promotes, replaces] = value;
-  const role = wordAt(memberRoles, word);
+  const [id, member, endpoint, position, leaving, promotes, replaces] = value;
+  const role = enumAt(memberRoles, position);
   if (!isText(id, maxIdChars) || !isText(member, maxIdChars) || !isText(replaces, maxIdChars))
     return undefined;
   if (!isText(endpoint, maxEndpointChars) || !isBoolean(leaving) || !isBoolean(promotes)) return undefined;

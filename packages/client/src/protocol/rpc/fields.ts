@@ -1,7 +1,7 @@
 /** Type guards and decoders for the untrusted fields of a frame. */
 
 import { isByteString, isKey, maxRangeBoundBytes, maxValueBytes } from "../limits.ts";
-import { type ByteString, formats, type StoredPair } from "../types.ts";
+import { type ByteString, formats, type StoredKeyValue } from "../types.ts";
 
 /** An array of exactly `length` fields. */
 export function isTuple(value: unknown, length: number): value is readonly unknown[] {
@@ -50,12 +50,15 @@ export function integersFrom(value: unknown, min: number, maxLength: number): re
 }
 
 /** Returns the enum member at this position, or undefined. */
-export function wordAt<Word extends string>(words: readonly Word[], value: unknown): Word | undefined {
-  return typeof value === "number" ? words[value] : undefined;
+export function enumAt<Member extends string>(
+  members: readonly Member[],
+  value: unknown,
+): Member | undefined {
+  return typeof value === "number" ? members[value] : undefined;
 }
 
 /** Decodes an array of at most `maxLength` items. Returns undefined if the array or any item is invalid. */
-export function everyItem<Item>(
+export function decodeArray<Item>(
   value: unknown,
   maxLength: number,
   decode: (item: unknown) => Item | undefined,
@@ -77,16 +80,16 @@ export function copyOf(bytes: Uint8Array): Uint8Array {
   return copy;
 }
 
-export function pairToWire(pair: StoredPair): unknown[] {
+export function pairToWire(pair: StoredKeyValue): unknown[] {
   const { key, value, createRevision, modRevision, version } = pair;
   const fields = [key, value, formats.indexOf(pair.format), createRevision, modRevision, version];
   return pair.session === undefined ? fields : [...fields, pair.session];
 }
 
-export function pairFromWire(value: unknown): StoredPair | undefined {
+export function pairFromWire(value: unknown): StoredKeyValue | undefined {
   if (!isTuple(value, 6) && !isTuple(value, 7)) return undefined;
   const [key, bytes, , createRevision, modRevision, version, session] = value;
-  const format = wordAt(formats, value[2]);
+  const format = enumAt(formats, value[2]);
   if (!isWireKey(key) || !isBytes(bytes, maxValueBytes) || format === undefined) return undefined;
   if (!isInteger(createRevision, 1) || !isInteger(modRevision, 1) || !isInteger(version, 1)) return undefined;
   const pair = { key, value: copyOf(bytes), format, createRevision, modRevision, version };
@@ -94,10 +97,10 @@ export function pairFromWire(value: unknown): StoredPair | undefined {
   return isInteger(session, 1) ? { ...pair, session } : undefined;
 }
 
-export function optionalPairToWire(pair: StoredPair | undefined): unknown {
+export function optionalPairToWire(pair: StoredKeyValue | undefined): unknown {
   return pair === undefined ? null : pairToWire(pair);
 }
 
-export function optionalPairFromWire(value: unknown): StoredPair | undefined | "wrong" {
+export function optionalPairFromWire(value: unknown): StoredKeyValue | undefined | "wrong" {
   return value === null || value === undefined ? undefined : (pairFromWire(value) ?? "wrong");
 }

@@ -2,8 +2,8 @@
 
 import type { Candidacy } from "../commands/lease.ts";
 import {
-  maxAcquisitionsOfSession,
-  maxCandidateWordBytes,
+  maxAcquisitionsPerSession,
+  maxCandidateLabelBytes,
   maxHolderBytes,
   maxLeaseDataBytes,
   maxLeaseNameBytes,
@@ -13,7 +13,7 @@ import {
   ttlToWire,
 } from "../limits.ts";
 import { type ByteString, type Format, formats } from "../types.ts";
-import { copyOf, everyItem, isBoolean, isBytes, isByteText, isInteger, isTuple, wordAt } from "./fields.ts";
+import { copyOf, decodeArray, enumAt, isBoolean, isBytes, isByteText, isInteger, isTuple } from "./fields.ts";
 
 /** Why a grant is being taken from its holder, or `none`. */
 export type LeaseEnding = "none" | "revoked" | "preempted";
@@ -88,7 +88,7 @@ export interface SessionReport {
   readonly session: number;
   readonly ttlMs: number;
   /** The idle time recorded in the log. It is a lower bound, and 0 for short idle times. */
-  readonly silentMs: number;
+  readonly idleMs: number;
   /** The number of granted acquires. `waiting` counts queued ones. An acquire of several names counts once. */
   readonly held: number;
   readonly waiting: number;
@@ -131,7 +131,7 @@ export const grantEnds: readonly GrantEnd[] = [
   "lost",
 ];
 const endings: readonly LeaseEnding[] = ["none", "revoked", "preempted"];
-const standings: readonly CandidateReport["state"][] = ["waiting", "granted", "held", "ending"];
+const candidateStates: readonly CandidateReport["state"][] = ["waiting", "granted", "held", "ending"];
 
 export function reportToWire(report: LeaseReport): unknown[] {
   return [
@@ -152,8 +152,8 @@ export function reportToWire(report: LeaseReport): unknown[] {
 export function reportFromWire(value: unknown): LeaseReport | undefined {
   if (!isTuple(value, 11)) return undefined;
   const [name, , term, transitions, changed, session, holder, data, , handover, waiting] = value;
-  const state = wordAt(states, value[1]);
-  const format = wordAt(formats, value[8]);
+  const state = enumAt(states, value[1]);
+  const format = enumAt(formats, value[8]);
   if (!isByteText(name, maxLeaseNameBytes) || state === undefined || format === undefined) return undefined;
   if (!isInteger(term, 0) || !isInteger(transitions, 0) || !isInteger(changed, 0)) return undefined;
   if (!isInteger(session, 0) || !isInteger(waiting, 0) || !isBoolean(handover)) return undefined;
@@ -169,7 +169,7 @@ export function pastGrantToWire({ term, session, holder, toRevision, end }: Past
 export function pastGrantFromWire(value: unknown): PastGrant | undefined {
   if (!isTuple(value, 5)) return undefined;
   const [term, session, holder, toRevision] = value;
-  const end = wordAt(grantEnds, value[4]);
+  const end = enumAt(grantEnds, value[4]);
   if (!isInteger(term, 1) || !isInteger(session, 1) || !isByteText(holder, maxHolderBytes)) return undefined;
   return isInteger(toRevision, term) && end !== undefined
     ? { term, session, holder, toRevision, end }
@@ -178,33 +178,33 @@ export function pastGrantFromWire(value: unknown): PastGrant | undefined {
 
 export function candidateToWire(report: CandidateReport): unknown[] {
   const { session, holder, priority, state, preference, version, zone } = report;
-  return [session, holder, priority, standings.indexOf(state), preference, version, zone];
+  return [session, holder, priority, candidateStates.indexOf(state), preference, version, zone];
 }
 
 export function candidateFromWire(value: unknown): CandidateReport | undefined {
   if (!isTuple(value, 7)) return undefined;
   const [session, holder, priority, , preference, version, zone] = value;
-  const state = wordAt(standings, value[3]);
+  const state = enumAt(candidateStates, value[3]);
   if (!isInteger(session, 1) || !isByteText(holder, maxHolderBytes) || state === undefined) return undefined;
   if (!isInteger(priority, -maxPriority, maxPriority) || !isInteger(preference, 0, maxPreference))
     return undefined;
-  if (!isByteText(version, maxCandidateWordBytes) || !isByteText(zone, maxCandidateWordBytes))
+  if (!isByteText(version, maxCandidateLabelBytes) || !isByteText(zone, maxCandidateLabelBytes))
     return undefined;
   return { session, holder, priority, state, preference, version, zone };
 }
 
 export function sessionReportToWire(report: SessionReport): unknown[] {
-  const { session, ttlMs, silentMs, held, waiting, keys, holder } = report;
-  return [session, ttlToWire(ttlMs), silentMs, held, waiting, keys, holder];
+  const { session, ttlMs, idleMs, held, waiting, keys, holder } = report;
+  return [session, ttlToWire(ttlMs), idleMs, held, waiting, keys, holder];
 }
 
 export function sessionReportFromWire(value: unknown): SessionReport | undefined {
   if (!isTuple(value, 7)) return undefined;
-  const [session, ttlMs, silentMs, held, waiting, keys, holder] = value;
-  if (!isInteger(session, 1) || !isInteger(ttlMs, 0) || !isInteger(silentMs, 0)) return undefined;
+  const [session, ttlMs, idleMs, held, waiting, keys, holder] = value;
+  if (!isInteger(session, 1) || !isInteger(ttlMs, 0) || !isInteger(idleMs, 0)) return undefined;
   if (!isInteger(held, 0) || !isInteger(waiting, 0) || !isInteger(keys, 0)) return undefined;
   if (!isByteText(holder, maxHolderBytes)) return undefined;
-  return { session, ttlMs: ttlFromWire(ttlMs), silentMs, held, waiting, keys, holder };
+  return { session, ttlMs: ttlFromWire(ttlMs), idleMs, held, waiting, keys, holder };
 }
 
 /** `null` means that the client's set is up to date. */
@@ -223,14 +223,14 @@ export function leaseSetToWire(set: LeaseSet | undefined): unknown {
 export function leaseSetFromWire(value: unknown): LeaseSet | undefined {
   if (!isTuple(value, 2)) return undefined;
   const [version] = value;
-  const leases = everyItem(value[1], maxAcquisitionsOfSession, sessionLeaseFromWire);
+  const leases = decodeArray(value[1], maxAcquisitionsPerSession, sessionLeaseFromWire);
   return leases === undefined || !isInteger(version, 0) ? undefined : { version, leases };
 }
 
 function sessionLeaseFromWire(value: unknown): SessionLease | undefined {
   if (!isTuple(value, 5)) return undefined;
   const [sequence, term, claimed, , handover] = value;
-  const ending = wordAt(endings, value[3]);
+  const ending = enumAt(endings, value[3]);
   if (!isInteger(sequence, 1) || !isInteger(term, 0) || !isBoolean(claimed)) return undefined;
   if (ending === undefined || !isBoolean(handover)) return undefined;
   return { sequence, term, claimed, ending, handover };

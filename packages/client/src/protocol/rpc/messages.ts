@@ -2,7 +2,7 @@
 
 import type { CommandResult } from "../commands/results.ts";
 import { pairOverheadBytes } from "../limits.ts";
-import type { ByteString, KeyRange, StoredPair } from "../types.ts";
+import type { ByteString, KeyRange, StoredKeyValue } from "../types.ts";
 import type { CandidateReport, LeaseReport, LeaseSet, PastGrant, SessionReport } from "./lease.ts";
 
 export type Consistency = "linearizable" | "local";
@@ -151,7 +151,7 @@ export interface MembershipReport {
 export interface ReportedStatus {
   readonly id: string;
   readonly pid: number;
-  readonly standing: "unborn" | "lost" | "born" | "closed";
+  readonly lifecycle: "uninitialized" | "metadataLost" | "initialized" | "closed";
   /** Empty while the node is uninitialized. */
   readonly clusterId: string;
   readonly role: "follower" | "preCandidate" | "candidate" | "leader";
@@ -162,9 +162,9 @@ export interface ReportedStatus {
   readonly appliedIndex: number;
   readonly lastIndex: number;
   readonly revision: number;
-  readonly mute: boolean;
+  readonly recovering: boolean;
   readonly members: readonly ReportedMember[];
-  readonly complaints: readonly string[];
+  readonly warnings: readonly string[];
 }
 
 /** The wire form of a `QuorateError`, with a leader hint. */
@@ -195,10 +195,10 @@ export type ResponseBody =
   | SnapshotResponse
   | { readonly kind: "executed"; readonly result: CommandResult }
   /** `revision` is the store revision of the read. */
-  | { readonly kind: "got"; readonly pair: StoredPair | undefined; readonly revision: number }
+  | { readonly kind: "got"; readonly pair: StoredKeyValue | undefined; readonly revision: number }
   | {
       readonly kind: "listed";
-      readonly pairs: readonly StoredPair[];
+      readonly pairs: readonly StoredKeyValue[];
       /** True if more entries follow this page. */
       readonly more: boolean;
       readonly revision: number;
@@ -217,7 +217,7 @@ export type ResponseBody =
    * All sessions were renewed and have unchanged leases, except those in `excluded`, which must renew
    * individually.
    */
-  | { readonly kind: "renewedAll"; readonly apart: readonly number[] }
+  | { readonly kind: "renewedAll"; readonly excluded: readonly number[] }
   | { readonly kind: "lease"; readonly lease: LeaseReport; readonly revision: number }
   /** `past` is sorted oldest first. */
   | {
@@ -245,7 +245,7 @@ export type ResponseBody =
       readonly revision: number;
     }
   /** The requested history is older than `oldestRevision`. Ends a watch. */
-  | { readonly kind: "compacted"; readonly floor: number }
+  | { readonly kind: "compacted"; readonly oldestRevision: number }
   /** Ends a watch whose client reads too slowly. `revision` is the first one that was not sent. */
   | { readonly kind: "overflowed"; readonly revision: number }
   /** The watch has started, and will deliver all changes after `revision`. */
@@ -288,9 +288,9 @@ export interface WatchRequest {
 export interface WatchedChange {
   readonly key: ByteString;
   /** The new entry, or undefined for a delete. */
-  readonly pair: StoredPair | undefined;
+  readonly pair: StoredKeyValue | undefined;
   /** The previous entry, if it was requested and the key existed. */
-  readonly previous: StoredPair | undefined;
+  readonly previous: StoredKeyValue | undefined;
 }
 
 /** The flow control window. The server pauses a watch that has this many unconsumed bytes. */

@@ -14,14 +14,15 @@ import {
   maxIdChars,
   maxLeaseNameBytes,
   maxListLimit,
-  maxRenewalsAtOnce,
+  maxRenewalsPerRequest,
   maxRequestBytes,
   maxRequestTimeoutMs,
 } from "../limits.ts";
 import { type ByteString, unreachable } from "../types.ts";
 import { changesFromWire, memberChangeToWire, snapshotRequestFromWire } from "./admin.ts";
 import {
-  everyItem,
+  decodeArray,
+  enumAt,
   integersFrom,
   isBoolean,
   isBytes,
@@ -31,7 +32,6 @@ import {
   isText,
   isTuple,
   isWireKey,
-  wordAt,
 } from "./fields.ts";
 import type { Consistency, LeaseRequest, Request, RequestBody } from "./messages.ts";
 import { watchFromWire, watchToWire } from "./watch.ts";
@@ -72,14 +72,14 @@ export function requestsToWire(requests: readonly Request[]): unknown[] {
 /** Returns undefined if any response is malformed. */
 export function requestsFromWire(value: unknown): Request[] | undefined {
   const copies = new FrameCopies(smallProposalBytes(value));
-  return everyItem(value, Number.MAX_SAFE_INTEGER, (item) => requestFromWire(item, copies));
+  return decodeArray(value, Number.MAX_SAFE_INTEGER, (item) => requestFromWire(item, copies));
 }
 
 /** Counts only proposals, because no other part of a frame is retained. */
 function smallProposalBytes(value: unknown): number {
   let bytes = 0;
   for (const item of Array.isArray(value) ? (value as readonly unknown[]) : []) {
-    if (!Array.isArray(item) || wordAt(bodyKinds, item[2]) !== "execute") continue;
+    if (!Array.isArray(item) || enumAt(bodyKinds, item[2]) !== "execute") continue;
     const proposal: unknown = item[3];
     if (isBytes(proposal, maxSharedBytes)) bytes += proposal.length;
   }
@@ -151,7 +151,7 @@ export function requestFromWire(value: unknown, copies: FrameCopies): Request | 
   const fields: readonly unknown[] = value;
   const [id, timeoutMs, kind] = fields;
   if (!isInteger(id, 0) || !isInteger(timeoutMs, 1, maxRequestTimeoutMs)) return undefined;
-  const body = bodyFromWire(wordAt(bodyKinds, kind), fields, copies);
+  const body = bodyFromWire(enumAt(bodyKinds, kind), fields, copies);
   return body === undefined ? undefined : { id, timeoutMs, body };
 }
 
@@ -224,14 +224,14 @@ function leaseRequestFromWire(
       if (!isTuple(fields, 5) || !isInteger(first, 1) || !isInteger(second, 0)) return undefined;
       return { kind, session: first, version: second };
     case "renewAll": {
-      const sessions = integersFrom(first, 1, maxRenewalsAtOnce);
-      const versions = integersFrom(second, 0, maxRenewalsAtOnce);
+      const sessions = integersFrom(first, 1, maxRenewalsPerRequest);
+      const versions = integersFrom(second, 0, maxRenewalsPerRequest);
       if (!isTuple(fields, 5) || sessions === undefined || sessions.length < 1) return undefined;
       return versions?.length === sessions.length ? { kind, sessions, versions } : undefined;
     }
     case "getLease":
     case "leaseHistory": {
-      const consistency = wordAt(consistencies, second);
+      const consistency = enumAt(consistencies, second);
       if (!isTuple(fields, 5) || !isLeaseName(first) || consistency === undefined) return undefined;
       return { kind, name: first, consistency };
     }
@@ -240,18 +240,18 @@ function leaseRequestFromWire(
       return { kind, name: first, changed: second };
     case "listLeases": {
       const limit = fields[5];
-      const consistency = wordAt(consistencies, fields[6]);
+      const consistency = enumAt(consistencies, fields[6]);
       if (!isTuple(fields, 7) || !isRangeBound(first) || !isRangeBound(second)) return undefined;
       if (!isInteger(limit, 1, maxListLimit) || consistency === undefined) return undefined;
       return { kind, range: { from: first, to: second }, limit, consistency };
     }
     case "listCandidates": {
-      const consistency = wordAt(consistencies, fields[5]);
+      const consistency = enumAt(consistencies, fields[5]);
       if (!isTuple(fields, 6) || !isLeaseName(first) || !isInteger(second, 1, maxListLimit)) return undefined;
       return consistency === undefined ? undefined : { kind, name: first, limit: second, consistency };
     }
     case "listSessions": {
-      const consistency = wordAt(consistencies, fields[5]);
+      const consistency = enumAt(consistencies, fields[5]);
       if (!isTuple(fields, 6) || !isInteger(first, 0) || !isInteger(second, 1, maxListLimit))
         return undefined;
       return consistency === undefined ? undefined : { kind, from: first, limit: second, consistency };
@@ -268,7 +268,7 @@ function isLeaseName(value: unknown): value is ByteString {
 /** Optional fields come last and are omitted if they are not set. */
 function getFromWire(fields: readonly unknown[]): RequestBody | undefined {
   const [, , , key, , revision = 0] = fields;
-  const consistency = wordAt(consistencies, fields[4]);
+  const consistency = enumAt(consistencies, fields[4]);
   if (!isTuple(fields, 5) && !isTuple(fields, 6)) return undefined;
   if (!isWireKey(key) || consistency === undefined || !isInteger(revision, 0)) return undefined;
   return { kind: "get", key, consistency, ...(revision === 0 ? {} : { revision }) };
@@ -276,7 +276,7 @@ function getFromWire(fields: readonly unknown[]): RequestBody | undefined {
 
 function listFromWire(fields: readonly unknown[]): RequestBody | undefined {
   const [, , , from, to, limit, reverse, keysOnly, , revision = 0, count = false] = fields;
-  const consistency = wordAt(consistencies, fields[8]);
+  const consistency = enumAt(consistencies, fields[8]);
   if (!isTuple(fields, 9) && !isTuple(fields, 11)) return undefined;
   if (!isRangeBound(from) || !isRangeBound(to) || !isInteger(limit, 1, maxListLimit)) return undefined;
   if (!isBoolean(reverse) || !isBoolean(keysOnly) || consistency === undefined) return undefined;

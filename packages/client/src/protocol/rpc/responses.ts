@@ -7,14 +7,14 @@
 
 import {
   maxCodeChars,
-  maxComplaints,
   maxEndpointChars,
   maxIdChars,
   maxListLimit,
   maxMessageChars,
-  maxPastGrantsOfName,
-  maxRenewalsAtOnce,
+  maxPastGrantsPerName,
+  maxRenewalsPerRequest,
   maxReportedMembers,
+  maxWarnings,
 } from "../limits.ts";
 import { unreachable } from "../types.ts";
 import {
@@ -24,7 +24,8 @@ import {
   snapshotResponseFromWire,
 } from "./admin.ts";
 import {
-  everyItem,
+  decodeArray,
+  enumAt,
   integersFrom,
   isBoolean,
   isInteger,
@@ -34,7 +35,6 @@ import {
   optionalPairToWire,
   pairFromWire,
   pairToWire,
-  wordAt,
 } from "./fields.ts";
 import {
   candidateFromWire,
@@ -78,7 +78,12 @@ const bodyKinds = [
   "candidates",
 ] as const;
 const outcomes: readonly Failure["outcome"][] = ["none", "unknown"];
-const standings: readonly ReportedStatus["standing"][] = ["unborn", "lost", "born", "closed"];
+const lifecycles: readonly ReportedStatus["lifecycle"][] = [
+  "uninitialized",
+  "metadataLost",
+  "initialized",
+  "closed",
+];
 const roles: readonly ReportedStatus["role"][] = ["follower", "preCandidate", "candidate", "leader"];
 
 /** Encodes one frame. */
@@ -88,7 +93,7 @@ export function responsesToWire(responses: readonly Response[]): unknown[] {
 
 /** Returns undefined if any response is malformed. */
 export function responsesFromWire(value: unknown): Response[] | undefined {
-  return everyItem(value, Number.MAX_SAFE_INTEGER, responseFromWire);
+  return decodeArray(value, Number.MAX_SAFE_INTEGER, responseFromWire);
 }
 
 export function responseToWire(response: Response): unknown[] {
@@ -117,7 +122,7 @@ export function responseToWire(response: Response): unknown[] {
     case "sessionState":
       return [id, kind, body.alive, leaseSetToWire(body.set)];
     case "renewedAll":
-      return [id, kind, body.apart];
+      return [id, kind, body.excluded];
     case "lease":
       return [id, kind, reportToWire(body.lease), body.revision];
     case "leaseHistory":
@@ -139,7 +144,7 @@ export function responseFromWire(value: unknown): Response | undefined {
   const fields: readonly unknown[] = value;
   const [id, kind] = fields;
   if (!isInteger(id, 0)) return undefined;
-  const body = bodyFromWire(wordAt(bodyKinds, kind), fields);
+  const body = bodyFromWire(enumAt(bodyKinds, kind), fields);
   return body === undefined ? undefined : { id, body };
 }
 
@@ -208,8 +213,8 @@ function leaseResponseFromWire(
       return { kind, alive: first, set };
     }
     case "renewedAll": {
-      const apart = integersFrom(first, 1, maxRenewalsAtOnce);
-      return isTuple(fields, 3) && apart !== undefined ? { kind, apart } : undefined;
+      const excluded = integersFrom(first, 1, maxRenewalsPerRequest);
+      return isTuple(fields, 3) && excluded !== undefined ? { kind, excluded } : undefined;
     }
     case "lease": {
       const lease = reportFromWire(first);
@@ -218,25 +223,25 @@ function leaseResponseFromWire(
     }
     case "leaseHistory": {
       const lease = reportFromWire(first);
-      const past = everyItem(second, maxPastGrantsOfName, pastGrantFromWire);
+      const past = decodeArray(second, maxPastGrantsPerName, pastGrantFromWire);
       if (!isTuple(fields, 5) || lease === undefined || past === undefined || !isInteger(third, 0))
         return undefined;
       return { kind, lease, past, revision: third };
     }
     case "leases": {
-      const leases = everyItem(first, maxListLimit, reportFromWire);
+      const leases = decodeArray(first, maxListLimit, reportFromWire);
       if (!isTuple(fields, 5) || leases === undefined || !isBoolean(second) || !isInteger(third, 0))
         return undefined;
       return { kind, leases, more: second, revision: third };
     }
     case "candidates": {
-      const candidates = everyItem(first, maxListLimit, candidateFromWire);
+      const candidates = decodeArray(first, maxListLimit, candidateFromWire);
       if (!isTuple(fields, 5) || candidates === undefined || !isBoolean(second) || !isInteger(third, 0))
         return undefined;
       return { kind, candidates, more: second, revision: third };
     }
     case "sessions": {
-      const sessions = everyItem(first, maxListLimit, sessionReportFromWire);
+      const sessions = decodeArray(first, maxListLimit, sessionReportFromWire);
       if (!isTuple(fields, 5) || sessions === undefined || !isBoolean(second) || !isInteger(third, 0))
         return undefined;
       return { kind, sessions, more: second, revision: third };
@@ -263,7 +268,7 @@ function listedToWire(id: number, kind: number, body: Listed): unknown[] {
 function listedFromWire(fields: readonly unknown[]): Listed | undefined {
   const [, , items, more, revision, count] = fields;
   if (!isTuple(fields, 5) && !(isTuple(fields, 6) && isInteger(count, 0))) return undefined;
-  const pairs = everyItem(items, maxListLimit, pairFromWire);
+  const pairs = decodeArray(items, maxListLimit, pairFromWire);
   if (pairs === undefined || !isBoolean(more) || !isInteger(revision, 0)) return undefined;
   return { kind: "listed", pairs, more, revision, ...(isInteger(count, 0) ? { count } : {}) };
 }
@@ -281,7 +286,7 @@ function failureToWire(failure: Failure): unknown[] {
 function failureFromWire(value: unknown): Failure | undefined {
   if (!isTuple(value, 5)) return undefined;
   const [code, message, retryable, , leaderEndpoint] = value;
-  const outcome = wordAt(outcomes, value[3]);
+  const outcome = enumAt(outcomes, value[3]);
   if (!isText(code, maxCodeChars) || !isText(message, maxMessageChars)) return undefined;
   if (!isBoolean(retryable) || outcome === undefined || !isText(leaderEndpoint, maxEndpointChars))
     return undefined;
@@ -292,7 +297,7 @@ function statusToWire(status: ReportedStatus): unknown[] {
   return [
     status.id,
     status.pid,
-    standings.indexOf(status.standing),
+    lifecycles.indexOf(status.lifecycle),
     status.clusterId,
     roles.indexOf(status.role),
     status.term,
@@ -301,27 +306,28 @@ function statusToWire(status: ReportedStatus): unknown[] {
     status.appliedIndex,
     status.lastIndex,
     status.revision,
-    status.mute,
+    status.recovering,
     status.members.slice(0, maxReportedMembers).map((member) => [member.id, member.endpoint]),
-    status.complaints.slice(0, maxComplaints).map((complaint) => complaint.slice(0, maxMessageChars)),
+    status.warnings.slice(0, maxWarnings).map((warning) => warning.slice(0, maxMessageChars)),
   ];
 }
 
 function statusFromWire(value: unknown): ReportedStatus | undefined {
   if (!isTuple(value, 14)) return undefined;
-  const [id, pid, , clusterId, , term, leader, commitIndex, appliedIndex, lastIndex, revision, mute] = value;
-  const standing = wordAt(standings, value[2]);
-  const role = wordAt(roles, value[4]);
-  const members = everyItem(value[12], maxReportedMembers, memberFromWire);
-  const complaints = everyItem(value[13], maxComplaints, complaintFromWire);
+  const [id, pid, , clusterId, , term, leader, commitIndex, appliedIndex, lastIndex, revision, recovering] =
+    value;
+  const lifecycle = enumAt(lifecycles, value[2]);
+  const role = enumAt(roles, value[4]);
+  const members = decodeArray(value[12], maxReportedMembers, memberFromWire);
+  const warnings = decodeArray(value[13], maxWarnings, warningFromWire);
   if (!isText(id, maxIdChars) || !isText(clusterId, maxIdChars) || !isText(leader, maxIdChars))
     return undefined;
   if (!isInteger(pid, 0) || !isInteger(term, 0) || !isInteger(revision, 0)) return undefined;
   if (!isInteger(commitIndex, 0) || !isInteger(appliedIndex, 0) || !isInteger(lastIndex, 0)) return undefined;
-  if (standing === undefined || role === undefined || !isBoolean(mute)) return undefined;
-  if (members === undefined || complaints === undefined) return undefined;
+  if (lifecycle === undefined || role === undefined || !isBoolean(recovering)) return undefined;
+  if (members === undefined || warnings === undefined) return undefined;
   const counters = { term, commitIndex, appliedIndex, lastIndex, revision };
-  return { id, pid, standing, clusterId, role, leader, ...counters, mute, members, complaints };
+  return { id, pid, lifecycle, clusterId, role, leader, ...counters, recovering, members, warnings };
 }
 
 function memberFromWire(value: unknown): ReportedMember | undefined {
@@ -330,13 +336,12 @@ function memberFromWire(value: unknown): ReportedMember | undefined {
   return isText(id, maxIdChars) && isText(endpoint, maxEndpointChars) ? { id, endpoint } : undefined;
 }
 
-function complaintFromWire(value: unknown): string | undefined {
+function warningFromWire(value: unknown): string | undefined {
   return isText(value, maxMessageChars) ? value : undefined;
 }
 
-
 /** The fields of a `QuorateError`, which this layer cannot import. */
-export interface FailureFacts {
+export interface FailureInfo {
   readonly code: string;
   readonly message: string;
   readonly retryable: boolean;
@@ -344,12 +349,12 @@ export interface FailureFacts {
 }
 
 /** Converts an error to its wire form. `leaderEndpoint` is the redirect target, or "" if unknown. */
-export function failure(facts: FailureFacts, leaderEndpoint: string = ""): Failure {
+export function failure(info: FailureInfo, leaderEndpoint: string = ""): Failure {
   return {
-    code: facts.code.slice(0, maxCodeChars),
-    message: facts.message.slice(0, maxMessageChars),
-    retryable: facts.retryable,
-    outcome: facts.outcome,
+    code: info.code.slice(0, maxCodeChars),
+    message: info.message.slice(0, maxMessageChars),
+    retryable: info.retryable,
+    outcome: info.outcome,
     leaderEndpoint: leaderEndpoint.length > maxEndpointChars ? "" : leaderEndpoint,
   };
 }

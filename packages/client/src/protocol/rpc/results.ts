@@ -5,13 +5,14 @@ import {
   maxHolderBytes,
   maxListLimit,
   maxMessageChars,
-  maxNamesAtOnce,
+  maxNamesPerAcquire,
   maxTransactionOps,
   storeLimitNames,
 } from "../limits.ts";
 import { unreachable } from "../types.ts";
 import {
-  everyItem,
+  decodeArray,
+  enumAt,
   isBoolean,
   isByteText,
   isInteger,
@@ -21,7 +22,6 @@ import {
   optionalPairToWire,
   pairFromWire,
   pairToWire,
-  wordAt,
 } from "./fields.ts";
 
 /** Positions are sent on the wire. Append only. */
@@ -47,8 +47,8 @@ const resultKinds = [
   "transacted",
   "quotaExceeded",
   "tooLarge",
-  "storeLimited",
-  "answersFull",
+  "limitsSet",
+  "responsesFull",
   "gracePeriod",
 ] as const;
 
@@ -71,13 +71,13 @@ export function resultToWire(result: CommandResult): unknown[] {
     case "sessionEnded":
     case "alreadyAcknowledged":
     case "beyondWindow":
-    case "answersFull":
+    case "responsesFull":
     case "nothing":
       return [kind];
     case "transacted":
     case "quotaExceeded":
     case "tooLarge":
-    case "storeLimited":
+    case "limitsSet":
       return [kind, ...storeResultFields(result)];
     default:
       return [kind, ...leaseResultFields(result)];
@@ -87,7 +87,7 @@ export function resultToWire(result: CommandResult): unknown[] {
 export function resultFromWire(value: unknown): CommandResult | undefined {
   if (!Array.isArray(value)) return undefined;
   const fields: readonly unknown[] = value;
-  const kind = wordAt(resultKinds, fields[0]);
+  const kind = enumAt(resultKinds, fields[0]);
   const first = fields[1];
   switch (kind) {
     case undefined:
@@ -111,13 +111,13 @@ export function resultFromWire(value: unknown): CommandResult | undefined {
     case "sessionEnded":
     case "alreadyAcknowledged":
     case "beyondWindow":
-    case "answersFull":
+    case "responsesFull":
     case "nothing":
       return isTuple(fields, 1) ? { kind } : undefined;
     case "transacted":
     case "quotaExceeded":
     case "tooLarge":
-    case "storeLimited":
+    case "limitsSet":
       return storeResultFromWire(kind, fields);
     default:
       return leaseResultFromWire(kind, fields);
@@ -158,7 +158,7 @@ function leaseResultFromWire(kind: LeaseResult["kind"], fields: readonly unknown
       return isTuple(fields, 2) && isInteger(first, 0) ? { kind, ahead: first } : undefined;
     case "leaseUnavailable": {
       const [, at, term, holder] = fields;
-      if (!isTuple(fields, 4) || !isInteger(at, 0, maxNamesAtOnce - 1) || !isInteger(term, 0))
+      if (!isTuple(fields, 4) || !isInteger(at, 0, maxNamesPerAcquire - 1) || !isInteger(term, 0))
         return undefined;
       return isByteText(holder, maxHolderBytes) ? { kind, at, term, holder } : undefined;
     }
@@ -176,7 +176,7 @@ const opResultKinds = ["put", "deleted", "got", "listed"] as const;
 
 type StoreResult = Extract<
   CommandResult,
-  { readonly kind: "transacted" | "quotaExceeded" | "tooLarge" | "storeLimited" }
+  { readonly kind: "transacted" | "quotaExceeded" | "tooLarge" | "limitsSet" }
 >;
 
 function storeResultFields(result: StoreResult): unknown[] {
@@ -187,7 +187,7 @@ function storeResultFields(result: StoreResult): unknown[] {
       return [result.neededBytes, result.quotaBytes];
     case "tooLarge":
       return [result.reason.slice(0, maxMessageChars)];
-    case "storeLimited":
+    case "limitsSet":
       return storeLimitNames.map((name) => result.limits[name]);
     default:
       return unreachable(result);
@@ -205,8 +205,8 @@ function storeResultFromWire(kind: StoreResult["kind"], fields: readonly unknown
       return { kind, neededBytes: first, quotaBytes: second };
     case "tooLarge":
       return isTuple(fields, 2) && isText(first, maxMessageChars) ? { kind, reason: first } : undefined;
-    case "storeLimited":
-      return storeLimitedFromWire(fields);
+    case "limitsSet":
+      return limitsSetFromWire(fields);
     default:
       return unreachable(kind);
   }
@@ -214,16 +214,16 @@ function storeResultFromWire(kind: StoreResult["kind"], fields: readonly unknown
 
 function transactedFromWire(fields: readonly unknown[]): StoreResult | undefined {
   const [, revision, succeeded, items] = fields;
-  const results = isTuple(fields, 4) ? everyItem(items, maxTransactionOps, opResultFromWire) : undefined;
+  const results = isTuple(fields, 4) ? decodeArray(items, maxTransactionOps, opResultFromWire) : undefined;
   if (results === undefined || !isInteger(revision, 0) || !isBoolean(succeeded)) return undefined;
   return { kind: "transacted", revision, succeeded, results };
 }
 
-function storeLimitedFromWire(fields: readonly unknown[]): StoreResult | undefined {
+function limitsSetFromWire(fields: readonly unknown[]): StoreResult | undefined {
   const [, historyRevisions, historyBytes, quotaBytes] = fields;
   if (!isTuple(fields, 4) || !isInteger(historyRevisions, 1) || !isInteger(historyBytes, 1)) return undefined;
   if (!isInteger(quotaBytes, 1)) return undefined;
-  return { kind: "storeLimited", limits: { historyRevisions, historyBytes, quotaBytes } };
+  return { kind: "limitsSet", limits: { historyRevisions, historyBytes, quotaBytes } };
 }
 
 function opResultToWire(result: TransactionOpResult): unknown[] {
@@ -245,7 +245,7 @@ function opResultToWire(result: TransactionOpResult): unknown[] {
 function opResultFromWire(value: unknown): TransactionOpResult | undefined {
   if (!Array.isArray(value)) return undefined;
   const fields: readonly unknown[] = value;
-  const kind = wordAt(opResultKinds, fields[0]);
+  const kind = enumAt(opResultKinds, fields[0]);
   switch (kind) {
     case undefined:
       return undefined;
@@ -261,7 +261,7 @@ function opResultFromWire(value: unknown): TransactionOpResult | undefined {
     }
     case "listed": {
       const more = fields[2];
-      const pairs = isTuple(fields, 3) ? everyItem(fields[1], maxListLimit, pairFromWire) : undefined;
+      const pairs = isTuple(fields, 3) ? decodeArray(fields[1], maxListLimit, pairFromWire) : undefined;
       return pairs === undefined || !isBoolean(more) ? undefined : { kind, pairs, more };
     }
     default:

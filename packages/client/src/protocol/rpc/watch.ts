@@ -1,6 +1,6 @@
-
 import {
-  everyItem,
+  decodeArray,
+  enumAt,
   isBoolean,
   isInteger,
   isRangeBound,
@@ -10,7 +10,6 @@ import {
   optionalPairToWire,
   pairFromWire,
   pairToWire,
-  wordAt,
 } from "./fields.ts";
 import {
   maxChangesInResponse,
@@ -32,7 +31,7 @@ export function watchToWire({ range, from, filter, previous }: WatchRequest): un
 export function watchFromWire(fields: readonly unknown[]): WatchRequest | undefined {
   if (!isTuple(fields, 8)) return undefined;
   const [, , , from, to, fromRevision, , previous] = fields;
-  const filter = wordAt(filters, fields[6]);
+  const filter = enumAt(filters, fields[6]);
   if (!isRangeBound(from) || !isRangeBound(to) || !isInteger(fromRevision, 0)) return undefined;
   if (filter === undefined || !isBoolean(previous)) return undefined;
   return { kind: "watch", range: { from, to }, from: fromRevision, filter, previous };
@@ -45,7 +44,7 @@ type WatchResponse = Extract<
 
 /** Returns the fields that follow the response's kind. */
 export function watchResponseFields(body: WatchResponse): unknown[] {
-  if (body.kind === "compacted") return [body.floor];
+  if (body.kind === "compacted") return [body.oldestRevision];
   return body.kind === "changed"
     ? [body.revision, body.changes.map(changeToWire), body.more]
     : [body.revision];
@@ -60,9 +59,9 @@ export function watchResponseFromWire(
   if (!isInteger(first, 0)) return undefined;
   if (kind !== "changed") {
     if (!isTuple(fields, 3)) return undefined;
-    return kind === "compacted" ? { kind, floor: first } : { kind, revision: first };
+    return kind === "compacted" ? { kind, oldestRevision: first } : { kind, revision: first };
   }
-  const changes = isTuple(fields, 5) ? everyItem(items, maxChangesInResponse, changeFromWire) : undefined;
+  const changes = isTuple(fields, 5) ? decodeArray(items, maxChangesInResponse, changeFromWire) : undefined;
   return changes === undefined || !isBoolean(more) ? undefined : { kind, revision: first, changes, more };
 }
 

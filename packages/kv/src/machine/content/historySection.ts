@@ -3,7 +3,7 @@
  * omitted, because it follows from the key's next change or its current value. So the section takes about
  * `historyBytes` at most.
  */
-import { type ByteReader, isKey, maxKeyBytes, type StoredPair } from "@quorate/client/protocol";
+import { type ByteReader, isKey, maxKeyBytes, type StoredKeyValue } from "@quorate/client/protocol";
 import { beforeAt, keyAt, revisionAt } from "../changeBlock.ts";
 import { changesBackwards } from "../history.ts";
 import { HistoryBuilder, type ReplacedPair } from "../historyBuilder.ts";
@@ -12,18 +12,18 @@ import { readPair, writePair } from "./pairsSection.ts";
 import type { StateSection } from "./sections.ts";
 
 /** One item: the oldest revision that can be read. */
-export const historyFloorSection: StateSection = {
+export const oldestRevisionSection: StateSection = {
   tag: 10,
   name: "oldest revision",
   *write(view, out) {
-    if (view.history.floor === 0) return;
-    out.varint(view.history.floor);
+    if (view.history.oldestRevision === 0) return;
+    out.varint(view.history.oldestRevision);
     yield;
   },
   restore(state) {
     return {
       item: (input) => {
-        state.history.floor = input.varint("oldest revision");
+        state.history.oldestRevision = input.varint("oldest revision");
       },
       end: () => {},
     };
@@ -53,7 +53,11 @@ export const historySection: StateSection = {
       item(input) {
         const found = input.varint("revision");
         const change = readChange(input);
-        if (found > state.revision || found <= state.history.floor || (revision > 0 && found > revision))
+        if (
+          found > state.revision ||
+          found <= state.history.oldestRevision ||
+          (revision > 0 && found > revision)
+        )
           input.fail("history revisions are out of range or not in descending order");
         if (input.problem !== undefined) return;
         if (found !== revision) close();
@@ -69,7 +73,7 @@ export const historySection: StateSection = {
 };
 
 /** The first byte is 0 for no pair, 1 for a pair, and 2 for a pair followed by its session. */
-function writeBefore(out: ContentWriter, before: StoredPair | undefined): void {
+function writeBefore(out: ContentWriter, before: StoredKeyValue | undefined): void {
   out.byte(before === undefined ? 0 : before.session === undefined ? 1 : 2);
   if (before === undefined) return;
   writePair(out, before);

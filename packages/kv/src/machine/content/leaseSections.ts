@@ -16,17 +16,17 @@ import {
   type Format,
   isPlainCandidacy,
   type LeaseEnding,
-  maxCandidateWordBytes,
+  maxCandidateLabelBytes,
   maxHolderBytes,
   maxKeyBytes,
   maxLeaseDataBytes,
   maxLeaseNameBytes,
-  maxNamesAtOnce,
+  maxNamesPerAcquire,
   plainCandidacy,
 } from "@quorate/client/protocol";
 import { idleKey, isFree } from "../leaseQueues.ts";
 import { type Acquisition, comesBefore } from "../leaseState.ts";
-import { addToDigest, takeFromDigest } from "../pairsDigest.ts";
+import { addToDigest, removeFromDigest } from "../pairsDigest.ts";
 import { bytesOfAcquisition, bytesOfDelay } from "../storeLimits.ts";
 import type { StoreState } from "../storeState.ts";
 import { countAttached } from "../writes.ts";
@@ -44,13 +44,13 @@ const isBroken = 4;
 /** Set if the candidacy fields follow the other fields. */
 const isCandidate = 8;
 
-export const silencesSection: StateSection = {
+export const idleTimesSection: StateSection = {
   tag: 5,
   name: "idle times",
   *write(view, out) {
-    for (const [id, { renewals, silentMs, version }] of view.sessions.entries()) {
-      if (renewals === 0 && silentMs === 0 && version === 0) continue;
-      for (const number of [id, renewals, silentMs, version]) out.varint(number);
+    for (const [id, { renewals, idleMs, version }] of view.sessions.entries()) {
+      if (renewals === 0 && idleMs === 0 && version === 0) continue;
+      for (const number of [id, renewals, idleMs, version]) out.varint(number);
       yield;
     }
   },
@@ -59,10 +59,10 @@ export const silencesSection: StateSection = {
       item(input) {
         const session = state.sessions.get(input.varint("session"));
         const renewals = input.varint("renewals");
-        const silentMs = input.varint("idle time");
+        const idleMs = input.varint("idle time");
         const version = input.varint("version");
         if (session === undefined) input.fail("an idle time refers to an unknown session");
-        else Object.assign(session, { renewals, silentMs, version });
+        else Object.assign(session, { renewals, idleMs, version });
       },
       end: () => {},
     };
@@ -93,7 +93,7 @@ export const attachmentsSection: StateSection = {
           return;
         }
         const attached = { ...pair, session: id };
-        takeFromDigest(state.digest, pair);
+        removeFromDigest(state.digest, pair);
         addToDigest(state.digest, attached);
         state.pairs.set(key, attached);
         countAttached(session, attached, 1);
@@ -250,7 +250,7 @@ function readAcquisition(input: ByteReader): Acquisition {
   const priority = readValue(input);
   if (typeof priority !== "number") input.fail("a priority is not a number");
   const count = input.varint("number of names");
-  if (count < 1 || count > maxNamesAtOnce) input.fail("an acquisition has no names, or too many");
+  if (count < 1 || count > maxNamesPerAcquire) input.fail("an acquisition has no names, or too many");
   const names: ByteString[] = [];
   while (names.length < count && input.problem === undefined) {
     names.push(input.byteString("name", maxLeaseNameBytes));
@@ -259,7 +259,8 @@ function readAcquisition(input: ByteReader): Acquisition {
   const data = input.run("data", maxLeaseDataBytes);
   const format = formats[input.byte("format")];
   const ending = endings[input.byte("ending")];
-  if (format === undefined || ending === undefined) input.fail("an acquisition has an unknown format or ending");
+  if (format === undefined || ending === undefined)
+    input.fail("an acquisition has an unknown format or ending");
   const flags = input.byte("flags");
   const afterMs = input.varint("break delay");
   const candidate = (flags & isCandidate) === 0 ? plainCandidacy : readCandidacy(input);
@@ -285,7 +286,7 @@ function readAcquisition(input: ByteReader): Acquisition {
 function readCandidacy(input: ByteReader): Candidacy {
   return {
     preference: input.varint("preference"),
-    version: input.byteString("version", maxCandidateWordBytes),
-    zone: input.byteString("zone", maxCandidateWordBytes),
+    version: input.byteString("version", maxCandidateLabelBytes),
+    zone: input.byteString("zone", maxCandidateLabelBytes),
   };
 }

@@ -8,7 +8,7 @@ import {
   isKey,
   maxKeyBytes,
   maxValueBytes,
-  type StoredPair,
+  type StoredKeyValue,
 } from "@quorate/client/protocol";
 import { addToDigest } from "../pairsDigest.ts";
 import type { StoreState } from "../storeState.ts";
@@ -19,7 +19,7 @@ import type { SectionRestoration, StateSection } from "./sections.ts";
 /** Snapshots store the index, so only append to this list. */
 const formats: readonly Format[] = ["bytes", "text", "json"];
 
-const runPairs = 2_048;
+const pairsPerBatch = 2_048;
 
 export const pairsSection: StateSection = {
   tag: 2,
@@ -33,7 +33,7 @@ export const pairsSection: StateSection = {
   restore: restorePairs,
 };
 
-export function writePair(out: ContentWriter, pair: StoredPair): void {
+export function writePair(out: ContentWriter, pair: StoredKeyValue): void {
   out.byteString(pair.key);
   out.run(pair.value);
   out.byte(formats.indexOf(pair.format));
@@ -43,7 +43,7 @@ export function writePair(out: ContentWriter, pair: StoredPair): void {
 }
 
 function restorePairs(state: StoreState): SectionRestoration {
-  let pairs: StoredPair[] = [];
+  let pairs: StoredKeyValue[] = [];
   let lastKey = "";
   const flush = (): void => {
     if (pairs.length > 0) state.pairs.append(pairs);
@@ -58,14 +58,14 @@ function restorePairs(state: StoreState): SectionRestoration {
       state.bytes += bytesOfPair(pair);
       addToDigest(state.digest, pair);
       pairs.push(pair);
-      if (pairs.length >= runPairs) flush();
+      if (pairs.length >= pairsPerBatch) flush();
     },
     end: flush,
   };
 }
 
 /** The returned value is a view of the input buffer, not a copy. */
-export function readPair(input: ByteReader): StoredPair {
+export function readPair(input: ByteReader): StoredKeyValue {
   const key = input.byteString("key", maxKeyBytes);
   const value = input.view("value", maxValueBytes);
   const format = formats[input.byte("format")];

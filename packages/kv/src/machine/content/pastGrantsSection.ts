@@ -1,5 +1,5 @@
 /** The grant history of each lease, oldest first: name, term, session, holder, toRevision, end. */
-import { grantEnds, maxHolderBytes, maxLeaseNameBytes, maxPastGrantsOfName } from "@quorate/client/protocol";
+import { grantEnds, maxHolderBytes, maxLeaseNameBytes, maxPastGrantsPerName } from "@quorate/client/protocol";
 import type { StateSection } from "./sections.ts";
 
 export const pastGrantsSection: StateSection = {
@@ -28,7 +28,7 @@ export const pastGrantsSection: StateSection = {
         const toRevision = input.varint("revision");
         const end = grantEnds[input.byte("end")];
         const lease = state.leases.get(name);
-        if (lease === undefined || end === undefined || lease.past.length >= maxPastGrantsOfName) {
+        if (lease === undefined || end === undefined || lease.past.length >= maxPastGrantsPerName) {
           input.fail("a past grant has an unknown lease or end reason, or exceeds the limit");
           return;
         }

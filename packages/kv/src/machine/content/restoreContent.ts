@@ -2,7 +2,7 @@ import { ByteReader } from "@quorate/client/protocol";
 import { createStore, type StoreState } from "../storeState.ts";
 import { frameHeaderBytes } from "./contentWriter.ts";
 import { type SectionRestoration, type StateSection, sections } from "./sections.ts";
-import { endTag, heading } from "./writeContent.ts";
+import { endTag, header } from "./writeContent.ts";
 
 /** Far above the largest item. Prevents a corrupt length from causing gigabytes to be buffered. */
 const maxFrameBytes = 67_108_864;
@@ -26,9 +26,9 @@ export function restoreContent(supportedVersion?: number): ContentRestoration {
   const take = (): boolean => {
     if (stage === "ended") throw malformed("data follows the end marker");
     if (stage === "heading") {
-      const found = queue.take(heading.length);
+      const found = queue.take(header.length);
       if (found === undefined) return false;
-      if (found.some((byte, at) => byte !== heading[at]))
+      if (found.some((byte, at) => byte !== header[at]))
         throw malformed("the header is invalid or has a later version");
       stage = "frames";
       return true;

@@ -9,19 +9,19 @@ import type { ByteReader } from "@quorate/client/protocol";
 import type { StoreState } from "../storeState.ts";
 import type { ContentWriter } from "./contentWriter.ts";
 import { graceSection } from "./graceSection.ts";
-import { historyFloorSection, historySection } from "./historySection.ts";
+import { historySection, oldestRevisionSection } from "./historySection.ts";
 import {
   acquisitionsSection,
   attachmentsSection,
+  idleTimesSection,
   leasesSection,
-  silencesSection,
   timersSection,
 } from "./leaseSections.ts";
 import { limitsSection } from "./limitsSection.ts";
 import { pairsSection } from "./pairsSection.ts";
 import { pastGrantsSection } from "./pastGrantsSection.ts";
 import { revisionSection } from "./revisionSection.ts";
-import { answersSection, sessionsSection } from "./sessionsSection.ts";
+import { responsesSection, sessionsSection } from "./sessionsSection.ts";
 import { versionSection } from "./versionSection.ts";
 
 export interface StateSection {
@@ -50,13 +50,13 @@ export const sections: readonly StateSection[] = [
   revisionSection,
   pairsSection,
   sessionsSection,
-  answersSection,
-  silencesSection,
+  responsesSection,
+  idleTimesSection,
   attachmentsSection,
   leasesSection,
   acquisitionsSection,
   limitsSection,
-  historyFloorSection,
+  oldestRevisionSection,
   historySection,
   pastGrantsSection,
   graceSection,

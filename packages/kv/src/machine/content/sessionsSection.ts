@@ -3,7 +3,7 @@
  * which keeps items small: session, sequence, result in wire format.
  */
 import { resultFromWire, resultToWire, ttlFromWire, ttlToWire } from "@quorate/client/protocol";
-import { keepAnswer } from "../exactlyOnce.ts";
+import { storeResponse } from "../exactlyOnce.ts";
 import { createSession } from "../storeState.ts";
 import { readValue } from "./readValue.ts";
 import type { StateSection } from "./sections.ts";
@@ -33,15 +33,15 @@ export const sessionsSection: StateSection = {
   },
 };
 
-export const answersSection: StateSection = {
+export const responsesSection: StateSection = {
   tag: 4,
   name: "responses",
   *write(view, out) {
-    for (const [id, { answers }] of view.sessions.entries()) {
-      for (const [sequence, answer] of answers) {
+    for (const [id, { responses }] of view.sessions.entries()) {
+      for (const [sequence, response] of responses) {
         out.varint(id);
         out.varint(sequence);
-        out.value(resultToWire(answer));
+        out.value(resultToWire(response));
         yield;
       }
     }
@@ -51,10 +51,10 @@ export const answersSection: StateSection = {
       item(input) {
         const session = state.sessions.get(input.varint("session"));
         const sequence = input.varint("sequence");
-        const answer = resultFromWire(readValue(input));
-        if (session === undefined || answer === undefined)
+        const response = resultFromWire(readValue(input));
+        if (session === undefined || response === undefined)
           input.fail("a stored response is invalid or refers to an unknown session");
-        else keepAnswer(state, session, sequence, answer);
+        else storeResponse(state, session, sequence, response);
       },
       end: () => {},
     };

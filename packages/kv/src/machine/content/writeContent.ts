@@ -12,14 +12,14 @@ import type { StoreState } from "../storeState.ts";
 import { ContentWriter } from "./contentWriter.ts";
 import { sections } from "./sections.ts";
 
-export const heading: Uint8Array = Uint8Array.of(0x51, 0x4b, 0x56, 1);
+export const header: Uint8Array = Uint8Array.of(0x51, 0x4b, 0x56, 1);
 export const endTag = 0;
 
 /** A frame ends with the item that reaches this size. Tests use smaller frames. */
 export const frameBytes = 65_536;
 
 export function* writeContent(view: StoreState, bytesOfFrame: number = frameBytes): Iterable<Uint8Array> {
-  yield heading;
+  yield header;
   const out = new ContentWriter();
   let items = 0;
   for (const section of sections) {

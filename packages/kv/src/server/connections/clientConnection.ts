@@ -17,7 +17,7 @@ import {
   type WorkClass,
   type WorkQueue,
 } from "@quorate/raft";
-import type { AnsweredRequest, RequestContext, RequestHandler } from "../requestHandler.ts";
+import type { RequestContext, RequestHandler, UnaryRequest } from "../requestHandler.ts";
 import type { ServerLimits } from "../serverLimits.ts";
 import { ConnectionWatches } from "../watches/connectionWatches.ts";
 import type { WatchService } from "../watches/watchService.ts";
@@ -132,7 +132,7 @@ export class ClientConnection {
   }
 
   /** Fails the requests whose deadline has passed with `TIMED_OUT`. */
-  giveUpOverdue(nowMs: number): void {
+  timeOutOverdue(nowMs: number): void {
     let failure: ResponseBody | undefined;
     for (const pending of this.#requests.values()) {
       if (pending.deadlineMs > nowMs) continue;
@@ -140,7 +140,7 @@ export class ClientConnection {
       failure ??= this.#ports.handler.failed(
         new QuorateError("TIMED_OUT", message, { retryable: true, outcome: "unknown" }),
       );
-      this.#answer(pending, failure);
+      this.#respond(pending, failure);
     }
   }
 
@@ -174,7 +174,7 @@ export class ClientConnection {
     }
   }
 
-  #admit({ id, timeoutMs }: Request, body: AnsweredRequest): void {
+  #admit({ id, timeoutMs }: Request, body: UnaryRequest): void {
     const { clock, handler, machine, expect } = this.#ports;
     const kind = kindOf(body);
     const refusal = this.#refusal(kind);
@@ -191,7 +191,7 @@ export class ClientConnection {
       machine,
       timeoutMs,
       urgent: this.#urgent,
-      respond: (response) => this.#answer(pending, response),
+      respond: (response) => this.#respond(pending, response),
       read: (read) => this.#read(pending, read),
       write: (cost, propose) => this.#write(pending, cost, propose),
     });
@@ -249,7 +249,7 @@ export class ClientConnection {
       work = undefined;
       bytes = responseBytes(response);
       if (!this.#writer.hasRoom(bytes)) return true;
-      this.#answer(pending, response);
+      this.#respond(pending, response);
       return false;
     });
   }
@@ -270,7 +270,7 @@ export class ClientConnection {
       const granted = weight;
       pending.cancel = undefined;
       void propose().then((response) => {
-        this.#answer(pending, response);
+        this.#respond(pending, response);
         writeWindow.release(granted);
       });
       return false;
@@ -278,7 +278,7 @@ export class ClientConnection {
   }
 
   /** Does nothing if the request was answered before. */
-  #answer(pending: Pending, body: ResponseBody): void {
+  #respond(pending: Pending, body: ResponseBody): void {
     if (this.#remove(pending)) this.#writer.send(pending.id, body);
   }
 
@@ -325,7 +325,7 @@ export class ClientConnection {
   }
 }
 
-function kindOf({ kind }: AnsweredRequest): Pending["kind"] {
+function kindOf({ kind }: UnaryRequest): Pending["kind"] {
   if (kind === "awaitLease" || kind === "awaitSession") return "wait";
   return kind === "keepAlive" || kind === "renew" || kind === "renewAll" ? "keepAlive" : "request";
 }

@@ -59,8 +59,7 @@ export class RequestReader {
       const { done, value } = requests.next();
       if (done === true) return false;
       if (value !== undefined) take(value);
-      else
-        close("malformed request frame; the client is faulty or uses another protocol version");
+      else close("malformed request frame; the client is faulty or uses another protocol version");
       return true;
     });
     this.#releaseSlot();

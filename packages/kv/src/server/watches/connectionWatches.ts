@@ -36,15 +36,15 @@ export class ConnectionWatches implements WatchSink {
     const { service } = this.#ports;
     const { maxWatchesPerConnection, maxWatches } = service.limits;
     if (this.#watches.size >= maxWatchesPerConnection || service.size >= maxWatches) {
-      const sentence =
+      const message =
         this.#watches.size >= maxWatchesPerConnection
           ? `This connection has reached its limit of ${maxWatchesPerConnection} watches. Close some first.`
           : `This node has reached its limit of ${maxWatches} watches. Try again, or use another node.`;
-      this.send(id, service.failed(new QuorateError("OVERLOADED", sentence, { retryable: true })));
+      this.send(id, service.failed(new QuorateError("OVERLOADED", message, { retryable: true })));
       return;
     }
     const watch = service.begin(id, request, this);
-    if (watch.standing !== "ended") this.#watches.set(id, watch);
+    if (watch.state !== "ended") this.#watches.set(id, watch);
   }
 
   end(id: number): void {
@@ -65,9 +65,9 @@ export class ConnectionWatches implements WatchSink {
   }
 
   /** Reports progress up to `revision`, unless a watch is behind or the revision was already reported. */
-  sayProgress(revision: number): void {
+  sendProgress(revision: number): void {
     if (revision <= this.#progress) return;
-    for (const { standing } of this.#watches.values()) if (standing === "behind") return;
+    for (const { state } of this.#watches.values()) if (state === "behind") return;
     this.#progress = revision;
     if (this.#watches.size > 0) this.#ports.writer.send(0, { kind: "watchProgress", revision });
   }

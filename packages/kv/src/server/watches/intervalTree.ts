@@ -89,11 +89,11 @@ function split<Item>(node: Node<Item> | undefined, range: KeyRange): Halves<Item
   if (order(node.range, range) < 0) {
     const [below, above] = split(node.right, range);
     node.right = below;
-    return [measured(node), above];
+    return [updateEnd(node), above];
   }
   const [below, above] = split(node.left, range);
   node.left = above;
-  return [below, measured(node)];
+  return [below, updateEnd(node)];
 }
 
 /** All ranges in `below` must sort before those in `above`. */
@@ -102,10 +102,10 @@ function merge<Item>(below: Node<Item> | undefined, above: Node<Item> | undefine
   if (above === undefined) return below;
   if (below.priority > above.priority) {
     below.right = merge(below.right, above);
-    return measured(below);
+    return updateEnd(below);
   }
   above.left = merge(below, above.left);
-  return measured(above);
+  return updateEnd(above);
 }
 
 function without<Item>(node: Node<Item> | undefined, range: KeyRange): Node<Item> | undefined {
@@ -114,15 +114,15 @@ function without<Item>(node: Node<Item> | undefined, range: KeyRange): Node<Item
   if (way === 0) return merge(node.left, node.right);
   if (way < 0) node.left = without(node.left, range);
   else node.right = without(node.right, range);
-  return measured(node);
+  return updateEnd(node);
 }
 
-function measured<Item>(node: Node<Item>): Node<Item> {
-  node.end = farther(node.range.to, farther(node.left?.end, node.right?.end));
+function updateEnd<Item>(node: Node<Item>): Node<Item> {
+  node.end = maxEnd(node.range.to, maxEnd(node.left?.end, node.right?.end));
   return node;
 }
 
-function farther(a: ByteString | undefined, b: ByteString | undefined): ByteString {
+function maxEnd(a: ByteString | undefined, b: ByteString | undefined): ByteString {
   if (a === undefined || b === undefined) return a ?? b ?? "\0";
   if (a === "" || b === "") return "";
   return a > b ? a : b;

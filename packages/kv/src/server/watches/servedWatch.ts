@@ -34,15 +34,15 @@ export class ServedWatch {
   readonly id: number;
   readonly range: KeyRange;
   readonly sink: WatchSink;
-  standing: "starting" | "live" | "behind" | "ended" = "starting";
+  state: "starting" | "live" | "behind" | "ended" = "starting";
   /** All lower revisions have been delivered. For a live watch, this is only a lower bound. */
   next: number;
   /** The distance from the oldest revision to `next` at the last check. It shrinks if the client is too slow. */
-  ground = 0;
+  headroom = 0;
   readonly #filter: WatchFilter;
   readonly #previous: boolean;
   /** The number of changes of revision `next` that were sent before the connection filled up. */
-  #toldOfNext = 0;
+  #sentOfNext = 0;
   #sentBytes = 0;
   #consumedBytes = 0;
 
@@ -57,7 +57,7 @@ export class ServedWatch {
 
   /** A partly sent revision ignores the window, because clients consume only whole revisions. */
   get hasRoom(): boolean {
-    const isOpen = this.#toldOfNext > 0 || this.#sentBytes - this.#consumedBytes < watchWindowBytes;
+    const isOpen = this.#sentOfNext > 0 || this.#sentBytes - this.#consumedBytes < watchWindowBytes;
     return isOpen && this.sink.awaitRoom(0);
   }
 
@@ -79,18 +79,18 @@ export class ServedWatch {
    * Sends the changes of one revision, in several parts if necessary. Returns false if the connection is
    * full. Another call with the same revision then resumes after the last part sent.
    */
-  tell(revision: number, changes: readonly PairChange[]): boolean {
+  deliver(revision: number, changes: readonly PairChange[]): boolean {
     this.next = revision;
     let part: WatchedChange[] = [];
     let partBytes = 0;
-    for (let at = this.#toldOfNext; at < changes.length; at += 1) {
+    for (let at = this.#sentOfNext; at < changes.length; at += 1) {
       const { key, before, after } = changes[at] as PairChange;
       const change = { key, pair: after, previous: this.#previous ? before : undefined };
       const bytes = changeBytes(change);
       if (part.length > 0 && (partBytes + bytes > maxChangesBytes || part.length >= maxChangesInResponse)) {
         if (!this.sink.awaitRoom(partBytes)) return false;
         this.#send({ kind: "changed", revision, changes: part, more: true }, partBytes);
-        this.#toldOfNext = at;
+        this.#sentOfNext = at;
         part = [];
         partBytes = 0;
       }
@@ -99,7 +99,7 @@ export class ServedWatch {
     }
     if (!this.sink.awaitRoom(partBytes)) return false;
     this.#send({ kind: "changed", revision, changes: part, more: false }, partBytes);
-    this.#toldOfNext = 0;
+    this.#sentOfNext = 0;
     this.next = revision + 1;
     return true;
   }
@@ -110,7 +110,7 @@ export class ServedWatch {
   }
 
   end(body: ResponseBody): void {
-    this.standing = "ended";
+    this.state = "ended";
     this.sink.send(this.id, body);
     this.sink.ended(this);
   }

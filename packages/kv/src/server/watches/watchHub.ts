@@ -93,17 +93,18 @@ export class WatchHub {
 
   /** Starts a watch at `watch.next`, which must be at least 1. */
   begin(watch: ServedWatch): void {
-    const { floor } = this.#ports.store().history;
-    watch.ground = this.#groundOf(watch);
-    if (watch.next > floor) watch.sink.send(watch.id, { kind: "watching", revision: watch.next - 1 });
-    this.#goOn(watch);
+    const { oldestRevision } = this.#ports.store().history;
+    watch.headroom = this.#headroomOf(watch);
+    if (watch.next > oldestRevision)
+      watch.sink.send(watch.id, { kind: "watching", revision: watch.next - 1 });
+    this.#activate(watch);
   }
 
   /** Resumes a blocked watch if it has room again. */
   resume(watch: ServedWatch): void {
     if (!this.#parked.has(watch) || !watch.hasRoom) return;
     this.#parked.delete(watch);
-    this.#goOn(watch);
+    this.#activate(watch);
   }
 
   /**
@@ -115,19 +116,19 @@ export class WatchHub {
       yield;
       if (!this.#parked.has(watch)) continue;
       const { revision, history } = this.#ports.store();
-      const { floor } = history;
-      const ground = this.#groundOf(watch);
-      const losesGround = ground < watch.ground;
-      watch.ground = ground;
-      if (watch.next <= floor) this.end(watch, { kind: "compacted", floor });
-      else if (losesGround && ground < (revision - floor) / 4) {
+      const { oldestRevision } = history;
+      const headroom = this.#headroomOf(watch);
+      const isFallingBehind = headroom < watch.headroom;
+      watch.headroom = headroom;
+      if (watch.next <= oldestRevision) this.end(watch, { kind: "compacted", oldestRevision });
+      else if (isFallingBehind && headroom < (revision - oldestRevision) / 4) {
         this.end(watch, { kind: "overflowed", revision: watch.next });
       }
     }
   }
 
   remove(watch: ServedWatch): void {
-    watch.standing = "ended";
+    watch.state = "ended";
     this.#live.watches.remove(watch);
     this.#behind.watches.remove(watch);
     this.#waiting.delete(watch);
@@ -140,7 +141,7 @@ export class WatchHub {
   }
 
   *endAll(body: ResponseBody): Steps {
-    for (const watch of this.#all()) if (watch.standing !== "ended") yield this.end(watch, body);
+    for (const watch of this.#all()) if (watch.state !== "ended") yield this.end(watch, body);
   }
 
   stop(): void {
@@ -151,15 +152,15 @@ export class WatchHub {
     return [...this.#live.watches, ...this.#behind.watches, ...this.#waiting, ...this.#parked];
   }
 
-  #goOn(watch: ServedWatch): void {
-    const { floor } = this.#ports.store().history;
-    if (watch.next <= floor) {
-      this.end(watch, { kind: "compacted", floor });
+  #activate(watch: ServedWatch): void {
+    const { oldestRevision } = this.#ports.store().history;
+    if (watch.next <= oldestRevision) {
+      this.end(watch, { kind: "compacted", oldestRevision });
     } else if (watch.next > this.#live.at) {
-      watch.standing = "live";
+      watch.state = "live";
       this.#live.watches.add(watch);
     } else {
-      watch.standing = "behind";
+      watch.state = "behind";
       this.#waiting.add(watch);
       if (this.#isWalking) return;
       this.#isWalking = true;
@@ -194,7 +195,7 @@ export class WatchHub {
         if (!walk.watches.has(watch)) continue;
         walk.watches.remove(watch);
         watch.next = Math.max(watch.next, walk.at + 1);
-        yield this.#goOn(watch);
+        yield this.#activate(watch);
       }
     }
     this.#isWalking = false;
@@ -204,8 +205,8 @@ export class WatchHub {
   *#readHistory(walk: Walk): Steps {
     while (walk.watches.size > 0) {
       const { history, pairs } = this.#ports.store();
-      if (history.floor > walk.at) {
-        yield* this.#dropCompacted(walk, history.floor);
+      if (history.oldestRevision > walk.at) {
+        yield* this.#dropCompacted(walk, history.oldestRevision);
         continue;
       }
       const [record] = recordsAfter(history, pairs, walk.at);
@@ -217,10 +218,10 @@ export class WatchHub {
   }
 
   /** Ends the watches whose next revision is no longer in the history. */
-  *#dropCompacted(walk: Walk, floor: number): Steps {
-    walk.at = floor;
+  *#dropCompacted(walk: Walk, oldestRevision: number): Steps {
+    walk.at = oldestRevision;
     for (const watch of walk.watches) {
-      if (watch.next <= floor) this.end(watch, { kind: "compacted", floor });
+      if (watch.next <= oldestRevision) this.end(watch, { kind: "compacted", oldestRevision });
       yield;
     }
   }
@@ -238,7 +239,7 @@ export class WatchHub {
       if (revision < watch.next || !watches.has(watch)) continue;
       const wanted = changesIn(watch.range).filter((change) => watch.wants(change));
       if (wanted.length === 0) continue;
-      if (demotes || !watch.hasRoom || !watch.tell(revision, wanted)) this.#park(watch, watches, revision);
+      if (demotes || !watch.hasRoom || !watch.deliver(revision, wanted)) this.#park(watch, watches, revision);
       if (demotes) this.resume(watch);
     }
     if (isLive) this.deliveredRevision = revision;
@@ -247,13 +248,13 @@ export class WatchHub {
   #park(watch: ServedWatch, watches: WatchIndex<ServedWatch>, revision: number): void {
     watches.remove(watch);
     watch.next = revision;
-    if (watch.standing === "live") watch.ground = this.#groundOf(watch);
-    watch.standing = "behind";
+    if (watch.state === "live") watch.headroom = this.#headroomOf(watch);
+    watch.state = "behind";
     this.#parked.add(watch);
   }
 
-  #groundOf({ next }: ServedWatch): number {
-    return next - this.#ports.store().history.floor;
+  #headroomOf({ next }: ServedWatch): number {
+    return next - this.#ports.store().history.oldestRevision;
   }
 }
 

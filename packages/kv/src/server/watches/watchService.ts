@@ -4,7 +4,7 @@
  */
 import type { ResponseBody, WatchRequest } from "@quorate/client/protocol";
 import type { Cancel, Clock, QuorateError, RaftNode, Steps, WorkQueue } from "@quorate/raft";
-import { Leaderless, leaderLookMs, leaderlessError } from "../leaderless.ts";
+import { LeaderMonitor, leaderCheckMs, leaderlessError } from "../leaderless.ts";
 import type { ReadBatch } from "../readBatch.ts";
 import type { ServerLimits } from "../serverLimits.ts";
 import type { ConnectionWatches } from "./connectionWatches.ts";
@@ -24,7 +24,7 @@ export class WatchService {
   readonly #ports: WatchServicePorts;
   readonly #connections: Set<ConnectionWatches> = new Set();
   readonly #starting: Set<ServedWatch> = new Set();
-  readonly #leaderless: Leaderless;
+  readonly #leaderMonitor: LeaderMonitor;
   readonly #queue: WorkQueue;
   #cancelRound: Cancel | undefined;
   #isStopped = false;
@@ -33,7 +33,7 @@ export class WatchService {
     this.#ports = ports;
     this.hub = new WatchHub({ store: ports.store, scheduler: ports.node.scheduler });
     this.#queue = ports.node.scheduler.queue("node");
-    this.#leaderless = new Leaderless(() => ports.node.status().leader !== undefined);
+    this.#leaderMonitor = new LeaderMonitor(() => ports.node.status().leader !== undefined);
   }
 
   get limits(): ServerLimits {
@@ -103,14 +103,14 @@ export class WatchService {
   /** Schedules the next progress notification and leader check. */
   #armRound(): void {
     if (this.#isStopped) return;
-    this.#cancelRound ??= this.#ports.clock.after(leaderLookMs, () => this.#queue.run(this.#round()));
+    this.#cancelRound ??= this.#ports.clock.after(leaderCheckMs, () => this.#queue.run(this.#round()));
   }
 
   *#round(): Steps {
-    if (this.#leaderless.isForLong()) yield* this.#endAll();
+    if (this.#leaderMonitor.hasTimedOut()) yield* this.#endAll();
     else {
       yield* this.hub.endSlow();
-      for (const connection of this.#connections) yield connection.sayProgress(this.hub.deliveredRevision);
+      for (const connection of this.#connections) yield connection.sendProgress(this.hub.deliveredRevision);
     }
     this.#cancelRound = undefined;
     if (this.size > 0) this.#armRound();

@@ -1,4 +1,4 @@
-import { type Model, unanswered } from "../model.ts";
+import { type Model, noResponse } from "../model.ts";
 
 export type ListValue = string | number;
 
@@ -22,11 +22,11 @@ export function appendListModel(): Model<readonly ListValue[], AppendListInput, 
     initial: [],
     step(state, input, output) {
       if (input.kind === "read") {
-        if (output === unanswered) return state;
+        if (output === noResponse) return state;
         return output.kind === "list" && isSame(output.values, state) ? state : undefined;
       }
       const after = [...state, input.value];
-      if (output === unanswered) return after;
+      if (output === noResponse) return after;
       if (output.kind !== "appended") return undefined;
       return output.length === undefined || output.length === after.length ? after : undefined;
     },

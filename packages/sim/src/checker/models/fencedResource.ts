@@ -1,4 +1,4 @@
-import { type Model, unanswered } from "../model.ts";
+import { type Model, noResponse } from "../model.ts";
 
 export type FencedValue = string | number;
 
@@ -27,11 +27,11 @@ export function fencedResourceModel(): Model<FencedState, FencedInput, FencedOut
     initial: { highest: 0, value: undefined },
     step(state, input, output) {
       if (input.kind === "read") {
-        if (output === unanswered) return state;
+        if (output === noResponse) return state;
         return output.kind === "value" && output.value === state.value ? state : undefined;
       }
       const after = input.token < state.highest ? undefined : { highest: input.token, value: input.value };
-      if (output === unanswered) return after ?? state;
+      if (output === noResponse) return after ?? state;
       if (output.kind === "rejected") return after === undefined ? state : undefined;
       return output.kind === "accepted" ? after : undefined;
     },

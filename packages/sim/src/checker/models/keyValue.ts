@@ -1,4 +1,4 @@
-import { type Model, unanswered } from "../model.ts";
+import { type Model, noResponse } from "../model.ts";
 import {
   type RegisterInput,
   type RegisterOutput,
@@ -27,10 +27,10 @@ export function keyValueModel(): Model<KeyValueState, KeyValueInput, KeyValueOut
     initial: new Map(),
     step(state, input, output) {
       if (input.kind === "list") {
-        if (output === unanswered) return state;
+        if (output === noResponse) return state;
         return output.kind === "pairs" && holdsExactly(state, output.pairs) ? state : undefined;
       }
-      if (output !== unanswered && output.kind === "pairs") return undefined;
+      if (output !== noResponse && output.kind === "pairs") return undefined;
       const before = state.get(input.key) ?? absent;
       const after = stepRegister(before, input, output, true);
       if (after === undefined || after === before) return after === undefined ? undefined : state;

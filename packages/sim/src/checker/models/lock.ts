@@ -1,4 +1,4 @@
-import { type Model, type Unanswered, unanswered } from "../model.ts";
+import { type Model, type NoResponse, noResponse } from "../model.ts";
 
 /** `token` is undefined if the response to the acquire was lost. The real token is then at least `highestToken`. */
 export interface LockHolder {
@@ -8,7 +8,7 @@ export interface LockHolder {
 
 export interface LockState {
   /** The highest token known to have been granted. */
-  readonly floor: number;
+  readonly highestToken: number;
   readonly holder: LockHolder | undefined;
 }
 
@@ -37,44 +37,44 @@ export type LockOutput =
 export function lockModel(): Model<LockState, LockInput, LockOutput> {
   return {
     name: "lock",
-    initial: { floor: 0, holder: undefined },
+    initial: { highestToken: 0, holder: undefined },
     step(state, input, output) {
       if (input.kind === "acquire") return acquire(state, input.owner, output);
       if (input.kind === "expire") return expire(state, input.owner, output);
       const mayHold = holds(state, input.owner, input.token);
-      if (output === unanswered) return mayHold && input.kind === "release" ? freed(state) : state;
+      if (output === noResponse) return mayHold && input.kind === "release" ? freed(state) : state;
       if (output.kind === "notHolder")
         return mayHold && state.holder?.token !== undefined ? undefined : state;
       if (output.kind !== "done" || !mayHold) return undefined;
       const holder = input.kind === "keepAlive" ? { owner: input.owner, token: input.token } : undefined;
-      return { floor: input.token, holder };
+      return { highestToken: input.token, holder };
     },
-    key: ({ floor, holder }) => `${floor} ${holder?.token ?? "?"} ${holder?.owner ?? ""}`,
+    key: ({ highestToken, holder }) => `${highestToken} ${holder?.token ?? "?"} ${holder?.owner ?? ""}`,
   };
 }
 
-function acquire(state: LockState, owner: string, output: LockOutput | Unanswered): LockState | undefined {
-  if (output === unanswered) {
+function acquire(state: LockState, owner: string, output: LockOutput | NoResponse): LockState | undefined {
+  if (output === noResponse) {
     return state.holder === undefined
-      ? { floor: state.floor + 1, holder: { owner, token: undefined } }
+      ? { highestToken: state.highestToken + 1, holder: { owner, token: undefined } }
       : state;
   }
   if (output.kind === "held") return state.holder === undefined ? undefined : state;
-  if (output.kind !== "granted" || state.holder !== undefined || output.token <= state.floor)
+  if (output.kind !== "granted" || state.holder !== undefined || output.token <= state.highestToken)
     return undefined;
-  return { floor: output.token, holder: { owner, token: output.token } };
+  return { highestToken: output.token, holder: { owner, token: output.token } };
 }
 
-function expire(state: LockState, owner: string, output: LockOutput | Unanswered): LockState | undefined {
-  if (output !== unanswered && output.kind !== "done") return undefined;
+function expire(state: LockState, owner: string, output: LockOutput | NoResponse): LockState | undefined {
+  if (output !== noResponse && output.kind !== "done") return undefined;
   return state.holder?.owner === owner ? freed(state) : state;
 }
 
-function holds({ floor, holder }: LockState, owner: string, token: number): boolean {
+function holds({ highestToken, holder }: LockState, owner: string, token: number): boolean {
   if (holder?.owner !== owner) return false;
-  return holder.token === undefined ? token >= floor : token === holder.token;
+  return holder.token === undefined ? token >= highestToken : token === holder.token;
 }
 
 function freed(state: LockState): LockState {
-  return { floor: state.floor, holder: undefined };
+  return { highestToken: state.highestToken, holder: undefined };
 }

@@ -1,5 +1,5 @@
 import { QuorateError } from "@quorate/raft";
-import { type Model, type Unanswered, unanswered } from "../model.ts";
+import { type Model, type NoResponse, noResponse } from "../model.ts";
 
 export type RegisterValue = string | number | boolean | null;
 
@@ -61,17 +61,17 @@ export function registerKey(state: RegisterState): string {
 export function stepRegister(
   state: RegisterState,
   input: RegisterInput,
-  output: RegisterOutput | Unanswered,
+  output: RegisterOutput | NoResponse,
   versions: boolean,
 ): RegisterState | undefined {
   if (input.kind === "get") {
-    if (output === unanswered) return state;
+    if (output === noResponse) return state;
     return output.kind === "value" && output.value === state.value && isVersion(output, state.version)
       ? state
       : undefined;
   }
   const after = allows(state, input) ? applied(state, input, versions) : undefined;
-  if (output === unanswered) return after ?? state;
+  if (output === noResponse) return after ?? state;
   if (output.kind === "refused") return after === undefined ? state : undefined;
   if (output.kind !== "done" || after === undefined) return undefined;
   return isVersion(output, after.version) ? after : undefined;
@@ -93,10 +93,10 @@ function isVersion(output: { readonly version?: number }, version: number): bool
   return output.version === undefined || output.version === version;
 }
 
-function refuseVersions(input: RegisterInput, output: RegisterOutput | Unanswered): void {
+function refuseVersions(input: RegisterInput, output: RegisterOutput | NoResponse): void {
   const named =
     (input.kind === "put" && input.ifVersion !== undefined) ||
-    (output !== unanswered && "version" in output && output.version !== undefined);
+    (output !== noResponse && "version" in output && output.version !== undefined);
   if (!named) return;
   throw new QuorateError(
     "INVALID_ARGUMENT",

@@ -1,4 +1,4 @@
-import { type Model, unanswered } from "../model.ts";
+import { type Model, noResponse } from "../model.ts";
 
 export type CounterInput =
   /** `by` defaults to 1. */
@@ -20,7 +20,7 @@ export function sessionCounterModel(): Model<number, CounterInput, CounterOutput
     initial: 0,
     step(state, input, output) {
       const after = input.kind === "read" ? state : state + (input.by ?? 1);
-      if (output === unanswered) return after;
+      if (output === noResponse) return after;
       if (output.kind === "done") return input.kind === "increment" ? after : undefined;
       return output.value === after ? after : undefined;
     },

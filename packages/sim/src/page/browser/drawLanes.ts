@@ -1,11 +1,11 @@
 /** Draws one lane per node, with its roles, faults and commit index. */
-import { drawTroubles } from "./drawTroubles.ts";
+import { drawImpairments } from "./drawTroubles.ts";
 import { lastAtOrBefore, type Span } from "./runIndex.ts";
 import { bandTop, type Scene, withAlpha, writeFitting } from "./scene.ts";
 import { xOf } from "./timeScale.ts";
 
 /** Draws the lane backgrounds and partition sides. */
-export function drawGrounds(scene: Scene): void {
+export function drawBackgrounds(scene: Scene): void {
   const { index, context, geometry, palette } = scene;
   const { lanesTop, laneHeight, gutter, width } = geometry;
   for (let node = 0; node < index.recording.nodes.length; node += 1) {
@@ -23,7 +23,7 @@ export function drawLanes(scene: Scene): void {
   for (let node = 0; node < index.recording.nodes.length; node += 1) {
     for (const span of index.pauses[node] ?? []) drawHatched(scene, span, node, "paused");
     if (scene.shown.isCommitShown) drawIndexes(scene, node);
-    drawTroubles(scene, node);
+    drawImpairments(scene, node);
     drawRoles(scene, node);
     for (const span of index.downs[node] ?? []) drawHatched(scene, span, node, "down");
   }
@@ -51,6 +51,7 @@ export function drawGutter(scene: Scene): void {
       middle + 0.5,
     );
   });
+  context.fillText("faults", 14, geometry.lanesTop / 2);
   if (scene.shown.areClientsShown && index.lineCount > 0) {
     context.fillText("clients", 14, geometry.clientsTop + geometry.lineHeight / 2);
   }
@@ -82,7 +83,8 @@ function drawRoles(scene: Scene, node: number): void {
   while (place < rows.length && at(place) <= scale.toMs) {
     const row = rows[place] as number;
     let next = place + 1;
-    while (next < rows.length && !index.isTurn[rows[next] as number] && at(next) <= scale.toMs) next += 1;
+    while (next < rows.length && !index.isTransition[rows[next] as number] && at(next) <= scale.toMs)
+      next += 1;
     const from = at(place);
     const following = next < rows.length ? at(next) : index.recording.endMs;
     const until = index.endsAt(node, from, following);
@@ -110,8 +112,8 @@ function drawRole(
   context.fill();
   if (width < 14 || role === "follower") return;
   context.fillStyle = palette.onBand;
-  const words = role === "preCandidate" ? "pre-candidate" : role;
-  const texts = [`${words} · term ${term}`, `${words} ${term}`, `${term}`];
+  const label = role === "preCandidate" ? "pre-candidate" : role;
+  const texts = [`${label} · term ${term}`, `${label} ${term}`, `${term}`];
   writeFitting(context, texts, x + 6, top + geometry.bandHeight / 2 + 0.5, width - 10);
 }
 
@@ -164,12 +166,12 @@ function indexRange({ index, scale }: Scene): readonly [number, number] {
   return [Number.isFinite(low) ? low : 0, Math.max(high, 1)];
 }
 
-function drawHatched(scene: Scene, span: Span, node: number, words: string): void {
+function drawHatched(scene: Scene, span: Span, node: number, label: string): void {
   const { context, scale, geometry, palette } = scene;
   if (span.endMs < scale.fromMs || span.startMs > scale.toMs) return;
   const left = Math.max(geometry.gutter, xOf(scale, span.startMs));
   const width = Math.max(2, Math.min(geometry.width, xOf(scale, span.endMs)) - left);
-  const isDown = words === "down";
+  const isDown = label === "down";
   const top = isDown ? bandTop(geometry, node) : geometry.lanesTop + geometry.laneHeight * node + 1;
   const height = isDown ? geometry.bandHeight : geometry.laneHeight - 2;
   context.save();
@@ -189,11 +191,11 @@ function drawHatched(scene: Scene, span: Span, node: number, words: string): voi
   context.strokeStyle = palette.hatch;
   context.strokeRect(left + 0.5, top + 0.5, width - 1, height - 1);
   context.font = `600 11px ${palette.font}`;
-  const room = context.measureText(words).width + 12;
+  const room = context.measureText(label).width + 12;
   if (width < room + 8) return;
   const y = isDown ? top + height / 2 : top + 10;
   context.fillStyle = palette.ground;
   context.fillRect(left + 5, y - 7, room, 14);
   context.fillStyle = palette.quiet;
-  context.fillText(words, left + 11, y + 0.5);
+  context.fillText(label, left + 11, y + 0.5);
 }

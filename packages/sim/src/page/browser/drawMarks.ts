@@ -1,13 +1,13 @@
 /** Draws the overlays: faults, partitions, violations, the cursor and the time axis. */
 import { type Scene, withAlpha, writeFitting } from "./scene.ts";
-import { ticksOf, tickWords, wordsOfMs, xOf } from "./timeScale.ts";
+import { formatMs, formatTick, ticksOf, xOf } from "./timeScale.ts";
 
 export function drawFaults(scene: Scene): void {
   const { context, index, geometry, palette, scale } = scene;
   const middle = geometry.faultsTop + 12;
   context.font = `600 11px ${palette.font}`;
   context.textBaseline = "middle";
-  for (const { startMs, endMs, words } of index.partitions) {
+  for (const { startMs, endMs, label } of index.partitions) {
     if (endMs < scale.fromMs || startMs > scale.toMs) continue;
     const x = Math.max(geometry.gutter, xOf(scale, startMs));
     const width = Math.max(3, Math.min(geometry.width, xOf(scale, endMs)) - x);
@@ -16,20 +16,26 @@ export function drawFaults(scene: Scene): void {
     context.roundRect(x, middle - 9, width, 18, 4);
     withAlpha(context, 0.28, () => context.fill());
     context.fillStyle = palette.text;
-    writeFitting(context, [`partition  ${words}`, words, "partition"], x + 14, middle + 0.5, width - 20);
+    writeFitting(context, [`partition  ${label}`, label, "partition"], x + 14, middle + 0.5, width - 20);
   }
-  context.fillStyle = palette.hatch;
-  let before = Number.NEGATIVE_INFINITY;
-  for (const { atMs } of index.recording.faults) {
+  drawFaultLabels(scene);
+}
+
+/** Marks each fault, and labels it in the first of three rows that has room. Zooming in reveals omitted labels. */
+function drawFaultLabels({ context, index, geometry, palette, scale }: Scene): void {
+  const rowEnds = [0, 0, 0];
+  context.font = `11px ${palette.font}`;
+  for (const { atMs, label } of index.recording.faults) {
     const x = xOf(scale, atMs);
-    if (x < geometry.gutter || x > geometry.width || x - before < 1) continue;
-    before = x;
-    context.beginPath();
-    context.moveTo(x - 4, middle + 5);
-    context.lineTo(x + 4, middle + 5);
-    context.lineTo(x, middle + 12);
-    context.closePath();
-    context.fill();
+    if (x < geometry.gutter || x > geometry.width) continue;
+    const row = rowEnds.findIndex((end) => end <= x);
+    const top = row < 0 ? geometry.lanesTop - 5 : geometry.faultsTop + 25 + row * 14;
+    context.fillStyle = palette.impairment;
+    context.fillRect(x - 0.5, top, 1, geometry.lanesTop - top);
+    if (row < 0) continue;
+    context.fillStyle = palette.text;
+    context.fillText(label, x + 4, top + 6);
+    rowEnds[row] = x + context.measureText(label).width + 10;
   }
 }
 
@@ -44,7 +50,7 @@ export function drawTicks({ context, geometry, palette, scale }: Scene): void {
     context.fillRect(x - 0.5, geometry.lanesTop, 1, geometry.axisTop - geometry.lanesTop);
     context.fillStyle = palette.quiet;
     if (x > geometry.gutter + 20 && x < geometry.width - 24)
-      context.fillText(tickWords(ms, stepMs), x, geometry.axisTop + 14);
+      context.fillText(formatTick(ms, stepMs), x, geometry.axisTop + 14);
   }
   context.textAlign = "left";
 }
@@ -71,13 +77,13 @@ export function drawCursor({ context, geometry, palette, scale, cursorMs }: Scen
   if (x < geometry.gutter || x > geometry.width) return;
   context.fillStyle = palette.cursor;
   context.fillRect(Math.round(x) - 0.5, geometry.lanesTop - 4, 1.5, geometry.axisTop - geometry.lanesTop + 4);
-  const words = wordsOfMs(cursorMs);
+  const label = formatMs(cursorMs);
   context.font = `600 11px ${palette.font}`;
-  const width = context.measureText(words).width + 14;
+  const width = context.measureText(label).width + 14;
   const left = Math.min(Math.max(x - width / 2, geometry.gutter), geometry.width - width);
   context.beginPath();
   context.roundRect(left, geometry.axisTop + 3, width, 20, 10);
   context.fill();
   context.fillStyle = palette.ground;
-  context.fillText(words, left + 7, geometry.axisTop + 13.5);
+  context.fillText(label, left + 7, geometry.axisTop + 13.5);
 }

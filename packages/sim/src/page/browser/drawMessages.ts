@@ -16,14 +16,14 @@ interface Arrow {
 }
 
 /** Above this number of arrows, heads and dashes are illegible and are omitted. */
-const crowd = 1_500;
+const maxDetailedArrows = 1_500;
 
 /** Returns the number of arrows drawn. */
 export function drawMessages(scene: Scene): number {
   const { context, palette, selected } = scene;
   const arrows = arrowsOf(scene);
   const density = Math.min(1, 320 / Math.max(1, arrows.length));
-  const isCrowded = arrows.length > crowd;
+  const isCrowded = arrows.length > maxDetailedArrows;
   context.lineWidth = isCrowded ? 0.75 : 1.25;
   for (const group of ["heartbeat", "read", "append", "preVote", "vote"] as const) {
     const ofGroup = arrows.filter((arrow) => scene.index.groupOf(arrow.row) === group);
@@ -70,7 +70,7 @@ function arrowsOf(scene: Scene): Arrow[] {
   const sentAt = (at: number): number => sentMs[at] as number;
   const count =
     lastAtOrBefore(sentMs.length, sentAt, scale.toMs) - lastAtOrBefore(sentMs.length, sentAt, scale.fromMs);
-  const grain = count > 2 * crowd ? 3 : 1;
+  const grain = count > 2 * maxDetailedArrows ? 3 : 1;
   const first = lastAtOrBefore(sentMs.length, sentAt, scale.fromMs - index.longestFlightMs);
   for (let row = Math.max(0, first); row < sentMs.length && (sentMs[row] as number) <= scale.toMs; row += 1) {
     const endMs = Math.max(arrivedMs[row] as number, (sentMs[row] as number) + index.usualFlightMs);

@@ -20,7 +20,7 @@ export function drawOperations(scene: Scene): void {
   const read = operationKinds.indexOf("read");
   for (const { row, x, y, width } of barsOf(scene)) {
     const color = palette.outcomes[outcomes[index.operation(row, "outcome")] ?? "open"];
-    const isSelected = (selected?.kind === "asked" || selected?.kind === "answered") && selected.row === row;
+    const isSelected = (selected?.kind === "called" || selected?.kind === "returned") && selected.row === row;
     context.fillStyle = color;
     context.strokeStyle = color;
     context.lineWidth = isSelected ? 2.5 : 1.25;

@@ -1,48 +1,48 @@
 /** The title and details of an event. This is plain text and must never be inserted as HTML. */
 import { intervalKinds, messageKinds, operationKinds, outcomes } from "./recording.ts";
 import type { RunEvent, RunIndex } from "./runIndex.ts";
-import { wordsOfMs } from "./timeScale.ts";
+import { formatMs } from "./timeScale.ts";
 
-export interface EventWords {
+export interface EventDetails {
   readonly title: string;
-  readonly facts: readonly (readonly [name: string, value: string])[];
+  readonly fields: readonly (readonly [name: string, value: string])[];
 }
 
-export function eventWords(index: RunIndex, { kind, row, atMs }: RunEvent): EventWords {
+export function eventDetails(index: RunIndex, { kind, row, atMs }: RunEvent): EventDetails {
   switch (kind) {
     case "state":
-      return stateWords(index, row);
+      return stateDetails(index, row);
     case "sent":
     case "arrived":
-      return messageWords(index, row);
-    case "asked":
-    case "answered":
-      return operationWords(index, row);
+      return messageDetails(index, row);
+    case "called":
+    case "returned":
+      return operationDetails(index, row);
     case "began":
     case "ended":
-      return intervalWords(index, row);
+      return intervalDetails(index, row);
     case "fault":
-      return { title: "Fault", facts: [["what", index.recording.faults[row]?.sentence ?? ""], at(atMs)] };
+      return { title: "Fault", fields: [["details", index.recording.faults[row]?.message ?? ""], at(atMs)] };
     case "violation": {
       const violation = index.recording.violations[row];
       return {
         title: `Violation: ${violation?.invariant ?? ""}`,
-        facts: [["what", violation?.sentence ?? ""], at(atMs)],
+        fields: [["details", violation?.message ?? ""], at(atMs)],
       };
     }
   }
 }
 
 function at(ms: number): readonly [string, string] {
-  return ["at", wordsOfMs(ms)];
+  return ["at", formatMs(ms)];
 }
 
-function stateWords(index: RunIndex, row: number): EventWords {
+function stateDetails(index: RunIndex, row: number): EventDetails {
   const node = index.name(index.state(row, "node"));
   const role = index.roleAt(row) === "preCandidate" ? "pre-candidate" : index.roleAt(row);
   return {
     title: `${node} is ${role} of term ${index.state(row, "term")}`,
-    facts: [
+    fields: [
       at(index.state(row, "atMs")),
       ["vote", index.name(index.state(row, "vote"))],
       ["commit", String(index.state(row, "commit"))],
@@ -51,46 +51,43 @@ function stateWords(index: RunIndex, row: number): EventWords {
   };
 }
 
-function messageWords(index: RunIndex, row: number): EventWords {
+function messageDetails(index: RunIndex, row: number): EventDetails {
   const [sentMs, arrivedMs] = [index.message(row, "sentMs"), index.message(row, "arrivedMs")];
   const kind = messageKinds[index.message(row, "kind")] ?? "message";
   return {
     title: `${index.name(index.message(row, "from"))} → ${index.name(index.message(row, "to"))}  ${spaced(kind)}`,
-    facts: [
-      ["says", index.recording.strings[index.message(row, "detail")] ?? ""],
+    fields: [
+      ["content", index.recording.strings[index.message(row, "detail")] ?? ""],
       ["term", String(index.message(row, "term"))],
-      ["sent", wordsOfMs(sentMs)],
-      [
-        "arrived",
-        arrivedMs < 0 ? "never" : `${wordsOfMs(arrivedMs)}, after ${wordsOfMs(arrivedMs - sentMs)}`,
-      ],
+      ["sent", formatMs(sentMs)],
+      ["arrived", arrivedMs < 0 ? "never" : `${formatMs(arrivedMs)}, after ${formatMs(arrivedMs - sentMs)}`],
     ],
   };
 }
 
-function operationWords(index: RunIndex, row: number): EventWords {
+function operationDetails(index: RunIndex, row: number): EventDetails {
   const [startMs, endMs] = [index.operation(row, "startMs"), index.operation(row, "endMs")];
   const { strings } = index.recording;
   const kind = operationKinds[index.operation(row, "kind")] ?? "operation";
   const outcome = outcomes[index.operation(row, "outcome")] ?? "open";
   return {
     title: `${strings[index.operation(row, "client")] ?? "client"}  ${kind} ${strings[index.operation(row, "detail")] ?? ""}`,
-    facts: [
-      ["outcome", outcomeSentences[outcome]],
-      ["asked", wordsOfMs(startMs)],
-      ["answered", endMs < 0 ? "never" : `${wordsOfMs(endMs)}, after ${wordsOfMs(endMs - startMs)}`],
+    fields: [
+      ["outcome", outcomeLabels[outcome]],
+      ["called", formatMs(startMs)],
+      ["returned", endMs < 0 ? "never" : `${formatMs(endMs)}, after ${formatMs(endMs - startMs)}`],
     ],
   };
 }
 
-const outcomeSentences = {
+const outcomeLabels = {
   ok: "done",
   failed: "failed without effect",
   unknown: "unknown to the client",
   open: "no response",
 } as const;
 
-function intervalWords(index: RunIndex, row: number): EventWords {
+function intervalDetails(index: RunIndex, row: number): EventDetails {
   const { intervals, endMs } = index.recording;
   const kind = intervalKinds[intervals.kind[row] as number] ?? "down";
   const [node, other] = [
@@ -110,10 +107,10 @@ function intervalWords(index: RunIndex, row: number): EventWords {
   const startMs = intervals.startMs[row] as number;
   return {
     title: titles[kind],
-    facts: [
-      ["from", wordsOfMs(startMs)],
-      ["until", ended < 0 ? "the end of the run" : wordsOfMs(ended)],
-      ["for", wordsOfMs((ended < 0 ? endMs : ended) - startMs)],
+    fields: [
+      ["from", formatMs(startMs)],
+      ["until", ended < 0 ? "the end of the run" : formatMs(ended)],
+      ["for", formatMs((ended < 0 ? endMs : ended) - startMs)],
     ],
   };
 }

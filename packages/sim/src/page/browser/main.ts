@@ -3,11 +3,11 @@
  * from a local file, without a network.
  */
 
-import { drawGrounds, drawGutter, drawLanes } from "./drawLanes.ts";
+import { drawBackgrounds, drawGutter, drawLanes } from "./drawLanes.ts";
 import { drawCursor, drawFaults, drawTicks, drawViolations } from "./drawMarks.ts";
 import { drawMessages, messageAt } from "./drawMessages.ts";
 import { drawOperations, operationAt } from "./drawOperations.ts";
-import { eventWords } from "./eventWords.ts";
+import { eventDetails } from "./eventWords.ts";
 import { listenToButtons, listenToKeys, listenToOverview, listenToTimeline } from "./inputs.ts";
 import { drawOverview, drawWindow, type Strip } from "./overview.ts";
 import { PageState } from "./pageState.ts";
@@ -73,7 +73,7 @@ class Page {
     const scene = this.scene();
     const { context, geometry } = scene;
     context.clearRect(0, 0, geometry.width, geometry.height);
-    drawGrounds(scene);
+    drawBackgrounds(scene);
     drawTicks(scene);
     drawLanes(scene);
     const messages = drawMessages(scene);
@@ -125,9 +125,9 @@ class Page {
 
   /** Hit-tests at most once per frame. */
   private hover(x: number, y: number, clientX: number, clientY: number): void {
-    const isLooking = this.hoverAt !== undefined;
+    const isScheduled = this.hoverAt !== undefined;
     this.hoverAt = [x, y];
-    if (isLooking) return;
+    if (isScheduled) return;
     requestAnimationFrame(() => {
       const at = this.hoverAt;
       this.hoverAt = undefined;
@@ -147,7 +147,7 @@ class Page {
     if (fault >= 0) return events.find((event) => event.kind === "fault" && event.row === fault);
     const operation = operationAt(scene, x, y);
     if (operation !== undefined) {
-      return events.find((event) => event.kind === "asked" && event.row === operation);
+      return events.find((event) => event.kind === "called" && event.row === operation);
     }
     const message = messageAt(scene, x, y);
     return message === undefined
@@ -161,8 +161,8 @@ function xIn({ scale }: Scene, ms: number): number {
 }
 
 function tipOf(index: RunIndex, event: RunEvent): string {
-  const { title, facts } = eventWords(index, event);
-  return [title, ...facts.map(([name, value]) => `${name}: ${value}`)].join("\n");
+  const { title, fields } = eventDetails(index, event);
+  return [title, ...fields.map(([name, value]) => `${name}: ${value}`)].join("\n");
 }
 
 function ratioOf(canvas: HTMLCanvasElement): number {

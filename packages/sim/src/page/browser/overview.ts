@@ -24,7 +24,7 @@ export function drawOverview({ context, width, height, index, palette }: Strip):
     context.fillRect(x(startMs), 0, Math.max(1, x(endMs) - x(startMs)), height);
   }
   recording.nodes.forEach((_, node) => {
-    const rows = (index.statesOf[node] ?? []).filter((row) => index.isTurn[row]);
+    const rows = (index.statesOf[node] ?? []).filter((row) => index.isTransition[row]);
     const top = 3 + each * node;
     rows.forEach((row, at) => {
       const next = rows[at + 1];

@@ -40,8 +40,7 @@ export class PageState {
 
   place(): string {
     const at = this.selected === undefined ? -1 : this.steppable.indexOf(this.selected);
-    const of = this.steppable.length.toLocaleString("en");
-    return at < 0 ? `${of} events` : `${(at + 1).toLocaleString("en")} of ${of}`;
+    return at < 0 ? "" : `step ${(at + 1).toLocaleString("en")}`;
   }
 
   resize(left: number, right: number): void {
@@ -77,8 +76,10 @@ export class PageState {
   }
 
   /** Moves to the next (1) or previous (-1) visible event. `isTransition` skips messages and client operations. */
-  step(direction: 1 | -1, isTurn: boolean): void {
-    const events = isTurn ? this.steppable.filter(({ kind }) => turnKinds.has(kind)) : this.steppable;
+  step(direction: 1 | -1, isTransition: boolean): void {
+    const events = isTransition
+      ? this.steppable.filter(({ kind }) => transitionKinds.has(kind))
+      : this.steppable;
     const current = this.selected === undefined ? -1 : events.indexOf(this.selected);
     const forwards = (): number => events.findIndex(({ atMs }) => atMs > this.cursorMs);
     const backwards = (): number => events.findLastIndex(({ atMs }) => atMs < this.cursorMs);
@@ -120,7 +121,7 @@ export class PageState {
       if (event.kind === "sent" || event.kind === "arrived") {
         return this.groups.has(groupOfKind(kind[event.row] as number));
       }
-      return this.areClientsShown || (event.kind !== "asked" && event.kind !== "answered");
+      return this.areClientsShown || (event.kind !== "called" && event.kind !== "returned");
     });
   }
 
@@ -131,4 +132,10 @@ export class PageState {
   }
 }
 
-const turnKinds: ReadonlySet<RunEvent["kind"]> = new Set(["state", "fault", "violation", "began", "ended"]);
+const transitionKinds: ReadonlySet<RunEvent["kind"]> = new Set([
+  "state",
+  "fault",
+  "violation",
+  "began",
+  "ended",
+]);

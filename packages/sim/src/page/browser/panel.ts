@@ -1,7 +1,7 @@
 /** The side panel, which shows each node's state at the cursor and the selected event. */
-import { eventWords } from "./eventWords.ts";
+import { eventDetails } from "./eventWords.ts";
 import type { RunEvent, RunIndex } from "./runIndex.ts";
-import { wordsOfMs } from "./timeScale.ts";
+import { formatMs } from "./timeScale.ts";
 
 export function element(id: string): HTMLElement {
   const found = document.getElementById(id);
@@ -9,7 +9,7 @@ export function element(id: string): HTMLElement {
   return found;
 }
 
-export function made(tag: string, text: string, className = ""): HTMLElement {
+export function createElement(tag: string, text: string, className = ""): HTMLElement {
   const one = document.createElement(tag);
   one.textContent = text;
   if (className !== "") one.className = className;
@@ -17,25 +17,28 @@ export function made(tag: string, text: string, className = ""): HTMLElement {
 }
 
 export function showState(index: RunIndex, cursorMs: number): void {
-  element("cursor-time").textContent = wordsOfMs(cursorMs);
+  element("cursor-time").textContent = formatMs(cursorMs);
   const rows = index.recording.nodes.map((name, node) => {
     const line = document.createElement("tr");
-    line.append(made("th", name));
+    line.append(createElement("th", name));
     const row = index.stateAt(node, cursorMs);
     if (row === undefined) {
-      const cell = made("td", index.absence(node, cursorMs), "role down");
+      const cell = createElement("td", index.absence(node, cursorMs), "role down");
       cell.setAttribute("colspan", "6");
       line.append(cell);
       return line;
     }
     const role = index.roleAt(row);
     const isPaused = index.isDuring(index.pauses[node], cursorMs);
-    const words = role === "preCandidate" ? "pre-cand." : role;
-    line.append(made("td", isPaused ? `${words}, paused` : words, `role ${role}`));
+    const label = role === "preCandidate" ? "pre-cand." : role;
+    line.append(createElement("td", isPaused ? `${label}, paused` : label, `role ${role}`));
     const vote = index.state(row, "vote");
-    line.append(made("td", String(index.state(row, "term"))), made("td", vote < 0 ? "–" : index.name(vote)));
+    line.append(
+      createElement("td", String(index.state(row, "term"))),
+      createElement("td", vote < 0 ? "–" : index.name(vote)),
+    );
     for (const column of ["commit", "applied", "last"] as const) {
-      line.append(made("td", String(index.state(row, column))));
+      line.append(createElement("td", String(index.state(row, column))));
     }
     return line;
   });
@@ -46,13 +49,13 @@ export function showEvent(index: RunIndex, event: RunEvent | undefined, place: s
   const box = element("event");
   element("event-place").textContent = place;
   if (event === undefined) {
-    box.replaceChildren(made("p", "Click an arrow or a bar, or step with ← and →.", "quiet"));
+    box.replaceChildren(createElement("p", "Click an arrow or a bar, or step with ← and →.", "quiet"));
     return;
   }
-  const { title, facts } = eventWords(index, event);
+  const { title, fields } = eventDetails(index, event);
   const list = document.createElement("dl");
-  for (const [name, value] of facts) list.append(made("dt", name), made("dd", value));
-  box.replaceChildren(made("h3", title), list);
+  for (const [name, value] of fields) list.append(createElement("dt", name), createElement("dd", value));
+  box.replaceChildren(createElement("h3", title), list);
 }
 
 export function showTip(text: string | undefined, x: number, y: number): void {

@@ -62,18 +62,24 @@ export type OperationColumn = (typeof operationColumns)[number];
 export interface RecordedViolation {
   readonly atMs: number;
   readonly invariant: string;
-  readonly sentence: string;
+  readonly message: string;
 }
 
 export interface RecordedFault {
   readonly atMs: number;
-  readonly sentence: string;
+  /** The fault's kind and target, short enough for the timeline. */
+  readonly label: string;
+  readonly message: string;
 }
 
 export interface RunRecording {
   readonly version: 1;
   readonly seed: number;
   readonly endMs: number;
+  /** The number of simulated events, as in `SimulationResult.events`. */
+  readonly events: number;
+  /** How many of the last `nodes` started as spares instead of members. */
+  readonly spares: number;
   /** The columns `node`, `from`, `to`, `vote` and `other` index this list. -1 means none. */
   readonly nodes: readonly string[];
   /** The columns `client` and `detail` index this list. */
@@ -93,7 +99,7 @@ export interface RunRecording {
 }
 
 /** Returns the total number of rows in all tables. */
-export function eventCount(recording: RunRecording): number {
+export function rowCount(recording: RunRecording): number {
   const { states, messages, intervals, operations } = recording;
   return (
     states.atMs.length +

@@ -21,8 +21,8 @@ export interface RunEvent {
     | "state"
     | "sent"
     | "arrived"
-    | "asked"
-    | "answered"
+    | "called"
+    | "returned"
     | "began"
     | "ended"
     | "fault"
@@ -40,15 +40,15 @@ export interface Span {
 export interface Partition {
   readonly startMs: number;
   readonly endMs: number;
-  readonly words: string;
+  readonly label: string;
   /** Each node's side, with 0 for the largest. All are -1 if the cuts do not split the cluster. */
   readonly sides: readonly number[];
   readonly touched: readonly boolean[];
 }
 
 /** A fault that degrades a node without stopping it. */
-export interface Trouble extends Span {
-  readonly words: string;
+export interface Impairment extends Span {
+  readonly label: string;
 }
 
 export class RunIndex {
@@ -58,7 +58,7 @@ export class RunIndex {
   readonly downs: readonly (readonly Span[])[];
   readonly pauses: readonly (readonly Span[])[];
   /** Each node's impairments, ordered by start time. */
-  readonly troubles: readonly (readonly Trouble[])[];
+  readonly impairments: readonly (readonly Impairment[])[];
   readonly partitions: readonly Partition[];
   /** The line on which each operation is drawn. */
   readonly operationLines: readonly number[];
@@ -67,7 +67,7 @@ export class RunIndex {
   readonly usualFlightMs: number;
   readonly events: readonly RunEvent[];
   /** Whether each state row changes the role, term or vote. */
-  readonly isTurn: readonly boolean[];
+  readonly isTransition: readonly boolean[];
 
   constructor(recording: RunRecording) {
     this.recording = recording;
@@ -78,7 +78,7 @@ export class RunIndex {
     this.statesOf = rowsOf;
     this.downs = recording.nodes.map((_, node) => spansOf(recording, "down", node));
     this.pauses = recording.nodes.map((_, node) => spansOf(recording, "paused", node));
-    this.troubles = recording.nodes.map((_, node) => troublesOf(recording, node));
+    this.impairments = recording.nodes.map((_, node) => impairmentsOf(recording, node));
     this.partitions = partitionsOf(recording);
     const lines = linesOf(recording);
     this.operationLines = lines.lineOf;
@@ -86,8 +86,8 @@ export class RunIndex {
     const flights = flightsOf(recording);
     this.longestFlightMs = flights[flights.length - 1] ?? 0;
     this.usualFlightMs = flights[flights.length >> 1] ?? 1;
-    this.isTurn = turnsOf(recording.states, rowsOf);
-    this.events = eventsOf(recording, this.isTurn);
+    this.isTransition = transitionsOf(recording.states, rowsOf);
+    this.events = eventsOf(recording, this.isTransition);
   }
 
   /** Returns the node's state row at `ms`, or undefined if the node is down or has no state yet. */
@@ -109,8 +109,11 @@ export class RunIndex {
   }
 
   /** Why a node has no state at `ms`. */
-  absence(node: number, ms: number): "down" | "not up" {
-    return this.isDuring(this.downs[node], ms) ? "down" : "not up";
+  absence(node: number, ms: number): "down" | "spare" | "starting" {
+    if (this.isDuring(this.downs[node], ms)) return "down";
+    const { nodes, spares } = this.recording;
+    const hasRun = (this.downs[node] ?? []).some(({ startMs }) => startMs <= ms);
+    return node >= nodes.length - spares && !hasRun ? "spare" : "starting";
   }
 
   isDuring(spans: readonly Span[] | undefined, ms: number): boolean {
@@ -142,7 +145,7 @@ export class RunIndex {
   }
 }
 
-const troubleWords: Readonly<Record<Exclude<IntervalKind, "down" | "paused" | "cut">, string>> = {
+const impairmentLabels: Readonly<Record<Exclude<IntervalKind, "down" | "paused" | "cut">, string>> = {
   clogged: "clogged",
   noClients: "no clients",
   starved: "CPU starved",
@@ -178,15 +181,15 @@ function spansOf({ intervals, endMs }: RunRecording, kind: IntervalKind, node: n
   });
 }
 
-function troublesOf(recording: RunRecording, node: number): Trouble[] {
+function impairmentsOf(recording: RunRecording, node: number): Impairment[] {
   const { intervals, nodes } = recording;
-  const troubles = Object.entries(troubleWords).flatMap(([kind, words]) =>
+  const impairments = Object.entries(impairmentLabels).flatMap(([kind, label]) =>
     spansOf(recording, kind as IntervalKind, node).map((span) => {
       const other = nodes[intervals.other[span.row] as number];
-      return { ...span, words: other === undefined ? words : `→ ${other} ${words}` };
+      return { ...span, label: other === undefined ? label : `→ ${other} ${label}` };
     }),
   );
-  return troubles.sort((one, another) => one.startMs - another.startMs);
+  return impairments.sort((one, another) => one.startMs - another.startMs);
 }
 
 function partitionsOf({ intervals, endMs, nodes }: RunRecording): Partition[] {
@@ -205,10 +208,10 @@ function partitionsOf({ intervals, endMs, nodes }: RunRecording): Partition[] {
     const sides = sidesOf(nodes.length, cuts);
     const touched = nodes.map((_, node) => cuts.some((pair) => pair.includes(node)));
     const isSplit = sides.some((side) => side > 0);
-    const words = isSplit
-      ? sideWords(nodes, sides)
+    const label = isSplit
+      ? formatSides(nodes, sides)
       : cuts.map(([from, to]) => `${nodes[from]}↛${nodes[to]}`).join(" ");
-    return { startMs, endMs: until, words, sides: isSplit ? sides : sides.map(() => -1), touched };
+    return { startMs, endMs: until, label, sides: isSplit ? sides : sides.map(() => -1), touched };
   });
 }
 
@@ -231,7 +234,7 @@ function sidesOf(count: number, cuts: readonly (readonly [number, number])[]): n
   return side.map((one) => ranked.indexOf(one));
 }
 
-function sideWords(nodes: readonly string[], sides: readonly number[]): string {
+function formatSides(nodes: readonly string[], sides: readonly number[]): string {
   return [...new Set(sides)]
     .map((side) => nodes.filter((_, node) => sides[node] === side).join(" "))
     .join(" ∣ ");
@@ -260,18 +263,18 @@ function flightsOf({ messages }: RunRecording): number[] {
     .sort((one, other) => one - other);
 }
 
-function turnsOf(states: Table<StateColumn>, rowsOf: readonly (readonly number[])[]): boolean[] {
-  const isTurn = states.atMs.map(() => true);
+function transitionsOf(states: Table<StateColumn>, rowsOf: readonly (readonly number[])[]): boolean[] {
+  const isTransition = states.atMs.map(() => true);
   for (const rows of rowsOf) {
     rows.forEach((row, at) => {
       const before = rows[at - 1];
       if (before === undefined) return;
-      isTurn[row] = (["role", "term", "vote"] as const).some(
+      isTransition[row] = (["role", "term", "vote"] as const).some(
         (column) => states[column][row] !== states[column][before],
       );
     });
   }
-  return isTurn;
+  return isTransition;
 }
 
 /** The order of simultaneous events: causes come before their effects. */
@@ -279,30 +282,30 @@ const causes: readonly RunEvent["kind"][] = [
   "fault",
   "began",
   "ended",
-  "asked",
+  "called",
   "arrived",
   "state",
   "sent",
-  "answered",
+  "returned",
   "violation",
 ];
 
-function eventsOf(recording: RunRecording, isTurn: readonly boolean[]): RunEvent[] {
+function eventsOf(recording: RunRecording, isTransition: readonly boolean[]): RunEvent[] {
   const { states, messages, operations, intervals, faults, violations } = recording;
   const events: RunEvent[] = [];
   const add = (kind: RunEvent["kind"], atMs: number | undefined, row: number): void => {
     if (atMs !== undefined && atMs >= 0) events.push({ atMs, kind, row });
   };
   states.atMs.forEach((atMs, row) => {
-    if (isTurn[row]) add("state", atMs, row);
+    if (isTransition[row]) add("state", atMs, row);
   });
   messages.sentMs.forEach((atMs, row) => {
     add("sent", atMs, row);
     add("arrived", messages.arrivedMs[row], row);
   });
   operations.startMs.forEach((atMs, row) => {
-    add("asked", atMs, row);
-    add("answered", operations.endMs[row], row);
+    add("called", atMs, row);
+    add("returned", operations.endMs[row], row);
   });
   intervals.startMs.forEach((atMs, row) => {
     add("began", atMs, row);

@@ -45,7 +45,7 @@ export interface Scene {
 export function geometryOf(width: number, height: number, nodes: number, lines: number): Geometry {
   const axisHeight = 26;
   const faultsTop = 4;
-  const lanesTop = 34;
+  const lanesTop = 76;
   const lineHeight = 11;
   const clients = lines === 0 ? 0 : Math.min(lines, 10) * lineHeight + 20;
   const laneHeight = Math.max(56, (height - lanesTop - axisHeight - clients) / Math.max(1, nodes));
@@ -53,7 +53,7 @@ export function geometryOf(width: number, height: number, nodes: number, lines: 
   return {
     width,
     height,
-    gutter: 74,
+    gutter: 84,
     faultsTop,
     lanesTop,
     laneHeight,

@@ -55,12 +55,12 @@ export function ticksOf(
 }
 
 /** Formats a time such as `3,214.125 ms`. */
-export function wordsOfMs(ms: number): string {
+export function formatMs(ms: number): string {
   return `${ms.toLocaleString("en", { maximumFractionDigits: 3 })} ms`;
 }
 
 /** Formats a tick with the fewest digits that the step allows. */
-export function tickWords(ms: number, stepMs: number): string {
+export function formatTick(ms: number, stepMs: number): string {
   if (ms === 0) return "0";
   const digits = (unit: number): number => Math.max(0, Math.ceil(-Math.log10(stepMs / unit) - 1e-9));
   return ms >= 1_000 || stepMs >= 1_000
