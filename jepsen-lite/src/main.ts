@@ -182,4 +182,4 @@ async function main(flags: Flags): Promise<number> {
 }
 
 // The exit is explicit because a run that ended early can leave a nemesis waiting on a timer.
-process.exit(await main(program.parse().opts<Flags>()));
+process.exit(await main(program.parse().opts<Flags>()).catch((error) => program.error(messageOf(error))));

@@ -115,10 +115,10 @@ export class LinkProxy {
     this.#server = createServer((socket) => this.#accept(socket));
   }
 
-  listen(port: number): Promise<void> {
+  listen(port: number, backlog?: number): Promise<void> {
     return new Promise((resolve, reject) => {
       this.#server.once("error", reject);
-      this.#server.listen(port, "127.0.0.1", resolve);
+      this.#server.listen(port, "127.0.0.1", backlog, resolve);
     });
   }
 

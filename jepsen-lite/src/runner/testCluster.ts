@@ -8,6 +8,12 @@ import { freePortBlock } from "./ports.ts";
 import { poll, type Recorder, retry } from "./recorder.ts";
 import type { Child, Environment, Sandbox } from "./sandbox.ts";
 
+/**
+ * Node.js accepts one connection per event loop turn. If the runner is short of CPU, a long accept queue fills with
+ * dials that have already timed out, and the node behind the proxy stays unreachable.
+ */
+const proxyBacklog = 8;
+
 /** What all parts of the runner share. */
 export interface RunContext {
   readonly options: RunOptions;
@@ -106,7 +112,7 @@ export class TestCluster {
   }
 
   async start(): Promise<void> {
-    for (const node of this.nodes) await node.proxy.listen(node.address.proxyPort);
+    for (const node of this.nodes) await node.proxy.listen(node.address.proxyPort, proxyBacklog);
     for (const node of this.members) {
       node.configure("bootstrap", this.members);
       node.start();
