@@ -128,6 +128,9 @@ importers:
       '@quorate/client':
         specifier: workspace:*
         version: link:../packages/client
+      '@quorate/protocol':
+        specifier: workspace:*
+        version: link:../packages/protocol
       '@quorate/sim':
         specifier: workspace:*
         version: link:../packages/sim
@@ -178,6 +181,9 @@ importers:
       '@quorate/kv':
         specifier: workspace:*
         version: link:../kv
+      '@quorate/protocol':
+        specifier: workspace:*
+        version: link:../protocol
       '@quorate/raft':
         specifier: workspace:*
         version: link:../raft
@@ -206,6 +212,9 @@ importers:
 
   packages/client:
     dependencies:
+      '@quorate/protocol':
+        specifier: workspace:*
+        version: link:../protocol
       '@quorate/raft':
         specifier: workspace:*
         version: link:../raft
@@ -218,6 +227,9 @@ importers:
       '@quorate/client':
         specifier: workspace:*
         version: link:../client
+      '@quorate/protocol':
+        specifier: workspace:*
+        version: link:../protocol
       '@quorate/raft':
         specifier: workspace:*
         version: link:../raft
@@ -231,6 +243,8 @@ importers:
         specifier: 'catalog:'
         version: 2.1.0
 
+  packages/protocol: {}
+
   packages/raft: {}
 
   packages/sim:
@@ -241,6 +255,9 @@ importers:
       '@quorate/kv':
         specifier: workspace:*
         version: link:../kv
+      '@quorate/protocol':
+        specifier: workspace:*
+        version: link:../protocol
       '@quorate/raft':
         specifier: workspace:*
         version: link:../raft
@@ -294,6 +311,9 @@ importers:
       '@quorate/kv':
         specifier: workspace:*
         version: link:../packages/kv
+      '@quorate/protocol':
+        specifier: workspace:*
+        version: link:../packages/protocol
       '@quorate/raft':
         specifier: workspace:*
         version: link:../packages/raft

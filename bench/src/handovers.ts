@@ -6,7 +6,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Cluster, Lease } from "quorate";
-import { ProcessorWait } from "./processorWait.ts";
+import { ProcessorWait } from "./cpuTime.ts";
 
 /** A handover scenario: `a` acquires the lease, `b` waits for it, and `a` releases it. */
 type Handover = (

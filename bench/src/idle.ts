@@ -7,8 +7,8 @@ import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { connect } from "quorate";
+import { shareOfOneCore } from "./cpuTime.ts";
 import { freePort, startNodes } from "./localNodes.ts";
-import { shareOfOneCore } from "./processTime.ts";
 
 async function measureQuorate(seconds: number): Promise<number> {
   const { endpoints, nodes, stop } = await startNodes();

@@ -14,10 +14,10 @@ import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { type Cluster, connect } from "quorate";
+import { shareOfOneCore } from "./cpuTime.ts";
 import { byRelease, byResignation, Handovers, type HandoverTime } from "./handovers.ts";
 import type { Instruction, Report } from "./leaseHolders.ts";
 import { startNodes } from "./localNodes.ts";
-import { shareOfOneCore } from "./processTime.ts";
 
 const [given, ...parts] = process.argv.slice(2);
 const sessions = Number(given ?? 20_000);

@@ -20,7 +20,7 @@ import {
   type RequestBody,
   type ResponseBody,
   type TransactionOp,
-} from "@quorate/client/protocol";
+} from "@quorate/protocol";
 import { execute, outcomeOf, type RawClient } from "./rawClient.ts";
 
 export interface Target {

@@ -11,7 +11,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { RequestBody } from "@quorate/client/protocol";
+import type { RequestBody } from "@quorate/protocol";
 import { loads } from "./limitLoads.ts";
 import { freePort } from "./localNodes.ts";
 import { execute, RawClient } from "./rawClient.ts";

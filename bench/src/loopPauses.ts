@@ -2,7 +2,7 @@
  * Measures the longest event-loop pause, with and without the time spent waiting for a CPU (Linux only). On a
  * busy machine, the total depends on the operating system as much as on the program.
  */
-import { ProcessorWait } from "./processorWait.ts";
+import { ProcessorWait } from "./cpuTime.ts";
 
 /** The sampling interval, which bounds the measurement error. */
 const everyMs = 2;

@@ -8,7 +8,7 @@ import {
   type RequestBody,
   type ResponseBody,
   requestsToWire,
-} from "@quorate/client/protocol";
+} from "@quorate/protocol";
 import { websocketNetwork } from "@quorate/transport";
 import { pack } from "@quorate/transport/links";
 

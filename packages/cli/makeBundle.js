@@ -5,7 +5,9 @@ import { bundleIsCurrent } from "./bin/bundle.js";
 const here = (path) => fileURLToPath(new URL(path, import.meta.url));
 
 /** Not bundled: native code, packages that start workers, optional dependencies of `ws`, and other commands. */
-const external = ["level", "pino", "bufferutil", "utf-8-validate", /\/(commands|demo|sim)\/\w+Command\.js$/];
+const external = (id, importer) =>
+  ["level", "pino", "bufferutil", "utf-8-validate"].includes(id) ||
+  (importer === here("dist/main.js") && /^\.\/(commands|demo|sim)\//.test(id));
 
 if (!bundleIsCurrent()) {
   const { build } = await import("rolldown");

@@ -4,8 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type GuardedLease, runGuarded } from "quorate/internal";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
-import { isRunning } from "../process/rig/running.ts";
-import { until, within } from "../process/rig/waiting.ts";
+import { isRunning } from "../process/harness/running.ts";
+import { until, within } from "../process/harness/waiting.ts";
 
 let folder: string;
 beforeEach(() => {

@@ -1,5 +1,5 @@
 /** Campaigns and acquires survive transient rejections and expired sessions. */
-import { decodeProposal, encodeProposal, type RequestBody } from "@quorate/client/protocol";
+import { decodeProposal, encodeProposal, type RequestBody } from "@quorate/protocol";
 import { afterEach, describe, expect, it } from "vitest";
 import { advance, errorFrom, FakeCluster } from "./fakeCluster.ts";
 

@@ -10,7 +10,6 @@ import {
   responseFrames,
   serverHello,
 } from "@quorate/client/internal";
-import { decodeProposal, type Request, type RequestBody, type ResponseBody } from "@quorate/client/protocol";
 import {
   applyEntry,
   createStore,
@@ -26,6 +25,7 @@ import {
   revision,
   type StoreState,
 } from "@quorate/kv/machine";
+import { decodeProposal, type Request, type RequestBody, type ResponseBody } from "@quorate/protocol";
 import {
   type Cancel,
   type Channel,
@@ -35,8 +35,8 @@ import {
   silentLogger,
 } from "@quorate/raft";
 import { memoryNetwork } from "@quorate/transport/links";
-import { seededRandom } from "../transport/world.ts";
-import { type VirtualClock, virtualClock } from "./manyTimers.ts";
+import { seededRandom } from "../transport/harness.ts";
+import { type VirtualClock, virtualClock } from "./virtualClock.ts";
 
 /** A node can respond to a request, ignore it, or close the connection. */
 export type Reaction = ResponseBody | "silence" | "hang up";

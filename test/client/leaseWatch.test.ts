@@ -1,6 +1,6 @@
 /** Tests how `lease.watch` ends. The simulation tests cover the events that it yields. */
 import { afterEach, describe, expect, it } from "vitest";
-import { settle } from "../transport/world.ts";
+import { settle } from "../transport/harness.ts";
 import { advance, errorFrom, FakeCluster } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;

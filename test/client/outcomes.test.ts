@@ -1,7 +1,7 @@
 /** The `outcome` that a call reports after a lost response, a timeout, an abort or a close. */
 import { getEventListeners } from "node:events";
 import { afterEach, describe, expect, it } from "vitest";
-import { settle } from "../transport/world.ts";
+import { settle } from "../transport/harness.ts";
 import { advance, errorFrom, FakeCluster, failed } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;

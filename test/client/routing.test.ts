@@ -1,6 +1,6 @@
 /** Node discovery, failover and backoff, in virtual time. */
 import { afterEach, describe, expect, it } from "vitest";
-import { settle } from "../transport/world.ts";
+import { settle } from "../transport/harness.ts";
 import { advance, errorFrom, FakeCluster, failed } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;

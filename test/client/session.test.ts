@@ -1,7 +1,7 @@
 /** Exactly-once writes: sequence numbers, the window, renewals and session expiry. */
-import { decodeProposal, type RequestBody } from "@quorate/client/protocol";
+import { decodeProposal, type RequestBody } from "@quorate/protocol";
 import { afterEach, describe, expect, it } from "vitest";
-import { settle } from "../transport/world.ts";
+import { settle } from "../transport/harness.ts";
 import { advance, errorFrom, FakeCluster } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;

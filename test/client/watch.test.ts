@@ -1,5 +1,5 @@
 import type { ChangeEvent } from "@quorate/client";
-import type { ResponseBody } from "@quorate/client/protocol";
+import type { ResponseBody } from "@quorate/protocol";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { errorFrom, FakeCluster } from "./fakeCluster.ts";
 

@@ -8,7 +8,7 @@
  */
 import { readFileSync } from "node:fs";
 import { join, relative } from "node:path";
-import { filesBelow, root } from "../tidy/houseFiles.ts";
+import { filesBelow, root } from "../tidy/repoFiles.ts";
 
 export interface CodeBlock {
   /** The start of the block, such as `README.md:12`. */

@@ -1,10 +1,10 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { clientOptions, type OptionsByCall } from "@quorate/client/internal";
-import * as protocol from "@quorate/client/protocol";
 import { nodeOptions } from "@quorate/kv/internal";
+import * as protocol from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
-import { root } from "../tidy/houseFiles.ts";
+import { root } from "../tidy/repoFiles.ts";
 import { codeBlocksOf, localLinks } from "./codeBlocks.ts";
 
 interface DocumentedOption {

@@ -10,8 +10,8 @@ import { occurrences, type Patch, root } from "../mutants/sources.ts";
 import { exploreLeases, type LeaseExploration } from "./leases/exploreLeases.ts";
 import { deepLeaseBounds, quickLeaseBounds } from "./leases/leaseBounds.ts";
 import type { BrokenRule, LeaseBound } from "./leases/model.ts";
-import { mirrored } from "./leases/office.ts";
 import { product, type Subject } from "./leases/subject.ts";
+import { mirrored } from "./leases/tracker.ts";
 
 function holds(bound: LeaseBound): LeaseExploration {
   const result = exploreLeases(product, bound);
@@ -37,8 +37,8 @@ describe("two clients never hold a lease at once, and no session expires before 
   }
 
   it("with model rules that still match the session expirer's source", () => {
-    const sources = ["sessionClock.ts", "office.ts"].map((name) =>
-      join(root, "packages/kv/src/server", name),
+    const sources = ["sessionExpirer.ts", "sessionTracker.ts"].map((name) =>
+      join(root, "packages/kv/src/server/tasks", name),
     );
     const text = sources.map((path) => readFileSync(path, "utf8")).join("\n");
     expect(mirrored.filter((lines) => text.split(lines).length !== 2)).toEqual([]);
@@ -70,7 +70,7 @@ const injectedBugs: readonly (Patch & { name: string; within: number; finds: Reg
   },
   {
     name: "a new leader counts idle time from before its term",
-    file: "packages/kv/src/server/office.ts",
+    file: "packages/kv/src/server/tasks/sessionTracker.ts",
     find: "return Math.max(this.sinceMs ?? Number.POSITIVE_INFINITY, this.lastSeenMs.get(session) ?? 0);",
     replace: "return Math.max(0, this.lastSeenMs.get(session) ?? 0);",
     within: 0,
@@ -78,7 +78,7 @@ const injectedBugs: readonly (Patch & { name: string; within: number; finds: Reg
   },
   {
     name: "a holder uses the full TTL, without drift and margin",
-    file: "packages/client/src/leaseDeadline.ts",
+    file: "packages/client/src/lease/deadline.ts",
     find: "ttlMs * (1 - clockDrift) - marginOfTtlMs",
     replace: "ttlMs",
     within: 0,
@@ -86,7 +86,7 @@ const injectedBugs: readonly (Patch & { name: string; within: number; finds: Reg
   },
   {
     name: "a deadline counts from the arrival of the response",
-    file: "packages/client/src/heldLease.ts",
+    file: "packages/client/src/lease/lease.ts",
     find: "const deadlineMs = sentMs + this.params.allowanceMs;",
     replace: "const deadlineMs = nowMs + this.params.allowanceMs;",
     within: 0,
@@ -94,7 +94,7 @@ const injectedBugs: readonly (Patch & { name: string; within: number; finds: Reg
   },
   {
     name: "an early checkpoint records more idle time than the leader observed",
-    file: "packages/kv/src/server/office.ts",
+    file: "packages/kv/src/server/tasks/sessionTracker.ts",
     find: "Math.floor(nowMs - this.idleSinceMs(session))",
     replace: "Math.max(400, nowMs - this.idleSinceMs(session))",
     within: 5,
@@ -102,7 +102,7 @@ const injectedBugs: readonly (Patch & { name: string; within: number; finds: Reg
   },
   {
     name: "a timer records less time than it has left",
-    file: "packages/kv/src/server/leaseClock.ts",
+    file: "packages/kv/src/server/tasks/leaseTimers.ts",
     find: "remainingMs: Math.ceil(dueMs - nowMs)",
     replace: "remainingMs: Math.ceil((dueMs - nowMs) / 2)",
     within: 6,
@@ -110,7 +110,7 @@ const injectedBugs: readonly (Patch & { name: string; within: number; finds: Reg
   },
   {
     name: "a revocation completes immediately",
-    file: "packages/kv/src/server/leaseClock.ts",
+    file: "packages/kv/src/server/tasks/leaseTimers.ts",
     find: "dueMs: this.#ports.lastSeenMs(grant.session) + ttlMs",
     replace: "dueMs: nowMs + 0 * ttlMs",
     within: 2,
@@ -144,10 +144,10 @@ describe("the explorer detects a missing rule", () => {
       const [machine, ...parts] = await Promise.all(
         [
           "packages/kv/src/machine/index.ts",
-          "packages/kv/src/server/office.ts",
-          "packages/kv/src/server/leaseClock.ts",
-          "packages/client/src/heldLease.ts",
-          "packages/client/src/leaseDeadline.ts",
+          "packages/kv/src/server/tasks/sessionTracker.ts",
+          "packages/kv/src/server/tasks/leaseTimers.ts",
+          "packages/client/src/lease/lease.ts",
+          "packages/client/src/lease/deadline.ts",
         ].map((file) => loaded.load(file)),
       );
       const [tracker, leaseTimers, heldLease, leaseDeadline] = parts as object[];

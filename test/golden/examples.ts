@@ -1,5 +1,5 @@
 /** Examples of every command and message, by kind. A kind without an example does not compile. */
-import type { Command, CommandResult, RequestBody, ResponseBody } from "@quorate/client/protocol";
+import type { Command, CommandResult, RequestBody, ResponseBody } from "@quorate/protocol";
 import {
   asIndex,
   asTerm,

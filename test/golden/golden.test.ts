@@ -5,21 +5,26 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { requestFrames, responseFrames } from "@quorate/client/internal";
-import { encodeProposal } from "@quorate/client/protocol";
 import { beginGrace, viewOf, writeContent } from "@quorate/kv/machine";
+import { encodeProposal } from "@quorate/protocol";
 import { asIndex, asTerm, incarnationOf, nodeIdOf } from "@quorate/raft";
 import { encodeFrame } from "@quorate/transport/internal";
 import { expect, it } from "vitest";
-import { writeIdentity } from "../../packages/storage/src/directory/identityFile.ts";
-import { encodeBootstrap } from "../../packages/storage/src/log/birthRecord.ts";
-import { encodeEntry } from "../../packages/storage/src/log/entryRecord.ts";
-import { bootstrapKey, entryKey, peersKey, recordKey } from "../../packages/storage/src/log/keys.ts";
-import { encodeWatermarks } from "../../packages/storage/src/log/seenRecord.ts";
-import { encodeSlot } from "../../packages/storage/src/log/slot.ts";
+import { writeIdentity } from "../../packages/storage/src/directory/layout.ts";
+import {
+  bootstrapKey,
+  encodeBootstrap,
+  encodeEntry,
+  encodeWatermarks,
+  entryKey,
+  peersKey,
+  recordKey,
+} from "../../packages/storage/src/log/records.ts";
 import { encodeStateRecord, initialRecord } from "../../packages/storage/src/log/stateRecord.ts";
-import { encodeTrailer, preamble } from "../../packages/storage/src/snapshots/snapshotFile.ts";
-import { createLog, put, remove } from "../machine/log.ts";
-import { expire, TestSession } from "../machine/party.ts";
+import { encodeSlot } from "../../packages/storage/src/log/superblock.ts";
+import { encodeTrailer, preamble } from "../../packages/storage/src/snapshots/format.ts";
+import { expire, TestSession } from "../kv/machine/harness/leaseFixture.ts";
+import { createLog, put, remove } from "../kv/machine/harness/log.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import {
   clusterId,

@@ -17,7 +17,7 @@ import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "
 import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, describe, expect, it } from "vitest";
 import { errorFrom } from "../client/fakeCluster.ts";
-import { deadline, until } from "../transport/world.ts";
+import { deadline, until } from "../transport/harness.ts";
 
 const started: { close(): Promise<void> }[] = [];
 const directories: string[] = [];

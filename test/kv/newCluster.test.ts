@@ -1,4 +1,3 @@
-import { type Command, type CommandResult, encodeProposal, type Origin } from "@quorate/client/protocol";
 import {
   applyEntry,
   createStore,
@@ -19,10 +18,11 @@ import {
   type NewClusterOptions,
   readDirectoryStore,
 } from "@quorate/kv/recovery";
+import { type Command, type CommandResult, encodeProposal, type Origin } from "@quorate/protocol";
 import { asIndex, asTerm, type NodeId } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { acquireCommand } from "../machine/party.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
+import { acquireCommand } from "./machine/harness/leaseFixture.ts";
 
 interface OldStore {
   readonly store: StoreState;

@@ -5,9 +5,9 @@
 import { connect as connectTcp } from "node:net";
 import { connect } from "@quorate/client";
 import { clientHello, readResponses, requestFrames, responseFrames } from "@quorate/client/internal";
-import { encodeProposal, type Request } from "@quorate/client/protocol";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { join } from "@quorate/kv";
+import { encodeProposal, type Request } from "@quorate/protocol";
 import { type Channel, type Logger, type Network, QuorateError, silentLogger } from "@quorate/raft";
 import { websocketNetwork } from "@quorate/transport";
 import { encodeFrame } from "@quorate/transport/links";
@@ -15,9 +15,9 @@ import fc from "fast-check";
 import { afterEach, describe, expect, it } from "vitest";
 import { proposals, requests, responses } from "../protocol/arbitraries.ts";
 import { authority, certificate, key } from "../transport/certificates.ts";
+import { until } from "../transport/harness.ts";
 import { messages } from "../transport/messageArbitraries.ts";
 import { closeAll, closeOf, dialOptions, secret, server, side, upgradeRequest } from "../transport/tcp.ts";
-import { until } from "../transport/world.ts";
 
 const runs = { numRuns: 400, seed: 1 };
 const errors: unknown[] = [];

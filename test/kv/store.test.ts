@@ -5,7 +5,7 @@ import { QuorateError } from "@quorate/raft";
 import { memoryNetwork } from "@quorate/transport/links";
 import { afterEach, describe, expect, it } from "vitest";
 import { errorFrom } from "../client/fakeCluster.ts";
-import { until } from "../transport/world.ts";
+import { until } from "../transport/harness.ts";
 
 const started: { close(): Promise<void> }[] = [];
 

@@ -12,12 +12,12 @@
 import { writeFileSync } from "node:fs";
 import { sizeOf, writeSchedule } from "@quorate/sim";
 import { mutants } from "./catalogue.ts";
-import { readSeedCache, type SeedCache, writeSeedCache } from "./kept.ts";
 import { killBySeed, survivalReason } from "./killed.ts";
+import { cacheTitles, runKillingTests } from "./killingTests.ts";
 import type { Mutant } from "./mutant.ts";
-import { cacheTitles, runKillingTests } from "./namedCases.ts";
 import { searchedSeeds } from "./search.ts";
 import { searchAll } from "./searchPool.ts";
+import { readSeedCache, type SeedCache, writeSeedCache } from "./seedCache.ts";
 import { shrink } from "./shrink.ts";
 
 const known = ["--minimize", "--search", "--refresh"];

@@ -1,9 +1,10 @@
 /** Checks whether a mutant is killed by its test and by its cached seeds. */
-import type { SeedCache } from "./kept.ts";
-import { violationOf } from "./kept.ts";
+
+import type { TestOutcome } from "./killingTests.ts";
 import { loadMutated } from "./loadMutated.ts";
 import type { Mutant } from "./mutant.ts";
-import type { TestOutcome } from "./namedCases.ts";
+import type { SeedCache } from "./seedCache.ts";
+import { violationOf } from "./seedCache.ts";
 
 export interface SeedKill {
   /** For example `seed 4: commit rule`. Undefined if no cached seed kills the mutant. */

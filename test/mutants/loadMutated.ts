@@ -4,7 +4,7 @@
  */
 import { join } from "node:path";
 import { createServer } from "vite";
-import type { Simulator } from "../sim/scenarios.ts";
+import type { Simulator } from "../sim/harness/scenarios.ts";
 import { fromSources, mutation, type Patch, root } from "./sources.ts";
 
 export interface LoadedSources {

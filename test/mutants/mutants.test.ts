@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { mutants } from "./catalogue.ts";
-import { readSeedCache } from "./kept.ts";
 import { pageFile, pageOf } from "./page.ts";
+import { readSeedCache } from "./seedCache.ts";
 import { occurrences } from "./sources.ts";
 
 const cache = readSeedCache();

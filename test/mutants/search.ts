@@ -1,7 +1,8 @@
 /** Searches for the first seeds that kill a mutant, starting at seed 1. */
-import { type CachedSeed, maxCachedSeeds, violationOf } from "./kept.ts";
+
 import { loadMutated } from "./loadMutated.ts";
 import type { Mutant } from "./mutant.ts";
+import { type CachedSeed, maxCachedSeeds, violationOf } from "./seedCache.ts";
 
 /** The maximum number of seeds to try for each mutant. */
 export const searchedSeeds = 200;

@@ -1,7 +1,7 @@
 import { readSchedule, sizeOf, writeSchedule } from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { mutants } from "./catalogue.ts";
-import { readSeedCache } from "./kept.ts";
+import { readSeedCache } from "./seedCache.ts";
 import { shrink } from "./shrink.ts";
 
 /** Two bugs in voting, two in acknowledgement and commit, and one in the log. */

@@ -1,8 +1,8 @@
 import type { Minimized, MinimizeOptions, Schedule } from "@quorate/sim";
-import { type CachedSeed, optionsOf, type SeedCache } from "./kept.ts";
 import { loadMutated } from "./loadMutated.ts";
 import type { Mutant } from "./mutant.ts";
 import { searchedSeeds, searchSeeds } from "./search.ts";
+import { type CachedSeed, optionsOf, type SeedCache } from "./seedCache.ts";
 
 export interface Shrunk extends Minimized {
   readonly from: Schedule;

@@ -1,10 +1,10 @@
 /** Each run kills different nodes at different times. Set QUORATE_SEED to the printed seed to repeat a run. */
 import { describe, expect, it } from "vitest";
-import { median, tally } from "../process/rig/history.ts";
-import { killUnderLoad } from "../process/rig/killing.ts";
-import { Load } from "../process/rig/load.ts";
-import { RealCluster } from "../process/rig/realCluster.ts";
-import { expectDurable } from "../process/rig/verification.ts";
+import { median, tally } from "../process/harness/history.ts";
+import { killUnderLoad } from "../process/harness/killing.ts";
+import { Load } from "../process/harness/load.ts";
+import { RealCluster } from "../process/harness/realCluster.ts";
+import { expectDurable } from "../process/harness/verification.ts";
 
 const seed = Number(process.env.QUORATE_SEED ?? Date.now() % 1_000_000);
 

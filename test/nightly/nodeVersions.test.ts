@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { afterAll, describe, expect, it } from "vitest";
-import { traceHashes } from "../process/rig/traceHash.ts";
+import { traceHashes } from "../process/harness/traceHash.ts";
 
 const versions = ["20", "22", "24"];
 const folder = mkdtempSync(join(tmpdir(), "quorate-node-"));

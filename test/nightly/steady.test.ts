@@ -1,10 +1,10 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { tally } from "../process/rig/history.ts";
-import { Load } from "../process/rig/load.ts";
-import { RealCluster } from "../process/rig/realCluster.ts";
-import { expectDurable } from "../process/rig/verification.ts";
-import { pause } from "../process/rig/waiting.ts";
+import { tally } from "../process/harness/history.ts";
+import { Load } from "../process/harness/load.ts";
+import { RealCluster } from "../process/harness/realCluster.ts";
+import { expectDurable } from "../process/harness/verification.ts";
+import { pause } from "../process/harness/waiting.ts";
 
 const all = ["a", "b", "c"];
 

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { authority, certificate, key } from "../transport/certificates.ts";
-import { NodeProcess, quorateCommand } from "./rig/nodeProcess.ts";
+import { NodeProcess, quorateCommand } from "./harness/nodeProcess.ts";
 
 interface Result {
   readonly code: number;

@@ -5,12 +5,12 @@
 import { cp, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { damages } from "./rig/damage.ts";
-import { Load } from "./rig/load.ts";
-import type { NodeProcess } from "./rig/nodeProcess.ts";
-import { RealCluster } from "./rig/realCluster.ts";
-import { expectDurable } from "./rig/verification.ts";
-import { pause, until } from "./rig/waiting.ts";
+import { damages } from "./harness/damage.ts";
+import { Load } from "./harness/load.ts";
+import type { NodeProcess } from "./harness/nodeProcess.ts";
+import { RealCluster } from "./harness/realCluster.ts";
+import { expectDurable } from "./harness/verification.ts";
+import { pause, until } from "./harness/waiting.ts";
 
 type Verdict =
   /** The node has recovered and votes again. */

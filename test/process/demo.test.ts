@@ -2,9 +2,9 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { readdirSync, readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { afterEach, describe, expect, it } from "vitest";
-import { quorateCommand } from "./rig/nodeProcess.ts";
-import { isAlive } from "./rig/supervisorProcess.ts";
-import { until, within } from "./rig/waiting.ts";
+import { quorateCommand } from "./harness/nodeProcess.ts";
+import { isAlive } from "./harness/supervisorProcess.ts";
+import { until, within } from "./harness/waiting.ts";
 
 interface Demo {
   readonly child: ChildProcess;

@@ -5,7 +5,7 @@ import { clientHello } from "@quorate/client/internal";
 import { websocketNetwork } from "@quorate/transport";
 import { afterEach, expect, it } from "vitest";
 import { closeAll, dialOptions, open, side } from "../transport/tcp.ts";
-import { RealCluster } from "./rig/realCluster.ts";
+import { RealCluster } from "./harness/realCluster.ts";
 
 afterEach(closeAll);
 

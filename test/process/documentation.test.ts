@@ -6,8 +6,8 @@ import { promisify } from "node:util";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { allCodeBlocks, type CodeBlock } from "../docs/codeBlocks.ts";
-import { filesBelow, root } from "../tidy/houseFiles.ts";
-import { SupervisorProcess } from "./rig/supervisorProcess.ts";
+import { filesBelow, root } from "../tidy/repoFiles.ts";
+import { SupervisorProcess } from "./harness/supervisorProcess.ts";
 
 const run = promisify(execFile);
 const blocks = allCodeBlocks();

@@ -6,13 +6,13 @@
  * stop. The bounds allow for slower hardware and scale with the system load.
  */
 import { describe, expect, it } from "vitest";
-import { busyness } from "./rig/busyness.ts";
-import { longestGapMs, median, tally } from "./rig/history.ts";
-import { Load } from "./rig/load.ts";
-import type { NodeProcess } from "./rig/nodeProcess.ts";
-import { RealCluster } from "./rig/realCluster.ts";
-import { expectDurable } from "./rig/verification.ts";
-import { pause } from "./rig/waiting.ts";
+import { busyness } from "./harness/busyness.ts";
+import { longestGapMs, median, tally } from "./harness/history.ts";
+import { Load } from "./harness/load.ts";
+import type { NodeProcess } from "./harness/nodeProcess.ts";
+import { RealCluster } from "./harness/realCluster.ts";
+import { expectDurable } from "./harness/verification.ts";
+import { pause } from "./harness/waiting.ts";
 
 interface LeaderFault {
   go(leader: NodeProcess): Promise<void>;

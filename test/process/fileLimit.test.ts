@@ -1,9 +1,9 @@
 /** Simulates a full disk with a file size limit, which needs neither root nor a separate file system. */
 import { describe, expect, it } from "vitest";
-import { tally } from "./rig/history.ts";
-import { Load } from "./rig/load.ts";
-import { RealCluster } from "./rig/realCluster.ts";
-import { expectDurable } from "./rig/verification.ts";
+import { tally } from "./harness/history.ts";
+import { Load } from "./harness/load.ts";
+import { RealCluster } from "./harness/realCluster.ts";
+import { expectDurable } from "./harness/verification.ts";
 
 /** In units of 1,024 bytes. */
 function belowFileLimit(units: number): (commandLine: readonly string[]) => readonly string[] {

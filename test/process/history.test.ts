@@ -8,7 +8,7 @@ import {
   orderViolations,
   type WriteOutcome,
   type WriteRecord,
-} from "./rig/history.ts";
+} from "./harness/history.ts";
 
 function record(key: string, invokedMs: number, completedMs: number, outcome: WriteOutcome): WriteRecord {
   return { key, value: `value of ${key}`, invokedMs, completedMs, outcome };

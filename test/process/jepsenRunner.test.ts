@@ -5,7 +5,7 @@ import { existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { until } from "./rig/waiting.ts";
+import { until } from "./harness/waiting.ts";
 
 const main = join(import.meta.dirname, "../../jepsen-lite/dist/main.js");
 

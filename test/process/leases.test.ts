@@ -7,14 +7,14 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import type { Cluster } from "@quorate/client";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { root } from "../tidy/houseFiles.ts";
-import { RealCluster } from "./rig/realCluster.ts";
-import { pause, until } from "./rig/waiting.ts";
+import { root } from "../tidy/repoFiles.ts";
+import { RealCluster } from "./harness/realCluster.ts";
+import { pause, until } from "./harness/waiting.ts";
 
 const ttlMs = 1_500;
 /** The nightly run uses five rounds. */
 const rounds = Number(process.env.QUORATE_LEASE_ROUNDS ?? 3);
-const program = join(root, "test", "process", "rig", "leaseHolder.js");
+const program = join(root, "test", "process", "harness", "leaseHolder.js");
 
 interface Line {
   readonly kind: "waiting" | "held" | "over" | "releasing";

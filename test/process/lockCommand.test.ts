@@ -11,10 +11,10 @@ import { type Cluster, connect } from "@quorate/client";
 import { type Network, silentLogger } from "@quorate/raft";
 import { websocketNetwork } from "@quorate/transport";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { quorateCommand } from "./rig/nodeProcess.ts";
-import { RealCluster } from "./rig/realCluster.ts";
-import { isRunning } from "./rig/running.ts";
-import { until, within } from "./rig/waiting.ts";
+import { quorateCommand } from "./harness/nodeProcess.ts";
+import { RealCluster } from "./harness/realCluster.ts";
+import { isRunning } from "./harness/running.ts";
+import { until, within } from "./harness/waiting.ts";
 
 interface Running {
   readonly child: ChildProcess;

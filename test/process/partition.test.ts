@@ -1,8 +1,8 @@
-import type { ResponseBody } from "@quorate/client/protocol";
+import type { ResponseBody } from "@quorate/protocol";
 import { describe, expect, it } from "vitest";
-import { outcomeOf } from "./rig/load.ts";
-import { RealCluster } from "./rig/realCluster.ts";
-import { until } from "./rig/waiting.ts";
+import { outcomeOf } from "./harness/load.ts";
+import { RealCluster } from "./harness/realCluster.ts";
+import { until } from "./harness/waiting.ts";
 
 /** Blocks or unblocks all traffic between the two sides. */
 function partition(

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { Load } from "./rig/load.ts";
-import { RealCluster } from "./rig/realCluster.ts";
-import { expectDurable } from "./rig/verification.ts";
-import { until } from "./rig/waiting.ts";
+import { Load } from "./harness/load.ts";
+import { RealCluster } from "./harness/realCluster.ts";
+import { expectDurable } from "./harness/verification.ts";
+import { until } from "./harness/waiting.ts";
 
 describe("a paused leader", () => {
   it("serves no stale read and loses no acknowledged write after it resumes", async () => {

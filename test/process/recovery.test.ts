@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { connect } from "@quorate/client";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
-import { NodeProcess, quorateCommand } from "./rig/nodeProcess.ts";
-import { until } from "./rig/waiting.ts";
+import { NodeProcess, quorateCommand } from "./harness/nodeProcess.ts";
+import { until } from "./harness/waiting.ts";
 
 interface Result {
   readonly code: number;

@@ -1,9 +1,9 @@
 import { describe, expect, it } from "vitest";
-import { tally } from "./rig/history.ts";
-import { killUnderLoad } from "./rig/killing.ts";
-import { Load } from "./rig/load.ts";
-import { RealCluster } from "./rig/realCluster.ts";
-import { expectDurable } from "./rig/verification.ts";
+import { tally } from "./harness/history.ts";
+import { killUnderLoad } from "./harness/killing.ts";
+import { Load } from "./harness/load.ts";
+import { RealCluster } from "./harness/realCluster.ts";
+import { expectDurable } from "./harness/verification.ts";
 
 describe("kills under load", () => {
   it("lose no acknowledged write and no voter (20 kills, 5 of them of all nodes)", async () => {

@@ -1,6 +1,6 @@
 /** Checks that the built simulator is deterministic. A nightly test covers other Node.js versions. */
 import { describe, expect, it } from "vitest";
-import { traceHashes } from "./rig/traceHash.ts";
+import { traceHashes } from "./harness/traceHash.ts";
 
 describe("a seed of the simulator", () => {
   it("gives the same trace in another process, in a worker thread and with other heap settings", async () => {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { simulate, writeSchedule } from "@quorate/sim";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { root } from "../tidy/houseFiles.ts";
+import { root } from "../tidy/repoFiles.ts";
 
 const run = promisify(execFile);
 const quorate = join(root, "node_modules", ".bin", "quorate");

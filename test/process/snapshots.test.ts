@@ -3,12 +3,12 @@ import { join } from "node:path";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { inspectDirectory, type Report } from "@quorate/storage";
 import { describe, expect, it } from "vitest";
-import { tally } from "./rig/history.ts";
-import { Load } from "./rig/load.ts";
-import { NodeProcess } from "./rig/nodeProcess.ts";
-import { RealCluster } from "./rig/realCluster.ts";
-import { expectDurable } from "./rig/verification.ts";
-import { until } from "./rig/waiting.ts";
+import { tally } from "./harness/history.ts";
+import { Load } from "./harness/load.ts";
+import { NodeProcess } from "./harness/nodeProcess.ts";
+import { RealCluster } from "./harness/realCluster.ts";
+import { expectDurable } from "./harness/verification.ts";
+import { until } from "./harness/waiting.ts";
 
 const everyEntries = 300;
 const trailingEntries = 50;

@@ -1,9 +1,9 @@
 /** Tests `quorate watch`, `txn`, `limits` and historical reads against a real cluster. */
 import { execFile, spawn, spawnSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
-import { quorateCommand } from "./rig/nodeProcess.ts";
-import { RealCluster } from "./rig/realCluster.ts";
-import { until } from "./rig/waiting.ts";
+import { quorateCommand } from "./harness/nodeProcess.ts";
+import { RealCluster } from "./harness/realCluster.ts";
+import { until } from "./harness/waiting.ts";
 
 interface Result {
   readonly code: number;

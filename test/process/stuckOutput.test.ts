@@ -7,8 +7,8 @@ import { connect } from "@quorate/client";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
-import { quorateCommand } from "./rig/nodeProcess.ts";
-import { within } from "./rig/waiting.ts";
+import { quorateCommand } from "./harness/nodeProcess.ts";
+import { within } from "./harness/waiting.ts";
 
 function fullPipe(): number {
   const path = join(temporaryDirectory(), "pipe");

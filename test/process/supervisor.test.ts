@@ -6,9 +6,14 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { quorateCommand } from "./rig/nodeProcess.ts";
-import { commandLineOf, isAlive, type SupervisedNode, SupervisorProcess } from "./rig/supervisorProcess.ts";
-import { until } from "./rig/waiting.ts";
+import { quorateCommand } from "./harness/nodeProcess.ts";
+import {
+  commandLineOf,
+  isAlive,
+  type SupervisedNode,
+  SupervisorProcess,
+} from "./harness/supervisorProcess.ts";
+import { until } from "./harness/waiting.ts";
 
 let directory: string;
 

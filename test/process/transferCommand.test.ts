@@ -1,11 +1,11 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { describe, expect, it } from "vitest";
-import { tally } from "./rig/history.ts";
-import { Load } from "./rig/load.ts";
-import { quorateCommand } from "./rig/nodeProcess.ts";
-import { RealCluster } from "./rig/realCluster.ts";
-import { expectDurable } from "./rig/verification.ts";
+import { tally } from "./harness/history.ts";
+import { Load } from "./harness/load.ts";
+import { quorateCommand } from "./harness/nodeProcess.ts";
+import { RealCluster } from "./harness/realCluster.ts";
+import { expectDurable } from "./harness/verification.ts";
 
 const runFile = promisify(execFile);
 

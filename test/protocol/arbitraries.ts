@@ -20,7 +20,7 @@ import type {
   Response,
   ResponseBody,
   StoredKeyValue,
-} from "@quorate/client/protocol";
+} from "@quorate/protocol";
 import fc from "fast-check";
 import { leasesAsRead } from "./leaseArbitraries.ts";
 import { eager, sessionRequests, sessionResponses, timesToLive } from "./sessionArbitraries.ts";

@@ -9,7 +9,7 @@ import {
   maxValueBytes,
   type Proposal,
   peekCommandKind,
-} from "@quorate/client/protocol";
+} from "@quorate/protocol";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { commandExamples } from "../golden/examples.ts";

@@ -13,7 +13,7 @@ import {
   responsesFromWire,
   responsesToWire,
   responseToWire,
-} from "@quorate/client/protocol";
+} from "@quorate/protocol";
 import fc from "fast-check";
 import { Packr } from "msgpackr";
 import { describe, expect, it } from "vitest";

@@ -5,7 +5,7 @@ import {
   type LeaseReport,
   type LeaseSet,
   type PastGrant,
-} from "@quorate/client/protocol";
+} from "@quorate/protocol";
 import fc from "fast-check";
 import type { Basics } from "./storeArbitraries.ts";
 

@@ -1,5 +1,5 @@
 /** Generators of session and candidate requests and responses. */
-import type { CommandOf, RequestBody, ResponseBody } from "@quorate/client/protocol";
+import type { CommandOf, RequestBody, ResponseBody } from "@quorate/protocol";
 import fc from "fast-check";
 import type { Basics } from "./storeArbitraries.ts";
 

@@ -12,7 +12,7 @@ import {
   type StoredKeyValue,
   type TransactionOp,
   transactionProblem,
-} from "@quorate/client/protocol";
+} from "@quorate/protocol";
 import fc from "fast-check";
 
 export interface Basics {

@@ -9,7 +9,7 @@ import {
   prefixRange,
   textOfByteString,
   utf8ByteString,
-} from "@quorate/client/protocol";
+} from "@quorate/protocol";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { byteStrings } from "./arbitraries.ts";

@@ -1,6 +1,6 @@
 import { readSchedule, simulate, writeSchedule } from "@quorate/sim";
 import { afterEach, describe, expect, it } from "vitest";
-import { seedOptions } from "./seedRuns.ts";
+import { seedOptions } from "./harness/seedRuns.ts";
 
 const productCode = /\/packages\/(raft|storage|transport|client|kv|sim)\//;
 const restores: (() => void)[] = [];

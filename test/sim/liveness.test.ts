@@ -17,8 +17,8 @@ import {
   star,
   transferringLeaderOutside,
   undisturbed,
-} from "./livenessScenarios.ts";
-import { healthyCluster, leaderOf, operateFor, verdict } from "./scenarios.ts";
+} from "./harness/livenessScenarios.ts";
+import { healthyCluster, leaderOf, operateFor, verdict } from "./harness/scenarios.ts";
 
 describe("a healthy set of store nodes", () => {
   it("passes on the lease of a dead client, and keeps those of live clients (L17)", async () => {

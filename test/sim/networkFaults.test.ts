@@ -1,7 +1,7 @@
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
-import { healthyCluster, leaderOf, operateFor, verdict } from "./scenarios.ts";
-import { type Traffic, traffic } from "./traffic.ts";
+import { healthyCluster, leaderOf, operateFor, verdict } from "./harness/scenarios.ts";
+import { type Traffic, traffic } from "./harness/traffic.ts";
 
 /** Sends numbered frames every `gapMs`, and records their arrival. */
 async function sendEvery(

@@ -1,11 +1,11 @@
 /** Feeds the oracle and the linearizability checker one anomaly at a time, to prove that each rule can fail. */
-import { type CommandResult, type Condition, encodeProposal } from "@quorate/client/protocol";
+import { type CommandResult, type Condition, encodeProposal } from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";
 import * as sim from "@quorate/sim";
 import { describe, expect, it } from "vitest";
 import { loadMutated } from "../mutants/loadMutated.ts";
 import { occurrences, type Patch } from "../mutants/sources.ts";
-import { healthyCluster, operateFor } from "./scenarios.ts";
+import { healthyCluster, operateFor } from "./harness/scenarios.ts";
 
 type Oracle = sim.StoreWorkload["oracle"];
 
@@ -147,14 +147,14 @@ describe("the linearizability check of a run", () => {
   const mutants: readonly (Patch & { readonly name: string; readonly pattern: RegExp })[] = [
     {
       name: "a read that returns the previous value",
-      file: "packages/sim/src/workload/storeClients.ts",
+      file: "packages/sim/src/workload/kv/clients.ts",
       find: 'call?.ok({ kind: "value", value: serial });',
       replace: 'call?.ok({ kind: "value", value: serial === undefined ? undefined : serial - 1 });',
       pattern: /^Not linearizable/,
     },
     {
       name: "a search that exceeds its step limit",
-      file: "packages/sim/src/workload/clientHistory.ts",
+      file: "packages/sim/src/workload/kv/clientHistory.ts",
       find: "const maxSteps = 2_000_000;",
       replace: "const maxSteps = 3;",
       pattern: /^Could not decide/,

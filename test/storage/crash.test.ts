@@ -4,9 +4,9 @@ import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import { openDirectory } from "@quorate/storage";
 import { describe, expect, it } from "vitest";
+import { logOf, nodeA } from "./builders.ts";
 import { countingRandom } from "./recordedDisk.ts";
 import { temporaryDirectory } from "./temporaryDirectory.ts";
-import { logOf, nodeA } from "./vocabulary.ts";
 
 const writer = fileURLToPath(new URL("writerProcess.mjs", import.meta.url));
 

@@ -20,8 +20,8 @@ import { type LogStore, systemRandom } from "@quorate/raft";
 import { inspectDirectory, inspectSnapshotFile, openDirectory } from "@quorate/storage";
 import { archivePath, DiskSnapshotFiles, replaceDirectory, writeDurably } from "@quorate/storage/internal";
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { bootstrapRecordOf, entry, nodeA, persist } from "./builders.ts";
 import { copyOf, filesEnding, temporaryDirectory } from "./temporaryDirectory.ts";
-import { bootstrapRecordOf, entry, nodeA, persist } from "./vocabulary.ts";
 
 /** Runs before each intercepted call of `node:fs/promises`. */
 const beforeCall = vi.hoisted(() => vi.fn<(call: string, path: unknown) => unknown>());

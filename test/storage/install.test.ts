@@ -1,5 +1,6 @@
 import type { LastIncluded, SnapshotHeader } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
+import { entry, persist } from "./builders.ts";
 import {
   at,
   configurationAt,
@@ -13,7 +14,6 @@ import {
   snapshotOf,
   stored,
 } from "./snapshotDisk.ts";
-import { entry, persist } from "./vocabulary.ts";
 
 describe("A received snapshot", () => {
   const content = "the state of a leader";

@@ -8,9 +8,9 @@ import {
   openLog,
 } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
+import { bootstrapRecordOf, entry, logOf, nodeA, persist } from "./builders.ts";
 import { countingRandom } from "./recordedDisk.ts";
 import { temporaryDirectory } from "./temporaryDirectory.ts";
-import { bootstrapRecordOf, entry, logOf, nodeA, persist } from "./vocabulary.ts";
 
 const operationsPerTurn = 512;
 

@@ -18,8 +18,8 @@ import {
   type SlotContents,
 } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
+import { bootstrapRecordOf, entry, logOf, member, nodeA, nodeB, persist } from "./builders.ts";
 import { countingRandom, damageSlot } from "./recordedDisk.ts";
-import { bootstrapRecordOf, entry, logOf, member, nodeA, nodeB, persist } from "./vocabulary.ts";
 
 interface Disk {
   contents: MemoryContents;

@@ -20,8 +20,8 @@ import {
   type SlotContents,
   type SnapshotContents,
 } from "@quorate/storage/internal";
+import { bootstrapRecordOf, entry, nodeA, persist, textOf } from "./builders.ts";
 import { countingRandom } from "./recordedDisk.ts";
-import { bootstrapRecordOf, entry, nodeA, persist, textOf } from "./vocabulary.ts";
 
 export interface Disk {
   readonly contents: MemoryContents;

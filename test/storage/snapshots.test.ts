@@ -1,6 +1,7 @@
 import { asIndex, type SnapshotFiles } from "@quorate/raft";
 import { entryKey, MemoryBatchStore } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
+import { bootstrapRecordOf, entry, persist } from "./builders.ts";
 import {
   at,
   blank,
@@ -15,7 +16,6 @@ import {
   snapshotOf,
   stored,
 } from "./snapshotDisk.ts";
-import { bootstrapRecordOf, entry, persist } from "./vocabulary.ts";
 
 describe("A local snapshot", () => {
   it("can be read in chunks, before and after a restart", async () => {

@@ -1,7 +1,7 @@
 import { systemRandom } from "@quorate/raft";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { describe, expect, it } from "vitest";
-import { bootstrapRecordOf, entry, nodeA, persist } from "./vocabulary.ts";
+import { bootstrapRecordOf, entry, nodeA, persist } from "./builders.ts";
 
 /** Lets a blocked write continue. */
 type Release = () => void;

@@ -9,8 +9,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { type Connection, createConnection } from "mysql2/promise";
 import { Client } from "pg";
-import type { OpenConnection, Row, SqlWorld } from "../fencing/sqlWorld.ts";
-import { until, within } from "../process/rig/waiting.ts";
+import type { OpenConnection, Row, SqlWorld } from "../client/fencing/sqlWorld.ts";
+import { until, within } from "../process/harness/waiting.ts";
 
 export interface DatabaseServer extends SqlWorld, AsyncDisposable {}
 

@@ -2,10 +2,10 @@
 import { execFileSync } from "node:child_process";
 import { mkdirSync } from "node:fs";
 import { describe, expect, it } from "vitest";
-import { tally } from "../process/rig/history.ts";
-import { Load } from "../process/rig/load.ts";
-import { RealCluster } from "../process/rig/realCluster.ts";
-import { expectDurable } from "../process/rig/verification.ts";
+import { tally } from "../process/harness/history.ts";
+import { Load } from "../process/harness/load.ts";
+import { RealCluster } from "../process/harness/realCluster.ts";
+import { expectDurable } from "../process/harness/verification.ts";
 import { missingRequirement } from "./requirements.ts";
 
 describe("a full disk", () => {

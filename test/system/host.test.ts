@@ -4,9 +4,9 @@ import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { describe, expect, it, onTestFinished } from "vitest";
-import { NodeProcess, quorateCommand } from "../process/rig/nodeProcess.ts";
-import { SupervisorProcess } from "../process/rig/supervisorProcess.ts";
-import { until } from "../process/rig/waiting.ts";
+import { NodeProcess, quorateCommand } from "../process/harness/nodeProcess.ts";
+import { SupervisorProcess } from "../process/harness/supervisorProcess.ts";
+import { until } from "../process/harness/waiting.ts";
 import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 import { missingRequirement } from "./requirements.ts";
 

@@ -2,8 +2,8 @@
 import { type SqlFence, sqlFence } from "@quorate/client/fencing/sql";
 import { createPool } from "mysql2/promise";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { rowFenceCases } from "../fencing/rowFenceCases.ts";
-import type { OpenConnection } from "../fencing/sqlWorld.ts";
+import { rowFenceCases } from "../client/fencing/rowFenceCases.ts";
+import type { OpenConnection } from "../client/fencing/sqlWorld.ts";
 import { type DatabaseServer, startMariadb } from "./databaseServers.ts";
 import { missingRequirement } from "./requirements.ts";
 import { guardCases } from "./sqlFenceCases.ts";

@@ -2,8 +2,8 @@
 import { type SqlFence, sqlFence } from "@quorate/client/fencing/sql";
 import { Pool } from "pg";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { rowFenceCases } from "../fencing/rowFenceCases.ts";
-import type { OpenConnection } from "../fencing/sqlWorld.ts";
+import { rowFenceCases } from "../client/fencing/rowFenceCases.ts";
+import type { OpenConnection } from "../client/fencing/sqlWorld.ts";
 import { type DatabaseServer, postgresqlIsMissing, startPostgresql } from "./databaseServers.ts";
 import { guardCases } from "./sqlFenceCases.ts";
 

@@ -4,16 +4,16 @@
  */
 import { type SqlFence, StaleTermError, sqlFence } from "@quorate/client/fencing/sql";
 import { expect, it } from "vitest";
-import { allOrders, type Case, expectedVerdicts, play } from "../fencing/interleavings.ts";
-import { runRandomWorkload, violations } from "../fencing/randomActs.ts";
+import { allOrders, type Case, expectedVerdicts, play } from "../client/fencing/interleavings.ts";
+import { runRandomWorkload, violations } from "../client/fencing/randomWorkload.ts";
 import {
   freshTables,
   ledgerTerms,
   type OpenConnection,
   type SqlWorld,
   writeLedger,
-} from "../fencing/sqlWorld.ts";
-import { within } from "../process/rig/waiting.ts";
+} from "../client/fencing/sqlWorld.ts";
+import { within } from "../process/harness/waiting.ts";
 
 export interface ServerUnderTest {
   readonly world: SqlWorld;

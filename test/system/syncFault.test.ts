@@ -1,9 +1,9 @@
 /** Uses strace to make the sync system calls of an unmodified node fail. */
 import { describe, expect, it } from "vitest";
-import { tally } from "../process/rig/history.ts";
-import { Load } from "../process/rig/load.ts";
-import { RealCluster } from "../process/rig/realCluster.ts";
-import { expectDurable } from "../process/rig/verification.ts";
+import { tally } from "../process/harness/history.ts";
+import { Load } from "../process/harness/load.ts";
+import { RealCluster } from "../process/harness/realCluster.ts";
+import { expectDurable } from "../process/harness/verification.ts";
 import { missingRequirement } from "./requirements.ts";
 
 /** Fails every sync starting with the `nth`. With -D, the node keeps its process id and exit code. */

@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
-import { NodeProcess, quorateCommand } from "../process/rig/nodeProcess.ts";
-import { until } from "../process/rig/waiting.ts";
-import { NamespaceNetwork } from "./ownNetwork.ts";
+import { NodeProcess, quorateCommand } from "../process/harness/nodeProcess.ts";
+import { until } from "../process/harness/waiting.ts";
+import { NamespaceNetwork } from "./namespaceNetwork.ts";
 import { missingRequirement } from "./requirements.ts";
 
 const port = 7101;

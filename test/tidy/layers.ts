@@ -5,17 +5,19 @@
  *
  * The simulator may import every package except cli, but must not load ws or LevelDB.
  */
-import type { RepoFile } from "./houseFiles.ts";
+import type { RepoFile } from "./repoFiles.ts";
 import { type Import, importsOf, mask } from "./sourceText.ts";
 
 /** The allowed dependencies of each package folder. `node:` modules are allowed outside the pure layers. */
 const packages: Readonly<Record<string, readonly string[]>> = {
   raft: [],
+  protocol: [],
   transport: ["@quorate/raft", "ws", "msgpackr"],
   storage: ["@quorate/raft", "level"],
-  client: ["@quorate/raft", "@quorate/transport"],
-  kv: ["@quorate/client", "@quorate/storage", "@quorate/transport", "@quorate/raft"],
+  client: ["@quorate/protocol", "@quorate/raft", "@quorate/transport"],
+  kv: ["@quorate/protocol", "@quorate/client", "@quorate/storage", "@quorate/transport", "@quorate/raft"],
   sim: [
+    "@quorate/protocol",
     "@quorate/kv",
     "@quorate/client",
     "@quorate/storage",
@@ -24,6 +26,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
     "fast-check",
   ],
   cli: [
+    "@quorate/protocol",
     "@quorate/kv",
     "@quorate/client",
     "@quorate/storage",
@@ -65,22 +68,21 @@ const layers: readonly Layer[] = [
       "packages/raft/src/ports/",
     ],
   },
-  { folder: "packages/client/src/protocol/", within: [], others: [] },
+  { folder: "packages/protocol/src/", within: [], others: [] },
+  {
+    folder: "packages/client/src/api/",
+    within: ["packages/client/src/errors.ts"],
+  },
   {
     // Recipes use only the public API.
     folder: "packages/client/src/recipes/",
-    within: [
-      "packages/client/src/cluster.ts",
-      "packages/client/src/leaseApi.ts",
-      "packages/client/src/leaseLostError.ts",
-      "packages/client/src/optionNames.ts",
-    ],
+    within: ["packages/client/src/api/", "packages/client/src/errors.ts", "packages/client/src/options.ts"],
     others: ["@quorate/raft"],
   },
   {
     folder: "packages/kv/src/machine/",
     within: [],
-    others: ["@quorate/client/protocol", "sorted-btree"],
+    others: ["@quorate/protocol", "sorted-btree"],
   },
   { folder: "packages/kv/src/server/", within: ["packages/kv/src/machine/"] },
 ];

@@ -1,5 +1,5 @@
 /** Style rules for a single file. Each rule returns violations with a location and a remedy. */
-import type { RepoFile } from "./houseFiles.ts";
+import type { RepoFile } from "./repoFiles.ts";
 import { functionsOf, type Masked, mask } from "./sourceText.ts";
 
 export type Rule = (file: RepoFile, masked: Masked) => string[];
@@ -13,7 +13,7 @@ const maxColumns = 120;
 export const pureFolders: readonly string[] = [
   "packages/raft/src/core/",
   "packages/kv/src/machine/",
-  "packages/client/src/protocol/",
+  "packages/protocol/src/",
 ];
 
 function lineAt(text: string, index: number): number {

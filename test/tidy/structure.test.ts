@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import type { RepoFile } from "./houseFiles.ts";
+import type { RepoFile } from "./repoFiles.ts";
 import { importCycles, oversizedFolders } from "./structure.ts";
 
 function filesIn(folder: string, texts: Record<string, string>): RepoFile[] {

@@ -1,7 +1,7 @@
 /** Rules for the source tree as a whole: no import cycles and no oversized folders. */
 import { posix } from "node:path";
-import { isCode, type RepoFile } from "./houseFiles.ts";
 import { importResolver } from "./layers.ts";
+import { isCode, type RepoFile } from "./repoFiles.ts";
 import { importsOf, mask } from "./sourceText.ts";
 
 const maxFolderFiles = 22;

@@ -3,8 +3,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { errorCodes } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { filesBelow, isCode, root } from "./houseFiles.ts";
 import { layeringViolations, loadedWith } from "./layers.ts";
+import { filesBelow, isCode, root } from "./repoFiles.ts";
 import { documentedCodes, fileViolations, forbiddenReferencesIn } from "./rules.ts";
 import { importCycles, oversizedFolders } from "./structure.ts";
 

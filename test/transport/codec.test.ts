@@ -2,9 +2,9 @@ import { asIndex, asTerm, type Entry, isMemberId, isNodeId, type PeerMessage } f
 import { decodeFrame, encodeFrame, pack } from "@quorate/transport/internal";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
+import { heartbeat, member } from "./harness.ts";
 import { count, messages } from "./messageArbitraries.ts";
 import { isChunkWellFormed } from "./snapshotChunks.ts";
-import { heartbeat, member } from "./world.ts";
 
 const frame = fc.tuple(count, fc.array(fc.oneof(...Object.values(messages)), { maxLength: 6 }));
 

@@ -5,6 +5,7 @@ import { checkListenAddress, websocketNetwork } from "@quorate/transport";
 import { pack } from "@quorate/transport/internal";
 import { afterEach, describe, expect, it } from "vitest";
 import { certificate, key } from "./certificates.ts";
+import { deadline, until } from "./harness.ts";
 import {
   closeAll,
   closeOf,
@@ -19,7 +20,6 @@ import {
   server,
   tcpProxy,
 } from "./tcp.ts";
-import { deadline, until } from "./world.ts";
 
 afterEach(closeAll);
 

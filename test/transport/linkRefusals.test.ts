@@ -1,8 +1,8 @@
 import { ConnectionRefusedError, type Hello, type NodeId, type PeerHello, type Refusal } from "@quorate/raft";
 import { createTransport, encodeFrame, peerVersions, writePeerHello } from "@quorate/transport/internal";
 import { describe, expect, it, vi } from "vitest";
-import { clusterId, connectAs, dialOptions, link, node, recorder, warnings, world } from "./linkWorld.ts";
-import { heartbeat, member, nodeSide, seededRandom, settle } from "./world.ts";
+import { heartbeat, member, nodeSide, seededRandom, settle } from "./harness.ts";
+import { clusterId, connectAs, dialOptions, link, node, recorder, warnings, world } from "./linkFixture.ts";
 
 it("dials again if the handler for a peer's hello throws", async () => {
   const at = world();

@@ -1,8 +1,8 @@
 /** What a link learned about one incarnation or address of a peer does not delay the next one. */
 import type { NodeId } from "@quorate/raft";
 import { describe, expect, it } from "vitest";
-import { link, type Node, node, world } from "./linkWorld.ts";
-import { member, settle } from "./world.ts";
+import { member, settle } from "./harness.ts";
+import { link, type Node, node, world } from "./linkFixture.ts";
 
 function setIncarnations(from: Node, incarnations: readonly number[], address = "ws://b:1"): void {
   const members = incarnations.map((incarnation) => member("b", incarnation));

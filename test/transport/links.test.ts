@@ -1,8 +1,8 @@
 import { type Network, type NodeId, QuorateError } from "@quorate/raft";
 import { createTransport, peerVersions, writePeerHello } from "@quorate/transport/internal";
 import { describe, expect, it } from "vitest";
-import { clusterId, link, type Node, node, recorder, world } from "./linkWorld.ts";
-import { heartbeat, member, nodeSide, seededRandom, settle, virtualClock } from "./world.ts";
+import { heartbeat, member, nodeSide, seededRandom, settle, virtualClock } from "./harness.ts";
+import { clusterId, link, type Node, node, recorder, world } from "./linkFixture.ts";
 
 describe("two members", () => {
   it("connect in both directions, and exchange messages with their sequence numbers", async () => {

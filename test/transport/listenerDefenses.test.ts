@@ -5,9 +5,10 @@ import { connect, type Socket } from "node:net";
 import { type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { afterEach, describe, expect, it } from "vitest";
 import { parseAddress } from "../../packages/transport/src/network/address.ts";
+import { Challenges } from "../../packages/transport/src/websocket/handshake.ts";
 import { hostPolicy } from "../../packages/transport/src/websocket/hostPolicy.ts";
-import { Challenges } from "../../packages/transport/src/websocket/secret.ts";
 import { authority, certificate, key } from "./certificates.ts";
+import { deadline, recordingLogger, until } from "./harness.ts";
 import {
   closeAll,
   dialled,
@@ -21,7 +22,6 @@ import {
   server,
   upgradeRequest,
 } from "./tcp.ts";
-import { deadline, recordingLogger, until } from "./world.ts";
 
 afterEach(closeAll);
 

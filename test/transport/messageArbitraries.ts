@@ -9,8 +9,8 @@ import {
   votersOnly,
 } from "@quorate/raft";
 import fc from "fast-check";
+import { member } from "./harness.ts";
 import { chunks } from "./snapshotChunks.ts";
-import { member } from "./world.ts";
 
 export const count: fc.Arbitrary<number> = fc.oneof(fc.nat(300), fc.nat(), fc.maxSafeNat());
 const term = count.map(asTerm);

@@ -2,7 +2,7 @@ import { createServer } from "node:net";
 import { websocketNetwork } from "@quorate/transport";
 import { memoryNetwork, type NetworkUnderTest, networkConformance } from "@quorate/transport/internal";
 import { describe, it } from "vitest";
-import { deadline } from "./world.ts";
+import { deadline } from "./harness.ts";
 
 /** Returns an address whose port was free a moment ago. */
 async function deadAddress(): Promise<string> {

@@ -4,8 +4,8 @@ import { fileURLToPath } from "node:url";
 import { type Listener, type NodeId, type PeerHello, systemClock, systemRandom } from "@quorate/raft";
 import { createTransport, type PeerTransport, websocketNetwork } from "@quorate/transport";
 import { afterEach, describe, expect, it } from "vitest";
+import { deadline, heartbeat, member, nodeSide, type TransportEvents, until } from "./harness.ts";
 import { closeAll, open } from "./tcp.ts";
-import { deadline, heartbeat, member, nodeSide, type TransportEvents, until } from "./world.ts";
 
 afterEach(closeAll);
 

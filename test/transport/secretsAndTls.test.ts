@@ -2,6 +2,7 @@ import { ConnectionRefusedError } from "@quorate/raft";
 import { websocketNetwork } from "@quorate/transport";
 import { afterEach, describe, expect, it } from "vitest";
 import { authority, certificate, key, otherAuthority } from "./certificates.ts";
+import { until } from "./harness.ts";
 import {
   closeAll,
   dialled,
@@ -14,7 +15,6 @@ import {
   tcpProxy,
   WebSocketKey,
 } from "./tcp.ts";
-import { until } from "./world.ts";
 
 afterEach(closeAll);
 

@@ -11,7 +11,7 @@ import {
 } from "@quorate/raft";
 import { type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { expect } from "vitest";
-import { deadline, until } from "./world.ts";
+import { deadline, until } from "./harness.ts";
 
 export const dialOptions: DialOptions = { signal: new AbortController().signal, timeoutMs: 5_000 };
 export const secret = "correct horse battery staple";

@@ -139,7 +139,8 @@ function* tooFewSuccesses(run: RunEvent, generated: readonly Operation[]): Itera
 function* ineffectiveNemeses(history: History): Iterable<Violation> {
   const effective = eventsOf(history, "fault").filter(({ effect }) => effect !== null);
   const missing = runOf(history).nemeses.filter((name) => !effective.some(({ nemesis }) => nemesis === name));
-  if (missing.length > 0) yield { message: `These nemeses did not run or had no observed effect: ${missing.join(", ")}.` };
+  if (missing.length > 0)
+    yield { message: `These nemeses did not run or had no observed effect: ${missing.join(", ")}.` };
 }
 
 function longestOutage(

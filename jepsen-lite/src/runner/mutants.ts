@@ -14,8 +14,8 @@ interface Mutant {
 export const mutants: Readonly<Record<string, Mutant>> = {
   "no-sync": {
     patches: [
-      ["storage/dist/level/levelBatchStore.js", "{ sync: true }", "{ sync: false }"],
-      ["storage/dist/directory/diskSlotFile.js", " | constants.O_DSYNC", ""],
+      ["storage/dist/directory/levelBatchStore.js", "{ sync: true }", "{ sync: false }"],
+      ["storage/dist/directory/files.js", " | constants.O_DSYNC", ""],
     ],
     options: { workload: ["set"], nemesis: ["power-loss"], time: 1 },
   },
@@ -29,7 +29,7 @@ export const mutants: Readonly<Record<string, Mutant>> = {
     options: { workload: ["counter"], nemesis: ["reset-clients"], time: 5 },
   },
   "no-fence-check": {
-    patches: [["kv/dist/machine/leaseReads.js", "grant?.term === term && grant.claimed", "true"]],
+    patches: [["kv/dist/machine/reads.js", "grant?.term === term && grant.claimed", "true"]],
     options: { workload: ["lock"], nemesis: ["pause-holder"], time: 8 },
   },
 };

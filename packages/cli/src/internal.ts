@@ -1,11 +1,8 @@
 /** Exports for this repository's tests. Not a public API. */
-export { errorContextOf, type Invocation, type ParsedOptions, parseInvocation } from "./arguments.ts";
-export { clusterOptions, nodeSpecs } from "./cluster/clusterOptions.ts";
-export { resolveNodeCount } from "./cluster/clusterRecord.ts";
+
+export { lockDataDir, resolveNodeCount } from "./cluster/dataDirectory.ts";
+export type { NodeView, SupervisorEvent } from "./cluster/events.ts";
 export { expectFreePorts } from "./cluster/freePorts.ts";
-export { jsonReporter } from "./cluster/jsonReporter.ts";
-export { lineReporter, type ReporterOutput, readableLog } from "./cluster/lineReporter.ts";
-export { liveTable, nodeTable } from "./cluster/liveTable.ts";
 export {
   lineReader,
   type NodeProcess,
@@ -13,21 +10,31 @@ export {
   type NodeSpec,
   type StartNode,
 } from "./cluster/nodeProcess.ts";
-export { restartDelayMs, stableAfterMs } from "./cluster/restartDelay.ts";
-export { Supervisor } from "./cluster/supervisor.ts";
-export type { NodeView, SupervisorEvent } from "./cluster/supervisorEvents.ts";
-export { lockDataDir } from "./cluster/supervisorLock.ts";
-export { connectionOptions, localEndpoints } from "./commands/clusterConnection.ts";
-export { completionScript } from "./commands/completionCommand.ts";
-export { isHealthy, nodeDirectories, reportLines, requireOneNode } from "./commands/doctorCommand.ts";
-export { pairAsJson } from "./commands/getCommand.ts";
-export { pageAsJson, pairAsLine } from "./commands/listCommand.ts";
-export { valueFrom, writeCondition } from "./commands/putCommand.ts";
-export { statusAsJson, statusLines } from "./commands/statusCommand.ts";
-export { parseDescription } from "./commands/txnCommand.ts";
+export { clusterOptions, nodeSpecs } from "./cluster/options.ts";
+export {
+  jsonReporter,
+  lineReporter,
+  liveTable,
+  nodeTable,
+  type ReporterOutput,
+  readableLog,
+} from "./cluster/reporters.ts";
+export { restartDelayMs, Supervisor, stableAfterMs } from "./cluster/supervisor.ts";
+export { statusAsJson, statusLines } from "./commands/admin.ts";
+export { completionScript } from "./commands/completion.ts";
+export { connectionOptions, localEndpoints } from "./commands/connection.ts";
+export {
+  pageAsJson,
+  pairAsJson,
+  pairAsLine,
+  parseDescription,
+  valueFrom,
+  writeCondition,
+} from "./commands/kv.ts";
+export { isHealthy, nodeDirectories, reportLines, requireOneNode } from "./commands/maintenance.ts";
 export { commandTable, type OptionName, optionTable } from "./commandTable.ts";
-export { type Outcome as ScenarioOutcome, scenarios } from "./demo/billing/chapters.ts";
-export { type TimelineEvent, timelineLines } from "./demo/billing/timeline.ts";
+export { type Outcome as ScenarioOutcome, scenarios } from "./demo/scenarios.ts";
+export { type TimelineEvent, timelineLines } from "./demo/timeline.ts";
 export {
   CommandFailure,
   errorMessage,
@@ -35,22 +42,20 @@ export {
   exitCodeOf,
   exitCodes,
   outcomeOf,
-} from "./exitCodes.ts";
+  UsageError,
+} from "./errors.ts";
 export { type GuardedLease, runGuarded } from "./lease/guardedChild.ts";
+export { summarize } from "./node/command.ts";
 export { parseConfig, readConfigFile } from "./node/configFile.ts";
-export { collectorFlags, nodeExecArgv, tuneGarbageCollector } from "./node/garbageCollection.ts";
-export { nodeEnvironment } from "./node/memoryAllocation.ts";
-export { summarize } from "./node/nodeCommand.ts";
-export { nodeLogger } from "./node/nodeLogger.ts";
-export type { NodeMessage, NodeSummary } from "./node/nodeMessages.ts";
-export { type NodeOptions, nodeOptions } from "./node/nodeOptions.ts";
+export { nodeLogger } from "./node/logger.ts";
+export { type NodeOptions, nodeOptions } from "./node/options.ts";
+export type { NodeMessage, NodeSummary } from "./node/supervisorLink.ts";
 export { reportStatus } from "./node/supervisorLink.ts";
+export { collectorFlags, nodeEnvironment, nodeExecArgv, tuneGarbageCollector } from "./node/tuning.ts";
 export { durationOption, integerOption, parseEndpoints, parsePeers } from "./optionValues.ts";
-export { failureLines } from "./sim/failureReport.ts";
+export { errorContextOf, type Invocation, type ParsedOptions, parseInvocation } from "./program.ts";
+export { requireBuiltInOperations, simOptions } from "./sim/options.ts";
+export { failureLines, listLines, SimTally } from "./sim/report.ts";
 export { runSeeds } from "./sim/seedPool.ts";
 export type { SeedOutcome } from "./sim/seedRun.ts";
-export { listLines } from "./sim/simList.ts";
-export { requireBuiltInOperations, simOptions } from "./sim/simOptions.ts";
-export { SimTally } from "./sim/simTally.ts";
 export { textTable } from "./textTable.ts";
-export { UsageError } from "./usageError.ts";

@@ -6,13 +6,6 @@
 import { closeSync, fstatSync, readFileSync, writeFileSync, writeSync } from "node:fs";
 import { isatty } from "node:tty";
 import {
-  type ErrorContext,
-  errorContextOf,
-  type Invocation,
-  parseInvocation,
-  requireUtf8,
-} from "./arguments.ts";
-import {
   errorCodeOf,
   errorMessage,
   exitCodeOf,
@@ -20,7 +13,14 @@ import {
   outcomeOf,
   quorateError,
   runnerExitCodeOf,
-} from "./exitCodes.ts";
+} from "./errors.ts";
+import {
+  type ErrorContext,
+  errorContextOf,
+  type Invocation,
+  parseInvocation,
+  requireUtf8,
+} from "./program.ts";
 
 async function run(invocation: Invocation): Promise<number> {
   if (invocation.kind === "help") {
@@ -34,54 +34,52 @@ async function run(invocation: Invocation): Promise<number> {
   const { command, options, positionals } = invocation;
   switch (command) {
     case "node":
-      return (await import("./node/nodeCommand.ts")).runNode(options);
+      return (await import("./node/command.ts")).runNode(options);
     case "cluster":
-      return (await import("./cluster/clusterCommand.ts")).runCluster(options);
+      return (await import("./cluster/command.ts")).runCluster(options);
     case "put":
-      return (await import("./commands/putCommand.ts")).runPut(positionals, options);
+      return (await import("./commands/kv.ts")).runPut(positionals, options);
     case "get":
-      return (await import("./commands/getCommand.ts")).runGet(positionals, options);
+      return (await import("./commands/kv.ts")).runGet(positionals, options);
     case "delete":
-      return (await import("./commands/deleteCommand.ts")).runDelete(positionals, options);
+      return (await import("./commands/kv.ts")).runDelete(positionals, options);
     case "list":
-      return (await import("./commands/listCommand.ts")).runList(positionals, options);
+      return (await import("./commands/kv.ts")).runList(positionals, options);
     case "watch":
-      return (await import("./commands/watchCommand.ts")).runWatch(positionals, options);
+      return (await import("./commands/kv.ts")).runWatch(positionals, options);
     case "txn":
-      return (await import("./commands/txnCommand.ts")).runTxn(positionals, options);
+      return (await import("./commands/kv.ts")).runTxn(positionals, options);
     case "limits":
-      return (await import("./commands/limitsCommand.ts")).runLimits(options);
+      return (await import("./commands/admin.ts")).runLimits(options);
     case "status":
-      return (await import("./commands/statusCommand.ts")).runStatus(options);
+      return (await import("./commands/admin.ts")).runStatus(options);
     case "health":
-      return (await import("./commands/statusCommand.ts")).runHealth(options);
+      return (await import("./commands/admin.ts")).runHealth(options);
     case "completion":
-      process.stdout.write(
-        (await import("./commands/completionCommand.ts")).completionScript(positionals[0]),
-      );
+      process.stdout.write((await import("./commands/completion.ts")).completionScript(positionals[0]));
       return exitCodes.done;
     case "transfer":
-      return (await import("./commands/transferCommand.ts")).runTransfer(positionals, options);
+      return (await import("./commands/admin.ts")).runTransfer(positionals, options);
     case "member":
-      return (await import("./commands/memberCommand.ts")).runMember(positionals, options);
+      return (await import("./commands/admin.ts")).runMember(positionals, options);
     case "snapshot":
-      return (await import("./commands/snapshotCommand.ts")).runSnapshot(positionals, options);
+      return (await import("./commands/maintenance.ts")).runSnapshot(positionals, options);
     case "recover":
-      return (await import("./commands/recoverCommand.ts")).runRecover(positionals, options);
+      return (await import("./commands/maintenance.ts")).runRecover(positionals, options);
     case "doctor":
-      return (await import("./commands/doctorCommand.ts")).runDoctor(positionals, options);
+      return (await import("./commands/maintenance.ts")).runDoctor(positionals, options);
     case "lock":
-      return (await import("./lease/lockCommand.ts")).runLock(positionals, options);
+      return (await import("./commands/lock.ts")).runLock(positionals, options);
     case "elect":
-      return (await import("./lease/lockCommand.ts")).runElect(positionals, options);
+      return (await import("./commands/lock.ts")).runElect(positionals, options);
     case "lease":
-      return (await import("./lease/leaseCommand.ts")).runLease(positionals, options);
+      return (await import("./commands/lease.ts")).runLease(positionals, options);
     case "session":
-      return (await import("./lease/sessionCommand.ts")).runSession(positionals, options);
+      return (await import("./commands/lease.ts")).runSession(positionals, options);
     case "sim":
-      return (await import("./sim/simCommand.ts")).runSim(options);
+      return (await import("./sim/command.ts")).runSim(options);
     case "demo":
-      return (await import("./demo/demoCommand.ts")).runDemo(positionals);
+      return (await import("./demo/command.ts")).runDemo(positionals);
     default:
       throw new Error(`The command ${command} has no implementation.`);
   }

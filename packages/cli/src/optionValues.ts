@@ -1,10 +1,10 @@
 /** Parses option values. Each error names the option, the expected format and the actual value. */
 
 import { readFileSync } from "node:fs";
-import { maxStartRevision } from "@quorate/client/protocol";
-import type { ParsedOptions } from "./arguments.ts";
+import { maxStartRevision } from "@quorate/protocol";
 import type { OptionName } from "./commandTable.ts";
-import { UsageError } from "./usageError.ts";
+import { UsageError } from "./errors.ts";
+import type { ParsedOptions } from "./program.ts";
 
 export function textOption(options: ParsedOptions, name: OptionName): string | undefined {
   const value = options[name];

@@ -1,31 +1,9 @@
-import {
-  type Clock,
-  guardLogger,
-  type Logger,
-  type Network,
-  type Random,
-  systemClock,
-  systemRandom,
-} from "@quorate/raft";
-import { type TlsOptions, websocketNetwork } from "@quorate/transport";
-import { type ClientOptions, resolveClientOptions } from "./clientOptions.ts";
-import type { Cluster } from "./cluster.ts";
-import { createCluster } from "./createCluster.ts";
-import { holdProcess } from "./holdProcess.ts";
-import { checkOptions } from "./optionNames.ts";
-
-export interface ConnectOptions extends ClientOptions {
-  /** The cluster's shared secret, if it has one. */
-  readonly secret?: string;
-  /** TLS settings for `wss://` endpoints, such as a private certificate authority. */
-  readonly tls?: TlsOptions;
-  /** A pino-compatible logger. By default, nothing is logged. */
-  readonly logger?: Logger;
-  /** For tests. `network`, `clock` and `random` replace the system implementations. */
-  readonly network?: Network;
-  readonly clock?: Clock;
-  readonly random?: Random;
-}
+import { guardLogger, systemClock, systemRandom } from "@quorate/raft";
+import { websocketNetwork } from "@quorate/transport";
+import type { Cluster, ConnectOptions } from "./api/cluster.ts";
+import { createCluster } from "./client.ts";
+import { checkOptions, resolveClientOptions } from "./options.ts";
+import { holdProcess } from "./rpc/context.ts";
 
 /**
  * Creates a client. Connections are opened lazily, so an unreachable cluster is reported by the first

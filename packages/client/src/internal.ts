@@ -1,13 +1,29 @@
 /** Unstable API for other Quorate packages and tests. Does not load the WebSocket library. */
-export { type ClientOptions, type ResolvedClientOptions, resolveClientOptions } from "./clientOptions.ts";
-export { ConflictError } from "./conflictError.ts";
+export type { ClientOptions } from "./api/cluster.ts";
+export type { ClusterMetrics } from "./api/metrics.ts";
 export {
   type ClientCluster,
   type ClusterOptions,
   type ClusterPorts,
   createCluster,
-} from "./createCluster.ts";
+} from "./client.ts";
+export { CompactedError, ConflictError, clusterChanged, OverflowError } from "./errors.ts";
+export { allowanceMs } from "./lease/deadline.ts";
+export { HeldLease, type HeldLeaseParams, type LeaseOperations } from "./lease/lease.ts";
+export { type Metric, metricsOf, metricsText, metricsType, type Sample } from "./metrics/prometheus.ts";
 export {
+  checkOptionsIn,
+  clientOptions,
+  type OptionsByCall,
+  type ResolvedClientOptions,
+  resolveClientOptions,
+} from "./options.ts";
+export { pauseFor } from "./recipes/election.ts";
+export { holdProcess } from "./rpc/context.ts";
+export {
+  clientHello,
+  clientRole,
+  machineOf,
   readRequests,
   readResponses,
   requestBytes,
@@ -15,13 +31,6 @@ export {
   requestsIn,
   responseBytes,
   responseFrames,
-} from "./frames.ts";
-export { HeldLease, type HeldLeaseParams, type LeaseOperations } from "./heldLease.ts";
-export { clientHello, clientRole, machineOf, serverHello, validateClientHello } from "./hello.ts";
-export { CompactedError, clusterChanged, OverflowError } from "./historyErrors.ts";
-export { holdProcess } from "./holdProcess.ts";
-export { allowanceMs } from "./leaseDeadline.ts";
-export { checkOptionsIn, clientOptions, type OptionsByCall } from "./optionNames.ts";
-export { pauseFor } from "./recipes/pause.ts";
-export { type ClusterMetrics, metricsOf } from "./seen/clusterMetrics.ts";
-export { type Metric, metricsText, metricsType, type Sample } from "./seen/metric.ts";
+  serverHello,
+  validateClientHello,
+} from "./rpc/wire.ts";

@@ -8,9 +8,10 @@
  *
  * `join()` passes real ports and the simulator passes simulated ones, so both run the same code.
  */
+
 import type { Cluster } from "@quorate/client";
 import { createCluster, pauseFor, type ResolvedClientOptions } from "@quorate/client/internal";
-import type { CommandResult } from "@quorate/client/protocol";
+import type { CommandResult } from "@quorate/protocol";
 import {
   type Cancel,
   type Clock,
@@ -24,7 +25,6 @@ import {
   type NodeStatus,
   QuorateError,
   type RaftNode,
-  type RaftOptions,
   type Random,
   type StartOptions,
   type StateMachine,
@@ -34,11 +34,11 @@ import {
   type Transport,
 } from "@quorate/raft";
 import { createTransport, memoryNetwork, peerRole } from "@quorate/transport/links";
-import { checkNodeOptions } from "./optionNames.ts";
-import { type ClientServer, createClientServer } from "./server/clientServer.ts";
-import { createMachineHost, type MachineHost } from "./server/machineHost.ts";
-import { commitIndexIn, type RemoteMembership, RemovalDetector } from "./server/ownRemoval.ts";
-import { defaultServerLimits, type ServerLimits } from "./server/serverLimits.ts";
+import { checkNodeOptions, type NodeOptions } from "./options.ts";
+import { defaultServerLimits } from "./server/limits.ts";
+import { type ClientServer, createClientServer } from "./server/server.ts";
+import { createMachineHost, type MachineHost } from "./server/stateMachine.ts";
+import { commitIndexIn, type RemoteMembership, RemovalDetector } from "./server/tasks/removalDetector.ts";
 
 export interface NodePorts {
   /** An open log. It is closed with the node, or if the node fails to start. */
@@ -55,35 +55,6 @@ export interface NodePorts {
     machine(host: MachineHost): StateMachine<CommandResult>;
     transport(transport: Transport): Transport;
   };
-}
-
-export interface NodeOptions {
-  readonly id: string;
-  /** The listen address for peers and clients. If undefined, the node accepts no external connections. */
-  readonly listen: string | undefined;
-  /** Addresses by node id. If undefined, the node forms a single-node cluster at its bound address. */
-  readonly peers: Readonly<Record<string, string>> | undefined;
-  readonly raft: Required<
-    Pick<RaftOptions, "heartbeatMs" | "electionTimeoutMinMs" | "electionTimeoutMaxMs">
-  > &
-    RaftOptions;
-  readonly client: Omit<ResolvedClientOptions, "endpoints">;
-  /** Members of a running cluster. An uninitialized node sends them a join request before it starts. */
-  readonly seeds?: {
-    readonly endpoints: readonly string[];
-    readonly votes: boolean;
-    readonly advertise?: string;
-  };
-  /** Aborts the waits during startup. */
-  readonly signal?: AbortSignal | undefined;
-  readonly pid: number;
-  /** See `JoinOptions.minRevision`. */
-  readonly minRevision?: number | undefined;
-  /** Overrides the newest supported state machine version, for upgrade tests. */
-  readonly machineVersion?: number;
-  /** See `StartOptions.turnBudgetMs`. */
-  readonly turnBudgetMs?: number | undefined;
-  readonly limits?: Partial<ServerLimits>;
 }
 
 /** The node that runs in this process. */

@@ -9,4 +9,4 @@ export {
 } from "@quorate/client";
 export type { NodeCluster, NodeControl } from "./assembleNode.ts";
 export { join } from "./join.ts";
-export type { JoinOptions, SnapshotOptions } from "./joinOptions.ts";
+export type { JoinOptions, SnapshotOptions } from "./options.ts";

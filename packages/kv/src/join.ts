@@ -12,8 +12,8 @@ import { openDirectory } from "@quorate/storage";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { websocketNetwork } from "@quorate/transport";
 import { assembleNode, type NodeCluster } from "./assembleNode.ts";
-import { type JoinOptions, resolveJoinOptions } from "./joinOptions.ts";
-import { NodeRoutes } from "./pages/nodePages.ts";
+import { NodeRoutes } from "./http/routes.ts";
+import { type JoinOptions, resolveJoinOptions } from "./options.ts";
 
 /**
  * Starts a node in this process and returns a client for its cluster. Without other options, `join({ id: "a"

@@ -9,6 +9,7 @@ export {
   QuorateError,
 } from "./errors.ts";
 export { callListener, guardLogger } from "./node/callbacks.ts";
+export { type StartOptions, startNode } from "./node/node.ts";
 export { maxPriority, type RaftOptions } from "./node/options.ts";
 export type {
   Applied,
@@ -23,8 +24,6 @@ export type {
   WaitOptions,
 } from "./node/raftNode.ts";
 export { Scheduler, type Steps, scheduled, type WorkClass, type WorkQueue } from "./node/scheduler.ts";
-export { type StartOptions, startNode } from "./node/start.ts";
-export { systemClock } from "./node/systemClock.ts";
-export { systemRandom } from "./node/systemRandom.ts";
+export { systemClock, systemRandom } from "./node/system.ts";
 export { type AcceptedOptions, type OptionNames, rejectUnknownOptions } from "./optionNames.ts";
 export * from "./ports/index.ts";

@@ -2,7 +2,7 @@
  * Deterministic simulation of Quorate. Runs the production code in virtual time with network, disk and clock
  * faults, and checks the safety invariants after every event. One seed determines the whole run.
  */
-export { explain } from "./checker/explanation.ts";
+
 export { assertLinearizable, type CheckOptions, checkLinearizability } from "./checker/linearizability.ts";
 export { type Model, type NoResponse, noResponse, perKey } from "./checker/model.ts";
 export {
@@ -45,8 +45,12 @@ export {
   sessionCounterModel,
 } from "./checker/models/sessionCounter.ts";
 export type { Operation, OperationEnd } from "./checker/operation.ts";
-export { type OpenOperation, OperationRecorder } from "./checker/operationRecorder.ts";
-export { type KnownEffect, resolveOutcomes } from "./checker/settledOperations.ts";
+export {
+  type KnownEffect,
+  type OpenOperation,
+  OperationRecorder,
+  resolveOutcomes,
+} from "./checker/operation.ts";
 export type {
   CheckEffort,
   IllegalVerdict,
@@ -55,29 +59,31 @@ export type {
   UnknownVerdict,
   Verdict,
 } from "./checker/verdict.ts";
-export type { NodeFactory, RunningNode } from "./cluster/assembly.ts";
+export { explain } from "./checker/verdict.ts";
+export type { NodeFactory, RunningNode } from "./cluster/cluster.ts";
 export { SimulatedCluster, SimulatedHost } from "./cluster/cluster.ts";
+export type { FaultyCluster, FaultyHost } from "./cluster/types.ts";
 export type { Fault, FaultKind, PartitionShape, ScheduledFault } from "./faults/fault.ts";
-export type { Damage, FaultyCluster, FaultyHost } from "./faults/faultyCluster.ts";
-export { faultKinds, type ReplacementKind, replacementKinds } from "./faults/kinds.ts";
-export {
-  type NamedProfile,
-  namedProfiles,
-  type ProfileName,
-  profileNames,
-} from "./faults/namedProfiles.ts";
+export { faultKinds, type ReplacementKind, replacementKinds } from "./faults/fault.ts";
 export type { Nemesis } from "./faults/nemesis.ts";
 export { cutsBetween } from "./faults/partitions.ts";
-export { generateProfile, healthyProfile, type Profile } from "./faults/profile.ts";
+export {
+  generateProfile,
+  healthyProfile,
+  type NamedProfile,
+  namedProfiles,
+  type Profile,
+  type ProfileName,
+  profileNames,
+} from "./faults/profile.ts";
 export { invariants, minSeedsForProbes, requiredProbes, requiredProbesFor } from "./invariants/catalogue.ts";
-export type { History, InvariantName, LivenessName, Violation } from "./invariants/history.ts";
-export { type Layer, layers } from "./layer.ts";
-export { chooseHealthySet, type HealthySet, healthySetOf } from "./liveness/core.ts";
-export { checkHealthySet } from "./liveness/coreChecks.ts";
-export { restartAll, restartOne } from "./liveness/drills.ts";
+export type { Damage, History, InvariantName, LivenessName, Violation } from "./invariants/history.ts";
+export { checkHealthySet } from "./liveness/checks.ts";
+export { chooseHealthySet, type HealthySet, healthySetOf } from "./liveness/healthySet.ts";
 export { checkLeases } from "./liveness/leases.ts";
 export { checkLiveness, healSet } from "./liveness/liveness.ts";
 export { checkRecovery } from "./liveness/recovery.ts";
+export { restartAll, restartOne } from "./liveness/restarts.ts";
 export type {
   AnyMachineUnderTest,
   AppliedCommand,
@@ -85,10 +91,9 @@ export type {
   MachineUnderTest,
 } from "./machine/machineUnderTest.ts";
 export { type HealMode, healthyLink, type LinkProfile } from "./network/paths.ts";
-export { type RunRecording, rowCount } from "./page/browser/recording.ts";
-export { renderPage } from "./page/renderPage.ts";
-export type { Recordable } from "./recording/recordable.ts";
-export { type RecorderOptions, RunRecorder, recordRun } from "./recording/runRecorder.ts";
+export type { ReplayOptions, SimulationOptions, WorldOptions } from "./options.ts";
+export type { Recordable } from "./recording/recorder.ts";
+export { type RecorderOptions, RunRecorder, recordRun } from "./recording/recorder.ts";
 export {
   assertNoViolation,
   heal,
@@ -99,6 +104,7 @@ export {
   send,
   stateOf,
 } from "./scenario.ts";
+export { readSchedule, writeSchedule } from "./schedule/json.ts";
 export {
   type Fails,
   firstViolation,
@@ -106,20 +112,20 @@ export {
   type MinimizeOptions,
   minimize,
 } from "./schedule/minimize.ts";
-export { type Schedule, scheduleVersion, sizeOf } from "./schedule/schedule.ts";
-export { readSchedule, writeSchedule } from "./schedule/scheduleFile.ts";
-export { type ReplayOptions, type SimulationOptions, type SimulationResult, simulate } from "./simulate.ts";
+export { type Layer, layers, type Schedule, scheduleVersion, sizeOf } from "./schedule/schedule.ts";
+export { type SimulationResult, simulate } from "./simulate.ts";
 export {
   type MachineSimulation,
   openSimulation,
   runFor,
   type Simulation,
-  type WorldOptions,
 } from "./simulation.ts";
+export { type RunRecording, rowCount } from "./viewer/browser/recording.ts";
+export { renderPage } from "./viewer/renderPage.ts";
 export { type VirtualClusterOptions, type VirtualRun, virtualCluster } from "./virtual/virtualCluster.ts";
 export type { VirtualClientOptions, VirtualWorld } from "./virtual/virtualWorld.ts";
+export { StoreWorkload } from "./workload/kv/clients.ts";
 export type { ClientOperation, ScheduledOperation } from "./workload/operation.ts";
-export { StoreWorkload } from "./workload/storeClients.ts";
 export type { Workload, WorkloadEvent, WorkloadStats } from "./workload/workload.ts";
-export { createRandom, type DeterministicRandom } from "./world/chance.ts";
+export { createRandom, type DeterministicRandom } from "./world/random.ts";
 export { World } from "./world/world.ts";

@@ -4,12 +4,12 @@
  */
 import { configurationOf, hasQuorum, QuorateError, type StateMachine } from "@quorate/raft";
 import type { SimulatedCluster, SimulatedHost } from "./cluster/cluster.ts";
-import type { FaultyCluster } from "./faults/faultyCluster.ts";
+import type { FaultyCluster } from "./cluster/types.ts";
 import { cutsBetween } from "./faults/partitions.ts";
 import type { ResultOf } from "./machine/machineUnderTest.ts";
 import type { SimulationResult } from "./simulate.ts";
 import { type MachineSimulation, runFor, type Simulation } from "./simulation.ts";
-import { CommandWorkload } from "./workload/commandClients.ts";
+import { CommandWorkload } from "./workload/raft/commands.ts";
 
 const shownLines = 20;
 

@@ -5,33 +5,21 @@
  *
  * The same seed and options, or the resulting schedule, always give the same trace hash.
  */
+
 import { QuorateError } from "@quorate/raft";
-import { generateFault } from "./faults/draw.ts";
+import { generateFault } from "./faults/generate.ts";
 import type { Profile } from "./faults/profile.ts";
 import type { Violation } from "./invariants/history.ts";
 import { checkLiveness } from "./liveness/liveness.ts";
 import { checkRecovery } from "./liveness/recovery.ts";
+import type { ReplayOptions, SimulationOptions } from "./options.ts";
+import { requireSimulationOptions } from "./options.ts";
 import { checkReplacements } from "./replacement/replacement.ts";
-import { requireSimulationOptions } from "./requirements.ts";
 import { type Schedule, scheduleVersion } from "./schedule/schedule.ts";
-import { type FaultySimulation, openSimulation, runFor, type WorldOptions } from "./simulation.ts";
+import { type FaultySimulation, openSimulation, runFor } from "./simulation.ts";
 import type { ClientOperation, ScheduledOperation } from "./workload/operation.ts";
 import type { WorkloadEvent, WorkloadStats } from "./workload/workload.ts";
-import type { DeterministicRandom } from "./world/chance.ts";
-
-export interface SimulationOptions extends WorldOptions {
-  /** Virtual time of the safety phase. Default 8,000. */
-  readonly durationMs?: number;
-  /** Ends the safety phase early after this many events. */
-  readonly maxEvents?: number;
-  /** Whether the liveness and recovery phases follow. Default: true. */
-  readonly recovers?: boolean;
-}
-
-export interface ReplayOptions extends Omit<WorldOptions, "seed" | "nodes" | "layer" | "profile"> {
-  /** The schedule to replay. */
-  readonly schedule: Schedule;
-}
+import type { DeterministicRandom } from "./world/random.ts";
 
 export interface SimulationResult {
   readonly seed: number;

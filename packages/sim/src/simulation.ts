@@ -1,12 +1,12 @@
 import { QuorateError, type StateMachine } from "@quorate/raft";
-import { machineNodeFactory, raftNodeFactory, storeNodeFactory } from "./cluster/assembly.ts";
 import { SimulatedCluster } from "./cluster/cluster.ts";
-import { CoreCluster } from "./core/coreCluster.ts";
-import { coreProfile } from "./core/coreFaults.ts";
-import { CoreWorkload } from "./core/coreWorkload.ts";
-import type { FaultyCluster } from "./faults/faultyCluster.ts";
+import { machineNodeFactory, raftNodeFactory, storeNodeFactory } from "./cluster/nodeFactory.ts";
+import type { FaultyCluster } from "./cluster/types.ts";
+import { CoreCluster } from "./core/cluster.ts";
+import { CoreWorkload } from "./core/workload.ts";
 import { Nemesis } from "./faults/nemesis.ts";
 import {
+  coreProfile,
   generateLeaseClients,
   generateProfile,
   generateReplacements,
@@ -15,47 +15,18 @@ import {
 } from "./faults/profile.ts";
 import { Checks } from "./invariants/checks.ts";
 import { History } from "./invariants/history.ts";
-import type { Layer } from "./layer.ts";
 import type { AnyMachineUnderTest, MachineUnderTest } from "./machine/machineUnderTest.ts";
 import { Replicas } from "./machine/replicas.ts";
 import { healthyLink } from "./network/paths.ts";
-import type { RunRecorder } from "./recording/runRecorder.ts";
-import { requireWorldOptions } from "./requirements.ts";
-import { ClientHistory } from "./workload/clientHistory.ts";
-import { CommandWorkload } from "./workload/commandClients.ts";
-import { SerialWorkload } from "./workload/serials.ts";
-import { StoreWorkload } from "./workload/storeClients.ts";
+import type { WorldOptions } from "./options.ts";
+import { requireWorldOptions } from "./options.ts";
+import type { Layer } from "./schedule/schedule.ts";
+import { ClientHistory } from "./workload/kv/clientHistory.ts";
+import { StoreWorkload } from "./workload/kv/clients.ts";
+import { CommandWorkload } from "./workload/raft/commands.ts";
+import { SerialWorkload } from "./workload/raft/serials.ts";
 import type { Workload } from "./workload/workload.ts";
 import { World } from "./world/world.ts";
-
-export interface WorldOptions {
-  /** An unsigned 32-bit integer that determines the whole run. */
-  readonly seed: number;
-  /** The number of nodes, 1 to 7. */
-  readonly nodes: number;
-  /**
-   * How much of each node to run.
-   * - `store` (default): the full node with its store, server and clients.
-   * - `raft`: only the Raft node, log and transport, which is faster.
-   * - `core`: only the pure core, without serialization or promises, which is much faster.
-   */
-  readonly layer?: Layer;
-  /** A custom state machine. Implies the `raft` layer. */
-  readonly machine?: AnyMachineUnderTest;
-  /** Overrides settings that would otherwise be generated from the seed. */
-  readonly profile?: Partial<Profile>;
-  /**
-   * Whether to check the store's client history for linearizability. The default, `sample`, checks one run in
-   * four. Replays are checked by default.
-   */
-  readonly linearizability?: "sample" | "always" | "never";
-  /** The number of trace lines kept for failure reports. Default: 200. */
-  readonly keptLines?: number;
-  /** Called with every line of the trace. */
-  readonly onLine?: (line: string) => void;
-  /** Records the run for the viewer, without affecting it. */
-  readonly recorder?: RunRecorder;
-}
 
 /** A run in progress, driven by `simulate` or by a scripted scenario. */
 export interface Simulation<Cluster extends FaultyCluster = SimulatedCluster> {

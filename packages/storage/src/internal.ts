@@ -2,26 +2,28 @@
  * Internals for other Quorate packages and tests: the log store, its disk and memory adapters, and the
  * conformance suites. LevelDB is not loaded until a database is opened.
  */
+
+export type { ConformanceCase } from "./conformance.ts";
 export {
   type BatchStoreUnderTest,
   batchStoreSuite,
-} from "./conformance/batchStoreSuite.ts";
-export type { ConformanceCase } from "./conformance/check.ts";
-export { type SlotFileUnderTest, slotFileSuite } from "./conformance/slotFileSuite.ts";
-export {
+  type SlotFileUnderTest,
   type SnapshotFilesUnderTest,
+  slotFileSuite,
   snapshotFilesSuite,
-} from "./conformance/snapshotFilesSuite.ts";
-export { DiskSlotFile } from "./directory/diskSlotFile.ts";
-export { DiskSnapshotFiles } from "./directory/diskSnapshotFiles.ts";
-export { writeDurably } from "./directory/durableFiles.ts";
+} from "./conformance.ts";
+export { DiskSlotFile, DiskSnapshotFiles, writeDurably } from "./directory/files.ts";
+export { LevelOpenError, openLevelBatchStore } from "./directory/levelBatchStore.ts";
 export { archivePath, replaceDirectory } from "./directory/openDirectory.ts";
-export { LevelOpenError, openLevelBatchStore } from "./level/levelBatchStore.ts";
-export { decodeEntry, encodeEntry } from "./log/entryRecord.ts";
-export { entryKey, recordKey } from "./log/keys.ts";
-export { type LogOptions, openLog } from "./log/openLog.ts";
-export { slotBytes } from "./log/slot.ts";
+export { decodeEntry, encodeEntry, entryKey, recordKey } from "./log/records.ts";
 export { decodeStateRecord, encodeStateRecord, type StateRecord } from "./log/stateRecord.ts";
-export { MemoryBatchStore, type MemoryContents } from "./memory/memoryBatchStore.ts";
-export { MemorySlotFile, type SlotContents } from "./memory/memorySlotFile.ts";
-export { MemorySnapshotFiles, type SnapshotContents } from "./memory/memorySnapshotFiles.ts";
+export { slotBytes } from "./log/superblock.ts";
+export {
+  MemoryBatchStore,
+  type MemoryContents,
+  MemorySlotFile,
+  MemorySnapshotFiles,
+  type SlotContents,
+  type SnapshotContents,
+} from "./memory.ts";
+export { type LogOptions, openLog } from "./recovery/open.ts";

@@ -9,6 +9,6 @@ export {
   peerRole,
   type TransportOptions,
 } from "./links.ts";
+export type { HttpRequest, HttpResponse, HttpRoutes } from "./websocket/http.ts";
+export { websocketNetwork } from "./websocket/network.ts";
 export { checkListenAddress, type TlsOptions, type WebSocketNetworkOptions } from "./websocket/options.ts";
-export type { HttpRequest, HttpResponse, HttpRoutes } from "./websocket/pages.ts";
-export { websocketNetwork } from "./websocket/websocketNetwork.ts";

@@ -17,23 +17,31 @@ export {
   isTuple,
   isWithin,
 } from "./codec/fields.ts";
-export { decodeFrame, encodeFrame, type Frame } from "./codec/frame.ts";
-export { isPositional, type Positional, pack, unpack, unpackBatches } from "./codec/positional.ts";
-export { FrameDecoder, FrameEncoder } from "./codec/repeatedFrames.ts";
+export {
+  addChecksum,
+  decodeFrame,
+  encodeFrame,
+  type Frame,
+  FrameDecoder,
+  FrameEncoder,
+  verifyChecksum,
+} from "./codec/frame.ts";
+export { isPositional, type Positional, pack, unpack, unpackBatches } from "./codec/msgpack.ts";
 export * from "./limits.ts";
-export { createTransport, type PeerTransport, type TransportOptions } from "./links/createTransport.ts";
-export { defaultLinkSettings, type LinkSettings } from "./links/pace.ts";
-export { peerRole, readPeerHello, writePeerHello } from "./links/peerHello.ts";
+export { defaultLinkSettings, type LinkSettings } from "./links/context.ts";
 export {
   formatVersions,
   type Negotiated,
   negotiate,
   parseVersions,
+  peerRole,
   peerVersions,
+  readPeerHello,
   type VersionRange,
-} from "./links/versions.ts";
+  writePeerHello,
+} from "./links/handshake.ts";
+export { createTransport, type PeerTransport, type TransportOptions } from "./links/transport.ts";
 export { type Address, formatAddress, isLoopback, parseAddress } from "./network/address.ts";
 export { type NetworkCase, type NetworkUnderTest, networkConformance } from "./network/conformance.ts";
 export { checkHello, validateHello } from "./network/helloFields.ts";
 export { type MemoryNetworkOptions, memoryNetwork } from "./network/memoryNetwork.ts";
-export { addChecksum, verifyChecksum } from "./websocket/sealedFrame.ts";

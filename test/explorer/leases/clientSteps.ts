@@ -1,6 +1,6 @@
 /** The transitions of the two clients. They model the real client's acquire and session logic. */
-import type { Command } from "@quorate/client/protocol";
-import { acquireCommand } from "../../machine/party.ts";
+import type { Command } from "@quorate/protocol";
+import { acquireCommand } from "../../kv/machine/harness/leaseFixture.ts";
 import { applyNext, confirmed, isSameFlight, seen, withClient } from "./entries.ts";
 import type { Add } from "./leaderSteps.ts";
 import type { Model } from "./model.ts";

@@ -4,7 +4,7 @@
  */
 
 import { LeaseViolation, type Model } from "./model.ts";
-import { trackerOf, withTracked, withTracker } from "./office.ts";
+import { trackerOf, withTracked, withTracker } from "./tracker.ts";
 import type { Client, Flight, Leader, World } from "./world.ts";
 
 export interface Pending {

@@ -6,8 +6,8 @@ import { acquireBy, addClientSteps } from "./clientSteps.ts";
 import { updateLeaseTimer } from "./entries.ts";
 import { addLeaderSteps } from "./leaderSteps.ts";
 import { type BrokenRule, createModel, type LeaseBound, LeaseViolation, type Model } from "./model.ts";
-import { never, untracked } from "./office.ts";
 import type { Subject } from "./subject.ts";
+import { never, untracked } from "./tracker.ts";
 import { type Client, type Flight, Keys, type Leader, type World } from "./world.ts";
 
 export interface LeaseExploration {

@@ -2,11 +2,12 @@
  * The transitions of the leader and the deposed leader. They model `SessionExpirer`, and `mirrored` lists the
  * corresponding source lines.
  */
+
 import { applyNext, confirmed, isSameFlight, seen, updateLeaseTimer } from "./entries.ts";
 import type { Model } from "./model.ts";
-import { never, trackerOf, untracked, withTracked } from "./office.ts";
 import { name } from "./stores.ts";
-import { type Leader, leaderText, type PendingKeepAlive, type World } from "./world.ts";
+import { never, trackerOf, untracked, withTracked } from "./tracker.ts";
+import { type Deadlines, type Leader, leaderText, type PendingKeepAlive, type World } from "./world.ts";
 
 export type Add = (label: string, make: () => World) => void;
 
@@ -149,13 +150,6 @@ function addSweeps(model: Model, world: World, add: Add): void {
       return { ...world, leader: withTracked(leader, client, changes), pending };
     });
   }
-}
-
-/** The deadlines of one session according to the leader's tracker. */
-export interface Deadlines {
-  readonly expiryMs: number;
-  readonly checkpointMs: number;
-  readonly hasPendingKeepAlive: boolean;
 }
 
 function deadlinesOf(model: Model, leader: Leader): readonly Deadlines[] {

@@ -1,9 +1,8 @@
 import { Holder } from "./holder.ts";
-import type { Deadlines } from "./leaderSteps.ts";
-import { TimerModel } from "./leaseTimers.ts";
 import { Stores } from "./stores.ts";
 import type { Subject } from "./subject.ts";
-import type { Budget } from "./world.ts";
+import { TimerModel } from "./timerModel.ts";
+import type { Budget, Deadlines } from "./world.ts";
 
 /** Each value disables one safety rule of the model. */
 export type BrokenRule =

@@ -4,13 +4,9 @@
  * Only the order of log indexes matters, so each entry gets the next index above those in the state. This
  * merges states that differ only in the number of entries that led to them.
  */
-import {
-  type Command,
-  type CommandResult,
-  encodeProposal,
-  type SessionLease,
-} from "@quorate/client/protocol";
+
 import type { StoreState } from "@quorate/kv/machine";
+import { type Command, type CommandResult, encodeProposal, type SessionLease } from "@quorate/protocol";
 import type { Subject } from "./subject.ts";
 
 export interface ExploredCommand {

@@ -157,3 +157,10 @@ export class Keys {
     return id;
   }
 }
+
+/** The deadlines of one session according to the leader's tracker. */
+export interface Deadlines {
+  readonly expiryMs: number;
+  readonly checkpointMs: number;
+  readonly hasPendingKeepAlive: boolean;
+}

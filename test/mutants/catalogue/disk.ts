@@ -1,9 +1,8 @@
 /** Bugs in the core driver, the log store and crash recovery. */
 import { type Mutant, type Search, unsearched } from "../mutant.ts";
 
-const log = "packages/storage/src/log";
 const logStore = "test/storage/logStore.test.ts";
-const recovery = "test/storage/openingRule.test.ts";
+const recovery = "test/storage/recovery.test.ts";
 
 const writeOrder = "test/storage/writeOrder.test.ts";
 
@@ -18,7 +17,7 @@ export const disk: readonly Mutant[] = [
     file: "packages/raft/src/node/coreDriver.ts",
     find: "    this.#ports.log.write(persist).then(\n",
     replace: "    Promise.race([this.#ports.log.write(persist), Promise.resolve()]).then(\n",
-    killedBy: "test/node/coreDriver.test.ts",
+    killedBy: "test/raft/node/coreDriver.test.ts",
     search: { ...raft, as: ["persisted before sent", "commit rule"] },
   },
   {
@@ -28,7 +27,7 @@ export const disk: readonly Mutant[] = [
     file: "packages/raft/src/node/coreDriver.ts",
     find: "return asIndex(Math.min(to, this.state.disk.durableIndex));",
     replace: "return asIndex(Math.max(to, 0));",
-    killedBy: "test/node/coreDriver.test.ts",
+    killedBy: "test/raft/node/coreDriver.test.ts",
     search: { ...raft, nodes: 5, as: ["state machine safety", "no unexpected stop"] },
   },
   {
@@ -38,14 +37,14 @@ export const disk: readonly Mutant[] = [
     file: "packages/raft/src/node/applier.ts",
     find: "const from = asIndex(this.#appliedIndex + 1);",
     replace: "const from = asIndex(Math.max(1, this.#appliedIndex));",
-    killedBy: "test/kv/sameBytes.test.ts",
+    killedBy: "test/kv/determinism.test.ts",
     search: { ...raft, as: ["state machine safety"] },
   },
   {
     id: "unawaited-batch",
     name: "the log store does not wait for its batch",
     source: "NATS#7567; LevelDB's put without sync (robustmq#2039)",
-    file: `${log}/witness.ts`,
+    file: "packages/storage/src/log/superblock.ts",
     find: "await batches.write(all());",
     replace: "batches.write([...all()]).catch(() => {});",
     killedBy: writeOrder,
@@ -55,7 +54,7 @@ export const disk: readonly Mutant[] = [
     id: "unawaited-superblock",
     name: "the log store does not wait for the superblock",
     source: "the superblock must be durable before an acknowledgement",
-    file: `${log}/witness.ts`,
+    file: "packages/storage/src/log/superblock.ts",
     find: "await slots.write(slotOf(encoded.record.sequence), encodeSlot(encoded.value));",
     replace: "slots.write(slotOf(encoded.record.sequence), encodeSlot(encoded.value)).catch(() => {});",
     killedBy: writeOrder,
@@ -65,9 +64,9 @@ export const disk: readonly Mutant[] = [
     id: "stale-hard-state",
     name: "the hard state comes from a database that lost its last batches",
     source: "etcd#13509 and related bugs",
-    file: `${log}/judgement.ts`,
-    find: 'return { kind: "open", record: superblock, lostBatches: superblock.sequence - database.sequence, isSuperblockBehind: false };',
-    replace: 'return { kind: "open", record: database, lostBatches: 0, isSuperblockBehind: false };',
+    file: "packages/storage/src/recovery/decide.ts",
+    find: "record: superblock,\n    lostBatches: superblock.sequence - database.sequence,",
+    replace: "record: database,\n    lostBatches: 0,",
     killedBy: recovery,
     search: unsearched("it needs a lost vote and a second candidate in that term, which is too rare"),
   },
@@ -75,7 +74,7 @@ export const disk: readonly Mutant[] = [
     id: "single-slot-open",
     name: "a node starts from one superblock slot although a vote may be lost",
     source: "a node must not start if its last vote is unknown",
-    file: `${log}/judgement.ts`,
+    file: "packages/storage/src/recovery/decide.ts",
     find: "if (isOneSlotCorrupt && (database === undefined || database.sequence <= superblock.sequence))",
     replace: "if (isOneSlotCorrupt && database === undefined && superblock.sequence < 0)",
     killedBy: logStore,
@@ -85,7 +84,7 @@ export const disk: readonly Mutant[] = [
     id: "no-entry-checksum",
     name: "entry checksums are not verified",
     source: "NATS#7587; protocol-aware recovery (FAST '18)",
-    file: `${log}/entryRecord.ts`,
+    file: "packages/storage/src/log/records.ts",
     find: "if (crc32(bytes.subarray(4)) !== chain) return undefined;",
     replace: "if (bytes.length === 0) return undefined;",
     killedBy: logStore,
@@ -95,7 +94,7 @@ export const disk: readonly Mutant[] = [
     id: "no-chain-check",
     name: "recovery does not verify the checksum chain",
     source: "LevelDB can silently return stale values",
-    file: `${log}/scan.ts`,
+    file: "packages/storage/src/log/read.ts",
     find: "if (stored.previous !== previous) return",
     replace: "if (stored.previous !== previous && index < 0) return",
     killedBy: recovery,
@@ -105,7 +104,7 @@ export const disk: readonly Mutant[] = [
     id: "truncation-not-stored",
     name: "truncated entries stay on disk",
     source: "openraft#561",
-    file: `${log}/chainedLog.ts`,
+    file: "packages/storage/src/log/logStore.ts",
     find: "        obsolete.push(...deletions(truncateFrom, kept.index));\n",
     replace: "",
     killedBy: "test/storage/writeOrder.test.ts",

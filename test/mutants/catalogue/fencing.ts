@@ -3,9 +3,9 @@ import { type Mutant, unsearched } from "../mutant.ts";
 
 const fencing = "packages/client/src/fencing";
 const guardedChild = "test/cli/guardedChild.test.ts";
-const resource = "test/fencing/fencedResource.test.ts";
-const sqlite = "test/fencing/sqlite.test.ts";
-const statements = "test/fencing/statements.test.ts";
+const resource = "test/client/fencing/fencedResource.test.ts";
+const sqlite = "test/client/fencing/sqlite.test.ts";
+const statements = "test/client/fencing/statements.test.ts";
 
 const outside = unsearched("external databases, files and processes are not simulated");
 
@@ -14,7 +14,7 @@ export const fences: readonly Mutant[] = [
     id: "guard-accepts-any-term",
     name: "the guard row accepts any term",
     source: "Kleppmann, How to do distributed locking",
-    file: `${fencing}/sql/guardStatements.ts`,
+    file: `${fencing}/sql/statements.ts`,
     find: " WHERE fence.term <= excluded.term RETURNING term",
     replace: " RETURNING term",
     killedBy: sqlite,
@@ -24,7 +24,7 @@ export const fences: readonly Mutant[] = [
     id: "guard-rejects-same-term",
     name: "the guard row rejects a second use of the same term",
     source: "a holder's second transaction",
-    file: `${fencing}/sql/guardStatements.ts`,
+    file: `${fencing}/sql/statements.ts`,
     find: "fence.term <= excluded.term",
     replace: "fence.term < excluded.term",
     killedBy: sqlite,

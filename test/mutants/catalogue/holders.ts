@@ -1,9 +1,9 @@
 /** Bugs in lease holders and their sessions. */
 import { leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../mutant.ts";
 
-const scenarios = "test/scenarios/coordination.test.ts";
+const scenarios = "test/sim/scenarios/coordination.test.ts";
 
-const batchRenewals = "test/kv/renewals.test.ts";
+const batchRenewals = "test/kv/server/renewals.test.ts";
 
 const search: Search = {
   ...leaseRuns,
@@ -15,7 +15,7 @@ export const holders: readonly Mutant[] = [
     id: "late-renewal-revives",
     name: "a response after the deadline revives the lease",
     source: "awslabs/dynamodb-lock-client PR 116, tristanls#21",
-    file: "packages/client/src/heldLease.ts",
+    file: "packages/client/src/lease/lease.ts",
     find: "if (this.#deadlineMs !== undefined && nowMs >= this.#deadlineMs) {",
     replace: "if (this.#deadlineMs !== undefined && nowMs < 0) {",
     killedBy: scenarios,
@@ -25,7 +25,7 @@ export const holders: readonly Mutant[] = [
     id: "no-holder-deadline",
     name: "a holder has no deadline timer",
     source: "kubernetes#23731, consul#18271",
-    file: "packages/client/src/heldLease.ts",
+    file: "packages/client/src/lease/lease.ts",
     find: "    const endMs = this.#deadlineMs - leadMs;\n",
     replace: "    const endMs = Number.POSITIVE_INFINITY;\n",
     killedBy: scenarios,
@@ -35,7 +35,7 @@ export const holders: readonly Mutant[] = [
     id: "late-abort-signal",
     name: "the signal aborts after the deadline",
     source: "redlock#253",
-    file: "packages/client/src/heldLease.ts",
+    file: "packages/client/src/lease/lease.ts",
     find: "const leadMs = 20;",
     replace: "const leadMs = -20;",
     killedBy: scenarios,
@@ -45,7 +45,7 @@ export const holders: readonly Mutant[] = [
     id: "clock-ignores-suspend",
     name: "the holder's clock ignores a suspend",
     source: "nodejs/node#47724",
-    file: "packages/client/src/heldLease.ts",
+    file: "packages/client/src/lease/lease.ts",
     find: "    const nowMs = this.#clock.bootMs();\n    if (this.#loss !== undefined) throw this.#loss;",
     replace: "    const nowMs = this.#clock.nowMs();\n    if (this.#loss !== undefined) throw this.#loss;",
     killedBy: scenarios,
@@ -55,10 +55,10 @@ export const holders: readonly Mutant[] = [
     id: "renewal-without-progress",
     name: "a session is renewed though its work has stopped",
     source: "amazon-kinesis-client#1669",
-    file: "packages/client/src/renewals.ts",
+    file: "packages/client/src/session/renewals.ts",
     find: "const renewed = due.filter(({ options }) => options.mayRenew());",
     replace: "const renewed = due;",
-    killedBy: "test/sim/leases.test.ts",
+    killedBy: "test/sim/leases/leases.test.ts",
     search: unsearched("the work of simulated clients never stalls"),
   },
   {
@@ -68,7 +68,7 @@ export const holders: readonly Mutant[] = [
     file: "packages/kv/src/machine/leases.ts",
     find: "grant === undefined || grant.term !== term || grant.session !== sender.id",
     replace: "grant === undefined || grant.term !== term",
-    killedBy: "test/machine/leases.test.ts",
+    killedBy: "test/kv/machine/leases.test.ts",
     search: unsearched("simulated clients release only their own leases"),
   },
   {
@@ -78,24 +78,24 @@ export const holders: readonly Mutant[] = [
     file: "packages/kv/src/machine/sessions.ts",
     find: "    session.idleMs = 0;\n",
     replace: "",
-    killedBy: "test/machine/leaseEnds.test.ts",
+    killedBy: "test/kv/machine/leaseEnds.test.ts",
     search,
   },
   {
     id: "expiry-not-retried",
     name: "an expiry that failed is not proposed again",
     source: "etcd#9935, #10686",
-    file: "packages/kv/src/server/sessionClock.ts",
+    file: "packages/kv/src/server/tasks/sessionExpirer.ts",
     find: "      tracker.expiring.delete(session);\n",
     replace: '      if (outcome === "applied") tracker.expiring.delete(session);\n',
-    killedBy: "test/kv/sessionClock.test.ts",
+    killedBy: "test/kv/server/sessionExpirer.test.ts",
     search: unsearched("a stable leader's proposal fails only under overload"),
   },
   {
     id: "batch-renews-checkpointed",
     name: "a batch renewal confirms a session with checkpointed idle time",
     source: "the next leader must learn of the renewal",
-    file: "packages/kv/src/server/office.ts",
+    file: "packages/kv/src/server/tasks/sessionTracker.ts",
     find: "return idleMs === 0 && !this.expiring.has(session)",
     replace: "return idleMs >= 0 && !this.expiring.has(session)",
     killedBy: batchRenewals,
@@ -105,7 +105,7 @@ export const holders: readonly Mutant[] = [
     id: "batch-renews-expiring",
     name: "a batch renewal confirms a session whose expiry is in flight",
     source: "no renewal may succeed after the expiry is proposed",
-    file: "packages/kv/src/server/office.ts",
+    file: "packages/kv/src/server/tasks/sessionTracker.ts",
     find: "return idleMs === 0 && !this.expiring.has(session) &&",
     replace: "return idleMs === 0 &&",
     killedBy: batchRenewals,
@@ -115,7 +115,7 @@ export const holders: readonly Mutant[] = [
     id: "batch-renews-omitted",
     name: "a batch renewal extends sessions that the response excludes",
     source: "a response extends only the leases that it confirms",
-    file: "packages/client/src/renewals.ts",
+    file: "packages/client/src/session/renewals.ts",
     find: "if (excluded.has(session.id)) void session.renewIndividually(context.remainingMs);",
     replace: "if (excluded.has(-session.id)) void session.renewIndividually(context.remainingMs);",
     killedBy: "test/client/renewals.test.ts",

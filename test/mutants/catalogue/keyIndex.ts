@@ -1,7 +1,7 @@
 import { type Mutant, unsearched } from "../mutant.ts";
 
 const machine = "packages/kv/src/machine";
-const indexModel = "test/machine/keyIndex.test.ts";
+const indexModel = "test/kv/machine/keyIndex.test.ts";
 const byBytes = "keys compare by bytes";
 const everywhere = unsearched("all replicas make the same error, and runs use few keys");
 

@@ -1,12 +1,12 @@
 /** Bugs in lease grants and deadlines. */
 import { leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../mutant.ts";
 
-const machine = "test/machine/leases.test.ts";
-const ends = "test/machine/leaseEnds.test.ts";
-const leaseTimers = "test/kv/leaseClock.test.ts";
-const sessionExpirer = "test/kv/sessionClock.test.ts";
-const mutualExclusion = "test/sim/believers.test.ts";
-const holders = "test/sim/leases.test.ts";
+const machine = "test/kv/machine/leases.test.ts";
+const ends = "test/kv/machine/leaseEnds.test.ts";
+const leaseTimers = "test/kv/server/leaseTimers.test.ts";
+const sessionExpirer = "test/kv/server/sessionExpirer.test.ts";
+const mutualExclusion = "test/sim/leases/mutualExclusion.test.ts";
+const holders = "test/sim/leases/leases.test.ts";
 
 const search: Search = {
   ...leaseRuns,
@@ -62,7 +62,7 @@ export const leases: readonly Mutant[] = [
     file: "packages/kv/src/machine/leaseQueues.ts",
     find: "if (state.graceMs > 0) return false;",
     replace: "if (state.graceMs < 0) return false;",
-    killedBy: "test/sim/restoredCluster.test.ts",
+    killedBy: "test/sim/cluster/restoredCluster.test.ts",
     search: unsearched("the lease profile does not restore clusters"),
   },
   {
@@ -89,7 +89,7 @@ export const leases: readonly Mutant[] = [
     id: "fence-ignores-term",
     name: "a fenced write accepts any term if the lease is held",
     source: "Kleppmann, How to do distributed locking",
-    file: "packages/kv/src/machine/leaseReads.ts",
+    file: "packages/kv/src/machine/reads.ts",
     find: "return grant?.term === term && grant.claimed;",
     replace: "return grant !== undefined && term > 0;",
     killedBy: ends,
@@ -109,7 +109,7 @@ export const leases: readonly Mutant[] = [
     id: "immediate-break",
     name: "a break completes before the holder's deadline",
     source: "a break waits one TTL after the last renewal that did not report it",
-    file: "packages/kv/src/server/leaseClock.ts",
+    file: "packages/kv/src/server/tasks/leaseTimers.ts",
     find: "dueMs: this.#ports.lastSeenMs(grant.session) + ttlMs };",
     replace: "dueMs: Math.min(nowMs, ttlMs + nowMs) };",
     killedBy: leaseTimers,
@@ -119,7 +119,7 @@ export const leases: readonly Mutant[] = [
     id: "renewal-not-logged",
     name: "the renewal of a session with checkpointed idle time is not logged",
     source: "the next leader must learn of the renewal",
-    file: "packages/kv/src/server/sessionClock.ts",
+    file: "packages/kv/src/server/tasks/sessionExpirer.ts",
     find: "} else if (!tracker.canRenewLocally(session, found)) {",
     replace: "} else if (found.idleMs < 0) {",
     killedBy: sessionExpirer,
@@ -129,17 +129,17 @@ export const leases: readonly Mutant[] = [
     id: "idle-time-lost",
     name: "idle time is lost in short terms",
     source: "leader changes must not keep a dead session alive",
-    file: "packages/kv/src/server/office.ts",
+    file: "packages/kv/src/server/tasks/sessionTracker.ts",
     find: "    if (this.#checkpointsEarly(session, ttlMs)) return nextCheckpointMs(sinceMs, lastMs);\n",
     replace: "",
-    killedBy: "test/sim/leaseSessions.test.ts",
+    killedBy: "test/sim/leases/leaderChanges.test.ts",
     search: { ...search, as: ["L17 lease failover"] },
   },
   {
     id: "lease-timers-restart",
     name: "lease timers restart in short terms",
     source: "etcd's lease checkpoints address the same fault",
-    file: "packages/kv/src/server/leaseClock.ts",
+    file: "packages/kv/src/server/tasks/leaseTimers.ts",
     find: "const isResumed = timer?.what === next.what && timer.term === term;",
     replace: "const isResumed = false;",
     killedBy: leaseTimers,
@@ -149,7 +149,7 @@ export const leases: readonly Mutant[] = [
     id: "deadline-from-response",
     name: "a holder counts its deadline from the response instead of the request",
     source: "redlock#296",
-    file: "packages/client/src/heldLease.ts",
+    file: "packages/client/src/lease/lease.ts",
     find: "const deadlineMs = sentMs + this.params.allowanceMs;",
     replace: "const deadlineMs = Math.max(sentMs, nowMs) + this.params.allowanceMs;",
     killedBy: mutualExclusion,
@@ -159,7 +159,7 @@ export const leases: readonly Mutant[] = [
     id: "deadline-from-retry",
     name: "a holder's deadline is one TTL too late",
     source: "consul#1172, microsoft/etcd3#158: 2 × TTL",
-    file: "packages/client/src/leaseDeadline.ts",
+    file: "packages/client/src/lease/deadline.ts",
     find: "const allowance = ttlMs * (1 - clockDrift) - marginOfTtlMs;",
     replace: "const allowance = ttlMs * (2 - clockDrift) - marginOfTtlMs;",
     killedBy: mutualExclusion,
@@ -169,7 +169,7 @@ export const leases: readonly Mutant[] = [
     id: "ending-lease-extended",
     name: "a renewal extends a lease that is ending",
     source: "a lease that is ending must not be extended",
-    file: "packages/client/src/heldLease.ts",
+    file: "packages/client/src/lease/lease.ts",
     find: '    if (lease.ending !== "none") return;\n',
     replace: "",
     killedBy: mutualExclusion,
@@ -179,7 +179,7 @@ export const leases: readonly Mutant[] = [
     id: "valid-during-release",
     name: "a lease stays valid while its release is in flight",
     source: "check() must throw as soon as the release is sent",
-    file: "packages/client/src/heldLease.ts",
+    file: "packages/client/src/lease/lease.ts",
     find: '    this.#finish("released", "released");\n',
     replace: "",
     killedBy: holders,

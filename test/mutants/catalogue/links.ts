@@ -1,7 +1,7 @@
 /** Bugs in peer admission and frame validation. */
 import { type Mutant, unsearched } from "../mutant.ts";
 
-const registry = "test/node/peerRegistry.test.ts";
+const registry = "test/raft/node/peerRegistry.test.ts";
 
 export const links: readonly Mutant[] = [
   {
@@ -20,8 +20,8 @@ export const links: readonly Mutant[] = [
     name: "an older release is accepted after the version was raised",
     source: "etcd's cluster version",
     file: "packages/raft/src/node/peerRegistry.ts",
-    find: "?? this.#validateMachineVersion(peer, name);",
-    replace: "?? (name === undefined ? this.#validateMachineVersion(peer, name) : undefined);",
+    find: "this.#validateMachineVersion(peer, name)",
+    replace: "(name === undefined ? this.#validateMachineVersion(peer, name) : undefined)",
     killedBy: registry,
     search: unsearched("random runs use a single release"),
   },
@@ -30,8 +30,8 @@ export const links: readonly Mutant[] = [
     name: "a node with an older copy of its directory is accepted",
     source: "etcd#13509 and related bugs",
     file: "packages/raft/src/node/peerRegistry.ts",
-    find: "return this.#validateCluster(peer, name) ?? this.#validateWatermark(peer, name) ?? this",
-    replace: "return this.#validateCluster(peer, name) ?? this",
+    find: "this.#validateWatermark(peer, name) ??",
+    replace: "undefined ??",
     killedBy: registry,
     search: {
       kind: "seeds",
@@ -59,7 +59,7 @@ export const links: readonly Mutant[] = [
     file: "packages/transport/src/links/outgoingLink.ts",
     find: "if (hasNewMember || (",
     replace: "if ((",
-    killedBy: "test/sim/joining.test.ts",
+    killedBy: "test/sim/cluster/joining.test.ts",
     search: {
       kind: "seeds",
       layer: "raft",
@@ -73,7 +73,7 @@ export const links: readonly Mutant[] = [
     id: "advertised-address-ignored",
     name: "a new link ignores the address that its peer has already advertised",
     source: "found by joining a cluster whose addresses had changed",
-    file: "packages/transport/src/links/createTransport.ts",
+    file: "packages/transport/src/links/transport.ts",
     find: "this.#incoming?.addressOf(node)",
     replace: "undefined",
     killedBy: "test/transport/linkTargets.test.ts",
@@ -83,7 +83,7 @@ export const links: readonly Mutant[] = [
     id: "wrong-target-accepted",
     name: "a connection for another node is accepted",
     source: "an address that moved to another node",
-    file: "packages/transport/src/links/incomingLinks.ts",
+    file: "packages/transport/src/links/transport.ts",
     find: "    if (hello.to !== self) {",
     replace: "    if (hello.to === undefined) {",
     killedBy: "test/transport/linkRefusals.test.ts",
@@ -93,10 +93,10 @@ export const links: readonly Mutant[] = [
     id: "no-frame-checksum",
     name: "frame checksums are not verified",
     source: "Stone and Partridge, SIGCOMM 2000",
-    file: "packages/transport/src/websocket/sealedFrame.ts",
+    file: "packages/transport/src/codec/frame.ts",
     find: "return crc32(frame) === withChecksum.readUInt32BE(0) ? frame : undefined;",
     replace: "return frame;",
-    killedBy: "test/transport/damagedFrames.test.ts",
+    killedBy: "test/transport/checksum.test.ts",
     search: unsearched("the checksum is below the simulated network"),
   },
 ];

@@ -2,11 +2,11 @@
 import { type Mutant, type Search, unsearched } from "../mutant.ts";
 
 const core = "packages/raft/src/core";
-const limits = "test/core/membershipLimits.test.ts";
-const transfer = "test/core/transfer.test.ts";
-const changes = "test/core/membership.test.ts";
-const removalDetector = "packages/kv/src/server/ownRemoval.ts";
-const removal = "test/kv/ownRemoval.test.ts";
+const limits = "test/raft/core/membershipLimits.test.ts";
+const transfer = "test/raft/core/transfer.test.ts";
+const changes = "test/raft/core/membership.test.ts";
+const removalDetector = "packages/kv/src/server/tasks/removalDetector.ts";
+const removal = "test/kv/server/removalDetector.test.ts";
 const needsRareRejoin = unsearched(
   "it needs an immediate rejoin or two clusters at one address, which random runs do not produce",
 );
@@ -23,7 +23,7 @@ export const membership: readonly Mutant[] = [
     file: `${core}/quorum.ts`,
     find: "return hasMajority(voters, has) && (outgoing.length === 0 || hasMajority(outgoing, has));",
     replace: "return hasMajority(outgoing.length < 0 ? outgoing : voters, has);",
-    killedBy: "test/core/memberChange.test.ts",
+    killedBy: "test/raft/core/memberChange.test.ts",
     search: { ...run, as: counted },
   },
   {
@@ -65,7 +65,7 @@ export const membership: readonly Mutant[] = [
     id: "leaving-leader-counts",
     name: "a removed leader counts itself in the quorum",
     source: "the dissertation, §4.2.2",
-    file: `${core}/commit.ts`,
+    file: `${core}/replication/commit.ts`,
     find: "const index = asIndex(reachedByQuorum(configurationOf(state.log), matchOf));",
     replace:
       "const { voters, outgoing, learners } = configurationOf(state.log);\n" +
@@ -103,7 +103,7 @@ export const membership: readonly Mutant[] = [
     find: "if (!keepsVoters && !hasQuorum(next, (id) => isResponsive(state, leaderState, id)))",
     replace:
       "if (!keepsVoters && !hasQuorum(next, (id) => isResponsive(state, leaderState, id) || id !== undefined))",
-    killedBy: "test/core/membershipLimits.test.ts",
+    killedBy: "test/raft/core/membershipLimits.test.ts",
     search: unsearched("it needs a sequence of faults that only one seed in hundreds produces"),
   },
   {

@@ -1,7 +1,7 @@
 import type { Mutant, Search } from "../mutant.ts";
 
 const core = "packages/raft/src/core";
-const reads = "test/core/reads.test.ts";
+const reads = "test/raft/core/reads.test.ts";
 
 const raft = { kind: "seeds", layer: "raft", nodes: 5, durationMs: 6_000 } as const;
 const as: Search["as"] = ["linearizable reads"];
@@ -14,7 +14,7 @@ export const linearizableReads: readonly Mutant[] = [
     file: `${core}/reads.ts`,
     find: "if (!hasQuorum(configurationOf(state.log), hasEchoed)) return;",
     replace: "if (!hasQuorum(configurationOf(state.log), () => hasEchoed.length > 0)) return;",
-    killedBy: "test/scenarios/scenarios.test.ts",
+    killedBy: "test/sim/scenarios/scenarios.test.ts",
     search: { ...raft, profile: "partitions", as },
   },
   {
@@ -44,7 +44,7 @@ export const linearizableReads: readonly Mutant[] = [
     file: `${core}/reads.ts`,
     find: "if (state.commitIndex < leaderState.noopIndex) return;",
     replace: "if (state.commitIndex < 0) return;",
-    killedBy: "test/scenarios/scenarios.test.ts",
+    killedBy: "test/sim/scenarios/scenarios.test.ts",
     search: { ...raft, profile: "crashes", as },
   },
   {
@@ -54,17 +54,17 @@ export const linearizableReads: readonly Mutant[] = [
     file: "packages/raft/src/node/waiters.ts",
     find: "if (index <= appliedIndex) waiter.resolve(point);",
     replace: "if (index >= 0 || index <= appliedIndex) waiter.resolve(point);",
-    killedBy: "test/node/waiters.test.ts",
+    killedBy: "test/raft/node/waiters.test.ts",
     search: { ...raft, as },
   },
   {
     id: "local-read-only",
     name: "the server serves a linearizable read without a read index",
     source: "etcd#741",
-    file: "packages/kv/src/server/readBatch.ts",
+    file: "packages/kv/src/server/handlers/reads.ts",
     find: "const point = this.#node.readIndex();",
     replace: "const point = Promise.resolve({ index: 0, term: 0, asLeader: true } as unknown as ReadPoint);",
-    killedBy: "test/kv/clientServer.test.ts",
+    killedBy: "test/kv/server/server.test.ts",
     search: { kind: "seeds", layer: "store", nodes: 3, durationMs: 4_000, as },
   },
   {
@@ -74,7 +74,7 @@ export const linearizableReads: readonly Mutant[] = [
     file: "packages/raft/src/node/coreDriver.ts",
     find: "    this.#nextRead = undefined;\n",
     replace: "",
-    killedBy: "test/node/driverTurns.test.ts",
+    killedBy: "test/raft/node/driverTurns.test.ts",
     search: { kind: "seeds", layer: "store", nodes: 3, durationMs: 4_000, profile: "partitions", as },
   },
 ];

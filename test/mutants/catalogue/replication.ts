@@ -1,8 +1,8 @@
 import { type Mutant, type Search, unsearched } from "../mutant.ts";
 
 const core = "packages/raft/src/core";
-const durability = "test/core/durability.test.ts";
-const follower = "test/core/follower.test.ts";
+const durability = "test/raft/core/durability.test.ts";
+const follower = "test/raft/core/follower.test.ts";
 
 const threeNodes = { kind: "seeds", layer: "core", nodes: 3, durationMs: 2_000 } as const;
 const fiveNodes = { kind: "seeds", layer: "core", nodes: 5, durationMs: 4_000 } as const;
@@ -15,10 +15,10 @@ export const replication: readonly Mutant[] = [
     id: "commit-old-term",
     name: "an entry from an older term is committed by counting replicas",
     source: "the paper, Figure 8; logcabin#44",
-    file: `${core}/commit.ts`,
+    file: `${core}/replication/commit.ts`,
     find: "if (index <= state.commitIndex || termAt(state.log, index) !== state.currentTerm) return;",
     replace: "if (index <= state.commitIndex || termAt(state.log, index) === undefined) return;",
-    killedBy: "test/core/paperReplication.test.ts",
+    killedBy: "test/raft/core/paperReplication.test.ts",
     search: { ...fiveNodes, as: ["commit rule"] },
   },
   {
@@ -28,14 +28,14 @@ export const replication: readonly Mutant[] = [
     file: `${core}/quorum.ts`,
     find: "  while (at > 0 && values[at - 1]! < value) {",
     replace: "  if (at > 0 && values[at - 1]! < value) {",
-    killedBy: "test/core/quorum.test.ts",
+    killedBy: "test/raft/core/quorum.test.ts",
     search: { ...fiveNodes, as: ["commit rule", "no unexpected stop", "liveness"] },
   },
   {
     id: "leader-counts-unsynced",
     name: "a leader counts its own entries before they are durable",
     source: "etcd#14370",
-    file: `${core}/commit.ts`,
+    file: `${core}/replication/commit.ts`,
     find: "id === state.options.self ? state.disk.durableIndex",
     replace: "id === state.options.self ? state.log.lastIndex",
     killedBy: durability,
@@ -45,17 +45,17 @@ export const replication: readonly Mutant[] = [
     id: "ack-before-sync",
     name: "an append is acknowledged before its sync",
     source: "NATS#7567, yugabyte#32875",
-    file: `${core}/follower.ts`,
+    file: `${core}/replication/follower.ts`,
     find: "const matchIndex = asIndex(Math.min(followerState.verified, disk.durableIndex));",
     replace: "const matchIndex = followerState.verified;",
-    killedBy: "test/scenarios/scenarios.test.ts",
+    killedBy: "test/sim/scenarios/scenarios.test.ts",
     search: { ...threeNodes, as: ["persisted before sent"] },
   },
   {
     id: "ack-last-index",
     name: "a follower acknowledges its last index instead of its verified index",
     source: "CCF#6016",
-    file: `${core}/follower.ts`,
+    file: `${core}/replication/follower.ts`,
     find: "const matchIndex = asIndex(Math.min(followerState.verified, disk.durableIndex));",
     replace: "const matchIndex = disk.durableIndex;",
     killedBy: durability,
@@ -65,7 +65,7 @@ export const replication: readonly Mutant[] = [
     id: "append-always-truncates",
     name: "every append truncates later entries, even committed ones",
     source: "openraft#511",
-    file: `${core}/follower.ts`,
+    file: `${core}/replication/follower.ts`,
     find: `  while (at < entries.length && hasEntry(state, entries[at]!)) at += 1;
   const first = entries[at];
   if (first === undefined) return;
@@ -82,10 +82,10 @@ export const replication: readonly Mutant[] = [
     id: "no-previous-entry-check",
     name: "an append is accepted without checking the previous entry's term",
     source: "the paper, §5.3",
-    file: `${core}/follower.ts`,
+    file: `${core}/replication/follower.ts`,
     find: "if (prevIndex >= state.commitIndex && termAt(state.log, prevIndex) !== prevTerm) {",
     replace: "if (prevIndex >= state.commitIndex && termAt(state.log, prevIndex) === undefined) {",
-    killedBy: "test/core/paperReplication.test.ts",
+    killedBy: "test/raft/core/paperReplication.test.ts",
     search: {
       ...fiveNodes,
       as: ["log matching", "follower commit bound", "persisted before sent", "commit agreement"],
@@ -95,7 +95,7 @@ export const replication: readonly Mutant[] = [
     id: "commit-unverified",
     name: "a follower commits unverified entries",
     source: "CCF#8172",
-    file: `${core}/follower.ts`,
+    file: `${core}/replication/follower.ts`,
     find: "commitUpTo(state, asIndex(Math.min(request.commitIndex, end)));",
     replace: "commitUpTo(state, asIndex(Math.min(request.commitIndex, state.log.lastIndex)));",
     killedBy: follower,
@@ -105,17 +105,17 @@ export const replication: readonly Mutant[] = [
     id: "heartbeat-commit-too-high",
     name: "a heartbeat's commit index exceeds the follower's match index",
     source: "the dissertation, §3.5; openraft#1500",
-    file: `${core}/replication.ts`,
+    file: `${core}/replication/leader.ts`,
     find: "const commitIndex = asIndex(Math.min(peer.match, state.commitIndex));",
     replace: "const commitIndex = state.commitIndex;",
-    killedBy: "test/core/progress.test.ts",
+    killedBy: "test/raft/core/progress.test.ts",
     search: { ...fiveNodes, as: ["follower commit bound"] },
   },
   {
     id: "overwritten-entries-durable",
     name: "a completed write marks entries as durable that were replaced in the meantime",
     source: "etcd-io/raft, the ABA race of asynchronous writes",
-    file: `${core}/disk.ts`,
+    file: `${core}/persistence.ts`,
     find: "disk.outstanding.upTo > kept) disk.outstanding.upTo = kept;",
     replace: "disk.outstanding.upTo < 0) disk.outstanding.upTo = kept;",
     killedBy: durability,
@@ -125,20 +125,20 @@ export const replication: readonly Mutant[] = [
     id: "stale-append-response",
     name: "an append response from an older epoch is accepted",
     source: "raft-rs#571, etcd-io/raft#349",
-    file: `${core}/replication.ts`,
+    file: `${core}/replication/leader.ts`,
     find: "  if (response.epoch !== peer.epoch) return;\n  const { result } = response;",
     replace: "  const { result } = response;",
-    killedBy: "test/core/sessions.test.ts",
+    killedBy: "test/raft/core/replication.test.ts",
     search: unsearched("it needs a member that loses its log within a term"),
   },
   {
     id: "no-retransmission",
     name: "a lost probe is never retransmitted",
     source: "etcd-io/raft#52: stuck in the probe",
-    file: `${core}/replication.ts`,
+    file: `${core}/replication/leader.ts`,
     find: '  if (peer.mode === "probe") clearInflight(peer);\n',
     replace: '  if (peer.mode === "probe") return;\n',
-    killedBy: "test/core/progress.test.ts",
+    killedBy: "test/raft/core/progress.test.ts",
     search: { ...threeNodes, as: ["L2 service", "L3 convergence", "L11 idle catch-up", "liveness"] },
   },
 ];

@@ -8,7 +8,7 @@ export const restore: readonly Mutant[] = [
     id: "no-cluster-id",
     name: "the handshake does not identify the cluster",
     source: "an earlier version of this project",
-    file: "packages/client/src/connection.ts",
+    file: "packages/client/src/rpc/connection.ts",
     find: 'hello.cluster ?? ""',
     replace: '"0"',
     killedBy: "test/kv/clusterChange.test.ts",

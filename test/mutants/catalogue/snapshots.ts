@@ -1,9 +1,9 @@
 import { type Mutant, type Search, unsearched } from "../mutant.ts";
 
 const core = "packages/raft/src/core";
-const sending = "test/core/snapshotSending.test.ts";
-const builder = "test/node/snapshotTaker.test.ts";
-const receiving = "test/core/snapshotReceiving.test.ts";
+const sending = "test/raft/core/snapshotSending.test.ts";
+const builder = "test/raft/node/snapshotBuilder.test.ts";
+const receiving = "test/raft/core/snapshotReceiving.test.ts";
 
 const run = { kind: "seeds", layer: "core", nodes: 5, durationMs: 8_000, profile: "churn" } as const;
 /** A core assertion may detect the bug first and stop the node. */
@@ -14,7 +14,7 @@ export const snapshots: readonly Mutant[] = [
     id: "append-after-compaction",
     name: "an append is sent although its previous entry is compacted",
     source: "etcd-io/raft#31, #36",
-    file: `${core}/snapshotSending.ts`,
+    file: `${core}/snapshot/sender.ts`,
     find: 'return peer.mode !== "snapshot" && peer.next <= log.lastIncluded.index;',
     replace: 'return peer.mode !== "snapshot" && peer.next < 0 * log.lastIncluded.index;',
     killedBy: sending,
@@ -24,7 +24,7 @@ export const snapshots: readonly Mutant[] = [
     id: "send-compacted-entries",
     name: "entries are sent that were compacted during the read",
     source: "found by the simulator",
-    file: `${core}/replication.ts`,
+    file: `${core}/replication/leader.ts`,
     find: "if (needsSnapshot(state, peer)) return; // The entries were compacted during the read.",
     replace: "if (peer.next < 0) return;",
     killedBy: sending,
@@ -34,7 +34,7 @@ export const snapshots: readonly Mutant[] = [
     id: "conflicting-snapshot",
     name: "a snapshot that contradicts a committed entry is acknowledged",
     source: "State Machine Safety, §5.4.3",
-    file: `${core}/snapshotReceiving.ts`,
+    file: `${core}/snapshot/receiver.ts`,
     find: "invariant(isConsistent,",
     replace: "invariant(true,",
     killedBy: receiving,
@@ -44,7 +44,7 @@ export const snapshots: readonly Mutant[] = [
     id: "stale-snapshot-backoff",
     name: "the snapshot back-off continues after the follower is reachable again",
     source: "found in review",
-    file: `${core}/replication.ts`,
+    file: `${core}/replication/leader.ts`,
     find: "  resumeTransfer(state, peer);\n",
     replace: "",
     killedBy: sending,
@@ -54,7 +54,7 @@ export const snapshots: readonly Mutant[] = [
     id: "install-old-snapshot",
     name: "an older snapshot is installed over a newer log",
     source: "camunda#6092, etcd#1763, #1837",
-    file: `${core}/snapshots.ts`,
+    file: `${core}/snapshot/compaction.ts`,
     find: "return index <= commitIndex || termAt(log, index) === term;",
     replace: "return index < 0 && commitIndex < 0 && termAt(log, index) === term;",
     killedBy: receiving,
@@ -64,7 +64,7 @@ export const snapshots: readonly Mutant[] = [
     id: "keep-conflicting-suffix",
     name: "the log suffix is kept although it conflicts with the snapshot's term",
     source: "openraft#561",
-    file: `${core}/snapshots.ts`,
+    file: `${core}/snapshot/compaction.ts`,
     find: "return index <= commitIndex || termAt(log, index) === term;",
     replace: "return index <= commitIndex || (termAt(log, index) ?? 0) >= term - term + 1;",
     killedBy: receiving,
@@ -77,7 +77,7 @@ export const snapshots: readonly Mutant[] = [
     id: "compact-too-far",
     name: "the log is compacted beyond the older snapshot",
     source: "the durable log must connect to each retained snapshot",
-    file: `${core}/snapshots.ts`,
+    file: `${core}/snapshot/compaction.ts`,
     find: "snapshots.compactableTo = asIndex(Math.min(tail, compactableTo ?? 0));",
     replace: "snapshots.compactableTo = asIndex(Math.max(tail, compactableTo ?? 0));",
     killedBy: sending,
@@ -87,7 +87,7 @@ export const snapshots: readonly Mutant[] = [
     id: "snapshot-ahead-of-log",
     name: "a snapshot includes entries that are not durable",
     source: "the durable log must connect to each retained snapshot",
-    file: "packages/raft/src/node/snapshotTaker.ts",
+    file: "packages/raft/src/node/snapshot/builder.ts",
     find: "while (disk.durableIndex < index && !this.#isCancelled) {",
     replace: "while (disk.durableIndex < 0 && !this.#isCancelled) {",
     killedBy: builder,
@@ -97,7 +97,7 @@ export const snapshots: readonly Mutant[] = [
     id: "snapshot-without-yield",
     name: "a snapshot is written without yielding to the event loop",
     source: "a snapshot must not block the event loop",
-    file: "packages/raft/src/node/snapshotTaker.ts",
+    file: "packages/raft/src/node/snapshot/builder.ts",
     find: "await throttle.rest();\n      if (this.#isCancelled) return false;",
     replace: "if (this.#isCancelled) return false;",
     killedBy: builder,
@@ -120,7 +120,7 @@ export const snapshots: readonly Mutant[] = [
     id: "ack-before-install",
     name: "a snapshot is acknowledged before it is installed",
     source: "jraft#480",
-    file: `${core}/snapshotReceiving.ts`,
+    file: `${core}/snapshot/receiver.ts`,
     find: '} else incoming.phase = "received";',
     replace: '} else {\n    incoming.phase = "received";\n    acknowledge(state, header);\n  }',
     killedBy: receiving,
@@ -130,7 +130,7 @@ export const snapshots: readonly Mutant[] = [
     id: "append-during-install",
     name: "appends are accepted during snapshot installation",
     source: "the log must not change during snapshot installation",
-    file: `${core}/follower.ts`,
+    file: `${core}/replication/follower.ts`,
     find: "if (isPending(state.snapshots.incoming)) return;",
     replace: "if (state.commitIndex < 0) return;",
     killedBy: receiving,
@@ -150,7 +150,7 @@ export const snapshots: readonly Mutant[] = [
     id: "compact-during-transfer",
     name: "compaction removes the entries that follow a snapshot in transfer",
     source: "hashicorp/raft#697, #704",
-    file: `${core}/snapshots.ts`,
+    file: `${core}/snapshot/compaction.ts`,
     find: "if (leaderState !== undefined) upTo = limitForFollowers(leaderState, upTo);",
     replace: "if (leaderState !== undefined) upTo = Math.max(upTo, 0);",
     killedBy: sending,
@@ -160,7 +160,7 @@ export const snapshots: readonly Mutant[] = [
     id: "stale-snapshot-response",
     name: "a snapshot response from another epoch is accepted",
     source: "scylla#29092",
-    file: `${core}/snapshotSending.ts`,
+    file: `${core}/snapshot/sender.ts`,
     find: "if (transfer === undefined || response.epoch !== peer.epoch) return;",
     replace: "if (transfer === undefined) return;",
     killedBy: sending,
@@ -173,7 +173,7 @@ export const snapshots: readonly Mutant[] = [
     file: `${core}/log.ts`,
     find: "while (at > 0 && log.configurations[at]!.index > index) at -= 1;",
     replace: "while (at > 0 && log.configurations[at]!.index < 0) at -= index;",
-    killedBy: "test/core/compaction.test.ts",
+    killedBy: "test/raft/core/compaction.test.ts",
     search: { ...run, layer: "raft", as: ["snapshot equivalence"] },
   },
 ];

@@ -1,9 +1,9 @@
 /** Bugs in the store, its sessions and its clients. */
 import { leaseRuns, type Mutant, narrowRace, type Search, unsearched } from "../mutant.ts";
 
-const sessions = "test/machine/sessions.test.ts";
-const sessionExpirer = "test/kv/sessionClock.test.ts";
-const rollingUpgrade = "test/sim/rollingUpgrade.test.ts";
+const sessions = "test/kv/machine/sessions.test.ts";
+const sessionExpirer = "test/kv/server/sessionExpirer.test.ts";
+const rollingUpgrade = "test/sim/cluster/rollingUpgrade.test.ts";
 
 const store = { kind: "seeds", layer: "store", nodes: 3, durationMs: 4_000 } as const;
 const once: Search["as"] = ["exactly once"];
@@ -15,7 +15,7 @@ export const keyValueStore: readonly Mutant[] = [
     id: "early-version-raise",
     name: "the state machine version is raised before all members support it",
     source: "etcd's cluster version",
-    file: "packages/kv/src/server/machineUpgrade.ts",
+    file: "packages/kv/src/server/tasks/upgrade.ts",
     find: "const version = Math.min(known, ...members.map((one) => one.version ?? 0));",
     replace: "const version = known;",
     killedBy: rollingUpgrade,
@@ -25,7 +25,7 @@ export const keyValueStore: readonly Mutant[] = [
     id: "early-command-proposed",
     name: "a new command is proposed before all members support it",
     source: "apply is deterministic",
-    file: "packages/kv/src/server/requestHandler.ts",
+    file: "packages/kv/src/server/handlers/dispatch.ts",
     find: "if (version > host.store.version) {",
     replace: "if (version < host.store.version) {",
     killedBy: rollingUpgrade,
@@ -35,10 +35,10 @@ export const keyValueStore: readonly Mutant[] = [
     id: "early-command-applied",
     name: "upgraded nodes apply a new command before the version is raised",
     source: "every node must return the same result",
-    file: "packages/kv/src/machine/applyEntry.ts",
+    file: "packages/kv/src/machine/apply.ts",
     find: "if (isTooNew(state, command)) return { result: unknownCommand, ...untouched };",
     replace: "",
-    killedBy: "test/machine/machineVersion.test.ts",
+    killedBy: "test/kv/machine/version.test.ts",
     search: noReleases,
   },
   {
@@ -75,7 +75,7 @@ export const keyValueStore: readonly Mutant[] = [
     id: "idle-before-leadership",
     name: "a new leader counts idle time from before its election",
     source: "etcd#2660",
-    file: "packages/kv/src/server/office.ts",
+    file: "packages/kv/src/server/tasks/sessionTracker.ts",
     find: "return Math.max(this.sinceMs ?? Number.POSITIVE_INFINITY, this.lastSeenMs.get(session) ?? 0);",
     replace: "return Math.max(0, this.lastSeenMs.get(session) ?? 0);",
     killedBy: sessionExpirer,
@@ -85,7 +85,7 @@ export const keyValueStore: readonly Mutant[] = [
     id: "renewal-during-expiry",
     name: "a keep-alive is confirmed while the expiry is in flight",
     source: "etcd#14758",
-    file: "packages/kv/src/server/sessionClock.ts",
+    file: "packages/kv/src/server/tasks/sessionExpirer.ts",
     find: '    else if (tracker.expiring.has(session)) end("notNow");\n',
     replace: "",
     killedBy: sessionExpirer,
@@ -95,7 +95,7 @@ export const keyValueStore: readonly Mutant[] = [
     id: "retry-in-new-session",
     name: "a write with an unknown outcome is retried in a new session",
     source: "the dissertation, §6.3",
-    file: "packages/client/src/clientSession.ts",
+    file: "packages/client/src/session/session.ts",
     find: "if (!executed.earlierUnanswered) return undefined;",
     replace: "if (!executed.earlierUnanswered || this.hasEnded) return undefined;",
     killedBy: "test/client/session.test.ts",
@@ -110,7 +110,7 @@ export const keyValueStore: readonly Mutant[] = [
     replace:
       "      if (index <= commitIndex) continue;\n" +
       '      if (index > 0) waiter.reject(new QuorateError("PROPOSAL_DROPPED", "", { retryable: true, outcome: "none" }));\n',
-    killedBy: "test/node/waiters.test.ts",
+    killedBy: "test/raft/node/waiters.test.ts",
     search: { kind: "seeds", layer: "raft", nodes: 3, durationMs: 8_000, profile: "transfers", as: once },
   },
 ];

@@ -2,16 +2,16 @@
 import { type Mutant, unsearched } from "../mutant.ts";
 
 const core = "packages/raft/src/core";
-const durability = "test/core/durability.test.ts";
-const liveness = "test/core/liveness.test.ts";
-const scenarios = "test/scenarios/scenarios.test.ts";
+const durability = "test/raft/core/durability.test.ts";
+const liveness = "test/raft/core/liveness.test.ts";
+const scenarios = "test/sim/scenarios/scenarios.test.ts";
 
 export const votes: readonly Mutant[] = [
   {
     id: "vote-not-persisted",
     name: "the vote is not persisted",
     source: "PySyncObj#202, nodedb#161",
-    file: `${core}/disk.ts`,
+    file: `${core}/persistence.ts`,
     find: "    term,\n    vote,\n    recoveryTarget,\n    truncateFrom: disk.truncateFrom,",
     replace: "    term,\n    vote: undefined,\n    recoveryTarget,\n    truncateFrom: disk.truncateFrom,",
     killedBy: durability,
@@ -27,7 +27,7 @@ export const votes: readonly Mutant[] = [
     id: "vote-before-sync",
     name: "a vote is sent before it is durable",
     source: "sofa-jraft#1241, #1245",
-    file: `${core}/outbox.ts`,
+    file: `${core}/persistence.ts`,
     find: 'message.kind === "voteResponse" && message.granted);',
     replace: "message.term < 0);",
     killedBy: durability,
@@ -37,7 +37,7 @@ export const votes: readonly Mutant[] = [
     id: "campaign-with-unsynced-log",
     name: "a candidate requests votes before its log is durable",
     source: "a delayed vote may be for a longer log than the candidate has after a crash",
-    file: `${core}/outbox.ts`,
+    file: `${core}/persistence.ts`,
     find: 'message.kind === "voteRequest" && isLogDurable(disk, log)',
     replace: 'message.kind === "voteRequest" && (isLogDurable(disk, log) || true)',
     killedBy: durability,
@@ -79,7 +79,7 @@ export const votes: readonly Mutant[] = [
       "  const configuration = configurationOf(state.log);\n" +
       "  const other = configuration.voters.find(({ id }) => !votes.has(id));\n" +
       "  votes.set(votes.has(from) && other !== undefined ? other.id : from, granted);",
-    killedBy: "test/core/paper.test.ts",
+    killedBy: "test/raft/core/paper.test.ts",
     search: {
       kind: "seeds",
       layer: "core",
@@ -96,7 +96,7 @@ export const votes: readonly Mutant[] = [
     file: `${core}/quorum.ts`,
     find: "return Math.floor(voters.length / 2) + 1;",
     replace: "return Math.ceil(voters.length / 2);",
-    killedBy: "test/core/quorum.test.ts",
+    killedBy: "test/raft/core/quorum.test.ts",
     search: {
       kind: "seeds",
       layer: "core",
@@ -109,10 +109,10 @@ export const votes: readonly Mutant[] = [
     id: "wrong-log-comparison",
     name: "a log is refused only if both its term and its index are lower",
     source: "liferaft#8",
-    file: `${core}/vote.ts`,
+    file: `${core}/election.ts`,
     find: "if (candidate.lastTerm !== ownTerm) return candidate.lastTerm > ownTerm;",
     replace: "if (candidate.lastTerm >= ownTerm) return true;",
-    killedBy: "test/core/paperReplication.test.ts",
+    killedBy: "test/raft/core/paperReplication.test.ts",
     search: {
       kind: "seeds",
       layer: "core",
@@ -125,7 +125,7 @@ export const votes: readonly Mutant[] = [
     id: "vote-ignores-log",
     name: "a voter ignores the candidate's log",
     source: "the paper, §5.4.1",
-    file: `${core}/vote.ts`,
+    file: `${core}/election.ts`,
     find: "return state.recoveryTarget === undefined && isUpToDate(state.log, candidate);",
     replace: "return state.recoveryTarget === undefined && candidate.lastIndex >= 0;",
     killedBy: liveness,
@@ -151,7 +151,7 @@ export const votes: readonly Mutant[] = [
     id: "pre-vote-no-rejection",
     name: "a rejected pre-vote gets no response",
     source: "etcd#8243",
-    file: `${core}/vote.ts`,
+    file: `${core}/election.ts`,
     find: '  post(state, from, { kind: "preVoteResponse", term, granted });',
     replace: '  if (granted) post(state, from, { kind: "preVoteResponse", term, granted });',
     killedBy: liveness,
@@ -171,7 +171,7 @@ export const votes: readonly Mutant[] = [
     id: "timer-during-vote-sync",
     name: "the election timer runs while the vote is being written",
     source: "RATIS-980",
-    file: "packages/raft/src/core/persisted.ts",
+    file: "packages/raft/src/core/step.ts",
     find: "if (isNewVote && durable.term === state.currentTerm) armElectionTimer(state);",
     replace: "if (isNewVote && durable.term < 0) armElectionTimer(state);",
     killedBy: durability,
@@ -191,10 +191,10 @@ export const votes: readonly Mutant[] = [
     id: "recovering-node-votes",
     name: "a member votes although it lost entries",
     source: "NATS#7587",
-    file: `${core}/vote.ts`,
+    file: `${core}/election.ts`,
     find: "return state.recoveryTarget === undefined && isUpToDate(state.log, candidate);",
     replace: "return isUpToDate(state.log, candidate);",
-    killedBy: "test/core/floor.test.ts",
+    killedBy: "test/raft/core/recovery.test.ts",
     search: {
       kind: "seeds",
       layer: "core",

@@ -1,7 +1,7 @@
 /** Checks ports before any node starts, so that a conflict produces one error instead of one per node. */
 import { randomInt } from "node:crypto";
 import { createServer } from "node:net";
-import { CommandFailure, exitCodes } from "../exitCodes.ts";
+import { CommandFailure, exitCodes } from "../errors.ts";
 
 /** The nodes of a killed supervisor exit within this time. */
 const orphanExitMs = 2_500;

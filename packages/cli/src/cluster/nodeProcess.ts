@@ -4,9 +4,8 @@
  */
 import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
-import { nodeExecArgv } from "../node/garbageCollection.ts";
-import { nodeEnvironment } from "../node/memoryAllocation.ts";
-import { type NodeMessage, supervisedVariable } from "../node/nodeMessages.ts";
+import { type NodeMessage, supervisedVariable } from "../node/supervisorLink.ts";
+import { nodeEnvironment, nodeExecArgv } from "../node/tuning.ts";
 
 export interface NodeSpec {
   readonly id: string;

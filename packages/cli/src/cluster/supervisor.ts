@@ -3,12 +3,10 @@
  * storage fault, or leave a node running.
  */
 import type { Clock } from "@quorate/raft";
-import { exitCodes } from "../exitCodes.ts";
-import type { NodeMessage, NodeSummary } from "../node/nodeMessages.ts";
+import { exitCodes } from "../errors.ts";
+import type { NodeMessage, NodeSummary } from "../node/supervisorLink.ts";
+import type { NodeView, SupervisorEvent } from "./events.ts";
 import type { NodeProcess, NodeSpec, StartNode } from "./nodeProcess.ts";
-import { restartDelayMs, stableAfterMs } from "./restartDelay.ts";
-import { nodeViews, type Slot } from "./slots.ts";
-import type { SupervisorEvent } from "./supervisorEvents.ts";
 
 /** How long to wait for one node to stop before stopping the next. */
 const turnMs = 1_000;
@@ -269,4 +267,51 @@ function startedNode(
   process: NodeProcess | undefined,
 ): { id: string; pid: number | null; endpoint: string } {
   return { id, pid: process?.pid ?? null, endpoint };
+}
+
+export interface Slot {
+  readonly spec: NodeSpec;
+  phase: "running" | "restarting" | "stopped" | "failed";
+  /** Undefined while the node is not running. */
+  process: NodeProcess | undefined;
+  /** Whether this process has served a linearizable read. */
+  isReady: boolean;
+  summary: NodeSummary | undefined;
+  failure: Extract<NodeMessage, { kind: "failed" }> | undefined;
+  /** The last line of standard error. */
+  lastLogLine: string | undefined;
+  startedMs: number;
+  /** The number of restarts since the backoff was reset. */
+  attempt: number;
+  /** Set if the node will not be restarted. */
+  exitCode: number | undefined;
+  cancelRestart: () => void;
+}
+
+function nodeViews(slots: readonly Slot[]): readonly NodeView[] {
+  const committed = Math.max(0, ...slots.map(({ summary }) => summary?.commitIndex ?? 0));
+  return slots.map(({ spec, phase, process, summary }) => {
+    const isKnown = phase === "running" && summary !== undefined;
+    return {
+      id: spec.id,
+      pid: process?.pid ?? null,
+      endpoint: spec.endpoint,
+      role: phase === "running" ? (summary?.role ?? "starting") : phase,
+      term: isKnown ? summary.term : null,
+      commitIndex: isKnown ? summary.commitIndex : null,
+      appliedIndex: isKnown ? summary.appliedIndex : null,
+      lag: isKnown ? Math.max(0, committed - summary.appliedIndex) : null,
+    };
+  });
+}
+
+const firstDelayMs = 100;
+const delayMaxMs = 5_000;
+
+/** The restart backoff resets after a node has run for this long. */
+export const stableAfterMs = 10_000;
+
+/** Exponential backoff. `attempt` starts at 1. */
+export function restartDelayMs(attempt: number): number {
+  return Math.min(delayMaxMs, firstDelayMs * 2 ** Math.min(attempt - 1, 16));
 }

@@ -1,12 +1,12 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { nodeSpecs } from "../cluster/clusterOptions.ts";
+import type { SupervisorEvent } from "../cluster/events.ts";
 import { freePortBlock } from "../cluster/freePorts.ts";
 import { startNodeProcess } from "../cluster/nodeProcess.ts";
+import { nodeSpecs } from "../cluster/options.ts";
 import { Supervisor } from "../cluster/supervisor.ts";
-import type { SupervisorEvent } from "../cluster/supervisorEvents.ts";
-import { CommandFailure, exitCodes } from "../exitCodes.ts";
+import { CommandFailure, exitCodes } from "../errors.ts";
 import { within } from "./within.ts";
 
 const nodeCount = 3;

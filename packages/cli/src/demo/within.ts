@@ -1,4 +1,4 @@
-import { CommandFailure, exitCodes } from "../exitCodes.ts";
+import { CommandFailure, exitCodes } from "../errors.ts";
 
 export async function within<T>(what: string, promise: Promise<T>, timeoutMs: number): Promise<T> {
   let timer: NodeJS.Timeout | undefined;

@@ -6,9 +6,9 @@ import { dirname, resolve } from "node:path";
 import type { SnapshotOptions } from "@quorate/kv";
 import { maxPriority } from "@quorate/raft";
 import * as v from "valibot";
+import { UsageError } from "../errors.ts";
 import { checkAddress, readOptionFile } from "../optionValues.ts";
-import { UsageError } from "../usageError.ts";
-import { logLevels } from "./nodeLogger.ts";
+import { logLevels } from "./logger.ts";
 
 export interface ConfigFile {
   readonly id?: string | undefined;

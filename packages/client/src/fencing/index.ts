@@ -2,8 +2,13 @@
  * @quorate/client/fencing lets an external resource reject a holder that has lost its lease. It does not load
  * the client or need a cluster connection.
  */
-export type { FencedOperation } from "./fencedAct.ts";
-export { FencedResource, type FencedResourceOptions, type TermStore } from "./fencedResource.ts";
-export { fileTermStore } from "./fileTermStore.ts";
-export { termFrom, termHeader, termHeaders, termRefusal } from "./httpTerm.ts";
-export { StaleTermError } from "./staleTermError.ts";
+
+export {
+  FencedResource,
+  type FencedResourceOptions,
+  fileTermStore,
+  type TermStore,
+} from "./fencedResource.ts";
+export { termFrom, termHeader, termHeaders, termRefusal } from "./http.ts";
+export type { FencedOperation } from "./term.ts";
+export { StaleTermError } from "./term.ts";

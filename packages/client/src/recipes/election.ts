@@ -1,89 +1,17 @@
 /** Leader election on top of the public lease API. The holder of the lease is the leader. */
-import { afterEffect, QuorateError } from "@quorate/raft";
-import type { Cluster, RequestOptions, Value } from "../cluster.ts";
-import type { Lease, LeaseCandidate, LeaseInfo } from "../leaseApi.ts";
-import type { LeaseLostError } from "../leaseLostError.ts";
-import { checkOptions } from "../optionNames.ts";
-import { type ElectionOptions, electionLease } from "./electionOptions.ts";
-import { watchNewLeaders } from "./newLeaders.ts";
-import { pauseFor } from "./pause.ts";
-import {
-  requireWorkOptions,
-  runWithLease,
-  type Work,
-  type WorkOptions,
-  type WorkPorts,
-} from "./workUnderLease.ts";
 
-export interface Leader {
-  readonly term: number;
-  readonly candidate: string;
-  readonly data: unknown;
-}
-
-export interface LeadOptions extends WorkOptions {
-  /**
-   * Stops campaigning. A waiting candidate rejects with `ABORTED`. If the work is running, `lead` waits for
-   * it and returns its result, so pass the same signal to the work.
-   */
-  readonly signal?: AbortSignal;
-  /** Campaigns again after losing the lease. If false, `lead` rejects with `LeaseLostError`. Default: true. */
-  readonly rejoin?: boolean;
-  /**
-   * Like `OnStoppedLeading` in client-go. Called after each loss once the work has settled, and awaited
-   * before the next campaign. If the work threw another error, that is the `cause`. If the callback fails,
-   * `lead` rejects with its error.
-   */
-  readonly onLost?: (error: LeaseLostError) => unknown;
-  /**
-   * Like `OnNewLeader` in client-go. Called once for each leader that this process observes, in term order,
-   * including the initial leader and this candidate. It is not called while the process is disconnected or
-   * when a leader steps down. Use `observe()`, `leader()` or `lease.signal` to detect a step-down.
-   *
-   * Async calls may overlap, and `lead` waits for all of them before it settles. If a call fails, `lead`
-   * rejects with its error after any running work has settled.
-   */
-  readonly onNewLeader?: (leader: Leader) => unknown;
-}
-
-export interface Election {
-  readonly name: string;
-  /** True if this candidate is the leader, according to the same local deadline as `lease.check()`. */
-  readonly isLeading: boolean;
-  /**
-   * Campaigns, runs `work` as the leader, resigns, and returns the result. If the lease is lost, waits for
-   * the work to settle, calls `onLost`, and campaigns again. The work should call `lease.check()` before each
-   * side effect.
-   *
-   * Stops campaigning and rejects with:
-   * - the error from a callback, or from `work` while the lease is held
-   * - `ABORTED` if the signal aborts while the candidate is waiting
-   * - `CLOSED` if the client is closed, after the work has settled
-   * - an `AggregateError` if several of these occur
-   */
-  lead<Result>(work: Work<Result>, options?: LeadOptions): Promise<Result>;
-  /** Waits until this candidate is the leader. To resign, release the lease or use `await using`. */
-  campaign(options?: RequestOptions): Promise<Lease>;
-  /** Returns the leader, followed by the other candidates in order of succession. */
-  candidates(options?: RequestOptions): Promise<readonly LeaseCandidate[]>;
-  /**
-   * Returns the current leader, or undefined if there is none. Rejects with `TIMED_OUT` if the cluster has no
-   * quorum.
-   */
-  leader(options?: RequestOptions): Promise<Leader | undefined>;
-  /** Yields the current leader, then each observed change until `signal` aborts. */
-  observe(options?: { readonly signal?: AbortSignal }): AsyncIterable<Leader | undefined>;
-  /** Replaces the leader's `data`. Rejects with `REFUSED` if this candidate is not the leader. */
-  proclaim(data: Value, options?: RequestOptions): Promise<void>;
-  /** Gives up leadership. Does nothing if this candidate is not the leader. */
-  resign(options?: RequestOptions): Promise<void>;
-}
+import { afterEffect, type Clock, QuorateError } from "@quorate/raft";
+import type { RequestOptions } from "../api/common.ts";
+import type { Lease, LeaseInfo, LeaseOptions, LeaseStore } from "../api/lease.ts";
+import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
+import { checkOptions } from "../options.ts";
+import { requireWorkOptions, runWithLease, type WorkPorts } from "./runWithLease.ts";
 
 /** Backoff between failed campaigns. */
 const firstPauseMs = 50;
 const longestPauseMs = 1_000;
 
-export type ElectionCluster = Pick<Cluster, "lease"> & WorkPorts;
+export type ElectionCluster = { readonly lease: LeaseStore } & WorkPorts;
 
 export function createElection(cluster: ElectionCluster, name: string, options: ElectionOptions): Election {
   const leaseOptions = electionLease(options);
@@ -205,4 +133,181 @@ function notLeading(name: string): QuorateError {
 
 function aggregateMessage(name: string, errors: readonly unknown[]): string {
   return `Multiple errors occurred in election ${JSON.stringify(name)}: ${errors.map(String).join("; ")}`;
+}
+
+const maxZones = 1_000;
+/** The `JitterFactor` of client-go. */
+const jitterFactor = 1.2;
+
+/** Validates election options by client-go's rules and converts them to lease options. Throws `INVALID_OPTIONS`. */
+function electionLease(given: ElectionOptions): LeaseOptions {
+  const options = checkOptions("cluster.election", given);
+  const { leaseDurationMs = 15_000, renewDeadlineMs = 10_000, retryPeriodMs = 2_000 } = options;
+  for (const [name, value] of Object.entries({ leaseDurationMs, renewDeadlineMs, retryPeriodMs })) {
+    if (!(Number.isFinite(value) && value >= 1)) {
+      throw invalid(`${name} is ${value}; it must be finite and at least 1 ms`);
+    }
+  }
+  if (leaseDurationMs <= renewDeadlineMs) {
+    throw invalid(
+      `leaseDurationMs (${leaseDurationMs}) must be greater than renewDeadlineMs (${renewDeadlineMs})`,
+    );
+  }
+  if (renewDeadlineMs <= jitterFactor * retryPeriodMs) {
+    throw invalid(
+      `renewDeadlineMs (${renewDeadlineMs}) must be greater than ${jitterFactor} × retryPeriodMs (${retryPeriodMs})`,
+    );
+  }
+  const { candidate, data, zone, preempt = false } = options;
+  const rank = { ...rankOf(options), ...zoneRankOf(options) };
+  if (preempt && rank.requestHandover !== true) {
+    throw invalid('preempt requires preferredZones or a strategy other than "fifo"');
+  }
+  return {
+    ttlMs: leaseDurationMs,
+    renewDeadlineMs,
+    renewIntervalMs: retryPeriodMs,
+    ...rank,
+    ...(preempt ? { preempt: true } : {}),
+    ...(zone === undefined ? {} : { zone }),
+    ...(candidate === undefined ? {} : { holder: candidate }),
+    ...(data === undefined ? {} : { data }),
+  };
+}
+
+type Rank = Pick<LeaseOptions, "preference" | "priority" | "requestHandover" | "version">;
+
+function zoneRankOf({ zone, preferredZones }: ElectionOptions): Rank {
+  if (preferredZones === undefined) return {};
+  if (zone === undefined) throw invalid("preferredZones requires the zone option");
+  if (new Set(preferredZones).size < preferredZones.length || preferredZones.length > maxZones) {
+    throw invalid(`preferredZones must list at most ${maxZones} zones, without duplicates`);
+  }
+  const at = preferredZones.indexOf(zone);
+  return { preference: at < 0 ? 0 : preferredZones.length - at, requestHandover: true };
+}
+
+function rankOf(options: ElectionOptions): Rank {
+  const { strategy = "fifo", priority, version } = options;
+  switch (strategy) {
+    case "fifo":
+      if (priority === undefined && version === undefined) return {};
+      throw invalid('priority and version require the strategy "priority" or "oldest-version"');
+    case "priority":
+      return { priority: priority ?? 0, requestHandover: true };
+    case "oldest-version":
+      return {
+        priority: -versionNumber(version),
+        requestHandover: true,
+        ...(version === undefined ? {} : { version }),
+      };
+    default:
+      throw invalid(`strategy is ${String(strategy)}; it must be "fifo", "priority" or "oldest-version"`);
+  }
+}
+
+/** Maps a version to an integer with the same ordering. */
+function versionNumber(version: string | undefined): number {
+  const parts =
+    /^(\d+)\.(\d+)\.(\d+)$/
+      .exec(version ?? "")
+      ?.slice(1)
+      .map(Number) ?? [];
+  const [major = -1, minor = -1, patch = -1] = parts;
+  if (major < 0 || major > 1_023 || minor > 1_023 || patch > 2_047) {
+    throw invalid(`The version is ${String(version)}; it must be major.minor.patch, at most 1023.1023.2047`);
+  }
+  return (major * 1_024 + minor) * 2_048 + patch;
+}
+
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_OPTIONS", `${message}.`);
+}
+
+const observeRetryMs = 1_000;
+
+interface NewLeaders {
+  /** Aborts with the first failure. */
+  readonly failed: AbortSignal;
+  /** Stops notifications, waits for running callbacks, and returns their errors. Never rejects. */
+  end(): Promise<readonly unknown[]>;
+}
+
+/**
+ * Calls `listener` once for each new leader, in term order, and retries through outages. Notifications stop
+ * when the listener fails. Without a listener, no requests are sent.
+ */
+function watchNewLeaders(
+  clock: Clock,
+  election: Pick<Election, "observe">,
+  listener: ((leader: Leader) => unknown) | undefined,
+): NewLeaders {
+  const stopped = new AbortController();
+  const failed = new AbortController();
+  const failures: unknown[] = [];
+  let allSettled: Promise<unknown> = Promise.resolve();
+  const follow = (promise: Promise<unknown>): void => {
+    const settled = promise.catch((error: unknown) => {
+      failures.push(error);
+      stopped.abort();
+      failed.abort(error);
+    });
+    allSettled = Promise.all([allSettled, settled]);
+  };
+  if (listener !== undefined) {
+    const onLeader = onlyNew((leader) => {
+      if (!stopped.signal.aborted) follow(Promise.resolve(leader).then(listener));
+    });
+    follow(observeWithRetry(clock, election, stopped.signal, onLeader));
+  }
+  return {
+    failed: failed.signal,
+    end: async () => {
+      stopped.abort();
+      await allSettled;
+      return failures;
+    },
+  };
+}
+
+function onlyNew(listener: (leader: Leader) => void): (leader: Leader | undefined) => void {
+  let last: Leader | undefined;
+  return (leader) => {
+    // Terms start again in a cluster that was bootstrapped with empty disks, so a lower term is also new.
+    if (leader === undefined || (leader.term === last?.term && leader.candidate === last.candidate)) return;
+    last = leader;
+    listener(leader);
+  };
+}
+
+async function observeWithRetry(
+  clock: Clock,
+  election: Pick<Election, "observe">,
+  signal: AbortSignal,
+  onLeader: (leader: Leader | undefined) => void,
+): Promise<void> {
+  while (!signal.aborted) {
+    try {
+      for await (const leader of election.observe({ signal })) onLeader(leader);
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      // The campaign gets the same error and reports it.
+      if (!error.retryable) return;
+    }
+    await pauseFor(clock, observeRetryMs, signal);
+  }
+}
+
+/** Resolves after `delayMs`, or earlier if the signal aborts. */
+export function pauseFor(clock: Clock, delayMs: number, signal: AbortSignal | undefined): Promise<void> {
+  if (signal?.aborted) return Promise.resolve();
+  return new Promise((resolve) => {
+    const end = (): void => {
+      cancel();
+      signal?.removeEventListener("abort", end);
+      resolve();
+    };
+    const cancel = clock.after(delayMs, end);
+    signal?.addEventListener("abort", end, { once: true });
+  });
 }

@@ -1,29 +1,12 @@
 /** Distributed locks on top of the public lease API. */
-import type { Cluster, RequestOptions } from "../cluster.ts";
-import type { Lease, LeaseOptions } from "../leaseApi.ts";
-import { checkOptions } from "../optionNames.ts";
-import {
-  requireWorkOptions,
-  runWithLease,
-  type Work,
-  type WorkOptions,
-  type WorkPorts,
-} from "./workUnderLease.ts";
 
-export interface Lock {
-  readonly name: string;
-  /** Waits for the lock. On abort or timeout, leaves the queue. Use `await using` to release the lock. */
-  acquire(options?: LeaseOptions): Promise<Lease>;
-  /** Acquires the lock without waiting. Returns undefined if it is unavailable. */
-  tryAcquire(options?: LeaseOptions): Promise<Lease | undefined>;
-  /**
-   * Acquires the lock, runs `work`, releases the lock, and returns the result. If the lock was lost, rejects
-   * with `LeaseLostError` even if the work succeeded. An error from the work becomes its `cause`.
-   */
-  run<Result>(work: Work<Result>, options?: LeaseOptions & WorkOptions): Promise<Result>;
-}
+import type { RequestOptions } from "../api/common.ts";
+import type { Lease, LeaseOptions, LeaseStore } from "../api/lease.ts";
+import type { Lock, Work, WorkOptions } from "../api/recipes.ts";
+import { checkOptions } from "../options.ts";
+import { requireWorkOptions, runWithLease, type WorkPorts } from "./runWithLease.ts";
 
-export type LockCluster = Pick<Cluster, "lease"> & WorkPorts;
+export type LockCluster = { readonly lease: LeaseStore } & WorkPorts;
 
 export function createLock(cluster: LockCluster, name: string): Lock {
   return {

@@ -6,21 +6,12 @@
  * services an idempotency key.
  */
 import { afterEffect, QuorateError } from "@quorate/raft";
-import type { Cluster, Json, RequestOptions } from "../cluster.ts";
-import type { Lease, LeaseOptions } from "../leaseApi.ts";
-import { checkOptions } from "../optionNames.ts";
-import { runWithLease, type WorkPorts } from "./workUnderLease.ts";
-
-/** `signal` and `timeoutMs` apply until the work starts. Storing the result is retried while the lease is held. */
-export interface OnceOptions extends RequestOptions {
-  readonly ttlMs?: LeaseOptions["ttlMs"];
-}
-
-export interface OnceResult<Result> {
-  readonly result: Result;
-  /** False if the result came from an earlier run. */
-  readonly ran: boolean;
-}
+import type { Cluster } from "../api/cluster.ts";
+import type { Json } from "../api/common.ts";
+import type { Lease } from "../api/lease.ts";
+import type { OnceOptions, OnceResult } from "../api/recipes.ts";
+import { checkOptions } from "../options.ts";
+import { runWithLease, type WorkPorts } from "./runWithLease.ts";
 
 const prefix = "quorate/once/";
 /** The maximum request timeout. */

@@ -12,10 +12,9 @@ import {
   type Origin,
   resultBytes,
   sessionWindow,
-} from "@quorate/client/protocol";
-import type { ApplyContext } from "./change.ts";
-import { mutableSession } from "./sessionToChange.ts";
-import type { SessionState, StoreState } from "./storeState.ts";
+} from "@quorate/protocol";
+import type { ApplyContext, SessionState, StoreState } from "./state.ts";
+import { mutableSession } from "./state.ts";
 
 export type SessionOrigin = Extract<Origin, { kind: "session" }>;
 

@@ -6,9 +6,8 @@
  * The state machine has no clock. Leaders measure the period, record the remaining time, and end it with a
  * command.
  */
-import { type CommandResult, defaultSessionTtlMs } from "@quorate/client/protocol";
-import type { ApplyContext } from "./change.ts";
-import type { StoreState } from "./storeState.ts";
+import { type CommandResult, defaultSessionTtlMs } from "@quorate/protocol";
+import type { ApplyContext, StoreState } from "./state.ts";
 
 /**
  * Returns the longest finite session TTL. The result is at least the default TTL, to cover sessions that were

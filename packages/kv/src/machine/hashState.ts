@@ -4,16 +4,17 @@
  * It has two 32-bit lanes, the first of which is FNV-1a. It detects accidental differences and is not
  * cryptographic.
  */
+
 import {
   type ByteString,
   resultToWire,
   type StoredKeyValue,
   storeLimitNames,
   ttlToWire,
-} from "@quorate/client/protocol";
-import { recordsAfter } from "./history.ts";
-import type { Acquisition, LeaseState } from "./leaseState.ts";
-import type { SessionState, StoreState } from "./storeState.ts";
+} from "@quorate/protocol";
+import { combineDigest } from "./mvcc/digest.ts";
+import { recordsAfter } from "./mvcc/history.ts";
+import type { Acquisition, LeaseState, SessionState, StoreState } from "./state.ts";
 
 /** Returns 16 hexadecimal digits. */
 export function hashState(state: StoreState): string {
@@ -146,4 +147,29 @@ function addBytes(digest: Digest, bytes: Uint8Array): void {
 
 function hexadecimal(lane: number): string {
   return (lane >>> 0).toString(16).padStart(8, "0");
+}
+
+/** Combines the digest of the pairs with the revision, the limits and the sizes of the other state. */
+export function comparableDigest(state: StoreState): readonly [number, number] {
+  const { revision, bytes, pairs, digest, history, limits, sessions, leases } = state;
+  const { oldestRevision, size } = history;
+  return combineDigest(
+    digest,
+    [
+      revision,
+      bytes,
+      pairs.size,
+      oldestRevision,
+      size,
+      history.bytes,
+      sessions.size,
+      leases.size,
+      state.leaseBytes,
+      state.responseBytes,
+      limits.historyRevisions,
+      limits.historyBytes,
+      limits.quotaBytes,
+    ],
+    [state.version, state.graceMs],
+  );
 }

@@ -1,24 +1,7 @@
 /** The pure, replicated state machine: keys, revisions, sessions and leases. */
-export { type Applied, applyEntry, applyWithEffects } from "./applyEntry.ts";
-export type { EndedGrant } from "./change.ts";
-export { type ContentRestoration, restoreContent } from "./content/restoreContent.ts";
-export { writeContent } from "./content/writeContent.ts";
+export { type Applied, applyEntry, applyWithEffects } from "./apply.ts";
 export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
-export { hashState } from "./hashState.ts";
-export { type History, type PairChange, type RevisionRecord, recordsAfter } from "./history.ts";
-export { canGrant } from "./leaseQueues.ts";
-export {
-  currentTermOf,
-  getLease,
-  grantHistoryOf,
-  holdsLease,
-  leaseSetOf,
-  listCandidates,
-  listLeases,
-} from "./leaseReads.ts";
-export type { Acquisition, LeaseState } from "./leaseState.ts";
-export { UnsupportedVersionError } from "./machineVersion.ts";
-export { comparableDigest } from "./pairsDigest.ts";
+export { comparableDigest, hashState } from "./hashState.ts";
 export {
   countPairsAt,
   getPairAt,
@@ -27,21 +10,30 @@ export {
   type RevisionStatus,
   readView,
   revisionStatus,
-} from "./pastReads.ts";
+} from "./historicalReads.ts";
+export { canGrant } from "./leaseQueues.ts";
+export { quotaAlarm } from "./limits.ts";
+export { type History, type PairChange, type RevisionRecord, recordsAfter } from "./mvcc/history.ts";
 export {
+  currentTermOf,
+  getLease,
   getPair,
+  grantHistoryOf,
+  holdsLease,
   isAlive,
   type ListedPairs,
   type ListSpan,
+  leaseSetOf,
+  listCandidates,
+  listLeases,
   listPairs,
-  pairCount,
+  listSessions,
   revision,
   sessions,
-  sessionTtlMs,
 } from "./reads.ts";
-export { listSessions } from "./sessionReads.ts";
 export { effectiveTtlMs } from "./sessions.ts";
-export { quotaAlarm } from "./storeLimits.ts";
+export { type ContentRestoration, restoreContent, writeContent } from "./snapshot/snapshot.ts";
+export type { Acquisition, EndedGrant, LeaseState } from "./state.ts";
 export {
   type AppliedEntry,
   bumpRevision,
@@ -49,5 +41,6 @@ export {
   createStore,
   type SessionState,
   type StoreState,
-} from "./storeState.ts";
-export { viewOf } from "./viewState.ts";
+  viewOf,
+} from "./state.ts";
+export { UnsupportedVersionError } from "./version.ts";

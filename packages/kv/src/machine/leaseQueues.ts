@@ -5,13 +5,25 @@
  * A waiter for several names is granted when all are free and it is first in every queue. All queues use the
  * same order, so such waiters cannot deadlock.
  */
-import { type ByteString, type GrantEnd, maxIdleLeases } from "@quorate/client/protocol";
-import { type ApplyContext, entryRevision } from "./change.ts";
-import { type Acquisition, comesBefore, isSame, type LeaseState } from "./leaseState.ts";
-import { appendGrantHistory, forgetPast, isUnclean } from "./pastGrants.ts";
-import { mutableSession } from "./sessionToChange.ts";
-import { bytesOfAcquisition, bytesOfDelay } from "./storeLimits.ts";
-import type { StoreState } from "./storeState.ts";
+import {
+  type ByteString,
+  type GrantEnd,
+  maxIdleLeases,
+  maxPastGrants,
+  maxPastGrantsPerName,
+  type PastGrant,
+} from "@quorate/protocol";
+import { bytesOfAcquisition, bytesOfDelay } from "./limits.ts";
+import {
+  type Acquisition,
+  type ApplyContext,
+  comesBefore,
+  entryRevision,
+  isSame,
+  type LeaseState,
+  mutableSession,
+  type StoreState,
+} from "./state.ts";
 
 export function leaseOf(state: Pick<StoreState, "leases">, name: ByteString): LeaseState {
   const known = state.leases.get(name);
@@ -178,4 +190,29 @@ function removeFromSession(context: ApplyContext, acquisition: Acquisition): voi
   if (session.acquisitions.delete(acquisition.sequence)) session.leaseNames -= acquisition.names.length;
   session.version = context.index;
   context.sessions.add(acquisition.session);
+}
+
+/** Returns whether the grant ended before its holder could finish its work. */
+export function isUnclean(end: GrantEnd): boolean {
+  return end === "expired" || end === "revoked" || end === "preempted" || end === "lost";
+}
+
+/**
+ * Returns the lease's grant history with this grant appended. Each lease keeps its most recent grants, or
+ * only this one if the store has reached `maxPastGrants`.
+ */
+export function appendGrantHistory(
+  state: StoreState,
+  { past }: LeaseState,
+  { term, session, holder }: Acquisition,
+  end: GrantEnd,
+): readonly PastGrant[] {
+  const kept = state.pastGrants < maxPastGrants ? maxPastGrantsPerName : 1;
+  const next = [...past, { term, session, holder, toRevision: state.revision, end }].slice(-kept);
+  state.pastGrants += next.length - past.length;
+  return next;
+}
+
+export function forgetPast(state: StoreState, { past }: LeaseState): void {
+  state.pastGrants -= past.length;
 }

@@ -3,7 +3,7 @@
  * only the grant with that term.
  */
 
-import type { leaseCommands } from "@quorate/client/protocol";
+import type { leaseCommands } from "@quorate/protocol";
 import {
   type CommandOf,
   type CommandResult,
@@ -15,16 +15,14 @@ import {
   plainCandidacy,
   sessionWindow,
   type TimerProgress,
-} from "@quorate/client/protocol";
-import type { ApplyContext, Handlers } from "./change.ts";
+} from "@quorate/protocol";
 import { areResponsesFull, storeResponse } from "./exactlyOnce.ts";
 import { checkpointGrace, endGrace, skipGracePeriod } from "./grace.ts";
 import { drop, endDelay, enqueue, isFree, leaseOf, replaceGrant, settleQueues } from "./leaseQueues.ts";
-import { type Acquisition, type LeaseState, outranks, type Rank } from "./leaseState.ts";
+import { bytesOfAcquisition, leaseQuotaRefusal } from "./limits.ts";
 import { endIfUnused } from "./sessions.ts";
-import { mutableSession } from "./sessionToChange.ts";
-import { bytesOfAcquisition, leaseQuotaRefusal } from "./storeLimits.ts";
-import type { SessionState } from "./storeState.ts";
+import type { ApplyContext, Handlers, SessionState } from "./state.ts";
+import { type Acquisition, type LeaseState, mutableSession, outranks, type Rank } from "./state.ts";
 
 type Acquire = CommandOf<"acquireLease">;
 type Describe = CommandOf<"updateLease">;

@@ -2,7 +2,7 @@
  * Copy-on-write B+ trees that clone in O(1), which makes snapshots cheap. Clones share their values, so
  * replace a value instead of mutating it. No result depends on the shape of a tree.
  */
-import type { ByteString } from "@quorate/client/protocol";
+import type { ByteString } from "@quorate/protocol";
 import sortedBtree from "sorted-btree";
 
 export type OrderedMap<Key, Value> = sortedBtree.default<Key, Value>;

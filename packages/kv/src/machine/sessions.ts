@@ -9,7 +9,7 @@
  * several sessions, all are removed before any lease is granted.
  */
 
-import type { sessionCommands } from "@quorate/client/protocol";
+import type { sessionCommands } from "@quorate/protocol";
 import {
   type CommandOf,
   type CommandResult,
@@ -17,13 +17,11 @@ import {
   type GrantEnd,
   maxSessions,
   type SessionRef,
-} from "@quorate/client/protocol";
-import type { ApplyContext, Handlers } from "./change.ts";
+} from "@quorate/protocol";
+import { removePair } from "./kv.ts";
 import { dropAll } from "./leaseQueues.ts";
-import type { Acquisition } from "./leaseState.ts";
-import { mutableSession } from "./sessionToChange.ts";
-import { createSession, type SessionState, type StoreState } from "./storeState.ts";
-import { removePair } from "./writes.ts";
+import type { Acquisition, ApplyContext, Handlers } from "./state.ts";
+import { createSession, mutableSession, type SessionState, type StoreState } from "./state.ts";
 
 type Expire = CommandOf<"expireSession">;
 type Expiries = CommandOf<"expireSessions">;

@@ -19,15 +19,20 @@ import {
   type TransactionOp,
   type TransactionOpResult,
   unreachable,
-} from "@quorate/client/protocol";
-import type { ApplyContext } from "./change.ts";
+} from "@quorate/protocol";
 import { responseRefusal } from "./exactlyOnce.ts";
-import { holdsLease } from "./leaseReads.ts";
-import { noSession } from "./pairs.ts";
-import { listPairs, pairsIn } from "./reads.ts";
-import { quotaRefusal } from "./storeLimits.ts";
-import type { StoreState } from "./storeState.ts";
-import { attachmentRefusal, bytesOfPair, growthOf, removalBytes, type Write, writePair } from "./writes.ts";
+import {
+  attachmentRefusal,
+  bytesOfPair,
+  growthOf,
+  noSession,
+  removalBytes,
+  type Write,
+  writePair,
+} from "./kv.ts";
+import { quotaRefusal } from "./limits.ts";
+import { holdsLease, listPairs, pairsIn } from "./reads.ts";
+import type { ApplyContext, StoreState } from "./state.ts";
 
 /** The outcome of the first phase. */
 interface Plan {

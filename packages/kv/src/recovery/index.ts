@@ -1,4 +1,12 @@
 /** Backup and disaster recovery, as used by `quorate snapshot` and `quorate recover`. */
+
+export {
+  inspectSnapshot,
+  restoreSnapshot,
+  type SnapshotSummary,
+  saveDirectory,
+  saveStoreSnapshot,
+} from "./backup.ts";
 export { type DirectoryStore, makeNewCluster, readDirectoryStore } from "./directoryStore.ts";
 export {
   bootstrapFromStore,
@@ -14,10 +22,3 @@ export {
   recoverDirectory,
   recoveryRecordName,
 } from "./recoverDirectory.ts";
-export {
-  inspectSnapshot,
-  restoreSnapshot,
-  type SnapshotSummary,
-  saveDirectory,
-  saveStoreSnapshot,
-} from "./snapshots.ts";

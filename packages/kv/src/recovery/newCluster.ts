@@ -5,7 +5,9 @@
  * - The revision rises to the wall clock in microseconds. New fencing tokens are higher than all old ones.
  * - No lease is granted during a grace period, because old holders may use theirs for one more TTL.
  */
-import { encodeProposal, maxStartRevision } from "@quorate/client/protocol";
+
+import { crc32 } from "node:zlib";
+import { encodeProposal, maxStartRevision } from "@quorate/protocol";
 import {
   asIndex,
   type LastIncluded,
@@ -30,8 +32,7 @@ import {
   viewOf,
   writeContent,
 } from "../machine/index.ts";
-import { withVersionCheck } from "../server/readingState.ts";
-import { checksumOf } from "./checksum.ts";
+import { withVersionCheck } from "../server/stateMachine.ts";
 
 /** A store and the last entry applied to it. */
 export interface StoreAt {
@@ -213,4 +214,30 @@ async function applyRest(log: LogStore, restored: RestoredState, store: StoreSta
     }
   }
   return last;
+}
+
+/** The running length and CRC-32 of a snapshot's content. */
+export interface Checksum {
+  readonly bytes: number;
+  readonly value: number;
+  add(piece: Uint8Array): void;
+}
+
+export function checksumOf(pieces: Iterable<Uint8Array> = []): Checksum {
+  let bytes = 0;
+  let value = 0;
+  const sum: Checksum = {
+    get bytes() {
+      return bytes;
+    },
+    get value() {
+      return value;
+    },
+    add(piece) {
+      bytes += piece.length;
+      value = crc32(piece, value);
+    },
+  };
+  for (const piece of pieces) sum.add(piece);
+  return sum;
 }

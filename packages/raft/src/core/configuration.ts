@@ -1,10 +1,207 @@
 /**
- * Encodes a configuration for `configuration` entries and the bootstrap record.
+ * Computes the configuration that results from a membership change.
  *
- * The format is ASCII-only JSON, so the core needs no text codec. Empty lists are omitted. Decoding validates
- * every field, because an unknown format must never be misread as a different configuration.
+ * A new voter always starts as a learner and is promoted once it has caught up. Adding an unreachable node
+ * therefore never blocks the quorum (Dissertation §4.2.1).
  */
-import { type Configuration, isMemberId, type Learner, type Member, type MemberId } from "./types.ts";
+import { unreachable } from "./invariant.ts";
+import { membersOf } from "./quorum.ts";
+import {
+  type Configuration,
+  isMemberId,
+  type Learner,
+  type Member,
+  type MemberId,
+  nodeIdOf,
+} from "./types.ts";
+
+/** Maximum number of voters, including learners that await promotion. */
+export const maxVoters = 7;
+/** Maximum number of learners. */
+export const maxLearners = 8;
+
+export type MemberChange =
+  /** Adds a learner. If `promotes` is true, it becomes a voter once it has caught up. */
+  | { readonly kind: "add"; readonly member: Member; readonly promotes: boolean }
+  /** Makes a learner a voter once it has caught up. */
+  | { readonly kind: "promote"; readonly id: MemberId }
+  /** Makes a voter a learner, or cancels a learner's pending promotion. */
+  | { readonly kind: "demote"; readonly id: MemberId }
+  | { readonly kind: "remove"; readonly id: MemberId }
+  /** Adds `by` as a learner. The step that promotes it also removes `id`. */
+  | { readonly kind: "replace"; readonly id: MemberId; readonly by: Member }
+  | { readonly kind: "move"; readonly id: MemberId; readonly address: string };
+
+export type MemberChangeRefusal =
+  /** The node is already a member. */
+  | "isMember"
+  /** Another member has the same node id and must be replaced or removed. */
+  | "nameTaken"
+  | "unknownMember"
+  /** The change would have no effect. */
+  | "unchanged"
+  | "noVoterLeft"
+  | "tooManyMembers";
+
+interface Draft {
+  voters: Member[];
+  learners: Learner[];
+}
+
+/** Applies all changes atomically. Neither the input nor the result is a joint configuration. */
+export function changeMembers(
+  configuration: Configuration,
+  changes: readonly MemberChange[],
+): Configuration | MemberChangeRefusal {
+  const draft: Draft = { voters: [...configuration.voters], learners: [...configuration.learners] };
+  if (changes.length === 0) return "unchanged";
+  for (const change of changes) {
+    const refusal = applyChange(draft, change);
+    if (refusal !== undefined) return refusal;
+  }
+  const { voters, learners } = draft;
+  if (voters.length === 0) return "noVoterLeft";
+  const voting = voters.length + learners.filter((one) => one.promotes && one.replaces === undefined).length;
+  if (voting > maxVoters || learners.length > maxLearners) return "tooManyMembers";
+  return { voters, outgoing: [], learners };
+}
+
+function applyChange(draft: Draft, change: MemberChange): MemberChangeRefusal | undefined {
+  switch (change.kind) {
+    case "add":
+      return add(draft, { ...plain(change.member), promotes: change.promotes, replaces: undefined });
+    case "promote":
+      return editLearner(draft, change.id, true);
+    case "demote":
+      return demote(draft, change.id);
+    case "remove":
+      return remove(draft, change.id);
+    case "replace":
+      return replace(draft, change.id, change.by);
+    case "move":
+      return move(draft, change.id, change.address);
+    default:
+      return unreachable(change);
+  }
+}
+
+function plain({ id, address }: Member): Member {
+  return { id, address };
+}
+
+function add(draft: Draft, learner: Learner): MemberChangeRefusal | undefined {
+  for (const { id } of [...draft.voters, ...draft.learners]) {
+    if (id === learner.id) return "isMember";
+    // A wiped node rejoins under the same node id. Its old incarnation is removed when it is promoted.
+    if (nodeIdOf(id) === nodeIdOf(learner.id) && id !== learner.replaces) return "nameTaken";
+  }
+  draft.learners.push(learner);
+  return undefined;
+}
+
+function editLearner(draft: Draft, id: MemberId, promotes: boolean): MemberChangeRefusal | undefined {
+  const at = draft.learners.findIndex((learner) => learner.id === id);
+  const learner = draft.learners[at];
+  if (learner === undefined) return hasVoter(draft, id) ? "unchanged" : "unknownMember";
+  if (learner.promotes === promotes) return "unchanged";
+  draft.learners[at] = { ...learner, promotes };
+  return undefined;
+}
+
+function demote(draft: Draft, id: MemberId): MemberChangeRefusal | undefined {
+  const voter = draft.voters.find((member) => member.id === id);
+  if (voter === undefined) return editLearner(draft, id, false);
+  draft.voters = draft.voters.filter((member) => member.id !== id);
+  draft.learners.push({ ...plain(voter), promotes: false, replaces: undefined });
+  return undefined;
+}
+
+function remove(draft: Draft, id: MemberId): MemberChangeRefusal | undefined {
+  const { voters, learners } = draft;
+  draft.voters = voters.filter((member) => member.id !== id);
+  draft.learners = learners.filter((member) => member.id !== id);
+  const isGone = draft.voters.length < voters.length || draft.learners.length < learners.length;
+  return isGone ? undefined : "unknownMember";
+}
+
+function replace(draft: Draft, id: MemberId, by: Member): MemberChangeRefusal | undefined {
+  if (hasVoter(draft, id)) return add(draft, { ...plain(by), promotes: true, replaces: id });
+  const learner = draft.learners.find((member) => member.id === id);
+  if (learner === undefined) return "unknownMember";
+  draft.learners = draft.learners.filter((member) => member.id !== id);
+  return add(draft, { ...plain(by), promotes: learner.promotes, replaces: learner.replaces });
+}
+
+function move(draft: Draft, id: MemberId, address: string): MemberChangeRefusal | undefined {
+  const { voters, learners } = draft;
+  const known = [...voters, ...learners].find((member) => member.id === id);
+  if (known === undefined) return "unknownMember";
+  if (known.address === address) return "unchanged";
+  draft.voters = voters.map((member) => (member.id === id ? { ...member, address } : member));
+  draft.learners = learners.map((member) => (member.id === id ? { ...member, address } : member));
+  return undefined;
+}
+
+function hasVoter({ voters }: Draft, id: MemberId): boolean {
+  return voters.some((member) => member.id === id);
+}
+
+/**
+ * Returns the change that admits a joining node, or undefined if it is already a member at that address.
+ *
+ * A known member is moved to its new address. A new incarnation replaces the member with the same node id. If
+ * both a learner and a voter have that id, the node was wiped again before its promotion, and it replaces the
+ * learner.
+ */
+export function admission(
+  configuration: Configuration,
+  member: Member,
+  promotes: boolean,
+): MemberChange | undefined {
+  const members = membersOf(configuration);
+  const known = members.find(({ id }) => id === member.id);
+  if (known?.address === member.address) return undefined;
+  if (known !== undefined) return { kind: "move", id: member.id, address: member.address };
+  const hasSameNodeId = ({ id }: Member): boolean => nodeIdOf(id) === nodeIdOf(member.id);
+  const before = configuration.learners.find(hasSameNodeId) ?? members.find(hasSameNodeId);
+  return before === undefined
+    ? { kind: "add", member, promotes }
+    : { kind: "replace", id: before.id, by: member };
+}
+
+/** Makes a learner a voter, and removes the voter that it replaces. */
+export function promote(configuration: Configuration, learner: Learner): Configuration {
+  const staying = configuration.voters.filter((voter) => voter.id !== learner.replaces);
+  return {
+    voters: [...staying, plain(learner)],
+    outgoing: [],
+    learners: configuration.learners.filter((other) => other.id !== learner.id),
+  };
+}
+
+/**
+ * Returns the next step from `current` to `next`. If at most one voter is added or removed, all majorities
+ * overlap and the step is `next` itself (Dissertation §4.1). Otherwise it is the joint configuration.
+ */
+export function nextConfiguration(current: Configuration, next: Configuration): Configuration {
+  const added = missingFrom(current.voters, next.voters);
+  const removed = missingFrom(next.voters, current.voters);
+  return added + removed <= 1 ? next : { ...next, outgoing: current.voters };
+}
+
+function missingFrom(these: readonly Member[], those: readonly Member[]): number {
+  return those.filter((member) => !these.some((other) => other.id === member.id)).length;
+}
+
+/** Returns the configuration that follows a joint one. */
+export function leaveJoint({ voters, learners }: Configuration): Configuration {
+  return { voters, outgoing: [], learners };
+}
+
+// Encodes a configuration for `configuration` entries and the bootstrap record.
+//
+// The format is ASCII-only JSON, so the core needs no text codec. Empty lists are omitted. Decoding validates
+// every field, because an unknown format must never be misread as a different configuration.
 
 const maxAddressLength = 512;
 

@@ -7,7 +7,7 @@
  * of the write that they depend on. `Effects.send` therefore contains only messages that are safe to send
  * immediately.
  */
-import type { MemberChange, MemberChangeRefusal } from "./memberChange.ts";
+import type { MemberChange, MemberChangeRefusal } from "./configuration.ts";
 import type { Message, SnapshotChunk } from "./messages.ts";
 import type {
   ConfigurationAt,

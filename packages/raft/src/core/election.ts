@@ -4,17 +4,17 @@
  * A candidate requests votes while its own vote is being written, but counts its own vote only once it is
  * durable.
  */
-import { expectLeader } from "./awaitedLeader.ts";
-import { drainProposals } from "./heldProposals.ts";
-import { configurationOf, lastTerm } from "./log.ts";
-import type { PreVoteResponse, VoteResponse } from "./messages.ts";
-import { post } from "./outbox.ts";
+import { configurationOf, type LogState, lastTerm } from "./log.ts";
+import type { PreVoteRequest, PreVoteResponse, VoteRequest, VoteResponse } from "./messages.ts";
+import { drainProposals, expectLeader, isLeaderExpected, stopExpectingLeader } from "./pendingProposals.ts";
+import { post } from "./persistence.ts";
 import { hasQuorum, votersOf } from "./quorum.ts";
-import { propose } from "./replication.ts";
+import { nextBetween } from "./random.ts";
+import { propose } from "./replication/leader.ts";
 import { becomeCandidate, becomeFollower, becomeLeader, becomePreCandidate, mayCampaign } from "./roles.ts";
 import type { RaftState } from "./state.ts";
-import { armElectionTimer } from "./timers.ts";
-import { asTerm, type MemberId } from "./types.ts";
+import { armElectionTimer, hasLiveLeader } from "./timers.ts";
+import { asTerm, type Index, type MemberId, type Term } from "./types.ts";
 
 /**
  * Starts a new election round. While the term or vote is still being written, the previous round has had no
@@ -108,4 +108,121 @@ function loseElection(state: RaftState): void {
   const { deadlineMs } = state.election;
   becomeFollower(state, state.currentTerm, undefined);
   state.election.deadlineMs = deadlineMs;
+}
+
+// The voter's side of an election. The decision ignores the local configuration, which may be out of date.
+// Every rejection is sent with the current term, so that a lagging candidate catches up (etcd#8243).
+
+/** Changes neither the term nor the vote. */
+export function onPreVoteRequest(state: RaftState, from: MemberId, request: PreVoteRequest): void {
+  const isTimely = request.term > state.currentTerm && !hasLiveLeader(state, from);
+  const granted = isTimely && mayVoteFor(state, request);
+  const term = granted ? request.term : state.currentTerm;
+  if (granted) yieldTo(state, from, request);
+  post(state, from, { kind: "preVoteResponse", term, granted });
+  if (isTimely && !granted) retryPreVoteEarly(state, from);
+}
+
+export function onVoteRequest(state: RaftState, from: MemberId, request: VoteRequest): void {
+  const isDisruptive = request.term > state.currentTerm && !request.transfer && hasLiveLeader(state, from);
+  if (!isDisruptive && request.term > state.currentTerm) becomeFollower(state, request.term, undefined);
+  const granted =
+    request.term === state.currentTerm && isVoteAvailable(state, from) && mayVoteFor(state, request);
+  if (granted) grantVote(state, from);
+  post(state, from, { kind: "voteResponse", term: state.currentTerm, granted });
+}
+
+/** Also rejects the buffered proposals, so that their clients move to the likely leader. */
+function grantVote(state: RaftState, candidate: MemberId): void {
+  state.vote = candidate;
+  stopExpectingLeader(state);
+}
+
+/** A node votes for one candidate per term, first come, first served. That candidate may ask again. */
+function isVoteAvailable(state: RaftState, candidate: MemberId): boolean {
+  return state.vote === candidate || (state.vote === undefined && state.leader === undefined);
+}
+
+function mayVoteFor(state: RaftState, candidate: { lastIndex: Index; lastTerm: Term }): boolean {
+  return state.recoveryTarget === undefined && isUpToDate(state.log, candidate);
+}
+
+/** Compares the last terms, and then the lengths of the logs (§5.4.1). */
+function isUpToDate(log: LogState, candidate: { lastIndex: Index; lastTerm: Term }): boolean {
+  const ownTerm = lastTerm(log);
+  if (candidate.lastTerm !== ownTerm) return candidate.lastTerm > ownTerm;
+  return candidate.lastIndex >= log.lastIndex;
+}
+
+/**
+ * All followers notice a dead leader at the same time. If there are two, one yields to the other. If there
+ * are more, several could win a pre-vote at once, so each waits for a random delay that grows with the number
+ * of voters.
+ */
+const spreadMsPerVoter = 4;
+const maxVotersWithoutDelay = 3;
+
+/**
+ * Fast failover: starts a pre-vote early if the leader closed its connection, as happens when its process
+ * dies. Not called for a local close or a timeout.
+ *
+ * A closed connection does not prove that the leader is dead. Voters that still hear from the leader reject
+ * the pre-vote, so one broken connection is harmless. If the leader is dead, the last follower to notice gets
+ * the pre-votes.
+ */
+export function onPeerLost(state: RaftState, peer: MemberId): void {
+  if (state.role !== "follower" || state.leader !== peer) return;
+  becomeFollower(state, state.currentTerm, undefined);
+  expectLeader(state);
+  if (!mayCampaign(state)) return;
+  const { election, nowMs } = state;
+  election.isEarly = true;
+  const spreadMs = randomDelayMs(state);
+  if (spreadMs === 0) onElectionTimeout(state);
+  else election.deadlineMs = Math.min(election.deadlineMs, nowMs + spreadMs);
+}
+
+function randomDelayMs({ log, random }: RaftState): number {
+  const others = votersOf(configurationOf(log)).length - maxVotersWithoutDelay;
+  return others > 0 ? nextBetween(random, 0, others * spreadMsPerVoter) : 0;
+}
+
+/**
+ * Called after this node rejected a pre-vote because its own log is newer. Its own round may have failed
+ * because the requester still had a live leader. It retries immediately, because the requester may be unable
+ * to win.
+ */
+function retryPreVoteEarly(state: RaftState, requester: MemberId): void {
+  const { role, election } = state;
+  const isIdle = role === "follower" || (role === "preCandidate" && election.votes.get(requester) === false);
+  if (!isIdle || !isLeaderExpected(state) || !mayCampaign(state)) return;
+  election.isEarly = true;
+  onElectionTimeout(state);
+}
+
+/**
+ * Cancels this node's early election after it granted a pre-vote. If two nodes ask each other at the same
+ * time, both agree on which one continues, because each request arrives before the grant from the same
+ * sender.
+ */
+function yieldTo(state: RaftState, from: MemberId, request: PreVoteRequest): void {
+  if (!state.election.isEarly) return;
+  switch (state.role) {
+    case "follower":
+      armElectionTimer(state);
+      break;
+    case "preCandidate":
+      if (isPreferred(state, from, request)) becomeFollower(state, state.currentTerm, undefined);
+      break;
+    case "candidate":
+    case "leader":
+      break;
+  }
+}
+
+/** Prefers the newer log, and then the lower id. The requester's log is known to be at least as new as ours. */
+function isPreferred(state: RaftState, from: MemberId, request: PreVoteRequest): boolean {
+  const { log, options } = state;
+  const isEqual = request.lastIndex === log.lastIndex && request.lastTerm === lastTerm(log);
+  return !isEqual || from < options.self;
 }

@@ -15,9 +15,17 @@ import { cachedFrom } from "./log.ts";
 import type { RaftState } from "./state.ts";
 import type { Entry, Index } from "./types.ts";
 
-export { decodeConfiguration, encodeConfiguration } from "./configuration.ts";
+export {
+  admission,
+  decodeConfiguration,
+  encodeConfiguration,
+  type MemberChange,
+  type MemberChangeRefusal,
+  maxLearners,
+  maxVoters,
+} from "./configuration.ts";
 export * from "./contract.ts";
-export type { DiskState, HardState, OutstandingWrite } from "./disk.ts";
+export { createState } from "./createState.ts";
 export { InvariantError, invariant, unreachable } from "./invariant.ts";
 export {
   configurationAt,
@@ -29,15 +37,7 @@ export {
   newestConfiguration,
   termAt,
 } from "./log.ts";
-export {
-  admission,
-  type MemberChange,
-  type MemberChangeRefusal,
-  maxLearners,
-  maxVoters,
-} from "./memberChange.ts";
 export type * from "./messages.ts";
-export type { InflightAppend, Progress, SnapshotTransfer } from "./progress.ts";
 export {
   hasQuorum,
   isJoint,
@@ -50,22 +50,27 @@ export {
   votersOnly,
 } from "./quorum.ts";
 export { createRandom, nextBetween, nextUint32, type RandomState } from "./random.ts";
-export { type IncomingSnapshot, isBehind, isPending, type SnapshotsState } from "./snapshots.ts";
-export {
-  createState,
-  type ElectionState,
-  type FollowerState,
-  type ForwardedRound,
-  type ForwardingState,
-  type LeaderRead,
-  type LeaderState,
-  type Outbox,
-  type RaftState,
-  type ReadRound,
-  type WaitingEnvelope,
+export type { InflightAppend, Progress, SnapshotTransfer } from "./replication/progress.ts";
+export { isBehind, isPending } from "./snapshot/compaction.ts";
+export type {
+  DiskState,
+  ElectionState,
+  FollowerState,
+  ForwardedRound,
+  ForwardingState,
+  HardState,
+  IncomingSnapshot,
+  LeaderRead,
+  LeaderState,
+  Outbox,
+  OutstandingWrite,
+  RaftState,
+  ReadRound,
+  SnapshotsState,
+  TransferState,
+  WaitingEnvelope,
 } from "./state.ts";
 export { step, takeEffects } from "./step.ts";
-export type { TransferState } from "./transferState.ts";
 export * from "./types.ts";
 
 /**

@@ -6,16 +6,22 @@
  * The leader leaves joint configurations and promotes learners automatically. The pending steps are stored in
  * the configuration, so a new leader can finish them.
  */
-import { advanceCommitIndex } from "./commit.ts";
-import { encodeConfiguration } from "./configuration.ts";
-import type { MembershipRefusal } from "./contract.ts";
-import { configurationOf, newestConfiguration } from "./log.ts";
-import { changeMembers, leaveJoint, type MemberChange, nextConfiguration, promote } from "./memberChange.ts";
-import { createProgress, type Progress } from "./progress.ts";
+import {
+  changeMembers,
+  encodeConfiguration,
+  leaveJoint,
+  type MemberChange,
+  nextConfiguration,
+  promote,
+} from "./configuration.ts";
+import type { MembershipRefusal, MembershipView } from "./contract.ts";
+import { configurationOf, type LogState, newestConfiguration, possibleConfigurations } from "./log.ts";
 import { hasQuorum, isJoint, isVoter, membersOf } from "./quorum.ts";
+import { advanceCommitIndex } from "./replication/commit.ts";
+import { createProgress, type Progress } from "./replication/progress.ts";
 import { appendOwn, becomeFollower } from "./roles.ts";
-import { abandonTransfer } from "./snapshotSending.ts";
-import type { LeaderState, RaftState } from "./state.ts";
+import { abandonTransfer } from "./snapshot/sender.ts";
+import type { LeaderState, Leaving, RaftState } from "./state.ts";
 import type { Configuration, Index, Learner, Member, MemberId } from "./types.ts";
 
 /** If `ifIndex` is set, the change is rejected unless that is the index of the effective configuration. */
@@ -173,4 +179,29 @@ const removalTimeouts = 10;
 
 function knowsCommitted(peer: Progress | undefined, index: Index): boolean {
   return peer === undefined || (peer.match >= index && peer.sentCommit >= index);
+}
+
+// Reports the effective configuration and the nodes to stay connected to.
+//
+// A removed member stays in the list while its removal could be overwritten, and until the leader has
+// notified it.
+
+export function membershipView(
+  log: LogState,
+  commitIndex: Index,
+  leaving: ReadonlyMap<MemberId, Leaving> | undefined,
+): MembershipView {
+  const peers = new Map<MemberId, Member>();
+  const link = (member: Member): void => {
+    if (!peers.has(member.id)) peers.set(member.id, member);
+  };
+  const open = possibleConfigurations(log, commitIndex);
+  for (let at = open.length - 1; at >= 0; at -= 1) membersOf(open[at]!.configuration).forEach(link);
+  for (const { member } of leaving?.values() ?? []) link(member);
+  return { effective: newestConfiguration(log), peers: [...peers.values()] };
+}
+
+export function isSameView(one: MembershipView, other: MembershipView): boolean {
+  if (one.effective !== other.effective || one.peers.length !== other.peers.length) return false;
+  return one.peers.every((member, at) => member.id === other.peers[at]?.id);
 }

@@ -8,9 +8,9 @@
 import type { RefusalReason } from "./contract.ts";
 import { configurationOf } from "./log.ts";
 import type { ReadIndexRequest, ReadIndexResponse } from "./messages.ts";
-import { post } from "./outbox.ts";
+import { post } from "./persistence.ts";
 import { hasQuorum } from "./quorum.ts";
-import { isBehind } from "./snapshots.ts";
+import { isBehind } from "./snapshot/compaction.ts";
 import type { LeaderRead, LeaderState, RaftState } from "./state.ts";
 import { asIndex, type MemberId } from "./types.ts";
 

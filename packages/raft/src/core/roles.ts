@@ -4,18 +4,17 @@
  * The vote is cleared only when the term increases, never because of a role change (CCF#5891). Leaving a role
  * ends its pending work, starting with reads.
  */
-import { stopExpectingLeader } from "./awaitedLeader.ts";
-import { recordReadDone } from "./disk.ts";
 import { invariant } from "./invariant.ts";
 import { appendEntry, configurationOf, type LogState, possibleConfigurations } from "./log.ts";
-import { createProgress } from "./progress.ts";
+import { endTransferOnStepDown, stopExpectingLeader } from "./pendingProposals.ts";
+import { recordReadDone } from "./persistence.ts";
 import { isVoter, membersOf } from "./quorum.ts";
 import { rejectForwardedReads, rejectLeaderReads } from "./reads.ts";
-import { abandonTransfer } from "./snapshotSending.ts";
-import { isPending } from "./snapshots.ts";
+import { createProgress } from "./replication/progress.ts";
+import { isPending } from "./snapshot/compaction.ts";
+import { abandonTransfer } from "./snapshot/sender.ts";
 import { createFollowerState, type LeaderState, type RaftState } from "./state.ts";
 import { armElectionTimer } from "./timers.ts";
-import { endTransferOnStepDown } from "./transferState.ts";
 import { asIndex, asTerm, type EntryKind, type Index, type MemberId, type Term } from "./types.ts";
 
 const noData = new Uint8Array(0);

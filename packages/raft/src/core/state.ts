@@ -13,30 +13,25 @@ import type {
   ProposalOutcome,
   ReadOutcome,
   ReceivedChunk,
-  RestoredState,
   Role,
   RoleChange,
   SnapshotProgress,
   TransferOutcome,
 } from "./contract.ts";
-import { createDisk, type DiskState, type HardState } from "./disk.ts";
-import { createPendingProposals, type PendingProposals } from "./heldProposals.ts";
 import { invariant } from "./invariant.ts";
-import { configurationOf, createLog, type LogState, lastTerm, termAt } from "./log.ts";
-import { membershipView } from "./membershipView.ts";
+import { type LogState, termAt } from "./log.ts";
 import type { ReadRequestId } from "./messages.ts";
-import type { Progress } from "./progress.ts";
-import { isJoint, isVoter } from "./quorum.ts";
-import { createRandom, nextBetween, type RandomState } from "./random.ts";
-import { createSnapshots, type SnapshotsState } from "./snapshots.ts";
-import type { TransferState } from "./transferState.ts";
+import type { RandomState } from "./random.ts";
+import type { Progress } from "./replication/progress.ts";
 import {
   asIndex,
+  type EntryKind,
   type Index,
   type Member,
   type MemberId,
   type RecoveryTarget,
   reachesRecoveryTarget,
+  type SnapshotHeader,
   type Term,
 } from "./types.ts";
 
@@ -66,6 +61,77 @@ export interface RaftState {
   /** Set if and only if `role` is `leader`. */
   leaderState: LeaderState | undefined;
   outbox: Outbox;
+}
+
+export interface HardState {
+  readonly term: Term;
+  readonly vote: MemberId | undefined;
+  readonly recoveryTarget: RecoveryTarget | undefined;
+}
+
+export interface OutstandingWrite {
+  readonly sequence: number;
+  readonly hardState: HardState;
+  readonly sinceMs: number;
+  /** The last index that this write makes durable. A truncation lowers it. */
+  upTo: Index;
+}
+
+export interface DiskState {
+  /** Sequence number of the last write that was started. */
+  sequence: number;
+  outstanding: OutstandingWrite | undefined;
+  durable: HardState;
+  /** The log on disk matches the log in memory up to this index. */
+  durableIndex: Index;
+  /** The last index that was submitted to a write. */
+  submittedIndex: Index;
+  /** The index from which the next write must truncate the log on disk. */
+  truncateFrom: Index | undefined;
+  /** Time since which reads have been pending without any completing. Undefined if none is pending. */
+  readingSinceMs: number | undefined;
+}
+
+export interface SnapshotsState {
+  /** The snapshot to send to followers and to restore after a restart. */
+  newest: SnapshotHeader | undefined;
+  /** True if the newest snapshot was unreadable or followers found it corrupt. It is then no longer sent. */
+  isUnusable: boolean;
+  /** How far the log may be compacted, ignoring the needs of followers. */
+  compactableTo: Index;
+  incoming: IncomingSnapshot | undefined;
+}
+
+/**
+ * A snapshot from the leader. The `receiving` phase can be aborted by a change of term, leader or epoch. In
+ * the later phases the log is frozen.
+ */
+export interface IncomingSnapshot {
+  readonly header: SnapshotHeader;
+  phase: "receiving" | "received" | "installing";
+  lastContactMs: number;
+}
+
+export interface PendingProposal {
+  readonly id: number;
+  readonly kind: EntryKind;
+  readonly data: Uint8Array;
+}
+
+export interface PendingProposals {
+  items: PendingProposal[];
+  bytes: number;
+}
+
+export interface TransferState {
+  readonly target: MemberId;
+  readonly deadlineMs: number;
+  /** Ids of the waiting requests. Empty if the core started the transfer itself. */
+  readonly ids: number[];
+  /** When `timeoutNow` was last sent. */
+  timeoutNowSentMs: number | undefined;
+  /** Proposals are buffered during a transfer, or the target might never catch up (hashicorp/raft#581). */
+  readonly pending: PendingProposals;
 }
 
 export interface ElectionState {
@@ -172,92 +238,8 @@ export interface Outbox {
   reportedMembership: MembershipView;
 }
 
-export function createState(options: CoreOptions, restored: RestoredState, nowMs: number): RaftState {
-  const log = createLog(restored);
-  invariant(log.lastIndex >= log.lastIncluded.index, "the log does not end before its last compacted entry", {
-    lastIndex: log.lastIndex,
-    lastIncluded: log.lastIncluded,
-  });
-  // Entries in the snapshot are committed, and the state machine is restored from it.
-  const settled = restored.snapshot?.lastIncluded.index ?? log.lastIncluded.index;
-  invariant(
-    settled >= log.lastIncluded.index && settled <= log.lastIndex,
-    "the snapshot index is within the log",
-    {
-      settled,
-      lastIndex: log.lastIndex,
-      lastIncluded: log.lastIncluded,
-    },
-  );
-  invariant(lastTerm(log) <= restored.term, "no entry has a term above the current term", {
-    term: restored.term,
-    lastTerm: lastTerm(log),
-  });
-  const durable: HardState = {
-    term: restored.term,
-    vote: restored.vote,
-    recoveryTarget: restored.recoveryTarget,
-  };
-  const random = createRandom(options.seed, options.self);
-  const { electionTimeoutMinMs, electionTimeoutMaxMs } = options;
-  const state: RaftState = {
-    options,
-    bootCount: restored.bootCount,
-    random,
-    nowMs,
-    reportedDeadlineMs: nowMs,
-    currentTerm: restored.term,
-    vote: restored.vote,
-    recoveryTarget: restored.recoveryTarget,
-    role: "follower",
-    leader: undefined,
-    commitIndex: settled,
-    appliedIndex: settled,
-    log,
-    disk: createDisk(durable, log.lastIndex),
-    snapshots: createSnapshots(restored.snapshot, log.lastIncluded.index),
-    election: {
-      deadlineMs: nowMs + nextBetween(random, electionTimeoutMinMs, electionTimeoutMaxMs),
-      isEarly: false,
-      leaderExpectedUntilMs: 0,
-      pending: createPendingProposals(),
-      votes: new Map(),
-      leaderContactMs: nowMs,
-    },
-    backoff: { untilMs: nowMs, lengthMs: 0 },
-    followerState: createFollowerState(),
-    forwarding: { counter: 0, waiting: [], rounds: [] },
-    leaderState: undefined,
-    outbox: {
-      sendNow: [],
-      sendAfterPersist: [],
-      loads: [],
-      chunkLoads: [],
-      chunks: [],
-      snapshots: [],
-      snapshotWanted: false,
-      proposals: [],
-      reads: [],
-      memberships: [],
-      transfers: [],
-      reportedRole: { role: "follower", term: restored.term, leader: undefined },
-      reportedMembership: membershipView(log, settled, undefined),
-    },
-  };
-  finishRecoveryIfCaughtUp(state);
-  // A sole voter can campaign immediately.
-  if (isOnlyVoter(state)) state.election.deadlineMs = nowMs;
-  return state;
-}
-
 export function createFollowerState(): FollowerState {
   return { epoch: 0, verified: asIndex(0), acked: -1, ackDue: false };
-}
-
-function isOnlyVoter(state: RaftState): boolean {
-  const configuration = configurationOf(state.log);
-  const isAlone = configuration.voters.length === 1 && !isJoint(configuration);
-  return isAlone && isVoter(configuration, state.options.self);
 }
 
 /** Ends recovery once the durable log reaches the recovery target. The next write persists this. */

@@ -2,19 +2,22 @@
  * The entry points of the core. `step` dispatches one event and only updates the state. `takeEffects` returns
  * the accumulated output once per turn.
  */
-import { expirePendingProposals } from "./awaitedLeader.ts";
 import type { Effects, Event, MembershipView, RoleChange } from "./contract.ts";
-import { nextWrite, recordReadDone } from "./disk.ts";
-import { onElectionTimeout, onPreVoteResponse, onVoteResponse } from "./election.ts";
-import { onPeerLost } from "./failover.ts";
-import { flushFollower, onAppendRequest, onHeartbeat } from "./follower.ts";
+import {
+  countOwnVote,
+  onElectionTimeout,
+  onPeerLost,
+  onPreVoteRequest,
+  onPreVoteResponse,
+  onVoteRequest,
+  onVoteResponse,
+} from "./election.ts";
 import { invariant, unreachable } from "./invariant.ts";
 import { configurationOf, newestConfiguration, trimCache } from "./log.ts";
-import { continueMembership, requestMembership } from "./membership.ts";
-import { isSameView, membershipView } from "./membershipView.ts";
+import { continueMembership, isSameView, membershipView, requestMembership } from "./membership.ts";
 import type { AppendRequest, Heartbeat, Message, SnapshotChunk } from "./messages.ts";
-import { post } from "./outbox.ts";
-import { onPersisted } from "./persisted.ts";
+import { expirePendingProposals } from "./pendingProposals.ts";
+import { completeWrite, nextWrite, post, recordReadDone, releaseAfter } from "./persistence.ts";
 import { membersOf, reachedByQuorum } from "./quorum.ts";
 import {
   expireForwardedReads,
@@ -24,23 +27,36 @@ import {
   requestRead,
   restartReadRound,
 } from "./reads.ts";
-import { flushLeader, onAppendResponse, onHeartbeatResponse, onLoaded, propose } from "./replication.ts";
+import { advanceCommitIndex } from "./replication/commit.ts";
+import { flushFollower, onAppendRequest, onHeartbeat, scheduleAck } from "./replication/follower.ts";
+import {
+  flushLeader,
+  onAppendResponse,
+  onHeartbeatResponse,
+  onLoaded,
+  propose,
+} from "./replication/leader.ts";
 import { becomeFollower } from "./roles.ts";
-import { checkDiskStall } from "./sickLeader.ts";
+import { nextCompaction, onSnapshotTaken } from "./snapshot/compaction.ts";
 import {
   nextInstall,
   onChunkStored,
   onSnapshotChunk,
   onSnapshotInstalled,
   onSnapshotReceived,
-} from "./snapshotReceiving.ts";
-import { onChunkLoaded, onSnapshotResponse } from "./snapshotSending.ts";
-import { nextCompaction, onSnapshotTaken } from "./snapshots.ts";
-import type { LeaderState, Outbox, RaftState } from "./state.ts";
-import { advanceClock, nextDeadlineMs, restartTimers } from "./timers.ts";
-import { expireTransfer, flushTransfer, onTargetLost, onTimeoutNow, requestTransfer } from "./transfer.ts";
+} from "./snapshot/receiver.ts";
+import { onChunkLoaded, onSnapshotResponse } from "./snapshot/sender.ts";
+import { finishRecoveryIfCaughtUp, type LeaderState, type Outbox, type RaftState } from "./state.ts";
+import { advanceClock, armElectionTimer, nextDeadlineMs, restartTimers } from "./timers.ts";
+import {
+  checkDiskStall,
+  expireTransfer,
+  flushTransfer,
+  onTargetLost,
+  onTimeoutNow,
+  requestTransfer,
+} from "./transfer.ts";
 import { asIndex, asTerm, type Index, type MemberId } from "./types.ts";
-import { onPreVoteRequest, onVoteRequest } from "./vote.ts";
 
 export function step(state: RaftState, event: Event, nowMs: number): void {
   if (advanceClock(state, nowMs)) {
@@ -293,4 +309,30 @@ function trimMemory(state: RaftState): void {
   const settled = Math.min(state.disk.durableIndex, state.commitIndex);
   trimCache(state.log, asIndex(Math.min(settled, state.appliedIndex)), maxCachedBytes);
   trimCache(state.log, asIndex(settled), maxCachedBytes + maxUncommittedBytes);
+}
+
+/** Releases the messages that waited for a write, and counts the local vote and entries that are now durable. */
+function onPersisted(state: RaftState, sequence: number): void {
+  const before = state.disk.durable;
+  if (!completeWrite(state.disk, sequence)) return;
+  releaseAfter(state, sequence);
+  finishRecoveryIfCaughtUp(state);
+  const { durable } = state.disk;
+  const isNewVote =
+    durable.vote !== undefined && (durable.term !== before.term || durable.vote !== before.vote);
+  switch (state.role) {
+    case "leader":
+      if (state.leaderState !== undefined) advanceCommitIndex(state, state.leaderState);
+      break;
+    case "candidate":
+      if (durable.term === state.currentTerm) countOwnVote(state);
+      break;
+    case "follower":
+      scheduleAck(state);
+      // Give the candidate a full timeout from the moment the vote is sent (RATIS-980).
+      if (isNewVote && durable.term === state.currentTerm) armElectionTimer(state);
+      break;
+    case "preCandidate":
+      break;
+  }
 }

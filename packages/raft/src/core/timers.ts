@@ -6,7 +6,7 @@
  */
 
 import { nextBetween } from "./random.ts";
-import { nextTransferMs } from "./snapshotSending.ts";
+import { nextTransferMs } from "./snapshot/sender.ts";
 import type { RaftState } from "./state.ts";
 import type { MemberId } from "./types.ts";
 

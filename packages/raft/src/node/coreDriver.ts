@@ -30,13 +30,11 @@ import {
 } from "../core/index.ts";
 import { type Cancel, type Clock, isSnapshotting, type LogStore, type StateMachine } from "../ports/index.ts";
 import { Applier } from "./applier.ts";
-import type { MembershipWaiters } from "./membershipWaiters.ts";
 import type { ResolvedRaftOptions } from "./options.ts";
-import type { ReadPoint } from "./raftNode.ts";
+import type { ReadPoint, SnapshotEvent } from "./raftNode.ts";
 import type { Scheduler } from "./scheduler.ts";
-import type { SnapshotEvent } from "./snapshotEvents.ts";
-import { SnapshotCoordinator } from "./snapshotWork.ts";
-import type { Waiters } from "./waiters.ts";
+import { SnapshotCoordinator } from "./snapshot/coordinator.ts";
+import type { MembershipWaiters, Waiters } from "./waiters.ts";
 
 /** Observes each step, for simulators and traces. It must not modify its arguments. */
 export interface CoreObserver {

@@ -13,8 +13,8 @@ import {
   type NodeId,
   nodeIdOf,
 } from "../core/types.ts";
-import type { PeerAddress } from "../ports/birthMessages.ts";
 import type { LogStore, PeerHello, PeerTarget, Refusal } from "../ports/index.ts";
+import type { PeerAddress } from "../ports/transport.ts";
 
 /** See `MachineVersions`. */
 export interface MachineGate {

@@ -1,7 +1,8 @@
 /** The public interface of a node, as returned by `startNode`. */
-import type { Role } from "../core/contract.ts";
-import type { MemberChange } from "../core/memberChange.ts";
-import type { Progress } from "../core/progress.ts";
+
+import type { MemberChange } from "../core/configuration.ts";
+import type { Role, SnapshotProgress } from "../core/contract.ts";
+import type { Progress } from "../core/replication/progress.ts";
 import type {
   Configuration,
   ConfigurationAt,
@@ -12,7 +13,6 @@ import type {
   Term,
 } from "../core/types.ts";
 import type { Scheduler } from "./scheduler.ts";
-import type { SnapshotEvent } from "./snapshotEvents.ts";
 
 export interface WaitOptions {
   /** Aborting rejects the call with `ABORTED`. The outcome of a proposal is then unknown. */
@@ -189,3 +189,29 @@ export interface RaftNode<Result> {
   /** Transfers leadership, rejects pending requests, and closes the transport and the log. Idempotent. */
   close(): Promise<void>;
 }
+
+export type SnapshotEvent =
+  /** A local snapshot of the state after entry `index` is durable. */
+  | {
+      readonly kind: "snapshotTaken";
+      readonly index: Index;
+      readonly bytes: number;
+      readonly durationMs: number;
+    }
+  /** The entries up to `index` were deleted. */
+  | { readonly kind: "compacted"; readonly index: Index }
+  /** Progress of a snapshot that this leader is sending. */
+  | {
+      readonly kind: "snapshotTransfer";
+      readonly peer: MemberId;
+      readonly index: Index;
+      readonly progress: SnapshotProgress["kind"];
+    }
+  /** This node installed a snapshot from the leader. */
+  | { readonly kind: "snapshotInstalled"; readonly index: Index; readonly bytes: number }
+  /** The operation is retried later. `reason` is the error message. */
+  | {
+      readonly kind: "snapshotFailed";
+      readonly operation: "take" | "receive" | "send";
+      readonly reason: string;
+    };

@@ -1,4 +1,6 @@
 /** A node's status, readiness, warnings and role logging. */
+
+import type { Role, RoleChange } from "../core/contract.ts";
 import {
   asIndex,
   asTerm,
@@ -11,12 +13,12 @@ import {
   type Progress,
   type RaftState,
 } from "../core/index.ts";
-import type { LogStore } from "../ports/index.ts";
+import { QuorateError } from "../errors.ts";
+import type { Lifecycle, Logger, LogStore, Refusal } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
-import type { LocalMembership } from "./ownMembership.ts";
+import type { LocalMembership } from "./localMembership.ts";
 import type { PeerRegistry } from "./peerRegistry.ts";
 import type { NodeStatus, PeerStatus } from "./raftNode.ts";
-import { notReadyReason } from "./readiness.ts";
 
 export interface StatusSources<Result> {
   readonly member: MemberId;
@@ -154,4 +156,107 @@ function addressOf<Result>(
   wanted: MemberId,
 ): string | undefined {
   return wanted === member ? ownAddress : peers.addressOf(wanted);
+}
+
+const maxBacklog = 65_536;
+
+/** Why the core is not running yet, for each lifecycle state. */
+const notReadyReason: Readonly<Record<Lifecycle["kind"], string>> = {
+  uninitialized: "This node does not belong to a cluster yet. It is waiting for all its peers.",
+  metadataLost: "This node lost its cluster metadata and is waiting for a member to send it.",
+  initialized: "This node is starting and is restoring its newest snapshot. Try again shortly.",
+};
+
+/** Returns an error if the node cannot accept a request. `driver` is undefined until the core runs. */
+export function readinessError(
+  driver: { readonly backlog: number } | undefined,
+  lifecycle: Lifecycle["kind"],
+  isClosed: boolean,
+): QuorateError | undefined {
+  if (isClosed) return new QuorateError("CLOSED", "This node is closed.");
+  if (driver === undefined) {
+    return new QuorateError("UNAVAILABLE", notReadyReason[lifecycle], { retryable: true });
+  }
+  if (driver.backlog <= maxBacklog) return undefined;
+  const message = "This node has too many queued requests. Try again later.";
+  return new QuorateError("OVERLOADED", message, { retryable: true });
+}
+
+const maxWarnings = 16;
+
+/** Keeps the most recent distinct warnings for the status, and logs them. */
+export class Warnings {
+  #entries: readonly { readonly message: string; readonly peer: string | undefined }[] = [];
+  readonly #log: (message: string) => void;
+
+  constructor(log: (message: string) => void) {
+    this.#log = log;
+  }
+
+  /** Newest last. */
+  get messages(): readonly string[] {
+    return this.#entries.map(({ message }) => message);
+  }
+
+  /** `peer` is the id of the node that the warning is about, if any. */
+  add(message: string | undefined, peer?: string): void {
+    if (message === undefined || this.#entries.at(-1)?.message === message) return;
+    const others = this.#entries.filter((entry) => entry.message !== message);
+    this.#entries = [...others, { message, peer }].slice(-maxWarnings);
+    this.#log(message);
+  }
+
+  /** Removes the warnings about a peer. */
+  clear(peer: string): void {
+    this.#entries = this.#entries.filter((entry) => entry.peer !== peer);
+  }
+}
+
+/** Returns true if the refusal is temporary and needs no warning. */
+export function isTransient({ code }: Refusal): boolean {
+  return code === "STARTING" || code === "CLOSING";
+}
+
+/** Returns a warning if the data directory has lost data. */
+export function dataLossWarning(lifecycle: Lifecycle): string | undefined {
+  switch (lifecycle.kind) {
+    case "uninitialized":
+      return undefined;
+    case "metadataLost":
+      return (
+        "This node lost its cluster metadata and is recovering. It cannot vote until a member sends the metadata " +
+        `and its log reaches entry ${lifecycle.recoveryTarget.lastIndex}.`
+      );
+    case "initialized": {
+      const { recoveryTarget } = lifecycle.restored;
+      if (recoveryTarget === undefined) return undefined;
+      return (
+        "This node lost acknowledged log entries and is recovering. It cannot vote until its log reaches " +
+        `entry ${recoveryTarget.lastIndex}. Recovery is automatic if the other members have a quorum.`
+      );
+    }
+  }
+}
+
+export class RoleLogger {
+  readonly #logger: Logger;
+  /** The term of the last role change. */
+  #term: number | undefined;
+  /**
+   * Roles logged in this term since the node lost its leader. An isolated or removed node starts a pre-vote
+   * after every election timeout, so repeats are logged at `debug` level to avoid filling the disk.
+   */
+  readonly #logged = new Set<Role>();
+
+  constructor(logger: Logger) {
+    this.#logger = logger;
+  }
+
+  changed({ role, term, leader }: RoleChange): void {
+    if (leader !== undefined || term !== this.#term) this.#logged.clear();
+    this.#term = term;
+    const level = this.#logged.has(role) ? "debug" : "info";
+    if (leader === undefined) this.#logged.add(role);
+    this.#logger[level]({ role, term, leader }, "The role changed.");
+  }
 }

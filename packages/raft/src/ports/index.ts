@@ -1,17 +1,5 @@
 /** The interfaces through which a node performs I/O. */
-export type { BatchOperation, BatchStore, SlotFile } from "./batchStore.ts";
-export type {
-  BootstrapAck,
-  BootstrapCommit,
-  BootstrapMessage,
-  BootstrapPrepare,
-  BootstrapPromise,
-  BootstrapReject,
-  PeerAddress,
-} from "./birthMessages.ts";
-export type { Cancel, Clock } from "./clock.ts";
-export { type LogFields, type Logger, silentLogger } from "./logger.ts";
-export type { BootstrapRecord, Identity, Lifecycle, LogStore, PeerWatermark } from "./logStore.ts";
+
 export {
   type Channel,
   type ChannelHandlers,
@@ -24,9 +12,6 @@ export {
   type Network,
   type Refusal,
 } from "./network.ts";
-export { type Random, randomHex } from "./random.ts";
-export type { SnapshotFile, SnapshotFiles } from "./snapshotFiles.ts";
-export type { SnapshotReceiver, SnapshotStore, SnapshotWriter } from "./snapshotStore.ts";
 export {
   isSnapshotting,
   type MachineVersions,
@@ -35,4 +20,34 @@ export {
   type StateRestoration,
   type StateView,
 } from "./stateMachine.ts";
-export type { PeerHello, PeerMessage, PeerTarget, Transport, TransportHandlers } from "./transport.ts";
+export type {
+  BatchOperation,
+  BatchStore,
+  BootstrapRecord,
+  Identity,
+  Lifecycle,
+  LogStore,
+  PeerWatermark,
+  SlotFile,
+  SnapshotFile,
+  SnapshotFiles,
+  SnapshotReceiver,
+  SnapshotStore,
+  SnapshotWriter,
+} from "./storage.ts";
+export type { Cancel, Clock } from "./system.ts";
+export { type LogFields, type Logger, type Random, randomHex, silentLogger } from "./system.ts";
+export type {
+  BootstrapAck,
+  BootstrapCommit,
+  BootstrapMessage,
+  BootstrapPrepare,
+  BootstrapPromise,
+  BootstrapReject,
+  PeerAddress,
+  PeerHello,
+  PeerMessage,
+  PeerTarget,
+  Transport,
+  TransportHandlers,
+} from "./transport.ts";

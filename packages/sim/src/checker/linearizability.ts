@@ -6,13 +6,13 @@
  * Faster Linearizability Checking via P-Compositionality, 2015).
  */
 import { QuorateError } from "@quorate/raft";
-import { explain } from "./explanation.ts";
-import { MemoryBudget } from "./memoryBudget.ts";
+import { MemoryBudget } from "./cache.ts";
 import type { Model } from "./model.ts";
 import type { Operation } from "./operation.ts";
 import { type PreparedPart, prepare } from "./preparedHistory.ts";
 import { Search, type SearchState } from "./search.ts";
 import type { CheckEffort, IllegalVerdict, LegalOrder, Verdict } from "./verdict.ts";
+import { explain } from "./verdict.ts";
 
 export interface CheckOptions {
   /** Memory limit for cached configurations and states. Peak usage can be 50% higher. Default: 256 MiB. */

@@ -1,9 +1,9 @@
+import { QuorateError } from "@quorate/raft";
+
 /**
  * How an operation ended. Classify outcomes strictly: recording an unknown outcome as a failure or as a
  * success can make a valid history appear illegal.
  */
-import { QuorateError } from "@quorate/raft";
-
 export type OperationEnd<O> =
   /** The operation took effect once, between its call and `at`. */
   | { readonly kind: "ok"; readonly output: O; readonly at: number }
@@ -33,4 +33,88 @@ export function validateTimes(operation: Operation<unknown, unknown>): void {
     `An operation of client ${operation.client} was called at ${calledAt}${returned}. ` +
       "The call time must be finite, and the return must not precede the call.",
   );
+}
+
+/** The output of an operation, and a time by which it had taken effect. */
+export interface KnownEffect<O> {
+  readonly output: O;
+  readonly at: number;
+}
+
+/**
+ * Resolves unknown outcomes from the log, like patch_history.go in etcd's robustness tests. `effectOf` must
+ * know the complete log, and returns undefined for an operation that is not in it. Other outcomes are
+ * unchanged.
+ *
+ * This cannot hide a violation: any legal order of the resolved history is also legal for the original.
+ */
+export function resolveOutcomes<I, O>(
+  operations: readonly Operation<I, O>[],
+  effectOf: (operation: Operation<I, O>, at: number) => KnownEffect<O> | undefined,
+): readonly Operation<I, O>[] {
+  return operations.map((operation, at) => {
+    if (operation.end.kind !== "unknown") return operation;
+    const effect = effectOf(operation, at);
+    return { ...operation, end: effect === undefined ? { kind: "failed" } : { kind: "ok", ...effect } };
+  });
+}
+
+/** An operation in flight. It can end only once. */
+export interface OpenOperation<O> {
+  /** Records a successful response. */
+  ok(output: O): void;
+  /** Records that the operation had no effect. */
+  failed(): void;
+  /** Records that the operation may take effect, or may already have. */
+  unknown(): void;
+  /** Records that the operation appeared in the log, regardless of the response. Only the first call counts. */
+  tookEffect(output: O): void;
+}
+
+/**
+ * Records operations with logical timestamps: the nth event has time n. The recorder keeps all operations in
+ * memory. An operation that never ends has an unknown outcome.
+ */
+export class OperationRecorder<I, O> {
+  private readonly recorded: { client: string; input: I; calledAt: number; end: OperationEnd<O> }[] = [];
+  private readonly effects: (KnownEffect<O> | undefined)[] = [];
+  private events = 0;
+
+  /** Records the start of an operation. */
+  call(client: string, input: I): OpenOperation<O> {
+    const operation = { client, input, calledAt: this.tick(), end: { kind: "unknown" } as OperationEnd<O> };
+    const position = this.recorded.push(operation) - 1;
+    let open = true;
+    const end = (how: OperationEnd<O>): void => {
+      if (!open) throw new QuorateError("INVALID_ARGUMENT", `An operation of client ${client} ended twice.`);
+      open = false;
+      operation.end = how;
+    };
+    return {
+      ok: (output) => end({ kind: "ok", output, at: this.tick() }),
+      failed: () => end({ kind: "failed" }),
+      unknown: () => end({ kind: "unknown" }),
+      tookEffect: (output) => {
+        this.effects[position] ??= { output, at: this.tick() };
+      },
+    };
+  }
+
+  /** Returns the recorded operations in call order. */
+  operations(): readonly Operation<I, O>[] {
+    return this.recorded.map((operation) => ({ ...operation }));
+  }
+
+  /**
+   * Returns the operations with all unknown outcomes resolved. The caller must have called `tookEffect` for
+   * every entry that changed the state, and no more entries may be applied.
+   */
+  settled(): readonly Operation<I, O>[] {
+    return resolveOutcomes(this.operations(), (_operation, position) => this.effects[position]);
+  }
+
+  private tick(): number {
+    this.events += 1;
+    return this.events;
+  }
 }

@@ -12,11 +12,11 @@
  *   order exists, one with the fewest optional operations exists, and this rule keeps that order.
  * - The search ends when all completed operations are placed.
  */
-import { ConfigurationCache } from "./configurationCache.ts";
-import type { MemoryBudget } from "./memoryBudget.ts";
+
+import type { MemoryBudget } from "./cache.ts";
+import { ConfigurationCache, illegalStep, noMemory, Transitions } from "./cache.ts";
 import type { Model } from "./model.ts";
 import type { PreparedPart } from "./preparedHistory.ts";
-import { illegalStep, noMemory, Transitions } from "./transitions.ts";
 
 export type SearchState = "running" | "linearizable" | "illegal" | "out of memory";
 

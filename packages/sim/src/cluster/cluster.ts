@@ -2,6 +2,9 @@
  * A cluster of simulated hosts. Each host has a disk, an address and, while it is up, a process started by a
  * `NodeFactory`. An exit that no injected fault explains is a violation.
  */
+
+import type { AssembledNode } from "@quorate/kv/internal";
+import type { RaftNode } from "@quorate/raft";
 import {
   type LogStore,
   type MemberChange,
@@ -13,17 +16,36 @@ import {
 } from "@quorate/raft";
 import { type DirectoryCopy, SimulatedDirectory } from "../disk/directory.ts";
 import { type DiskProfile, healthyDisk } from "../disk/stores.ts";
-import type { Damage, FaultyCluster, FaultyHost, JoinPlan } from "../faults/faultyCluster.ts";
-import { hostNamed, newestLeader, pauseHost, resumeHost } from "../faults/hosts.ts";
 import type { Checks } from "../invariants/checks.ts";
-import type { MemberHistory } from "../invariants/history.ts";
+import type { Damage, MemberHistory } from "../invariants/history.ts";
+import type { Replica } from "../machine/replicas.ts";
 import { addressOf } from "../network/network.ts";
-import type { DeterministicRandom } from "../world/chance.ts";
 import type { SimulatedProcess } from "../world/process.ts";
+import type { DeterministicRandom } from "../world/random.ts";
+import { errorMessage } from "../world/trace.ts";
 import type { World } from "../world/world.ts";
-import type { NodeFactory, RunningNode } from "./assembly.ts";
 import { ExitChecker } from "./exitChecker.ts";
-import { errorMessage } from "./sentenceOf.ts";
+import { hostNamed, newestLeader, pauseHost, resumeHost } from "./hosts.ts";
+import type { Listed, ListMachine } from "./listMachine.ts";
+import type { FaultyCluster, FaultyHost, JoinPlan } from "./types.ts";
+
+export interface NodeFactory {
+  /** See `FaultyCluster.detectsRemoval`. */
+  readonly detectsRemoval?: boolean;
+  start(cluster: SimulatedCluster, host: SimulatedHost, process: SimulatedProcess): Promise<RunningNode>;
+}
+
+export interface RunningNode {
+  readonly closed: Promise<void>;
+  readonly raft: RaftNode<unknown>;
+  /** Returns a digest of the state machine. */
+  digest(): string;
+  close(): Promise<void>;
+  /** Set by `raftNodeFactory`, `machineNodeFactory` and `storeNodeFactory`, respectively. */
+  readonly list?: { readonly raft: RaftNode<Listed>; readonly machine: ListMachine };
+  readonly replica?: Replica;
+  readonly store?: AssembledNode;
+}
 
 /** The delay before restarting a node that failed to join. */
 const restartDelayMs = 500;

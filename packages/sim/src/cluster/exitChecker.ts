@@ -6,8 +6,8 @@
  */
 import { isJoint, isMember, type MemberId, newestConfiguration } from "@quorate/raft";
 import { defaultLinkSettings } from "@quorate/transport/links";
-import type { FaultyCluster, FaultyHost } from "../faults/faultyCluster.ts";
-import { belongs } from "../faults/memberships.ts";
+import { belongs } from "./hosts.ts";
+import type { FaultyCluster, FaultyHost } from "./types.ts";
 
 const sampleIntervalMs = 10;
 /** Enough to contact a node that was added: the longest retry delay on a clock at half speed, and a margin. */

@@ -3,7 +3,7 @@
  * duplicated and phantom writes. A snapshot is the applied index followed by the serials, four bytes each.
  */
 import type { Entry, Snapshotting, StateMachine, StateRestoration, StateView } from "@quorate/raft";
-import { hashNumber } from "../world/mix.ts";
+import { hashNumber } from "../world/hash.ts";
 
 export interface Listed {
   readonly serial: number;

@@ -6,7 +6,7 @@
  * data.
  */
 import type { BatchOperation } from "@quorate/raft";
-import type { DeterministicRandom } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/random.ts";
 import { type FolderCopy, SimulatedFolder } from "./folder.ts";
 
 export type Batch = readonly BatchOperation[];
@@ -127,14 +127,6 @@ export class SimulatedDirectory {
   /** Silently loses the batches `from` to `to` (exclusive), as LevelDB does when it opens a corrupt log. */
   rot(from: number, to: number): void {
     this.batches.splice(from, to - from);
-  }
-
-  /** Flips one bit of a slot. */
-  rotSlot(slot: 0 | 1, at: number): void {
-    if (this.slots === undefined) return;
-    const damaged = this.slots[slot].slice();
-    damaged[at] = (damaged[at] as number) ^ 0x10;
-    this.placeSlot(slot, damaged);
   }
 
   private settleBatches(): void {

@@ -3,7 +3,7 @@
  * file's unsynced bytes and a prefix of the unsynced directory changes.
  */
 import type { SnapshotFile } from "@quorate/raft";
-import type { DeterministicRandom } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/random.ts";
 
 /** The content of a file, independent of its name. Pieces are immutable. */
 interface Content {
@@ -31,10 +31,6 @@ export class SimulatedFolder {
 
   constructor(random: DeterministicRandom) {
     this.random = random;
-  }
-
-  get fileCount(): number {
-    return this.durableNames.size;
   }
 
   list(): SnapshotFile[] {

@@ -1,9 +1,10 @@
+import { unreachable } from "@quorate/raft";
+import type { MemberPhase, SnapshotPhase } from "../invariants/history.ts";
+
 /**
  * A fault as plain data. Injecting a fault involves no random choice, so a list of faults can be saved and
  * replayed.
  */
-import type { MemberPhase, SnapshotPhase } from "../invariants/history.ts";
-
 export type Fault = NetworkFault | ProcessFault | DiskFault | ClockFault | TransferFault | MembershipFault;
 
 /** A directed path between two hosts. */
@@ -207,4 +208,129 @@ export type PartitionShape = (typeof partitionShapes)[number];
 export interface ScheduledFault {
   readonly atMs: number;
   readonly fault: Fault;
+}
+
+/** A short description of each fault kind, for `quorate sim --list`. */
+export const faultKinds: Readonly<Record<FaultKind, string>> = {
+  partition: "paths between nodes are cut: halves, isolated node, bridge, ring, chain or one way",
+  lossyPath: "one path loses a share of its frames",
+  clog: "a path holds back all frames, then delivers them",
+  swizzleClog: "paths are clogged one after the other and released in another order",
+  flapping: "paths are repeatedly cut and healed",
+  clientCut: "a node and its clients lose requests, replies or both",
+  crash: "a process is killed or loses power, optionally during a write",
+  crashAll: "all processes crash at once",
+  crashAtCall: "a process crashes at its nth event or port call, which can be at any await",
+  crashAtSnapshot: "a process crashes while taking, receiving or installing a snapshot",
+  starvation: "a process is starved of CPU, which delays its events",
+  changedTimeouts: "a node restarts with different timeouts",
+  clockRate: "a node's clock runs faster or slower",
+  clockBump: "a node's clock jumps forward",
+  suspend: "a machine is suspended, which stops its monotonic clock",
+  pause: "a process is paused, then resumed",
+  slowDisk: "disk writes are slow",
+  hangingDisk: "disk writes block until the fault ends",
+  fullDisk: "writes fail with ENOSPC until there is space again",
+  slowReads: "disk reads are slow",
+  foreignDisk: "a node starts with another node's directory and must refuse it",
+  olderDisk: "a node starts with an older copy of its directory and must be refused",
+  diskError: "the next write fails with EIO",
+  rot: "a node loses durable writes between restarts",
+  rotSnapshot: "a node's newest snapshot is corrupted, so it must use the previous one",
+  transfer: "a leadership transfer to a healthy, lagging, stopped or unknown node, or to the leader",
+  member: "members are added, removed, promoted, demoted or replaced, optionally with a leader crash",
+  wipe: "a node restarts with an empty directory",
+};
+
+export type ReplacementKind = "restoreBackup" | "recoverCluster" | "wipeCluster";
+
+/** Faults that replace the whole cluster while its clients keep running. See `Profile.replacements`. */
+export const replacementKinds: Readonly<Record<ReplacementKind, string>> = {
+  restoreBackup: "all nodes are destroyed, and a backup is restored at the same addresses",
+  recoverCluster: "all nodes stop, and a new cluster is recovered from the directory of one node",
+  wipeCluster: "all nodes lose their disks and bootstrap an empty cluster",
+};
+
+/** Describes a fault for the trace and the viewer. */
+export function describeFault(fault: Fault): string {
+  return `${summarize(fault)} for ${fault.forMs} ms`;
+}
+
+function summarize(fault: Fault): string {
+  switch (fault.kind) {
+    case "partition":
+      return `partition (${fault.shape}) ${fault.cuts.map(([from, to]) => `${from}↛${to}`).join(" ")}`;
+    case "lossyPath":
+      return `${fault.from}→${fault.to} loses ${Math.round(fault.loss * 100)} %`;
+    case "clog":
+      return `${fault.from}→${fault.to} is clogged`;
+    case "swizzleClog":
+      return `clog ${arrows(fault.stops)}, then release ${arrows(fault.releases)}, one by one`;
+    case "flapping":
+      return `${arrows(fault.paths)} flapping`;
+    case "clientCut":
+      return `${fault.node} and its clients lose ${fault.lost === "both" ? "requests and replies" : fault.lost}`;
+    case "crash":
+      return `${fault.node} ${crashVerb(fault.silent)}${fault.whenWriting ? " while it writes" : ""}`;
+    case "crashAll":
+      return `all nodes ${fault.silent ? "lose power" : "are killed"}`;
+    case "pause":
+      return `${fault.node} is paused`;
+    case "crashAtCall":
+      return `${fault.node} ${crashVerb(fault.silent)} at call ${fault.calls} and stays down`;
+    case "crashAtSnapshot":
+      return `the next node ${fault.phase} a snapshot ${crashVerb(fault.silent)} at call ${fault.calls} and stays down`;
+    case "starvation":
+      return `${fault.node} is starved of CPU (${fault.eventMs} ms per event)`;
+    case "changedTimeouts":
+      return `${fault.node} gets election timeouts of ${fault.electionTimeoutMinMs} to ${fault.electionTimeoutMaxMs} ms and stays down`;
+    case "clockRate":
+      return `the clock of ${fault.node} runs at ${fault.rate}`;
+    case "clockBump":
+      return `the clock of ${fault.node} jumps forward`;
+    case "suspend":
+      return `the machine of ${fault.node} is suspended`;
+    case "fullDisk":
+      return `the disk of ${fault.node} is full`;
+    case "slowReads":
+      return `${fault.node} reads slowly (mean ${fault.meanLatencyMs} ms)`;
+    case "foreignDisk":
+      return `${fault.node} has a copy of the directory of ${fault.from}`;
+    case "olderDisk":
+      return `${fault.node} restarts, and its directory is rolled back after it has run`;
+    case "slowDisk":
+      return `${fault.node} writes slowly (mean ${fault.meanLatencyMs} ms)`;
+    case "hangingDisk":
+      return `the disk of ${fault.node} hangs`;
+    case "diskError":
+      return `the next write of ${fault.node} fails, and the node stops`;
+    case "rot":
+      return `${fault.node} is killed, loses some batches and stays down`;
+    case "rotSnapshot":
+      return `${fault.node} is killed, has its newest snapshot corrupted and stays down`;
+    case "wipe":
+      return `${fault.node} is killed, loses its directory and stays down`;
+    case "transfer": {
+      const whom = fault.target === "" ? "any node" : fault.target;
+      return `leadership transfers to ${whom} are requested (${fault.times}×)`;
+    }
+    case "member": {
+      const crash = fault.crashAt === "never" ? "" : `, and the leader is killed at ${fault.crashAt}`;
+      return `the membership changes: ${fault.steps.map(describeStep).join(", ")}${crash}`;
+    }
+    default:
+      return unreachable(fault);
+  }
+}
+
+function describeStep(step: MemberStep): string {
+  return step.action === "replace" ? `${step.node} replaces ${step.of}` : `${step.action} ${step.node}`;
+}
+
+function crashVerb(isSilent: boolean): string {
+  return isSilent ? "loses power" : "is killed";
+}
+
+function arrows(paths: readonly Path[]): string {
+  return paths.map(([from, to]) => `${from}→${to}`).join(" ");
 }

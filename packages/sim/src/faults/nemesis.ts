@@ -1,15 +1,19 @@
 /** Injects faults and reverts them when they expire. The faults come from a schedule or from `generateFault`. */
+
+import type { FaultyCluster, FaultyHost } from "../cluster/types.ts";
 import { clientsHost } from "../network/network.ts";
-import { clockInjectors } from "./clockFaults.ts";
-import { describeFault } from "./describeFault.ts";
-import { diskInjectors, healDisk } from "./diskFaults.ts";
 import type { Fault, FaultKind, ScheduledFault } from "./fault.ts";
-import type { FaultyCluster, FaultyHost } from "./faultyCluster.ts";
-import { memberInjectors } from "./memberFaults.ts";
-import { networkInjectors } from "./networkFaults.ts";
-import { processInjectors } from "./processFaults.ts";
-import type { FaultContext, Injectors } from "./strikes.ts";
-import { transferInjectors } from "./transferFaults.ts";
+import { describeFault } from "./fault.ts";
+import type { FaultContext, Injectors } from "./inject.ts";
+import {
+  clockInjectors,
+  diskInjectors,
+  healDisk,
+  memberInjectors,
+  networkInjectors,
+  processInjectors,
+  transferInjectors,
+} from "./inject.ts";
 
 const injectors: Injectors<FaultKind> = {
   ...networkInjectors,

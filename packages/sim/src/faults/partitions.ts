@@ -1,4 +1,4 @@
-import type { DeterministicRandom } from "../world/chance.ts";
+import type { DeterministicRandom } from "../world/random.ts";
 import type { PartitionShape, Path } from "./fault.ts";
 
 /** Returns the paths to cut for a partition shape. Shapes that single out one node use `focus`. */
@@ -21,8 +21,8 @@ export function cutsOf(
     case "leader in only":
       return between([focus], without(nodes, focus));
     case "bridge": {
-      const [bridge, ...rest] = mixed as [string, ...string[]];
-      void bridge;
+      // The first node is the bridge, and keeps all its paths.
+      const rest = mixed.slice(1);
       const half = rest.length >> 1;
       return both(between(rest.slice(0, half), rest.slice(half)));
     }

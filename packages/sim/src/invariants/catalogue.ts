@@ -1,8 +1,8 @@
-/** A description of each invariant that the simulator checks. */
-import type { ProfileName } from "../faults/namedProfiles.ts";
-import type { Layer } from "../layer.ts";
+import type { ProfileName } from "../faults/profile.ts";
+import type { Layer } from "../schedule/schedule.ts";
 import type { InvariantName, LivenessName } from "./history.ts";
 
+/** A description of each invariant that the simulator checks. */
 export const invariants: Readonly<Record<InvariantName, string>> = {
   "election safety": "each term has at most one leader",
   "one vote per term": "a member votes for at most one candidate per term, even across crashes",

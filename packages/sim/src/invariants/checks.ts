@@ -19,10 +19,7 @@ import {
   type Transport,
 } from "@quorate/raft";
 import type { CoreObserver } from "@quorate/raft/internal";
-import type { Damage } from "../faults/faultyCluster.ts";
-import { Application } from "./application.ts";
-import { checkCommit } from "./commits.ts";
-import { CoreStep } from "./coreStep.ts";
+import { Application, checkCommit } from "./commits.ts";
 import {
   initialized,
   installDurable,
@@ -33,11 +30,12 @@ import {
   writeStarted,
 } from "./disk.ts";
 import { checkRole } from "./elections.ts";
-import type { History, MemberHistory } from "./history.ts";
-import { probeStep, probeTransfer } from "./marks.ts";
+import type { Damage, History, MemberHistory } from "./history.ts";
 import { checkConfigurations, recordInitialConfiguration } from "./membership.ts";
 import { checkSending } from "./messages.ts";
+import { probeStep, probeTransfer } from "./probes.ts";
 import { SnapshotChecks } from "./snapshots.ts";
+import { CoreStep } from "./traceFormat.ts";
 
 const endOfTurn: Event = { kind: "tick" };
 

@@ -6,10 +6,10 @@
  * violation.
  */
 import type { Lifecycle, Persist, RestoredState, SnapshotHeader } from "@quorate/raft";
-import type { Damage } from "../faults/faultyCluster.ts";
 import { checkVote } from "./elections.ts";
+import type { Damage } from "./history.ts";
 import { type ChainLink, type History, lastLink, linkAt, type MemberHistory } from "./history.ts";
-import { isQuorum } from "./quorums.ts";
+import { isQuorum } from "./membership.ts";
 
 export function writeStarted(history: History, member: MemberHistory, persist: Persist): void {
   if (member.writing !== undefined) {

@@ -15,9 +15,12 @@ import {
   type SnapshotHeader,
   type Term,
 } from "@quorate/raft";
-import { hashBytes, hashName, hashNumber } from "../world/mix.ts";
-import type { Scheduler } from "../world/timeline.ts";
+import { hashBytes, hashName, hashNumber } from "../world/hash.ts";
+import type { Scheduler } from "../world/scheduler.ts";
 import type { Trace } from "../world/trace.ts";
+
+/** Injected damage to a directory, which can justify a node's refusal to start. */
+export type Damage = "none" | "rot" | "wiped" | "rolledBack";
 
 /** See `invariants` for descriptions. */
 export type InvariantName =

@@ -12,13 +12,13 @@ import {
   isJoint,
   isVoter,
   type Member,
+  type MemberId,
   newestConfiguration,
   nodeIdOf,
   type RaftState,
   termAt,
 } from "@quorate/raft";
 import type { History, MemberHistory } from "./history.ts";
-import { isQuorum } from "./quorums.ts";
 
 /** Records the configuration with which a member starts. */
 export function recordInitialConfiguration(
@@ -172,4 +172,16 @@ function knownCommitted({ seenCommit }: MemberHistory, configurations: readonly 
   let newest = 0;
   for (const { index } of configurations) if (index <= seenCommit) newest = index;
   return newest;
+}
+
+/**
+ * An independent quorum implementation, so that a counting bug in the core cannot fool the checks. A quorum
+ * is a majority of the voters and, in a joint configuration, also of the outgoing voters.
+ */
+export function isQuorum({ voters, outgoing }: Configuration, has: (id: MemberId) => boolean): boolean {
+  return isMajority(voters, has) && (outgoing.length === 0 || isMajority(outgoing, has));
+}
+
+function isMajority(voters: readonly Member[], has: (id: MemberId) => boolean): boolean {
+  return voters.filter(({ id }) => has(id)).length * 2 > voters.length;
 }

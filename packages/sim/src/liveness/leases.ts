@@ -2,15 +2,14 @@
  * L17: in the healthy set, a dead client's lease passes to a waiter within its TTL, and a live client keeps
  * its lease. The check uses three new clients: a live holder, a holder that dies, and a waiter.
  */
-import type { FaultyHost } from "../faults/faultyCluster.ts";
+import type { FaultyHost } from "../cluster/types.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
-import type { LeaseCandidate } from "../workload/leaseCandidate.ts";
+import type { LeaseCandidate } from "../workload/lease/candidate.ts";
 import type { LeaseLiveness } from "../workload/workload.ts";
-import type { DeterministicRandom } from "../world/chance.ts";
-import { boundMs, timeoutsMs } from "./bounds.ts";
-import { canSpare, type HealthySet } from "./core.ts";
-import { failNoProgress } from "./coreChecks.ts";
-import { haveLeader, intactHosts } from "./progress.ts";
+import type { DeterministicRandom } from "../world/random.ts";
+import { failNoProgress } from "./checks.ts";
+import { canSpare, type HealthySet } from "./healthySet.ts";
+import { boundMs, haveLeader, intactHosts, timeoutsMs } from "./progress.ts";
 
 const invariant = "L17 lease failover";
 /** Allows for the drift of a healed leader's clock (5%) and the drift that leases tolerate (2%). */

@@ -1,15 +1,15 @@
+import { healthyLink } from "../network/paths.ts";
+import type { FaultySimulation } from "../simulation.ts";
+import { checkHealthySet, namesOf } from "./checks.ts";
+import { chooseHealthySet, type HealthySet, isRunning } from "./healthySet.ts";
+import { checkLeases } from "./leases.ts";
+import { checkRecovery } from "./recovery.ts";
+import { checkRestart } from "./restarts.ts";
+
 /**
  * Runs the liveness phase. Stops new faults, heals a subset of the nodes and checks that it makes progress.
  * Then heals the remaining nodes and checks recovery.
  */
-import { healthyLink } from "../network/paths.ts";
-import type { FaultySimulation } from "../simulation.ts";
-import { chooseHealthySet, type HealthySet, isRunning } from "./core.ts";
-import { checkHealthySet, namesOf } from "./coreChecks.ts";
-import { checkRestart } from "./drills.ts";
-import { checkLeases } from "./leases.ts";
-import { checkRecovery } from "./recovery.ts";
-
 export async function checkLiveness(simulation: FaultySimulation): Promise<void> {
   const { history, world } = simulation;
   const random = world.random("liveness");

@@ -1,7 +1,7 @@
 /** Progress conditions, used for the healthy set and for the whole cluster at the end of a run. */
 import { isJoint, isVoter, newestConfiguration } from "@quorate/raft";
-import type { FaultyHost } from "../faults/faultyCluster.ts";
-import { belongs } from "../faults/memberships.ts";
+import { belongs } from "../cluster/hosts.ts";
+import type { FaultyHost } from "../cluster/types.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
 
 type Hosts = readonly FaultyHost[];
@@ -132,4 +132,35 @@ export function describeCluster({ cluster }: FaultySimulation): string {
       return `${host.name} ${role}${recovering}${paused} t${currentTerm} commit ${commitIndex}/${log.lastIndex}`;
     })
     .join(", ");
+}
+
+// Liveness deadlines are multiples of the longest election timeout, plus time to reconnect. An election
+// splits with a probability of at most 1/4, so ten in a row fail in fewer than one in a million runs.
+
+/** The reconnect backoff is up to one second, or a few seconds after a refusal. */
+const linksMs = 8_000;
+const defaultElectionTimeoutMaxMs = 300;
+const defaultHeartbeatMs = 50;
+
+/** Returns the longest election timeout of any running node. */
+export function electionTimeoutMaxMs({ cluster, profile }: FaultySimulation): number {
+  const generated = profile.options.electionTimeoutMaxMs ?? defaultElectionTimeoutMaxMs;
+  return cluster.hosts.reduce(
+    (longest, host) => Math.max(longest, host.member?.state?.options.electionTimeoutMaxMs ?? 0),
+    generated,
+  );
+}
+
+export function heartbeatMs({ profile }: FaultySimulation): number {
+  return profile.options.heartbeatMs ?? defaultHeartbeatMs;
+}
+
+/** Returns `timeouts` times the longest election timeout. */
+export function timeoutsMs(simulation: FaultySimulation, timeouts: number): number {
+  return timeouts * electionTimeoutMaxMs(simulation);
+}
+
+/** Like `timeoutsMs`, plus time to reconnect. */
+export function boundMs(simulation: FaultySimulation, timeouts: number): number {
+  return timeoutsMs(simulation, timeouts) + linksMs;
 }

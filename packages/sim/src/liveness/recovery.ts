@@ -3,13 +3,13 @@
  * and writes on every node, and converge. Only nodes whose data was destroyed may stay out.
  */
 import { configurationOf, isMember } from "@quorate/raft";
-import type { FaultyHost } from "../faults/faultyCluster.ts";
-import { isRemoved } from "../faults/memberships.ts";
+import { isRemoved } from "../cluster/hosts.ts";
+import type { FaultyHost } from "../cluster/types.ts";
 import { healthyLink } from "../network/paths.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
-import { boundMs } from "./bounds.ts";
-import { failUnlessExempt } from "./coreChecks.ts";
+import { failUnlessExempt } from "./checks.ts";
 import {
+  boundMs,
   describeCluster,
   divergentHost,
   haveConverged,

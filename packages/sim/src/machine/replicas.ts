@@ -4,10 +4,10 @@
  */
 import { inspect } from "node:util";
 import { type Entry, QuorateError, type StateMachine } from "@quorate/raft";
-import { errorMessage } from "../cluster/sentenceOf.ts";
 import type { History } from "../invariants/history.ts";
+import { errorMessage } from "../world/trace.ts";
+import { detectNondeterminism } from "./determinism.ts";
 import { type AnyMachineUnderTest, encodeAsJson } from "./machineUnderTest.ts";
-import { detectNondeterminism } from "./realTime.ts";
 
 /** The outcome of an entry on the first node that applied it. */
 interface FirstOutcome {

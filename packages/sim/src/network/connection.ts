@@ -8,7 +8,7 @@
 import type { Channel, ChannelHandlers, CloseCause } from "@quorate/raft";
 import { addChecksum, verifyChecksum } from "@quorate/transport/links";
 import type { SimulatedProcess } from "../world/process.ts";
-import type { Scheduler } from "../world/timeline.ts";
+import type { Scheduler } from "../world/scheduler.ts";
 import type { Trace } from "../world/trace.ts";
 import type { HealMode, Paths } from "./paths.ts";
 

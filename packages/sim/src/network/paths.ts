@@ -2,8 +2,8 @@
  * The state of the directed paths between hosts: cuts, clogs, delay, loss, duplication and reordering. Cuts
  * are silent.
  */
-import type { DeterministicRandom } from "../world/chance.ts";
-import { quantised } from "../world/timeline.ts";
+import type { DeterministicRandom } from "../world/random.ts";
+import { quantised } from "../world/scheduler.ts";
 
 /** Whether healing a path delivers its buffered frames, drops them or resets its connections. */
 export type HealMode = "keep" | "drop" | "reset";

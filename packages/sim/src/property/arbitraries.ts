@@ -9,7 +9,7 @@ import { between, both } from "../faults/partitions.ts";
 import { healthyProfile, type Profile } from "../faults/profile.ts";
 import { healthyLink, type LinkProfile } from "../network/paths.ts";
 import { type Schedule, scheduleVersion } from "../schedule/schedule.ts";
-import { withFewerNodes } from "../schedule/smaller.ts";
+import { withFewerNodes } from "../schedule/shrink.ts";
 import type { ClientOperation, ScheduledOperation } from "../workload/operation.ts";
 
 export interface ClusterConstraints {

@@ -1,12 +1,12 @@
-/** The smallest failing case that was found. */
 import { QuorateError } from "@quorate/raft";
-import { describeFault } from "../faults/describeFault.ts";
+import { describeFault } from "../faults/fault.ts";
 import type { Violation } from "../invariants/history.ts";
 import { formatCommand, formatValue } from "../machine/replicas.ts";
 import { healthyLink } from "../network/paths.ts";
 import { type Schedule, sizeOf } from "../schedule/schedule.ts";
 import type { WorkloadEvent } from "../workload/workload.ts";
 
+/** The smallest failing case that was found. */
 export interface Counterexample {
   /** The faults and commands up to the violation. */
   readonly schedule: Schedule;

@@ -5,8 +5,8 @@
  * entries show which generation executed it. The checker does not use the cluster ids that clients track.
  */
 import type { Lease } from "@quorate/client";
-import { decodeProposal } from "@quorate/client/protocol";
 import { getPair, type StoreState } from "@quorate/kv/machine";
+import { decodeProposal } from "@quorate/protocol";
 import type { Entry } from "@quorate/raft";
 import type { History } from "../invariants/history.ts";
 

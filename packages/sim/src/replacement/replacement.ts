@@ -14,15 +14,15 @@ import {
 import { restoreContent, viewOf, writeContent } from "@quorate/kv/machine";
 import type { LogStore, NodeId } from "@quorate/raft";
 import { openLog } from "@quorate/storage/internal";
-import { traceLogger } from "../cluster/assembly.ts";
+import { traceLogger } from "../cluster/nodeFactory.ts";
 import { SimulatedDirectory } from "../disk/directory.ts";
 import { healthyDisk, openDirectory } from "../disk/stores.ts";
-import type { ReplacementKind } from "../faults/kinds.ts";
+import type { ReplacementKind } from "../faults/fault.ts";
 import type { History } from "../invariants/history.ts";
 import { addressOf } from "../network/network.ts";
 import { type FaultySimulation, runFor } from "../simulation.ts";
-import type { DeterministicRandom } from "../world/chance.ts";
 import type { SimulatedProcess } from "../world/process.ts";
+import type { DeterministicRandom } from "../world/random.ts";
 import type { World } from "../world/world.ts";
 import { type Generation, ReplacementChecker } from "./checker.ts";
 import { Survivor } from "./survivor.ts";

@@ -2,8 +2,8 @@
 import type { Cluster, Lease } from "@quorate/client";
 import { createCluster } from "@quorate/client/internal";
 import { QuorateError } from "@quorate/raft";
-import { traceLogger } from "../cluster/assembly.ts";
-import type { DeterministicRandom } from "../world/chance.ts";
+import { traceLogger } from "../cluster/nodeFactory.ts";
+import type { DeterministicRandom } from "../world/random.ts";
 import type { World } from "../world/world.ts";
 import { contendedLease, type Generation, type ReplacementChecker, survivorTtlMs } from "./checker.ts";
 

@@ -10,7 +10,7 @@ import type { InvariantName, Violation } from "../invariants/history.ts";
 import type { AnyMachineUnderTest } from "../machine/machineUnderTest.ts";
 import { simulate } from "../simulate.ts";
 import { type Schedule, sizeOf } from "./schedule.ts";
-import { cutAfter, simplerProfiles, withFewerNodes, withoutKind, withShorterFaults } from "./smaller.ts";
+import { cutAfter, simplerProfiles, withFewerNodes, withoutKind, withShorterFaults } from "./shrink.ts";
 
 /** Runs a schedule and returns its first violation, if any. */
 export type Fails = (schedule: Schedule) => Promise<Violation | undefined>;

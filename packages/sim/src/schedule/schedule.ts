@@ -1,14 +1,13 @@
-/**
- * A schedule describes a run as data, so that it can be replayed, edited and shrunk. It lists the faults and
- * client operations. The seed determines everything else, such as frame delays.
- */
 import type { ScheduledFault } from "../faults/fault.ts";
 import type { Profile } from "../faults/profile.ts";
-import type { Layer } from "../layer.ts";
 import type { ScheduledOperation } from "../workload/operation.ts";
 
 export const scheduleVersion = 1;
 
+/**
+ * A schedule describes a run as data, so that it can be replayed, edited and shrunk. It lists the faults and
+ * client operations. The seed determines everything else, such as frame delays.
+ */
 export interface Schedule {
   readonly version: typeof scheduleVersion;
   /** An unsigned 32-bit integer. */
@@ -31,3 +30,8 @@ export interface Schedule {
 export function sizeOf(schedule: Schedule): number {
   return schedule.faults.length + (schedule.operations?.length ?? 0);
 }
+
+/** How much of a node is simulated: the full node, the Raft node without the store, or only the pure core. */
+export const layers = ["store", "raft", "core"] as const;
+
+export type Layer = (typeof layers)[number];

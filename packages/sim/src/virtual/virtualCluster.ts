@@ -3,13 +3,13 @@
  * between two events. The run waits for real time only inside `world.outside`.
  */
 import { QuorateError } from "@quorate/raft";
-import { storeNodeFactory } from "../cluster/assembly.ts";
 import { SimulatedCluster } from "../cluster/cluster.ts";
+import { storeNodeFactory } from "../cluster/nodeFactory.ts";
 import { healthyProfile } from "../faults/profile.ts";
 import { Checks } from "../invariants/checks.ts";
 import { History } from "../invariants/history.ts";
 import { healthyLink, type LinkProfile } from "../network/paths.ts";
-import { requireInteger, requireNames, requireOption } from "../requirements.ts";
+import { requireInteger, requireNames, requireOption } from "../options.ts";
 import { assertNoViolation, runUntilLeader } from "../scenario.ts";
 import { runFor } from "../simulation.ts";
 import { World } from "../world/world.ts";

@@ -1,19 +1,13 @@
-/**
- * The API with which a test controls the nodes, clients and time of a virtual cluster. Each client is a
- * separate process with its own host and clock. Faults take effect immediately, and all waits use virtual
- * time.
- */
-
 import type { Cluster } from "@quorate/client";
 import { type ClientOptions, createCluster, resolveClientOptions } from "@quorate/client/internal";
 import type { NodeCluster } from "@quorate/kv";
 import { type Clock, QuorateError } from "@quorate/raft";
-import { traceLogger } from "../cluster/assembly.ts";
 import type { SimulatedCluster, SimulatedHost } from "../cluster/cluster.ts";
+import { traceLogger } from "../cluster/nodeFactory.ts";
 import { cutsBetween } from "../faults/partitions.ts";
-import { requireNames, requireOption } from "../requirements.ts";
-import type { DeterministicRandom } from "../world/chance.ts";
+import { requireNames, requireOption } from "../options.ts";
 import type { SimulatedProcess } from "../world/process.ts";
+import type { DeterministicRandom } from "../world/random.ts";
 import type { PendingCalls } from "./pendingCalls.ts";
 import { inRealTime } from "./realTime.ts";
 
@@ -32,6 +26,11 @@ interface Condition {
   readonly failed: (error: unknown) => void;
 }
 
+/**
+ * The API with which a test controls the nodes, clients and time of a virtual cluster. Each client is a
+ * separate process with its own host and clock. Faults take effect immediately, and all waits use virtual
+ * time.
+ */
 export class VirtualWorld {
   /** The names of the nodes: n1, n2, … */
   readonly nodes: readonly string[];

@@ -1,5 +1,6 @@
-import type { FaultyHost } from "../faults/faultyCluster.ts";
-import type { LeaseCandidate } from "./leaseCandidate.ts";
+import type { FaultyHost } from "../cluster/types.ts";
+import type { Outcome } from "../viewer/browser/recording.ts";
+import type { LeaseCandidate } from "./lease/candidate.ts";
 import type { ClientOperation } from "./operation.ts";
 
 export interface WorkloadStats {
@@ -59,4 +60,10 @@ export interface Workload {
   checkHistory?(): number;
   /** Returns the commands that were resent after an unknown outcome, and where each copy was applied. */
   retries?(): readonly WorkloadEvent[];
+}
+
+/** Classifies an error as a definite failure or an unknown outcome. */
+export function outcomeOf(error: unknown): Outcome {
+  const isDefinite = error instanceof Error && "outcome" in error && error.outcome === "none";
+  return isDefinite ? "failed" : "unknown";
 }

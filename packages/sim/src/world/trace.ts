@@ -2,9 +2,11 @@
  * The trace hashes every event and keeps the last lines for failure reports. Two runs of one seed must give
  * the same hash. Lines are formatted lazily, because formatting costs more than the events themselves.
  */
-import type { RunObserver } from "../recording/runObserver.ts";
-import { hashBytes, hashName, hashNumber, hashText } from "./mix.ts";
-import type { Scheduler } from "./timeline.ts";
+
+import type { Event, PeerMessage, RaftState } from "@quorate/raft";
+import type { IntervalKind, OperationKind, Outcome } from "../viewer/browser/recording.ts";
+import { hashBytes, hashName, hashNumber, hashText } from "./hash.ts";
+import type { Scheduler } from "./scheduler.ts";
 
 interface Noted {
   atMs: number;
@@ -78,4 +80,27 @@ export class Trace {
 function textOf({ atMs, who, what }: Noted): string {
   const text = typeof what === "string" ? what : what.format();
   return `${atMs.toFixed(3).padStart(12)}  ${who.padEnd(4)} ${text}`;
+}
+
+/**
+ * Receives the events of a run through the trace. An observer must not modify its arguments, consume
+ * randomness or write to the trace, so that recording does not change the trace hash.
+ */
+export interface RunObserver {
+  /** The core of `node` took a step, or was started (no event). */
+  stepped(node: string, state: RaftState, event?: Event): void;
+  /** `from` and `to` are node ids or member ids. */
+  sent(from: string, to: string, message: PeerMessage): void;
+  /** For a path, `other` is the destination. Paths to and from clients are not recorded. */
+  began(kind: IntervalKind, node: string, other?: string): void;
+  ended(kind: IntervalKind, node: string, other?: string): void;
+  /** Records the start of an operation. Call the returned function once with the outcome. */
+  operated(client: string, kind: OperationKind, detail: string): (outcome: Outcome) => void;
+}
+
+/** Formats an error without its stack, because a trace must not depend on source locations. */
+export function errorMessage(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  const code = "code" in error ? `${String(error.code)}: ` : "";
+  return `${code}${error.message}`;
 }

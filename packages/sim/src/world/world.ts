@@ -4,10 +4,9 @@
  */
 import { SimulatedNetwork } from "../network/network.ts";
 import { Paths } from "../network/paths.ts";
-import { createRandom, type DeterministicRandom } from "./chance.ts";
-import { ClockBound } from "./clockBound.ts";
-import { SimulatedProcess } from "./process.ts";
-import { Scheduler } from "./timeline.ts";
+import { ClockBound, SimulatedProcess } from "./process.ts";
+import { createRandom, type DeterministicRandom } from "./random.ts";
+import { Scheduler } from "./scheduler.ts";
 import { Trace } from "./trace.ts";
 
 /** Captured at load time, before fake timers or traps can replace them. */

@@ -7,11 +7,10 @@
  *   snapshots/      the last two snapshots; created with the first snapshot
  *   lock            the id of the owning process, used only in messages
  */
-import { readdir } from "node:fs/promises";
 import { join } from "node:path";
-import { preReleaseFormat } from "../log/stateRecord.ts";
-import { retryTransient } from "../transientErrors.ts";
-import { ignoreMissing } from "./durableFiles.ts";
+import { type Identity, isIncarnation, isNodeId } from "@quorate/raft";
+import { newerFormat, preReleaseFormat } from "../log/stateRecord.ts";
+import { filesIn, readIfPresent, writeDurably } from "./files.ts";
 
 export interface Layout {
   readonly directory: string;
@@ -38,7 +37,34 @@ export async function assertCurrentLayout({ directory }: Layout): Promise<void> 
   if ((await filesIn(directory)).includes("witness")) throw preReleaseFormat();
 }
 
-/** Lists a directory. Returns an empty array if it does not exist. */
-export async function filesIn(path: string): Promise<readonly string[]> {
-  return (await retryTransient(() => readdir(path)).catch(ignoreMissing)) ?? [];
+/** The format version of the identity file. Database records have their own version. */
+const identityFormat = 1;
+
+/**
+ * Reads the identity file. Returns undefined if it is missing or malformed. Throws if its format is
+ * unsupported.
+ *
+ * The file is read first, so that a wrong directory is rejected before anything changes. The superblock holds
+ * the authoritative copy, from which a corrupt or missing identity file is rewritten.
+ */
+export async function readIdentity(path: string): Promise<Identity | undefined> {
+  const content = await readIfPresent(path);
+  if (content === undefined) return undefined;
+  let value: unknown;
+  try {
+    value = JSON.parse(content.toString("utf8"));
+  } catch {
+    return undefined;
+  }
+  if (typeof value !== "object" || value === null) return undefined;
+  const { format, nodeId, incarnation } = value as Readonly<Record<string, unknown>>;
+  if (typeof format === "number" && format > identityFormat) throw newerFormat(format, identityFormat);
+  if (typeof nodeId !== "string" || !isNodeId(nodeId)) return undefined;
+  if (typeof incarnation !== "string" || !isIncarnation(incarnation)) return undefined;
+  return { nodeId, incarnation };
+}
+
+export async function writeIdentity(path: string, { nodeId, incarnation }: Identity): Promise<void> {
+  const text = JSON.stringify({ format: identityFormat, nodeId, incarnation }, undefined, 2);
+  await writeDurably(path, Buffer.from(`${text}\n`));
 }

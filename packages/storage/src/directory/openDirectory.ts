@@ -17,21 +17,22 @@ import {
   type Random,
   randomHex,
 } from "@quorate/raft";
+import { decodeSlots } from "../log/superblock.ts";
+import { initialSlots, openLog } from "../recovery/open.ts";
 import {
-  corruptionMessage,
-  isCorruption,
-  LevelOpenError,
-  openLevelBatchStore,
-} from "../level/levelBatchStore.ts";
-import { initialSlots, openLog } from "../log/openLog.ts";
-import { decodeSlots } from "../log/slot.ts";
-import { inUse, lockDirectory, removeLockFile, type Unlock, writeLockFile } from "./directoryLock.ts";
-import { DirectoryMonitor } from "./directoryMonitor.ts";
-import { DiskSlotFile, slotFileContent, slotsOf } from "./diskSlotFile.ts";
-import { DiskSnapshotFiles } from "./diskSnapshotFiles.ts";
-import { createDirectory, createDurably, readIfPresent } from "./durableFiles.ts";
-import { readIdentity, writeIdentity } from "./identityFile.ts";
-import { assertCurrentLayout, filesIn, type Layout, layoutOf } from "./layout.ts";
+  createDirectory,
+  createDurably,
+  DiskSlotFile,
+  DiskSnapshotFiles,
+  filesIn,
+  readIfPresent,
+  slotFileContent,
+  slotsOf,
+} from "./files.ts";
+import { assertCurrentLayout, type Layout, layoutOf, readIdentity, writeIdentity } from "./layout.ts";
+import { corruptionMessage, isCorruption, LevelOpenError, openLevelBatchStore } from "./levelBatchStore.ts";
+import { inUse, lockDirectory, removeLockFile, type Unlock, writeLockFile } from "./lock.ts";
+import { DirectoryMonitor } from "./monitor.ts";
 import {
   archivePrefix,
   assertNoPartialRestore,

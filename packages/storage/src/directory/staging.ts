@@ -13,9 +13,9 @@
 import { rename, rmdir } from "node:fs/promises";
 import { basename, join } from "node:path";
 import { QuorateError } from "@quorate/raft";
-import { retryTransient } from "../transientErrors.ts";
-import { ignoreMissing, syncDirectory } from "./durableFiles.ts";
-import { filesIn, type Layout } from "./layout.ts";
+import { filesIn, ignoreMissing, syncDirectory } from "./files.ts";
+import type { Layout } from "./layout.ts";
+import { retryTransient } from "./transientErrors.ts";
 
 export const stagingName = ".staging";
 const stagedName = ".staged";

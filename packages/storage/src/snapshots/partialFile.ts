@@ -4,7 +4,7 @@
  */
 import { crc32 } from "node:zlib";
 import type { SnapshotFiles } from "@quorate/raft";
-import { type DescribedSnapshot, encodeTrailer, fileNameOf, preamble } from "./snapshotFile.ts";
+import { type DescribedSnapshot, encodeTrailer, fileNameOf, preamble } from "./format.ts";
 
 /** The file is synced at this interval, because one large sync at the end would delay the log's syncs. */
 const syncBytes = 4 * 1024 * 1024;

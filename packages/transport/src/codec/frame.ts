@@ -7,10 +7,12 @@
  * Decoding validates every field and never throws. It copies entry data once, so the result does not refer to
  * the receive buffer.
  */
+
+import { crc32 } from "node:zlib";
 import type { PeerMessage } from "@quorate/raft";
 import { isCount } from "./fields.ts";
 import { type CopyBytes, readMessage, writeMessage } from "./messages.ts";
-import { pack, unpack } from "./positional.ts";
+import { pack, unpack } from "./msgpack.ts";
 
 export interface Frame {
   readonly sequence: number;
@@ -50,4 +52,88 @@ function copier(frameBytes: number): CopyBytes {
     used += bytes.length;
     return copy;
   };
+}
+
+/** A frame with one heartbeat has at most 48 bytes: five numbers of nine bytes, plus framing. */
+const maxCachedBytes = 64;
+
+type HeartbeatMessage = Extract<PeerMessage, { kind: "heartbeat" | "heartbeatResponse" }>;
+
+/**
+ * Encodes the frames of one link, and caches the last heartbeat frame, which an idle link repeats twenty
+ * times per second. Other frames bypass the cache, so it stays small and costs nothing under load.
+ */
+export class FrameEncoder {
+  #sequence = -1;
+  #message: HeartbeatMessage | undefined;
+  #bytes: Uint8Array | undefined;
+
+  /** The caller must not modify the result, because it may be sent again. */
+  encode(sequence: number, messages: readonly PeerMessage[]): Uint8Array {
+    const message = messages.length === 1 ? messages[0] : undefined;
+    if (message === undefined || !isHeartbeat(message)) return encodeFrame(sequence, messages);
+    if (this.#bytes === undefined || sequence !== this.#sequence || !isSame(message, this.#message)) {
+      this.#bytes = encodeFrame(sequence, messages);
+      this.#sequence = sequence;
+      this.#message = message;
+    }
+    return this.#bytes;
+  }
+}
+
+export class FrameDecoder {
+  #bytes: Uint8Array | undefined;
+  #frame: Frame | undefined;
+
+  /** Like `decodeFrame`, but returns the cached frame for a repeated heartbeat. */
+  decode(bytes: Uint8Array): Frame | undefined {
+    if (bytes.length > maxCachedBytes) return decodeFrame(bytes);
+    if (this.#bytes !== undefined && areEqual(bytes, this.#bytes)) return this.#frame;
+    const frame = decodeFrame(bytes);
+    const message = frame?.messages.length === 1 ? frame.messages[0] : undefined;
+    if (message !== undefined && isHeartbeat(message)) {
+      this.#bytes = new Uint8Array(bytes); // `Buffer.slice` would not copy.
+      this.#frame = frame;
+    }
+    return frame;
+  }
+}
+
+function isHeartbeat(message: PeerMessage): message is HeartbeatMessage {
+  return message.kind === "heartbeat" || message.kind === "heartbeatResponse";
+}
+
+function isSame(a: HeartbeatMessage, b: HeartbeatMessage | undefined): boolean {
+  if (b === undefined || a.term !== b.term || a.epoch !== b.epoch || a.token !== b.token) return false;
+  if (a.kind === "heartbeat") return b.kind === "heartbeat" && a.commitIndex === b.commitIndex;
+  return a.kind === b.kind;
+}
+
+function areEqual(a: Uint8Array, b: Uint8Array): boolean {
+  if (a.length !== b.length) return false;
+  for (let at = 0; at < a.length; at += 1) if (a[at] !== b[at]) return false;
+  return true;
+}
+
+export const checksumBytes = 4;
+
+/**
+ * Returns a copy of the frame, prefixed with its CRC-32. The copy costs less than the checksum.
+ *
+ * The TCP checksum has only 16 bits and is often offloaded to hardware. Corruption that it misses would enter
+ * the log and make replicas diverge permanently (Stone and Partridge, "When the CRC and TCP checksum
+ * disagree", SIGCOMM 2000). A corrupt frame closes its connection, and the sender retransmits as needed.
+ */
+export function addChecksum(frame: Uint8Array): Uint8Array {
+  const withChecksum = Buffer.allocUnsafe(checksumBytes + frame.length);
+  withChecksum.writeUInt32BE(crc32(frame), 0);
+  withChecksum.set(frame, checksumBytes);
+  return withChecksum;
+}
+
+/** Returns a view of the frame without its checksum, or undefined if the checksum does not match. */
+export function verifyChecksum(withChecksum: Buffer): Uint8Array | undefined {
+  if (withChecksum.length < checksumBytes) return undefined;
+  const frame = withChecksum.subarray(checksumBytes);
+  return crc32(frame) === withChecksum.readUInt32BE(0) ? frame : undefined;
 }

@@ -5,23 +5,40 @@
 import {
   asIndex,
   asTerm,
+  type Configuration,
+  decodeConfiguration,
   type Entry,
   type EntryKind,
+  encodeConfiguration,
   type Index,
+  type Member,
   type PeerMessage,
+  type SnapshotHeader,
   type Term,
   unreachable,
+  votersOnly,
 } from "@quorate/raft";
-import { maxFrameBytes } from "../limits.ts";
-import { readBootstrapMessage, writeBootstrapMessage } from "./birthMessages.ts";
-import { isBytes, isCount, isFlag, isTuple, isWithin } from "./fields.ts";
 import {
-  readSnapshotChunk,
-  readSnapshotResponse,
-  writeSnapshotChunk,
-  writeSnapshotResponse,
-} from "./snapshotMessages.ts";
-import { tags } from "./tags.ts";
+  maxChunkBytes,
+  maxConfigurationBytes,
+  maxFrameBytes,
+  maxListedNodes,
+  maxReasonLength,
+} from "../limits.ts";
+import {
+  asText,
+  isAddress,
+  isBytes,
+  isClusterId,
+  isCount,
+  isFlag,
+  isListOf,
+  isMember,
+  isNode,
+  isText,
+  isTuple,
+  isWithin,
+} from "./fields.ts";
 
 /** Copies bytes out of the receive buffer. */
 export type CopyBytes = (bytes: Uint8Array) => Uint8Array;
@@ -254,4 +271,178 @@ function readReadIndexResponse(fields: Fields): Of<"readIndexResponse"> | undefi
   if (!isWithin(readIndex, -1, Number.MAX_SAFE_INTEGER)) return undefined;
   const { 1: term, 2: bootCount, 3: counter } = all;
   return { kind: "readIndexResponse", term: asTerm(term), requestId: { bootCount, counter }, readIndex };
+}
+
+/** The first field of every peer message. A number is never reused for another layout. */
+const tags = {
+  preVoteRequest: 1,
+  preVoteResponse: 2,
+  voteRequest: 3,
+  voteResponse: 4,
+  appendRequest: 5,
+  appendMatched: 6,
+  appendRejected: 7,
+  heartbeat: 8,
+  heartbeatResponse: 9,
+  readIndexRequest: 10,
+  readIndexResponse: 11,
+  timeoutNow: 12,
+  /** A vote request from the target of a leadership transfer. */
+  transferVoteRequest: 13,
+  snapshotChunk: 14,
+  snapshotResponse: 15,
+  bootstrapPrepare: 32,
+  bootstrapPromise: 33,
+  bootstrapReject: 34,
+  bootstrapCommit: 35,
+  bootstrapAck: 36,
+} as const;
+
+const maxChecksum = 0xffff_ffff;
+
+/** Each chunk repeats the snapshot header, so the receiver needs no state from earlier chunks. */
+function writeSnapshotChunk({ term, epoch, header, offset, data }: Of<"snapshotChunk">): unknown[] {
+  const { lastIncluded, chain, configuration, bytes, checksum } = header;
+  const members = encodeConfiguration(configuration.configuration);
+  return [
+    tags.snapshotChunk,
+    term,
+    epoch,
+    [lastIncluded.index, lastIncluded.term, chain, configuration.index, members, bytes, checksum],
+    offset,
+    data,
+  ];
+}
+
+function writeSnapshotResponse(message: Of<"snapshotResponse">): unknown[] {
+  const { term, epoch, index, requestOffset, offset } = message;
+  return [tags.snapshotResponse, term, epoch, index, requestOffset, offset];
+}
+
+function readSnapshotChunk(
+  fields: readonly unknown[],
+  copyBytes: (bytes: Uint8Array) => Uint8Array,
+): Of<"snapshotChunk"> | undefined {
+  if (!isTuple(fields, 6)) return undefined;
+  const [, term, epoch, named, offset, data] = fields;
+  const header = readHeader(named);
+  if (header === undefined || !isCount(term) || !isCount(epoch)) return undefined;
+  if (!isBytes(data, maxChunkBytes) || !isWithin(offset, 0, header.bytes - data.length)) return undefined;
+  if (header.lastIncluded.term > term) return undefined;
+  return { kind: "snapshotChunk", term: asTerm(term), epoch, header, offset, data: copyBytes(data) };
+}
+
+function readHeader(fields: unknown): SnapshotHeader | undefined {
+  if (!isTuple(fields, 7)) return undefined;
+  const [index, term, chain, at, members, bytes, checksum] = fields;
+  if (!isWithin(index, 1, Number.MAX_SAFE_INTEGER) || !isCount(term) || !isWithin(at, 0, index))
+    return undefined;
+  if (!isWithin(chain, 0, maxChecksum) || !isCount(bytes) || !isWithin(checksum, 0, maxChecksum))
+    return undefined;
+  const configuration = isBytes(members, maxConfigurationBytes) ? decodeConfiguration(members) : undefined;
+  if (configuration === undefined) return undefined;
+  return {
+    lastIncluded: { index: asIndex(index), term: asTerm(term) },
+    chain,
+    configuration: { index: asIndex(at), configuration },
+    bytes,
+    checksum,
+  };
+}
+
+/** `all` contains the tag and five integers. */
+function readSnapshotResponse(
+  all: readonly [number, number, number, number, number, number] | undefined,
+): Of<"snapshotResponse"> | undefined {
+  if (all === undefined) return undefined;
+  const [, term, epoch, index, requestOffset, offset] = all;
+  return {
+    kind: "snapshotResponse",
+    term: asTerm(term),
+    epoch,
+    index: asIndex(index),
+    requestOffset,
+    offset,
+  };
+}
+
+type BootstrapMessage = Of<
+  "bootstrapPrepare" | "bootstrapPromise" | "bootstrapReject" | "bootstrapCommit" | "bootstrapAck"
+>;
+type PeerAddresses = Of<"bootstrapPrepare">["peers"];
+
+function writeBootstrapMessage(message: BootstrapMessage): unknown[] {
+  switch (message.kind) {
+    case "bootstrapPrepare":
+      return [tags.bootstrapPrepare, writePeers(message.peers)];
+    case "bootstrapPromise":
+      return [tags.bootstrapPromise, message.coordinator, writePeers(message.peers)];
+    case "bootstrapReject":
+      return [tags.bootstrapReject, asText(message.reason, maxReasonLength)];
+    case "bootstrapCommit": {
+      const { clusterId, configuration } = message.bootstrap;
+      return [tags.bootstrapCommit, clusterId, configuration.voters.map(({ id, address }) => [id, address])];
+    }
+    case "bootstrapAck":
+      return [tags.bootstrapAck, message.clusterId];
+    default:
+      return unreachable(message);
+  }
+}
+
+function writePeers(peers: PeerAddresses): unknown[] {
+  return peers.map(({ nodeId, address }) => [nodeId, address]);
+}
+
+function readBootstrapMessage(fields: readonly unknown[]): BootstrapMessage | undefined {
+  switch (fields[0]) {
+    case tags.bootstrapPrepare: {
+      const peers = readPeers(fields[1]);
+      return peers === undefined || fields.length !== 2 ? undefined : { kind: "bootstrapPrepare", peers };
+    }
+    case tags.bootstrapPromise: {
+      const [, coordinator, list] = fields;
+      const peers = readPeers(list);
+      if (peers === undefined || fields.length !== 3 || !isMember(coordinator)) return undefined;
+      return { kind: "bootstrapPromise", coordinator, peers };
+    }
+    case tags.bootstrapReject: {
+      const [, reason] = fields;
+      if (fields.length !== 2 || !isText(reason, maxReasonLength)) return undefined;
+      return { kind: "bootstrapReject", reason };
+    }
+    case tags.bootstrapCommit: {
+      const [, clusterId, voters] = fields;
+      const configuration = readConfiguration(voters);
+      if (configuration === undefined || fields.length !== 3 || !isClusterId(clusterId)) return undefined;
+      return { kind: "bootstrapCommit", bootstrap: { clusterId, configuration } };
+    }
+    case tags.bootstrapAck: {
+      const [, clusterId] = fields;
+      return fields.length === 2 && isClusterId(clusterId) ? { kind: "bootstrapAck", clusterId } : undefined;
+    }
+    default:
+      return undefined;
+  }
+}
+
+type Pair<Name> = readonly [Name, string];
+
+function readPeers(value: unknown): PeerAddresses | undefined {
+  const isPair = (item: unknown): item is Pair<Of<"bootstrapPrepare">["peers"][number]["nodeId"]> =>
+    isTuple(item, 2) && isNode(item[0]) && isAddress(item[1]);
+  if (!isListOf(value, maxListedNodes, isPair) || !hasUniqueNames(value)) return undefined;
+  return value.map(([nodeId, address]) => ({ nodeId, address }));
+}
+
+function readConfiguration(value: unknown): Configuration | undefined {
+  const isPair = (item: unknown): item is Pair<Member["id"]> =>
+    isTuple(item, 2) && isMember(item[0]) && isAddress(item[1]);
+  if (!isListOf(value, maxListedNodes, isPair) || !hasUniqueNames(value)) return undefined;
+  return value.length === 0 ? undefined : votersOnly(value.map(([id, address]) => ({ id, address })));
+}
+
+/** A duplicate voter would be counted twice. */
+function hasUniqueNames(pairs: readonly Pair<string>[]): boolean {
+  return new Set(pairs.map(([name]) => name)).size === pairs.length;
 }

@@ -10,39 +10,20 @@
 import {
   type Cancel,
   type Channel,
-  type Clock,
   type CloseCause,
   ConnectionRefusedError,
   type Hello,
-  type Logger,
   type MemberId,
-  type Network,
   type NodeId,
   nodeIdOf,
   type PeerHello,
   type PeerMessage,
   type PeerTarget,
   QuorateError,
-  type Random,
-  type TransportHandlers,
 } from "@quorate/raft";
-import { FrameEncoder } from "../codec/repeatedFrames.ts";
-import type { OpenChannels } from "./openChannels.ts";
-import { type LinkSettings, refusedRetryMs, retryMs } from "./pace.ts";
-import { readPeerHello, writePeerHello } from "./peerHello.ts";
-import { negotiate, type VersionRange } from "./versions.ts";
-
-/** The dependencies that all links of a node share. */
-export interface LinkContext {
-  readonly network: Network;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly logger: Logger;
-  readonly versions: VersionRange;
-  readonly linkSettings: LinkSettings;
-  readonly handlers: TransportHandlers;
-  readonly channels: OpenChannels;
-}
+import { FrameEncoder } from "../codec/frame.ts";
+import { type LinkContext, refusedRetryMs, retryMs } from "./context.ts";
+import { negotiate, readPeerHello, writePeerHello } from "./handshake.ts";
 
 interface Connected {
   readonly kind: "connected";

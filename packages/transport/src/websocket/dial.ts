@@ -18,19 +18,24 @@ import { WebSocket } from "ws";
 
 import { parseAddress } from "../network/address.ts";
 import { checkHello, validateHello } from "../network/helloFields.ts";
+import type { KeepAlive } from "./channel.ts";
+import { WebSocketChannel } from "./channel.ts";
 import {
   challengeHeader,
   headerOf,
   headersToHello,
   helloToHeaders,
+  isChallenge,
+  newNonce,
   nonceHeader,
+  type ProofInput,
   proofHeader,
+  prove,
   readRefusal,
-} from "./helloHeaders.ts";
-import type { KeepAlive } from "./liveness.ts";
+  refusalProofInput,
+  verifyProof,
+} from "./handshake.ts";
 import { type ResolvedOptions, socketSettings } from "./options.ts";
-import { isChallenge, newNonce, type ProofInput, prove, refusalProofInput, verifyProof } from "./secret.ts";
-import { WebSocketChannel } from "./webSocketChannel.ts";
 
 export interface Dialled {
   readonly channel: Channel;

@@ -18,25 +18,28 @@ import {
   type Refusal,
 } from "@quorate/raft";
 import { WebSocketServer } from "ws";
-import { peerRole } from "../links/peerHello.ts";
+import { peerRole } from "../links/handshake.ts";
 import { type Address, formatAddress, parseAddress } from "../network/address.ts";
 import { checkHello, validateHello } from "../network/helloFields.ts";
+import type { KeepAlive } from "./channel.ts";
+import { WebSocketChannel } from "./channel.ts";
 import {
+  Challenges,
   challengeHeader,
   headerOf,
   headersToHello,
   helloToHeaders,
   nonceHeader,
+  type ProofInput,
   proofHeader,
-} from "./helloHeaders.ts";
+  prove,
+  refusalProofInput,
+  verifyProof,
+} from "./handshake.ts";
 import { type HostPolicy, hostPolicy } from "./hostPolicy.ts";
-import type { KeepAlive } from "./liveness.ts";
+import { HttpHandler, refuse, respondAndClose } from "./http.ts";
 import { type ResolvedOptions, socketSettings } from "./options.ts";
-import { HttpHandler } from "./pages.ts";
-import { refuse, respondAndClose } from "./refusalAnswers.ts";
-import { Challenges, type ProofInput, prove, refusalProofInput, verifyProof } from "./secret.ts";
 import { SocketBudget } from "./socketBudget.ts";
-import { WebSocketChannel } from "./webSocketChannel.ts";
 
 export async function listenWebSocket(
   address: string,

@@ -6,11 +6,11 @@ import {
   QuorateError,
   rejectUnknownOptions,
 } from "@quorate/raft";
+import { checksumBytes } from "../codec/frame.ts";
 import { maxFrameBytes } from "../limits.ts";
 import { isLoopback, parseAddress } from "../network/address.ts";
 import { checkAllowedHosts } from "./hostPolicy.ts";
-import type { HttpRoutes } from "./pages.ts";
-import { checksumBytes } from "./sealedFrame.ts";
+import type { HttpRoutes } from "./http.ts";
 
 /** Certificates and keys are in PEM format. */
 export interface TlsOptions {

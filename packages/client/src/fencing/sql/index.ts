@@ -2,10 +2,9 @@
  * @quorate/client/fencing/sql checks a lease's term inside the protected database. It works with any driver
  * that has `query(text, params)`.
  */
-export type { FencedOperation } from "../fencedAct.ts";
-export { StaleTermError } from "../staleTermError.ts";
+export type { FencedOperation } from "../term.ts";
+export { StaleTermError } from "../term.ts";
 export type { SqlDialect, SqlStatement } from "./dialects.ts";
-export type { SqlConnection } from "./driverAnswers.ts";
-export type { GuardStatements } from "./guardStatements.ts";
-export type { RowUpdate, RowUpdateStatements } from "./rowStatements.ts";
+export type { SqlConnection } from "./driver.ts";
 export { type SqlFence, type SqlFenceOptions, sqlFence } from "./sqlFence.ts";
+export type { GuardStatements, RowUpdate, RowUpdateStatements } from "./statements.ts";

@@ -5,8 +5,7 @@
  *                                       │ newer term: StaleTermError, ROLLBACK
  */
 import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
-import { type FencedOperation, requireOperation } from "../fencedAct.ts";
-import { StaleTermError } from "../staleTermError.ts";
+import { type FencedOperation, requireOperation, StaleTermError } from "../term.ts";
 import {
   beginStatements,
   cleanupStatements,
@@ -19,9 +18,15 @@ import {
   type Timeouts,
   unknownDialect,
 } from "./dialects.ts";
-import { affectedRows, execute, requireConnection, type SqlConnection, termIn } from "./driverAnswers.ts";
-import { createTable, type GuardStatements, guardStatements } from "./guardStatements.ts";
-import { type RowUpdate, type RowUpdateStatements, rowStatements } from "./rowStatements.ts";
+import { affectedRows, execute, requireConnection, type SqlConnection, termIn } from "./driver.ts";
+import {
+  createTable,
+  type GuardStatements,
+  guardStatements,
+  type RowUpdate,
+  type RowUpdateStatements,
+  rowStatements,
+} from "./statements.ts";
 
 export interface SqlFenceOptions {
   /** The table of guard rows, as `name` or `schema.name`. Default: `quorate_fence`. */

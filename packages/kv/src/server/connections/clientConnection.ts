@@ -5,7 +5,7 @@
  * read its responses. A client that breaks the protocol is disconnected, and no other client is affected.
  */
 import { requestBytes, responseBytes } from "@quorate/client/internal";
-import type { Request, ResponseBody } from "@quorate/client/protocol";
+import type { Request, ResponseBody } from "@quorate/protocol";
 import {
   type Cancel,
   type Channel,
@@ -17,11 +17,12 @@ import {
   type WorkClass,
   type WorkQueue,
 } from "@quorate/raft";
-import type { RequestContext, RequestHandler, UnaryRequest } from "../requestHandler.ts";
-import type { ServerLimits } from "../serverLimits.ts";
-import { ConnectionWatches } from "../watches/connectionWatches.ts";
-import type { WatchService } from "../watches/watchService.ts";
-import type { WriteCost } from "../writeCost.ts";
+import type { RequestContext, UnaryRequest } from "../handlers/context.ts";
+import type { RequestHandler } from "../handlers/dispatch.ts";
+import type { WriteCost } from "../handlers/writeCost.ts";
+import type { ServerLimits } from "../limits.ts";
+import type { WatchService } from "../watches/service.ts";
+import { ConnectionWatches } from "../watches/service.ts";
 import { RequestReader } from "./requestReader.ts";
 import { ResponseWriter } from "./responseWriter.ts";
 import type { Semaphore } from "./semaphore.ts";

@@ -5,7 +5,7 @@
  * sends faster than that is slowed down by TCP.
  */
 import { requestsIn } from "@quorate/client/internal";
-import type { Request } from "@quorate/client/protocol";
+import type { Request } from "@quorate/protocol";
 import type { Cancel, Clock, WorkQueue } from "@quorate/raft";
 import type { Semaphore } from "./semaphore.ts";
 

@@ -1,6 +1,6 @@
 /** Encodes and sends the responses of one connection, in order, within the node's time budget and memory bound. */
 import { responseBytes, responseFrames } from "@quorate/client/internal";
-import type { Response, ResponseBody } from "@quorate/client/protocol";
+import type { Response, ResponseBody } from "@quorate/protocol";
 import type { Channel, WorkQueue } from "@quorate/raft";
 import type { Recipient, UnsentResponses } from "./unsentResponses.ts";
 

@@ -7,7 +7,7 @@
  *     above the bound          the client with the most unread bytes is disconnected
  */
 import type { Cancel, Clock } from "@quorate/raft";
-import type { ServerLimits } from "../serverLimits.ts";
+import type { ServerLimits } from "../limits.ts";
 
 export interface Recipient {
   /** Called regularly while the recipient is tracked, because a channel does not report when it drains. */

@@ -1,0 +1,195 @@
+/**
+ * `cluster.json` records the node count before the first node starts. A later run with a different count is
+ * rejected, because it would bootstrap part of a second cluster.
+ */
+import {
+  constants,
+  copyFileSync,
+  existsSync,
+  linkSync,
+  mkdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { join } from "node:path";
+import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
+import { defaultNodeCount, type NodeCount, nodeNames } from "./options.ts";
+
+const formatVersion = 1;
+
+/**
+ * Returns the node count, creating the directory and record if needed. Throws if existing data has another
+ * count.
+ */
+export function resolveNodeCount(dataDir: string, requested: NodeCount | undefined): NodeCount {
+  mkdirSync(dataDir, { recursive: true });
+  const recorded = readRecord(dataDir);
+  const existing = recorded ?? countNodeDirectories(dataDir);
+  if (existing !== undefined && requested !== undefined && requested !== existing) {
+    throw new UsageError(
+      `${dataDir} holds the data of ${existing} ${existing === 1 ? "node" : "nodes"}, but --nodes is ${requested}. ` +
+        `Run it with --nodes ${existing}, or give another --data-dir.`,
+    );
+  }
+  const count = existing ?? requested ?? defaultNodeCount;
+  if (count !== 1 && count !== 3 && count !== 5) {
+    throw new UsageError(`${dataDir} holds the data of ${count} nodes; quorate cluster runs 1, 3 or 5.`);
+  }
+  if (recorded === undefined) writeRecord(dataDir, count);
+  return count;
+}
+
+/** Returns undefined if the record does not exist. */
+function readRecord(dataDir: string): number | undefined {
+  const path = join(dataDir, "cluster.json");
+  let content: string;
+  try {
+    content = readFileSync(path, "utf8");
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return undefined;
+    throw new CommandFailure(exitCodes.failed, `Cannot read ${path}: ${(error as Error).message}.`);
+  }
+  const record = parseRecord(content);
+  if (record?.formatVersion === formatVersion && Number.isSafeInteger(record.nodes))
+    return Number(record.nodes);
+  throw new CommandFailure(
+    exitCodes.failed,
+    `${path} has an unsupported format. ` +
+      `Expected {"formatVersion":${formatVersion},"nodes":N}, where N is the number of nodes.`,
+  );
+}
+
+function parseRecord(content: string): { formatVersion?: unknown; nodes?: unknown } | undefined {
+  try {
+    const value: unknown = JSON.parse(content);
+    return typeof value === "object" && value !== null ? value : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Recovers the node count if the record was lost. */
+function countNodeDirectories(dataDir: string): number | undefined {
+  const count = nodeNames.filter((name) => existsSync(join(dataDir, name))).length;
+  return count === 0 ? undefined : count;
+}
+
+function writeRecord(dataDir: string, nodes: NodeCount): void {
+  const path = join(dataDir, "cluster.json");
+  const draft = `${path}.${process.pid}`;
+  writeFileSync(draft, `${JSON.stringify({ formatVersion, nodes })}\n`, { flush: true });
+  renameSync(draft, path);
+}
+
+export interface SupervisorLock {
+  /** The previous supervisor did not exit cleanly, so its nodes may still be shutting down. */
+  readonly wasStale: boolean;
+  release(): void;
+}
+
+interface Holder {
+  readonly pid: number;
+  /** Detects PID reuse. Null if the system does not report start times. */
+  readonly startedAt: string | null;
+}
+
+/**
+ * `supervisor.lock` allows one supervisor per data directory. It identifies the owner's process, so a stale
+ * lock can be detected. Its purpose is an early, clear error: the nodes' own locks protect the data.
+ */
+export function lockDataDir(dataDir: string): SupervisorLock {
+  const path = join(dataDir, "supervisor.lock");
+  const draft = `${path}.${process.pid}`;
+  const own: Holder = { pid: process.pid, startedAt: startOf(process.pid) };
+  writeFileSync(draft, JSON.stringify(own));
+  try {
+    for (let wasStale = false; ; wasStale = true) {
+      if (tryLink(draft, path)) return { wasStale, release: () => rmSync(path, { force: true }) };
+      const holder = readHolder(path);
+      if (holder !== undefined && isAlive(holder)) throw inUse(dataDir, holder.pid);
+      removeStale(path, holder);
+    }
+  } finally {
+    rmSync(draft, { force: true });
+  }
+}
+
+/** Creates the lock and its content atomically. Returns false if the lock exists. */
+function tryLink(draft: string, path: string): boolean {
+  try {
+    linkOrCopy(draft, path);
+    return true;
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "EEXIST") return false;
+    throw error;
+  }
+}
+
+/** Some volumes have no hard links. */
+function linkOrCopy(from: string, to: string): void {
+  try {
+    linkSync(from, to);
+  } catch (error) {
+    if (!["EPERM", "ENOTSUP", "ENOSYS"].includes((error as NodeJS.ErrnoException).code ?? "")) throw error;
+    copyFileSync(from, to, constants.COPYFILE_EXCL);
+  }
+}
+
+/** Several processes may find the same stale lock. None of them may remove the new lock of another. */
+function removeStale(path: string, stale: Holder | undefined): void {
+  const aside = `${path}.stale.${process.pid}`;
+  try {
+    renameSync(path, aside);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ENOENT") return;
+    throw error;
+  }
+  const moved = readHolder(aside);
+  if (moved?.pid !== stale?.pid && moved !== undefined && isAlive(moved)) tryLink(aside, path);
+  rmSync(aside, { force: true });
+}
+
+function readHolder(path: string): Holder | undefined {
+  try {
+    const value = JSON.parse(readFileSync(path, "utf8")) as Partial<Holder>;
+    if (!Number.isSafeInteger(value.pid) || Number(value.pid) <= 0) return undefined;
+    return {
+      pid: Number(value.pid),
+      startedAt: typeof value.startedAt === "string" ? value.startedAt : null,
+    };
+  } catch {
+    // A missing or malformed lock has no known owner.
+    return undefined;
+  }
+}
+
+function isAlive({ pid, startedAt }: Holder): boolean {
+  try {
+    process.kill(pid, 0);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === "ESRCH") return false;
+  }
+  return startedAt === null || startOf(pid) === startedAt;
+}
+
+/** Returns the start time of a process in clock ticks, or null if it is unknown or the process is a zombie. */
+function startOf(pid: number): string | null {
+  try {
+    const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
+    // The name in parentheses can contain any character. The state follows it, and the start time is 19
+    // fields later.
+    const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
+    return fields[0] === "Z" ? null : (fields[19] ?? null);
+  } catch {
+    return null;
+  }
+}
+
+function inUse(dataDir: string, pid: number): CommandFailure {
+  return new CommandFailure(
+    exitCodes.failed,
+    `Another quorate cluster (process ${pid}) is using ${dataDir}. Stop it, or use a different --data-dir.`,
+  );
+}

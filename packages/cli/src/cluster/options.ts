@@ -1,0 +1,69 @@
+import { resolve } from "node:path";
+import { UsageError } from "../errors.ts";
+import { chooseLogLevel } from "../node/options.ts";
+import { integerOption, minRevisionOption, textOption } from "../optionValues.ts";
+import type { ParsedOptions } from "../program.ts";
+import type { NodeSpec } from "./nodeProcess.ts";
+
+export type NodeCount = 1 | 3 | 5;
+
+export interface ClusterOptions {
+  /** Defaults to the size of the existing cluster, or 3. */
+  readonly nodes: NodeCount | undefined;
+  readonly basePort: number;
+  /** An absolute path, or undefined for a temporary directory. */
+  readonly dataDir: string | undefined;
+  readonly minRevision: number | undefined;
+  readonly json: boolean;
+  readonly table: boolean;
+  readonly logLevel: string;
+}
+
+export const defaultBasePort = 7101;
+export const defaultNodeCount: NodeCount = 3;
+const defaultDataDir = "quorate-data";
+
+/** Node IDs in port order. */
+export const nodeNames: readonly string[] = ["a", "b", "c", "d", "e"];
+
+export function clusterOptions(given: ParsedOptions): ClusterOptions {
+  const dataDir = textOption(given, "data-dir");
+  if (given.ephemeral && dataDir !== undefined) {
+    throw new UsageError("--ephemeral cannot be used with --data-dir.");
+  }
+  return Object.freeze({
+    nodes: nodeCount(given),
+    basePort: integerOption(given, "base-port", { from: 1, to: 65_535 - 4 }) ?? defaultBasePort,
+    dataDir: given.ephemeral ? undefined : resolve(dataDir ?? defaultDataDir),
+    minRevision: minRevisionOption(given),
+    json: given.json === true,
+    table: given["no-table"] !== true,
+    logLevel: chooseLogLevel(textOption(given, "log-level") ?? "warn"),
+  });
+}
+
+function nodeCount(given: ParsedOptions): NodeCount | undefined {
+  const text = textOption(given, "nodes");
+  if (text === undefined) return undefined;
+  if (text === "1" || text === "3" || text === "5") return Number(text) as NodeCount;
+  throw new UsageError(`--nodes must be 1, 3 or 5, but is "${text}".`);
+}
+
+/** Builds the command line of each node. */
+export function nodeSpecs(
+  count: NodeCount,
+  basePort: number,
+  dataDir: string,
+  logLevel: string,
+  minRevision?: number,
+): readonly NodeSpec[] {
+  const ids = nodeNames.slice(0, count);
+  const endpointOf = (index: number): string => `ws://127.0.0.1:${basePort + index}`;
+  const peers = ids.map((id, index) => `${id}=${endpointOf(index)}`).join(",");
+  return ids.map((id, index) => {
+    const endpoint = endpointOf(index);
+    const flags = ["--id", id, "--listen", endpoint, "--peers", peers, "--data-dir", resolve(dataDir, id)];
+    if (minRevision !== undefined) flags.push("--min-revision", String(minRevision));
+    return { id, endpoint, args: ["node", ...flags, "--log-level", logLevel] };
+  });
+}

@@ -1,0 +1,164 @@
+import type {
+  Cluster,
+  ClusterMember,
+  ClusterStatus,
+  MemberChangeOptions,
+  MemberList,
+  StoreLimits,
+  TransferResult,
+} from "@quorate/client";
+import type { OptionName } from "../commandTable.ts";
+import { CommandFailure, exitCodeOf, exitCodes, quorateError, UsageError } from "../errors.ts";
+import { checkAddress, integerOption, textOption } from "../optionValues.ts";
+import type { ParsedOptions } from "../program.ts";
+import { textTable } from "../textTable.ts";
+import { connectionOptions, withCluster } from "./connection.ts";
+
+export async function runStatus(options: ParsedOptions): Promise<number> {
+  const connection = connectionOptions(options);
+  const status = await withCluster(connection, (cluster) => cluster.status());
+  if (options.json) process.stdout.write(`${JSON.stringify(statusAsJson(status))}\n`);
+  else process.stdout.write(`${statusLines(status).join("\n")}\n`);
+  const reason = unavailableReason(status, connection.endpoints);
+  if (reason !== undefined) throw new CommandFailure(exitCodes.unavailable, reason);
+  return exitCodes.done;
+}
+
+/** A linearizable read succeeds only if a leader can reach a quorum. The key need not exist. */
+export async function runHealth(options: ParsedOptions): Promise<number> {
+  await withCluster(connectionOptions(options), (cluster) => cluster.kv.get("health"));
+  process.stdout.write(options.json ? '{"healthy":true}\n' : "healthy\n");
+  return exitCodes.done;
+}
+
+/** Scripts and monitors depend on exactly these fields. */
+export function statusAsJson(status: ClusterStatus): object {
+  const { clusterId, leader, term, revision } = status;
+  const nodes = status.nodes.map((node) => {
+    const { id, pid, role, term, commitIndex, appliedIndex, endpoint } = node;
+    return { id, pid, role, term, commitIndex, appliedIndex, endpoint };
+  });
+  return { clusterId, leader, term, revision, nodes };
+}
+
+export function statusLines(status: ClusterStatus): readonly string[] {
+  const rows = status.nodes.map((node) => [
+    node.id,
+    node.role,
+    String(node.term ?? "-"),
+    String(node.commitIndex ?? "-"),
+    String(node.appliedIndex ?? "-"),
+    String(node.pid ?? "-"),
+    node.endpoint,
+  ]);
+  const warnings = status.nodes.flatMap((node) => node.warnings.map((text) => `${node.id}: ${text}`));
+  return [
+    `cluster ${status.clusterId ?? "(unknown)"}, leader ${status.leader ?? "(none)"}, term ${status.term}, ` +
+      `revision ${status.revision}`,
+    "",
+    ...textTable(["NODE", "ROLE", "TERM", "COMMIT", "APPLIED", "PID", "ENDPOINT"], rows),
+    ...(warnings.length === 0 ? [] : ["", ...warnings]),
+  ];
+}
+
+function unavailableReason(status: ClusterStatus, endpoints: readonly string[]): string | undefined {
+  if (status.nodes.every((node) => node.role === "unreachable")) {
+    return `Cannot reach any node at ${endpoints.join(", ")}. Check that the cluster is running, or set --endpoints.`;
+  }
+  if (status.leader === null) {
+    return "The cluster has no leader. A majority of the voters must be running and able to reach each other.";
+  }
+  return undefined;
+}
+
+type Action = (cluster: Cluster) => Promise<MemberList>;
+
+export async function runMember(positionals: readonly string[], given: ParsedOptions): Promise<number> {
+  const action = actionOf(positionals, given);
+  const list = await withCluster(connectionOptions(given), action);
+  if (given.json) process.stdout.write(`${JSON.stringify(list)}\n`);
+  else process.stdout.write(`${memberLines(list).join("\n")}\n`);
+  return exitCodes.done;
+}
+
+function actionOf(positionals: readonly string[], given: ParsedOptions): Action {
+  const [name, id = "", endpoint = ""] = positionals;
+  const options = changeOptions(given);
+  if (name === "list") return (cluster) => cluster.members.list();
+  if (name === "promote" || name === "demote" || name === "remove")
+    return (cluster) => cluster.members[name](id, options);
+  const address = checkAddress(endpoint, "ENDPOINT");
+  return (cluster) => cluster.members.move(id, address, options);
+}
+
+function changeOptions(given: ParsedOptions): MemberChangeOptions {
+  const text = textOption(given, "if-index");
+  if (text === undefined) return {};
+  if (!/^\d{1,15}$/.test(text)) {
+    throw new UsageError(`--if-index must be the index shown by quorate member list, but is "${text}".`);
+  }
+  return { ifIndex: Number(text) };
+}
+
+function memberLines({ clusterId, index, members }: MemberList): readonly string[] {
+  const rows = members.map((member) => [
+    member.id,
+    formatRole(member, members),
+    member.endpoint,
+    member.member,
+  ]);
+  return [
+    `cluster ${clusterId}, membership index ${index}`,
+    "",
+    ...textTable(["ID", "ROLE", "ENDPOINT", "MEMBER"], rows),
+  ];
+}
+
+function formatRole(member: ClusterMember, members: readonly ClusterMember[]): string {
+  if (member.leaving) return "voter, leaving";
+  if (!member.promotes) return member.role;
+  const replaced = members.find((other) => other.member === member.replaces);
+  return replaced === undefined ? "learner, awaiting promotion" : `learner, replacing ${replaced.id}`;
+}
+
+export async function runTransfer(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+  const [target] = positionals;
+  const { leader, term } = await transfer(target, options);
+  const text = options.json ? JSON.stringify({ leader, term }) : `${leader} leads in term ${term}`;
+  process.stdout.write(`${text}\n`);
+  return exitCodes.done;
+}
+
+async function transfer(target: string | undefined, options: ParsedOptions): Promise<TransferResult> {
+  try {
+    return await withCluster(connectionOptions(options), (cluster) =>
+      cluster.transferLeadership(target === undefined ? {} : { target }),
+    );
+  } catch (error) {
+    const fields = quorateError(error);
+    if (fields?.outcome !== "unknown") throw error;
+    // Replace the general advice for an unknown outcome.
+    throw new CommandFailure(
+      exitCodeOf(error),
+      `${fields.message} Run "quorate status" to see the current leader.`,
+    );
+  }
+}
+
+const limitOptions: readonly (readonly [OptionName, keyof StoreLimits])[] = [
+  ["history-revisions", "historyRevisions"],
+  ["history-bytes", "historyBytes"],
+  ["quota-bytes", "quotaBytes"],
+];
+
+export async function runLimits(options: ParsedOptions): Promise<number> {
+  const wanted: { -readonly [Name in keyof StoreLimits]?: number } = {};
+  for (const [option, name] of limitOptions) {
+    const value = integerOption(options, option, { from: 1, to: Number.MAX_SAFE_INTEGER });
+    if (value !== undefined) wanted[name] = value;
+  }
+  const limits = await withCluster(connectionOptions(options), (cluster) => cluster.kv.limit(wanted));
+  const lines = limitOptions.map(([option, name]) => `${option}\t${limits[name]}`);
+  process.stdout.write(`${options.json ? JSON.stringify(limits) : lines.join("\n")}\n`);
+  return exitCodes.done;
+}

@@ -1,0 +1,44 @@
+/** Generates shell completion scripts from the command table. */
+import { type CommandSpec, commandTable } from "../commandTable.ts";
+import { UsageError } from "../errors.ts";
+
+function namesOf({ usage, alias }: CommandSpec): string[] {
+  return [...usage.split(" ", 1), ...(alias ? [alias] : [])];
+}
+
+/** Pairs each command path with its candidates. The longest paths come first. */
+function rules(path: string, spec: Partial<CommandSpec>): [path: string, words: string][] {
+  const { subcommands = [], options = [] } = spec;
+  const words = [...subcommands.flatMap(namesOf), ...options.map((name) => `--${name}`), "--help"];
+  return [
+    ...subcommands.flatMap((child) => namesOf(child).flatMap((name) => rules(`${path}${name} `, child))),
+    [path, words.join(" ")],
+  ];
+}
+
+export function completionScript(shell: string | undefined): string {
+  const all = rules("", { subcommands: commandTable });
+  const cases = all.map(([path, words]) => `    "${path}"*) choices="${words}" ;;`).join("\n");
+  const choose = (typed: string): string =>
+    `_quorate() {\n  local choices\n  case "${typed} " in\n${cases}\n  esac`;
+  if (shell === "bash")
+    return `${choose(`\${COMP_WORDS[*]:1:COMP_CWORD-1}`)}
+  COMPREPLY=($(compgen -W "$choices" -- "\${COMP_WORDS[COMP_CWORD]}"))
+}
+complete -o default -F _quorate quorate\n`;
+  if (shell === "zsh")
+    return `${choose(`\${words[2,CURRENT-1]}`)}
+  compadd -- \${=choices} || _files
+}
+compdef _quorate quorate\n`;
+  if (shell === "fish")
+    return `function __quorate
+  set -l typed (commandline -opc)
+  set -e typed[1]
+  switch "$typed "
+${all.map(([path, words]) => `    case "${path}*"; printf '%s\\n' ${words}`).join("\n")}
+  end
+end
+complete -c quorate -a '(__quorate)'\n`;
+  throw new UsageError(`Unknown shell "${shell}". Use bash, zsh or fish.`);
+}

@@ -1,0 +1,317 @@
+import { isUtf8 } from "node:buffer";
+import { readFileSync } from "node:fs";
+import type {
+  ChangeEvent,
+  KeySet,
+  KeyValue,
+  Page,
+  TxnCompare,
+  TxnOp,
+  Value,
+  WatchOptions,
+  WriteOptions,
+} from "@quorate/client";
+import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
+import { integerOption, textOption } from "../optionValues.ts";
+import type { ParsedOptions } from "../program.ts";
+import { connectionOptions, withCluster } from "./connection.ts";
+
+/** The store's maximum value size. */
+const valueBytesMax = 1024 * 1024;
+
+export async function runPut(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+  const [key = "", given = ""] = positionals;
+  const connection = connectionOptions(options);
+  const condition = writeCondition(options);
+  const value = given === "-" ? valueFrom(await readStandardInput("The value", valueBytesMax)) : given;
+  const { revision } = await withCluster(connection, (cluster) => cluster.kv.put(key, value, condition));
+  process.stdout.write(options.json ? `${JSON.stringify({ revision })}\n` : `${revision}\n`);
+  return exitCodes.done;
+}
+
+export function writeCondition(options: ParsedOptions): WriteOptions {
+  const ifRevision = integerOption(options, "if-revision", { from: 1, to: Number.MAX_SAFE_INTEGER });
+  if (options["if-absent"] && ifRevision !== undefined) {
+    throw new UsageError("--if-absent cannot be used with --if-revision.");
+  }
+  if (options["if-absent"]) return { ifAbsent: true };
+  return ifRevision === undefined ? {} : { ifRevision };
+}
+
+/** Decodes valid UTF-8 as text, keeping any byte order mark. Returns other input as bytes. */
+export function valueFrom(bytes: Uint8Array): Value {
+  try {
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch {
+    return bytes;
+  }
+}
+
+export async function runGet(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+  const [key = ""] = positionals;
+  const pair = await withCluster(connectionOptions(options), (cluster) =>
+    cluster.kv.get(key, revisionOption(options)),
+  );
+  if (pair === undefined)
+    throw new CommandFailure(exitCodes.notFound, `Key ${JSON.stringify(key)} not found.`, "KEY_NOT_FOUND");
+  if (options.json) {
+    process.stdout.write(`${JSON.stringify(pairAsJson(pair))}\n`);
+  } else {
+    process.stdout.write(pair.bytes);
+    if (process.stdout.isTTY) process.stdout.write("\n");
+  }
+  return exitCodes.done;
+}
+
+function revisionOption(options: ParsedOptions): { readonly revision?: number } {
+  const revision = integerOption(options, "revision", { from: 1, to: Number.MAX_SAFE_INTEGER });
+  return revision === undefined ? {} : { revision };
+}
+
+/** The value is base64-encoded if `format` is "bytes". */
+export function pairAsJson(pair: KeyValue): object {
+  const { format, createRevision, modRevision, version } = pair;
+  const value = format === "bytes" ? Buffer.from(pair.bytes).toString("base64") : pair.value;
+  return { ...keyAsJson(pair), value, format, createRevision, modRevision, version };
+}
+
+/** Adds `keyBase64` if the key is not valid UTF-8, because `key` then contains replacement characters. */
+function keyAsJson({ key, keyBytes }: Pick<KeyValue, "key" | "keyBytes">): object {
+  return isUtf8(keyBytes) ? { key } : { key, keyBase64: Buffer.from(keyBytes).toString("base64") };
+}
+
+export async function runDelete(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+  const [key = ""] = positionals;
+  const prefix = textOption(options, "prefix");
+  if ((prefix === undefined) === (positionals.length === 0))
+    throw new UsageError("Specify either KEY or --prefix PREFIX.");
+  if (prefix !== undefined && options["if-revision"])
+    throw new UsageError("--if-revision cannot be used with --prefix.");
+  const condition = writeCondition(options);
+  const result = await withCluster(connectionOptions(options), async (cluster) =>
+    prefix !== undefined ? cluster.kv.deleteRange({ prefix }) : cluster.kv.delete(key, condition),
+  );
+  const { revision, deleted } = result;
+  if (options.json) process.stdout.write(`${JSON.stringify({ revision, deleted })}\n`);
+  if (deleted === false) {
+    throw new CommandFailure(exitCodes.notFound, `Key ${JSON.stringify(key)} not found.`, "KEY_NOT_FOUND");
+  }
+  if (!options.json) process.stdout.write(`${revision}\n`);
+  return exitCodes.done;
+}
+
+export async function runList(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+  const [prefix = ""] = positionals;
+  const keysOnly = options["keys-only"] === true;
+  const limit = integerOption(options, "limit", { from: 1, to: 10_000 });
+  const cursor = textOption(options, "cursor");
+  const revision = revisionOption(options);
+  const page = await withCluster(connectionOptions(options), (cluster) =>
+    cluster.kv.list(
+      { prefix },
+      {
+        keysOnly,
+        ...(limit === undefined ? {} : { limit }),
+        ...(cursor === undefined ? {} : { cursor }),
+        ...revision,
+      },
+    ),
+  );
+  if (options.json) process.stdout.write(`${JSON.stringify(pageAsJson(page, keysOnly))}\n`);
+  else printLines(page, keysOnly);
+  return exitCodes.done;
+}
+
+export function pageAsJson(page: Page, keysOnly: boolean): object {
+  const entries = page.entries.map((pair) => {
+    if (!keysOnly) return pairAsJson(pair);
+    const { createRevision, modRevision, version } = pair;
+    return { ...keyAsJson(pair), createRevision, modRevision, version };
+  });
+  return { entries, cursor: page.cursor ?? null, revision: page.revision };
+}
+
+function printLines(page: Page, keysOnly: boolean): void {
+  const lines = page.entries.map((pair) => `${pairAsLine(pair, keysOnly)}\n`);
+  process.stdout.write(lines.join(""));
+  if (page.cursor === undefined) return;
+  process.stderr.write(`quorate: More keys exist. For the next page, add --cursor ${page.cursor}\n`);
+}
+
+/** Formats the key and value as one tab-separated line, with control characters escaped. */
+export function pairAsLine(pair: KeyValue, keysOnly: boolean): string {
+  const key = escapeControls(pair.key);
+  if (keysOnly) return key;
+  const text = pair.format === "bytes" ? Buffer.from(pair.bytes).toString("latin1") : undefined;
+  if (text !== undefined) return `${key}\t${escapeControls(text)}`;
+  return `${key}\t${escapeControls(Buffer.from(pair.bytes).toString("utf8"))}`;
+}
+
+function escapeControls(text: string): string {
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters must be escaped
+  return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (char) => {
+    const json = JSON.stringify(char).slice(1, -1);
+    return json === char ? `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}` : json;
+  });
+}
+
+export async function runWatch(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+  const keys = watchedKeys(positionals[0], textOption(options, "prefix"));
+  const from = integerOption(options, "from", { from: 1, to: Number.MAX_SAFE_INTEGER });
+  const readerGone = new AbortController();
+  process.stdout.once("error", () => readerGone.abort());
+  const watching: WatchOptions = {
+    ...(from === undefined ? {} : { from }),
+    ...(options["prev-kv"] ? { prevKv: true } : {}),
+    signal: readerGone.signal,
+  };
+  const print = options.json ? eventAsJson : eventAsLine;
+  return withCluster(connectionOptions(options), async (cluster) => {
+    try {
+      const watch = cluster.kv.watch(keys, watching);
+      // Fail if no node is reachable, instead of waiting forever.
+      await watch.started();
+      for await (const event of watch) process.stdout.write(`${print(event)}\n`);
+    } catch (error) {
+      if (!readerGone.signal.aborted) throw error;
+    }
+    return exitCodes.done;
+  });
+}
+
+function watchedKeys(key: string | undefined, prefix: string | undefined): KeySet {
+  if (key !== undefined && prefix === undefined) return key;
+  if (key === undefined && prefix !== undefined) return { prefix };
+  throw new UsageError('Specify either KEY or --prefix PREFIX. Use --prefix "" to watch every key.');
+}
+
+/** Formats the revision, kind, key and any value, separated by tabs. */
+function eventAsLine(event: ChangeEvent): string {
+  const what = event.kind === "put" ? pairAsLine(event.entry, false) : escapeControls(event.key);
+  return `${event.revision}\t${event.kind}\t${what}`;
+}
+
+function eventAsJson(event: ChangeEvent): string {
+  const { revision, kind, last, previous } = event;
+  return JSON.stringify({
+    revision,
+    kind,
+    ...(event.kind === "put" ? pairAsJson(event.entry) : keyAsJson(event)),
+    last,
+    ...(previous === undefined ? {} : { previous: pairAsJson(previous) }),
+  });
+}
+
+/** The store's maximum transaction size, plus room for JSON overhead. */
+const maxDescriptionBytes: number = 8 * 1024 * 1024;
+
+interface Description {
+  readonly if: readonly TxnCompare[];
+  readonly then: readonly TxnOp[];
+  readonly else: readonly TxnOp[];
+}
+
+interface OpResult {
+  readonly deleted?: number;
+  readonly entry?: KeyValue | undefined;
+  readonly entries?: readonly KeyValue[];
+  readonly more?: boolean;
+}
+
+/**
+ * `quorate txn` reads the arguments of `kv.txn()` from JSON. Strings are stored as text, and other values as
+ * JSON.
+ */
+export async function runTxn(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+  const [file = "-"] = positionals;
+  const connection = connectionOptions(options);
+  const description = parseDescription(await readDescription(file));
+  const done = await withCluster(connection, (cluster) =>
+    cluster.kv
+      .txn()
+      .if(...description.if)
+      .then(...description.then)
+      .else(...description.else)
+      .commit(),
+  );
+  const { succeeded, revision } = done;
+  const results: readonly OpResult[] = done.results;
+  if (options.json) {
+    process.stdout.write(`${JSON.stringify({ succeeded, revision, results: results.map(resultAsJson) })}\n`);
+  } else {
+    const lines = [`${succeeded ? "then" : "else"}\t${revision}`, ...results.flatMap(resultAsLines)];
+    process.stdout.write(`${lines.join("\n")}\n`);
+  }
+  return succeeded ? exitCodes.done : exitCodes.conflict;
+}
+
+async function readDescription(file: string): Promise<string> {
+  const piped = file === "-" ? await readStandardInput("The transaction", maxDescriptionBytes) : undefined;
+  try {
+    return new TextDecoder("utf-8", { fatal: true }).decode(piped ?? readFileSync(file));
+  } catch (error) {
+    throw new UsageError(`Cannot read the transaction: ${(error as Error).message}.`);
+  }
+}
+
+/** Validates only the outer structure. `kv.txn()` validates the comparisons and operations. */
+export function parseDescription(text: string): Description {
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch (error) {
+    throw new UsageError(`The transaction is not valid JSON: ${(error as Error).message}.`);
+  }
+  requireExactIntegers(text);
+  const shape =
+    'The transaction must be an object {"if": […], "then": […], "else": […]}. Each field is optional.';
+  if (typeof value !== "object" || value === null || Array.isArray(value)) throw new UsageError(shape);
+  // biome-ignore lint/suspicious/noThenProperty: an array does not make the object thenable.
+  const parts: Record<string, unknown> = { if: [], then: [], else: [], ...value };
+  for (const [name, items] of Object.entries(parts)) {
+    const isList = Array.isArray(items) && items.every((item) => typeof item === "object" && item !== null);
+    if (!["if", "then", "else"].includes(name) || !isList) throw new UsageError(shape);
+  }
+  return parts as unknown as Description;
+}
+
+/** `JSON.parse` rounds large integers, such as 64-bit ids. `text` must be valid JSON. */
+function requireExactIntegers(text: string): void {
+  const withoutStrings = text.replace(/\\./g, "").replace(/"[^"]*"/g, "");
+  for (const [literal] of withoutStrings.matchAll(/\d[\d.eE+-]*/g)) {
+    if (/\D/.test(literal) || String(Number(literal)) === literal) continue;
+    throw new UsageError(
+      `The integer ${literal} would be stored as ${Number(literal)}. Write it as a string.`,
+    );
+  }
+}
+
+function resultAsJson(result: OpResult): object {
+  const { deleted, entry, entries, more } = result;
+  if (deleted !== undefined) return { deleted };
+  if (entries !== undefined) return { entries: entries.map(pairAsJson), more };
+  return "entry" in result ? { entry: entry === undefined ? null : pairAsJson(entry) } : {};
+}
+
+/** Formats the result of a read, one key per line. */
+function resultAsLines({ entry, entries }: OpResult): string[] {
+  const pairs = entries ?? (entry === undefined ? [] : [entry]);
+  return pairs.map((pair) => pairAsLine(pair, false));
+}
+
+/** Reads all of standard input. Throws `UsageError` if it exceeds `maxBytes`. */
+async function readStandardInput(what: string, maxBytes: number): Promise<Uint8Array> {
+  const chunks: Uint8Array[] = [];
+  let length = 0;
+  for await (const chunk of process.stdin as AsyncIterable<Uint8Array>) {
+    chunks.push(chunk);
+    length += chunk.length;
+    if (length > maxBytes) {
+      const mebibytes = maxBytes / 1024 / 1024;
+      throw new UsageError(
+        `${what} on standard input exceeds the limit of ${maxBytes} bytes (${mebibytes} MiB).`,
+      );
+    }
+  }
+  return Buffer.concat(chunks);
+}

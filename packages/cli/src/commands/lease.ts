@@ -1,0 +1,176 @@
+import type { Cluster, LeaseCandidate, LeaseGrant, LeaseInfo, SessionInfo } from "@quorate/client";
+import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
+import { durationOption, integerOption } from "../optionValues.ts";
+import type { ParsedOptions } from "../program.ts";
+import { textTable } from "../textTable.ts";
+import { connectionOptions, withCluster } from "./connection.ts";
+import { acquireLease, waitingOptions, withLeases } from "./lock.ts";
+
+export async function runLease(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+  const [action, name = ""] = positionals;
+  if (action === "acquire") return hold(name, options);
+  return withCluster(connectionOptions(options), (cluster) => {
+    if (action === "release") return requestHandover(cluster, name);
+    if (action === "show") return show(cluster, name, options);
+    if (action === "break") return breakLease(cluster, name, options);
+    if (action === "skip-grace-period") return skipGracePeriod(cluster);
+    return list(cluster, name, options);
+  });
+}
+
+/** Holds the lease until a signal, the end of standard input, a handover request or the loss of the lease. */
+function hold(name: string, options: ParsedOptions): Promise<number> {
+  const waiting = waitingOptions(options);
+  return withLeases(waiting.ttlMs, options, async (cluster, interruption) => {
+    const lease = await acquireLease(cluster, name, waiting, interruption);
+    const { term } = lease;
+    process.stdout.write(options.json ? `${JSON.stringify({ name, term })}\n` : `${term}\n`);
+    const over = AbortSignal.any([interruption.signal, lease.signal, lease.handoverSignal]);
+    await new Promise<void>((resolve) => {
+      if (over.aborted) resolve();
+      over.addEventListener("abort", () => resolve());
+      process.stdin.once("end", resolve).once("error", () => resolve());
+      process.stdin.resume();
+    });
+    process.stdin.destroy();
+    if (lease.signal.aborted)
+      throw new CommandFailure(exitCodes.leaseLost, String(lease.signal.reason?.message));
+    await lease.release();
+    return exitCodes.done;
+  });
+}
+
+async function requestHandover(cluster: Cluster, name: string): Promise<number> {
+  if (await cluster.lease.requestHandover(name)) return exitCodes.done;
+  throw notHeld(name);
+}
+
+async function breakLease(cluster: Cluster, name: string, options: ParsedOptions): Promise<number> {
+  const afterMs = durationOption(options, "after");
+  const force = options.force === true;
+  if (force && afterMs !== undefined) {
+    throw new UsageError("--force cannot be used with --after.");
+  }
+  if (await cluster.lease.break(name, { force, ...(afterMs === undefined ? {} : { afterMs }) })) {
+    return exitCodes.done;
+  }
+  throw notHeld(name);
+}
+
+async function skipGracePeriod(cluster: Cluster): Promise<number> {
+  if (await cluster.lease.skipGracePeriod()) return exitCodes.done;
+  throw new CommandFailure(exitCodes.notFound, "The cluster is not in a grace period.");
+}
+
+function notHeld(name: string): CommandFailure {
+  return new CommandFailure(exitCodes.notFound, `Lease ${JSON.stringify(name)} is not held.`);
+}
+
+async function show(cluster: Cluster, name: string, options: ParsedOptions): Promise<number> {
+  const info = await cluster.lease.get(name);
+  const history = await cluster.lease.history(name);
+  const candidates = await cluster.lease.candidates(name);
+  const lines = [
+    ...leaseLines([info]),
+    ...(candidates.length < 2 ? [] : ["", ...candidateLines(candidates)]),
+    ...(history.length === 0 ? [] : ["", ...historyLines(history)]),
+  ];
+  const details = { ...info, candidates, history };
+  process.stdout.write(options.json ? `${JSON.stringify(details)}\n` : `${lines.join("\n")}\n`);
+  return exitCodes.done;
+}
+
+async function list(cluster: Cluster, prefix: string, options: ParsedOptions): Promise<number> {
+  const limit = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? 1_000;
+  const found = await cluster.lease.list({ prefix, limit });
+  if (options.json) for (const info of found) process.stdout.write(`${JSON.stringify(info)}\n`);
+  else process.stdout.write(`${leaseLines(found).join("\n")}\n`);
+  if (found.length === limit && !options.json) {
+    process.stderr.write(
+      `quorate: Showing the first ${limit} leases. To see others, specify a PREFIX or a --limit up to 10000.\n`,
+    );
+  }
+  return exitCodes.done;
+}
+
+function candidateLines(candidates: readonly LeaseCandidate[]): readonly string[] {
+  const rows = candidates.map(({ holder, state, priority, version, zone, session }) => [
+    holder === "" ? "-" : holder,
+    state,
+    String(priority),
+    version === "" ? "-" : version,
+    zone === "" ? "-" : zone,
+    String(session),
+  ]);
+  return textTable(["CANDIDATE", "STATE", "PRIORITY", "VERSION", "ZONE", "SESSION"], rows);
+}
+
+function historyLines(history: readonly LeaseGrant[]): readonly string[] {
+  const rows = history.map(({ term, toRevision, holder, session, end }) => [
+    String(term),
+    toRevision === null ? "-" : String(toRevision),
+    holder === "" ? "-" : holder,
+    String(session),
+    end ?? "active",
+  ]);
+  return textTable(["TERM", "UNTIL REVISION", "HOLDER", "SESSION", "END"], rows);
+}
+
+function leaseLines(leases: readonly LeaseInfo[]): readonly string[] {
+  const rows = leases.map(({ name, state, term, holder, waiting, transitions }) => [
+    name,
+    state,
+    term === null ? "-" : String(term),
+    holder === null || holder === "" ? "-" : holder,
+    String(waiting),
+    String(transitions),
+  ]);
+  return textTable(["NAME", "STATE", "TERM", "HOLDER", "WAITING", "GRANTS"], rows);
+}
+
+const pageSize = 1_000;
+
+export async function runSession(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+  const [action, id = ""] = positionals;
+  if (action === "list")
+    return withCluster(connectionOptions(options), (cluster) => listSessions(cluster, options));
+  if (!/^[1-9]\d{0,15}$/.test(id))
+    throw new UsageError(`Invalid session ID "${id}". See quorate session list.`);
+  return withCluster(connectionOptions(options), (cluster) => closeSession(cluster, Number(id)));
+}
+
+async function listSessions(cluster: Cluster, options: ParsedOptions): Promise<number> {
+  const maxCount = integerOption(options, "limit", { from: 1, to: 10_000 }) ?? Number.POSITIVE_INFINITY;
+  const found: SessionInfo[] = [];
+  for (let after = 0; found.length < maxCount; ) {
+    const limit = Math.min(pageSize, maxCount - found.length);
+    const page = await cluster.sessions.list({ after, limit });
+    found.push(...page);
+    if (page.length < limit) break;
+    after = page.at(-1)?.session ?? after;
+  }
+  if (options.json) for (const info of found) process.stdout.write(`${JSON.stringify(info)}\n`);
+  else process.stdout.write(`${sessionLines(found).join("\n")}\n`);
+  return exitCodes.done;
+}
+
+async function closeSession(cluster: Cluster, session: number): Promise<number> {
+  if (await cluster.sessions.close(session)) return exitCodes.done;
+  throw new CommandFailure(
+    exitCodes.notFound,
+    `Session ${session} not found. It may have expired or been closed.`,
+  );
+}
+
+function sessionLines(sessions: readonly SessionInfo[]): readonly string[] {
+  const rows = sessions.map(({ session, ttlMs, idleMs, held, waiting, keys, holder }) => [
+    String(session),
+    ttlMs === Number.POSITIVE_INFINITY ? "none" : `${ttlMs / 1_000}s`,
+    idleMs === 0 ? "-" : `${idleMs / 1_000}s`,
+    String(held),
+    String(waiting),
+    String(keys),
+    holder === "" ? "-" : holder,
+  ]);
+  return textTable(["SESSION", "TTL", "IDLE", "LEASES", "WAITS", "KEYS", "HOLDER"], rows);
+}

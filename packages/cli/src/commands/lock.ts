@@ -1,0 +1,217 @@
+/**
+ * `quorate lock` and `quorate elect` run a command under a lease. They pass on its exit code and reserve
+ * these: 120 (not acquired), 121 (lost), 125 (quorate failed), and 126 and 127 (as in `env`).
+ */
+import { hostname } from "node:os";
+import type { Cluster, Lease } from "@quorate/client";
+import { CommandFailure, exitCodes, quorateError, UsageError } from "../errors.ts";
+import { runGuarded } from "../lease/guardedChild.ts";
+import { Interruption } from "../lease/interruption.ts";
+import type { CommandResult } from "../lease/watchdogProtocol.ts";
+import { durationOption } from "../optionValues.ts";
+import type { ParsedOptions } from "../program.ts";
+import { connectionOptions, withCluster } from "./connection.ts";
+
+const defaultTtlMs = 15_000;
+
+/** The command receives SIGTERM after two failed renewals, when a quarter of the TTL remains. */
+const graceOfTtl = 0.25;
+const maxGraceMs = 5_000;
+
+/** The timeout of the reachability check that follows an unsuccessful wait. */
+const probeTimeoutMs = 1_000;
+
+export interface WaitOptions {
+  readonly ttlMs: number;
+  /** 0 does not wait. Undefined waits indefinitely. */
+  readonly waitMs: number | undefined;
+}
+
+export async function runLock(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+  const waiting = waitingOptions(options);
+  return withLeases(waiting.ttlMs, options, async (cluster, interruption) => {
+    const [name = "", ...argv] = positionals;
+    const lease = await acquireLease(cluster, name, waiting, interruption);
+    return exitCodeOfResult(await runUnder(lease, argv, waiting.ttlMs, interruption));
+  });
+}
+
+export async function runElect(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+  const ttlMs = durationOption(options, "ttl") ?? defaultTtlMs;
+  return withLeases(ttlMs, options, async (cluster, interruption) => {
+    const [name = "", ...argv] = positionals;
+    for (;;) {
+      const lease = await acquireLease(cluster, name, { ttlMs, waitMs: undefined }, interruption);
+      const result = await runUnder(lease, argv, ttlMs, interruption);
+      // Do not campaign again after a termination signal, even if the lease was also lost.
+      const isOver = result.kind !== "lost" || options.once === true || interruption.signal.aborted;
+      if (isOver) return exitCodeOfResult(result);
+      process.stderr.write(
+        `quorate: Released or lost lease ${JSON.stringify(name)} (term ${lease.term}); campaigning again.\n`,
+      );
+    }
+  });
+}
+
+export function waitingOptions(options: ParsedOptions): WaitOptions {
+  const waitMs = durationOption(options, "wait");
+  if (options.try && waitMs !== undefined) {
+    throw new UsageError("--try cannot be used with --wait.");
+  }
+  return { ttlMs: durationOption(options, "ttl") ?? defaultTtlMs, waitMs: options.try ? 0 : waitMs };
+}
+
+export async function withLeases(
+  ttlMs: number,
+  options: ParsedOptions,
+  use: (cluster: Cluster, interruption: Interruption) => Promise<number>,
+): Promise<number> {
+  // Handle signals until the session is closed. An unreleased lease stays held until it expires.
+  using interruption = new Interruption();
+  return await withCluster(connectionOptions(options), (cluster) => use(cluster, interruption), {
+    session: true,
+    sessionTtlMs: ttlMs,
+  });
+}
+
+/** Acquires the lease. Rejects with exit code 120 if another client holds it for the whole wait. */
+export async function acquireLease(
+  cluster: Cluster,
+  name: string,
+  { waitMs }: WaitOptions,
+  { signal: interrupted }: Interruption,
+): Promise<Lease> {
+  const holder = `${hostname()}/${process.pid}`;
+  const late = new AbortController();
+  const timer = waitMs ? setTimeout(() => late.abort(), waitMs) : undefined;
+  const signal = AbortSignal.any([interrupted, late.signal]);
+  try {
+    if (waitMs === 0) {
+      const lease = await tryAcquire(cluster, name, { holder, signal });
+      if (lease !== undefined) return lease;
+      throw notAcquired(`Lease ${JSON.stringify(name)} is held by another client.`);
+    }
+    using _notice = new UnreachableWarning(cluster, name);
+    return await cluster.lease.acquire(name, { holder, signal });
+  } catch (error) {
+    if (quorateError(error)?.code !== "ABORTED") throw error;
+    // Report an unreachable cluster as a failure, not as a lease that another client holds.
+    await cluster.lease.get(name, { timeoutMs: probeTimeoutMs });
+    const why = interrupted.aborted
+      ? `Interrupted by ${interrupted.reason} while`
+      : `Timed out after ${waitMs} ms`;
+    throw notAcquired(`${why} waiting for lease ${JSON.stringify(name)}.`);
+  } finally {
+    clearTimeout(timer);
+  }
+}
+
+/** Reports a grace period as "not acquired" instead of as a failure. */
+async function tryAcquire(
+  cluster: Cluster,
+  name: string,
+  options: { readonly holder: string; readonly signal: AbortSignal },
+): Promise<Lease | undefined> {
+  try {
+    return await cluster.lease.tryAcquire(name, options);
+  } catch (error) {
+    const fields = quorateError(error);
+    throw fields?.code === "GRACE_PERIOD" ? notAcquired(fields.message) : error;
+  }
+}
+
+async function runUnder(
+  lease: Lease,
+  argv: readonly string[],
+  ttlMs: number,
+  interruption: Interruption,
+): Promise<CommandResult> {
+  interruption.isCommandRunning = true;
+  try {
+    return await runGuarded(lease, {
+      argv: argv as [string, ...string[]],
+      environment: {
+        ...process.env,
+        QUORATE_TERM: String(lease.term),
+        // This is a lower bound, because renewals extend the deadline.
+        QUORATE_DEADLINE: String(Math.floor(wallNowMs() + lease.remainingMs())),
+      },
+      graceMs: Math.min(maxGraceMs, ttlMs * graceOfTtl),
+    });
+  } finally {
+    interruption.isCommandRunning = false;
+    await releaseLease(lease);
+  }
+}
+
+/** A failed release does not change the exit code, because the lease expires anyway. */
+async function releaseLease(lease: Lease): Promise<void> {
+  try {
+    await lease.release();
+  } catch (error) {
+    process.stderr.write(`quorate: ${(error as Error).message} The lease will expire after its TTL.\n`);
+  }
+}
+
+function exitCodeOfResult(result: CommandResult): number {
+  switch (result.kind) {
+    case "exited":
+      return result.code;
+    case "lost":
+      process.stderr.write(
+        "quorate: The command was stopped because the lease was lost, at risk or requested by another client.\n",
+      );
+      return exitCodes.leaseLost;
+    case "notStarted":
+      throw new CommandFailure(result.code, `Cannot run the command: ${result.message}.`);
+    default:
+      return unknownResult(result);
+  }
+}
+
+function unknownResult(result: never): never {
+  throw new Error(`unreachable: ${JSON.stringify(result)}`);
+}
+
+function notAcquired(message: string): CommandFailure {
+  return new CommandFailure(exitCodes.notAcquired, message);
+}
+
+/** Returns milliseconds since the Unix epoch, which another process can interpret. */
+function wallNowMs(): number {
+  return performance.timeOrigin + performance.now();
+}
+
+/** Shorter waits do not trigger the check. */
+const warnAfterMs = 1_000;
+
+/** Warns once if the cluster is unreachable during an acquire, which would otherwise look like a normal wait. */
+class UnreachableWarning implements Disposable {
+  readonly #cluster: Cluster;
+  readonly #name: string;
+  readonly #over = new AbortController();
+  readonly #timer: NodeJS.Timeout;
+
+  constructor(cluster: Cluster, name: string) {
+    this.#cluster = cluster;
+    this.#name = name;
+    this.#timer = setTimeout(() => void this.#probe(), warnAfterMs);
+  }
+
+  [Symbol.dispose](): void {
+    clearTimeout(this.#timer);
+    this.#over.abort();
+  }
+
+  async #probe(): Promise<void> {
+    try {
+      await this.#cluster.lease.get(this.#name, { signal: this.#over.signal });
+    } catch (error) {
+      if (this.#over.signal.aborted) return;
+      const why = quorateError(error)?.message ?? String(error);
+      process.stderr.write(
+        `quorate: Still waiting for ${JSON.stringify(this.#name)}. The cluster is not responding: ${why}\n`,
+      );
+    }
+  }
+}

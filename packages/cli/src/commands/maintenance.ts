@@ -1,0 +1,211 @@
+import { existsSync, readdirSync, statSync } from "node:fs";
+import { join } from "node:path";
+import type { SnapshotSummary } from "@quorate/kv/recovery";
+import { isNodeId } from "@quorate/raft";
+import type { Report } from "@quorate/storage";
+import type { OptionName } from "../commandTable.ts";
+import { exitCodes, UsageError } from "../errors.ts";
+import { checkAddress, minRevisionOption, textOption } from "../optionValues.ts";
+import type { ParsedOptions } from "../program.ts";
+import { connectionOptions, withCluster } from "./connection.ts";
+
+const connectionOptionNames: readonly OptionName[] = ["endpoints", "timeout", "secret-file", "tls-ca"];
+
+export async function runSnapshot(positionals: readonly string[], given: ParsedOptions): Promise<number> {
+  const [action = "", file = ""] = positionals;
+  if (action === "save") return save(file, given);
+  return action === "inspect" ? inspect(file, given) : restore(file, given);
+}
+
+async function save(file: string, given: ParsedOptions): Promise<number> {
+  const directory = textOption(given, "data-dir");
+  const { saveDirectory, saveStoreSnapshot } = await import("@quorate/kv/recovery");
+  if (directory !== undefined) {
+    refuseOptions(given, connectionOptionNames, "save --data-dir DIR");
+    requireOneNode(directory);
+    printSummary(await saveDirectory(directory, file), given);
+    return exitCodes.done;
+  }
+  const summary = await withCluster(connectionOptions(given), async (cluster) =>
+    saveStoreSnapshot(await cluster.snapshot(), file),
+  );
+  printSummary(summary, given);
+  return exitCodes.done;
+}
+
+async function inspect(file: string, given: ParsedOptions): Promise<number> {
+  const { inspectSnapshot } = await import("@quorate/kv/recovery");
+  printSummary(await inspectSnapshot(file), given);
+  return exitCodes.done;
+}
+
+async function restore(file: string, given: ParsedOptions): Promise<number> {
+  const usage = "restore FILE --data-dir DIR --id ID --listen ADDRESS";
+  const dataDir = requiredOption(given, "data-dir", usage);
+  const nodeId = requiredOption(given, "id", usage);
+  const address = checkAddress(requiredOption(given, "listen", usage), "--listen");
+  if (!isNodeId(nodeId)) throw new UsageError(`--id must be a valid node ID, but is "${nodeId}".`);
+  const skipGracePeriod = given["skip-grace-period"] === true;
+  const { formatNewCluster, restoreSnapshot } = await import("@quorate/kv/recovery");
+  const cluster = await restoreSnapshot(file, {
+    dataDir,
+    nodeId,
+    address,
+    skipGracePeriod,
+    minRevision: minRevisionOption(given),
+  });
+  if (given.json) {
+    process.stdout.write(`${JSON.stringify(cluster)}\n`);
+    return exitCodes.done;
+  }
+  const lines = [
+    `Restored to ${dataDir} as the first member of a new cluster, ${cluster.clusterId}.`,
+    ...formatNewCluster(cluster),
+    `Start it:  quorate node --id ${nodeId} --listen ${address} --peers ${nodeId}=${address} --data-dir ${dataDir}`,
+    `Add other nodes with empty directories:  quorate node --join ${address} …`,
+  ];
+  process.stdout.write(`${lines.join("\n")}\n`);
+  return exitCodes.done;
+}
+
+function printSummary(summary: SnapshotSummary, given: ParsedOptions): void {
+  const lines = given.json ? [JSON.stringify(summary)] : summaryLines(summary);
+  process.stdout.write(`${lines.join("\n")}\n`);
+}
+
+function summaryLines(summary: SnapshotSummary): readonly string[] {
+  const { path, clusterId, index, term, revision, pairs, sessions, leases, bytes, checksum, members } =
+    summary;
+  return [
+    `${path}: verified, ${bytes} bytes, checksum ${checksum.toString(16).padStart(8, "0")}`,
+    `  cluster ${clusterId}, members ${members.join(", ")}`,
+    `  up to entry ${index} of term ${term}, revision ${revision}`,
+    `  ${pairs} keys, ${sessions} sessions, ${leases} leases`,
+  ];
+}
+
+function requiredOption(given: ParsedOptions, name: OptionName, usage: string): string {
+  const value = textOption(given, name);
+  if (value === undefined) throw new UsageError(`--${name} is missing. Usage: quorate snapshot ${usage}.`);
+  return value;
+}
+
+function refuseOptions(given: ParsedOptions, names: readonly OptionName[], action: string): void {
+  const wrong = names.find((name) => given[name] !== undefined);
+  if (wrong !== undefined) throw new UsageError(`quorate snapshot ${action} does not take --${wrong}.`);
+}
+
+export async function runRecover(positionals: readonly string[], given: ParsedOptions): Promise<number> {
+  const [directory = ""] = positionals;
+  requireOneNode(directory);
+  const listen = textOption(given, "listen");
+  const address = listen === undefined ? undefined : checkAddress(listen, "--listen");
+  const { formatRecoveryRisks, formatNewCluster, readDirectoryStore, recoverDirectory } = await import(
+    "@quorate/kv/recovery"
+  );
+  const found = await readDirectoryStore(directory);
+  const { nodeId } = found.identity;
+  const confirmed = textOption(given, "confirm");
+  if (confirmed !== nodeId) {
+    const given = confirmed === undefined ? "" : `, not "${confirmed}"`;
+    throw new UsageError(
+      [
+        `${directory} holds the data of node ${nodeId}${given}. Nothing was changed.`,
+        ...formatRecoveryRisks(found),
+        "Continue only if a majority of the members is permanently lost. To make this node the only member of a new " +
+          `cluster, run: quorate recover ${directory} --confirm ${nodeId}`,
+      ].join("\n"),
+    );
+  }
+  const skipGracePeriod = given["skip-grace-period"] === true;
+  const options = {
+    now: new Date(),
+    skipGracePeriod,
+    minRevision: minRevisionOption(given),
+    ...(address === undefined ? {} : { address }),
+  };
+  const { record, cluster } = await recoverDirectory(directory, options);
+  if (given.json) process.stdout.write(`${JSON.stringify(record)}\n`);
+  else {
+    const lines = [
+      `Node ${nodeId} is the only member of a new cluster, ${cluster.clusterId}, with entries up to ${record.from.index}.`,
+      ...formatNewCluster(cluster),
+      `The old directory is kept as ${record.from.directory}. See recovered.json for details.`,
+      "Start the node as before. Add the others again with empty directories: quorate node --join …",
+    ];
+    process.stdout.write(`${lines.join("\n")}\n`);
+  }
+  return exitCodes.done;
+}
+
+export async function runDoctor(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+  const [dir = ""] = positionals;
+  const directories = nodeDirectories(dir);
+  const { inspectDirectory } = await import("@quorate/storage");
+  const reports: Report[] = [];
+  for (const directory of directories) reports.push(await inspectDirectory(directory));
+  const lines = reports.flatMap((report) => (options.json ? [JSON.stringify(report)] : reportLines(report)));
+  process.stdout.write(`${lines.join("\n")}\n`);
+  return reports.every(isHealthy) ? exitCodes.done : exitCodes.failed;
+}
+
+/** Returns `dir` if it is a node directory, or else the node directories inside it. */
+export function nodeDirectories(dir: string): readonly string[] {
+  if (!statSync(dir, { throwIfNoEntry: false })?.isDirectory()) {
+    throw new UsageError(`${dir} is not a directory. Specify the data directory of a node or cluster.`);
+  }
+  if (isNodeDirectory(dir)) return [dir];
+  const within = readdirSync(dir, { withFileTypes: true })
+    .filter((entry) => entry.isDirectory() && isNodeDirectory(join(dir, entry.name)))
+    .map((entry) => join(dir, entry.name))
+    .sort();
+  if (within.length > 0) return within;
+  throw new UsageError(`No node data found in ${dir} or its subdirectories.`);
+}
+
+/** Rejects a cluster directory and lists its nodes. Other problems are reported when the directory is opened. */
+export function requireOneNode(dir: string): void {
+  if (!statSync(dir, { throwIfNoEntry: false })?.isDirectory() || isNodeDirectory(dir)) return;
+  const within = readdirSync(dir).filter((name) => isNodeDirectory(join(dir, name)));
+  if (within.length === 0) return;
+  const names = within.sort().map((name) => join(dir, name));
+  throw new UsageError(`${dir} is not a node directory. Specify one of: ${names.join(", ")}.`);
+}
+
+function isNodeDirectory(dir: string): boolean {
+  return ["identity.json", "superblock", "log", ".staging", ".staged", ".installing"].some((name) =>
+    existsSync(join(dir, name)),
+  );
+}
+
+/** Leftovers from a crash count as healthy, because the node still starts as a full member. */
+export function isHealthy({ startupOutcome, log, snapshots }: Report): boolean {
+  const isWhole = log?.fault === undefined && snapshots.every(({ intact }) => intact);
+  return ["voter", "uninitialized", "new"].includes(startupOutcome) && isWhole;
+}
+
+export function reportLines(report: Report): readonly string[] {
+  const { directory, pid, identity, clusterId, bootCount, sequence, term, vote, recoveryTarget, log } =
+    report;
+  const who = identity ? `node ${identity.nodeId}, incarnation ${identity.incarnation}` : "unknown node";
+  const slots = (sequence.slots ?? [undefined, undefined]).map((slot) => slot ?? "damaged");
+  const lines = [
+    `${who}, ${clusterId === undefined ? "no cluster yet" : `cluster ${clusterId}`}`,
+    `boot count ${bootCount ?? "unknown"}, term ${term ?? "unknown"}, vote ${vote ?? "none"}`,
+    `last write: ${sequence.database ?? "damaged"} in the database, ${slots.join(" and ")} in the superblock`,
+  ];
+  if (pid !== undefined) lines.push(`open in process ${pid}`);
+  if (log) {
+    const { firstIndex, lastIndex, verifiedTo, verifiedTerm } = log;
+    lines.push(
+      `log: entries ${firstIndex} to ${lastIndex}, verified to ${verifiedTo} (term ${verifiedTerm})`,
+    );
+  }
+  for (const { index, bytes, intact } of report.snapshots) {
+    lines.push(`snapshot: entry ${index}, ${bytes} bytes, ${intact ? "intact" : "DAMAGED"}`);
+  }
+  if (recoveryTarget)
+    lines.push(`recovery target: entry ${recoveryTarget.lastIndex} (term ${recoveryTarget.lastTerm})`);
+  lines.push(...report.findings.map((finding) => `- ${finding}`), report.verdict);
+  return [directory, ...lines.map((line) => `  ${line}`)];
+}

@@ -1,0 +1,160 @@
+/**
+ * Maps errors to exit codes. Scripts depend on the codes, so their meanings must not change. Errors are
+ * recognized by their fields to avoid loading other packages.
+ */
+import type { ErrorCode, Outcome } from "@quorate/raft";
+
+/** Invalid command-line usage (exit code 2). */
+export class UsageError extends Error {
+  constructor(message: string) {
+    super(message);
+    this.name = "UsageError";
+  }
+}
+
+export const exitCodes: {
+  readonly done: 0;
+  readonly failed: 1;
+  readonly usage: 2;
+  readonly unavailable: 3;
+  readonly conflict: 4;
+  readonly notFound: 5;
+  readonly removed: 6;
+  readonly storageFault: 70;
+  readonly notAcquired: 120;
+  readonly leaseLost: 121;
+  readonly runnerFailed: 125;
+} = {
+  done: 0,
+  failed: 1,
+  usage: 2,
+  unavailable: 3,
+  conflict: 4,
+  notFound: 5,
+  removed: 6,
+  storageFault: 70,
+  notAcquired: 120,
+  leaseLost: 121,
+  runnerFailed: 125,
+};
+
+/** Shown by `--help` and in docs/reference/command.md. */
+export const exitCodeMeanings: readonly (readonly [code: number, meaning: string])[] = [
+  [exitCodes.done, "success"],
+  [exitCodes.failed, "failure, or a check found a problem (doctor, sim)"],
+  [exitCodes.usage, "invalid usage or unsafe options"],
+  [exitCodes.unavailable, "unavailable or timed out; a write's outcome may be unknown"],
+  [exitCodes.conflict, "conflict: the condition of a write did not hold"],
+  [exitCodes.notFound, "the key does not exist"],
+  [exitCodes.removed, "node: removed from the cluster"],
+  [exitCodes.storageFault, "stopped by a storage fault, or by data of a newer release"],
+  [exitCodes.notAcquired, "lock, lease acquire: the lease was not acquired"],
+  [
+    exitCodes.leaseLost,
+    "lock, elect --once, lease acquire: the lease was lost, or the command was stopped to hand it over",
+  ],
+  [exitCodes.runnerFailed, "lock, elect: quorate itself failed (126: cannot run CMD; 127: CMD not found)"],
+];
+
+const exitCodeOfError: Partial<Record<ErrorCode, number>> = {
+  ABORTED: exitCodes.unavailable,
+  CLOSED: exitCodes.unavailable,
+  CONFLICT: exitCodes.conflict,
+  CONNECTION_FAILED: exitCodes.unavailable,
+  DATA_LOST: exitCodes.storageFault,
+  GRACE_PERIOD: exitCodes.unavailable,
+  INVALID_ARGUMENT: exitCodes.usage,
+  INVALID_OPTIONS: exitCodes.usage,
+  UNSUPPORTED_VERSION: exitCodes.storageFault,
+  NOT_LEADER: exitCodes.unavailable,
+  OVERLOADED: exitCodes.unavailable,
+  REMOVED: exitCodes.removed,
+  PROPOSAL_DROPPED: exitCodes.unavailable,
+  STALE_TERM: exitCodes.conflict,
+  STORAGE_FAILED: exitCodes.storageFault,
+  TRANSFER_FAILED: exitCodes.unavailable,
+  TIMED_OUT: exitCodes.unavailable,
+  UNAVAILABLE: exitCodes.unavailable,
+  UPGRADE_PENDING: exitCodes.unavailable,
+};
+
+/** The fields of a `QuorateError` from any copy of the class. */
+export interface ErrorFields {
+  readonly code: ErrorCode;
+  readonly message: string;
+  readonly retryable: boolean;
+  readonly outcome: Outcome;
+}
+
+export function quorateError(error: unknown): ErrorFields | undefined {
+  if (!(error instanceof Error)) return undefined;
+  if (!("code" in error && "outcome" in error && "retryable" in error)) return undefined;
+  return typeof error.code === "string" ? (error as Error & ErrorFields) : undefined;
+}
+
+/** An error with a specific exit code. */
+export class CommandFailure extends Error {
+  readonly exitCode: number;
+  readonly code: string;
+
+  constructor(exitCode: number, message: string, code = "FAILED") {
+    super(message);
+    this.code = code;
+    this.name = "CommandFailure";
+    this.exitCode = exitCode;
+  }
+}
+
+/** Returns the `code` field of a JSON error. */
+export function errorCodeOf(error: unknown): string {
+  if (error instanceof CommandFailure) return error.code;
+  return quorateError(error)?.code ?? (error instanceof UsageError ? "INVALID_ARGUMENT" : "FAILED");
+}
+
+export function exitCodeOf(error: unknown): number {
+  if (error instanceof CommandFailure) return error.exitCode;
+  if (error instanceof UsageError) return exitCodes.usage;
+  const fields = quorateError(error);
+  return (fields && exitCodeOfError[fields.code]) ?? exitCodes.failed;
+}
+
+/** Returns `none` only for errors that are known to occur before any effect. */
+export function outcomeOf(error: unknown): Outcome {
+  const withoutEffect: readonly number[] = [
+    exitCodes.usage,
+    exitCodes.conflict,
+    exitCodes.notFound,
+    exitCodes.notAcquired,
+  ];
+  return quorateError(error)?.outcome ?? (withoutEffect.includes(exitCodeOf(error)) ? "none" : "unknown");
+}
+
+/** `lock` and `elect` use one code for their own failures, to distinguish them from the child's exit codes. */
+export function runnerExitCodeOf(error: unknown): number {
+  return error instanceof CommandFailure ? error.exitCode : exitCodes.runnerFailed;
+}
+
+/** Advice for each command after an unknown outcome. */
+const retryAdvice: Readonly<Record<string, string>> = {
+  put: "read the key before retrying, or use --if-revision or --if-absent so that the write cannot apply twice",
+  delete: "read the key before retrying, or use --if-revision so that the deletion cannot apply twice",
+  txn: "read its keys before retrying the transaction, or add a comparison so that it cannot apply twice",
+  limits: "run quorate limits to see the current limits",
+  member: "run quorate member list before retrying, or use --if-index so that the change cannot apply twice",
+  node: "run quorate member list to see whether this node joined. Restarting the node is safe",
+  transfer: "run quorate status to see the current leader",
+  lease: "run quorate lease show to see the current state",
+  session: "run quorate session list to see the open sessions",
+};
+
+/** Returns the error message, with advice if the outcome is unknown. */
+export function errorMessage(error: unknown, command = ""): string {
+  const fields = quorateError(error);
+  if (fields?.outcome === "unknown") {
+    const advice = Object.hasOwn(retryAdvice, command)
+      ? retryAdvice[command]
+      : "check the current state before retrying";
+    return `${fields.message} The outcome is unknown: ${advice}.`;
+  }
+  return error instanceof Error ? error.message : String(error);
+}

@@ -1,0 +1,194 @@
+/**
+ * `quorate node` runs a node until a signal arrives, the supervisor exits or a fault occurs. The library
+ * itself never exits the process.
+ */
+import type { NodeCluster } from "@quorate/kv";
+import type { Logger, NodeStatus } from "@quorate/raft";
+import { errorMessage, exitCodeOf, exitCodes, quorateError } from "../errors.ts";
+import type { ParsedOptions } from "../program.ts";
+import { flushAndExit } from "../serverOutput.ts";
+import { nodeLogger } from "./logger.ts";
+import { type NodeOptions, nodeOptions } from "./options.ts";
+import type { NodeSummary } from "./supervisorLink.ts";
+import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorLink.ts";
+import { tuneGarbageCollector } from "./tuning.ts";
+
+/** The process exits after this time even if the node has not closed. No data is lost. */
+const closeTimeoutMs = 2_500;
+/** Nodes must exit within two seconds of their supervisor. */
+const orphanedCloseTimeoutMs = 600;
+/** Polling happens only during startup. */
+const leaderPollMs = 20;
+
+type StopReason =
+  | { readonly kind: "stop"; readonly why: string; readonly withinMs: number }
+  | { readonly kind: "fault"; readonly error: unknown };
+
+export async function runNode(given: ParsedOptions): Promise<number> {
+  tuneGarbageCollector();
+  const link = supervisorLink();
+  try {
+    const stop = stopRequested(link);
+    const options = await nodeOptions(given);
+    return await runUntilStopped(options, stop, link);
+  } catch (error) {
+    // Rethrow, so that usage errors are printed as they are for other commands.
+    await link?.send({ kind: "failed", code: "INVALID_OPTIONS", message: errorMessage(error) });
+    throw error;
+  }
+}
+
+async function runUntilStopped(
+  options: NodeOptions,
+  stop: Promise<StopReason>,
+  link: SupervisorLink | undefined,
+): Promise<number> {
+  const logger = nodeLogger(options.logLevel, options.id);
+  let reason: StopReason | undefined;
+  try {
+    logger.info({ listen: options.listen, dataDir: options.dataDir, pid: process.pid }, "starting");
+    const starting = openNode(options, logger);
+    const first = await Promise.race([starting, stop]);
+    if ("kind" in first) {
+      await closeWithin(starting, first, logger);
+      return exitCodes.done;
+    }
+    reason = await Promise.race([stop, faultOf(first), ...serve(first, link)]);
+    await closeWithin(starting, reason, logger);
+    return exitCodes.done;
+  } catch (error) {
+    // The node has already logged a fault, but a supervisor still needs the report.
+    if (reason?.kind !== "fault" || link !== undefined) await reportFailure(error, logger, link);
+    return exitCodeOf(error);
+  }
+}
+
+function stopRequested(link: SupervisorLink | undefined): Promise<StopReason> {
+  return new Promise((resolve) => {
+    let isStopping = false;
+    for (const signal of ["SIGTERM", "SIGINT", "SIGHUP"] as const) {
+      process.on(signal, () => {
+        // A closed terminal sends SIGHUP twice: once from the shell and once from the kernel.
+        if (isStopping && signal !== "SIGHUP") void flushAndExit();
+        isStopping = true;
+        resolve({ kind: "stop", why: signal, withinMs: closeTimeoutMs });
+      });
+    }
+    void link?.gone.then(() => {
+      // Exit even if the shutdown hangs.
+      setTimeout(() => process.exit(exitCodes.done), orphanedCloseTimeoutMs + 250).unref();
+      resolve({ kind: "stop", why: "the supervisor exited", withinMs: orphanedCloseTimeoutMs });
+    });
+  });
+}
+
+async function openNode(options: NodeOptions, logger: Logger): Promise<NodeCluster> {
+  const { id, listen, peers, seeds, learner, dataDir, secret, tls, insecure } = options;
+  const { electionTimeoutMs, heartbeatMs, priority, snapshots } = options;
+  const { join } = await import("@quorate/kv");
+  return join({
+    id,
+    listen,
+    dataDir,
+    logger,
+    insecure,
+    allowedHosts: options.allowedHosts,
+    ...(peers === undefined ? {} : { peers }),
+    ...(seeds === undefined ? {} : { seeds, learner }),
+    ...(options.advertise === undefined ? {} : { advertise: options.advertise }),
+    ...(secret === undefined ? {} : { secret }),
+    ...(tls === undefined ? {} : { tls }),
+    ...(electionTimeoutMs === undefined ? {} : { electionTimeoutMs }),
+    ...(heartbeatMs === undefined ? {} : { heartbeatMs }),
+    minRevision: options.minRevision,
+    ...(priority === undefined ? {} : { priority }),
+    ...(snapshots === undefined ? {} : { snapshots }),
+  });
+}
+
+/** Resolves only on a fault. A clean close always follows a stop request, which is handled separately. */
+function faultOf(cluster: NodeCluster): Promise<StopReason> {
+  return cluster.node.closed.then(
+    () => new Promise<StopReason>(() => {}),
+    (error: unknown) => ({ kind: "fault", error }),
+  );
+}
+
+/**
+ * Starts reporting to the supervisor, if there is one. The returned promise resolves only if the node closes
+ * early.
+ */
+function serve(cluster: NodeCluster, link: SupervisorLink | undefined): readonly Promise<StopReason>[] {
+  if (link === undefined) return [];
+  const pollNow = reportStatus(link, () => summarize(cluster.node.status()), Date.now, cluster.clock);
+  return [reportReady(cluster, link, pollNow)];
+}
+
+async function reportReady(
+  cluster: NodeCluster,
+  link: SupervisorLink,
+  pollNow: () => void,
+): Promise<StopReason> {
+  for (;;) {
+    try {
+      // Wait for a leader first. Otherwise, the client's retry backoff would delay the read.
+      while (isLeaderless(cluster.node.status())) await afterMs(leaderPollMs);
+      await cluster.kv.get("quorate", { timeoutMs: 60_000 });
+      pollNow();
+      await link.send({ kind: "ready" });
+      return await new Promise<StopReason>(() => {});
+    } catch (error) {
+      if (quorateError(error)?.code === "CLOSED") return { kind: "stop", why: "closed", withinMs: 0 };
+      await afterMs(100);
+    }
+  }
+}
+
+function isLeaderless({ leader, lifecycle }: NodeStatus): boolean {
+  return leader === undefined && lifecycle !== "closed";
+}
+
+export function summarize(status: NodeStatus): NodeSummary {
+  const { clusterId, term, leader, commitIndex, appliedIndex, warnings } = status;
+  return {
+    clusterId: clusterId ?? null,
+    role: roleOf(status),
+    term,
+    leader: leader === undefined ? null : leader.slice(0, leader.indexOf(".")),
+    commitIndex,
+    appliedIndex,
+    warnings,
+  };
+}
+
+function roleOf(status: NodeStatus): NodeSummary["role"] {
+  if (status.lifecycle === "uninitialized" || status.lifecycle === "metadataLost") return "uninitialized";
+  if (status.recoveryTarget !== undefined) return "recovering";
+  return status.role === "preCandidate" ? "candidate" : status.role;
+}
+
+/** Sends the failure to the supervisor, or logs it if there is no supervisor. */
+async function reportFailure(
+  error: unknown,
+  logger: Logger,
+  link: SupervisorLink | undefined,
+): Promise<void> {
+  const code = quorateError(error)?.code;
+  const message = errorMessage(error, "node");
+  if (link === undefined) logger.error({ code, ...(code === undefined ? { err: error } : {}) }, message);
+  else await link.send({ kind: "failed", code: code ?? "FAILED", message });
+}
+
+/** Closes the node within the timeout, even if it is still starting. */
+async function closeWithin(cluster: Promise<NodeCluster>, reason: StopReason, logger: Logger): Promise<void> {
+  if (reason.kind === "fault") throw reason.error;
+  logger.info({ why: reason.why }, "stopping");
+  const closing = cluster.then((opened) => opened.close());
+  await Promise.race([closing, afterMs(reason.withinMs)]);
+}
+
+function afterMs(delayMs: number): Promise<void> {
+  return new Promise((resolve) => {
+    setTimeout(resolve, delayMs).unref();
+  });
+}

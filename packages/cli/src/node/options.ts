@@ -1,0 +1,164 @@
+/**
+ * Merges the command line over the `--config` file and rejects conflicting options. The library validates the
+ * rest.
+ */
+import { resolve } from "node:path";
+import { maxPriority } from "@quorate/raft";
+import { UsageError } from "../errors.ts";
+import {
+  checkAddress,
+  integerOption,
+  minRevisionOption,
+  parseEndpoints,
+  parsePeers,
+  readOptionFile,
+  readSecret,
+  textOption,
+} from "../optionValues.ts";
+import type { ParsedOptions } from "../program.ts";
+import type { ConfigFile } from "./configFile.ts";
+import { isLogLevel, type LogLevel, logLevels } from "./logger.ts";
+
+export interface TlsOptions {
+  /** All three fields are PEM text. `ca` defaults to the authorities that Node.js trusts. */
+  readonly cert: string;
+  readonly key: string;
+  readonly ca?: string;
+}
+
+export interface NodeOptions {
+  readonly id: string;
+  readonly listen: string;
+  /** Undefined if the node joins a running cluster. */
+  readonly peers: Readonly<Record<string, string>> | undefined;
+  /** Addresses of members of the cluster to join. */
+  readonly seeds: readonly string[] | undefined;
+  readonly advertise: string | undefined;
+  readonly learner: boolean;
+  readonly dataDir: string;
+  readonly logLevel: LogLevel;
+  readonly secret: string | undefined;
+  readonly tls: TlsOptions | undefined;
+  readonly insecure: boolean;
+  readonly allowedHosts: readonly string[] | undefined;
+  readonly electionTimeoutMs: { readonly min: number; readonly max: number } | undefined;
+  readonly heartbeatMs: number | undefined;
+  readonly minRevision: number | undefined;
+  readonly priority: number | undefined;
+  readonly snapshots: ConfigFile["snapshots"];
+}
+
+export async function nodeOptions(
+  given: ParsedOptions,
+  environment: NodeJS.ProcessEnv = process.env,
+): Promise<NodeOptions> {
+  const path = textOption(given, "config");
+  const file = path === undefined ? {} : (await import("./configFile.ts")).readConfigFile(path);
+  const id = required(textOption(given, "id") ?? file.id, "--id", "id");
+  const listen = checkAddress(
+    required(textOption(given, "listen") ?? file.listen, "--listen", "listen"),
+    "--listen",
+  );
+  const seeds = chooseSeeds(given, file);
+  const peers = seeds === undefined ? choosePeers(given, file, id, listen) : undefined;
+  const learner = given.learner === true || file.learner === true;
+  if (learner && seeds === undefined) throw new UsageError("--learner requires --join.");
+  const tls = chooseTls(given, file);
+  checkScheme(listen, "--listen", tls);
+  const advertise = textOption(given, "advertise") ?? file.advertise;
+  if (advertise !== undefined) {
+    if (seeds === undefined)
+      throw new UsageError("--advertise requires --join. Otherwise, set the address in --peers.");
+    checkScheme(checkAddress(advertise, "--advertise"), "--advertise", tls);
+  }
+  for (const [peer, address] of Object.entries(peers ?? {})) checkScheme(address, `the peer ${peer}`, tls);
+  for (const address of seeds ?? []) checkScheme(address, "--join", tls);
+  return Object.freeze({
+    id,
+    listen,
+    peers,
+    seeds,
+    advertise,
+    learner,
+    dataDir: resolve(required(textOption(given, "data-dir") ?? file.dataDir, "--data-dir", "dataDir")),
+    logLevel: chooseLogLevel(textOption(given, "log-level") ?? file.logLevel ?? "info"),
+    secret: readSecret(textOption(given, "secret-file") ?? file.secretFile, environment, "--secret-file"),
+    tls,
+    insecure: given.insecure === true || file.insecure === true,
+    allowedHosts:
+      textOption(given, "allowed-hosts")
+        ?.split(",")
+        .map((host) => host.trim()) ?? file.allowedHosts,
+    electionTimeoutMs: file.electionTimeoutMs,
+    heartbeatMs: file.heartbeatMs,
+    priority: integerOption(given, "priority", { from: 1, to: maxPriority }) ?? file.priority,
+    minRevision: minRevisionOption(given) ?? file.minRevision,
+    snapshots: file.snapshots,
+  });
+}
+
+function required(value: string | undefined, option: string, field: string): string {
+  if (value !== undefined) return value;
+  throw new UsageError(`${option} is missing (or "${field}" in the --config file).`);
+}
+
+export function chooseLogLevel(text: string): LogLevel {
+  if (isLogLevel(text)) return text;
+  throw new UsageError(`--log-level must be one of ${logLevels.join(", ")}, but is "${text}".`);
+}
+
+function chooseSeeds(given: ParsedOptions, file: ConfigFile): readonly string[] | undefined {
+  const text = textOption(given, "join");
+  const seeds = text === undefined ? file.join : parseEndpoints(text, "--join");
+  if (seeds === undefined) return undefined;
+  if (textOption(given, "peers") !== undefined || file.peers !== undefined) {
+    throw new UsageError(
+      "Specify either --peers to bootstrap a cluster or --join to join one, but not both.",
+    );
+  }
+  return seeds;
+}
+
+function choosePeers(
+  given: ParsedOptions,
+  file: ConfigFile,
+  id: string,
+  listen: string,
+): Readonly<Record<string, string>> {
+  const text = textOption(given, "peers");
+  const peers = text === undefined ? file.peers : parsePeers(text, "--peers");
+  // Default to a single-node cluster.
+  if (peers === undefined) return { [id]: listen };
+  if (Object.hasOwn(peers, id)) return peers;
+  const names = Object.keys(peers).join(", ");
+  throw new UsageError(`--peers must include this node (${id}), but lists only ${names}.`);
+}
+
+function chooseTls(given: ParsedOptions, file: ConfigFile): TlsOptions | undefined {
+  const cert = textOption(given, "tls-cert") ?? file.tls?.cert;
+  const key = textOption(given, "tls-key") ?? file.tls?.key;
+  const ca = textOption(given, "tls-ca") ?? file.tls?.ca;
+  if (cert === undefined && key === undefined && ca === undefined) return undefined;
+  if (cert === undefined || key === undefined) {
+    throw new UsageError(
+      `TLS needs --tls-cert and --tls-key; ${cert === undefined ? "--tls-cert" : "--tls-key"} is missing.`,
+    );
+  }
+  return {
+    cert: readOptionFile(cert, "--tls-cert"),
+    key: readOptionFile(key, "--tls-key"),
+    ...(ca === undefined ? {} : { ca: readOptionFile(ca, "--tls-ca") }),
+  };
+}
+
+function checkScheme(address: string, what: string, tls: TlsOptions | undefined): void {
+  const isSecure = address.startsWith("wss:");
+  if (isSecure && tls === undefined) {
+    throw new UsageError(
+      `${what} is ${address}, which needs TLS. Set --tls-cert and --tls-key, or use ws://.`,
+    );
+  }
+  if (!isSecure && tls !== undefined) {
+    throw new UsageError(`${what} is ${address}, but this node has TLS: every address must be wss://.`);
+  }
+}

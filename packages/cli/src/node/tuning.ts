@@ -1,0 +1,48 @@
+/** Memory tuning for node processes. It does not apply to embedded nodes. */
+import { setFlagsFromString } from "node:v8";
+
+const youngGeneration = "--max-semi-space-size";
+
+/**
+ * Returns startup flags that limit the young generation to 4 MiB, unless the user has set its size. Under
+ * load, most young objects are still in use and must be copied, so a small generation keeps pauses short.
+ */
+export function nodeExecArgv(nodeOptions: string | undefined): readonly string[] {
+  return nodeOptions?.replaceAll("_", "-").includes(youngGeneration) ? [] : [`${youngGeneration}=4`];
+}
+
+/**
+ * V8 waits for all helper threads of a parallel collection. On a busy machine, a helper may not be scheduled
+ * for 100 ms. Concurrent marking stays enabled, because the main thread does not wait for it.
+ */
+export const collectorFlags: readonly string[] = [
+  "--no-parallel-scavenge",
+  "--no-parallel-compaction",
+  "--no-parallel-pointer-update",
+  // Otherwise, a young-generation collection waits until a helper has finished the previous sweep.
+  "--no-concurrent-array-buffer-sweeping",
+  // Buffers are freed with the smaller objects that own them, so collect after 60% heap growth instead of
+  // 100%.
+  "--heap-growing-percent=60",
+];
+
+/** Applies `collectorFlags` to this process. Call it before starting the node. */
+export function tuneGarbageCollector(): void {
+  for (const flag of collectorFlags) setFlagsFromString(flag);
+}
+
+/**
+ * By default, glibc raises its mmap threshold when a large block is freed. Later blocks then fragment the
+ * heap, and memory from a snapshot restore or a burst of writes is never returned to the system. A fixed
+ * threshold of 512 KiB covers most of the store's slabs. Other C libraries ignore these variables.
+ */
+const allocatorSettings: Readonly<Record<string, string>> = {
+  MALLOC_MMAP_THRESHOLD_: "524288",
+  MALLOC_TRIM_THRESHOLD_: "4194304",
+};
+
+/** Adds the allocator settings, which glibc reads only at startup. The user's settings take precedence. */
+export function nodeEnvironment(environment: NodeJS.ProcessEnv): NodeJS.ProcessEnv {
+  const { GLIBC_TUNABLES: tunables } = environment;
+  return tunables?.includes("glibc.malloc") ? environment : { ...allocatorSettings, ...environment };
+}

@@ -1,0 +1,164 @@
+/** Builds the commander program from the command table and parses the command line. */
+import { isUtf8 } from "node:buffer";
+import { existsSync, readFileSync } from "node:fs";
+import { parseArgs } from "node:util";
+import { Command, CommanderError } from "commander";
+import { type CommandSpec, commandTable, type OptionName, optionTable } from "./commandTable.ts";
+import { exitCodeMeanings, UsageError } from "./errors.ts";
+
+/** Text for options that take a value, `true` for switches. */
+export type ParsedOptions = Readonly<Partial<Record<OptionName, string | true>>>;
+
+export type Invocation =
+  | { readonly kind: "help"; readonly text: string }
+  | { readonly kind: "version" }
+  | {
+      readonly kind: "command";
+      readonly command: string;
+      /** Starts with the name of the subcommand, if there is one. */
+      readonly positionals: readonly string[];
+      readonly options: ParsedOptions;
+    };
+
+/** The arguments that determine how errors are reported. They are available even if parsing fails. */
+export interface ErrorContext {
+  readonly command: string | undefined;
+  readonly json: boolean;
+}
+
+export function errorContextOf(args: readonly string[]): ErrorContext {
+  const tokens = tokensOf(args);
+  const command = tokens.find((token) => token.kind === "positional");
+  return {
+    command:
+      commandTable.find(({ alias }) => alias && alias === command?.value)?.usage.split(" ")[0] ??
+      command?.value,
+    json: tokens.some((token) => token.kind === "option" && token.name === "json"),
+  };
+}
+
+/**
+ * Rejects arguments that are not valid UTF-8. Node.js replaces their bytes with U+FFFD, which would change a key or a
+ * value. If the system does not expose the original bytes, every U+FFFD is rejected.
+ */
+export function requireUtf8(args: readonly string[]): void {
+  const suspect = args.find((argument) => argument.includes("\ufffd"));
+  const original = "/proc/self/cmdline";
+  if (suspect === undefined || (existsSync(original) && isUtf8(readFileSync(original)))) return;
+  throw new UsageError(
+    `The argument ${JSON.stringify(suspect)} is not valid UTF-8. Pass a binary value on standard input: quorate put KEY -.`,
+  );
+}
+
+/** Locates the command name even if the command line is invalid. */
+function tokensOf(args: readonly string[]) {
+  const valued = Object.entries(optionTable).filter(([, { value }]) => value !== undefined);
+  const options = Object.fromEntries(valued.map(([name]) => [name, { type: "string" as const }]));
+  return parseArgs({ args: [...args], options, strict: false, tokens: true }).tokens;
+}
+
+/** Moves the command name to the front, because commander only accepts a command's options after it. */
+function commandFirst(args: readonly string[]): readonly string[] {
+  const words = tokensOf(args).filter((token) => token.kind === "positional");
+  if (words[0]?.value === "help") return [...words.slice(1).map(({ value }) => value), "--help"];
+  const isGroup = commandTable.some((spec) => spec.subcommands && spec.usage === words[0]?.value);
+  const path = words.slice(0, isGroup ? 2 : 1);
+  return [
+    ...path.map(({ value }) => value),
+    ...args.filter((_, at) => !path.some(({ index }) => index === at)),
+  ];
+}
+
+/** Parses the arguments without running the command. Throws `UsageError` if they are invalid. */
+export function parseInvocation(args: readonly string[]): Invocation {
+  let text = "";
+  let invocation: Invocation | undefined;
+  const write = (part: string): void => {
+    text += part;
+  };
+  const codes = exitCodeMeanings.map(([code, meaning]) => `${String(code).padStart(5)}  ${meaning}`);
+  const program = new Command("quorate")
+    .description("A linearizable key-value store with leases, replicated by Raft.")
+    .version("", "--version", "print the version")
+    .enablePositionalOptions()
+    .exitOverride()
+    .configureOutput({ writeOut: write, writeErr: write })
+    .configureHelp({
+      subcommandTerm: (command) =>
+        `${[command.name(), ...command.aliases()].join("|")} ${command.usage().replace(/\[options\] ?/, "")}`,
+    })
+    .addHelpText("after", "\nExamples:\n  quorate cluster\n  quorate put greeting hello")
+    .addHelpText("afterAll", ({ error }) => (error ? "" : `\nExit codes:\n${codes.join("\n")}`));
+  for (const spec of commandTable)
+    addCommand(program, spec, args, (parsed) => {
+      invocation = parsed;
+    });
+  try {
+    program.parse(commandFirst(args), { from: "user" });
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    if (error.code === "commander.version") return { kind: "version" };
+    if (error.code === "commander.help" && error.exitCode !== 0) text = `No command given.\n\n${text}`;
+    if (error.code === "commander.unknownOption")
+      text += "Put -- before a key or value that starts with a dash.";
+    if (error.exitCode !== 0) throw new UsageError(text.replace(/^error: /, "").trimEnd());
+  }
+  return invocation ?? { kind: "help", text };
+}
+
+function examplesOf(parent: string, spec: CommandSpec): readonly string[] {
+  const path = `${parent} ${spec.usage.split(" ")[0]}`;
+  return (
+    spec.subcommands?.flatMap((child) => examplesOf(path, child)) ?? [
+      `  ${path} ${spec.example ?? ""}`.trimEnd(),
+    ]
+  );
+}
+
+function addCommand(
+  parent: Command,
+  spec: CommandSpec,
+  args: readonly string[],
+  accept: (invocation: Invocation) => void,
+): void {
+  const command = parent.command(spec.usage).description(spec.about);
+  const group = parent.parent === null ? [] : [parent.name()];
+  const prefix = ["quorate", ...group].join(" ");
+  const options = addOptions(command, spec, args);
+  const runsProgram = spec.usage.endsWith("<CMD...>");
+  if (runsProgram) command.usage("[options] <NAME> -- <CMD...>");
+  if (spec.alias) command.alias(spec.alias);
+  for (const child of spec.subcommands ?? []) addCommand(command, child, args, accept);
+  const usage = `Usage: ${prefix} ${command.name()} ${command.usage()}`;
+  const notes = spec.notes ? `\n${spec.notes}\n` : "";
+  command.showHelpAfterError(`${usage}${notes.trimEnd()}`);
+  command.addHelpText("after", `${notes}\nExamples:\n${examplesOf(prefix, spec).join("\n")}`);
+  if (spec.subcommands) return;
+  command.action(() => {
+    // Otherwise, `lock my job -- rm x` would run "job" under the lock "my".
+    if (runsProgram && args.indexOf("--") !== args.length - command.args.length) {
+      command.error("Specify only NAME before --, and the command to run after it.");
+    }
+    const [name = "", ...positionals] = [...group, command.name(), ...command.args];
+    accept(
+      name === "version" ? { kind: "version" } : { kind: "command", command: name, positionals, options },
+    );
+  });
+}
+
+/** Returns an object that receives the options during parsing. */
+function addOptions(command: Command, spec: CommandSpec, args: readonly string[]): ParsedOptions {
+  const given: Partial<Record<OptionName, string | true>> = {};
+  for (const name of spec.options ?? []) {
+    const { value, about } = optionTable[name];
+    command.option(value ? `--${name} <${value}>` : `--${name}`, spec.optionDescriptions?.[name] ?? about);
+    command.on(`option:${name}`, (text?: string) => {
+      if (name in given) command.error(`--${name} is given twice.`);
+      // Both cases usually come from an unset shell variable.
+      const isOption = text?.startsWith("--") && !args.includes(`--${name}=${text}`);
+      if (isOption || (text === "" && name !== "prefix")) command.error(`--${name} needs a value.`);
+      given[name] = text ?? true;
+    });
+  }
+  return given;
+}

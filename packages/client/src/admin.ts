@@ -1,0 +1,245 @@
+/** Administrative calls: members, sessions, leadership transfer and snapshots. */
+
+import {
+  encodeProposal,
+  type MembershipReport,
+  maxListLimit,
+  type RequestBody,
+  type SessionReport,
+  textOfByteString,
+} from "@quorate/protocol";
+import { QuorateError } from "@quorate/raft";
+import type {
+  ClusterMembers,
+  ClusterSessions,
+  MemberAction,
+  MemberChangeOptions,
+  MemberList,
+  SessionInfo,
+  SessionListOptions,
+  StoreSnapshot,
+  TransferOptions,
+  TransferResult,
+} from "./api/cluster.ts";
+import type { RequestOptions } from "./api/common.ts";
+import { checkOptions } from "./options.ts";
+import {
+  type CallPolicy,
+  type CallResult,
+  type RequestPorts,
+  reading,
+  runCall,
+  type SuccessBody,
+  unexpectedResponse,
+} from "./rpc/retry.ts";
+import { executedOf, unexpected } from "./session/writer.ts";
+
+export interface JoinRequest {
+  readonly member: string;
+  readonly endpoint: string;
+  readonly votes: boolean;
+}
+
+const membersAdvice = "list the members to check";
+const listing: CallPolicy = { target: "leader", resend: "always", hasEffect: false, advice: membersAdvice };
+const changing: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: true, advice: membersAdvice };
+/** Joining is idempotent. */
+const joining: CallPolicy = { target: "leader", resend: "always", hasEffect: true, advice: membersAdvice };
+
+export function clusterMembers(ports: RequestPorts): ClusterMembers {
+  const change = async (
+    name: keyof ClusterMembers,
+    actions: readonly MemberAction[],
+    options: MemberChangeOptions = {},
+  ): Promise<MemberList> => {
+    const { ifIndex = -1 } = checkOptions(`members.${name}`, options);
+    if (!Number.isSafeInteger(ifIndex) || ifIndex < -1) {
+      throw new QuorateError(
+        "INVALID_ARGUMENT",
+        `ifIndex is ${ifIndex}; it must be the index returned by members.list().`,
+      );
+    }
+    return requestMembers(
+      ports,
+      { kind: "changeMembers", changes: actions.map((action) => ({ ...action })), ifIndex },
+      { ...changing, clusterId: ports.retrier.clusterId },
+      options,
+    );
+  };
+  return {
+    list: async (options = {}) =>
+      requestMembers(ports, { kind: "listMembers" }, listing, checkOptions("members.list", options)),
+    promote: (member, options) => change("promote", [{ kind: "promote", member }], options),
+    demote: (member, options) => change("demote", [{ kind: "demote", member }], options),
+    remove: (member, options) => change("remove", [{ kind: "remove", member }], options),
+    move: (member, endpoint, options) => change("move", [{ kind: "move", member, endpoint }], options),
+    change: (actions, options) => change("change", actions, options),
+  };
+}
+
+/** Asks the leader to add a new node. */
+export function requestJoin(
+  ports: RequestPorts,
+  request: JoinRequest,
+  options: RequestOptions,
+): Promise<MemberList> {
+  return requestMembers(ports, { kind: "joinCluster", ...request }, joining, options);
+}
+
+async function requestMembers(
+  ports: RequestPorts,
+  body: RequestBody,
+  policy: CallPolicy,
+  options: RequestOptions,
+): Promise<MemberList> {
+  return listOf(await runCall(ports, options, (context) => ports.retrier.call(body, policy, context)));
+}
+
+function listOf({ body }: CallResult): MemberList {
+  if (body.kind !== "members") throw unexpectedResponse("a membership request", body, "unknown");
+  return memberList(body.membership);
+}
+
+function memberList({ clusterId, index, members }: MembershipReport): MemberList {
+  return {
+    clusterId,
+    index,
+    members: members.map((member) => ({
+      ...member,
+      replaces: member.replaces === "" ? null : member.replaces,
+    })),
+  };
+}
+
+/** Session ids are never reused, so closing is idempotent. */
+const closing: CallPolicy = {
+  target: "leader",
+  resend: "always",
+  hasEffect: true,
+  advice: "list the sessions to check",
+};
+
+export function clusterSessions(ports: RequestPorts): ClusterSessions {
+  return {
+    list: async (options = {}) => listSessions(ports, checkOptions("sessions.list", options)),
+    close: async (session, options = {}) =>
+      closeSession(ports, session, checkOptions("sessions.close", options)),
+  };
+}
+
+async function listSessions(
+  ports: RequestPorts,
+  options: SessionListOptions,
+): Promise<readonly SessionInfo[]> {
+  const { after = 0, limit = 1_000 } = options;
+  if (!Number.isInteger(limit) || limit < 1 || limit > maxListLimit) {
+    throw invalid(`The limit is ${limit}; it must be from 1 to ${maxListLimit}.`);
+  }
+  if (!Number.isSafeInteger(after + 1) || after < 0)
+    throw invalid(`after is ${after}; it must be a session id.`);
+  const body = { kind: "listSessions", from: after + 1, limit, consistency: "linearizable" } as const;
+  const reply = await runCall(ports, options, (context) => ports.retrier.call(body, reading, context));
+  if (reply.body.kind !== "sessions") throw unexpectedResponse("a read", reply.body, "none");
+  return reply.body.sessions.map(infoOf);
+}
+
+/**
+ * Sends the command anonymously, because a session that closes itself is trusted to have stopped using its
+ * leases.
+ */
+async function closeSession(ports: RequestPorts, session: number, options: RequestOptions): Promise<boolean> {
+  if (!Number.isSafeInteger(session) || session < 1) {
+    throw invalid(`Invalid session id ${session}. List the sessions to find the id.`);
+  }
+  const proposal = encodeProposal({
+    origin: { kind: "anonymous" },
+    command: { kind: "closeSession", session },
+  });
+  const reply = await runCall(ports, options, (context) =>
+    ports.retrier.call(
+      { kind: "execute", proposal },
+      { ...closing, clusterId: ports.retrier.clusterId },
+      context,
+    ),
+  );
+  const { result } = executedOf(reply);
+  if (result.kind === "refused")
+    throw new QuorateError("REFUSED", result.reason, {
+      outcome: reply.earlierUnanswered ? "unknown" : "none",
+    });
+  if (result.kind !== "sessionClosed") throw unexpected(result, reply.earlierUnanswered);
+  return result.existed || reply.earlierUnanswered;
+}
+
+function infoOf({ session, ttlMs, idleMs, held, waiting, keys, holder }: SessionReport): SessionInfo {
+  return { session, ttlMs, idleMs, held, waiting, keys, holder: textOfByteString(holder) };
+}
+
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_ARGUMENT", message);
+}
+
+export function transferLeadership(ports: RequestPorts, options: TransferOptions): Promise<TransferResult> {
+  const { target = "" } = options;
+  return runCall(ports, options, async (context) => {
+    // Not idempotent: a duplicate could move leadership away from the new leader.
+    const advice = "check the cluster status for the current leader";
+    const policy = { target: "leader", resend: "ifNone", hasEffect: true, advice } as const;
+    const { body } = await ports.retrier.call({ kind: "transfer", target }, policy, context);
+    if (body.kind === "transferred") return { leader: body.leader, term: body.term };
+    throw unexpectedResponse("a leadership transfer", body, "unknown");
+  });
+}
+
+const snapshotPolicy: CallPolicy = {
+  target: "home",
+  resend: "always",
+  hasEffect: false,
+  advice: "take another snapshot",
+};
+
+/** All parts must come from one view on one node. After a restart or failover, the snapshot must be retaken. */
+export async function takeSnapshot(ports: RequestPorts, options: RequestOptions): Promise<StoreSnapshot> {
+  const header = await requestSnapshot(ports, { kind: "takeSnapshot" }, options);
+  if (header.kind !== "snapshotTaken") throw unexpectedResponse("a snapshot request", header, "none");
+  const { snapshot, index, term, revision, membership } = header;
+  let isStarted = false;
+  async function* parts(): AsyncGenerator<Uint8Array, void> {
+    for (let part = 0; ; part += 1) {
+      const response = await requestSnapshot(
+        ports,
+        { kind: "snapshotPart", snapshot, part },
+        options,
+        membership.clusterId,
+      );
+      if (response.kind !== "snapshotPart")
+        throw unexpectedResponse("a snapshot chunk request", response, "none");
+      if (response.bytes.length === 0) return;
+      yield response.bytes;
+    }
+  }
+  return {
+    index,
+    term,
+    revision,
+    members: memberList(membership),
+    content() {
+      if (isStarted) throw new Error("The content of a snapshot can be read only once.");
+      isStarted = true;
+      return parts();
+    },
+  };
+}
+
+async function requestSnapshot(
+  ports: RequestPorts,
+  body: RequestBody,
+  options: RequestOptions,
+  clusterId?: string,
+): Promise<SuccessBody> {
+  return (
+    await runCall(ports, options, (context) =>
+      ports.retrier.call(body, { ...snapshotPolicy, clusterId }, context),
+    )
+  ).body;
+}

@@ -1,0 +1,251 @@
+import type { MembershipChange } from "@quorate/protocol";
+import type { Clock, Logger, Network, Random } from "@quorate/raft";
+import type { TlsOptions } from "@quorate/transport";
+import type { Json, RequestOptions } from "./common.ts";
+import type { KeyValueStore } from "./kv.ts";
+import type { Lease, LeaseStore } from "./lease.ts";
+import type { ClusterHealth, ClusterMetrics } from "./metrics.ts";
+import type { Election, ElectionOptions, Lock, OnceOptions, OnceResult } from "./recipes.ts";
+
+export interface NodeReport {
+  readonly id: string;
+  /** Null if the node is unreachable. */
+  readonly pid: number | null;
+  /** Null if the node is unreachable or does not belong to a cluster yet. */
+  readonly clusterId: string | null;
+  readonly role: "leader" | "follower" | "candidate" | "recovering" | "uninitialized" | "unreachable";
+  readonly term: number | null;
+  readonly commitIndex: number | null;
+  readonly appliedIndex: number | null;
+  readonly endpoint: string;
+  /** Problems that prevent the node from working normally. */
+  readonly warnings: readonly string[];
+}
+
+export interface ClusterStatus {
+  readonly clusterId: string | null;
+  /** The leader's node id, according to most of the nodes in the highest term. */
+  readonly leader: string | null;
+  readonly term: number;
+  readonly revision: number;
+  readonly nodes: readonly NodeReport[];
+}
+
+export interface TransferOptions extends RequestOptions {
+  /** The id of the node that should become leader. Default: the most up-to-date voter. */
+  readonly target?: string;
+}
+
+/** The leader and its Raft term after a leadership transfer. */
+export interface TransferResult {
+  readonly leader: string;
+  readonly term: number;
+}
+
+export interface ClusterMember {
+  /** The node's id. */
+  readonly id: string;
+  /** The node's id plus the incarnation of its data directory. Changes if the directory is wiped. */
+  readonly member: string;
+  readonly endpoint: string;
+  /** A learner replicates the log but does not vote. */
+  readonly role: "voter" | "learner";
+  /** True for a voter that the current membership change is removing. */
+  readonly leaving: boolean;
+  /** True for a learner that will be promoted when it has caught up. */
+  readonly promotes: boolean;
+  /** The `member` that is removed when this learner is promoted. */
+  readonly replaces: string | null;
+}
+
+export interface MemberList {
+  readonly clusterId: string;
+  /** The log index of this configuration, or 0 for the bootstrap configuration. */
+  readonly index: number;
+  readonly members: readonly ClusterMember[];
+}
+
+export interface MemberChangeOptions extends RequestOptions {
+  /** Rejects the change with `MEMBERSHIP_CHANGE_REJECTED` unless this is still the current `MemberList.index`. */
+  readonly ifIndex?: number;
+}
+
+/** `member` is a node id. If two members share an id, include the incarnation. */
+export type MemberAction = MembershipChange;
+
+/**
+ * Lists and changes the cluster's members. To add a node, start it with the `seeds` option.
+ *
+ * A change resolves when it is committed. `MEMBERSHIP_CHANGE_REJECTED` means that it was not started. If the
+ * response is lost, the call rejects with outcome `unknown`; list the members to check.
+ */
+export interface ClusterMembers {
+  /** Returns the current members. The read is linearizable. */
+  list(options?: RequestOptions): Promise<MemberList>;
+  /** Promotes a learner to a voter as soon as it has caught up. */
+  promote(member: string, options?: MemberChangeOptions): Promise<MemberList>;
+  /** Demotes a voter to a learner. */
+  demote(member: string, options?: MemberChangeOptions): Promise<MemberList>;
+  /** Removes a member. The node stops and keeps its data. The last voter cannot be removed. */
+  remove(member: string, options?: MemberChangeOptions): Promise<MemberList>;
+  /** Changes the address that other nodes use to reach a member. */
+  move(member: string, endpoint: string, options?: MemberChangeOptions): Promise<MemberList>;
+  /** Applies several changes atomically. */
+  change(actions: readonly MemberAction[], options?: MemberChangeOptions): Promise<MemberList>;
+}
+
+export interface SessionInfo {
+  /** The session id. Ids are never reused. */
+  readonly session: number;
+  /** `Infinity` if the session does not expire. */
+  readonly ttlMs: number;
+  /** Time without a renewal, as last recorded in the log. Short idle times are reported as 0. */
+  readonly idleMs: number;
+  /** The number of granted acquires. `waiting` is the number of queued ones. */
+  readonly held: number;
+  readonly waiting: number;
+  /** The number of attached keys. */
+  readonly keys: number;
+  /** The `holder` of one of the session's acquires, or "" if none has one. */
+  readonly holder: string;
+}
+
+export interface SessionListOptions extends RequestOptions {
+  /** Lists only sessions opened after this one. To paginate, pass the last id of the previous page. */
+  readonly after?: number;
+  /** Maximum number of results, up to 10,000. Default: 1,000. */
+  readonly limit?: number;
+}
+
+/** Administrative access to the sessions of all clients. */
+export interface ClusterSessions {
+  /** Lists sessions, oldest first. The read is linearizable. */
+  list(options?: SessionListOptions): Promise<readonly SessionInfo[]>;
+  /**
+   * Closes a session and deletes its attached keys. Returns false if it had already ended.
+   *
+   * Rejects with `REFUSED` if the session holds or waits for leases, because its client could keep using
+   * them. Break those leases first.
+   */
+  close(session: number, options?: RequestOptions): Promise<boolean>;
+}
+
+/** A point-in-time copy of the whole store. */
+export interface StoreSnapshot {
+  /** The index of the last log entry in the snapshot. */
+  readonly index: number;
+  /** The node's Raft term when it took the snapshot. */
+  readonly term: number;
+  readonly revision: number;
+  readonly members: MemberList;
+  /**
+   * Streams the snapshot in chunks of at most 1 MiB. Can be called only once. Rejects with `INVALID_ARGUMENT`
+   * if the node restarts or the stream is not read for a minute. In that case, take another snapshot.
+   */
+  content(): AsyncIterable<Uint8Array>;
+}
+
+/** A client. `connect()`, `join()` and the simulator all return this interface. */
+export interface Cluster extends AsyncDisposable {
+  readonly kv: KeyValueStore;
+  readonly lease: LeaseStore;
+  /** Returns a candidate in the named leader election. Throws `INVALID_OPTIONS`. */
+  election(name: string, options?: ElectionOptions): Election;
+  lock(name: string): Lock;
+  /**
+   * Runs `work` while holding all the named locks, like redlock's `using`. The locks are acquired atomically,
+   * have a TTL of `ms`, and are renewed until `work` settles.
+   */
+  using<Result>(
+    names: string | readonly string[],
+    ms: number,
+    work: (signal: AbortSignal, lease: Lease) => Result | Promise<Result>,
+    options?: RequestOptions,
+  ): Promise<Result>;
+  /**
+   * Runs `work` and stores its result under `key`. Later calls with that key return the stored result. If the
+   * process dies after the work but before the result is stored, the next call runs the work again.
+   *
+   * If the result cannot be stored, the call rejects with outcome `unknown`. Later calls reject with
+   * `REFUSED` and do not run the work again.
+   */
+  once<Result extends Json>(
+    key: string,
+    work: (lease: Lease) => Result | Promise<Result>,
+    options?: OnceOptions,
+  ): Promise<OnceResult<Result>>;
+  readonly members: ClusterMembers;
+  readonly sessions: ClusterSessions;
+  /**
+   * Calls `listener` each time this object learns that its session has ended, except through `close()`. The session's
+   * attached keys and leases are gone. The next write opens a new session, so the listener can write the keys again.
+   * If the listener throws or rejects, a process warning is emitted. Returns a function that removes the listener.
+   */
+  onSessionLost(listener: (event: SessionLostEvent) => unknown): () => void;
+  readonly clock: Clock;
+  /** Returns the status of every known node. Resolves even if no node responds. */
+  status(options?: RequestOptions): Promise<ClusterStatus>;
+  /** Returns this client's metrics. Sends no requests. */
+  metrics(): ClusterMetrics;
+  /**
+   * Checks every node and the quorum. The default timeout is one second. Problems are reported in the result;
+   * the call rejects only with `ABORTED` or `CLOSED`.
+   */
+  health(options?: RequestOptions): Promise<ClusterHealth>;
+  /**
+   * Transfers Raft leadership to another voter, and resolves when that node is leader. Writes pause for a few
+   * milliseconds.
+   *
+   * Besides the usual request errors, rejects with `INVALID_ARGUMENT` if the target is not a voter. Rejects
+   * with `TRANSFER_FAILED` if there is no other voter, or the target does not take over within an election
+   * timeout.
+   */
+  transferLeadership(options?: TransferOptions): Promise<TransferResult>;
+  /**
+   * Takes a backup for `quorate snapshot restore`. It includes every write acknowledged before the call, and
+   * the node keeps serving requests. The options apply to each underlying request.
+   */
+  snapshot(options?: RequestOptions): Promise<StoreSnapshot>;
+  /** Closes the session and all connections. Pending calls reject with `CLOSED`. Idempotent; never rejects. */
+  close(): Promise<void>;
+}
+
+/** The argument of an `onSessionLost` listener. */
+export interface SessionLostEvent {
+  /** The id of the session that ended. */
+  readonly session: number;
+  /**
+   * `expired`: the session was not renewed within its TTL, or an administrator closed it. `cluster-changed`: a restored
+   * or new cluster has replaced the one that opened it.
+   */
+  readonly reason: "expired" | "cluster-changed";
+  /** The keys that this client had attached with an acknowledged write, and had not deleted or detached itself. */
+  readonly keys: readonly string[];
+}
+
+export interface ClientOptions {
+  /** Node addresses, as `ws://host:port` or `wss://host:port`. At least one must be reachable. */
+  readonly endpoints: readonly string[];
+  /** Timeout for each request, including retries. Default: 5,000. */
+  readonly requestTimeoutMs?: number;
+  /** How long the client's session survives without a renewal. Default: 15,000. */
+  readonly sessionTtlMs?: number;
+  /**
+   * Sends writes through a session, so that each is executed exactly once despite retries. If false, a write
+   * whose response is lost is not retried and fails with `outcome: "unknown"`. Default: true.
+   */
+  readonly session?: boolean;
+}
+
+export interface ConnectOptions extends ClientOptions {
+  /** The cluster's shared secret, if it has one. */
+  readonly secret?: string;
+  /** TLS settings for `wss://` endpoints, such as a private certificate authority. */
+  readonly tls?: TlsOptions;
+  /** A pino-compatible logger. By default, nothing is logged. */
+  readonly logger?: Logger;
+  /** For tests. `network`, `clock` and `random` replace the system implementations. */
+  readonly network?: Network;
+  readonly clock?: Clock;
+  readonly random?: Random;
+}

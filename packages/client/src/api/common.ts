@@ -1,0 +1,49 @@
+import type { Format } from "@quorate/protocol";
+
+/** UTF-8 text or raw bytes, 1 to 4,096 bytes long. Text with a lone surrogate is rejected. */
+export type Key = string | Uint8Array;
+
+/** A single key, a prefix, or a range. `to` is exclusive. */
+export type KeySet = string | { readonly prefix: Key } | { readonly from: Key; readonly to: Key };
+
+export type Json =
+  | null
+  | boolean
+  | number
+  | string
+  | readonly Json[]
+  | { readonly [key: string]: Json | undefined };
+
+/**
+ * A `Uint8Array` is stored as bytes, a string as text, and everything else as JSON. At most 1 MiB. The value is copied
+ * at the call. As in JSON, `toJSON()` is called and `undefined` properties are omitted. Anything else that would not
+ * read back unchanged, such as `NaN`, a `Map` or a class instance, is rejected with `INVALID_ARGUMENT` and its path.
+ */
+export type Value = Uint8Array | Json;
+
+export interface RequestOptions {
+  /** Cancels the call with `ABORTED`. If a write was already sent, its outcome is unknown. */
+  readonly signal?: AbortSignal;
+  /**
+   * Timeout for the call, including retries. Default: the client's `requestTimeoutMs`. By default, a call
+   * that is fenced by a lease of this client waits as long as the lease is valid, and then rejects with
+   * `LeaseLostError`.
+   */
+  readonly timeoutMs?: number;
+}
+
+export interface KeyValue {
+  /** The key as text. Invalid UTF-8 is replaced with U+FFFD; `keyBytes` has the exact bytes. */
+  readonly key: string;
+  readonly keyBytes: Uint8Array;
+  /** A `Uint8Array`, a string or parsed JSON, depending on `format`. Undefined with `keysOnly`. */
+  readonly value: unknown;
+  readonly bytes: Uint8Array;
+  readonly format: Format;
+  /** The revision that created the key. `modRevision` is that of its last write, and `version` counts its writes. */
+  readonly createRevision: number;
+  readonly modRevision: number;
+  readonly version: number;
+  /** The session that the key is attached to, or null. */
+  readonly session: number | null;
+}

@@ -1,0 +1,172 @@
+import type { CompareOperator, StoreLimits } from "@quorate/protocol";
+import type { Key, KeySet, KeyValue, RequestOptions, Value } from "./common.ts";
+import type { Watch, WatchEvent, WatchOptions } from "./watch.ts";
+
+export interface ReadOptions extends RequestOptions {
+  /**
+   * A `linearizable` read (the default) sees every write that was acknowledged before the call. A `local`
+   * read returns the state of one node, which may be stale.
+   */
+  readonly consistency?: "linearizable" | "local";
+  /**
+   * Reads the store as of this revision. Every node returns the same result. Rejects with `CompactedError`
+   * (`COMPACTED`) if the revision is too old, or with `FUTURE_REVISION` if it does not exist yet.
+   */
+  readonly revision?: number;
+}
+
+export interface WriteOptions extends RequestOptions {
+  /** Writes only if the key has this `modRevision`. Otherwise rejects with `ConflictError`. */
+  readonly ifRevision?: number;
+  /** Writes only if the key does not exist. Otherwise rejects with `ConflictError`. */
+  readonly ifAbsent?: boolean;
+  /**
+   * Writes only if the cluster finds this lease still held with this term. Otherwise rejects with
+   * `StaleTermError`.
+   */
+  readonly fence?: { readonly name: string; readonly term: number; readonly clusterId?: string };
+}
+
+export interface PutOptions extends WriteOptions {
+  /** Deletes the key when this client's session ends (see `onSessionLost`). Default: false. */
+  readonly attached?: boolean;
+}
+
+export interface ListOptions extends ReadOptions {
+  /** Maximum entries per page, from 1 to 10,000. Default: 1,000. */
+  readonly limit?: number;
+  /** The `cursor` of the previous page. */
+  readonly cursor?: string;
+  readonly order?: "ascending" | "descending";
+  readonly keysOnly?: boolean;
+  /** Also returns the total number of matching keys. Allowed only for the first page. */
+  readonly count?: boolean;
+}
+
+export interface Page {
+  readonly entries: readonly KeyValue[];
+  /** Pass this as the `cursor` option to get the next page. Undefined on the last page. */
+  readonly cursor: string | undefined;
+  /** The revision at which this page was read. Pass it with `cursor` to get consistent pages. */
+  readonly revision: number;
+  /** The total number of matching keys, if the `count` option was set. */
+  readonly count?: number;
+}
+
+export interface KeyValueStore {
+  /** Returns the entry, or undefined if the key does not exist. */
+  get(key: Key, options?: ReadOptions): Promise<KeyValue | undefined>;
+  put(key: Key, value: Value, options?: PutOptions): Promise<{ readonly revision: number }>;
+  delete(key: Key, options?: WriteOptions): Promise<{ readonly revision: number; readonly deleted: boolean }>;
+  /** Returns one page of entries, sorted by key in byte order. */
+  list(keys: KeySet, options?: ListOptions): Promise<Page>;
+  /** Returns the number of matching keys. */
+  count(keys: KeySet, options?: ReadOptions): Promise<{ readonly count: number; readonly revision: number }>;
+  /** Deletes the keys atomically. Above 2,048 keys or 4 MiB, rejects with `TOO_LARGE` and deletes nothing. */
+  deleteRange(
+    keys: KeySet,
+    options?: RequestOptions,
+  ): Promise<{ readonly revision: number; readonly deleted: number }>;
+  /** Starts building a transaction. See `Txn`. */
+  txn(): Txn;
+  /** Streams changes to the keys. See `Watch`. */
+  watch(keys: KeySet, options: WatchOptions & { readonly progress: true }): Watch<WatchEvent>;
+  watch(keys: KeySet, options?: WatchOptions): Watch;
+  /** Updates the given limits for the whole cluster, and returns all current limits. */
+  limit(limits: Partial<StoreLimits>, options?: RequestOptions): Promise<StoreLimits>;
+}
+
+/** Compares one property of a key. For a missing key, the numeric properties are 0 and there is no value. */
+export type TxnKeyCompare = {
+  readonly key: Key;
+  /** Default: `=`. */
+  readonly is?: CompareOperator;
+} & (
+  | { readonly version: number }
+  | { readonly createRevision: number }
+  | { readonly modRevision: number }
+  /** The id of the session that the key is attached to, or 0 for none. */
+  | { readonly session: number }
+  | { readonly value: Value }
+);
+
+/** Fences a transaction: true only if the lease is still held with this term. */
+export interface TxnHolds {
+  readonly holds: { readonly name: Key; readonly term: number; readonly clusterId?: string };
+}
+
+export type TxnCompare = TxnKeyCompare | TxnHolds;
+
+export interface TxnPut {
+  readonly put: Key;
+  readonly value: Value;
+  /** Deletes the key when this client's session ends. */
+  readonly attached?: boolean;
+}
+
+/** Deletes a key, a `{ prefix }` or a `{ from, to }` range. */
+export interface TxnDelete {
+  readonly delete: Key | KeySet;
+}
+
+export interface TxnGet {
+  readonly get: Key;
+}
+
+export interface TxnList {
+  readonly list: KeySet;
+  /** Default: 1,000. */
+  readonly limit?: number;
+  readonly order?: "ascending" | "descending";
+  readonly keysOnly?: boolean;
+}
+
+export type TxnOp = TxnPut | TxnDelete | TxnGet | TxnList;
+
+export interface TxnDeleted {
+  /** The number of deleted keys. */
+  readonly deleted: number;
+}
+
+export interface TxnGot {
+  readonly entry: KeyValue | undefined;
+}
+
+export interface TxnListed {
+  readonly entries: readonly KeyValue[];
+  /** True if the result was truncated by `limit` or by the maximum response size. */
+  readonly more: boolean;
+}
+
+type TxnPutDone = Readonly<Record<never, never>>;
+
+export type TxnOpResult<Op> = Op extends TxnPut
+  ? TxnPutDone
+  : Op extends TxnDelete
+    ? TxnDeleted
+    : Op extends TxnGet
+      ? TxnGot
+      : TxnListed;
+
+type TxnResults<Ops extends readonly TxnOp[]> = { readonly [At in keyof Ops]: TxnOpResult<Ops[At]> };
+
+export type TxnResult<Then extends readonly TxnOp[], Else extends readonly TxnOp[]> =
+  | { readonly succeeded: true; readonly revision: number; readonly results: TxnResults<Then> }
+  | { readonly succeeded: false; readonly revision: number; readonly results: TxnResults<Else> };
+
+/**
+ * An atomic if/then/else transaction. All its writes share one revision. A branch may write each key at most
+ * once, and its reads do not see its own writes.
+ *
+ *     await kv.txn().if({ key: "a", version: 0 }).then({ put: "a", value: 1 }).else({ get: "a" }).commit();
+ */
+export interface Txn<Then extends readonly TxnOp[] = [], Else extends readonly TxnOp[] = []> {
+  /** Adds compares. The `then` branch runs only if all of them are true. */
+  if(...compares: readonly TxnCompare[]): Txn<Then, Else>;
+  /** Adds operations that run if all compares hold. A branch has at most 128. */
+  then<const Ops extends readonly TxnOp[]>(...ops: Ops): Txn<[...Then, ...Ops], Else>;
+  /** Adds operations that run if a compare fails. */
+  else<const Ops extends readonly TxnOp[]>(...ops: Ops): Txn<Then, [...Else, ...Ops]>;
+  /** Executes the transaction. `revision` is the store revision afterwards. */
+  commit(options?: RequestOptions): Promise<TxnResult<Then, Else>>;
+}

@@ -1,0 +1,237 @@
+/**
+ * The lease API.
+ *
+ * A lease lives as long as its session, which the client renews. The holder's deadline counts from the send
+ * time of the last confirmed renewal, so it passes before the cluster can grant the lease again. To prevent
+ * late side effects, call `check()` before each one and have the resource verify the term.
+ */
+
+import type { GrantEnd } from "@quorate/protocol";
+import type { RequestOptions, Value } from "./common.ts";
+
+/** `jeopardy` means that renewals are failing or the lease is being revoked. `lost` and `released` are final. */
+export type LeaseStatus = "held" | "jeopardy" | "lost" | "released";
+
+export interface LeaseCheck {
+  /** The value of `cluster.clock.bootMs()` at the check. */
+  readonly nowMs: number;
+  /** Time from `nowMs` until the deadline. */
+  readonly remainingMs: number;
+}
+
+export interface LeaseOptions extends RequestOptions {
+  /**
+   * How long the lease survives without a renewal. Default: the client's `sessionTtlMs`. Any other value
+   * opens a dedicated session.
+   *
+   * With `Infinity`, the lease never expires, even if the process dies. Only the holder or a forced break can
+   * end it.
+   */
+  readonly ttlMs?: number;
+  /** A human-readable name for the holder, at most 256 bytes. Default: "". */
+  readonly holder?: string;
+  /** Data that any client can read while the lease is held. At most 64 KiB. */
+  readonly data?: Value;
+  /** An integer. Waiters with higher priority are served first, and ties in arrival order. Default: 0. */
+  readonly priority?: number;
+  /** An integer from 0 to 1,023 that is compared before `priority`. Higher values are served first. Default: 0. */
+  readonly preference?: number;
+  /** Asks a lower-ranked holder to release the lease. Default: false. */
+  readonly requestHandover?: boolean;
+  /**
+   * Takes the lease from a lower-ranked holder. That holder has up to one TTL to finish, and then loses the
+   * lease with reason `preempted`. Default: false.
+   */
+  readonly preempt?: boolean;
+  /** `version` and `zone` are labels shown by `candidates()`, at most 64 bytes each. Default: "". */
+  readonly version?: string;
+  readonly zone?: string;
+  /** How long the lease stays unavailable after it is lost without a release. Default: 0. */
+  readonly lockDelayMs?: number;
+  /** Stops renewing if `progress()` is not called for this long. Opens a dedicated session. */
+  readonly progressMs?: number;
+  /**
+   * Time between renewals. Default: a quarter of the TTL. With `Infinity`, only `renew()` and `ensure()`
+   * renew the held lease. A lease with an infinite TTL is renewed at least every 15 s.
+   */
+  readonly renewIntervalMs?: number;
+  /** Limits how long the lease is valid after a confirmed renewal was sent. By default, only the TTL limits it. */
+  readonly renewDeadlineMs?: number;
+}
+
+export interface Lease extends AsyncDisposable {
+  /** The first of `names`. */
+  readonly name: string;
+  readonly names: readonly string[];
+  /** The fencing token: an integer below 2^53 that increases with every grant of the name. Not the Raft term. */
+  readonly term: number;
+  /** The cluster that granted the lease. A write with this lease as its fence is never sent to another cluster. */
+  readonly clusterId: string;
+  readonly status: LeaseStatus;
+  /**
+   * Aborts with a `LeaseLostError` when the lease is lost or released, at the latest just before the
+   * deadline. A blocked event loop delays the signal, so also call `check()`.
+   */
+  readonly signal: AbortSignal;
+  /** Aborts when a handover is requested or the lease is being revoked. Finish the work and release the lease. */
+  readonly handoverSignal: AbortSignal;
+  /** Throws `LeaseLostError` if the lease is no longer held. Call it before each side effect. */
+  check(): LeaseCheck;
+  /** Returns the time until the deadline, or 0 if the lease is no longer held. */
+  remainingMs(): number;
+  /** Calls `check()` before and after `fn`. Rejects with `LeaseLostError` if the lease was lost. */
+  run<Result>(fn: (lease: Lease) => Result | Promise<Result>): Promise<Result>;
+  /** Reports that the work is making progress. See `progressMs`. */
+  progress(): void;
+  /**
+   * Calls `fn` each time the lease enters jeopardy, and returns a function that removes the listener. If `fn`
+   * throws or rejects, the error becomes a process warning (`QUORATE_CALLBACK_FAILED`) and the lease is not
+   * affected.
+   */
+  onJeopardy(fn: () => unknown): () => void;
+  /** Replaces the lease's `data`. */
+  proclaim(data: Value, options?: RequestOptions): Promise<void>;
+  /** Saves state for the next holder. The write is fenced, so it fails if the lease is lost. */
+  checkpoint(data: Value, options?: RequestOptions): Promise<void>;
+  /** Returns the last checkpoint saved by any holder, or undefined if there is none. */
+  lastCheckpoint(options?: RequestOptions): Promise<unknown>;
+  /**
+   * Renews the lease now, which also counts as progress. Rejects with `LeaseLostError` if the lease is lost.
+   * After any other error, the lease may still be held.
+   */
+  renew(options?: RequestOptions): Promise<LeaseCheck>;
+  /**
+   * Ensures that at least `ms` remain, renewing the lease if necessary. Rejects like `renew()`, or with
+   * `REFUSED` if too little time remains because the lease is being revoked or the renewal was slow.
+   */
+  ensure(ms: number, options?: RequestOptions): Promise<LeaseCheck>;
+  /** Returns the token `name:exclusive:term`, which another service can check with `cluster.lease.verify()`. */
+  sequencer(): string;
+  /**
+   * Releases the lease and waits for the cluster to confirm. `check()` throws from the moment of the call.
+   * Idempotent.
+   */
+  release(options?: RequestOptions): Promise<void>;
+}
+
+export interface LeaseInfo {
+  readonly name: string;
+  /** `granted`: the new holder has not claimed the lease yet. `delayed`: a lock delay or grace period is running. */
+  readonly state: "free" | "granted" | "held" | "ending" | "delayed";
+  /** The term of the latest grant, or null if none is recorded. */
+  readonly term: number | null;
+  /** The number of grants. Resets if the store evicts the name. */
+  readonly transitions: number;
+  readonly holder: string | null;
+  readonly session: number | null;
+  /** The data published by the holder. */
+  readonly data: unknown;
+  readonly handoverRequested: boolean;
+  readonly waiting: number;
+}
+
+/** One grant of a lease. */
+export interface LeaseGrant {
+  /** The fencing token, which is also the store revision of the grant. */
+  readonly term: number;
+  readonly holder: string;
+  readonly session: number;
+  /** The store revision at which the grant ended, or null if it is current. */
+  readonly toRevision: number | null;
+  /**
+   * How the grant ended, or null if it is current.
+   *
+   * - `released`, `closed`, `cancelled`: the holder ended it.
+   * - `lost`: the holder's local deadline passed while its session was still alive.
+   * - `expired`: the session was not renewed within its TTL.
+   * - `revoked`: a break ended it after the holder's deadline.
+   * - `preempted`: a higher-ranked waiter ended it after the holder's deadline.
+   * - `forced`: a forced break ended it immediately.
+   * - `unclaimed`: the waiter never claimed it.
+   */
+  readonly end: GrantEnd | null;
+}
+
+/** A client that holds or waits for a lease. */
+export interface LeaseCandidate {
+  /** `granted` means that the candidate has not claimed its grant yet. */
+  readonly state: "waiting" | "granted" | "held" | "ending";
+  readonly holder: string;
+  readonly session: number;
+  readonly preference: number;
+  readonly priority: number;
+  readonly version: string;
+  readonly zone: string;
+}
+
+export interface BreakOptions extends RequestOptions {
+  /**
+   * How long the holder may keep renewing after the break. If there are several breaks, the earliest deadline
+   * applies. Default: 0, so the next renewal does not extend the lease.
+   */
+  readonly afterMs?: number;
+  /**
+   * Grants the lease to the next waiter immediately. The old holder may keep working for up to one TTL, so
+   * only fencing protects the resource. Without `force`, the holder of a lease with an infinite TTL is
+   * notified, but keeps the lease until it releases it.
+   */
+  readonly force?: boolean;
+}
+
+export interface LeaseListOptions extends RequestOptions {
+  /** Lists only leases whose name has this prefix. Default: all leases. */
+  readonly prefix?: string;
+  /** Maximum number of results, up to 10,000. Default: 1,000. */
+  readonly limit?: number;
+}
+
+export interface CandidateOptions extends RequestOptions {
+  /** Maximum number of results, up to 10,000. Default: 1,000. */
+  readonly limit?: number;
+}
+
+export interface LeaseStore {
+  /** Waits until the lease is granted. Several names are granted atomically. Aborting `signal` leaves the queue. */
+  acquire(names: string | readonly string[], options?: LeaseOptions): Promise<Lease>;
+  /**
+   * Acquires the lease without waiting. Returns undefined if another client holds it or is ahead in the
+   * queue. During the grace period after a restore, rejects with the retryable `GRACE_PERIOD`, whose message
+   * gives the maximum wait.
+   */
+  tryAcquire(names: string | readonly string[], options?: LeaseOptions): Promise<Lease | undefined>;
+  /** Returns the current state of a lease. All lease reads are linearizable. */
+  get(name: string, options?: RequestOptions): Promise<LeaseInfo>;
+  /** Lists leases sorted by name. Results over 4 MiB are read in pages, which may have different revisions. */
+  list(options?: LeaseListOptions): Promise<readonly LeaseInfo[]>;
+  /** Returns the holder, followed by the waiters in grant order. */
+  candidates(name: string, options?: CandidateOptions): Promise<readonly LeaseCandidate[]>;
+  /**
+   * Checks that a token from `lease.sequencer()` is current. Rejects with `StaleTermError` if it is stale, or
+   * with `INVALID_ARGUMENT` if it is malformed.
+   *
+   * The lease can be lost right after the check. Use the result as the `fence` of a write, or track the
+   * highest term.
+   */
+  verify(sequencer: string, options?: RequestOptions): Promise<Sequencer>;
+  /** Returns up to 16 past grants, oldest first, followed by the current grant. */
+  history(name: string, options?: RequestOptions): Promise<readonly LeaseGrant[]>;
+  /** Yields the current state, then each change until `signal` aborts. Rapid changes may be coalesced. */
+  watch(name: string, options?: { readonly signal?: AbortSignal }): AsyncIterable<LeaseInfo>;
+  /** Revokes a lease as an administrator. Returns false if it was not held. */
+  break(name: string, options?: BreakOptions): Promise<boolean>;
+  /**
+   * Ends the grace period after a restore, so that leases can be granted immediately. Call it only if no
+   * process still uses a lease from the old cluster. Returns false if no grace period was running.
+   */
+  skipGracePeriod(options?: RequestOptions): Promise<boolean>;
+  /** Asks the holder to finish and release the lease. Returns false if it was not held. */
+  requestHandover(name: string, options?: RequestOptions): Promise<boolean>;
+}
+
+/** A lease name and term that a holder sends to another service for verification (Chubby §2.4). */
+export interface Sequencer {
+  readonly name: string;
+  /** A lease has only one holder at a time. */
+  readonly mode: "exclusive";
+  readonly term: number;
+}

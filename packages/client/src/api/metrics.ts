@@ -1,0 +1,92 @@
+import type { LossReason } from "../errors.ts";
+import type { LeaseStatus } from "./lease.ts";
+
+export interface ClusterMetrics {
+  readonly requests: Readonly<Record<RequestKind, RequestMetrics>>;
+  /** The number of failed requests, by error code. */
+  readonly failures: Readonly<Record<string, number>>;
+  readonly connections: number;
+  /** The endpoint that receives writes, or null if no leader is known. */
+  readonly leaderEndpoint: string | null;
+  readonly sessions: {
+    readonly open: readonly SessionMetrics[];
+    readonly opened: number;
+    /** The number of sessions that the cluster ended. */
+    readonly expired: number;
+  };
+  readonly leases: {
+    readonly held: readonly LeaseMetrics[];
+    readonly acquired: number;
+    readonly jeopardies: number;
+    /** The number of lost or released leases, by reason. */
+    readonly ended: Readonly<Partial<Record<LossReason, number>>>;
+  };
+  /** Work that is still running after its lease was lost. */
+  readonly overdueWork: readonly OverdueWork[];
+}
+
+/** `write` covers all commands, `renewal` session keep-alives, and `admin` cluster administration. */
+export type RequestKind = "write" | "read" | "renewal" | "admin";
+
+export interface RequestMetrics {
+  readonly completed: number;
+  /** Requests that were rejected or got no response. */
+  readonly failed: number;
+  readonly inFlight: number;
+  /** Attempts after the first. */
+  readonly retries: number;
+  /** `NOT_LEADER` responses. */
+  readonly redirects: number;
+  /** Duration of completed requests, including retries. */
+  readonly latency: Latency;
+}
+
+export interface Latency {
+  readonly sumMs: number;
+  readonly maxMs: number;
+  /** Cumulative histogram buckets, as `[upper bound in ms, count]`. */
+  readonly buckets: readonly (readonly [number, number])[];
+}
+
+export interface SessionMetrics {
+  readonly id: number;
+  readonly ttlMs: number;
+  /** How much longer the last confirmed renewal is valid. 0 means that the session may have expired. */
+  readonly remainingMs: number;
+}
+
+export interface LeaseMetrics {
+  readonly name: string;
+  readonly term: number;
+  readonly status: LeaseStatus;
+  /** Time until the local deadline. */
+  readonly remainingMs: number;
+  /** Time since the lease was acquired. */
+  readonly heldMs: number;
+  /** Time since the last progress report, or null if `progressMs` is not set. */
+  readonly sinceProgressMs: number | null;
+}
+
+export interface OverdueWork {
+  readonly name: string;
+  readonly term: number;
+  /** Time since this process detected the loss of the lease. */
+  readonly overdueMs: number;
+}
+
+export interface ClusterHealth {
+  /** True if `problems` is empty. */
+  readonly isHealthy: boolean;
+  /** Current failures and hazards, such as work that is still running after its lease was lost. */
+  readonly problems: readonly string[];
+  /** Conditions that need attention, but do not make the client unhealthy. */
+  readonly warnings: readonly string[];
+  /** True if a linearizable read succeeded during the check. */
+  readonly hasQuorum: boolean;
+  /** The leader's node id, according to most of the nodes in the highest term. */
+  readonly leader: string | null;
+  readonly term: number;
+  /** This client's open sessions. */
+  readonly sessions: readonly SessionMetrics[];
+  readonly leases: readonly LeaseMetrics[];
+}

@@ -1,0 +1,135 @@
+import type { LeaseLostError } from "../errors.ts";
+import type { RequestOptions, Value } from "./common.ts";
+import type { Lease, LeaseCandidate, LeaseOptions } from "./lease.ts";
+
+export type Work<Result> = (lease: Lease) => Result | Promise<Result>;
+
+export interface WorkOptions {
+  /**
+   * Exits the process with code 1 if the work is still running this long after the lease was lost. By then,
+   * another holder may be doing the same work. Default: wait indefinitely.
+   */
+  readonly exitOnLossMs?: number;
+  /** For tests. Replaces `process.exit(1)`. */
+  readonly exit?: (error: LeaseLostError) => void;
+}
+
+export interface Leader {
+  readonly term: number;
+  readonly candidate: string;
+  readonly data: unknown;
+}
+
+export interface ElectionOptions {
+  /** How long after its last renewal a leader may be replaced. Default: 15,000. */
+  readonly leaseDurationMs?: number;
+  /** How long a leader keeps leading without a confirmed renewal. Default: 10,000. */
+  readonly renewDeadlineMs?: number;
+  /** Time between renewals. Default: 2,000. */
+  readonly retryPeriodMs?: number;
+  /** A human-readable name for this candidate. Default: "". */
+  readonly candidate?: string;
+  /** Data that any client can read while this candidate is the leader. */
+  readonly data?: Value;
+  /**
+   * Ranks candidates by arrival (`fifo`, the default), highest `priority`, or oldest `version`. With the last
+   * two, or with `preferredZones`, a higher-ranked candidate asks the leader to hand over (see
+   * `lease.handoverSignal`).
+   */
+  readonly strategy?: "fifo" | "priority" | "oldest-version";
+  /** An integer for the `priority` strategy. The highest value wins. */
+  readonly priority?: number;
+  /** `major.minor.patch` for the `oldest-version` strategy, at most 1023.1023.2047. */
+  readonly version?: string;
+  /** The zone that this candidate runs in, at most 64 bytes. */
+  readonly zone?: string;
+  /**
+   * Zones in order of preference. All candidates must use the same list. Candidates are ranked by zone first,
+   * then by strategy. By default, zones are ignored.
+   */
+  readonly preferredZones?: readonly string[];
+  /** Forces a lower-ranked leader to step down within `leaseDurationMs`, with reason `preempted`. Default: false. */
+  readonly preempt?: boolean;
+}
+
+export interface LeadOptions extends WorkOptions {
+  /**
+   * Stops campaigning. A waiting candidate rejects with `ABORTED`. If the work is running, `lead` waits for
+   * it and returns its result, so pass the same signal to the work.
+   */
+  readonly signal?: AbortSignal;
+  /** Campaigns again after losing the lease. If false, `lead` rejects with `LeaseLostError`. Default: true. */
+  readonly rejoin?: boolean;
+  /**
+   * Like `OnStoppedLeading` in client-go. Called after each loss once the work has settled, and awaited
+   * before the next campaign. If the work threw another error, that is the `cause`. If the callback fails,
+   * `lead` rejects with its error.
+   */
+  readonly onLost?: (error: LeaseLostError) => unknown;
+  /**
+   * Like `OnNewLeader` in client-go. Called once for each leader that this process observes, in term order,
+   * including the initial leader and this candidate. It is not called while the process is disconnected or
+   * when a leader steps down. Use `observe()`, `leader()` or `lease.signal` to detect a step-down.
+   *
+   * Async calls may overlap, and `lead` waits for all of them before it settles. If a call fails, `lead`
+   * rejects with its error after any running work has settled.
+   */
+  readonly onNewLeader?: (leader: Leader) => unknown;
+}
+
+export interface Election {
+  readonly name: string;
+  /** True if this candidate is the leader, according to the same local deadline as `lease.check()`. */
+  readonly isLeading: boolean;
+  /**
+   * Campaigns, runs `work` as the leader, resigns, and returns the result. If the lease is lost, waits for
+   * the work to settle, calls `onLost`, and campaigns again. The work should call `lease.check()` before each
+   * side effect.
+   *
+   * Stops campaigning and rejects with:
+   * - the error from a callback, or from `work` while the lease is held
+   * - `ABORTED` if the signal aborts while the candidate is waiting
+   * - `CLOSED` if the client is closed, after the work has settled
+   * - an `AggregateError` if several of these occur
+   */
+  lead<Result>(work: Work<Result>, options?: LeadOptions): Promise<Result>;
+  /** Waits until this candidate is the leader. To resign, release the lease or use `await using`. */
+  campaign(options?: RequestOptions): Promise<Lease>;
+  /** Returns the leader, followed by the other candidates in order of succession. */
+  candidates(options?: RequestOptions): Promise<readonly LeaseCandidate[]>;
+  /**
+   * Returns the current leader, or undefined if there is none. Rejects with `TIMED_OUT` if the cluster has no
+   * quorum.
+   */
+  leader(options?: RequestOptions): Promise<Leader | undefined>;
+  /** Yields the current leader, then each observed change until `signal` aborts. */
+  observe(options?: { readonly signal?: AbortSignal }): AsyncIterable<Leader | undefined>;
+  /** Replaces the leader's `data`. Rejects with `REFUSED` if this candidate is not the leader. */
+  proclaim(data: Value, options?: RequestOptions): Promise<void>;
+  /** Gives up leadership. Does nothing if this candidate is not the leader. */
+  resign(options?: RequestOptions): Promise<void>;
+}
+
+export interface Lock {
+  readonly name: string;
+  /** Waits for the lock. On abort or timeout, leaves the queue. Use `await using` to release the lock. */
+  acquire(options?: LeaseOptions): Promise<Lease>;
+  /** Acquires the lock without waiting. Returns undefined if it is unavailable. */
+  tryAcquire(options?: LeaseOptions): Promise<Lease | undefined>;
+  /**
+   * Acquires the lock, runs `work`, releases the lock, and returns the result. If the lock was lost, rejects
+   * with `LeaseLostError` even if the work succeeded. An error from the work becomes its `cause`.
+   */
+  run<Result>(work: Work<Result>, options?: LeaseOptions & WorkOptions): Promise<Result>;
+}
+
+/** `signal` and `timeoutMs` apply until the work starts. Storing the result is retried while the lease is held. */
+export interface OnceOptions extends RequestOptions {
+  readonly ttlMs?: LeaseOptions["ttlMs"];
+}
+
+export interface OnceResult<Result> {
+  readonly result: Result;
+  /** False if the result came from an earlier run. */
+  readonly ran: boolean;
+}

@@ -1,0 +1,66 @@
+import type { KeyValue } from "./common.ts";
+
+export interface WatchOptions {
+  /**
+   * The first revision to deliver, which must not be compacted. By default, the watch starts after all writes
+   * that were acknowledged before the call.
+   */
+  readonly from?: number;
+  /** Includes the previous entry in each event. */
+  readonly prevKv?: boolean;
+  /** Delivers only puts or only deletes. Default: both. */
+  readonly filter?: "puts" | "deletes";
+  /** Delivers periodic progress events while the watched keys do not change. */
+  readonly progress?: boolean;
+  /** Ends the watch with `ABORTED`. */
+  readonly signal?: AbortSignal;
+}
+
+interface Change {
+  readonly key: string;
+  readonly keyBytes: Uint8Array;
+  /** The store revision of the change. */
+  readonly revision: number;
+  /** True for the last event of this revision in this watch. */
+  readonly last: boolean;
+  /** The previous entry, if `prevKv` is set and the key existed. */
+  readonly previous: KeyValue | undefined;
+}
+
+export interface PutEvent extends Change {
+  readonly kind: "put";
+  readonly entry: KeyValue;
+}
+
+export interface DeleteEvent extends Change {
+  readonly kind: "delete";
+}
+
+/** All changes up to this revision have been delivered. */
+export interface ProgressEvent {
+  readonly kind: "progress";
+  readonly revision: number;
+}
+
+export type ChangeEvent = PutEvent | DeleteEvent;
+export type WatchEvent = ChangeEvent | ProgressEvent;
+
+/**
+ * A stream of changes in revision order, without gaps or duplicates. It starts when it is created, and
+ * resumes on another node if its node fails. Leaving a `for await` loop closes it.
+ *
+ * On failure, the iterator first delivers all buffered events. It then rejects with `COMPACTED`
+ * (`CompactedError`), `OVERFLOW` (`OverflowError`), `CLUSTER_CHANGED`, `ABORTED`, `CLOSED`, `OVERLOADED` or
+ * `REFUSED`.
+ */
+export interface Watch<Event extends WatchEvent = ChangeEvent>
+  extends AsyncIterableIterator<Event>,
+    AsyncDisposable {
+  /**
+   * Resolves when a node has accepted the watch, which then delivers every change after `revision`. If this
+   * call rejects with `TIMED_OUT`, the watch keeps trying to connect.
+   */
+  started(options?: { readonly timeoutMs?: number }): Promise<{ readonly revision: number }>;
+  return(): Promise<IteratorResult<Event, undefined>>;
+  [Symbol.asyncIterator](): Watch<Event>;
+}

@@ -1,0 +1,214 @@
+/**
+ * Assembles a client from its ports. `connect()` passes a WebSocket network, `join()` a loopback, and the
+ * simulator a virtual network.
+ */
+import { type Cancel, type Clock, type Logger, type Network, QuorateError, type Random } from "@quorate/raft";
+import {
+  clusterMembers,
+  clusterSessions,
+  type JoinRequest,
+  requestJoin,
+  takeSnapshot,
+  transferLeadership,
+} from "./admin.ts";
+import type { Cluster, ClusterStatus, MemberList } from "./api/cluster.ts";
+import type { RequestOptions } from "./api/common.ts";
+import type { ClusterHealth } from "./api/metrics.ts";
+import { keyValueStore } from "./kv/store.ts";
+import { Watches } from "./kv/watch.ts";
+import { FencedCalls } from "./lease/fencedCalls.ts";
+import { leaseStore } from "./lease/store.ts";
+import { MetricsCollector } from "./metrics/collector.ts";
+import { clusterStatus, healthOf, type StatusReply } from "./metrics/health.ts";
+import { checkOptions, type ResolvedClientOptions } from "./options.ts";
+import { createElection } from "./recipes/election.ts";
+import { createLock, usingLocks } from "./recipes/lock.ts";
+import { runOnce } from "./recipes/once.ts";
+import type { WorkPorts } from "./recipes/runWithLease.ts";
+import type { ConnectionLimits } from "./rpc/connection.ts";
+import { type CallContext, CallTracker, callOptions, within } from "./rpc/context.ts";
+import { errorOf, Retrier } from "./rpc/retry.ts";
+import { Router } from "./rpc/router.ts";
+import { SessionLossReporter } from "./session/lossReporter.ts";
+import { SessionWriter } from "./session/sessionWriter.ts";
+import { sessionlessWriter } from "./session/writer.ts";
+
+export interface ClusterPorts {
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  /** Keeps the process alive until the returned function is called. */
+  readonly hold?: () => Cancel;
+}
+
+export interface ClusterOptions extends ResolvedClientOptions {
+  /** The node that serves reads while it is available. An embedded client prefers its own node. */
+  readonly preferredEndpoint?: string;
+}
+
+const limits: ConnectionLimits = {
+  maxRequests: 4_096,
+  maxBufferedBytes: 64 * 1024 * 1024,
+  dialTimeoutMs: 1_000,
+  lateMs: 100,
+  silenceMs: 1_000,
+  streamQuietMs: 4_000,
+};
+
+const maxCalls = 16_384;
+const maxWaitingWrites = 8_192;
+/** How long `status` and `close` wait for unresponsive nodes. */
+const statusTimeoutMs = 1_000;
+const closeTimeoutMs = 1_000;
+
+export interface ClientCluster extends Cluster {
+  /** Like `close`, but pending and later calls reject with `reason` as their message. */
+  stop(reason: string): Promise<void>;
+  /** Asks the cluster to add a node. Idempotent. */
+  requestJoin(request: JoinRequest, options: RequestOptions): Promise<MemberList>;
+}
+
+export function createCluster(ports: ClusterPorts, options: ClusterOptions): ClientCluster {
+  const { clock, hold = () => () => {} } = ports;
+  const { requestTimeoutMs, sessionTtlMs, endpoints, preferredEndpoint } = options;
+  const router = new Router(ports, { endpoints, preferred: preferredEndpoint, limits });
+  const calls = new CallTracker(clock, maxCalls, hold);
+  const retrier = new Retrier(router);
+  const losses = new SessionLossReporter(clock, ports.logger);
+  const sessions = options.session
+    ? new SessionWriter(
+        { retrier, router, logger: ports.logger },
+        { ttlMs: sessionTtlMs, requestTimeoutMs, maxWaiting: maxWaitingWrites, closeTimeoutMs },
+        losses,
+      )
+    : undefined;
+  const writer = sessions ?? sessionlessWriter(retrier);
+  const watches = new Watches({
+    router,
+    clock,
+    logger: ports.logger,
+    hold,
+    requestTimeoutMs,
+    errorOf: (failure) => errorOf(failure, "none"),
+  });
+  let closing: Promise<void> | undefined;
+
+  async function end(reason: string): Promise<void> {
+    const release = hold();
+    calls.close(reason);
+    watches.close(reason);
+    await writer.close();
+    router.close();
+    release();
+  }
+
+  const collector = new MetricsCollector({ retrier, router, sessions });
+  const requestPorts = { calls, retrier, requestTimeoutMs };
+  const fenced = new FencedCalls(clock, requestTimeoutMs);
+  const kv = keyValueStore({ ...requestPorts, fenced, writer, watches });
+  const lease = leaseStore({
+    ...requestPorts,
+    fenced,
+    router,
+    sessions,
+    writer,
+    kv,
+    counts: collector.leases,
+  });
+  const cluster: ClientCluster = {
+    kv,
+    lease,
+    ...recipesOf({ kv, lease, clock, workTracker: collector.workTracker }),
+    members: clusterMembers(requestPorts),
+    sessions: clusterSessions(requestPorts),
+    onSessionLost: (listener) => losses.subscribe(listener),
+    requestJoin: async (request, joinOptions) => requestJoin(requestPorts, request, joinOptions),
+    clock,
+    status: async (statusOptions = {}) =>
+      fetchClusterStatus(router, calls, checkOptions("cluster.status", statusOptions)),
+    metrics: () => collector.metrics(),
+    health: async (healthOptions = {}) =>
+      checkHealth(cluster, losses, {
+        timeoutMs: statusTimeoutMs,
+        ...checkOptions("cluster.health", healthOptions),
+      }),
+    snapshot: async (snapshotOptions = {}) =>
+      takeSnapshot(requestPorts, checkOptions("cluster.snapshot", snapshotOptions)),
+    transferLeadership: async (transferOptions = {}) =>
+      transferLeadership(requestPorts, checkOptions("cluster.transferLeadership", transferOptions)),
+    stop(reason) {
+      closing ??= end(reason);
+      return closing;
+    },
+    close: () => cluster.stop("The client was closed."),
+    [Symbol.asyncDispose]: () => cluster.close(),
+  };
+  return cluster;
+}
+
+async function checkHealth(
+  cluster: ClientCluster,
+  losses: SessionLossReporter,
+  options: RequestOptions,
+): Promise<ClusterHealth> {
+  const [status, members] = await Promise.all([
+    cluster.status(options),
+    cluster.members.list(options).catch(problemIn),
+  ]);
+  return healthOf({ status, members, metrics: cluster.metrics(), sessionWarnings: losses.warnings() });
+}
+
+function problemIn(error: unknown): { readonly problem: string } {
+  if (!(error instanceof QuorateError)) throw error;
+  if (error.code === "ABORTED" || error.code === "CLOSED") throw error;
+  return { problem: error.message };
+}
+
+/** Queries the known endpoints, then any new members that they report. */
+async function fetchClusterStatus(
+  router: Router,
+  calls: CallTracker,
+  options: RequestOptions,
+): Promise<ClusterStatus> {
+  const contextOptions = callOptions({ timeoutMs: statusTimeoutMs, ...options }, statusTimeoutMs);
+  return calls.run(contextOptions, async (context) => {
+    const replies = new Map<string, StatusReply>();
+    for (let wave = 0; wave < 2; wave += 1) {
+      const remaining = router.endpointSet.all.filter((endpoint) => !replies.has(endpoint));
+      const responses = await Promise.all(
+        remaining.map((endpoint) => fetchNodeStatus(router, endpoint, context)),
+      );
+      for (const response of responses) replies.set(response.endpoint, response);
+    }
+    router.trim();
+    if (context.ended?.kind === "aborted") {
+      throw new QuorateError("ABORTED", "The request was aborted.", {
+        cause: context.ended.reason,
+      });
+    }
+    return clusterStatus([...replies.values()], router.endpointSet.members, router.clusterId);
+  });
+}
+
+async function fetchNodeStatus(router: Router, endpoint: string, context: CallContext): Promise<StatusReply> {
+  const response = await within(router.fetchStatus(endpoint), context);
+  if (response?.kind === "answered") return { endpoint, status: response.status, problem: "" };
+  const problem = response?.reason ?? `${endpoint} did not respond within ${context.timeoutMs} ms`;
+  return { endpoint, status: undefined, problem };
+}
+
+type Recipes = Pick<Cluster, "election" | "lock" | "using" | "once">;
+
+/** Returns the recipe methods of a client. */
+function recipesOf(ports: Pick<Cluster, "kv" | "lease"> & WorkPorts): Recipes {
+  return {
+    election: (name, options = {}) => createElection(ports, name, options),
+    lock: (name, ...options: readonly unknown[]) => {
+      checkOptions("cluster.lock", options[0]);
+      return createLock(ports, name);
+    },
+    using: async (names, ms, work, options) => usingLocks(ports, names, ms, work, options),
+    once: async (key, work, options = {}) => runOnce(ports, key, work, options),
+  };
+}

@@ -1,0 +1,131 @@
+import { type ErrorInfo, type Outcome, QuorateError } from "@quorate/raft";
+
+/** Thrown if the condition of a write is not met. Code `CONFLICT`, outcome `none`. */
+export class ConflictError extends QuorateError {
+  /** The key's `modRevision` when the write was rejected, or 0 if the key did not exist. */
+  readonly currentRevision: number;
+
+  constructor(message: string, currentRevision: number) {
+    super("CONFLICT", message);
+    this.name = "ConflictError";
+    this.currentRevision = currentRevision;
+  }
+}
+
+/**
+ * Returns the error for a request that refers to a cluster that another cluster has replaced. Session ids, revisions
+ * and terms have a meaning only in the cluster that issued them.
+ */
+export function clusterChanged(expected: string, actual: string, outcome: Outcome = "none"): QuorateError {
+  const effect = outcome === "unknown" ? " The request may have taken effect in the previous cluster." : "";
+  return new QuorateError(
+    "CLUSTER_CHANGED",
+    `Cluster ${expected} was replaced by cluster ${actual}, for example by a restore.${effect} ` +
+      "Read the current state and start again.",
+    { retryable: true, outcome },
+  );
+}
+
+/** Thrown if the requested revision has been compacted. Code `COMPACTED`, outcome `none`. */
+export class CompactedError extends QuorateError {
+  /** The oldest readable revision. A watch can start at the revision after it. */
+  readonly oldestRevision: number;
+
+  constructor(wanted: string, oldestRevision: number) {
+    super(
+      "COMPACTED",
+      `History before revision ${oldestRevision} has been compacted, but ${wanted}. ` +
+        "Read the current state and continue from its revision.",
+    );
+    this.name = "CompactedError";
+    this.oldestRevision = oldestRevision;
+  }
+}
+
+/** Thrown if a watch is consumed too slowly and is about to miss events. Code `OVERFLOW`, outcome `none`. */
+export class OverflowError extends QuorateError {
+  /** The first revision that was not delivered. A new watch can start there until it is compacted. */
+  readonly resumeFrom: number;
+
+  constructor(resumeFrom: number) {
+    super(
+      "OVERFLOW",
+      "The watch fell too far behind, and its next events are about to be compacted. " +
+        `Resume from revision ${resumeFrom} and read faster, or keep more history.`,
+      { retryable: true },
+    );
+    this.name = "OverflowError";
+    this.resumeFrom = resumeFrom;
+  }
+}
+
+/** Why a lease is no longer held. */
+export type LossReason =
+  /** The session was not renewed within its TTL. */
+  | "expired"
+  /** The cluster that granted the lease was replaced, for example by a restore. */
+  | "cluster-changed"
+  /** The holder released the lease. */
+  | "released"
+  /** The client was closed, which releases all its leases. */
+  | "closed"
+  /** An administrator broke the lease. */
+  | "revoked"
+  /** A higher-ranked waiter took the lease. */
+  | "preempted"
+  /** No renewal was confirmed in time, because the cluster or the network was unavailable. */
+  | "unreachable"
+  /** The machine was suspended. */
+  | "suspended"
+  /** This process was paused or busy for too long. */
+  | "stalled"
+  /** The work did not call `progress()`, or a manual `renew()`, in time. */
+  | "no-progress";
+
+/**
+ * Code `LEASE_LOST`. The loss is final: stop the work, and acquire the lease again to continue.
+ *
+ * If the call had already started a work function, the outcome is `unknown`, and `cause` is any other error that the
+ * function threw. The outcome is also `unknown` for a fenced write in flight. Otherwise it is `none`.
+ */
+export class LeaseLostError extends QuorateError {
+  readonly lease: string;
+  readonly term: number;
+  readonly reason: LossReason;
+
+  constructor(
+    lease: string,
+    term: number,
+    reason: LossReason,
+    options: Pick<ErrorInfo, "cause" | "outcome"> = {},
+  ) {
+    super(
+      "LEASE_LOST",
+      `The lease ${JSON.stringify(lease)} (term ${term}) is no longer held: ${lossMessages[reason]}. ` +
+        "Stop the work, and acquire the lease again to continue.",
+      options,
+    );
+    this.name = "LeaseLostError";
+    this.lease = lease;
+    this.term = term;
+    this.reason = reason;
+  }
+}
+
+/** Returns the error for a loss after work has started. It is a copy, because the lease's signal shares `loss`. */
+export function lostDuringWork(loss: LeaseLostError, cause?: unknown): LeaseLostError {
+  return new LeaseLostError(loss.lease, loss.term, loss.reason, { outcome: "unknown", cause });
+}
+
+const lossMessages: Readonly<Record<LossReason, string>> = {
+  expired: "its session expired",
+  "cluster-changed": "the cluster that granted it was replaced",
+  released: "this client released it",
+  closed: "the client was closed",
+  revoked: "it was broken by an administrator",
+  preempted: "a higher-ranked waiter preempted it",
+  unreachable: "no renewal was confirmed in time",
+  suspended: "this machine was suspended past the deadline",
+  stalled: "this process stalled past the deadline",
+  "no-progress": "the work did not report progress or renew in time",
+};

@@ -1,0 +1,188 @@
+/**
+ * Builds the SQL for the two kinds of fence.
+ *
+ * A guard row stores the highest term that has used a resource. A transaction first raises the row to its own
+ * term, and is rejected if the row has a newer one. The row stays locked until the transaction ends, so no
+ * newer term can write between the check and the commit.
+ *
+ * A row fence is a column that stores the term of the row's last writer. The UPDATE itself compares it, so no
+ * transaction is needed. It protects only that row: a stale holder can still write rows that no newer holder
+ * has written.
+ */
+
+import { QuorateError } from "@quorate/raft";
+import { type FencedOperation, requireTerm } from "../term.ts";
+import { placeholder, quotedName, type SqlDialect, type SqlStatement, unknownDialect } from "./dialects.ts";
+
+export interface GuardStatements {
+  /** Locks the row, and raises it to this term unless it has a newer one. */
+  readonly claim: SqlStatement;
+  /** Selects the row's current term as the column `term`. */
+  readonly lookup: SqlStatement;
+  /**
+   * The statement whose result determines success. With `claim`, a returned row means success. With `lookup`,
+   * compare the selected term, because the result of `claim` cannot distinguish a repeated term from a stale
+   * one.
+   */
+  readonly decidedBy: "claim" | "lookup";
+}
+
+/** `table` must already be quoted. */
+export function createTable(dialect: SqlDialect, table: string): string {
+  switch (dialect) {
+    case "postgresql":
+      return `CREATE TABLE IF NOT EXISTS ${table} (resource text PRIMARY KEY, term bigint NOT NULL CHECK (term >= 1))`;
+    case "mysql":
+      // VARBINARY prevents a collation from treating two names as equal. InnoDB provides row locks.
+      return (
+        `CREATE TABLE IF NOT EXISTS ${table} (resource VARBINARY(255) NOT NULL PRIMARY KEY, ` +
+        "term BIGINT NOT NULL CHECK (term >= 1)) ENGINE = InnoDB"
+      );
+    case "sqlite":
+      return `CREATE TABLE IF NOT EXISTS ${table} (resource TEXT NOT NULL PRIMARY KEY, term INTEGER NOT NULL CHECK (term >= 1))`;
+    default:
+      return unknownDialect(dialect);
+  }
+}
+
+/** `table` must already be quoted. */
+export function guardStatements(
+  dialect: SqlDialect,
+  table: string,
+  operation: FencedOperation,
+): GuardStatements {
+  return dialect === "mysql" ? mysqlGuard(table, operation) : returningGuard(dialect, table, operation);
+}
+
+/**
+ * PostgreSQL waits for the row lock, evaluates `WHERE` on the latest committed row, and keeps the lock even
+ * if the condition is false. At REPEATABLE READ and above, it may instead reject the transaction with a
+ * serialization failure (40001). SQLite allows only one writer at a time.
+ */
+function returningGuard(
+  dialect: SqlDialect,
+  table: string,
+  { resource, term }: FencedOperation,
+): GuardStatements {
+  const [first, second] = [placeholder(dialect, 1), placeholder(dialect, 2)];
+  return {
+    claim: {
+      text:
+        `INSERT INTO ${table} AS fence (resource, term) VALUES (${first}, ${second}) ` +
+        "ON CONFLICT (resource) DO UPDATE SET term = excluded.term WHERE fence.term <= excluded.term RETURNING term",
+      params: [resource, term],
+    },
+    lookup: { text: `SELECT term FROM ${table} WHERE resource = ${first}`, params: [resource] },
+    decidedBy: "claim",
+  };
+}
+
+/**
+ * MySQL's upsert supports neither `RETURNING` nor a condition. If it changes nothing, it reports 0 or 1
+ * affected rows depending on a connection flag. So the upsert stores the greater term, and a locking read
+ * fetches it. A plain read could see an older snapshot.
+ */
+function mysqlGuard(table: string, { resource, term }: FencedOperation): GuardStatements {
+  return {
+    claim: {
+      text: `INSERT INTO ${table} (resource, term) VALUES (?, ?) ON DUPLICATE KEY UPDATE term = GREATEST(term, ?)`,
+      params: [resource, term, term],
+    },
+    lookup: { text: `SELECT term FROM ${table} WHERE resource = ? FOR UPDATE`, params: [resource] },
+    decidedBy: "lookup",
+  };
+}
+
+export interface RowUpdate {
+  readonly table: string;
+  /** The columns and values of a unique key. Null is rejected, because it never matches. */
+  readonly key: Readonly<Record<string, unknown>>;
+  /** The columns to write. If empty, only the fence is raised. */
+  readonly set: Readonly<Record<string, unknown>>;
+  /** The lease's term. */
+  readonly term: number;
+  /** The fence column, declared as `bigint NOT NULL DEFAULT 0`. Default: `fence`. */
+  readonly fence?: string;
+}
+
+export interface RowUpdateStatements {
+  /** Writes the row unless its fence is newer. */
+  readonly write: SqlStatement;
+  /**
+   * Selects the row's fence as the column `term`. Use it to find out why `write` changed nothing: the row is
+   * missing, has a newer term, or (in MySQL) already had these values.
+   */
+  readonly lookup: SqlStatement;
+}
+
+const maxColumns = 100;
+
+export function rowStatements(dialect: SqlDialect, update: RowUpdate): RowUpdateStatements {
+  const { table, key, set, term, fence = "fence" } = update;
+  requireTerm(term);
+  const keys = columns(key, "key", 1);
+  const values = columns(set, "set", 0);
+  if (dialect === "mysql") [...keys, ...values].forEach(requirePlainValue);
+  const target = quotedName(dialect, table, "table");
+  const column = quotedName(dialect, fence, "column");
+  if (keys.some(([name]) => name === fence) || values.some(([name]) => name === fence)) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `Do not include the fence column ${fence} in key or set. It is set from the term.`,
+    );
+  }
+
+  const params: unknown[] = [];
+  const bind = (value: unknown): string => placeholder(dialect, params.push(value));
+  const equal = ([name, value]: Column): string => `${quotedName(dialect, name, "column")} = ${bind(value)}`;
+  const assignments = [...values.map(equal), `${column} = ${bind(term)}`].join(", ");
+  const conditions = [...keys.map(equal), `${column} <= ${bind(term)}`].join(" AND ");
+  const returning = dialect === "mysql" ? "" : ` RETURNING ${column} AS term`;
+  const write = { text: `UPDATE ${target} SET ${assignments} WHERE ${conditions}${returning}`, params };
+  return { write, lookup: lookupStatement(dialect, { target, column, keys }) };
+}
+
+/** Drivers such as mysql2 expand an object to `name = value, …` and an array to several values. */
+function requirePlainValue([name, value]: Column): void {
+  if (typeof value !== "object" || value === null || value instanceof Date || value instanceof Uint8Array)
+    return;
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `The value of column ${JSON.stringify(name)} is an object or an array, which MySQL drivers expand into SQL. ` +
+      "Pass JSON as a string.",
+  );
+}
+
+type Column = readonly [name: string, value: unknown];
+
+interface Row {
+  readonly target: string;
+  readonly column: string;
+  readonly keys: readonly Column[];
+}
+
+function lookupStatement(dialect: SqlDialect, { target, column, keys }: Row): SqlStatement {
+  const params: unknown[] = [];
+  const conditions = keys.map(
+    ([name, value]) => `${quotedName(dialect, name, "column")} = ${placeholder(dialect, params.push(value))}`,
+  );
+  const locking = dialect === "mysql" ? " FOR UPDATE" : "";
+  const text = `SELECT ${column} AS term FROM ${target} WHERE ${conditions.join(" AND ")}${locking}`;
+  return { text, params };
+}
+
+function columns(given: unknown, kind: "key" | "set", least: number): readonly Column[] {
+  const entries = typeof given === "object" && given !== null ? Object.entries(given) : [];
+  if (entries.length < least || entries.length > maxColumns) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `${kind} must be an object with ${least} to ${maxColumns} columns.`,
+    );
+  }
+  const empty = entries.find(([, value]) => value === undefined || (kind === "key" && value === null));
+  if (empty === undefined) return entries;
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `${kind} has no value for the column ${JSON.stringify(empty[0])}.`,
+  );
+}

@@ -1,0 +1,86 @@
+/**
+ * Validation and errors for fencing. An invalid resource or term would protect nothing, so both are checked
+ * first.
+ */
+import { QuorateError } from "@quorate/raft";
+
+export interface FencedOperation {
+  /** The protected resource, usually the lease name: 1 to 255 printable ASCII characters. */
+  readonly resource: string;
+  /** The lease's term, an integer from 1 to 2^53 - 1. */
+  readonly term: number;
+}
+
+export const maxResourceLength = 255;
+
+/** Allows only ASCII, because databases disagree on the order, case and width of other characters. */
+export function requireResource(resource: unknown): asserts resource is string {
+  if (typeof resource === "string" && /^[\x20-\x7e]{1,255}$/.test(resource)) return;
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `Invalid resource ${formatValue(resource)}: expected 1 to ${maxResourceLength} printable ASCII characters.`,
+  );
+}
+
+export function requireTerm(term: unknown): asserts term is number {
+  if (Number.isSafeInteger(term) && (term as number) >= 1) return;
+  throw invalidTermError(
+    `Invalid term ${formatValue(term)}: expected an integer from 1 to 2^53 - 1. Pass lease.term.`,
+  );
+}
+
+const invalidTermErrors = new WeakSet<QuorateError>();
+
+/** Returns the error for a missing or invalid term. */
+export function invalidTermError(message: string): QuorateError {
+  const error = new QuorateError("INVALID_ARGUMENT", message);
+  invalidTermErrors.add(error);
+  return error;
+}
+
+/** Distinguishes an invalid term from other `INVALID_ARGUMENT` errors, which the operation itself may throw. */
+export function isInvalidTermError(error: unknown): error is QuorateError {
+  return error instanceof QuorateError && invalidTermErrors.has(error);
+}
+
+export function requireOperation({ resource, term }: FencedOperation): void {
+  requireResource(resource);
+  requireTerm(term);
+}
+
+function formatValue(value: unknown): string {
+  if (typeof value !== "string") return String(value);
+  return JSON.stringify(value.length > 100 ? `${value.slice(0, 100)}…` : value);
+}
+
+/**
+ * Thrown if a fenced operation uses an outdated term. Code `STALE_TERM`, outcome `none`, not retryable. The
+ * lease is permanently lost: stop the work and acquire the lease again.
+ */
+export class StaleTermError extends QuorateError {
+  readonly resource: string;
+  /** The rejected term. */
+  readonly term: number;
+  /**
+   * The highest term that the resource has seen. For the key-value store, the current term, or 0 if the lease
+   * is free.
+   */
+  readonly highest: number;
+
+  constructor(
+    resource: string,
+    term: number,
+    highest: number,
+    why: string = `another holder has already used term ${highest}`,
+  ) {
+    super(
+      "STALE_TERM",
+      `Stale term ${term} for ${JSON.stringify(resource)}: ${why}. ` +
+        "Nothing was written. Stop the work and acquire the lease again.",
+    );
+    this.name = "StaleTermError";
+    this.resource = resource;
+    this.term = term;
+    this.highest = highest;
+  }
+}

@@ -1,0 +1,195 @@
+/** Validates keys, key sets, cursors and values, and converts them to and from bytes. */
+import { types } from "node:util";
+import {
+  type ByteString,
+  byteStringOf,
+  bytesOf,
+  type Format,
+  isKey,
+  type KeyRange,
+  keyAfter,
+  maxKeyBytes,
+  maxValueBytes,
+  prefixRange,
+  type StoredKeyValue,
+  singleKeyRange,
+  textOfByteString,
+  utf8ByteString,
+} from "@quorate/protocol";
+import { QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import type { Key, KeySet, KeyValue, Value } from "../api/common.ts";
+import { losslessJson } from "./json.ts";
+
+/** Values can be large, so they use the native codecs. */
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+
+/** Encodes a key. `label` names the argument in errors. Pass `minBytes` 0 for a range bound, which may be empty. */
+export function keyBytes(key: Key, label: string, minBytes: 0 | 1 = 1): ByteString {
+  const bytes = typeof key === "string" ? utf8ByteString(key) : bytesOfKey(key, label);
+  if (bytes === undefined) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `The ${label} ${JSON.stringify(key)} has a lone surrogate and cannot be encoded as UTF-8. Pass a Uint8Array instead.`,
+    );
+  }
+  if (bytes.length < minBytes) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `The ${label} is empty; it must have 1 to ${maxKeyBytes} bytes.`,
+    );
+  }
+  if (bytes.length > maxKeyBytes) {
+    throw new QuorateError(
+      "TOO_LARGE",
+      `The ${label} has ${bytes.length} bytes; at most ${maxKeyBytes} are allowed.`,
+    );
+  }
+  return bytes;
+}
+
+/** Quotes and truncates a key for use in messages. */
+export function formatKey(key: ByteString): string {
+  const text = textOfByteString(key);
+  return JSON.stringify(text.length > 100 ? `${text.slice(0, 100)}…` : text);
+}
+
+export interface EncodedValue {
+  readonly bytes: Uint8Array;
+  readonly format: Format;
+}
+
+/** Returns a copy of the value as bytes. `name` names the argument in error messages. */
+export function encodeValue(value: Value, name = "value"): EncodedValue {
+  const encoded = encode(value, name);
+  if (encoded.bytes.length > maxValueBytes) {
+    throw new QuorateError(
+      "TOO_LARGE",
+      `The ${name} has ${encoded.bytes.length} bytes; at most ${maxValueBytes} are allowed. Store a reference instead.`,
+    );
+  }
+  return encoded;
+}
+
+/** Returns the value as a read would return it. Throws like `encodeValue`. */
+export function copyValue(value: Value, name: string): unknown {
+  const { bytes, format } = encodeValue(value, name);
+  return decodeValue({ value: bytes, format });
+}
+
+export function keyValueOf(pair: StoredKeyValue, keysOnly: boolean): KeyValue {
+  const { createRevision, modRevision, version, format } = pair;
+  return {
+    key: textOfByteString(pair.key),
+    keyBytes: bytesOf(pair.key),
+    value: keysOnly ? undefined : decodeValue(pair),
+    bytes: pair.value,
+    format,
+    createRevision,
+    modRevision,
+    version,
+    session: pair.session ?? null,
+  };
+}
+
+function bytesOfKey(key: unknown, label: string): ByteString {
+  if (types.isUint8Array(key)) return byteStringOf(key);
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `The ${label} is of type ${typeof key}; pass a string or a Uint8Array.`,
+  );
+}
+
+function encode(value: Value, name: string): EncodedValue {
+  // `instanceof` misses arrays from another realm, and `Buffer.prototype.slice` does not copy.
+  if (types.isUint8Array(value)) return { bytes: new Uint8Array(value), format: "bytes" };
+  if (typeof value !== "string") return { bytes: encoder.encode(losslessJson(value, name)), format: "json" };
+  if (/\p{Surrogate}/u.test(value)) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `The ${name} has a lone surrogate and cannot be encoded as UTF-8. Pass a Uint8Array instead.`,
+    );
+  }
+  return { bytes: encoder.encode(value), format: "text" };
+}
+
+/** Decodes a stored value. If another client stored invalid JSON, returns it as text. */
+export function decodeValue({ value, format }: Pick<StoredKeyValue, "value" | "format">): unknown {
+  if (format === "bytes") return value;
+  const text = decoder.decode(value);
+  if (format === "text") return text;
+  try {
+    return JSON.parse(text) as unknown;
+  } catch {
+    return text;
+  }
+}
+
+export type Order = "ascending" | "descending";
+
+const ascendingMark = "\x01a";
+const descendingMark = "\x01d";
+
+const keySetNames = { prefix: true, from: true, to: true };
+
+export function rangeOf(keys: KeySet): KeyRange {
+  if (typeof keys === "string") return singleKeyRange(keyBytes(keys, "key"));
+  if (typeof keys !== "object" || keys === null) throw noSet();
+  const isWhole = "prefix" in keys ? !("from" in keys || "to" in keys) : "from" in keys && "to" in keys;
+  if (!isWhole) throw noSet();
+  rejectUnknownOptions(keys, { call: "a key set", names: keySetNames });
+  return "prefix" in keys ? prefixRange(keyBytes(keys.prefix, "prefix", 0)) : between(keys.from, keys.to);
+}
+
+/** Validates list options, so that a typo does not silently select the opposite behaviour. */
+export function requireListOptions(order: unknown, keysOnly: unknown): void {
+  if (order !== "ascending" && order !== "descending") {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `order must be "ascending" or "descending", not ${JSON.stringify(order)}.`,
+    );
+  }
+  if (typeof keysOnly === "boolean") return;
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `keysOnly must be true or false, not ${JSON.stringify(keysOnly)}.`,
+  );
+}
+
+/** Encodes the cluster id, order and last key in base64url. Any node of that cluster can serve the next page. */
+export function cursorAfter(lastKey: ByteString, order: Order, clusterId: string): string {
+  const mark = order === "ascending" ? ascendingMark : descendingMark;
+  return Buffer.from(bytesOf(clusterId + mark + lastKey)).toString("base64url");
+}
+
+/** Returns the part of `range` that follows `cursor`, and the cluster that issued the cursor. */
+export function rangeFrom(
+  range: KeyRange,
+  cursor: string,
+  order: Order,
+): { readonly range: KeyRange; readonly clusterId: string } {
+  const mark = order === "ascending" ? ascendingMark : descendingMark;
+  const bytes = /^[A-Za-z0-9_-]+$/.test(cursor) ? byteStringOf(Buffer.from(cursor, "base64url")) : "";
+  const clusterId = /^[0-9a-f]*/.exec(bytes)?.[0] ?? "";
+  const lastKey = bytes.slice(clusterId.length + mark.length);
+  const isInRange = lastKey >= range.from && (range.to === "" || lastKey < range.to);
+  if (!bytes.startsWith(clusterId + mark) || !isKey(lastKey) || !isInRange) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      "Invalid cursor. Use a cursor from a list call with the same keys and order.",
+    );
+  }
+  const rest =
+    order === "ascending" ? { from: keyAfter(lastKey), to: range.to } : { from: range.from, to: lastKey };
+  return { range: rest, clusterId };
+}
+
+function between(from: Key, to: Key): KeyRange {
+  const range = { from: keyBytes(from, "from", 0), to: keyBytes(to, "to") };
+  if (range.from <= range.to) return range;
+  throw new QuorateError("INVALID_ARGUMENT", "Invalid range: `from` sorts after `to`.");
+}
+
+function noSet(): QuorateError {
+  return new QuorateError("INVALID_ARGUMENT", "A key set must be a key, { prefix } or { from, to }.");
+}

@@ -1,0 +1,276 @@
+/** Implements `cluster.kv`: validates arguments, builds requests, and converts responses to results or errors. */
+
+import {
+  type ByteString,
+  type Command,
+  type CommandResult,
+  type Condition,
+  type Consistency,
+  defaultListLimit,
+  type LeaseRef,
+  maxListLimit,
+  type RequestBody,
+  type StoreLimits,
+  storeLimitBounds,
+  storeLimitProblem,
+  type Transaction,
+} from "@quorate/protocol";
+import { QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import type { Key, KeySet, KeyValue, RequestOptions, Value } from "../api/common.ts";
+import type { KeyValueStore, ListOptions, Page, PutOptions, ReadOptions, WriteOptions } from "../api/kv.ts";
+import type { WatchOptions } from "../api/watch.ts";
+import { CompactedError, ConflictError } from "../errors.ts";
+import { StaleTermError } from "../fencing/term.ts";
+import { type FencedCalls, runFenced } from "../lease/fencedCalls.ts";
+import { leaseName } from "../lease/options.ts";
+import { checkOptions } from "../options.ts";
+import type { BoundOptions } from "../rpc/context.ts";
+import { type CallResult, type RequestPorts, reading, runCall, unexpectedResponse } from "../rpc/retry.ts";
+import { type Executed, unexpected, type Writer } from "../session/writer.ts";
+import {
+  cursorAfter,
+  encodeValue,
+  formatKey,
+  keyBytes,
+  keyValueOf,
+  rangeFrom,
+  rangeOf,
+  requireListOptions,
+} from "./encoding.ts";
+import { transactionBuilder } from "./transaction.ts";
+import type { Watches } from "./watch.ts";
+
+export interface StorePorts extends RequestPorts {
+  readonly writer: Writer;
+  readonly watches: Watches;
+  readonly fenced: FencedCalls;
+}
+
+export function keyValueStore(ports: StorePorts): KeyValueStore {
+  return {
+    get: async (key, options = {}) => get(ports, key, checkOptions("kv.get", options)),
+    put: async (key, value, options = {}) => put(ports, key, value, checkOptions("kv.put", options)),
+    delete: async (key, options = {}) => remove(ports, key, checkOptions("kv.delete", options)),
+    list: async (keys, options = {}) => list(ports, keys, checkOptions("kv.list", options)),
+    count: async (keys, options = {}) => {
+      const { count = 0, revision } = await list(ports, keys, {
+        ...checkOptions("kv.count", options),
+        limit: 1,
+        keysOnly: true,
+        count: true,
+      });
+      return { count, revision };
+    },
+    deleteRange: async (keys, options = {}) => {
+      checkOptions("kv.deleteRange", options);
+      const command: Transaction = {
+        kind: "transaction",
+        compares: [],
+        onSuccess: [{ kind: "deleteRange", range: rangeOf(keys) }],
+        onFailure: [],
+      };
+      const { revision, results } = await transact(ports, command, options);
+      const [result] = results;
+      return { revision, deleted: result?.kind === "deleted" ? result.count : 0 };
+    },
+    txn: () => transactionBuilder((transaction, options) => transact(ports, transaction, options)),
+    watch: ((keys: KeySet, options?: WatchOptions) =>
+      ports.watches.open(keys, checkOptions("kv.watch", options))) as KeyValueStore["watch"],
+    limit: async (limits, options = {}) => setLimits(ports, limits, checkOptions("kv.limit", options)),
+  };
+}
+
+async function transact(
+  ports: StorePorts,
+  transaction: Transaction,
+  options: BoundOptions,
+): Promise<Extract<CommandResult, { readonly kind: "transacted" }>> {
+  const { result, earlierUnanswered } = await write(ports, transaction, options);
+  if (result.kind === "transacted") return result;
+  throw unexpected(result, earlierUnanswered);
+}
+
+async function setLimits(
+  ports: StorePorts,
+  limits: Partial<StoreLimits>,
+  options: RequestOptions,
+): Promise<StoreLimits> {
+  rejectUnknownOptions(limits, { call: "the limits of kv.limit()", names: storeLimitBounds });
+  const problem = storeLimitProblem(limits);
+  if (problem !== undefined) {
+    throw new QuorateError("INVALID_ARGUMENT", `Invalid store limits: ${problem}.`);
+  }
+  const { result, earlierUnanswered } = await runCall(ports, options, (context) =>
+    ports.writer.execute({ kind: "setLimits", limits: { ...limits } }, context),
+  );
+  if (result.kind === "limitsSet") return result.limits;
+  throw unexpected(result, earlierUnanswered);
+}
+
+async function get(ports: StorePorts, key: Key, options: ReadOptions): Promise<KeyValue | undefined> {
+  const body: RequestBody = {
+    kind: "get",
+    key: keyBytes(key, "key"),
+    consistency: consistencyOf(options),
+    ...revisionOption(options),
+  };
+  const { body: response } = await read(ports, body, options);
+  if (response.kind !== "got") throw unexpectedResponse("a read", response, "none");
+  return response.pair === undefined ? undefined : keyValueOf(response.pair, false);
+}
+
+async function put(
+  ports: StorePorts,
+  key: Key,
+  value: Value,
+  options: PutOptions,
+): Promise<{ readonly revision: number }> {
+  const target = keyBytes(key, "key");
+  const condition = conditionOf(options);
+  const { bytes, format } = encodeValue(value);
+  const command: Command = { kind: "put", key: target, value: bytes, format, condition, ...guardOf(options) };
+  const { result, earlierUnanswered } = await write(ports, command, options);
+  if (result.kind === "put") return { revision: result.revision };
+  if (result.kind === "conflict") throw conflict(target, condition, result.modRevision);
+  if (result.kind === "staleFence") throw stale(options, result.term);
+  throw unexpected(result, earlierUnanswered);
+}
+
+async function remove(
+  ports: StorePorts,
+  key: Key,
+  options: WriteOptions,
+): Promise<{ readonly revision: number; readonly deleted: boolean }> {
+  const target = keyBytes(key, "key");
+  const condition = conditionOf(options);
+  if (condition.kind === "absent") {
+    throw new QuorateError("INVALID_ARGUMENT", "ifAbsent cannot be used with delete.");
+  }
+  const command: Command = { kind: "delete", key: target, condition, ...fenceOf(options) };
+  const { result, earlierUnanswered } = await write(ports, command, options);
+  if (result.kind === "deleted") return { revision: result.revision, deleted: result.existed };
+  if (result.kind === "conflict") throw conflict(target, condition, result.modRevision);
+  if (result.kind === "staleFence") throw stale(options, result.term);
+  throw unexpected(result, earlierUnanswered);
+}
+
+async function list(ports: StorePorts, keys: KeySet, options: ListOptions): Promise<Page> {
+  const { cursor, order = "ascending", keysOnly = false, limit = defaultListLimit, count } = options;
+  requireListOptions(order, keysOnly);
+  if (!Number.isInteger(limit) || limit < 1 || limit > maxListLimit) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `limit is ${limit}; it must be an integer from 1 to ${maxListLimit}.`,
+    );
+  }
+  const whole = rangeOf(keys);
+  const resumed = cursor === undefined ? undefined : rangeFrom(whole, cursor, order);
+  const range = resumed?.range ?? whole;
+  const reverse = order === "descending";
+  const consistency = consistencyOf(options);
+  const past = revisionOption(options);
+  const body: RequestBody = { kind: "list", range, limit, reverse, keysOnly, consistency, ...past };
+  if (count && cursor !== undefined) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      "count cannot be combined with cursor. Request the count with the first page.",
+    );
+  }
+  const request = count ? { ...body, count } : body;
+  const { body: response, clusterId } = await read(ports, request, options, resumed?.clusterId);
+  if (response.kind !== "listed") throw unexpectedResponse("a read", response, "none");
+  const last = response.pairs.at(-1);
+  return {
+    entries: response.pairs.map((pair) => keyValueOf(pair, keysOnly)),
+    cursor: response.more && last !== undefined ? cursorAfter(last.key, order, clusterId) : undefined,
+    revision: response.revision,
+    ...(response.count === undefined ? {} : { count: response.count }),
+  };
+}
+
+function revisionOption({ revision }: ReadOptions): { readonly revision?: number } {
+  if (revision === undefined) return {};
+  if (Number.isSafeInteger(revision) && revision >= 1) return { revision };
+  throw new QuorateError("INVALID_ARGUMENT", `revision is ${revision}; it must be a positive integer.`);
+}
+
+async function read(
+  ports: StorePorts,
+  body: RequestBody,
+  options: ReadOptions,
+  cursorCluster?: string,
+): Promise<CallResult> {
+  const { revision } = options;
+  const clusterId = cursorCluster ?? (revision === undefined ? undefined : ports.retrier.clusterId);
+  const policy = clusterId === undefined ? reading : { ...reading, clusterId };
+  const reply = await runCall(ports, options, (context) => ports.retrier.call(body, policy, context));
+  if (reply.body.kind !== "compacted") return reply;
+  throw new CompactedError(`the read needs revision ${revision}`, reply.body.oldestRevision);
+}
+
+/** Terms and revisions have a meaning in one cluster only, so a write that compares them is bound to that cluster. */
+function write(ports: StorePorts, command: Command, given: BoundOptions & WriteOptions): Promise<Executed> {
+  const compares =
+    command.kind === "transaction"
+      ? command.compares.length > 0
+      : (given.fence ?? given.ifRevision) !== undefined;
+  const options = compares
+    ? { ...given, clusterId: given.clusterId ?? given.fence?.clusterId ?? ports.retrier.clusterId }
+    : given;
+  const leases = ports.fenced.leasesOf(command);
+  return runFenced(ports, leases, options, (call) =>
+    ports.writer.execute(command, call, leases[0]?.params.session.id),
+  );
+}
+
+function consistencyOf({ consistency = "linearizable" }: ReadOptions): Consistency {
+  if (consistency === "linearizable" || consistency === "local") return consistency;
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `consistency must be "linearizable" or "local", not ${String(consistency)}.`,
+  );
+}
+
+function conditionOf({ ifRevision, ifAbsent = false }: WriteOptions): Condition {
+  if (ifRevision === undefined) return ifAbsent ? { kind: "absent" } : { kind: "none" };
+  if (ifAbsent) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `ifRevision (${ifRevision}) cannot be combined with ifAbsent.`,
+    );
+  }
+  if (Number.isSafeInteger(ifRevision) && ifRevision >= 1) return { kind: "revision", revision: ifRevision };
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `ifRevision is ${ifRevision}; it must be a positive integer. To require a missing key, use ifAbsent.`,
+  );
+}
+
+function guardOf(options: PutOptions): { readonly attached?: true; readonly fence?: LeaseRef } {
+  return { ...(options.attached === true ? { attached: true } : {}), ...fenceOf(options) };
+}
+
+function fenceOf({ fence }: WriteOptions): { readonly fence?: LeaseRef } {
+  if (fence === undefined) return {};
+  const { term } = fence;
+  if (Number.isSafeInteger(term) && term >= 1) return { fence: { name: leaseName(fence.name), term } };
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `Invalid fence term ${term}. Pass a lease, or its name and term.`,
+  );
+}
+
+function stale({ fence }: WriteOptions, currentTerm: number): StaleTermError {
+  const { name = "", term = 0 } = fence ?? {};
+  const why = currentTerm === 0 ? "the lease is not held" : `the lease is held in term ${currentTerm}`;
+  return new StaleTermError(name, term, currentTerm, why);
+}
+
+function conflict(key: ByteString, condition: Condition, currentRevision: number): ConflictError {
+  const found = currentRevision === 0 ? "does not exist" : `is at revision ${currentRevision}`;
+  const expected = condition.kind === "revision" ? `at revision ${condition.revision}` : "absent";
+  return new ConflictError(
+    `The key ${formatKey(key)} ${found}, but the write expected it to be ${expected}. Read it again before retrying.`,
+    currentRevision,
+  );
+}

@@ -1,0 +1,200 @@
+/** The transaction builder behind `kv.txn()`. */
+
+import {
+  type CommandResult,
+  type Compare,
+  type CompareOperator,
+  defaultListLimit,
+  encodeProposal,
+  maxRequestBytes,
+  type Transaction,
+  type TransactionOp,
+  type TransactionOpResult,
+  transactionProblem,
+} from "@quorate/protocol";
+import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import type { Key, KeySet, RequestOptions, Value } from "../api/common.ts";
+import type { Txn, TxnCompare, TxnHolds, TxnOp, TxnOpResult, TxnResult } from "../api/kv.ts";
+import { checkOptions, requireOptionType } from "../options.ts";
+import { encodeValue, keyBytes, keyValueOf, rangeOf, requireListOptions } from "./encoding.ts";
+
+export type CommitTransaction = (
+  transaction: Transaction,
+  options: RequestOptions & { readonly clusterId: string | undefined },
+) => Promise<Extract<CommandResult, { readonly kind: "transacted" }>>;
+
+/** Encoded when they are added, so that the caller can reuse its arguments before `commit()`. */
+interface Parts extends Omit<Transaction, "kind"> {
+  /** The cluster that granted the leases in the compares. */
+  readonly clusterId?: string | undefined;
+  /** The error for the first invalid argument. `commit()` rejects with it. */
+  readonly failure?: { readonly error: unknown };
+}
+
+export function transactionBuilder(commit: CommitTransaction): Txn {
+  return builder(commit, { compares: [], onSuccess: [], onFailure: [] });
+}
+
+function builder<Then extends readonly TxnOp[], Else extends readonly TxnOp[]>(
+  commit: CommitTransaction,
+  parts: Parts,
+): Txn<Then, Else> {
+  const extend = <T extends readonly TxnOp[], E extends readonly TxnOp[]>(
+    encode: () => Partial<Parts>,
+  ): Txn<T, E> => {
+    try {
+      return builder(commit, { ...parts, ...encode() });
+    } catch (error) {
+      return builder(commit, { failure: { error }, ...parts });
+    }
+  };
+  return {
+    if: (...compares) =>
+      extend(() => ({
+        compares: [...parts.compares, ...compares.map(encodeCompare)],
+        clusterId: compares.reduce(commonCluster, parts.clusterId),
+      })),
+    // biome-ignore lint/suspicious/noThenProperty: etcd users expect if/then/else; see rejectAwait.
+    then: (...ops) => {
+      rejectAwait(ops);
+      return extend(() => ({ onSuccess: [...parts.onSuccess, ...ops.map(encodeOp)] }));
+    },
+    else: (...ops) => extend(() => ({ onFailure: [...parts.onFailure, ...ops.map(encodeOp)] })),
+    commit: async (options = {}) => {
+      checkOptions("txn.commit", options);
+      const transaction = encodeTransaction(parts);
+      const { succeeded, revision, results } = await commit(transaction, {
+        ...options,
+        clusterId: parts.clusterId,
+      });
+      const ops = succeeded ? transaction.onSuccess : transaction.onFailure;
+      const decoded = results.map((result, at) => resultOf(result, ops[at]));
+      return { succeeded, revision, results: decoded } as TxnResult<Then, Else>;
+    },
+  };
+}
+
+/** The builder has a `then` method, so awaiting it by mistake would otherwise hang. */
+function rejectAwait(ops: readonly unknown[]): void {
+  const [, reject] = ops;
+  if (typeof reject !== "function") return;
+  reject(
+    new QuorateError(
+      "INVALID_ARGUMENT",
+      "Cannot await a transaction builder. Call commit() and await the result.",
+    ),
+  );
+}
+
+function commonCluster(known: string | undefined, compare: TxnCompare): string | undefined {
+  const clusterId = ("holds" in compare ? compare.holds.clusterId : undefined) ?? known;
+  if (known === undefined || known === clusterId) return clusterId;
+  throw new QuorateError(
+    "CLUSTER_CHANGED",
+    `The transaction uses leases of two clusters: ${known} and ${clusterId}.`,
+    { retryable: true },
+  );
+}
+
+function encodeTransaction({ failure, clusterId: _, ...parts }: Parts): Transaction {
+  if (failure !== undefined) throw failure.error;
+  const transaction: Transaction = { kind: "transaction", ...parts };
+  const problem = transactionProblem(transaction);
+  if (problem !== undefined) {
+    throw new QuorateError("INVALID_ARGUMENT", `Invalid transaction: ${problem}.`);
+  }
+  const { length } = encodeProposal({ origin: { kind: "anonymous" }, command: transaction });
+  if (length > maxRequestBytes - maxOriginBytes) {
+    const message = `The transaction has ${length} bytes; the limit is about ${maxRequestBytes}. Split it into smaller ones.`;
+    throw new QuorateError("TOO_LARGE", message);
+  }
+  return transaction;
+}
+
+/** Space for the three integers of a session origin. */
+const maxOriginBytes = 24;
+const targets = ["version", "createRevision", "modRevision", "session", "value"] as const;
+const operators: readonly CompareOperator[] = ["=", "!=", "<", ">"];
+
+const opNames = {
+  put: { put: true, value: true, attached: true },
+  delete: { delete: true },
+  get: { get: true },
+  list: { list: true, limit: true, order: true, keysOnly: true },
+} as const;
+const holdsNames: OptionNames<TxnHolds> = { holds: true };
+const compareNames = { key: true, is: true, ...Object.fromEntries(targets.map((target) => [target, true])) };
+
+/** Returns a hint for condition options, which apply only to standalone writes. */
+function hintFor(name: string): string | undefined {
+  return name === "ifRevision" || name === "ifAbsent" || name === "fence"
+    ? "put conditions in if()"
+    : undefined;
+}
+
+function encodeCompare(compare: TxnCompare): Compare {
+  const names = "holds" in compare ? holdsNames : compareNames;
+  rejectUnknownOptions(compare, { call: "a compare", names });
+  if ("holds" in compare) {
+    const { name, term } = compare.holds;
+    return { kind: "holds", lease: { name: keyBytes(name, "lease name"), term } };
+  }
+  const key = keyBytes(compare.key, "key of a compare");
+  const { is: operator = "=" } = compare;
+  const named = targets.filter((target) => target in compare);
+  const [kind] = named;
+  if (kind === undefined || named.length > 1 || !operators.includes(operator)) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `A compare must have exactly one of ${targets.join(", ")}, and \`is\` must be one of ${operators.join(" ")}.`,
+    );
+  }
+  const wanted = (compare as Partial<Record<string, unknown>>)[kind];
+  if (kind === "value") return { kind, key, operator, value: encodeValue(wanted as Value).bytes };
+  // `KeyValue.session` is null for a key that is not attached.
+  const number = kind === "session" && wanted === null ? 0 : wanted;
+  if (typeof number === "number") return { kind, key, operator, number };
+  throw new QuorateError("INVALID_ARGUMENT", `The ${kind} of a compare must be a number.`);
+}
+
+function encodeOp(op: TxnOp): TransactionOp {
+  const names = (["put", "delete", "get", "list"] as const).filter((name) => name in op);
+  if (names.length !== 1) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      "A transaction operation must be exactly one of { put, value }, { delete }, { get } or { list }.",
+    );
+  }
+  const [name = "get"] = names;
+  rejectUnknownOptions(op, { call: `a ${name} in a transaction`, names: opNames[name], hintFor: hintFor });
+  if ("put" in op) {
+    const { bytes, format } = encodeValue(op.value);
+    requireOptionType("a put in a transaction", "attached", op.attached);
+    const attached = op.attached === true ? ({ attached: true } as const) : {};
+    return { kind: "put", key: keyBytes(op.put, "key of a put"), value: bytes, format, ...attached };
+  }
+  if ("get" in op) return { kind: "get", key: keyBytes(op.get, "key of a get") };
+  if ("delete" in op) {
+    const isSet = typeof op.delete === "object" && !ArrayBuffer.isView(op.delete);
+    if (isSet) return { kind: "deleteRange", range: rangeOf(op.delete as KeySet) };
+    return { kind: "delete", key: keyBytes(op.delete as Key, "key of a delete") };
+  }
+  const { limit = defaultListLimit, order = "ascending", keysOnly = false } = op;
+  requireListOptions(order, keysOnly);
+  return { kind: "list", range: rangeOf(op.list), limit, reverse: order === "descending", keysOnly };
+}
+
+function resultOf(result: TransactionOpResult, op: TransactionOp | undefined): TxnOpResult<TxnOp> {
+  switch (result.kind) {
+    case "put":
+      return {};
+    case "deleted":
+      return { deleted: result.count };
+    case "got":
+      return { entry: result.pair === undefined ? undefined : keyValueOf(result.pair, false) };
+    case "listed": {
+      const keysOnly = op?.kind === "list" && op.keysOnly;
+      return { entries: result.pairs.map((pair) => keyValueOf(pair, keysOnly)), more: result.more };
+    }
+  }
+}

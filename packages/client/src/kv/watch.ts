@@ -1,0 +1,466 @@
+/**
+ * Watches that resume across connection and node failures.
+ *
+ *     pick a node ─► watch from `next` ─► changes, progress … ─► on failure, start again from `next`
+ *
+ * `next` advances only past complete revisions, so no event is lost or duplicated. Progress notifications
+ * also advance it, so that an idle watch does not resume from a compacted revision.
+ */
+
+import {
+  bytesOf,
+  changeBytes,
+  type Failure,
+  type KeyRange,
+  type ResponseBody,
+  textOfByteString,
+  type WatchedChange,
+  type WatchFilter,
+  watchWindowBytes,
+} from "@quorate/protocol";
+import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/raft";
+import type { KeySet } from "../api/common.ts";
+import type { ChangeEvent, Watch, WatchEvent, WatchOptions } from "../api/watch.ts";
+import { CompactedError, clusterChanged, OverflowError } from "../errors.ts";
+import { checkOptions } from "../options.ts";
+import { type BackoffOptions, backoffMs } from "../rpc/backoff.ts";
+import type { Connection } from "../rpc/connection.ts";
+import { CallContext, pause } from "../rpc/context.ts";
+import type { Router } from "../rpc/router.ts";
+import { keyValueOf, rangeOf } from "./encoding.ts";
+
+export interface WatchPorts {
+  readonly router: Router;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly hold: () => Cancel;
+  readonly requestTimeoutMs: number;
+  readonly errorOf: (failure: Failure) => QuorateError;
+  /** Called when the watch has ended. */
+  readonly ended: (watch: KeyWatch) => void;
+}
+
+interface WatchPlan {
+  readonly range: KeyRange;
+  /** The first revision to deliver, or 0 to start after all acknowledged writes. */
+  readonly from: number;
+  readonly previous: boolean;
+  readonly filter: WatchFilter;
+  readonly progress: boolean;
+  readonly signal: AbortSignal | undefined;
+}
+
+/** Why the stream from one node ended. */
+type StreamEnd =
+  | { readonly kind: "lost"; readonly reason: string }
+  | { readonly kind: "failed"; readonly failure: Failure }
+  | { readonly kind: "over"; readonly error: unknown };
+
+const backoff: BackoffOptions = { firstMs: 10, factor: 2, capMs: 1_000 };
+
+class KeyWatch implements Watch<WatchEvent> {
+  readonly #ports: WatchPorts;
+  readonly #plan: WatchPlan;
+  readonly #queue: WatchQueue;
+  readonly #startWaiters: Set<() => void> = new Set();
+  readonly #abort: () => void;
+  /** The next revision to deliver, or 0 until a node reports the start revision. */
+  #next: number;
+  /** The cluster that `#next` refers to. */
+  #clusterId: string | undefined;
+  #startedAfter: number | undefined;
+  #part: WatchedChange[] = [];
+  #isOver = false;
+  #error: unknown;
+  #context: CallContext | undefined;
+  #finishStream: (end: StreamEnd) => void = () => {};
+  #sendCredit: (consumedBytes: number) => void = () => {};
+  #stream = 0;
+  #hasStarted = false;
+  #consumedBytes = 0;
+  #creditedBytes = 0;
+  #release: Cancel | undefined;
+
+  constructor(ports: WatchPorts, plan: WatchPlan) {
+    this.#ports = ports;
+    this.#plan = plan;
+    this.#next = plan.from;
+    this.#clusterId = plan.from === 0 ? undefined : ports.router.clusterId;
+    this.#queue = new WatchQueue((item) => this.#onConsumed(item));
+    const { signal } = plan;
+    this.#abort = (): void => {
+      const options = { cause: signal?.reason };
+      this.finish(new QuorateError("ABORTED", "The watch was aborted.", options));
+    };
+    if (signal?.aborted) this.#abort();
+    else signal?.addEventListener("abort", this.#abort, { once: true });
+    void this.#run();
+  }
+
+  [Symbol.asyncIterator](): this {
+    return this;
+  }
+
+  async next(): Promise<IteratorResult<WatchEvent, undefined>> {
+    const result = this.#queue.next();
+    if (this.#queue.isAwaited) this.#release ??= this.#ports.hold();
+    try {
+      return await result;
+    } finally {
+      if (!this.#queue.isAwaited) {
+        this.#release?.();
+        this.#release = undefined;
+      }
+    }
+  }
+
+  async return(): Promise<IteratorResult<WatchEvent, undefined>> {
+    this.finish(undefined);
+    this.#queue.drop();
+    return { done: true, value: undefined };
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.return();
+  }
+
+  async started(options: { readonly timeoutMs?: number } = {}): Promise<{ readonly revision: number }> {
+    checkOptions("watch.started", options);
+    const { clock, hold, router } = this.#ports;
+    const { timeoutMs = this.#ports.requestTimeoutMs } = options;
+    const context = new CallContext(clock, { timeoutMs });
+    const release = hold();
+    try {
+      while (this.#startedAfter === undefined && !this.#isOver && context.ended === undefined) {
+        await new Promise<void>((resolve) => {
+          this.#startWaiters.add(resolve);
+          context.onEnd(resolve);
+        });
+      }
+    } finally {
+      context.dispose();
+      release();
+    }
+    if (this.#startedAfter !== undefined) return { revision: this.#startedAfter };
+    if (this.#isOver) throw this.#error ?? new QuorateError("CLOSED", "The watch was closed.");
+    const endpoints = `Endpoints: ${router.endpointSet.report()}.`;
+    throw new QuorateError(
+      "TIMED_OUT",
+      `Timed out after ${timeoutMs} ms waiting for the watch to start. ${endpoints}`,
+      {
+        retryable: true,
+      },
+    );
+  }
+
+  /** Ends the watch. If `error` is defined, the consumer receives it. Idempotent. */
+  finish(error: unknown): void {
+    if (this.#isOver) return;
+    this.#isOver = true;
+    this.#error = error;
+    this.#plan.signal?.removeEventListener("abort", this.#abort);
+    this.#queue.end(error);
+    this.#finishStream({ kind: "over", error });
+    this.#context?.end({ kind: "closed", reason: "The watch has ended." });
+    this.#wakeStarters();
+    this.#ports.ended(this);
+  }
+
+  async #run(): Promise<void> {
+    for (let tries = 0; !this.#isOver; tries += 1) {
+      const { clock, router, logger } = this.#ports;
+      await this.#queue.room();
+      if (this.#isOver) return;
+      const pauseMs = tries > 1 ? backoffMs(router.random, backoff, tries - 2) : 0;
+      // The backoff must not use up the time for finding a node.
+      const context = new CallContext(clock, { timeoutMs: pauseMs + this.#ports.requestTimeoutMs });
+      this.#context = context;
+      try {
+        if (pauseMs > 0) await pause(clock, pauseMs, context);
+        const connection = await router.pick("home", context);
+        if (connection === undefined || this.#isOver) continue;
+        if (this.#clusterId !== undefined && this.#clusterId !== connection.clusterId) {
+          throw clusterChanged(this.#clusterId, connection.clusterId);
+        }
+        const end = await this.#streamFrom(connection);
+        if (this.#hasStarted) tries = 0;
+        if (end.kind === "failed") {
+          if (!end.failure.retryable) this.finish(this.#ports.errorOf(end.failure));
+          else router.reportFailure("home", connection, end.failure.message);
+        } else if (end.kind === "lost") {
+          logger.debug(
+            { endpoint: connection.endpoint, reason: end.reason },
+            "Resuming a watch after a lost connection.",
+          );
+        }
+      } catch (error) {
+        // All nodes refuse this client, or the cluster was replaced.
+        this.finish(error);
+      } finally {
+        context.dispose();
+      }
+    }
+  }
+
+  /** Streams from one node, and resolves when that stream ends. */
+  #streamFrom(connection: Connection): Promise<StreamEnd> {
+    const { range, previous, filter } = this.#plan;
+    this.#stream += 1;
+    this.#hasStarted = false;
+    this.#part = [];
+    this.#consumedBytes = 0;
+    this.#creditedBytes = 0;
+    return new Promise((resolve) => {
+      const opened = connection.openStream(
+        { kind: "watch", range, from: this.#next, filter, previous },
+        {
+          received: (body) => this.#received(body, connection),
+          lost: (reason) => finish({ kind: "lost", reason }),
+        },
+      );
+      const finish = (end: StreamEnd): void => {
+        this.#finishStream = () => {};
+        this.#sendCredit = () => {};
+        if (opened.kind === "open") opened.close();
+        resolve(end);
+      };
+      if (opened.kind === "open") {
+        this.#finishStream = finish;
+        this.#sendCredit = opened.credit;
+      } else resolve({ kind: "lost", reason: opened.reason });
+    });
+  }
+
+  #received(body: ResponseBody, connection: Connection): void {
+    switch (body.kind) {
+      case "watching":
+        this.#clusterId = connection.clusterId;
+        this.#ports.router.servedBy(connection);
+        this.#onStarted(body.revision);
+        return;
+      case "changed":
+        this.#changed(body.revision, body.changes, body.more);
+        return;
+      case "watchProgress":
+        this.#progressed(body.revision);
+        return;
+      case "compacted":
+        this.finish(new CompactedError(`the watch needs revision ${this.#next}`, body.oldestRevision));
+        return;
+      case "overflowed":
+        this.finish(new OverflowError(body.revision));
+        return;
+      case "failed":
+        this.#finishStream({ kind: "failed", failure: body.failure });
+        return;
+      default: {
+        const message = `Unexpected response "${body.kind}" to a watch.`;
+        this.finish(new QuorateError("REFUSED", message));
+      }
+    }
+  }
+
+  #onStarted(revision: number): void {
+    this.#hasStarted = true;
+    this.#next = Math.max(this.#next, revision + 1);
+    this.#startedAfter ??= revision;
+    this.#wakeStarters();
+  }
+
+  #changed(revision: number, changes: readonly WatchedChange[], more: boolean): void {
+    if (revision < this.#next) return;
+    if (more) {
+      this.#part.push(...changes);
+      return;
+    }
+    const whole = this.#part.length === 0 ? changes : [...this.#part, ...changes];
+    this.#part = [];
+    this.#next = revision + 1;
+    for (const [at, change] of whole.entries()) {
+      const event = eventOf(change, revision, at === whole.length - 1);
+      this.#queue.push({ event, bytes: changeBytes(change), stream: this.#stream });
+    }
+  }
+
+  #progressed(revision: number): void {
+    if (!this.#hasStarted || revision < this.#next) return;
+    this.#next = revision + 1;
+    if (!this.#plan.progress) return;
+    this.#queue.push({ event: { kind: "progress", revision }, bytes: 0, stream: this.#stream });
+  }
+
+  #onConsumed({ bytes, stream }: QueuedEvent): void {
+    if (stream !== this.#stream) return;
+    this.#consumedBytes += bytes;
+    if (this.#consumedBytes - this.#creditedBytes < watchWindowBytes / 4) return;
+    this.#creditedBytes = this.#consumedBytes;
+    this.#sendCredit(this.#consumedBytes);
+  }
+
+  #wakeStarters(): void {
+    for (const wake of this.#startWaiters) wake();
+    this.#startWaiters.clear();
+  }
+}
+
+function eventOf({ key, pair, previous }: WatchedChange, revision: number, last: boolean): ChangeEvent {
+  const change = {
+    key: textOfByteString(key),
+    keyBytes: bytesOf(key),
+    revision,
+    last,
+    previous: previous === undefined ? undefined : keyValueOf(previous, false),
+  };
+  return pair === undefined
+    ? { kind: "delete", ...change }
+    : { kind: "put", ...change, entry: keyValueOf(pair, false) };
+}
+
+interface QueuedEvent {
+  readonly event: WatchEvent;
+  /** The size charged to the flow control window of `stream`. */
+  readonly bytes: number;
+  readonly stream: number;
+}
+
+interface Waiter {
+  readonly resolve: (result: IteratorResult<WatchEvent, undefined>) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+/** Buffers undelivered events. Each stream gets a fresh window, so the watch waits for `room()` before resuming. */
+class WatchQueue {
+  readonly #onConsumed: (item: QueuedEvent) => void;
+  #items: QueuedEvent[] = [];
+  #at = 0;
+  readonly #waiters: Waiter[] = [];
+  #end: { readonly error: unknown } | undefined;
+  #waitingBytes = 0;
+  #signalRoom: () => void = () => {};
+
+  constructor(onConsumed: (item: QueuedEvent) => void) {
+    this.#onConsumed = onConsumed;
+  }
+
+  get isAwaited(): boolean {
+    return this.#waiters.length > 0;
+  }
+
+  /** Resolves when less than one window is buffered or the queue has ended. Supports only one waiter. */
+  room(): Promise<void> {
+    if (this.#end !== undefined || this.#waitingBytes < watchWindowBytes) return Promise.resolve();
+    return new Promise((resolve) => {
+      this.#signalRoom = resolve;
+    });
+  }
+
+  push(item: QueuedEvent): void {
+    if (this.#end !== undefined) return;
+    const waiter = this.#waiters.shift();
+    if (waiter !== undefined) {
+      this.#onConsumed(item);
+      waiter.resolve({ done: false, value: item.event });
+      return;
+    }
+    const isNewerProgress = item.event.kind === "progress" && this.#items.at(-1)?.event.kind === "progress";
+    if (isNewerProgress && this.#at < this.#items.length) this.#items.pop();
+    this.#items.push(item);
+    this.#waitingBytes += item.bytes;
+  }
+
+  /** Ends the queue with an optional error. Buffered events are delivered first. */
+  end(error: unknown): void {
+    if (this.#end !== undefined) return;
+    this.#end = { error };
+    this.#signalRoom();
+    for (const waiter of this.#waiters.splice(0)) this.#deliver(waiter);
+  }
+
+  /** Ends the queue and discards buffered events. */
+  drop(): void {
+    this.#items = [];
+    this.#at = 0;
+    this.#end = { error: undefined };
+    this.#signalRoom();
+    for (const waiter of this.#waiters.splice(0)) this.#deliver(waiter);
+  }
+
+  next(): Promise<IteratorResult<WatchEvent, undefined>> {
+    return new Promise((resolve, reject) => this.#deliver({ resolve, reject }));
+  }
+
+  #deliver(waiter: Waiter): void {
+    const item = this.#items[this.#at];
+    if (item !== undefined) {
+      this.#advance();
+      this.#waitingBytes -= item.bytes;
+      if (this.#waitingBytes < watchWindowBytes) this.#signalRoom();
+      this.#onConsumed(item);
+      waiter.resolve({ done: false, value: item.event });
+    } else if (this.#end === undefined) {
+      this.#waiters.push(waiter);
+    } else if (this.#end.error === undefined) {
+      waiter.resolve({ done: true, value: undefined });
+    } else {
+      const { error } = this.#end;
+      this.#end = { error: undefined };
+      waiter.reject(error);
+    }
+  }
+
+  #advance(): void {
+    this.#at += 1;
+    if (this.#at < 1_024 && this.#at < this.#items.length) return;
+    this.#items = this.#items.slice(this.#at);
+    this.#at = 0;
+  }
+}
+
+const maxWatches = 65_536;
+
+/** Tracks a client's open watches, limits their number, and ends them on close. */
+export class Watches {
+  readonly #ports: Omit<WatchPorts, "ended">;
+  readonly #open: Set<KeyWatch> = new Set();
+  #closeReason: string | undefined;
+
+  constructor(ports: Omit<WatchPorts, "ended">) {
+    this.#ports = ports;
+  }
+
+  /** Throws `INVALID_ARGUMENT`, `CLOSED` or `OVERLOADED`. Later errors are reported through the iterator. */
+  open(keys: KeySet, options: WatchOptions = {}): Watch<WatchEvent> {
+    const { from = 0, prevKv = false, filter, progress = false, signal } = options;
+    if (options.from !== undefined && !(Number.isSafeInteger(from) && from >= 1)) {
+      throw new QuorateError("INVALID_ARGUMENT", `from must be a positive integer revision, not ${from}.`);
+    }
+    if (filter !== undefined && filter !== "puts" && filter !== "deletes") {
+      throw new QuorateError(
+        "INVALID_ARGUMENT",
+        `filter must be "puts" or "deletes", not ${String(filter)}.`,
+      );
+    }
+    const range = rangeOf(keys);
+    if (this.#closeReason !== undefined) throw new QuorateError("CLOSED", this.#closeReason);
+    if (this.#open.size >= maxWatches) {
+      throw new QuorateError(
+        "OVERLOADED",
+        `Too many open watches (limit: ${maxWatches}). Close some first.`,
+        {
+          retryable: true,
+        },
+      );
+    }
+    const watch = new KeyWatch(
+      { ...this.#ports, ended: (ended) => this.#open.delete(ended) },
+      { range, from, previous: prevKv, filter: filter ?? "all", progress, signal },
+    );
+    if (!signal?.aborted) this.#open.add(watch);
+    return watch;
+  }
+
+  close(reason: string): void {
+    this.#closeReason ??= reason;
+    for (const watch of [...this.#open]) watch.finish(new QuorateError("CLOSED", reason));
+  }
+}

@@ -1,0 +1,326 @@
+/**
+ * Acquires leases. The caller gets a lease only after a confirmed renewal includes it.
+ *
+ *     acquire ─► granted ──────────────────────────► confirmed by a renewal ─► returned
+ *        └─────► queued ─► granted later ─► claimed ──────┘
+ *
+ * After any failure, the client cancels the acquire and retries until the cancellation succeeds. Otherwise an
+ * orphaned grant would last as long as the session.
+ */
+
+import { type CommandResult, maxRequestTimeoutMs, type SessionLease } from "@quorate/protocol";
+import { afterEffect, type Cancel, QuorateError } from "@quorate/raft";
+import type { Lease, LeaseOptions } from "../api/lease.ts";
+import type { LeaseCounts } from "../metrics/collector.ts";
+import { backoffMs } from "../rpc/backoff.ts";
+import { type CallContext, type CallTracker, callOptions, pause } from "../rpc/context.ts";
+import type { Router } from "../rpc/router.ts";
+import type { ClientSession, LeaseSubscriber } from "../session/session.ts";
+import type { SessionWriter } from "../session/sessionWriter.ts";
+import { unexpected } from "../session/writer.ts";
+import { allowanceMs } from "./deadline.ts";
+import type { FencedCalls } from "./fencedCalls.ts";
+import { HeldLease, type LeaseOperations } from "./lease.ts";
+import { type AcquirePlan, planOf } from "./options.ts";
+
+export interface LeasePorts {
+  readonly calls: CallTracker;
+  readonly router: Router;
+  readonly sessions: SessionWriter;
+  readonly operations: LeaseOperations;
+  readonly counts: LeaseCounts;
+  readonly fenced: FencedCalls;
+}
+
+type Attempt = HeldLease | "unavailable" | "again";
+/** An immediate grant is already claimed. A queued waiter must claim its grant. */
+interface Grant {
+  readonly term: number;
+  readonly isClaimed: boolean;
+}
+
+const backoff = { firstMs: 20, factor: 2, capMs: 500 };
+
+export class LeaseAcquirer {
+  readonly #ports: LeasePorts;
+
+  constructor(ports: LeasePorts) {
+    this.#ports = ports;
+  }
+
+  /** Returns undefined only if `wait` is false. */
+  acquire(
+    names: string | readonly string[],
+    options: LeaseOptions,
+    wait: boolean,
+  ): Promise<Lease | undefined> {
+    const plan = planOf(names, options, wait, this.#ports.sessions.ttlMs);
+    const allowance = allowanceMs(plan.ttlMs, this.#ports.router.clock, options.renewDeadlineMs);
+    const contextOptions = callOptions(
+      options,
+      wait ? maxRequestTimeoutMs : this.#ports.sessions.requestTimeoutMs,
+    );
+    return this.#ports.calls.run(contextOptions, async (context) => {
+      for (let tries = 0; ; tries += 1) {
+        const attempt = await this.#attempt(plan, allowance, context);
+        if (attempt === "unavailable") return undefined;
+        if (attempt !== "again") {
+          this.#ports.counts.track(attempt);
+          this.#ports.fenced.add(attempt);
+          return attempt;
+        }
+        const { clock, random } = this.#ports.router;
+        await pause(clock, backoffMs(random, backoff, tries), context);
+      }
+    });
+  }
+
+  async #attempt(plan: AcquirePlan, allowance: number, context: CallContext): Promise<Attempt> {
+    if (!plan.ownsSession) {
+      const session = await this.#ports.sessions.opened(context);
+      return session === undefined ? "again" : this.#acquireIn(session, plan, allowance, context);
+    }
+    let lease: HeldLease | undefined;
+    const session = await this.#ports.sessions.open(
+      {
+        ttlMs: plan.ttlMs,
+        renewIntervalMs: plan.renewIntervalMs,
+        mayRenew: () => lease === undefined || (lease.hasProgressed && !plan.isManual),
+      },
+      context,
+    );
+    try {
+      const attempt = await this.#acquireIn(session, plan, allowance, context);
+      if (attempt instanceof HeldLease) lease = attempt;
+      return attempt;
+    } finally {
+      if (lease === undefined) void session.close();
+    }
+  }
+
+  async #acquireIn(
+    session: ClientSession,
+    plan: AcquirePlan,
+    allowance: number,
+    context: CallContext,
+  ): Promise<Attempt> {
+    const sequence = await session.window.take(context);
+    if (sequence === undefined) throw this.#ports.sessions.ended(context);
+    const pending = new PendingAcquire();
+    session.join(sequence, pending);
+    let lease: HeldLease | undefined;
+    let outcome: Attempt | undefined;
+    try {
+      if (session.hasEnded) {
+        session.window.finish(sequence);
+        return "again";
+      }
+      const granted = await this.#requestGrant(session, sequence, plan, pending, context);
+      if (typeof granted === "string") {
+        outcome = granted;
+        return granted;
+      }
+      lease = new HeldLease(this.#ports.router.clock, this.#ports.operations, {
+        names: plan.displayNames,
+        term: granted.term,
+        sequence,
+        session,
+        allowanceMs: allowance,
+        progressMs: plan.progressMs,
+        isManual: plan.isManual,
+        coarseBootMs: () => this.#ports.router.coarseClock.readMs(),
+      });
+      session.join(sequence, lease);
+      const isOurs = granted.isClaimed || (await this.#claim(session, plan, granted.term, context));
+      outcome = isOurs ? await this.#confirm(session, lease, context) : "again";
+      return outcome;
+    } catch (error) {
+      throw lease === undefined ? error : afterEffect(error, "The lease was granted and is being released.");
+    } finally {
+      session.leave(sequence, pending);
+      if (outcome !== lease) lease?.discard();
+      if (outcome === undefined) void session.executeEventually({ kind: "cancelAcquire", sequence });
+    }
+  }
+
+  async #requestGrant(
+    session: ClientSession,
+    sequence: number,
+    plan: AcquirePlan,
+    pending: PendingAcquire,
+    context: CallContext,
+  ): Promise<Grant | "unavailable" | "again"> {
+    const result = await this.#sendAcquire(session, sequence, plan, context);
+    switch (result.kind) {
+      case "leaseGranted":
+        return { term: result.term, isClaimed: true };
+      case "leaseUnavailable":
+        return "unavailable";
+      case "gracePeriod":
+        throw new QuorateError("GRACE_PERIOD", graceMessage(plan.displayNames, result.forMs), {
+          retryable: true,
+        });
+      case "leaseQueued":
+        return this.#waitInQueue(session, plan, pending, context).catch((error: unknown) => {
+          const { preempt, requestHandover } = plan.command;
+          throw preempt || requestHandover
+            ? afterEffect(error, "The current holder may have been asked to release the lease.")
+            : error;
+        });
+      case "sessionEnded":
+        // The session holds nothing now, even if an earlier attempt was granted.
+        session.end();
+        return "again";
+      case "acquireCancelled":
+        return "again";
+      default:
+        throw unexpected(result, false);
+    }
+  }
+
+  async #sendAcquire(
+    session: ClientSession,
+    sequence: number,
+    plan: AcquirePlan,
+    context: CallContext,
+  ): Promise<CommandResult> {
+    try {
+      return (await session.send(sequence, plan.command, context)).result;
+    } finally {
+      session.window.finish(sequence);
+    }
+  }
+
+  async #waitInQueue(
+    session: ClientSession,
+    plan: AcquirePlan,
+    pending: PendingAcquire,
+    context: CallContext,
+  ): Promise<Grant | "again"> {
+    await session.refresh(context);
+    if (!session.hasEnded) pending.refreshed();
+    const state = await pending.outcome(context);
+    switch (state.kind) {
+      case "waiting":
+        if (context.ended?.kind === "timedOut") throw timeoutError(plan.displayNames, context.timeoutMs);
+        throw this.#ports.sessions.ended(context);
+      case "ended":
+        // The cluster ends such a session if it misses a grant. A waiter that is still alive queues again.
+        if (session.hasInfiniteTtl && context.ended === undefined) return "again";
+        throw new QuorateError(
+          "SESSION_ENDED",
+          `The session ended while waiting for ${plan.displayNames.join(", ")}. Acquire the lease again to rejoin the queue.`,
+          { retryable: true },
+        );
+      case "gone":
+        return "again";
+      case "granted":
+        return { term: state.term, isClaimed: false };
+    }
+  }
+
+  /** Sends the claim and the confirming renewal in parallel. A renewal also lists unclaimed grants. */
+  async #claim(
+    session: ClientSession,
+    plan: AcquirePlan,
+    term: number,
+    context: CallContext,
+  ): Promise<boolean> {
+    const lease = { name: plan.names[0] ?? "", term };
+    try {
+      const [executed] = await Promise.all([
+        session.execute({ kind: "claimLease", lease }, context),
+        session.refresh(context),
+      ]);
+      return executed?.result.kind === "leaseDone";
+    } catch (error) {
+      // The grant ended with the session, whether or not the claim was applied.
+      if (session.hasEnded && context.ended === undefined) return false;
+      throw error;
+    }
+  }
+
+  /** Waits until a renewal sent after the grant confirms the lease. */
+  async #confirm(session: ClientSession, lease: HeldLease, context: CallContext): Promise<Attempt> {
+    for (let tries = 0; !lease.isConfirmed && !lease.isOver; tries += 1) {
+      if (context.ended !== undefined) throw this.#ports.sessions.ended(context);
+      const { clock, random } = this.#ports.router;
+      if (tries > 0) await pause(clock, backoffMs(random, backoff, tries - 1), context);
+      await session.refresh(context);
+      lease.refreshed();
+    }
+    lease.handOut();
+    return lease.isOver ? "again" : lease;
+  }
+}
+
+function timeoutError(names: readonly string[], timeoutMs: number): QuorateError {
+  const message =
+    `Timed out after ${timeoutMs} ms waiting for lease ${names.map((name) => JSON.stringify(name)).join(", ")}. ` +
+    "Another client may hold it or be ahead in the queue.";
+  return new QuorateError("TIMED_OUT", message, { retryable: true });
+}
+
+function graceMessage(names: readonly string[], forMs: number): string {
+  return (
+    `Cannot grant ${names.join(", ")} for up to ${forMs} ms: the cluster was restored, and leases from the ` +
+    "previous cluster may still be in use. Call acquire() to wait for the end of the grace period."
+  );
+}
+
+type AcquireState =
+  | { readonly kind: "waiting" }
+  | { readonly kind: "granted"; readonly term: number }
+  /** The grant timed out or was broken before it was claimed. */
+  | { readonly kind: "gone" }
+  | { readonly kind: "ended" };
+
+/** Tracks a queued acquire until it is granted, disappears, or its session ends. */
+class PendingAcquire implements LeaseSubscriber {
+  #state: AcquireState = { kind: "waiting" };
+  /** True once a lease set has included this acquire. After that, a set without it means that it is gone. */
+  #isKnown = false;
+  #wake: () => void = () => {};
+
+  changed(lease: SessionLease | undefined): void {
+    if (lease === undefined) {
+      if (this.#isKnown) this.#settle({ kind: "gone" });
+      return;
+    }
+    this.#isKnown = true;
+    if (lease.term > 0) this.#settle({ kind: "granted", term: lease.term });
+  }
+
+  /** Called after a renewal sent after the acquire was queued. If the acquire is still unlisted, it is gone. */
+  refreshed(): void {
+    if (!this.#isKnown) this.#settle({ kind: "gone" });
+  }
+
+  renewed(): void {}
+
+  ended(): void {
+    this.#settle({ kind: "ended" });
+  }
+
+  /** Waits for the final state. Returns `waiting` if the call is cancelled first. */
+  outcome(context: CallContext): Promise<AcquireState> {
+    return new Promise((resolve) => {
+      let cancelEnd: Cancel = () => {};
+      const check = (): void => {
+        if (this.#state.kind === "waiting" && context.ended === undefined) return;
+        this.#wake = () => {};
+        cancelEnd();
+        resolve(this.#state);
+      };
+      this.#wake = check;
+      cancelEnd = context.onEnd(check);
+      check();
+    });
+  }
+
+  #settle(state: AcquireState): void {
+    if (this.#state.kind !== "waiting") return;
+    this.#state = state;
+    this.#wake();
+  }
+}

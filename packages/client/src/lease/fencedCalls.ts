@@ -1,0 +1,100 @@
+/**
+ * Calls that depend on a lease that this client holds. Without an explicit timeout they wait as long as the lease is
+ * valid. So an outage either delays the holder's work or costs it the lease, but never fails the work with a timeout.
+ */
+
+import { type Command, type LeaseRef, maxRequestTimeoutMs } from "@quorate/protocol";
+import { type Cancel, type Clock, QuorateError } from "@quorate/raft";
+import type { RequestOptions } from "../api/common.ts";
+import { LeaseLostError } from "../errors.ts";
+import type { CallContext } from "../rpc/context.ts";
+import { type RequestPorts, runCall } from "../rpc/retry.ts";
+import type { HeldLease } from "./lease.ts";
+import { leaseName } from "./options.ts";
+
+export class FencedCalls {
+  readonly #clock: Clock;
+  readonly #requestTimeoutMs: number;
+  readonly #held: Map<string, HeldLease> = new Map();
+  /** One signal listener per call would exceed Node's listener limit, so each lease has its own list. */
+  readonly #listeners: WeakMap<HeldLease, Set<(loss: LeaseLostError) => void>> = new WeakMap();
+
+  constructor(clock: Clock, requestTimeoutMs: number) {
+    this.#clock = clock;
+    this.#requestTimeoutMs = requestTimeoutMs;
+  }
+
+  /** Tracks a lease until it is lost or released. */
+  add(lease: HeldLease): void {
+    if (lease.isOver) return;
+    const keys = lease.names.map((name) => keyOf({ name: leaseName(name), term: lease.term }));
+    const listeners = new Set<(loss: LeaseLostError) => void>();
+    this.#listeners.set(lease, listeners);
+    for (const key of keys) this.#held.set(key, lease);
+    lease.signal.addEventListener("abort", () => {
+      for (const key of keys) this.#held.delete(key);
+      for (const listener of listeners) listener(lease.signal.reason as LeaseLostError);
+    });
+  }
+
+  /** Returns the valid leases of this client that fence the command. */
+  leasesOf(command: Command): HeldLease[] {
+    return fencesOf(command)
+      .flatMap((fence) => this.#held.get(keyOf(fence)) ?? [])
+      .filter((lease) => lease.remainingMs() > 0);
+  }
+
+  /**
+   * Runs `body` until one of the leases ends, and then rejects with a `LeaseLostError` that has the call's outcome. If
+   * the cluster may be reachable, the call first gets one request timeout to learn its definite result.
+   */
+  async whileHeld<T>(
+    leases: readonly HeldLease[],
+    call: CallContext,
+    body: (call: CallContext) => Promise<T>,
+  ): Promise<T> {
+    let cancelTimer: Cancel | undefined;
+    let endedBy: LeaseLostError | undefined;
+    const onLoss = (loss: LeaseLostError): void => {
+      cancelTimer ??= this.#clock.after(loss.reason === "unreachable" ? 0 : this.#requestTimeoutMs, () => {
+        endedBy = loss;
+        call.end({ kind: "aborted", reason: loss });
+      });
+    };
+    for (const lease of leases) this.#listeners.get(lease)?.add(onLoss);
+    try {
+      return await body(call);
+    } catch (error) {
+      if (endedBy === undefined || !(error instanceof QuorateError)) throw error;
+      throw new LeaseLostError(endedBy.lease, endedBy.term, endedBy.reason, { outcome: error.outcome });
+    } finally {
+      cancelTimer?.();
+      for (const lease of leases) this.#listeners.get(lease)?.delete(onLoss);
+    }
+  }
+}
+
+function keyOf({ name, term }: LeaseRef): string {
+  return `${term}/${name}`;
+}
+
+function fencesOf(command: Command): readonly LeaseRef[] {
+  if (command.kind === "transaction") {
+    return command.compares.flatMap((compare) => (compare.kind === "holds" ? compare.lease : []));
+  }
+  return "fence" in command && command.fence !== undefined ? [command.fence] : [];
+}
+
+/** Runs a call that depends on `leases`. Without an explicit timeout, it waits as long as all of them are valid. */
+export function runFenced<T>(
+  ports: RequestPorts & { readonly fenced: FencedCalls },
+  leases: readonly HeldLease[],
+  options: RequestOptions,
+  body: (call: CallContext) => Promise<T>,
+): Promise<T> {
+  const areHeld = leases.length > 0 && leases.every((lease) => !lease.isOver);
+  if (!areHeld || options.timeoutMs !== undefined) return runCall(ports, options, body);
+  return runCall(ports, { ...options, timeoutMs: maxRequestTimeoutMs }, (call) =>
+    ports.fenced.whileHeld(leases, call, body),
+  );
+}

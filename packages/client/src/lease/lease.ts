@@ -1,0 +1,357 @@
+/**
+ * A lease that this client holds, with its deadline and signals.
+ *
+ * Loss is final. The old deadline is checked before a renewal is applied, so a late response cannot revive a
+ * lease. `check()` throws as soon as a release starts.
+ */
+
+import type { LeaseEnding, SessionLease } from "@quorate/protocol";
+import { type Cancel, type Clock, callListener, QuorateError } from "@quorate/raft";
+import type { RequestOptions, Value } from "../api/common.ts";
+import type { Lease, LeaseCheck, LeaseStatus, Sequencer } from "../api/lease.ts";
+import { LeaseLostError, type LossReason, lostDuringWork } from "../errors.ts";
+import { checkOptions } from "../options.ts";
+import type { ClientSession, LeaseSubscriber, SessionEnd } from "../session/session.ts";
+
+/** The cluster operations that a held lease needs. */
+export interface LeaseOperations {
+  /** Resolves when the renewal's response arrives. */
+  renew(lease: HeldLease, options: RequestOptions): Promise<void>;
+  release(lease: HeldLease, options: RequestOptions): Promise<void>;
+  /** Cleans up a lease that was lost locally, but that the cluster may still consider held. */
+  giveUp(lease: HeldLease): void;
+  proclaim(lease: HeldLease, data: Value, options: RequestOptions): Promise<void>;
+  checkpoint(lease: HeldLease, data: Value, options: RequestOptions): Promise<void>;
+  lastCheckpoint(lease: HeldLease, options: RequestOptions): Promise<unknown>;
+}
+
+export interface HeldLeaseParams {
+  readonly names: readonly string[];
+  readonly term: number;
+  readonly sequence: number;
+  readonly session: ClientSession;
+  /** How long a confirmed renewal is valid, counted from its send time. */
+  readonly allowanceMs: number;
+  readonly progressMs: number | undefined;
+  /** True if automatic renewal is disabled. */
+  readonly isManual: boolean;
+  /** A cached `bootMs`. `check()` reads the real clock instead. */
+  readonly coarseBootMs: () => number;
+}
+
+/** The signal aborts this long before the deadline, unless the event loop is blocked. */
+const leadMs = 20;
+/** A timer that fires this late indicates that the process was paused or busy. */
+const lateMs = 100;
+
+export class HeldLease implements Lease, LeaseSubscriber {
+  readonly name: string;
+  readonly names: readonly string[];
+  readonly term: number;
+  readonly clusterId: string;
+  readonly params: HeldLeaseParams;
+  readonly #clock: Clock;
+  readonly #operations: LeaseOperations;
+  readonly #controller = new AbortController();
+  readonly #handover = new AbortController();
+  readonly #jeopardyListeners: Set<() => unknown> = new Set();
+  #status: LeaseStatus = "held";
+  #loss: LeaseLostError | undefined;
+  #deadlineMs: number | undefined;
+  /** `bootMs - nowMs` at the last confirmation. The difference grows while the machine is suspended. */
+  #sleptMs: number;
+  #ending: LeaseEnding = "none";
+  /** The number of explicit `renew()` calls in flight. */
+  #explicitRenewals = 0;
+  /** True once a lease set has included this lease. Until then, a set without it may predate the grant. */
+  #isKnown = false;
+  #progressedMs: number;
+  #cancelTimer: Cancel | undefined;
+  #timerDueMs: number = Number.POSITIVE_INFINITY;
+  /** `bootMs - nowMs` when the timer was set. Timers do not advance while the machine is suspended. */
+  #timerSleptMs = 0;
+  #releasing: Promise<void> | undefined;
+
+  constructor(clock: Clock, operations: LeaseOperations, params: HeldLeaseParams) {
+    this.#clock = clock;
+    this.#operations = operations;
+    this.params = params;
+    this.names = Object.freeze([...params.names]);
+    this.name = params.names[0] ?? "";
+    this.term = params.term;
+    this.clusterId = params.session.options.clusterId;
+    this.#sleptMs = clock.bootMs() - clock.nowMs();
+    this.#progressedMs = clock.bootMs();
+  }
+
+  get status(): LeaseStatus {
+    return this.#status;
+  }
+
+  get signal(): AbortSignal {
+    return this.#controller.signal;
+  }
+
+  get handoverSignal(): AbortSignal {
+    return this.#handover.signal;
+  }
+
+  get isOver(): boolean {
+    return this.#loss !== undefined;
+  }
+
+  check(): LeaseCheck {
+    const nowMs = this.#clock.bootMs();
+    if (this.#loss !== undefined) throw this.#loss;
+    const remainingMs = (this.#deadlineMs ?? nowMs) - nowMs;
+    if (remainingMs <= 0) throw this.#lose(this.#reasonAt(nowMs));
+    return { nowMs, remainingMs };
+  }
+
+  remainingMs(): number {
+    if (this.#loss !== undefined) return 0;
+    return Math.max(0, (this.#deadlineMs ?? 0) - this.#clock.bootMs());
+  }
+
+  async run<Result>(fn: (lease: Lease) => Result | Promise<Result>): Promise<Result> {
+    this.check();
+    try {
+      const result = await fn(this);
+      this.check();
+      return result;
+    } catch (error) {
+      throw this.#loss !== undefined && error === this.#loss ? lostDuringWork(this.#loss) : error;
+    }
+  }
+
+  progress(): void {
+    this.#progressedMs = this.#clock.bootMs();
+  }
+
+  /** False if the work has not reported progress within `progressMs`. */
+  get hasProgressed(): boolean {
+    const { progressMs } = this.params;
+    return progressMs === undefined || this.#clock.bootMs() - this.#progressedMs < progressMs;
+  }
+
+  /** Undefined if `progressMs` is not set. */
+  get sinceProgressMs(): number | undefined {
+    return this.params.progressMs === undefined ? undefined : this.#clock.bootMs() - this.#progressedMs;
+  }
+
+  onJeopardy(fn: () => unknown): () => void {
+    this.#jeopardyListeners.add(fn);
+    return () => this.#jeopardyListeners.delete(fn);
+  }
+
+  async proclaim(data: Value, options: RequestOptions = {}): Promise<void> {
+    this.check();
+    try {
+      await this.#operations.proclaim(this, data, checkOptions("lease.proclaim", options));
+    } catch (error) {
+      throw error instanceof LeaseLostError && error.outcome === "none" ? (this.#loss ?? error) : error;
+    }
+  }
+
+  async checkpoint(data: Value, options: RequestOptions = {}): Promise<void> {
+    this.check();
+    await this.#operations.checkpoint(this, data, checkOptions("lease.checkpoint", options));
+  }
+
+  async lastCheckpoint(options: RequestOptions = {}): Promise<unknown> {
+    return this.#operations.lastCheckpoint(this, checkOptions("lease.lastCheckpoint", options));
+  }
+
+  async renew(options: RequestOptions = {}): Promise<LeaseCheck> {
+    checkOptions("lease.renew", options);
+    this.check();
+    this.progress();
+    this.#explicitRenewals += 1;
+    try {
+      await this.#operations.renew(this, options);
+    } catch (error) {
+      throw this.#loss ?? error;
+    } finally {
+      this.#explicitRenewals -= 1;
+    }
+    return this.check();
+  }
+
+  async ensure(ms: number, options: RequestOptions = {}): Promise<LeaseCheck> {
+    checkOptions("lease.ensure", options);
+    const { allowanceMs } = this.params;
+    if (!(ms >= 0 && ms < allowanceMs)) {
+      throw new QuorateError(
+        "INVALID_ARGUMENT",
+        `Cannot ensure ${ms} ms: the lease has at most ${Math.floor(allowanceMs)} ms left after a renewal.`,
+      );
+    }
+    const before = this.check();
+    if (before.remainingMs >= ms) return before;
+    const after = this.#ending === "none" ? await this.renew(options) : before;
+    if (after.remainingMs >= ms) return after;
+    const why = this.#ending === "none" ? "a renewal took too long" : `it was ${this.#ending}`;
+    throw new QuorateError(
+      "REFUSED",
+      `The lease ${JSON.stringify(this.name)} has ${Math.floor(after.remainingMs)} ms left, not ${ms}: ${why}. ` +
+        "Start only work that fits in the remaining time.",
+    );
+  }
+
+  sequencer(): string {
+    return sequencerOf(this.name, this.term);
+  }
+
+  async release(options: RequestOptions = {}): Promise<void> {
+    checkOptions("lease.release", options);
+    if (this.#loss === undefined) {
+      this.#finish("released", "released");
+      this.#releasing = this.#operations.release(this, options);
+    }
+    await this.#releasing;
+  }
+
+  /** Never rejects. A failed release is retried in the background. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.release().catch(() => {});
+  }
+
+  /** Drops a lease that was never returned to the caller. */
+  discard(): void {
+    if (this.#loss === undefined) this.#finish("lost", "revoked");
+  }
+
+  /** True once a renewal is confirmed. The lease must not be used before that. */
+  get isConfirmed(): boolean {
+    return this.#deadlineMs !== undefined;
+  }
+
+  /** Rechecks the deadline before the caller gets the lease, in case the machine was suspended. */
+  handOut(): void {
+    if (this.#loss === undefined) this.#updateStatus();
+  }
+
+  /** Called after a renewal sent after the grant. If the lease is still unlisted, it was revoked. */
+  refreshed(): void {
+    if (!this.#isKnown && this.#loss === undefined) this.#lose("revoked");
+  }
+
+  changed(lease: SessionLease | undefined): void {
+    if (this.#loss !== undefined) return;
+    if (lease === undefined || lease.term !== this.term) {
+      if (this.#isKnown) this.#lose(this.#ending === "none" ? "revoked" : this.#ending);
+      return;
+    }
+    this.#recordState(lease);
+    this.#updateStatus();
+  }
+
+  renewed(sentMs: number, lease: SessionLease): void {
+    if (this.#loss !== undefined || lease.term !== this.term) return;
+    this.#recordState(lease);
+    if (lease.ending !== "none") return;
+    const nowMs = this.params.coarseBootMs();
+    if (this.#deadlineMs !== undefined && nowMs >= this.#deadlineMs) {
+      this.#lose(this.#reasonAt(nowMs));
+      return;
+    }
+    const deadlineMs = sentMs + this.params.allowanceMs;
+    if (nowMs >= deadlineMs) return;
+    this.#sleptMs = nowMs - this.#clock.nowMs();
+    this.#deadlineMs = Math.max(deadlineMs, this.#deadlineMs ?? deadlineMs);
+    this.#updateStatus();
+  }
+
+  ended(why: SessionEnd): void {
+    if (this.#loss !== undefined) return;
+    // A session with an infinite TTL cannot expire, so the lease must have been broken.
+    const isBroken = why === "expired" && this.params.allowanceMs === Number.POSITIVE_INFINITY;
+    if (why === "released") this.#finish("released", "closed");
+    else this.#finish("lost", isBroken ? "revoked" : why);
+  }
+
+  /** Revocations and handover requests are irreversible. */
+  #recordState(lease: SessionLease): void {
+    this.#isKnown = true;
+    if (lease.ending !== "none") this.#ending = lease.ending;
+    if (lease.handover || lease.ending !== "none") this.#handover.abort();
+  }
+
+  /** Updates the status and schedules the next transition. */
+  #updateStatus(): void {
+    const nowMs = this.params.coarseBootMs();
+    const { allowanceMs } = this.params;
+    if (this.#deadlineMs === undefined) return;
+    const endMs = this.#deadlineMs - leadMs;
+    if (nowMs >= endMs) {
+      this.#lose(this.#reasonAt(nowMs));
+      return;
+    }
+    // An infinite deadline never approaches.
+    const jeopardyMs =
+      allowanceMs === Number.POSITIVE_INFINITY ? allowanceMs : this.#deadlineMs - allowanceMs / 2;
+    const isInJeopardy = this.#ending !== "none" || nowMs >= jeopardyMs;
+    const wasHeld = this.#status === "held";
+    this.#status = isInJeopardy ? "jeopardy" : "held";
+    this.#wakeAt(isInJeopardy ? endMs : jeopardyMs);
+    if (isInJeopardy && wasHeld) {
+      for (const listener of [...this.#jeopardyListeners]) callListener("onJeopardy", listener);
+    }
+  }
+
+  /** Keeps an earlier timer, which reschedules itself, unless a suspend has delayed that timer. */
+  #wakeAt(dueMs: number): void {
+    const sleptMs = this.#clock.bootMs() - this.#clock.nowMs();
+    const isLate = sleptMs - this.#timerSleptMs > leadMs / 2;
+    if (this.#cancelTimer !== undefined && this.#timerDueMs <= dueMs && !isLate) return;
+    if (dueMs === Number.POSITIVE_INFINITY) return;
+    this.#cancelTimer?.();
+    this.#timerDueMs = dueMs;
+    this.#timerSleptMs = sleptMs;
+    this.#cancelTimer = this.#clock.after(Math.max(1, dueMs - this.#clock.bootMs()), () => {
+      this.#cancelTimer = undefined;
+      this.#updateStatus();
+    });
+  }
+
+  #reasonAt(nowMs: number): LossReason {
+    if (this.#ending !== "none") return this.#ending;
+    if (nowMs - this.#clock.nowMs() - this.#sleptMs > lateMs) return "suspended";
+    if (!this.hasProgressed || (this.params.isManual && this.#explicitRenewals === 0)) return "no-progress";
+    return nowMs - this.#timerDueMs > lateMs ? "stalled" : "unreachable";
+  }
+
+  #lose(reason: LossReason): LeaseLostError {
+    const loss = this.#finish("lost", reason);
+    this.#operations.giveUp(this);
+    return loss;
+  }
+
+  #finish(status: "lost" | "released", reason: LossReason): LeaseLostError {
+    this.#loss = new LeaseLostError(this.name, this.term, reason);
+    this.#status = status;
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
+    this.params.session.leave(this.params.sequence, this);
+    this.#controller.abort(this.#loss);
+    return this.#loss;
+  }
+}
+
+function sequencerOf(name: string, term: number): string {
+  return `${name}:exclusive:${term}`;
+}
+
+/**
+ * Parses a token such as `orders/7:exclusive:41`. The name may contain colons. The result can be used as the
+ * `fence` of a write. Throws `INVALID_ARGUMENT`.
+ */
+export function parseSequencer(text: string): Sequencer {
+  const [, name = "", digits = ""] = /^(.+):exclusive:([1-9]\d{0,15})$/su.exec(text) ?? [];
+  const term = Number(digits);
+  if (name !== "" && Number.isSafeInteger(term)) return { name, mode: "exclusive", term };
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `Invalid sequencer ${JSON.stringify(text)}: expected name:exclusive:term, as returned by lease.sequencer().`,
+  );
+}

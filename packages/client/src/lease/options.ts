@@ -1,0 +1,176 @@
+/** Validates lease options and builds the acquire command. */
+
+import {
+  type ByteString,
+  type Candidacy,
+  type Command,
+  emptySessionTtlMs,
+  isPlainCandidacy,
+  isSessionTtl,
+  maxCandidateLabelBytes,
+  maxHolderBytes,
+  maxLeaseDataBytes,
+  maxLeaseNameBytes,
+  maxLockDelayMs,
+  maxNamesPerAcquire,
+  maxPreference,
+  maxPriority,
+  maxSessionTtlMs,
+  utf8ByteString,
+} from "@quorate/protocol";
+import { QuorateError } from "@quorate/raft";
+import type { LeaseOptions } from "../api/lease.ts";
+import { encodeValue, keyBytes } from "../kv/encoding.ts";
+
+export interface AcquirePlan {
+  readonly displayNames: readonly string[];
+  readonly names: readonly ByteString[];
+  readonly command: Extract<Command, { kind: "acquireLease" }>;
+  readonly ttlMs: number;
+  readonly renewIntervalMs: number;
+  readonly progressMs: number | undefined;
+  /** True if automatic renewal stops once the lease is held. */
+  readonly isManual: boolean;
+  /** True if the lease needs a dedicated session. */
+  readonly ownsSession: boolean;
+}
+
+/** No value encodes to empty JSON, so this differs from an empty string and from an empty Uint8Array. */
+const noData = { bytes: new Uint8Array(0), format: "json" } as const;
+
+export function planOf(
+  given: string | readonly string[],
+  options: LeaseOptions,
+  wait: boolean,
+  sessionTtlMs: number,
+): AcquirePlan {
+  const { ttlMs = sessionTtlMs, progressMs, lockDelayMs = 0 } = options;
+  const hasInfiniteTtl = ttlMs === Number.POSITIVE_INFINITY;
+  const defaultIntervalMs = (hasInfiniteTtl ? sessionTtlMs : ttlMs) / 4;
+  const { renewIntervalMs = defaultIntervalMs } = options;
+  const displayNames = typeof given === "string" ? [given] : [...given];
+  if (displayNames.length < 1 || displayNames.length > maxNamesPerAcquire) {
+    throw invalid(`An acquire must name 1 to ${maxNamesPerAcquire} leases, not ${displayNames.length}.`);
+  }
+  const names = displayNames.map(leaseName);
+  if (new Set(names).size < names.length)
+    throw invalid(`Lease names must be unique: ${displayNames.join(", ")}.`);
+  if (!isSessionTtl(ttlMs)) {
+    throw invalid(`ttlMs is ${ttlMs}; it must be an integer from 1 to ${maxSessionTtlMs} ms, or Infinity.`);
+  }
+  if (progressMs !== undefined) requireNumber("progressMs", progressMs, 1, maxSessionTtlMs);
+  requireRenewDeadline(options);
+  const isManual = renewIntervalMs === Number.POSITIVE_INFINITY;
+  if (hasInfiniteTtl && (isManual || progressMs !== undefined || options.renewDeadlineMs !== undefined)) {
+    throw invalid(
+      "An infinite ttlMs cannot be combined with progressMs, renewDeadlineMs or an infinite renewIntervalMs.",
+    );
+  }
+  if (!isManual)
+    requireNumber("renewIntervalMs", renewIntervalMs, 1, 0.9 * (hasInfiniteTtl ? maxSessionTtlMs : ttlMs));
+  return {
+    displayNames,
+    names,
+    command: commandOf(names, options, wait),
+    ttlMs,
+    renewIntervalMs: Math.min(
+      isManual ? defaultIntervalMs : renewIntervalMs,
+      hasInfiniteTtl ? emptySessionTtlMs / 4 : ttlMs,
+    ),
+    progressMs,
+    isManual,
+    ownsSession:
+      ttlMs !== sessionTtlMs ||
+      progressMs !== undefined ||
+      lockDelayMs > 0 ||
+      renewIntervalMs !== defaultIntervalMs,
+  };
+}
+
+export function leaseName(name: string): ByteString {
+  if (typeof name !== "string") throw invalid(`A lease name must be a string, but has type ${typeof name}.`);
+  const bytes = keyBytes(name, "lease name");
+  if (bytes.length <= maxLeaseNameBytes) return bytes;
+  throw new QuorateError(
+    "TOO_LARGE",
+    `The lease name has ${bytes.length} bytes; at most ${maxLeaseNameBytes} are allowed.`,
+  );
+}
+
+function commandOf(
+  names: readonly ByteString[],
+  options: LeaseOptions,
+  wait: boolean,
+): AcquirePlan["command"] {
+  const {
+    holder = "",
+    data,
+    priority = 0,
+    requestHandover = false,
+    preempt = false,
+    lockDelayMs = 0,
+  } = options;
+  const holderBytes = utf8ByteString(holder);
+  if (holderBytes === undefined || holderBytes.length > maxHolderBytes) {
+    throw invalid(`holder must be text of at most ${maxHolderBytes} bytes.`);
+  }
+  if (!Number.isSafeInteger(priority)) throw invalid(`priority is ${priority}; it must be an integer.`);
+  requireNumber("priority", priority, -maxPriority, maxPriority);
+  if (!Number.isSafeInteger(lockDelayMs))
+    throw invalid(`lockDelayMs is ${lockDelayMs}; it must be an integer.`);
+  requireNumber("lockDelayMs", lockDelayMs, 0, maxLockDelayMs);
+  const { bytes, format } = data === undefined ? noData : leaseData(data);
+  return {
+    kind: "acquireLease",
+    names,
+    wait,
+    priority,
+    requestHandover,
+    holder: holderBytes,
+    data: bytes,
+    format,
+    lockDelayMs,
+    ...(preempt ? { preempt } : {}),
+    ...candidateOf(options),
+  };
+}
+
+/** Omits `candidate` if all its fields have their default values. */
+function candidateOf({ preference = 0, version = "", zone = "" }: LeaseOptions): {
+  readonly candidate?: Candidacy;
+} {
+  if (!Number.isSafeInteger(preference)) throw invalid(`preference is ${preference}; it must be an integer.`);
+  requireNumber("preference", preference, 0, maxPreference);
+  const candidate = { preference, version: encodeLabel("version", version), zone: encodeLabel("zone", zone) };
+  return isPlainCandidacy(candidate) ? {} : { candidate };
+}
+
+function encodeLabel(label: string, text: string): ByteString {
+  const bytes = utf8ByteString(text);
+  if (bytes !== undefined && bytes.length <= maxCandidateLabelBytes) return bytes;
+  throw invalid(`The ${label} must be text of at most ${maxCandidateLabelBytes} bytes.`);
+}
+
+export function leaseData(data: Parameters<typeof encodeValue>[0]): ReturnType<typeof encodeValue> {
+  const encoded = encodeValue(data, "data");
+  if (encoded.bytes.length <= maxLeaseDataBytes) return encoded;
+  throw new QuorateError(
+    "TOO_LARGE",
+    `The lease data has ${encoded.bytes.length} bytes; at most ${maxLeaseDataBytes} are allowed.`,
+  );
+}
+
+/** Also rejects NaN, which would produce a deadline that never passes. */
+function requireRenewDeadline({ renewDeadlineMs = Number.POSITIVE_INFINITY }: LeaseOptions): void {
+  if (renewDeadlineMs >= 1) return;
+  throw invalid(`renewDeadlineMs is ${renewDeadlineMs}; it must be at least 1 ms.`);
+}
+
+function requireNumber(name: string, value: number, min: number, max: number): void {
+  if (value >= min && value <= max) return;
+  throw invalid(`${name} is ${value}; it must be from ${min} to ${max}.`);
+}
+
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_ARGUMENT", message);
+}

@@ -1,0 +1,394 @@
+/** Implements `cluster.lease`. */
+
+import {
+  type CandidateReport,
+  type Command,
+  type CommandResult,
+  keyAfter,
+  type LeaseReport,
+  maxBreakAfterMs,
+  maxListLimit,
+  prefixRange,
+  type RequestBody,
+  textOfByteString,
+} from "@quorate/protocol";
+import { afterEffect, QuorateError } from "@quorate/raft";
+import type { RequestOptions } from "../api/common.ts";
+import type { KeyValueStore } from "../api/kv.ts";
+import type {
+  BreakOptions,
+  CandidateOptions,
+  LeaseCandidate,
+  LeaseGrant,
+  LeaseInfo,
+  LeaseListOptions,
+  LeaseStore,
+  Sequencer,
+} from "../api/lease.ts";
+import { LeaseLostError } from "../errors.ts";
+import { StaleTermError } from "../fencing/term.ts";
+import { decodeValue, keyBytes } from "../kv/encoding.ts";
+import type { LeaseCounts } from "../metrics/collector.ts";
+import { checkOptions } from "../options.ts";
+import { backoffMs } from "../rpc/backoff.ts";
+import { CallContext, pause, within } from "../rpc/context.ts";
+import { type RequestPorts, reading, runCall, type SuccessBody, unexpectedResponse } from "../rpc/retry.ts";
+import type { Router } from "../rpc/router.ts";
+import type { SessionWriter } from "../session/sessionWriter.ts";
+import { unexpected, type Writer } from "../session/writer.ts";
+import { LeaseAcquirer } from "./acquire.ts";
+import { type FencedCalls, runFenced } from "./fencedCalls.ts";
+import type { HeldLease, LeaseOperations } from "./lease.ts";
+import { parseSequencer } from "./lease.ts";
+import { leaseData, leaseName } from "./options.ts";
+
+export interface LeaseStorePorts extends RequestPorts {
+  readonly router: Router;
+  /** Undefined with `session: false`. Such a client cannot hold leases. */
+  readonly sessions: SessionWriter | undefined;
+  readonly writer: Writer;
+  readonly kv: KeyValueStore;
+  readonly counts: LeaseCounts;
+  readonly fenced: FencedCalls;
+}
+
+const watchMs = 30_000;
+const backoff = { firstMs: 50, factor: 2, capMs: 1_000 };
+const checkpointPrefix = "quorate/checkpoint/";
+
+export function leaseStore(ports: LeaseStorePorts): LeaseStore {
+  const { sessions, calls, router, fenced, counts } = ports;
+  const acquirer =
+    sessions === undefined
+      ? undefined
+      : new LeaseAcquirer({ calls, router, sessions, operations: leaseOperations(ports), counts, fenced });
+  const requireAcquirer = (): LeaseAcquirer => {
+    if (acquirer !== undefined) return acquirer;
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      "Leases require a session, but this client was created with `session: false`.",
+    );
+  };
+  return {
+    async acquire(names, options = {}) {
+      const lease = await requireAcquirer().acquire(
+        names,
+        checkOptions("cluster.lease.acquire", options),
+        true,
+      );
+      if (lease === undefined) throw new Error("A waiting acquire must return a lease.");
+      return lease;
+    },
+    tryAcquire: async (names, options = {}) =>
+      requireAcquirer().acquire(names, checkOptions("cluster.lease.tryAcquire", options), false),
+    get: async (name, options = {}) =>
+      infoOf(await read(ports, name, checkOptions("cluster.lease.get", options))),
+    list: async (options = {}) => list(ports, checkOptions("cluster.lease.list", options)),
+    candidates: async (name, options = {}) =>
+      candidates(ports, name, checkOptions("cluster.lease.candidates", options)),
+    verify: async (sequencer, options = {}) =>
+      verify(ports, sequencer, checkOptions("cluster.lease.verify", options)),
+    history: async (name, options = {}) =>
+      history(ports, name, checkOptions("cluster.lease.history", options)),
+    watch: (name, options = {}) => watch(ports, name, checkOptions("cluster.lease.watch", options).signal),
+    break: async (name, options = {}) =>
+      breakLease(ports, name, checkOptions("cluster.lease.break", options)),
+    skipGracePeriod: async (options = {}) =>
+      hadEffect(
+        await execute(
+          ports,
+          { kind: "skipGracePeriod" },
+          checkOptions("cluster.lease.skipGracePeriod", options),
+        ),
+      ),
+    requestHandover: async (name, options = {}) => {
+      const requested: Command = { kind: "requestHandover", name: leaseName(name) };
+      return hadEffect(
+        await execute(ports, requested, checkOptions("cluster.lease.requestHandover", options)),
+      );
+    },
+  };
+}
+
+function leaseOperations(ports: LeaseStorePorts): LeaseOperations {
+  return {
+    renew: async (lease, options) => renew(ports, lease, options),
+    release: async (lease, options) => release(ports, lease, options),
+    giveUp: (lease) => giveUp(ports, lease),
+    async proclaim(lease, data, options) {
+      const { bytes, format } = leaseData(data);
+      const command: Command = { kind: "updateLease", lease: refOf(lease), data: bytes, format };
+      const executed = await runFenced(ports, [lease], options, (context) =>
+        lease.params.session.execute(command, context),
+      );
+      if (executed === undefined || executed.result.kind === "leaseNotHeld")
+        throw new LeaseLostError(lease.name, lease.term, "revoked");
+      if (executed.result.kind !== "leaseDone") throw unexpected(executed.result, executed.earlierUnanswered);
+    },
+    async checkpoint(lease, data, options) {
+      await ports.kv.put(checkpointPrefix + lease.name, data, { ...options, fence: lease });
+    },
+    async lastCheckpoint(lease, options) {
+      const key = keyBytes(checkpointPrefix + lease.name, "key");
+      const { body } = await runFenced(ports, [lease], options, (call) =>
+        ports.retrier.call({ kind: "get", key, consistency: "linearizable" }, reading, call),
+      );
+      if (body.kind !== "got") throw unexpectedResponse("a read", body, "none");
+      return body.pair === undefined ? undefined : decodeValue(body.pair);
+    },
+  };
+}
+
+/** Stops waiting when the lease is lost. */
+async function renew(ports: LeaseStorePorts, lease: HeldLease, options: RequestOptions): Promise<void> {
+  const { signal } = lease;
+  await runFenced(ports, [lease], options, async (context) => {
+    // In Node.js 20, `AbortSignal.any` leaks memory if a source signal is long-lived.
+    const end = (): void => context.end({ kind: "aborted", reason: signal.reason });
+    signal.addEventListener("abort", end, { once: true });
+    try {
+      await lease.params.session.refresh(context);
+    } finally {
+      signal.removeEventListener("abort", end);
+    }
+  });
+}
+
+/** If the call is cancelled, the release continues in the background. */
+async function release(ports: LeaseStorePorts, lease: HeldLease, options: RequestOptions): Promise<void> {
+  const { session } = lease.params;
+  const released = ownsSession(ports, lease)
+    ? session.close()
+    : session.executeEventually({ kind: "releaseLease", lease: refOf(lease) });
+  try {
+    await runCall(ports, options, async (context) => {
+      await within(released, context);
+      if (context.ended !== undefined) throw ports.retrier.ended(context, true, "read the lease to check");
+    });
+  } catch (error) {
+    throw afterEffect(error, "The release continues in the background.");
+  }
+}
+
+/** Frees a lease that was lost locally. Otherwise a live session would keep it forever. */
+function giveUp(ports: LeaseStorePorts, lease: HeldLease): void {
+  const { session } = lease.params;
+  if (session.hasEnded) return;
+  // Let a dedicated session expire. That is an unclean end, so the lock delay applies.
+  if (ownsSession(ports, lease)) {
+    if (session.hasInfiniteTtl) void session.close();
+    else session.giveUp();
+  } else {
+    void session.executeEventually({ kind: "loseLease", lease: refOf(lease) });
+  }
+}
+
+function ownsSession({ sessions }: LeaseStorePorts, lease: HeldLease): boolean {
+  return sessions?.isShared(lease.params.session) === false;
+}
+
+function refOf(lease: HeldLease): { readonly name: string; readonly term: number } {
+  return { name: leaseName(lease.name), term: lease.term };
+}
+
+async function read(ports: LeaseStorePorts, name: string, options: RequestOptions): Promise<LeaseReport> {
+  const body: RequestBody = { kind: "getLease", name: leaseName(name), consistency: "linearizable" };
+  return reportIn(await query(ports, body, options));
+}
+
+/** Uses the same rule as a fenced write: a claimed grant is valid, even while it is being revoked. */
+async function verify(
+  ports: LeaseStorePorts,
+  sequencer: string,
+  options: RequestOptions,
+): Promise<Sequencer> {
+  const requested = parseSequencer(sequencer);
+  const { state, session, term } = await read(ports, requested.name, options);
+  if (term === requested.term && (state === "held" || state === "ending")) return requested;
+  const why = session === 0 ? "the lease is not held" : `the lease is held in term ${term}`;
+  throw new StaleTermError(requested.name, requested.term, session === 0 ? 0 : term, why);
+}
+
+async function candidates(
+  ports: LeaseStorePorts,
+  name: string,
+  options: CandidateOptions,
+): Promise<readonly LeaseCandidate[]> {
+  const limit = limitIn(options);
+  const body: RequestBody = {
+    kind: "listCandidates",
+    name: leaseName(name),
+    limit,
+    consistency: "linearizable",
+  };
+  const response = await query(ports, body, options);
+  if (response.kind !== "candidates") throw unexpectedResponse("a read", response, "none");
+  return response.candidates.map(candidateOf);
+}
+
+function candidateOf({ holder, version, zone, ...rest }: CandidateReport): LeaseCandidate {
+  return {
+    ...rest,
+    holder: textOfByteString(holder),
+    version: textOfByteString(version),
+    zone: textOfByteString(zone),
+  };
+}
+
+function limitIn({ limit = 1_000 }: { readonly limit?: number }): number {
+  if (Number.isInteger(limit) && limit >= 1 && limit <= maxListLimit) return limit;
+  throw new QuorateError("INVALID_ARGUMENT", `The limit is ${limit}; it must be from 1 to ${maxListLimit}.`);
+}
+
+async function list(ports: LeaseStorePorts, options: LeaseListOptions): Promise<readonly LeaseInfo[]> {
+  const { prefix = "" } = options;
+  const limit = limitIn(options);
+  let range = prefixRange(keyBytes(prefix, "prefix", 0));
+  const found: LeaseReport[] = [];
+  let policy = reading;
+  for (;;) {
+    const page = { range, limit: limit - found.length } as const;
+    const body: RequestBody = { kind: "listLeases", ...page, consistency: "linearizable" };
+    const { body: response, clusterId } = await runCall(ports, options, (context) =>
+      ports.retrier.call(body, policy, context),
+    );
+    policy = { ...reading, clusterId };
+    if (response.kind !== "leases") throw unexpectedResponse("a read", response, "none");
+    found.push(...response.leases);
+    const last = response.leases.at(-1);
+    if (!response.more || last === undefined || found.length >= limit) return found.map(infoOf);
+    range = { from: keyAfter(last.name), to: range.to };
+  }
+}
+
+async function history(
+  ports: LeaseStorePorts,
+  name: string,
+  options: RequestOptions,
+): Promise<readonly LeaseGrant[]> {
+  const body: RequestBody = { kind: "leaseHistory", name: leaseName(name), consistency: "linearizable" };
+  const response = await query(ports, body, options);
+  if (response.kind !== "leaseHistory") throw unexpectedResponse("a read", response, "none");
+  const past = response.past.map((grant) => ({ ...grant, holder: textOfByteString(grant.holder) }));
+  const { session, term, holder } = response.lease;
+  if (session === 0) return past;
+  return [...past, { term, session, holder: textOfByteString(holder), toRevision: null, end: null }];
+}
+
+async function* watch(
+  ports: LeaseStorePorts,
+  name: string,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<LeaseInfo> {
+  let last: WatchedReport | undefined;
+  for (let failures = 0; !signal?.aborted; ) {
+    try {
+      const next = await nextReport(ports, name, last, signal);
+      failures = 0;
+      if (last?.clusterId === next.clusterId && next.changed <= last.changed) continue;
+      last = next;
+    } catch (error) {
+      if (signal?.aborted) return;
+      if (!(error instanceof QuorateError) || !error.retryable || last === undefined) throw error;
+      if (error.code === "TIMED_OUT") continue;
+      await pauseAfter(ports, failures, signal);
+      failures += 1;
+      continue;
+    }
+    yield infoOf(last);
+  }
+}
+
+/** `changed` is a log index, so it can be compared only within one cluster. */
+type WatchedReport = LeaseReport & { readonly clusterId: string };
+
+/** Reads the lease at the start and after the cluster was replaced. Otherwise waits for the next change. */
+async function nextReport(
+  ports: LeaseStorePorts,
+  name: string,
+  last: WatchedReport | undefined,
+  signal: AbortSignal | undefined,
+): Promise<WatchedReport> {
+  const { retrier, calls, requestTimeoutMs } = ports;
+  const { body, clusterId } = await (last === undefined || last.clusterId !== retrier.clusterId
+    ? calls.run({ timeoutMs: requestTimeoutMs, signal }, (context) =>
+        retrier.call(
+          { kind: "getLease", name: leaseName(name), consistency: "linearizable" },
+          reading,
+          context,
+        ),
+      )
+    : calls.wait({ timeoutMs: watchMs, signal, clusterId: last.clusterId }, (context) =>
+        retrier.call({ kind: "awaitLease", name: leaseName(name), changed: last.changed }, reading, context),
+      ));
+  return { ...reportIn(body), clusterId };
+}
+
+async function pauseAfter(
+  { router: { clock, random } }: LeaseStorePorts,
+  failures: number,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const context = new CallContext(clock, { timeoutMs: watchMs, signal });
+  await pause(clock, backoffMs(random, backoff, failures), context);
+  context.dispose();
+}
+
+async function breakLease(ports: LeaseStorePorts, name: string, options: BreakOptions): Promise<boolean> {
+  const { afterMs = 0, force = false } = options;
+  if (!Number.isSafeInteger(afterMs) || afterMs < 0 || afterMs > maxBreakAfterMs) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `afterMs is ${afterMs}; it must be an integer from 0 to ${maxBreakAfterMs} ms.`,
+    );
+  }
+  const command: Command = { kind: "breakLease", name: leaseName(name), afterMs, force };
+  return hadEffect(await execute(ports, command, options));
+}
+
+async function execute(
+  ports: LeaseStorePorts,
+  command: Command,
+  options: RequestOptions,
+): Promise<CommandResult> {
+  const { result } = await runCall(ports, options, (context) => ports.writer.execute(command, context));
+  return result;
+}
+
+function hadEffect(result: CommandResult): boolean {
+  if (result.kind === "leaseDone") return true;
+  if (result.kind === "leaseNotHeld") return false;
+  if (result.kind === "gracePeriod") return result.forMs > 0;
+  throw unexpected(result, false);
+}
+
+async function query(
+  ports: LeaseStorePorts,
+  body: RequestBody,
+  options: RequestOptions,
+): Promise<SuccessBody> {
+  return (await runCall(ports, options, (context) => ports.retrier.call(body, reading, context))).body;
+}
+
+function reportIn(response: SuccessBody): LeaseReport {
+  if (response.kind === "lease") return response.lease;
+  throw unexpectedResponse("a read", response, "none");
+}
+
+function infoOf(report: LeaseReport): LeaseInfo {
+  const { state, term, transitions, session, holder, data, format, handover, waiting } = report;
+  return {
+    name: textOfByteString(report.name),
+    state,
+    term: term === 0 ? null : term,
+    transitions,
+    holder: session === 0 ? null : textOfByteString(holder),
+    session: session === 0 ? null : session,
+    data:
+      session === 0 || (data.length === 0 && format === "json")
+        ? undefined
+        : decodeValue({ value: data, format }),
+    handoverRequested: handover,
+    waiting,
+  };
+}

@@ -1,0 +1,121 @@
+/** Collects the metrics of one client. */
+
+import type { Lease } from "../api/lease.ts";
+import type { ClusterMetrics, LeaseMetrics, OverdueWork } from "../api/metrics.ts";
+import { LeaseLostError, type LossReason } from "../errors.ts";
+import type { HeldLease } from "../lease/lease.ts";
+import type { Retrier } from "../rpc/retry.ts";
+import type { Router } from "../rpc/router.ts";
+import type { SessionWriter } from "../session/sessionWriter.ts";
+
+export interface MetricsSources {
+  readonly retrier: Retrier;
+  readonly router: Router;
+  /** Undefined with `session: false`. */
+  readonly sessions: SessionWriter | undefined;
+}
+
+export class MetricsCollector {
+  readonly leases: LeaseCounts;
+  readonly workTracker: WorkTracker;
+  readonly #parts: MetricsSources;
+
+  constructor(parts: MetricsSources) {
+    const { clock } = parts.router;
+    this.#parts = parts;
+    this.leases = new LeaseCounts(() => clock.bootMs());
+    this.workTracker = new WorkTracker(() => clock.bootMs());
+  }
+
+  metrics(): ClusterMetrics {
+    const { retrier, router, sessions } = this.#parts;
+    const { held, acquired, jeopardies, ended } = this.leases;
+    return {
+      requests: retrier.counts.read(),
+      failures: retrier.counts.failures,
+      connections: router.connections,
+      leaderEndpoint: router.leaderEndpoint ?? null,
+      sessions: sessions?.metrics() ?? { open: [], opened: 0, expired: 0 },
+      leases: { held, acquired, jeopardies, ended },
+      overdueWork: this.workTracker.overdue,
+    };
+  }
+}
+
+export class LeaseCounts {
+  acquired = 0;
+  /** How many times a lease entered jeopardy. */
+  jeopardies = 0;
+  readonly #nowMs: () => number;
+  readonly #held: Map<HeldLease, number> = new Map();
+  readonly #ended: Map<LossReason, number> = new Map();
+
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs;
+  }
+
+  track(lease: HeldLease): void {
+    this.acquired += 1;
+    this.#held.set(lease, this.#nowMs());
+    lease.onJeopardy(() => {
+      this.jeopardies += 1;
+    });
+    const onEnd = (): void => {
+      this.#held.delete(lease);
+      const { reason } = lease.signal;
+      if (!(reason instanceof LeaseLostError)) return;
+      this.#ended.set(reason.reason, (this.#ended.get(reason.reason) ?? 0) + 1);
+    };
+    if (lease.signal.aborted) onEnd();
+    else lease.signal.addEventListener("abort", onEnd, { once: true });
+  }
+
+  /** The number of lost or released leases, by reason. */
+  get ended(): Readonly<Partial<Record<LossReason, number>>> {
+    return Object.fromEntries(this.#ended);
+  }
+
+  get held(): readonly LeaseMetrics[] {
+    const nowMs = this.#nowMs();
+    return [...this.#held].map(([lease, sinceMs]) => ({
+      name: lease.name,
+      term: lease.term,
+      status: lease.status,
+      remainingMs: lease.remainingMs(),
+      heldMs: nowMs - sinceMs,
+      sinceProgressMs: lease.sinceProgressMs ?? null,
+    }));
+  }
+}
+
+export class WorkTracker {
+  readonly #nowMs: () => number;
+  /** When each lease was lost, or undefined if no loss has been detected. */
+  readonly #running: Map<Lease, number | undefined> = new Map();
+
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs;
+  }
+
+  /** Starts tracking work. Call the returned function when the work has settled. */
+  track(lease: Lease): () => void {
+    const onLoss = (): void => void this.#running.set(lease, this.#nowMs());
+    this.#running.set(lease, undefined);
+    lease.signal.addEventListener("abort", onLoss, { once: true });
+    return () => {
+      lease.signal.removeEventListener("abort", onLoss);
+      this.#running.delete(lease);
+    };
+  }
+
+  /**
+   * Work that outlived its lease, and that another holder may be repeating (kubernetes#82960). Includes
+   * leases past their deadline whose signal has not fired yet. Excludes released leases.
+   */
+  get overdue(): readonly OverdueWork[] {
+    const nowMs = this.#nowMs();
+    return [...this.#running]
+      .filter(([lease]) => lease.remainingMs() === 0 && lease.status !== "released")
+      .map(([{ name, term }, lostMs]) => ({ name, term, overdueMs: nowMs - (lostMs ?? nowMs) }));
+  }
+}

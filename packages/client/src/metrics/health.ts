@@ -1,0 +1,163 @@
+/** Builds the results of `cluster.status()` and `cluster.health()` from the responses of the nodes. */
+
+import type { ReportedMember, ReportedStatus } from "@quorate/protocol";
+import type { ClusterStatus, MemberList, NodeReport } from "../api/cluster.ts";
+import type { ClusterHealth, ClusterMetrics, SessionMetrics } from "../api/metrics.ts";
+
+export interface HealthSources {
+  readonly status: ClusterStatus;
+  /** The result of the linearizable read, or the reason why it failed. */
+  readonly members: MemberList | { readonly problem: string };
+  readonly metrics: ClusterMetrics;
+  readonly sessionWarnings: readonly string[];
+}
+
+export function healthOf({ status, members, metrics, sessionWarnings }: HealthSources): ClusterHealth {
+  const hasQuorum = !("problem" in members);
+  const problems = [
+    ...("problem" in members ? [`Cannot reach a quorum: ${members.problem}`] : []),
+    ...metrics.sessions.open.filter(({ remainingMs }) => remainingMs <= 0).map(sessionProblem),
+    ...metrics.overdueWork.map(
+      ({ name, term, overdueMs }) =>
+        `Work under lease ${JSON.stringify(name)} (term ${term}) is still running ${Math.round(overdueMs)} ms after ` +
+        "the lease was lost. Another holder may be doing the same work. Stop the work or this process.",
+    ),
+  ];
+  const warnings = [
+    ...sessionWarnings,
+    ...nodeWarnings(status, members),
+    ...metrics.leases.held
+      .filter((lease) => lease.status === "jeopardy")
+      .map(
+        ({ name, remainingMs }) =>
+          `The lease ${JSON.stringify(name)} is in jeopardy: ${Math.round(remainingMs)} ms remain.`,
+      ),
+  ];
+  return {
+    isHealthy: problems.length === 0,
+    problems,
+    warnings,
+    hasQuorum,
+    leader: status.leader,
+    term: status.term,
+    sessions: metrics.sessions.open,
+    leases: metrics.leases.held,
+  };
+}
+
+function sessionProblem({ id, ttlMs }: SessionMetrics): string {
+  return `Session ${id} may have expired: no renewal was confirmed within its TTL of ${ttlMs} ms.`;
+}
+
+function nodeWarnings({ nodes }: ClusterStatus, members: HealthSources["members"]): readonly string[] {
+  const voters = "problem" in members ? [] : members.members.filter(({ role }) => role === "voter");
+  const unreachableCount = voters.filter(({ id }) =>
+    nodes.some((node) => node.id === id && node.role === "unreachable"),
+  ).length;
+  const spare = Math.ceil(voters.length / 2) - 1 - unreachableCount;
+  const quorumWarnings =
+    unreachableCount > 0 && spare <= 0
+      ? [
+          `${unreachableCount} of ${voters.length} voters are unreachable. Losing one more will stop all writes.`,
+        ]
+      : [];
+  return [
+    ...quorumWarnings,
+    ...nodes.flatMap(({ id, warnings }) => warnings.map((message) => `${id}: ${message}`)),
+  ];
+}
+
+export interface StatusReply {
+  readonly endpoint: string;
+  /** Undefined if the node did not respond. `problem` then gives the reason. */
+  readonly status: ReportedStatus | undefined;
+  readonly problem: string;
+}
+
+/** Placeholder id for a configured endpoint that never responded and is in no member list. */
+const unknownId = "?";
+
+export function clusterStatus(
+  replies: readonly StatusReply[],
+  members: readonly ReportedMember[],
+  currentId: string | undefined,
+): ClusterStatus {
+  const all = replies.map((reply) => reply.status).filter((status) => status !== undefined);
+  // Nodes of a replaced cluster may still run. Their terms and revisions cannot be compared with the new cluster's.
+  const withLeader = all.filter(({ leader }) => leader !== "");
+  const main =
+    withLeader.find(({ clusterId }) => clusterId === currentId) ??
+    withLeader[0] ??
+    all.find(({ clusterId }) => clusterId !== "");
+  const statuses = all.filter(({ clusterId }) => clusterId === (main?.clusterId ?? ""));
+  const newestTerm = Math.max(0, ...statuses.map((status) => status.term));
+  return {
+    clusterId: main?.clusterId ?? null,
+    leader: leaderOf(statuses.filter((status) => status.term === newestTerm)),
+    term: newestTerm,
+    revision: Math.max(0, ...statuses.map((status) => status.revision)),
+    nodes: reports(replies, members).sort((a, b) => (a.id < b.id ? -1 : 1)),
+  };
+}
+
+/** Returns the leader that most nodes report. */
+function leaderOf(statuses: readonly ReportedStatus[]): string | null {
+  const votes = new Map<string, number>();
+  for (const { leader } of statuses) {
+    if (leader !== "") votes.set(leader, (votes.get(leader) ?? 0) + 1);
+  }
+  const [first] = [...votes].sort(([, a], [, b]) => b - a);
+  return first?.[0] ?? null;
+}
+
+/** Returns one report per node, even if a node is known by two endpoints. */
+function reports(replies: readonly StatusReply[], members: readonly ReportedMember[]): NodeReport[] {
+  const byId = new Map<string, NodeReport>();
+  for (const { endpoint, status } of replies) {
+    if (status !== undefined && !byId.has(status.id)) byId.set(status.id, reportOf(endpoint, status));
+  }
+  const unreachable: NodeReport[] = [];
+  for (const { endpoint, status, problem } of replies) {
+    if (status !== undefined) continue;
+    const id = members.find((member) => member.endpoint === endpoint)?.id ?? unknownId;
+    if (!byId.has(id) && !unreachable.some((report) => report.id === id && id !== unknownId)) {
+      unreachable.push(unreachableReport(id, endpoint, problem));
+    }
+  }
+  return [...byId.values(), ...unreachable];
+}
+
+function reportOf(endpoint: string, status: ReportedStatus): NodeReport {
+  return {
+    id: status.id,
+    pid: status.pid,
+    clusterId: status.clusterId === "" ? null : status.clusterId,
+    role: roleOf(status),
+    term: status.term,
+    commitIndex: status.commitIndex,
+    appliedIndex: status.appliedIndex,
+    endpoint,
+    warnings: status.warnings,
+  };
+}
+
+function roleOf(status: ReportedStatus): NodeReport["role"] {
+  if (status.lifecycle === "closed") return "unreachable";
+  if (status.lifecycle === "uninitialized") return "uninitialized";
+  if (status.lifecycle === "metadataLost" || status.recovering) return "recovering";
+  return status.role === "preCandidate" ? "candidate" : status.role;
+}
+
+function unreachableReport(id: string, endpoint: string, problem: string): NodeReport {
+  return {
+    id,
+    pid: null,
+    clusterId: null,
+    role: "unreachable",
+    term: null,
+    commitIndex: null,
+    appliedIndex: null,
+    endpoint,
+    warnings: [problem],
+  };
+}

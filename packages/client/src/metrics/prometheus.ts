@@ -1,0 +1,173 @@
+/** Formats metrics in the Prometheus text exposition format, version 0.0.4. */
+import type { ClusterMetrics, LeaseMetrics, RequestMetrics } from "../api/metrics.ts";
+import { requestKinds } from "./requests.ts";
+
+/** Returns the metrics in Prometheus text format 0.0.4, for your service's metrics endpoint. */
+export function prometheusText(metrics: ClusterMetrics): string {
+  return metricsText(metricsOf(metrics));
+}
+
+/** Limits the number of per-session and per-lease series. */
+const maxListed = 1_000;
+
+export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
+  const { requests, failures, connections, leaderEndpoint, sessions, leases, overdueWork } = metrics;
+  const each = (value: (one: RequestMetrics) => number): readonly Sample[] =>
+    requestKinds.map((kind) => ({ labels: { kind }, value: value(requests[kind]) }));
+  return [
+    metric(
+      "requests_completed_total",
+      "counter",
+      "Requests completed",
+      each((one) => one.completed),
+    ),
+    metric(
+      "requests_in_flight",
+      "gauge",
+      "Requests in flight",
+      each((one) => one.inFlight),
+    ),
+    metric(
+      "retries_total",
+      "counter",
+      "Request retries",
+      each((one) => one.retries),
+    ),
+    metric(
+      "redirects_total",
+      "counter",
+      "NOT_LEADER responses received",
+      each((one) => one.redirects),
+    ),
+    metric(
+      "request_failures_total",
+      "counter",
+      "Failed requests, by error code",
+      Object.entries(failures).map(([code, value]) => ({ labels: { code }, value })),
+    ),
+    latencies(requests),
+    metric("connections", "gauge", "Connections to nodes", [{ value: connections }]),
+    metric("has_leader", "gauge", "1 if the client knows a leader, otherwise 0", [
+      { value: leaderEndpoint === null ? 0 : 1 },
+    ]),
+    metric("sessions_opened_total", "counter", "Sessions opened", [{ value: sessions.opened }]),
+    metric("sessions_expired_total", "counter", "Sessions ended by the cluster", [
+      { value: sessions.expired },
+    ]),
+    metric(
+      "session_remaining_seconds",
+      "gauge",
+      "Remaining validity of the last confirmed renewal",
+      sessions.open
+        .slice(0, maxListed)
+        .map(({ id, remainingMs }) => ({ labels: { session: String(id) }, value: remainingMs / 1_000 })),
+    ),
+    ...leaseMetrics(leases),
+    metric("overdue_work", "gauge", "Work functions still running after their lease was lost", [
+      { value: overdueWork.length },
+    ]),
+  ];
+}
+
+function latencies(requests: ClusterMetrics["requests"]): Metric {
+  const samples = requestKinds.flatMap((kind): Sample[] => {
+    const { completed, latency } = requests[kind];
+    return [
+      ...latency.buckets.map(
+        ([boundMs, value]): Sample => ({
+          suffix: "_bucket",
+          labels: { kind, le: String(boundMs / 1_000) },
+          value,
+        }),
+      ),
+      { suffix: "_bucket", labels: { kind, le: "+Inf" }, value: completed },
+      { suffix: "_sum", labels: { kind }, value: latency.sumMs / 1_000 },
+      { suffix: "_count", labels: { kind }, value: completed },
+    ];
+  });
+  return metric("request_duration_seconds", "histogram", "Request duration, including retries", samples);
+}
+
+function leaseMetrics({ held, acquired, jeopardies, ended }: ClusterMetrics["leases"]): readonly Metric[] {
+  const each = (value: (lease: LeaseMetrics) => number | null): readonly Sample[] =>
+    held.slice(0, maxListed).flatMap((lease) => {
+      const found = value(lease);
+      return found === null ? [] : [{ labels: { name: lease.name }, value: found }];
+    });
+  return [
+    metric("leases_acquired_total", "counter", "Leases acquired by this client", [{ value: acquired }]),
+    metric("lease_jeopardies_total", "counter", "Times a lease entered jeopardy", [{ value: jeopardies }]),
+    metric(
+      "leases_ended_total",
+      "counter",
+      "Leases released or lost, by reason",
+      Object.entries(ended).map(([reason, value]) => ({ labels: { reason }, value })),
+    ),
+    metric(
+      "lease_held_term",
+      "gauge",
+      "Term of the held lease",
+      each(({ term }) => term),
+    ),
+    metric(
+      "lease_held_seconds",
+      "gauge",
+      "Time since the lease was acquired",
+      each(({ heldMs }) => heldMs / 1_000),
+    ),
+    metric(
+      "lease_remaining_seconds",
+      "gauge",
+      "Time until the local lease deadline",
+      each(({ remainingMs }) => remainingMs / 1_000),
+    ),
+    metric(
+      "lease_since_progress_seconds",
+      "gauge",
+      "Time since the work last reported progress",
+      each(({ sinceProgressMs }) => (sinceProgressMs === null ? null : sinceProgressMs / 1_000)),
+    ),
+  ];
+}
+
+function metric(name: string, kind: Metric["kind"], help: string, samples: readonly Sample[]): Metric {
+  return { name: `client_${name}`, kind, help, samples };
+}
+
+export interface Sample {
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly value: number;
+  /** Selects the series of a histogram. */
+  readonly suffix?: "_bucket" | "_sum" | "_count";
+}
+
+export interface Metric {
+  /** The name without the `quorate_` prefix. */
+  readonly name: string;
+  readonly kind: "gauge" | "counter" | "histogram";
+  readonly help: string;
+  readonly samples: readonly Sample[];
+}
+
+export const metricsType = "text/plain; version=0.0.4; charset=utf-8";
+
+export function metricsText(metrics: readonly Metric[]): string {
+  return metrics.map(metricText).join("");
+}
+
+function metricText({ name, kind, help, samples }: Metric): string {
+  const full = name.startsWith("leader_election_") ? name : `quorate_${name}`;
+  const lines = samples.map(
+    ({ labels = {}, value, suffix = "" }) => `${full}${suffix}${labelsText(labels)} ${value}\n`,
+  );
+  return `# HELP ${full} ${help}\n# TYPE ${full} ${kind}\n${lines.join("")}`;
+}
+
+function labelsText(labels: Readonly<Record<string, string>>): string {
+  const parts = Object.entries(labels).map(([name, value]) => `${name}="${escaped(value)}"`);
+  return parts.length === 0 ? "" : `{${parts.join(",")}}`;
+}
+
+function escaped(value: string): string {
+  return value.replace(/\\/g, "\\\\").replace(/"/g, '\\"').replace(/\n/g, "\\n");
+}

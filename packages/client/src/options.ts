@@ -1,0 +1,268 @@
+/**
+ * Validates option names and primitive types for every client call. Each call checks its own ranges.
+ *
+ * The compiler checks each list against its options type, and a test checks it against the options reference.
+ */
+
+import { defaultSessionTtlMs, isFiniteTtl, maxRequestTimeoutMs, maxSessionTtlMs } from "@quorate/protocol";
+import { invariant, type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import type {
+  ClientOptions,
+  ConnectOptions,
+  MemberChangeOptions,
+  SessionListOptions,
+  TransferOptions,
+} from "./api/cluster.ts";
+import type { RequestOptions, Value } from "./api/common.ts";
+import type { ListOptions, PutOptions, ReadOptions, WriteOptions } from "./api/kv.ts";
+import type { BreakOptions, CandidateOptions, LeaseListOptions, LeaseOptions } from "./api/lease.ts";
+import type { ElectionOptions, LeadOptions, OnceOptions, WorkOptions } from "./api/recipes.ts";
+import type { WatchOptions } from "./api/watch.ts";
+import { copyValue } from "./kv/encoding.ts";
+
+const request: OptionNames<RequestOptions> = { signal: true, timeoutMs: true };
+const signal: OptionNames<Pick<RequestOptions, "signal">> = { signal: true };
+const read: OptionNames<ReadOptions> = { ...request, consistency: true, revision: true };
+const write: OptionNames<WriteOptions> = { ...request, ifRevision: true, ifAbsent: true, fence: true };
+const put: OptionNames<PutOptions> = { ...write, attached: true };
+const list: OptionNames<ListOptions> = {
+  ...read,
+  limit: true,
+  cursor: true,
+  order: true,
+  keysOnly: true,
+  count: true,
+};
+const watch: OptionNames<WatchOptions> = {
+  from: true,
+  prevKv: true,
+  filter: true,
+  progress: true,
+  signal: true,
+};
+const member: OptionNames<MemberChangeOptions> = { ...request, ifIndex: true };
+const lease: OptionNames<LeaseOptions> = {
+  ...request,
+  ttlMs: true,
+  holder: true,
+  data: true,
+  priority: true,
+  preference: true,
+  requestHandover: true,
+  preempt: true,
+  version: true,
+  zone: true,
+  lockDelayMs: true,
+  progressMs: true,
+  renewIntervalMs: true,
+  renewDeadlineMs: true,
+};
+const work: OptionNames<WorkOptions> = { exitOnLossMs: true, exit: true };
+const lead: OptionNames<LeadOptions> = {
+  ...work,
+  signal: true,
+  rejoin: true,
+  onLost: true,
+  onNewLeader: true,
+};
+const election: OptionNames<ElectionOptions> = {
+  leaseDurationMs: true,
+  renewDeadlineMs: true,
+  retryPeriodMs: true,
+  candidate: true,
+  data: true,
+  strategy: true,
+  priority: true,
+  version: true,
+  zone: true,
+  preferredZones: true,
+  preempt: true,
+};
+const connect: OptionNames<ConnectOptions> = {
+  endpoints: true,
+  requestTimeoutMs: true,
+  sessionTtlMs: true,
+  session: true,
+  secret: true,
+  tls: true,
+  logger: true,
+  network: true,
+  clock: true,
+  random: true,
+};
+const breaking: OptionNames<BreakOptions> = { ...request, afterMs: true, force: true };
+const leaseList: OptionNames<LeaseListOptions> = { ...request, prefix: true, limit: true };
+const candidates: OptionNames<CandidateOptions> = { ...request, limit: true };
+const sessionList: OptionNames<SessionListOptions> = { ...request, after: true, limit: true };
+const once: OptionNames<OnceOptions> = { ...request, ttlMs: true };
+const transfer: OptionNames<TransferOptions> = { ...request, target: true };
+
+export type OptionsByCall = Readonly<Record<string, Readonly<Record<string, true>>>>;
+
+/** The options of each call. `cluster.lock` has none; pass them to `acquire`, `tryAcquire` or `run`. */
+export const clientOptions: OptionsByCall = {
+  connect,
+  "kv.get": read,
+  "kv.put": put,
+  "kv.delete": write,
+  "kv.list": list,
+  "kv.count": read,
+  "kv.deleteRange": request,
+  "kv.watch": watch,
+  "kv.limit": request,
+  "txn.commit": request,
+  "watch.started": { timeoutMs: true },
+  "cluster.election": election,
+  "election.lead": lead,
+  "election.campaign": request,
+  "election.candidates": candidates,
+  "election.leader": request,
+  "election.observe": signal,
+  "election.proclaim": request,
+  "election.resign": request,
+  "cluster.lock": {},
+  "lock.acquire": lease,
+  "lock.tryAcquire": lease,
+  "lock.run": { ...lease, ...work },
+  "cluster.using": request,
+  "cluster.once": once,
+  "cluster.lease.acquire": lease,
+  "cluster.lease.tryAcquire": lease,
+  "cluster.lease.get": request,
+  "cluster.lease.list": leaseList,
+  "cluster.lease.candidates": candidates,
+  "cluster.lease.verify": request,
+  "cluster.lease.history": request,
+  "cluster.lease.watch": signal,
+  "cluster.lease.break": breaking,
+  "cluster.lease.skipGracePeriod": request,
+  "cluster.lease.requestHandover": request,
+  "lease.proclaim": request,
+  "lease.checkpoint": request,
+  "lease.lastCheckpoint": request,
+  "lease.renew": request,
+  "lease.ensure": request,
+  "lease.release": request,
+  "members.list": request,
+  "members.promote": member,
+  "members.demote": member,
+  "members.remove": member,
+  "members.move": member,
+  "members.change": member,
+  "sessions.list": sessionList,
+  "sessions.close": request,
+  "cluster.status": request,
+  "cluster.health": request,
+  "cluster.snapshot": request,
+  "cluster.transferLeadership": transfer,
+};
+
+/** Options that have the same meaning under different names. */
+const synonyms: readonly (readonly string[])[] = [
+  ["ttlMs", "leaseDurationMs", "sessionTtlMs"],
+  ["renewIntervalMs", "retryPeriodMs"],
+  ["holder", "candidate"],
+  ["timeoutMs", "requestTimeoutMs"],
+];
+
+/** Options that JavaScript would coerce, as in `force: "false"`. Durations are recognized by their name. */
+const optionTypes: ReadonlyMap<string, string> = new Map(
+  Object.entries({
+    boolean:
+      "attached count force ifAbsent insecure learner memory preempt prevKv progress rejoin requestHandover session",
+    string: "candidate holder target version zone",
+    function: "exit onLost onNewLeader",
+  }).flatMap(([type, names]) => names.split(" ").map((name) => [name, type] as const)),
+);
+
+/** Returns a copy of a call's options. Throws `INVALID_OPTIONS` if one is unknown or has the wrong type. */
+export function checkOptions<Options>(call: string, given: Options): Options {
+  return checkOptionsIn(clientOptions, call, given);
+}
+
+/** Like `checkOptions`, with a custom table. */
+export function checkOptionsIn<Options>(table: OptionsByCall, call: string, given: Options): Options {
+  const names = table[call];
+  invariant(names !== undefined, "every call with options is listed in the options table", { call });
+  rejectUnknownOptions(given, { call: `${call}()`, names, hintFor: (name) => hintFor(table, call, name) });
+  if (given === undefined) return given;
+  const copy: Record<string, unknown> = {};
+  for (const name of Object.keys(names)) {
+    const value = (given as Record<string, unknown>)[name];
+    if (value === undefined) continue;
+    requireOptionType(`${call}()`, name, value);
+    copy[name] = name === "data" ? copyValue(value as Value, name) : value;
+  }
+  return copy as Options;
+}
+
+/** Throws `INVALID_OPTIONS` if the option is set and has the wrong type. */
+export function requireOptionType(call: string, name: string, value: unknown): void {
+  const isDuration = name.endsWith("Ms") && name !== "electionTimeoutMs";
+  const expected = isDuration ? "number" : optionTypes.get(name);
+  if (value === undefined || expected === undefined || typeof value === expected) return;
+  const actual = value === null ? "null" : typeof value;
+  throw new QuorateError(
+    "INVALID_OPTIONS",
+    `The option ${name} of ${call} must be a ${expected}, but has type ${actual}.`,
+  );
+}
+
+/** Returns a hint for an unknown option. Prefers a synonym, then a related call that accepts it, then any call. */
+function hintFor(table: OptionsByCall, call: string, name: string): string | undefined {
+  const aliases = synonyms.find((same) => same.includes(name)) ?? [];
+  const accepts = (target: string, alias: string): boolean => Object.hasOwn(table[target] ?? {}, alias);
+  const own = aliases.find((alias) => accepts(call, alias));
+  if (own !== undefined) return `use ${own} instead`;
+  const others = Object.keys(table).filter((other) => other !== call);
+  const related = others.filter((other) => subjectOf(other) === subjectOf(call));
+  const exact = (from: readonly string[]): string | undefined => from.find((other) => accepts(other, name));
+  const target = exact(related);
+  if (target !== undefined) return `pass it to ${target}()`;
+  for (const alias of aliases) {
+    const aliasTarget = related.find((other) => accepts(other, alias));
+    if (aliasTarget !== undefined) return `pass it to ${aliasTarget}() as ${alias}`;
+  }
+  const unrelated = exact(others);
+  return unrelated === undefined ? undefined : `pass it to ${unrelated}()`;
+}
+
+/** Returns `election` for both `cluster.election` and `election.lead`. */
+function subjectOf(call: string): string {
+  return call.replace(/^cluster\./, "").split(".")[0] as string;
+}
+
+export interface ResolvedClientOptions {
+  readonly endpoints: readonly string[];
+  readonly requestTimeoutMs: number;
+  readonly sessionTtlMs: number;
+  readonly session: boolean;
+}
+
+const maxEndpoints = 64;
+
+export function resolveClientOptions(options: ClientOptions): ResolvedClientOptions {
+  const { endpoints, requestTimeoutMs = 5_000, sessionTtlMs = defaultSessionTtlMs, session = true } = options;
+  if (!Array.isArray(endpoints) || endpoints.length < 1 || endpoints.length > maxEndpoints) {
+    throw invalid(`endpoints must list 1 to ${maxEndpoints} node addresses, such as ws://127.0.0.1:7101`);
+  }
+  for (const endpoint of endpoints) {
+    if (!/^wss?:\/\/[^\s/?#]+\/?$/.test(endpoint)) {
+      throw invalid(
+        `Invalid endpoint ${JSON.stringify(endpoint)}: expected an address such as ws://10.0.0.1:7101`,
+      );
+    }
+  }
+  if (!(requestTimeoutMs >= 1 && requestTimeoutMs <= maxRequestTimeoutMs)) {
+    throw invalid(`requestTimeoutMs is ${requestTimeoutMs}; it must be from 1 to ${maxRequestTimeoutMs} ms`);
+  }
+  if (!isFiniteTtl(sessionTtlMs)) {
+    throw invalid(`sessionTtlMs is ${sessionTtlMs}; it must be an integer from 1 to ${maxSessionTtlMs} ms`);
+  }
+  const trimmed = [...new Set(endpoints.map((endpoint) => endpoint.replace(/\/$/, "")))];
+  return Object.freeze({ endpoints: Object.freeze(trimmed), requestTimeoutMs, sessionTtlMs, session });
+}
+
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_OPTIONS", `${message}.`);
+}

@@ -1,0 +1,105 @@
+/**
+ * Runs work under a lease. The lease is released only after the work has settled, so that the work cannot
+ * overlap with that of the next holder.
+ */
+import { type Clock, callListener, QuorateError } from "@quorate/raft";
+import type { Lease } from "../api/lease.ts";
+import type { Work, WorkOptions } from "../api/recipes.ts";
+import { LeaseLostError, lostDuringWork } from "../errors.ts";
+
+const closedDuringWork =
+  "The client was closed while work was running under one of its leases. The work may have overlapped with " +
+  "another holder. Stop the work before closing the client.";
+
+export interface WorkPorts {
+  readonly clock: Clock;
+  /** Tracks running work for metrics and health checks. */
+  readonly workTracker?: { track(lease: Lease): () => void };
+}
+
+export type WorkOutcome<Result> =
+  | { readonly kind: "done"; readonly result: Result }
+  | { readonly kind: "failed"; readonly error: unknown }
+  /** The work may have overlapped with another holder, so its result is discarded. Its error becomes the `cause`. */
+  | { readonly kind: "lost"; readonly error: LeaseLostError };
+
+/** Throws `INVALID_OPTIONS`. Call it before acquiring the lease. */
+export function requireWorkOptions({ exitOnLossMs = 0 }: WorkOptions): void {
+  if (exitOnLossMs >= 0) return;
+  throw new QuorateError("INVALID_OPTIONS", `exitOnLossMs is ${exitOnLossMs}; it must be at least 0 ms.`);
+}
+
+export async function runWithLease<Result>(
+  { clock, workTracker }: WorkPorts,
+  lease: Lease,
+  work: Work<Result>,
+  options: WorkOptions,
+): Promise<WorkOutcome<Result>> {
+  const hasSettled = workTracker?.track(lease);
+  const stopWatching = watchOverdue(clock, lease, options);
+  try {
+    const outcome = await settled(lease, work);
+    return combineOutcome(outcome, lossOf(lease));
+  } finally {
+    hasSettled?.();
+    stopWatching();
+    await lease[Symbol.asyncDispose]();
+  }
+}
+
+async function settled<Result>(lease: Lease, work: Work<Result>): Promise<WorkOutcome<Result>> {
+  try {
+    lease.check();
+    return { kind: "done", result: await work(lease) };
+  } catch (error) {
+    return { kind: "failed", error };
+  }
+}
+
+/** Combines the outcome of the work with the state of its lease. */
+function combineOutcome<Result>(
+  outcome: WorkOutcome<Result>,
+  loss: LeaseLostError | undefined,
+): WorkOutcome<Result> {
+  if (loss === undefined || loss.reason === "released") return outcome;
+  const failure = outcome.kind === "failed" && !isSameLoss(loss, outcome.error) ? outcome : undefined;
+  if (loss.reason !== "closed") return { kind: "lost", error: lostDuringWork(loss, failure?.error) };
+  // The work's error is more informative than `CLOSED`.
+  if (failure !== undefined) return failure;
+  return {
+    kind: "failed",
+    error: new QuorateError("CLOSED", closedDuringWork, { outcome: "unknown", cause: loss }),
+  };
+}
+
+/** The loss of a different lease counts as an ordinary error of the work. */
+function isSameLoss({ lease, term }: LeaseLostError, error: unknown): boolean {
+  return error instanceof LeaseLostError && error.lease === lease && error.term === term;
+}
+
+/** Checks the clock, because the signal may not have fired yet. */
+function lossOf(lease: Lease): LeaseLostError | undefined {
+  try {
+    lease.check();
+    return undefined;
+  } catch (error) {
+    if (error instanceof LeaseLostError) return error;
+    throw error;
+  }
+}
+
+function watchOverdue(clock: Clock, lease: Lease, options: WorkOptions): () => void {
+  const { exitOnLossMs, exit = () => process.exit(1) } = options;
+  if (exitOnLossMs === undefined) return () => {};
+  let cancelTimer = (): void => {};
+  const onLoss = (): void => {
+    cancelTimer = clock.after(exitOnLossMs, () =>
+      callListener("exit", () => exit(lease.signal.reason as LeaseLostError)),
+    );
+  };
+  lease.signal.addEventListener("abort", onLoss, { once: true });
+  return () => {
+    lease.signal.removeEventListener("abort", onLoss);
+    cancelTimer();
+  };
+}

@@ -1,0 +1,324 @@
+/**
+ * A multiplexed connection to one node. Requests from the same event loop turn share a frame.
+ *
+ * Every request ends as answered, unsent or unanswered, and the caller decides whether to retry. A half-open
+ * connection looks like a slow one, so a silent connection is probed once and then closed.
+ */
+
+import { maxRequestTimeoutMs, type Request, type RequestBody, type ResponseBody } from "@quorate/protocol";
+import type { Cancel, Channel, Clock, Network } from "@quorate/raft";
+import type { CallContext } from "./context.ts";
+import { clientHello, readResponses, requestBytes, requestFrames, validateServerHello } from "./wire.ts";
+
+export type Attempt =
+  | { readonly kind: "answered"; readonly body: ResponseBody }
+  /** The request never left this process. */
+  | { readonly kind: "unsent"; readonly reason: string }
+  /** The request may have arrived, but the connection was lost or the call was cancelled. */
+  | { readonly kind: "unanswered"; readonly reason: string };
+
+export interface ConnectionLimits {
+  readonly maxRequests: number;
+  readonly maxBufferedBytes: number;
+  readonly dialTimeoutMs: number;
+  /** After this long without an expected response, the connection is late and the router also tries other nodes. */
+  readonly lateMs: number;
+  /** After this long without an expected response, the connection is closed. A probe is sent halfway. */
+  readonly silenceMs: number;
+  /** Idle time before a probe, if the connection has only streams and long polls. */
+  readonly streamQuietMs: number;
+}
+
+export interface ConnectionPorts {
+  readonly network: Network;
+  readonly clock: Clock;
+}
+
+/** Callbacks for a response stream. `lost` is the final call. */
+export interface Stream {
+  readonly received: (body: ResponseBody) => void;
+  readonly lost: (reason: string) => void;
+}
+
+export type OpenedStream =
+  | { readonly kind: "open"; readonly credit: (consumedBytes: number) => void; readonly close: () => void }
+  /** The request never left this process. */
+  | { readonly kind: "unsent"; readonly reason: string };
+
+interface Pending {
+  readonly finish: (attempt: Attempt) => void;
+}
+
+/** Long polls are cheap, so their limit is this multiple of `maxRequests`. */
+const longPollFactor = 8;
+/** These requests wait for an event, so a delayed response does not indicate a stalled node. */
+const longPollKinds: ReadonlySet<RequestBody["kind"]> = new Set(["awaitSession", "awaitLease"]);
+
+/** Rejects like `Network.dial`. If the server's hello is invalid, returns a closed connection. */
+export async function dialNode(
+  ports: ConnectionPorts,
+  endpoint: string,
+  limits: ConnectionLimits,
+  signal: AbortSignal,
+): Promise<Connection> {
+  const { channel, hello } = await ports.network.dial(endpoint, clientHello(), {
+    signal,
+    timeoutMs: limits.dialTimeoutMs,
+  });
+  const negotiated = validateServerHello(hello);
+  const connection = new Connection(ports.clock, endpoint, channel, limits);
+  connection.clusterId = hello.cluster ?? "";
+  if (typeof negotiated === "string") connection.close(`${endpoint} is incompatible: ${negotiated}`);
+  return connection;
+}
+
+export class Connection {
+  readonly endpoint: string;
+  /**
+   * The id of the node's cluster, or "" until the node reports one. A running node never moves to another cluster, so
+   * the id is valid for every request on this connection.
+   */
+  clusterId = "";
+  readonly #clock: Clock;
+  readonly #channel: Channel;
+  readonly #limits: ConnectionLimits;
+  readonly #pending: Map<number, Pending> = new Map();
+  readonly #streams: Map<number, Stream> = new Map();
+  readonly #closeListeners: Set<() => void> = new Set();
+  /** The number of pending requests that are not long polls. */
+  #due = 0;
+  #outgoing: Request[] = [];
+  #outgoingBytes = 0;
+  #flushDeferred = false;
+  #nextId = 1;
+  #closeReason: string | undefined;
+  readonly #lateListeners: Set<() => void> = new Set();
+  #lastReceivedMs = 0;
+  #isLate = false;
+  #probed = false;
+  #cancelIdleTimer: Cancel | undefined;
+
+  constructor(clock: Clock, endpoint: string, channel: Channel, limits: ConnectionLimits) {
+    this.endpoint = endpoint;
+    this.#clock = clock;
+    this.#channel = channel;
+    this.#limits = limits;
+    channel.open({
+      frame: (bytes) => this.#receive(bytes),
+      closed: (_cause, reason) => this.#end(reason),
+    });
+  }
+
+  get closeReason(): string | undefined {
+    return this.#closeReason;
+  }
+
+  /** Includes open streams. */
+  get requestsInFlight(): number {
+    return this.#pending.size + this.#streams.size;
+  }
+
+  /** Calls `fn` once when the connection ends. */
+  onClosed(fn: () => void): void {
+    if (this.#closeReason === undefined) this.#closeListeners.add(fn);
+    else fn();
+  }
+
+  /** True if a response is expected and nothing has arrived for `lateMs`. */
+  get isLate(): boolean {
+    return this.#isLate && this.#due > 0 && this.#closeReason === undefined;
+  }
+
+  /** Calls `fn` each time the connection becomes late. */
+  onLate(fn: () => void): void {
+    this.#lateListeners.add(fn);
+  }
+
+  request(body: RequestBody, context: CallContext): Promise<Attempt> {
+    if (this.#closeReason !== undefined) {
+      return Promise.resolve({ kind: "unsent", reason: this.#closeReason });
+    }
+    const bytes = requestBytes(body);
+    const { maxRequests, maxBufferedBytes } = this.#limits;
+    const isFull =
+      (longPollKinds.has(body.kind)
+        ? this.#pending.size - this.#due >= longPollFactor * maxRequests
+        : this.#due >= maxRequests) ||
+      this.#channel.bufferedBytes + this.#outgoingBytes + bytes > maxBufferedBytes;
+    if (isFull) {
+      const reason = `${this.endpoint} has too many requests in flight on this connection`;
+      return Promise.resolve({ kind: "unsent", reason });
+    }
+    return this.#enqueue(body, bytes, context);
+  }
+
+  /** Sends a request that returns a stream of responses. */
+  openStream(body: RequestBody, stream: Stream): OpenedStream {
+    if (this.#closeReason !== undefined) return { kind: "unsent", reason: this.#closeReason };
+    const id = this.#nextId++;
+    if (this.#pending.size + this.#streams.size === 0) this.#recordActivity();
+    this.#streams.set(id, stream);
+    this.#post({ id, timeoutMs: 1, body });
+    this.#armIdleTimer();
+    return {
+      kind: "open",
+      credit: (consumedBytes) => this.#notify({ kind: "watchCredit", watch: id, consumedBytes }),
+      close: () => {
+        if (this.#streams.delete(id)) this.#notify({ kind: "unwatch", watch: id });
+      },
+    };
+  }
+
+  /** Sends a request that has no response. */
+  #notify(body: RequestBody): void {
+    if (this.#closeReason === undefined) this.#post({ id: this.#nextId++, timeoutMs: 1, body });
+  }
+
+  #post(request: Request): void {
+    this.#outgoing.push(request);
+    this.#outgoingBytes += requestBytes(request.body);
+    this.#deferFlush();
+  }
+
+  close(reason: string): void {
+    if (this.#closeReason !== undefined) return;
+    this.#end(reason);
+    this.#channel.close(reason.slice(0, 120));
+  }
+
+  #enqueue(body: RequestBody, bytes: number, context: CallContext): Promise<Attempt> {
+    const id = this.#nextId++;
+    const due = longPollKinds.has(body.kind) ? 0 : 1;
+    return new Promise((resolve) => {
+      let cancelEnd: Cancel | undefined;
+      let isOver = false;
+      const finish = (attempt: Attempt): void => {
+        isOver = true;
+        if (this.#pending.delete(id)) this.#due -= due;
+        cancelEnd?.();
+        resolve(attempt);
+      };
+      if (this.#due === 0) {
+        this.#recordActivity();
+        this.#cancelIdleTimer?.();
+        this.#cancelIdleTimer = undefined;
+      }
+      this.#pending.set(id, { finish });
+      this.#due += due;
+      this.#outgoing.push({ id, timeoutMs: Math.min(context.remainingMs, maxRequestTimeoutMs), body });
+      this.#outgoingBytes += bytes;
+      cancelEnd = context.onEnd(() => finish(this.#cancel(id)));
+      if (isOver) return;
+      this.#deferFlush();
+      this.#armIdleTimer();
+    });
+  }
+
+  /** Cancels a request, and removes it from the send queue if it is still there. */
+  #cancel(id: number): Attempt {
+    const at = this.#outgoing.findIndex((request) => request.id === id);
+    if (at < 0) return { kind: "unanswered", reason: `${this.endpoint} did not respond in time` };
+    const [request] = this.#outgoing.splice(at, 1);
+    if (request !== undefined) this.#outgoingBytes -= requestBytes(request.body);
+    return { kind: "unsent", reason: `the request to ${this.endpoint} was cancelled before it was sent` };
+  }
+
+  #deferFlush(): void {
+    if (this.#flushDeferred) return;
+    this.#flushDeferred = true;
+    this.#clock.defer(() => this.#flush());
+  }
+
+  #flush(): void {
+    this.#flushDeferred = false;
+    if (this.#closeReason !== undefined) return;
+    const requests = this.#outgoing;
+    this.#outgoing = [];
+    this.#outgoingBytes = 0;
+    for (const frame of requestFrames(requests)) this.#channel.send(frame);
+  }
+
+  #receive(bytes: Uint8Array): void {
+    if (this.#closeReason !== undefined) return;
+    this.#recordActivity();
+    const responses = readResponses(bytes);
+    if (responses === undefined) {
+      this.close(`${this.endpoint} sent a malformed frame`);
+      return;
+    }
+    for (const { id, body } of responses) {
+      const pending = this.#pending.get(id);
+      if (pending !== undefined) pending.finish({ kind: "answered", body });
+      else if (body.kind === "watchProgress")
+        for (const stream of [...this.#streams.values()]) stream.received(body);
+      else this.#streams.get(id)?.received(body);
+    }
+  }
+
+  #recordActivity(): void {
+    this.#lastReceivedMs = this.#clock.nowMs();
+    this.#isLate = false;
+    this.#probed = false;
+  }
+
+  /** Keeps one timer running while requests or streams are open. */
+  #armIdleTimer(): void {
+    if (this.#cancelIdleTimer !== undefined || this.requestsInFlight === 0) return;
+    const { lateMs, silenceMs } = this.#limits;
+    const dueMs = this.#isLate ? silenceMs / 2 : Math.min(lateMs, silenceMs / 2);
+    const limitMs = this.#due > 0 ? dueMs : this.#quietLimitMs;
+    const quietMs = this.#probed ? 0 : this.#clock.nowMs() - this.#lastReceivedMs;
+    this.#cancelIdleTimer = this.#clock.after(Math.max(1, limitMs - quietMs), () => {
+      // Check after the poll phase, so that data received while this process was stalled is read first.
+      this.#clock.defer(() => this.#checkIdle());
+    });
+  }
+
+  /** How long the node may be silent before it is probed. */
+  get #quietLimitMs(): number {
+    const { silenceMs, streamQuietMs } = this.#limits;
+    return this.#due > 0 || this.#probed ? silenceMs / 2 : streamQuietMs;
+  }
+
+  #checkIdle(): void {
+    this.#cancelIdleTimer = undefined;
+    if (this.#closeReason !== undefined || this.requestsInFlight === 0) return;
+    const quietMs = this.#clock.nowMs() - this.#lastReceivedMs;
+    if (this.#due > 0 && quietMs >= this.#limits.lateMs && !this.#isLate) {
+      this.#isLate = true;
+      for (const listener of this.#lateListeners) listener();
+    }
+    if (quietMs >= this.#quietLimitMs) this.#probeOrClose();
+    this.#armIdleTimer();
+  }
+
+  #probeOrClose(): void {
+    if (this.#probed) {
+      this.close(`${this.endpoint} did not respond for ${this.#limits.silenceMs} ms`);
+      return;
+    }
+    this.#probed = true;
+    this.#outgoing.push({ id: 0, timeoutMs: 1_000, body: { kind: "status" } });
+    this.#deferFlush();
+  }
+
+  #end(reason: string): void {
+    if (this.#closeReason !== undefined) return;
+    this.#closeReason = reason;
+    this.#cancelIdleTimer?.();
+    this.#cancelIdleTimer = undefined;
+    this.#lateListeners.clear();
+    const unsent = new Set(this.#outgoing.map((request) => request.id));
+    this.#outgoing = [];
+    this.#outgoingBytes = 0;
+    for (const [id, pending] of [...this.#pending]) {
+      pending.finish({ kind: unsent.has(id) ? "unsent" : "unanswered", reason });
+    }
+    const streams = [...this.#streams.values()];
+    this.#streams.clear();
+    for (const stream of streams) stream.lost(reason);
+    const listeners = [...this.#closeListeners];
+    this.#closeListeners.clear();
+    for (const listener of listeners) listener();
+  }
+}

@@ -1,0 +1,336 @@
+/**
+ * Finds a node to send requests to.
+ *
+ * All waiting calls share one search. It backs off between rounds and stops when no call is waiting, so an
+ * unavailable cluster costs its clients little.
+ */
+
+import { maxReportedMembers, type ReportedMember } from "@quorate/protocol";
+import type { Cancel, Clock, QuorateError, Random } from "@quorate/raft";
+import { type BackoffOptions, backoffMs } from "./backoff.ts";
+import type { Connection } from "./connection.ts";
+import type { CallContext } from "./context.ts";
+
+/** The result of one round. An error is permanent and rejects all waiters. */
+export type DiscoveryResult = Connection | QuorateError | undefined;
+
+interface Waiter {
+  readonly resolve: (connection: Connection | undefined) => void;
+  readonly reject: (error: QuorateError) => void;
+}
+
+/** The backoff grows slowly, so that a new leader is found soon after its election. */
+const searchBackoff: BackoffOptions = { firstMs: 4, factor: 1.25, capMs: 500 };
+/** Rounds before the delay starts to grow. A crashed leader is usually replaced within tens of milliseconds. */
+const eagerRounds = 8;
+
+export class Discovery {
+  readonly #clock: Clock;
+  readonly #random: Random;
+  /** Must not reject. */
+  readonly #round: () => Promise<DiscoveryResult>;
+  readonly #waiters: Set<Waiter> = new Set();
+  #isSearching = false;
+  #cancelPause: Cancel | undefined;
+
+  constructor(clock: Clock, random: Random, round: () => Promise<DiscoveryResult>) {
+    this.#clock = clock;
+    this.#random = random;
+    this.#round = round;
+  }
+
+  /** Returns undefined if the call is cancelled first. */
+  find(context: CallContext): Promise<Connection | undefined> {
+    return new Promise((resolve, reject) => {
+      let cancelEnd: Cancel | undefined;
+      const waiter: Waiter = {
+        resolve: (connection) => {
+          cancelEnd?.();
+          resolve(connection);
+        },
+        reject: (error) => {
+          cancelEnd?.();
+          reject(error);
+        },
+      };
+      this.#waiters.add(waiter);
+      cancelEnd = context.onEnd(() => {
+        this.#waiters.delete(waiter);
+        resolve(undefined);
+        if (this.#waiters.size === 0) this.#stopPausing();
+      });
+      if (!this.#isSearching) void this.#search();
+    });
+  }
+
+  async #search(): Promise<void> {
+    this.#isSearching = true;
+    for (let tries = 0; this.#waiters.size > 0; tries += 1) {
+      const found = await this.#round();
+      if (found !== undefined) this.#settle(found);
+      else await this.#pause(backoffMs(this.#random, searchBackoff, Math.max(0, tries - eagerRounds)));
+    }
+    this.#isSearching = false;
+  }
+
+  #settle(found: Connection | QuorateError): void {
+    const waiters = [...this.#waiters];
+    this.#waiters.clear();
+    for (const waiter of waiters) {
+      if (found instanceof Error) waiter.reject(found);
+      else waiter.resolve(found);
+    }
+  }
+
+  #pause(delayMs: number): Promise<void> {
+    if (this.#waiters.size === 0) return Promise.resolve();
+    return new Promise((resolve) => {
+      const cancelTimer = this.#clock.after(delayMs, () => this.#stopPausing());
+      this.#cancelPause = () => {
+        cancelTimer();
+        resolve();
+      };
+    });
+  }
+
+  #stopPausing(): void {
+    const cancel = this.#cancelPause;
+    this.#cancelPause = undefined;
+    cancel?.();
+  }
+}
+
+export interface HedgeOptions<Result> {
+  readonly clock: Clock;
+  readonly candidates: readonly string[];
+  /** Number of candidates to try in parallel at the start. Default: 1. */
+  readonly parallel?: number;
+  /** How long to wait for an endpoint before also trying the next one. */
+  readonly staggerMs: number;
+  /** Overall time limit. Requests in flight are not cancelled, so a later round can reuse them. */
+  readonly limitMs: number;
+  /** Must not reject. */
+  readonly send: (endpoint: string) => Promise<Result>;
+  readonly accept: (response: Result) => boolean;
+  /** Returns the endpoint that a response redirects to. That endpoint is tried next. */
+  readonly hintOf?: (response: Result) => string | undefined;
+}
+
+/**
+ * Sends hedged requests and returns the first acceptable response, or undefined if none arrives in time.
+ *
+ * The next endpoint is tried only if an earlier one fails or is slow. This avoids both waiting for a dead
+ * node and contacting every node.
+ */
+export function hedge<Result>(options: HedgeOptions<Result>): Promise<Result | undefined> {
+  const { clock, send, accept, staggerMs, limitMs, parallel = 1 } = options;
+  const waiting = [...options.candidates];
+  const tried = new Set<string>();
+  let inFlight = 0;
+  let isOver = false;
+  let cancelStagger: Cancel | undefined;
+
+  return new Promise((resolve) => {
+    const cancelLimit = clock.after(limitMs, () => finish(undefined));
+
+    function finish(response: Result | undefined): void {
+      isOver = true;
+      cancelLimit();
+      cancelStagger?.();
+      resolve(response);
+    }
+
+    function next(): void {
+      cancelStagger?.();
+      cancelStagger = undefined;
+      const endpoint = waiting.shift();
+      if (endpoint !== undefined) start(endpoint);
+      else if (inFlight === 0) finish(undefined);
+    }
+
+    function start(endpoint: string): void {
+      if (tried.has(endpoint)) {
+        next();
+        return;
+      }
+      tried.add(endpoint);
+      inFlight += 1;
+      void send(endpoint).then((response) => onResponse(response));
+      if (waiting.length > 0) {
+        cancelStagger?.();
+        cancelStagger = clock.after(staggerMs, next);
+      }
+    }
+
+    function onResponse(response: Result): void {
+      inFlight -= 1;
+      if (isOver) return;
+      if (accept(response)) {
+        finish(response);
+        return;
+      }
+      const hint = options.hintOf?.(response);
+      if (hint !== undefined && !tried.has(hint)) waiting.unshift(hint);
+      next();
+    }
+
+    next();
+    for (let more = parallel - 1; more > 0 && waiting.length > 0; more -= 1) next();
+  });
+}
+
+interface LastResult {
+  readonly message: string;
+  /** True if the node rejected this client permanently. */
+  readonly isRefusal: boolean;
+}
+
+/**
+ * The known endpoints, with the last result from each for use in error messages.
+ *
+ * Configured endpoints are permanent. Discovered endpoints are replaced by the latest member list, so the set
+ * stays bounded.
+ */
+export class EndpointSet {
+  readonly configured: readonly string[];
+  #members: readonly ReportedMember[] = [];
+  #all: readonly string[];
+  readonly #lastResults: Map<string, LastResult> = new Map();
+
+  constructor(configured: readonly string[]) {
+    this.configured = configured;
+    this.#all = configured;
+  }
+
+  /** Configured endpoints come first. */
+  get all(): readonly string[] {
+    return this.#all;
+  }
+
+  get members(): readonly ReportedMember[] {
+    return this.#members;
+  }
+
+  setMembers(members: readonly ReportedMember[]): void {
+    if (members.length === 0 || members.length > maxReportedMembers) return;
+    this.#members = members;
+    this.#all = [...new Set([...this.configured, ...members.map((member) => member.endpoint)])];
+    for (const endpoint of this.#lastResults.keys()) {
+      if (!this.#all.includes(endpoint)) this.#lastResults.delete(endpoint);
+    }
+  }
+
+  endpointOf(nodeId: string): string | undefined {
+    return this.#members.find((member) => member.id === nodeId)?.endpoint;
+  }
+
+  record(endpoint: string, message: string, isRefusal: boolean = false): void {
+    if (this.#all.includes(endpoint)) this.#lastResults.set(endpoint, { message, isRefusal });
+  }
+
+  /** True if every endpoint rejected this client permanently. */
+  get isRefusedByAll(): boolean {
+    return this.#all.every((endpoint) => this.#lastResults.get(endpoint)?.isRefusal === true);
+  }
+
+  /** Returns a one-line summary of the last result from each endpoint. */
+  report(): string {
+    const parts = this.#all.map((endpoint) => {
+      const note = this.#lastResults.get(endpoint);
+      return `${endpoint}: ${note === undefined ? "not tried" : formatResult(note.message, endpoint)}`;
+    });
+    return parts.join("; ");
+  }
+}
+
+/** Collapses a message to one line, and strips a leading endpoint and the final period. */
+function formatResult(message: string, endpoint: string): string {
+  const line = message.replace(/\s+/g, " ").replace(/[ .]+$/, "");
+  return line.startsWith(`${endpoint} `) ? line.slice(endpoint.length + 1) : line;
+}
+
+/** The initial delay lets short-lived clients, such as CLI commands, finish without extra connections. */
+const connectBackoff: BackoffOptions = { firstMs: 1_000, factor: 2, capMs: 30_000 };
+/** Retries quickly at first, because a restarted node is back within a second and may soon become leader. */
+const reconnectBackoff: BackoffOptions = { firstMs: 150, factor: 1.15, capMs: 30_000 };
+const maxWarmConnections = 8;
+
+/** Returns the members' advertised endpoints, or the configured ones until the members are known. */
+export function warmEndpoints({ members, configured }: EndpointSet): readonly string[] {
+  const known = members.length > 0 ? members.map(({ endpoint }) => endpoint) : configured;
+  return known.slice(0, maxWarmConnections);
+}
+
+/** Keeps connections open to possible leaders, because dialing a new leader would take longer than electing it. */
+export class WarmConnections {
+  readonly #clock: Clock;
+  readonly #random: Random;
+  /** Returns true if all endpoints are connected. Must not reject. */
+  readonly #open: (endpoints: readonly string[]) => Promise<boolean>;
+  #endpoints: readonly string[] = [];
+  #backoff: BackoffOptions = connectBackoff;
+  /** Attempts since a connection was last lost. */
+  #tries = 0;
+  #isMissing = false;
+  #isBusy = false;
+  #isStopped = false;
+  #cancelPause: Cancel | undefined;
+
+  constructor(
+    ports: { readonly clock: Clock; readonly random: Random },
+    open: (endpoints: readonly string[]) => Promise<boolean>,
+  ) {
+    this.#clock = ports.clock;
+    this.#random = ports.random;
+    this.#open = open;
+  }
+
+  /** Sets the endpoints to stay connected to. */
+  keep(endpoints: readonly string[]): void {
+    const backoff = this.#endpoints.length > 0 ? reconnectBackoff : connectBackoff;
+    this.#endpoints = endpoints;
+    this.#scheduleReconnect(backoff);
+  }
+
+  /** Schedules a reconnect after a connection has closed. */
+  lost(): void {
+    this.#scheduleReconnect(reconnectBackoff);
+  }
+
+  /** Resets the backoff. It may have grown because of another node, while this one may be back soon. */
+  #scheduleReconnect(backoff: BackoffOptions): void {
+    const hasTried = this.#tries > 0;
+    this.#isMissing = true;
+    this.#backoff = backoff;
+    this.#tries = 0;
+    if (this.#isBusy && hasTried) this.#cancelPause?.();
+    else if (!this.#isBusy && this.#endpoints.length > 0) void this.#reconnectLoop();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelPause?.();
+  }
+
+  async #reconnectLoop(): Promise<void> {
+    this.#isBusy = true;
+    while (this.#isMissing && !this.#isStopped) {
+      if (!(await this.#pause(backoffMs(this.#random, this.#backoff, this.#tries)))) continue;
+      this.#tries += 1;
+      this.#isMissing = false;
+      if (!this.#isStopped && !(await this.#open(this.#endpoints))) this.#isMissing = true;
+    }
+    this.#isBusy = false;
+  }
+
+  /** Returns false if the delay was interrupted. */
+  #pause(delayMs: number): Promise<boolean> {
+    return new Promise((resolve) => {
+      const cancelTimer = this.#clock.after(delayMs, () => resolve(true));
+      this.#cancelPause = () => {
+        cancelTimer();
+        resolve(false);
+      };
+    });
+  }
+}

@@ -1,0 +1,240 @@
+/**
+ * The retry loop. It sends a request until the request succeeds, is unsafe to repeat, or is cancelled.
+ *
+ * It also determines the `outcome` of errors. If any attempt of a write may have been executed, the outcome
+ * is `unknown`.
+ */
+
+import type { Failure, RequestBody, ResponseBody } from "@quorate/protocol";
+import { type ErrorCode, errorCodes, type Outcome, QuorateError } from "@quorate/raft";
+import type { RequestOptions } from "../api/common.ts";
+import { clusterChanged } from "../errors.ts";
+import { type RequestCounter, RequestCounts } from "../metrics/requests.ts";
+import { type BackoffOptions, backoffMs } from "./backoff.ts";
+import type { Attempt, Connection } from "./connection.ts";
+import { type CallContext, type CallTracker, callOptions, pause } from "./context.ts";
+import type { Router, Target } from "./router.ts";
+
+/**
+ * How to route and retry a request. Use `resend: "always"` for requests that are idempotent or deduplicated.
+ * With `"ifNone"`, the request is retried only if no earlier attempt can have taken effect.
+ */
+export interface CallPolicy {
+  readonly target: Target;
+  readonly resend: "always" | "ifNone";
+  /** False for reads, whose outcome is always `none`. */
+  readonly hasEffect: boolean;
+  /** Tells the user how to resolve an unknown outcome. Default: "read the key to check". */
+  readonly advice?: string;
+  /** If set, the request fails with `CLUSTER_CHANGED` instead of being sent to another cluster. */
+  readonly clusterId?: string | undefined;
+}
+
+export type SuccessBody = Exclude<ResponseBody, { readonly kind: "failed" }>;
+
+export interface CallResult {
+  readonly body: SuccessBody;
+  /** True if an earlier attempt got no response and may have been executed. */
+  readonly earlierUnanswered: boolean;
+  /** A lower bound for the send time of the successful attempt, in `bootMs`. */
+  readonly sentMs: number;
+  /** The cluster that sent the response. */
+  readonly clusterId: string;
+}
+
+const defaultAdvice = "read the key to check";
+/** Transient errors that are retried on the same node. */
+const transientCodes: ReadonlySet<string> = new Set([
+  "OVERLOADED",
+  "MEMBERSHIP_CHANGE_REJECTED",
+  "UPGRADE_PENDING",
+]);
+const backoff: BackoffOptions = { firstMs: 10, factor: 2, capMs: 500 };
+
+export class Retrier {
+  readonly counts: RequestCounts = new RequestCounts();
+  readonly #router: Router;
+
+  constructor(router: Router) {
+    this.#router = router;
+  }
+
+  /** The cluster that the client uses. Undefined before the first response. */
+  get clusterId(): string | undefined {
+    return this.#router.clusterId;
+  }
+
+  async call(body: RequestBody, policy: CallPolicy, context: CallContext): Promise<CallResult> {
+    const { clock } = this.#router;
+    const counter = this.counts.of(body);
+    if (counter === undefined) return this.#retryLoop(body, policy, context, undefined);
+    const startMs = clock.nowMs();
+    counter.inFlight += 1;
+    try {
+      const reply = await this.#retryLoop(body, policy, context, counter);
+      counter.record(clock.nowMs() - startMs);
+      return reply;
+    } catch (error) {
+      this.counts.failed(counter, error instanceof QuorateError ? error.code : "INTERNAL");
+      throw error;
+    } finally {
+      counter.inFlight -= 1;
+    }
+  }
+
+  async #retryLoop(
+    body: RequestBody,
+    policy: CallPolicy,
+    context: CallContext,
+    counter: RequestCounter | undefined,
+  ): Promise<CallResult> {
+    const { target } = policy;
+    let { clusterId } = policy;
+    let unanswered = false;
+    /** The latest transient error. */
+    let lastFailure: Failure | undefined;
+    for (let tries = 0; ; tries += 1) {
+      if (tries > 1) {
+        const { clock, random } = this.#router;
+        await pause(clock, backoffMs(random, backoff, tries - 2), context);
+      }
+      const connection = await this.#pick(target, context, unanswered && policy.hasEffect);
+      if (connection === undefined) throw this.#finalError(lastFailure, context, policy, unanswered);
+      requireCluster(clusterId, connection, unanswered && policy.hasEffect);
+      requireCluster(context.clusterId, connection, unanswered && policy.hasEffect);
+      if (tries > 0 && counter !== undefined) counter.retries += 1;
+      const sentMs = this.#router.coarseClock.readMs();
+      const attempt = await connection.request(body, context);
+      if (attempt.kind === "answered" && attempt.body.kind !== "failed") {
+        this.#router.servedBy(connection);
+        return { body: attempt.body, earlierUnanswered: unanswered, sentMs, clusterId: connection.clusterId };
+      }
+      const failure = this.#handleFailure(attempt, target, connection);
+      if (failure.code === "NOT_LEADER" && counter !== undefined) counter.redirects += 1;
+      unanswered ||= failure.outcome === "unknown";
+      if (transientCodes.has(failure.code)) lastFailure = failure;
+      // A cancelled attempt must not hide the previous error.
+      else if (context.ended === undefined) lastFailure = undefined;
+      const outcome = unanswered && policy.hasEffect ? "unknown" : "none";
+      // Only the cluster that may have executed the request can recognize a duplicate.
+      if (outcome === "unknown") clusterId = connection.clusterId;
+      // The next iteration throws the error that matches the cancel reason.
+      if (context.ended !== undefined) continue;
+      // An upgrade can take a long time, so the caller decides whether to wait for it.
+      if (!failure.retryable || failure.code === "UPGRADE_PENDING")
+        throw errorOf(failure, outcome, policy.advice);
+      if (policy.resend === "ifNone" && mayRunTwice(failure)) throw errorOf(failure, outcome, policy.advice);
+    }
+  }
+
+  async #pick(target: Target, context: CallContext, isUnknown: boolean): Promise<Connection | undefined> {
+    try {
+      return await this.#router.pick(target, context);
+    } catch (error) {
+      if (!isUnknown || !(error instanceof QuorateError)) throw error;
+      throw new QuorateError(error.code, error.message, { outcome: "unknown", cause: error });
+    }
+  }
+
+  /** Converts an unsuccessful attempt to a failure, and reports an unsuitable node to the router. */
+  #handleFailure(attempt: Attempt, target: Target, connection: Connection): Failure {
+    if (attempt.kind === "answered") {
+      if (attempt.body.kind !== "failed") throw new Error("Expected a failure response.");
+      const { failure } = attempt.body;
+      if (!transientCodes.has(failure.code) && failure.retryable) {
+        this.#router.reportFailure(target, connection, failure.message, failure.leaderEndpoint);
+      }
+      return failure;
+    }
+    return {
+      code: attempt.kind === "unsent" ? "UNAVAILABLE" : "CONNECTION_FAILED",
+      message: `${attempt.reason}.`,
+      retryable: true,
+      outcome: attempt.kind === "unsent" ? "none" : "unknown",
+      leaderEndpoint: "",
+    };
+  }
+
+  /** Returns the error for a cancelled call. A timeout reports the latest transient error, which explains it. */
+  #finalError(
+    lastFailure: Failure | undefined,
+    context: CallContext,
+    { hasEffect, advice: hint }: CallPolicy,
+    unanswered: boolean,
+  ): QuorateError {
+    const isUnknown = unanswered && hasEffect;
+    const { ended } = context;
+    if (ended?.kind !== "timedOut" || lastFailure === undefined) return this.ended(context, isUnknown, hint);
+    const detail = ` The request was retried for ${ended.timeoutMs} ms.`;
+    if (!isUnknown) return errorOf({ ...lastFailure, message: lastFailure.message + detail }, "none");
+    const { code, message, outcome, retryable } = this.ended(context, true, hint);
+    return new QuorateError(code, `${message} Last error: ${lastFailure.message}`, { outcome, retryable });
+  }
+
+  /** Returns the error that matches the cancel reason of the context. */
+  ended(context: CallContext, isUnknown: boolean, advice: string = defaultAdvice): QuorateError {
+    const outcome: Outcome = isUnknown ? "unknown" : "none";
+    const hint = isUnknown ? ` The request may have taken effect: ${advice}.` : "";
+    const { ended } = context;
+    switch (ended?.kind) {
+      case "aborted":
+        return new QuorateError("ABORTED", `The request was aborted.${hint}`, {
+          outcome,
+          cause: ended.reason,
+        });
+      case "timedOut":
+        return new QuorateError(
+          "TIMED_OUT",
+          `Timed out after ${ended.timeoutMs} ms.${hint} Endpoints: ${this.#router.endpointSet.report()}.`,
+          { outcome, retryable: true },
+        );
+      default:
+        return new QuorateError("CLOSED", `${ended?.reason ?? "The request was cancelled."}${hint}`, {
+          outcome,
+        });
+    }
+  }
+}
+
+function requireCluster(expected: string | undefined, { clusterId }: Connection, isUnknown: boolean): void {
+  if (expected === undefined || expected === clusterId) return;
+  throw clusterChanged(expected, clusterId, isUnknown ? "unknown" : "none");
+}
+
+/** An aborted leadership transfer is retried, although the first target may still take over. */
+function mayRunTwice({ code, outcome }: Failure): boolean {
+  return outcome === "unknown" && code !== "TRANSFER_FAILED";
+}
+
+/** Returns the error for a response of the wrong kind, which indicates a faulty or incompatible node. */
+export function unexpectedResponse(detail: string, response: SuccessBody, outcome: Outcome): QuorateError {
+  const message = `Unexpected response "${response.kind}" to ${detail}.`;
+  return new QuorateError("REFUSED", message, { outcome });
+}
+
+/** Converts a failure response to an error. Unknown codes become `REFUSED`. */
+export function errorOf(failure: Failure, outcome: Outcome, advice: string = defaultAdvice): QuorateError {
+  const isKnown = (errorCodes as readonly string[]).includes(failure.code);
+  const code: ErrorCode = isKnown ? (failure.code as ErrorCode) : "REFUSED";
+  const hint = outcome === "unknown" ? ` The request may have taken effect: ${advice}.` : "";
+  return new QuorateError(code, `${failure.message}${hint}`, { outcome, retryable: failure.retryable });
+}
+
+/** The dependencies that every request needs. */
+export interface RequestPorts {
+  readonly calls: CallTracker;
+  readonly retrier: Retrier;
+  readonly requestTimeoutMs: number;
+}
+
+/** The policy for reads, which any node can serve. */
+export const reading: CallPolicy = { target: "home", resend: "always", hasEffect: false };
+
+/** Runs `body` as one tracked call, with the caller's signal and timeout. */
+export function runCall<T>(
+  ports: RequestPorts,
+  options: RequestOptions,
+  body: (context: CallContext) => Promise<T>,
+): Promise<T> {
+  return ports.calls.run(callOptions(options, ports.requestTimeoutMs), body);
+}

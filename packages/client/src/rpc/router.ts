@@ -1,0 +1,536 @@
+/**
+ * Chooses the node for each request. Writes go to the leader. Reads go to the home node, which can be any
+ * responsive member.
+ *
+ * The leader is the node that reports itself as leader in the highest known term. Hints only determine which
+ * node is tried first. All waiting calls share one search, so the cost of a failover does not grow with their
+ * number.
+ *
+ * The router uses one cluster at a time. It switches only if that cluster has no leader and a configured
+ * endpoint belongs to another cluster that has one, as happens after a restore.
+ */
+
+import type { ReportedStatus } from "@quorate/protocol";
+import { type Clock, ConnectionRefusedError, type Logger, QuorateError, type Random } from "@quorate/raft";
+import { type BackoffOptions, backoffMs, shuffle } from "./backoff.ts";
+import { type Connection, type ConnectionLimits, type ConnectionPorts, dialNode } from "./connection.ts";
+import { CallContext, CoarseClock } from "./context.ts";
+import {
+  Discovery,
+  type DiscoveryResult,
+  EndpointSet,
+  hedge,
+  WarmConnections,
+  warmEndpoints,
+} from "./discovery.ts";
+
+export interface RouterPorts extends ConnectionPorts {
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+export interface RouterOptions {
+  readonly endpoints: readonly string[];
+  /** The node that serves reads while it is available. */
+  readonly preferred: string | undefined;
+  readonly limits: ConnectionLimits;
+}
+
+export type Target = "leader" | "home";
+
+export type StatusResult =
+  | { readonly kind: "answered"; readonly connection: Connection; readonly status: ReportedStatus }
+  | { readonly kind: "failed"; readonly endpoint: string; readonly reason: string };
+
+type NodeStatus = Extract<StatusResult, { kind: "answered" }>;
+
+/** How long to wait for an endpoint before also trying the next one. */
+const staggerMs = 50;
+/** Limits a search round, because other nodes may elect a leader while the round waits for a slow one. */
+const roundMs = 200;
+/** Backoff between searches for a newer leader while the current one is late. */
+const leaderCheckBackoff: BackoffOptions = { firstMs: 25, factor: 1.5, capMs: 250 };
+/** How long reads avoid the preferred node after it fails one. */
+const fallbackMs = 2_000;
+/** How long a node that failed a read is tried last. A removed node can look healthy but fail every read. */
+const penaltyMs = 60_000;
+/**
+ * How long the client waits for a leader of its cluster before it switches, if nodes of that cluster may still be
+ * running. An ordinary election must not move the client to a misconfigured node.
+ */
+const clusterSwitchMs = 2_000;
+/** Transient handshake rejections. All others last until the configuration changes. */
+const transientRefusals: ReadonlySet<string> = new Set(["BUSY", "CLOSING", "STARTING"]);
+
+export class Router {
+  readonly endpointSet: EndpointSet;
+  readonly coarseClock: CoarseClock;
+  readonly #ports: RouterPorts;
+  readonly #options: RouterOptions;
+  readonly #open: Map<string, Connection> = new Map();
+  readonly #dialing: Map<string, Promise<Connection>> = new Map();
+  readonly #statusRequests: Map<string, Promise<StatusResult>> = new Map();
+  readonly #dials = new AbortController();
+  readonly #leaderDiscovery: Discovery;
+  readonly #homeDiscovery: Discovery;
+  readonly #warmConnections: WarmConnections;
+  readonly #changeListeners: (() => void)[] = [];
+  #clusterId: string | undefined;
+  /** When a search first found another cluster and no leader of the current one. */
+  #otherClusterSinceMs: number | undefined;
+  #leader: Connection | undefined;
+  #home: Connection | undefined;
+  #hint: string | undefined;
+  #avoided: string | undefined;
+  /** When each endpoint last failed as the home node. */
+  readonly #failedAtMs: Map<string, number> = new Map();
+  #fallbackUntilMs = 0;
+  #newestTerm = 0;
+  /** The term after which the router last guessed a successor. */
+  #guessedAfterTerm = 0;
+  #isCheckingLeader = false;
+  #cancelLeaderCheck: () => void = () => {};
+
+  constructor(ports: RouterPorts, options: RouterOptions) {
+    this.#ports = ports;
+    this.#options = options;
+    this.endpointSet = new EndpointSet(options.endpoints);
+    this.coarseClock = new CoarseClock(ports.clock);
+    this.#leaderDiscovery = new Discovery(ports.clock, ports.random, () => this.#searchLeader());
+    this.#homeDiscovery = new Discovery(ports.clock, ports.random, () => this.#searchHome());
+    this.#warmConnections = new WarmConnections(ports, (endpoints) => this.#openAll(endpoints));
+  }
+
+  get clock(): Clock {
+    return this.#ports.clock;
+  }
+
+  get random(): Random {
+    return this.#ports.random;
+  }
+
+  get connections(): number {
+    return this.#open.size;
+  }
+
+  /** The cluster that the client uses. Undefined before the first response. */
+  get clusterId(): string | undefined {
+    return this.#clusterId;
+  }
+
+  /** Calls `listener` each time the client switches to another cluster, before any request is sent there. */
+  onClusterChanged(listener: () => void): void {
+    this.#changeListeners.push(listener);
+  }
+
+  /** Records a successful response. The first one selects the cluster. */
+  servedBy(connection: Connection): void {
+    this.#clusterId ??= connection.clusterId;
+  }
+
+  #isInCluster({ clusterId }: Connection): boolean {
+    return clusterId !== "" && clusterId === (this.#clusterId ?? clusterId);
+  }
+
+  #isInOtherCluster(connection: Connection): boolean {
+    return connection.clusterId !== "" && !this.#isInCluster(connection);
+  }
+
+  #isUsable(connection: Connection): boolean {
+    return connection.closeReason === undefined && this.#isInCluster(connection);
+  }
+
+  /** Undefined if no leader is known. */
+  get leaderEndpoint(): string | undefined {
+    return this.#leader?.closeReason === undefined ? this.#leader?.endpoint : undefined;
+  }
+
+  /**
+   * Returns a connection, or undefined if the call is cancelled first. Rejects if every node refuses this
+   * client.
+   */
+  pick(target: Target, context: CallContext): Promise<Connection | undefined> {
+    if (context.ended !== undefined) return Promise.resolve(undefined);
+    const known = target === "leader" ? this.#leader : this.#home;
+    const isUsable = known !== undefined && this.#isUsable(known);
+    if (isUsable && !(target === "home" && this.#shouldRetryPreferred(known))) return Promise.resolve(known);
+    return (target === "leader" ? this.#leaderDiscovery : this.#homeDiscovery).find(context);
+  }
+
+  #shouldRetryPreferred(home: Connection): boolean {
+    const { preferred } = this.#options;
+    return (
+      preferred !== undefined && home.endpoint !== preferred && this.clock.nowMs() >= this.#fallbackUntilMs
+    );
+  }
+
+  /**
+   * Records that `connection` failed a request for `target`. The next pick tries other nodes, starting with
+   * `hint`.
+   */
+  reportFailure(target: Target, connection: Connection, reason: string, hint: string = ""): void {
+    this.endpointSet.record(connection.endpoint, reason);
+    if (target === "home") {
+      if (this.#home === connection) this.#home = undefined;
+      this.#avoided = connection.endpoint;
+      this.#failedAtMs.set(connection.endpoint, this.clock.nowMs());
+      return;
+    }
+    if (hint !== "" && hint !== connection.endpoint) this.#hint = hint;
+    if (this.#leader !== connection) return;
+    this.#leader = undefined;
+    const hinted = this.#hint === undefined ? undefined : this.#open.get(this.#hint);
+    if (hinted !== undefined && this.#isUsable(hinted)) this.#assumeLeader(hinted);
+  }
+
+  /**
+   * Uses a node as the leader before confirming it, which saves a round trip. A candidate buffers writes
+   * until its election is decided.
+   */
+  #assumeLeader(connection: Connection): Connection {
+    this.#leader = connection;
+    this.#hint = undefined;
+    void this.#confirm(connection);
+    return connection;
+  }
+
+  async #confirm(connection: Connection): Promise<void> {
+    const response = await this.fetchStatus(connection.endpoint);
+    if (response.kind !== "answered" || connection !== this.#leader || connection !== response.connection)
+      return;
+    if (leads(response.status) && response.status.term >= this.#newestTerm) this.#follow(response);
+  }
+
+  /** Fetches a node's status. Concurrent calls share one request. Never rejects. */
+  fetchStatus(endpoint: string): Promise<StatusResult> {
+    const pending = this.#statusRequests.get(endpoint);
+    if (pending !== undefined) return pending;
+    const response = this.#requestStatus(endpoint).finally(() => this.#statusRequests.delete(endpoint));
+    this.#statusRequests.set(endpoint, response);
+    return response;
+  }
+
+  /** Closes idle connections, except to the leader, the home node and the warm endpoints. */
+  trim(): void {
+    const kept = warmEndpoints(this.endpointSet);
+    for (const connection of this.#open.values()) {
+      const isInUse =
+        connection === this.#leader || connection === this.#home || kept.includes(connection.endpoint);
+      if (!isInUse && connection.requestsInFlight === 0)
+        connection.close("the client closed an idle connection");
+    }
+  }
+
+  close(): void {
+    this.#dials.abort();
+    this.#warmConnections.stop();
+    this.#cancelLeaderCheck();
+    for (const connection of [...this.#open.values()]) connection.close("the client closed");
+  }
+
+  async #requestStatus(endpoint: string): Promise<StatusResult> {
+    const context = new CallContext(this.clock, { timeoutMs: this.#options.limits.silenceMs });
+    try {
+      const connection = await this.#connect(endpoint);
+      const attempt = await connection.request({ kind: "status" }, context);
+      if (attempt.kind !== "answered") return this.#failed(endpoint, attempt.reason);
+      if (attempt.body.kind !== "status")
+        return this.#failed(endpoint, "unexpected response to a status request");
+      const { status } = attempt.body;
+      connection.clusterId ||= status.clusterId;
+      if (this.#isInOtherCluster(connection)) {
+        this.endpointSet.record(
+          endpoint,
+          `belongs to cluster ${status.clusterId}, not to ${this.#clusterId}`,
+        );
+      } else {
+        if (status.term >= this.#newestTerm) this.endpointSet.setMembers(status.members);
+        this.endpointSet.record(endpoint, formatStatus(status));
+      }
+      return { kind: "answered", connection, status };
+    } catch (error) {
+      return this.#failed(endpoint, messageOf(error));
+    } finally {
+      context.dispose();
+    }
+  }
+
+  #failed(endpoint: string, reason: string): StatusResult {
+    return { kind: "failed", endpoint, reason };
+  }
+
+  async #searchLeader(): Promise<DiscoveryResult> {
+    const leaders: NodeStatus[] = [];
+    const others: NodeStatus[] = [];
+    let replacement: NodeStatus | undefined;
+    const response = await this.#queryForLeader(this.#candidates([this.#hint]), (result) => {
+      if (!this.#isInCluster(result.connection)) {
+        // A learned address may have been reassigned to an unrelated cluster.
+        const isConfigured = this.endpointSet.configured.includes(result.connection.endpoint);
+        if (isConfigured && result.status.leader !== "") replacement = result;
+        return false;
+      }
+      const isLeader = leads(result.status);
+      (isLeader ? leaders : others).push(result);
+      return isLeader && result.status.term >= this.#newestTerm;
+    });
+    this.#hint = undefined;
+    // The highest known term may have been lost with the cluster's data. Fall back to the newest leader
+    // found.
+    const found = response ?? leaders.sort((a, b) => b.status.term - a.status.term)[0];
+    if (found !== undefined && this.#isUsable(found.connection)) return this.#follow(found);
+    if (replacement !== undefined)
+      this.#considerSwitch(replacement, others.length + this.#statusRequests.size > 0);
+    return this.#successor(others) ?? this.#refusedByAll();
+  }
+
+  #considerSwitch({ connection, status }: NodeStatus, mayStillRun: boolean): void {
+    const previous = this.#clusterId;
+    if (previous === undefined || !this.#isInOtherCluster(connection)) return;
+    this.#otherClusterSinceMs ??= this.clock.nowMs();
+    if (mayStillRun && this.clock.nowMs() - this.#otherClusterSinceMs < clusterSwitchMs) return;
+    const { clusterId } = connection;
+    this.#clusterId = clusterId;
+    this.#otherClusterSinceMs = undefined;
+    this.#newestTerm = 0;
+    this.#guessedAfterTerm = 0;
+    this.endpointSet.setMembers(status.members);
+    this.#ports.logger.warn(
+      { previous, clusterId },
+      "The cluster was replaced. Sessions, leases and watches of the previous cluster have ended.",
+    );
+    for (const listener of this.#changeListeners) listener();
+    for (const open of [...this.#open.values()]) {
+      if (open.clusterId === previous) open.close("the client switched to another cluster");
+    }
+  }
+
+  /** Guesses the next leader, once per lost leader. If the guess is wrong, the normal search continues. */
+  #successor(others: readonly NodeStatus[]): Connection | undefined {
+    if (this.#guessedAfterTerm >= this.#newestTerm) return undefined;
+    const candidate = likelySuccessor(others.filter(({ connection }) => this.#isUsable(connection)));
+    if (candidate === undefined) return undefined;
+    this.#guessedAfterTerm = this.#newestTerm;
+    return this.#assumeLeader(candidate.connection);
+  }
+
+  /** Returns the first acceptable status from `candidates` or from the leaders that they report. */
+  async #queryForLeader(
+    candidates: readonly string[],
+    accept: (result: NodeStatus) => boolean,
+  ): Promise<NodeStatus | undefined> {
+    const response = await hedge<StatusResult>({
+      clock: this.clock,
+      candidates,
+      parallel: this.#connectedAtFront(candidates),
+      staggerMs,
+      limitMs: roundMs,
+      send: (endpoint) => this.fetchStatus(endpoint),
+      accept: (result) => result.kind === "answered" && accept(result),
+      hintOf: (result) =>
+        result.kind === "failed" ? undefined : this.endpointSet.endpointOf(result.status.leader),
+    });
+    return response?.kind === "answered" ? response : undefined;
+  }
+
+  #follow({ connection, status }: NodeStatus): Connection {
+    this.servedBy(connection);
+    this.#otherClusterSinceMs = undefined;
+    this.#newestTerm = status.term;
+    this.#leader = connection;
+    this.#warmConnections.keep(warmEndpoints(this.endpointSet));
+    this.trim();
+    return connection;
+  }
+
+  /**
+   * Looks for a newer leader while the current one is late. A paused leader keeps its connection open,
+   * although it may already have been replaced. Stops when the leader responds or a node leads in a higher
+   * term.
+   */
+  async #checkLateLeader(): Promise<void> {
+    if (this.#isCheckingLeader) return;
+    this.#isCheckingLeader = true;
+    for (let tries = 0; this.#leader?.isLate === true; tries += 1) {
+      const suspect = this.#leader;
+      const others = this.#candidates([]).filter((endpoint) => endpoint !== suspect.endpoint);
+      const found = await this.#queryForLeader(
+        others,
+        ({ connection, status }) =>
+          connection !== suspect &&
+          this.#isInCluster(connection) &&
+          leads(status) &&
+          status.term > this.#newestTerm,
+      );
+      if (!suspect.isLate || suspect !== this.#leader) continue;
+      if (found !== undefined && this.#isUsable(found.connection)) {
+        const { endpoint } = this.#follow(found);
+        const { term } = found.status;
+        suspect.close(
+          `${suspect.endpoint} stopped responding, and ${endpoint} is the leader in the newer term ${term}`,
+        );
+      } else await this.#delayLeaderCheck(backoffMs(this.random, leaderCheckBackoff, tries));
+    }
+    this.#isCheckingLeader = false;
+  }
+
+  #delayLeaderCheck(delayMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      const cancel = this.clock.after(delayMs, resolve);
+      this.#cancelLeaderCheck = () => {
+        cancel();
+        resolve();
+      };
+    });
+  }
+
+  async #searchHome(): Promise<DiscoveryResult> {
+    const avoided = this.#avoided;
+    this.#avoided = undefined;
+    const first = [this.#options.preferred, this.#leader?.endpoint].filter(
+      (endpoint) => endpoint !== avoided,
+    );
+    const nowMs = this.clock.nowMs();
+    // Nodes that failed recently go last, so that nodes without an open connection are tried too.
+    const rankOf = (endpoint: string): number => {
+      if (first.includes(endpoint)) return -1;
+      const failedAtMs = this.#failedAtMs.get(endpoint) ?? Number.NEGATIVE_INFINITY;
+      return nowMs - failedAtMs < penaltyMs ? failedAtMs : 0;
+    };
+    const candidates = this.#candidates(first);
+    const connection = await hedge<Connection | undefined>({
+      clock: this.clock,
+      candidates: candidates.sort((a, b) => rankOf(a) - rankOf(b)),
+      staggerMs,
+      limitMs: roundMs,
+      send: (endpoint) => this.#identify(endpoint),
+      accept: (result) => result !== undefined && this.#isUsable(result),
+    });
+    // A client that only reads must also find out that its cluster was replaced.
+    if ([...this.#open.values()].some((open) => this.#isInOtherCluster(open))) await this.#searchLeader();
+    if (connection === undefined || !this.#isUsable(connection)) return this.#refusedByAll();
+    this.#home = connection;
+    this.#fallbackUntilMs = this.clock.nowMs() + fallbackMs;
+    this.trim();
+    return connection;
+  }
+
+  /** Connects, and asks for the cluster id if the node had none in the handshake. Never rejects. */
+  async #identify(endpoint: string): Promise<Connection | undefined> {
+    const connection = await this.#connect(endpoint).catch(() => undefined);
+    if (connection?.clusterId === "") await this.fetchStatus(endpoint);
+    return connection;
+  }
+
+  /** Returns `first`, then the connected endpoints, then the rest. The last two groups are shuffled. */
+  #candidates(first: readonly (string | undefined)[]): string[] {
+    const named = first.filter((endpoint) => endpoint !== undefined);
+    const known = shuffle(this.random, [...this.endpointSet.all]);
+    const open = known.filter((endpoint) => this.#open.has(endpoint));
+    return [...new Set([...named, ...open, ...known])];
+  }
+
+  /**
+   * Returns how many candidates to query in parallel. Queries over open connections are cheap, so they are
+   * all sent together. A hint is almost always right, so it is tried alone.
+   */
+  #connectedAtFront(candidates: readonly string[]): number {
+    if (candidates[0] === this.#hint) return 1;
+    const first = candidates.findIndex((endpoint) => !this.#open.has(endpoint));
+    return first < 0 ? candidates.length : Math.max(1, first);
+  }
+
+  #refusedByAll(): QuorateError | undefined {
+    if (!this.endpointSet.isRefusedByAll) return undefined;
+    return new QuorateError("REFUSED", `Every node refused this client: ${this.endpointSet.report()}.`);
+  }
+
+  #connect(endpoint: string): Promise<Connection> {
+    const open = this.#open.get(endpoint);
+    if (open !== undefined) return Promise.resolve(open);
+    const dialing = this.#dialing.get(endpoint);
+    if (dialing !== undefined) return dialing;
+    const dial = this.#dial(endpoint).finally(() => this.#dialing.delete(endpoint));
+    this.#dialing.set(endpoint, dial);
+    return dial;
+  }
+
+  /** Returns true if all endpoints are connected. Never rejects. */
+  async #openAll(endpoints: readonly string[]): Promise<boolean> {
+    const dials = await Promise.allSettled(endpoints.map((endpoint) => this.#connect(endpoint)));
+    return dials.every(({ status }) => status === "fulfilled");
+  }
+
+  async #dial(endpoint: string): Promise<Connection> {
+    const { signal } = this.#dials;
+    try {
+      const connection = await dialNode(this.#ports, endpoint, this.#options.limits, signal);
+      if (signal.aborted) connection.close("the client closed");
+      this.#adopt(connection);
+      return connection;
+    } catch (error) {
+      const isRefusal = error instanceof ConnectionRefusedError && !transientRefusals.has(error.refusal.code);
+      const reason = error instanceof ConnectionRefusedError ? error.refusal.reason : messageOf(error);
+      if (!signal.aborted) this.endpointSet.record(endpoint, reason, isRefusal);
+      throw error;
+    }
+  }
+
+  #adopt(connection: Connection): void {
+    const { endpoint } = connection;
+    this.#open.set(endpoint, connection);
+    this.endpointSet.record(endpoint, "connected");
+    connection.onLate(() => {
+      if (connection === this.#leader) void this.#checkLateLeader();
+    });
+    connection.onClosed(() => {
+      this.#open.delete(endpoint);
+      this.#warmConnections.lost();
+      this.endpointSet.record(endpoint, connection.closeReason ?? "closed");
+      this.#ports.logger.debug(
+        { endpoint, reason: connection.closeReason },
+        "A connection to a node closed.",
+      );
+    });
+  }
+}
+
+function messageOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}
+
+function leads(status: ReportedStatus): boolean {
+  return status.role === "leader" && mayLead(status);
+}
+
+function mayLead({ lifecycle, recovering }: ReportedStatus): boolean {
+  return lifecycle === "initialized" && !recovering;
+}
+
+/**
+ * Returns the node that is furthest along in an election, if any. If it wins, it appends the writes that it
+ * has buffered together with the first entry of its term.
+ */
+function likelySuccessor<SuccessBody extends { readonly status: ReportedStatus }>(
+  responses: readonly SuccessBody[],
+): SuccessBody | undefined {
+  const able = responses.filter(({ status }) => mayLead(status));
+  return (
+    able.find(({ status }) => status.role === "candidate") ??
+    able.find(({ status }) => status.role === "preCandidate")
+  );
+}
+
+/** Summarizes a node's status for error messages. */
+function formatStatus(status: ReportedStatus): string {
+  const { role, term, leader, lifecycle } = status;
+  const warning = status.warnings.at(-1);
+  const why = warning === undefined ? "" : ` (${warning})`;
+  if (lifecycle === "uninitialized") return `the cluster is not bootstrapped yet${why}`;
+  if (lifecycle === "metadataLost" || status.recovering)
+    return `the node is recovering and cannot vote${why}`;
+  if (lifecycle === "closed") return "shutting down";
+  if (role === "leader") return `leader in term ${term}`;
+  if (leader === "") return `no known leader in term ${term}`;
+  return `follower of ${leader} in term ${term}`;
+}

@@ -1,0 +1,226 @@
+/**
+ * The handshake and framing of the client protocol, shared by client and server. The protocol layer validates
+ * fields, and the transport serializes them.
+ */
+
+import {
+  changeBytes,
+  type LeaseReport,
+  machineVersion,
+  maxRenewalsPerRequest,
+  maxRequestBytes,
+  type Request,
+  type RequestBody,
+  type Response,
+  type ResponseBody,
+  requestsFromWire,
+  requestsToWire,
+  responsesFromWire,
+  responsesToWire,
+  resultBytes,
+  unreachable,
+} from "@quorate/protocol";
+import type { Hello } from "@quorate/raft";
+import {
+  formatVersions,
+  frameTargetBytes,
+  type Negotiated,
+  negotiate,
+  pack,
+  unpack,
+  unpackBatches,
+  type VersionRange,
+} from "@quorate/transport/links";
+
+/** Estimated size of a request or response, excluding keys, values and messages. */
+const overheadBytes = 64;
+/** Estimated size of one session id and version in a batched renewal. */
+const renewalBytes = 18;
+
+/** Packs requests, in order, into frames up to the target size. An oversized request gets its own frame. */
+export function requestFrames(requests: readonly Request[]): Uint8Array[] {
+  return split(requests, (request) => requestBytes(request.body)).map((some) => pack(requestsToWire(some)));
+}
+
+export function responseFrames(responses: readonly Response[]): Uint8Array[] {
+  return split(responses, (response) => responseBytes(response.body)).map((some) =>
+    pack(responsesToWire(some)),
+  );
+}
+
+/** Returns undefined if any part of the frame is malformed. */
+export function readRequests(frame: Uint8Array): readonly Request[] | undefined {
+  return requestsFromWire(unpack(frame));
+}
+
+/** A frame up to this size is decoded at once. */
+const smallFrameBytes = 16_384;
+/** No valid request is larger. */
+const maxRequest = { values: 4 * maxRenewalsPerRequest, bytes: maxRequestBytes + overheadBytes };
+
+/**
+ * Returns the requests of a frame, with undefined in place of a malformed part. A large frame is copied and then
+ * decoded incrementally, so the caller may reuse `frame` and take the requests over several turns.
+ */
+export function requestsIn(frame: Uint8Array): Iterator<Request | undefined> {
+  if (frame.length <= smallFrameBytes) return (readRequests(frame) ?? [undefined]).values();
+  return decodeIncrementally(Uint8Array.prototype.slice.call(frame));
+}
+
+function* decodeIncrementally(frame: Uint8Array): Generator<Request | undefined, void> {
+  for (const batch of unpackBatches(frame, maxRequest)) yield* requestsFromWire(batch) ?? [undefined];
+}
+
+export function readResponses(frame: Uint8Array): readonly Response[] | undefined {
+  return responsesFromWire(unpack(frame));
+}
+
+/** Returns the approximate size on the wire. */
+export function requestBytes(body: RequestBody): number {
+  switch (body.kind) {
+    case "execute":
+      return overheadBytes + body.proposal.length;
+    case "get":
+      return overheadBytes + body.key.length;
+    case "list":
+      return overheadBytes + body.range.from.length + body.range.to.length;
+    case "keepAlive":
+    case "status":
+    case "transfer":
+    case "listMembers":
+    case "joinCluster":
+    case "takeSnapshot":
+    case "snapshotPart":
+    case "renew":
+    case "awaitSession":
+    case "listSessions":
+    case "watchCredit":
+    case "unwatch":
+      return overheadBytes;
+    case "renewAll":
+      return overheadBytes + renewalBytes * body.sessions.length;
+    case "getLease":
+    case "leaseHistory":
+    case "awaitLease":
+    case "listCandidates":
+      return overheadBytes + body.name.length;
+    case "listLeases":
+    case "watch":
+      return overheadBytes + body.range.from.length + body.range.to.length;
+    case "changeMembers":
+      return overheadBytes * (1 + body.changes.length);
+    default:
+      return unreachable(body);
+  }
+}
+
+export function responseBytes(body: ResponseBody): number {
+  switch (body.kind) {
+    case "got":
+      return overheadBytes + (body.pair === undefined ? 0 : body.pair.key.length + body.pair.value.length);
+    case "listed": {
+      let bytes = overheadBytes;
+      for (const pair of body.pairs) bytes += overheadBytes + pair.key.length + pair.value.length;
+      return bytes;
+    }
+    case "status": {
+      const { members, warnings } = body.status;
+      return overheadBytes * (4 + 2 * members.length) + warnings.join().length;
+    }
+    case "snapshotPart":
+      return overheadBytes + body.bytes.length;
+    case "snapshotTaken":
+    case "members":
+      return overheadBytes * (1 + 2 * body.membership.members.length);
+    case "sessionState":
+      return overheadBytes + overheadBytes * (body.set?.leases.length ?? 0);
+    case "renewedAll":
+      return overheadBytes + renewalBytes * body.excluded.length;
+    case "lease":
+      return overheadBytes + leaseBytes(body.lease);
+    case "leaseHistory":
+      return overheadBytes * (1 + 2 * body.past.length) + leaseBytes(body.lease);
+    case "leases": {
+      let bytes = overheadBytes;
+      for (const lease of body.leases) bytes += leaseBytes(lease);
+      return bytes;
+    }
+    case "candidates":
+      return overheadBytes * (1 + 2 * body.candidates.length);
+    case "sessions":
+      return overheadBytes * (1 + body.sessions.length);
+    case "failed":
+      return overheadBytes + body.failure.message.length;
+    case "executed":
+      return overheadBytes + resultBytes(body.result);
+    case "changed": {
+      let bytes = overheadBytes;
+      for (const change of body.changes) bytes += overheadBytes + changeBytes(change);
+      return bytes;
+    }
+    case "keptAlive":
+    case "transferred":
+    case "compacted":
+    case "watching":
+    case "watchProgress":
+    case "overflowed":
+      return overheadBytes;
+    default:
+      return unreachable(body);
+  }
+}
+
+function leaseBytes({ name, holder, data }: LeaseReport): number {
+  return 2 * overheadBytes + name.length + holder.length + data.length;
+}
+
+function split<T>(items: readonly T[], bytesOf: (item: T) => number): T[][] {
+  const frames: T[][] = [];
+  let frame: T[] = [];
+  let bytes = 0;
+  for (const item of items) {
+    const itemBytes = bytesOf(item);
+    if (frame.length > 0 && bytes + itemBytes > frameTargetBytes) {
+      frames.push(frame);
+      frame = [];
+      bytes = 0;
+    }
+    frame.push(item);
+    bytes += itemBytes;
+  }
+  if (frame.length > 0) frames.push(frame);
+  return frames;
+}
+
+/** The value of `role` in a client's hello. */
+export const clientRole = "client";
+
+/** The client protocol versions that this release supports. */
+export const clientVersions: VersionRange = { min: 1, max: 1 };
+
+export function clientHello(versions: VersionRange = clientVersions): Hello {
+  return { role: clientRole, protocol: formatVersions(versions), machine: String(machineVersion) };
+}
+
+/** Returns the highest state machine version that the client supports. Default: 1. */
+export function machineOf({ machine = "" }: Hello): number {
+  return /^[1-9][0-9]{0,5}$/.test(machine) ? Number(machine) : 1;
+}
+
+/** Returns the negotiated version, or a rejection that includes both version ranges. */
+export function validateClientHello(hello: Hello): Negotiated {
+  return negotiate(clientVersions, hello.protocol);
+}
+
+/** `clusterId` is undefined if the node has not bootstrapped or joined a cluster yet. */
+export function serverHello(node: string, clusterId: string | undefined): Hello {
+  const hello = { role: "node", node, protocol: formatVersions(clientVersions) };
+  return clusterId === undefined ? hello : { ...hello, cluster: clusterId };
+}
+
+/** Returns the negotiated version, or the reason why the server is incompatible. */
+export function validateServerHello(hello: Hello): number | string {
+  if (hello.role !== "node") return "not a Quorate node";
+  const negotiated = negotiate(clientVersions, hello.protocol);
+  return negotiated.kind === "refuse" ? negotiated.reason : negotiated.version;
+}

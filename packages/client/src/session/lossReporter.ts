@@ -1,0 +1,93 @@
+/** Reports the loss of the client's session, and of the keys attached to it, to listeners, the log and `health()`. */
+
+import {
+  type ByteString,
+  type Command,
+  type CommandResult,
+  type KeyRange,
+  maxKeysPerSession,
+  type TransactionOp,
+  textOfByteString,
+} from "@quorate/protocol";
+import { type Clock, callListener, type Logger, QuorateError } from "@quorate/raft";
+import type { SessionLostEvent } from "../api/cluster.ts";
+import { formatKey } from "../kv/encoding.ts";
+
+/** How long `health()` reports a loss if no attached key is missing. */
+const warningMs = 60_000;
+
+export class SessionLossReporter {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #listeners: Set<(event: SessionLostEvent) => unknown> = new Set();
+  readonly #attached: Set<ByteString> = new Set();
+  /** Keys that were attached to a lost session, and that this client has not written or deleted since. */
+  readonly #missing: Set<ByteString> = new Set();
+  #last: { readonly message: string; readonly atMs: number } | undefined;
+
+  constructor(clock: Clock, logger: Logger) {
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /** Returns a function that removes the listener. */
+  subscribe(listener: (event: SessionLostEvent) => unknown): () => void {
+    if (typeof listener !== "function") {
+      throw new QuorateError("INVALID_ARGUMENT", "The listener of onSessionLost() must be a function.");
+    }
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  /** Tracks which keys are attached. `hasEnded` is true if the response arrived after the loss of its session. */
+  recordWrite(command: Command, result: CommandResult, hasEnded: boolean): void {
+    for (const op of appliedOps(command, result)) {
+      if (op.kind === "deleteRange") this.#forgetRange(op.range);
+      if (op.kind !== "put" && op.kind !== "delete") continue;
+      this.#attached.delete(op.key);
+      this.#missing.delete(op.key);
+      if (op.kind === "put" && op.attached) addBounded(hasEnded ? this.#missing : this.#attached, op.key);
+    }
+  }
+
+  #forgetRange({ from, to }: KeyRange): void {
+    for (const keys of [this.#attached, this.#missing]) {
+      for (const key of keys) if (key >= from && (to === "" || key < to)) keys.delete(key);
+    }
+  }
+
+  report(session: number, reason: SessionLostEvent["reason"]): void {
+    const keys = Object.freeze([...this.#attached].map(textOfByteString));
+    for (const key of this.#attached) addBounded(this.#missing, key);
+    this.#attached.clear();
+    const message = `Session ${session} was lost (${reason}), along with its attached keys and leases.`;
+    this.#last = { message, atMs: this.#clock.nowMs() };
+    this.#logger.warn({ session, reason, attachedKeys: keys.length }, message);
+    for (const listener of [...this.#listeners]) {
+      callListener("onSessionLost", () => listener({ session, reason, keys }));
+    }
+  }
+
+  /** Returns the warnings for `health()`. */
+  warnings(): readonly string[] {
+    if (this.#last === undefined) return [];
+    const { message, atMs } = this.#last;
+    const [key] = this.#missing;
+    if (key === undefined) return this.#clock.nowMs() - atMs < warningMs ? [message] : [];
+    const more = this.#missing.size > 1 ? ` and ${this.#missing.size - 1} more` : "";
+    return [`${message} This client has not written these keys again: ${formatKey(key)}${more}.`];
+  }
+}
+
+function appliedOps(command: Command, result: CommandResult): readonly (Command | TransactionOp)[] {
+  if (command.kind === "transaction" && result.kind === "transacted") {
+    return result.succeeded ? command.onSuccess : command.onFailure;
+  }
+  return result.kind === "put" || result.kind === "deleted" ? [command] : [];
+}
+
+/** Drops the oldest key at the limit. The set could grow forever, because it misses deletes by other clients. */
+function addBounded(keys: Set<ByteString>, key: ByteString): void {
+  keys.add(key);
+  if (keys.size > maxKeysPerSession) keys.delete(keys.values().next().value as ByteString);
+}

@@ -1,0 +1,196 @@
+/**
+ * Schedules session renewals. Sessions that are due together share one request. Each renewal counts from its
+ * own send time, and is sent even if the previous one is still in flight.
+ *
+ * The server excludes a session from a batch if it has ended, its leases have changed, or it must be renewed
+ * through the log. That session then renews individually.
+ */
+
+import { type LeaseSet, maxRenewalsPerRequest } from "@quorate/protocol";
+import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/raft";
+import { CallContext } from "../rpc/context.ts";
+import { type CallPolicy, type Retrier, unexpectedResponse } from "../rpc/retry.ts";
+
+export interface Renewable {
+  readonly id: number;
+  readonly options: {
+    readonly clusterId: string;
+    readonly ttlMs: number;
+    readonly renewIntervalMs: number;
+    /** Renewals are skipped while this returns false. */
+    readonly mayRenew: () => boolean;
+  };
+  /** The last known lease set. */
+  readonly leases: LeaseSet;
+  /** Renews this session outside a batch. Never rejects. */
+  renewIndividually(timeoutMs: number): Promise<void>;
+  /** Reports that a renewal sent at `sentMs` (`bootMs`) confirmed these leases. */
+  renewed(sentMs: number, leases: LeaseSet): void;
+}
+
+export interface RenewalPorts {
+  readonly retrier: Retrier;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+/** Renewals are idempotent. */
+export const renewing: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
+/** Due times are rounded down to this many slots per renewal interval. */
+const renewalSteps = 16;
+/** Caps the renewal timeout for long or infinite TTLs. */
+const maxTimeoutMs = 60_000;
+
+export class Renewals {
+  readonly #ports: RenewalPorts;
+  readonly #dueMs: Map<Renewable, number> = new Map();
+  readonly #dueAt: Map<number, Set<Renewable>> = new Map();
+  /** The keys of `#dueAt`, in descending order. */
+  readonly #instants: number[] = [];
+  readonly #inFlight: Set<CallContext> = new Set();
+  #cancel: Cancel | undefined;
+  #armedMs: number = Number.POSITIVE_INFINITY;
+
+  constructor(ports: RenewalPorts) {
+    this.#ports = ports;
+  }
+
+  /** Schedules the session's next renewal. */
+  add(session: Renewable): void {
+    const { renewIntervalMs } = session.options;
+    // Renew slightly early, so that sessions can share one frame and one quorum check.
+    const stepMs = renewIntervalMs / renewalSteps;
+    const dueMs = Math.floor((this.#ports.clock.nowMs() + renewIntervalMs) / stepMs) * stepMs;
+    this.#dueMs.set(session, dueMs);
+    const others = this.#dueAt.get(dueMs);
+    if (others !== undefined) others.add(session);
+    else {
+      this.#dueAt.set(dueMs, new Set([session]));
+      this.#instants.splice(this.#indexOf(dueMs), 0, dueMs);
+    }
+    this.#arm();
+  }
+
+  /** Stops scheduling renewals. Those in flight may still complete. */
+  remove(session: Renewable): void {
+    const dueMs = this.#dueMs.get(session);
+    if (dueMs === undefined) return;
+    this.#dueMs.delete(session);
+    const others = this.#dueAt.get(dueMs);
+    others?.delete(session);
+    if (others?.size !== 0) return;
+    this.#dueAt.delete(dueMs);
+    this.#instants.splice(this.#indexOf(dueMs), 1);
+    this.#arm();
+  }
+
+  close(): void {
+    for (const context of [...this.#inFlight]) {
+      context.end({ kind: "closed", reason: "The sessions were closed." });
+    }
+  }
+
+  /** Returns the index or insertion point in `#instants`. */
+  #indexOf(instantMs: number): number {
+    let [low, high] = [0, this.#instants.length];
+    while (low < high) {
+      const middle = Math.floor((low + high) / 2);
+      if ((this.#instants[middle] as number) > instantMs) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  }
+
+  #arm(): void {
+    const nextMs = this.#instants.at(-1) ?? Number.POSITIVE_INFINITY;
+    if (nextMs === this.#armedMs) return;
+    this.#cancel?.();
+    this.#cancel = undefined;
+    this.#armedMs = nextMs;
+    if (nextMs === Number.POSITIVE_INFINITY) return;
+    const { clock } = this.#ports;
+    this.#cancel = clock.after(Math.max(0, nextMs - clock.nowMs()), () => this.#run());
+  }
+
+  #run(): void {
+    this.#cancel = undefined;
+    this.#armedMs = Number.POSITIVE_INFINITY;
+    const nowMs = this.#ports.clock.nowMs();
+    const due: Renewable[] = [];
+    for (
+      let atMs = this.#instants.at(-1);
+      atMs !== undefined && atMs <= nowMs;
+      atMs = this.#instants.at(-1)
+    ) {
+      this.#instants.pop();
+      due.push(...(this.#dueAt.get(atMs) ?? []));
+      this.#dueAt.delete(atMs);
+    }
+    for (const session of due) this.add(session);
+    this.#arm();
+    const renewed = due.filter(({ options }) => options.mayRenew());
+    for (const [ttlMs, some] of byTtl(renewed)) {
+      for (let from = 0; from < some.length; from += maxRenewalsPerRequest) {
+        void this.#renew(some.slice(from, from + maxRenewalsPerRequest), timeoutOf(ttlMs));
+      }
+    }
+  }
+
+  async #renew(sessions: readonly Renewable[], timeoutMs: number): Promise<void> {
+    const [first] = sessions;
+    if (first !== undefined && sessions.length === 1) {
+      await first.renewIndividually(timeoutMs);
+      return;
+    }
+    const context = new CallContext(this.#ports.clock, { timeoutMs });
+    this.#inFlight.add(context);
+    try {
+      await this.#renewBatch(sessions, context);
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      // Not fatal: only the server decides that a session has expired, and the next renewal may succeed.
+      const fields = { sessions: sessions.length, error: String(error) };
+      this.#ports.logger.debug(fields, "Failed to renew a batch of sessions.");
+    } finally {
+      this.#inFlight.delete(context);
+      context.dispose();
+    }
+  }
+
+  async #renewBatch(sessions: readonly Renewable[], context: CallContext): Promise<void> {
+    // Capture the sets now, because they may change before the response arrives.
+    const known = sessions.map(({ leases }) => leases);
+    const { body, sentMs } = await this.#ports.retrier.call(
+      {
+        kind: "renewAll",
+        sessions: sessions.map(({ id }) => id),
+        versions: known.map(({ version }) => version),
+      },
+      // All sessions end when the cluster changes, so the open ones belong to one cluster.
+      { ...renewing, clusterId: sessions[0]?.options.clusterId },
+      context,
+    );
+    if (body.kind !== "renewedAll") throw unexpectedResponse("a renewal", body, "none");
+    const excluded = new Set(body.excluded);
+    for (const [at, session] of sessions.entries()) {
+      if (excluded.has(session.id)) void session.renewIndividually(context.remainingMs);
+      else session.renewed(sentMs, known[at] as LeaseSet);
+    }
+  }
+}
+
+/** A renewal times out after half the TTL, by which time later renewals have superseded it. */
+function timeoutOf(ttlMs: number): number {
+  return Math.min(ttlMs / 2, maxTimeoutMs);
+}
+
+function byTtl(sessions: readonly Renewable[]): Map<number, Renewable[]> {
+  const groups = new Map<number, Renewable[]>();
+  for (const session of sessions) {
+    const { ttlMs } = session.options;
+    const group = groups.get(ttlMs);
+    if (group === undefined) groups.set(ttlMs, [session]);
+    else group.push(session);
+  }
+  return groups;
+}

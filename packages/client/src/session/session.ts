@@ -1,0 +1,494 @@
+/**
+ * The client side of one session: its sequence numbers, its renewals, and the leases that it holds or waits
+ * for.
+ *
+ * Renewals are never coalesced, because each extends the deadline from its own send time. A session that has
+ * ended is never reused.
+ */
+
+import {
+  type Command,
+  encodeProposal,
+  type LeaseSet,
+  type Origin,
+  type RequestBody,
+  resultBytes,
+  type SessionLease,
+  sessionWindow,
+} from "@quorate/protocol";
+import { type Cancel, type Logger, QuorateError } from "@quorate/raft";
+import { guaranteedMs } from "../lease/deadline.ts";
+import { type BackoffOptions, backoffMs } from "../rpc/backoff.ts";
+import { CallContext, pause } from "../rpc/context.ts";
+import type { CallPolicy, Retrier } from "../rpc/retry.ts";
+import type { Router } from "../rpc/router.ts";
+import { type Renewable, type Renewals, renewing } from "./renewals.ts";
+import { type Executed, executedOf } from "./writer.ts";
+
+export interface SessionPorts {
+  readonly retrier: Retrier;
+  readonly router: Router;
+  readonly logger: Logger;
+  readonly renewals: Renewals;
+}
+
+/** Why a session ended. `released` means that this process closed it. */
+export type SessionEnd = "expired" | "released" | "cluster-changed";
+
+export interface ClientSessionOptions {
+  /** The cluster that opened the session. Another cluster may use the same session id for another client. */
+  readonly clusterId: string;
+  readonly ttlMs: number;
+  readonly renewIntervalMs: number;
+  readonly requestTimeoutMs: number;
+  /** Maximum number of commands that may wait for a sequence number. */
+  readonly maxWaiting: number;
+  /** Time limit for `closeWithTimeout`. */
+  readonly closeTimeoutMs: number;
+  /** Renewals are skipped while this returns false. */
+  readonly mayRenew: () => boolean;
+  /** Send time of the request that opened the session, in `bootMs`. */
+  readonly openedMs: number;
+  readonly onEnd: (why: SessionEnd) => void;
+  /** Called when the session has ended and has nothing left to send. */
+  readonly onSettled: () => void;
+}
+
+/** Receives updates about one acquire, which is identified by its sequence number. */
+export interface LeaseSubscriber {
+  /** Reports the latest state. `lease` is undefined if the session has no entry for this acquire. */
+  changed(lease: SessionLease | undefined): void;
+  /** Reports that a renewal sent at `sentMs` (`bootMs`) was confirmed and included this lease. */
+  renewed(sentMs: number, lease: SessionLease): void;
+  ended(why: SessionEnd): void;
+}
+
+/** Advice for resolving an unknown outcome, for commands that do not write a key. */
+const adviceByCommand: Readonly<Partial<Record<Command["kind"], string>>> = {
+  acquireLease: "the acquire is being cancelled in the background",
+  claimLease: "the acquire is being cancelled in the background",
+  updateLease: "read the lease to check",
+  breakLease: "read the lease to check",
+  requestHandover: "read the lease to check",
+};
+const defaultAdvice = "read the key to check";
+/** Timeout of one long poll for lease changes. The next renewal reports any change that a poll misses. */
+const pollTimeoutMs = 120_000;
+/** An idle session leaves at most this many bytes of responses stored in the cluster. */
+const maxIdleResponseBytes = 16_384;
+const backoff: BackoffOptions = { firstMs: 50, factor: 2, capMs: 1_000 };
+
+export class ClientSession implements Renewable {
+  readonly id: number;
+  readonly options: ClientSessionOptions;
+  readonly window: SequenceWindow;
+  hasEnded = false;
+  readonly #ports: SessionPorts;
+  readonly #renewing: CallPolicy;
+  readonly #subscribers: Map<number, LeaseSubscriber> = new Map();
+  /** The session's background calls. */
+  readonly #background: Set<CallContext> = new Set();
+  #set: LeaseSet = { version: 0, leases: [] };
+  #pollContext: CallContext | undefined;
+  #isClosing = false;
+  #closing: Promise<void> | undefined;
+  /** True once the client has stopped trying to send `closeSession`. */
+  #isAbandoned = false;
+  /** Send time of the latest request that confirmed that the session is alive. */
+  #confirmedMs: number;
+  /** Bytes of the responses received since a command last acknowledged all earlier ones. */
+  #unacknowledgedBytes = 0;
+
+  constructor(ports: SessionPorts, id: number, options: ClientSessionOptions) {
+    this.#ports = ports;
+    this.id = id;
+    this.options = options;
+    this.#renewing = { ...renewing, clusterId: options.clusterId };
+    this.#confirmedMs = options.openedMs;
+    this.window = new SequenceWindow(options.maxWaiting);
+    ports.renewals.add(this);
+  }
+
+  get leases(): LeaseSet {
+    return this.#set;
+  }
+
+  get hasInfiniteTtl(): boolean {
+    return this.options.ttlMs === Number.POSITIVE_INFINITY;
+  }
+
+  /** How much longer the session is guaranteed to live. 0 means that it may have expired. */
+  get remainingMs(): number {
+    const { clock } = this.#ports.router;
+    if (this.hasEnded) return 0;
+    return Math.max(0, this.#confirmedMs + guaranteedMs(this.options.ttlMs, clock) - clock.bootMs());
+  }
+
+  /**
+   * Sends a command with a sequence number from `window`. Retries while the server has no space to store the
+   * result. Rejects if no result arrives.
+   */
+  async send(sequence: number, command: Command, context: CallContext): Promise<Executed> {
+    const { retrier, router } = this.#ports;
+    const advice = adviceByCommand[command.kind] ?? defaultAdvice;
+    // Safe to resend, because the server deduplicates by sequence number.
+    const repeatable: CallPolicy = { ...this.#renewing, hasEffect: true, advice };
+    for (let tries = 0, unanswered = false; ; tries += 1) {
+      // Acknowledging the responses received since the last attempt frees space on the server.
+      const { ackedBelow } = this.window;
+      const origin: Origin = { kind: "session", session: this.id, sequence, ackedBelow };
+      const proposal = encodeProposal({ origin, command });
+      const executed = await retrier
+        .call({ kind: "execute", proposal }, repeatable, context)
+        .then(executedOf, (error: unknown) => this.#endedWithCluster(error));
+      unanswered ||= executed.earlierUnanswered;
+      if (sequence === ackedBelow) this.#unacknowledgedBytes = 0;
+      this.#unacknowledgedBytes += resultBytes(executed.result);
+      const { kind } = executed.result;
+      if (kind !== "responsesFull" && kind !== "beyondWindow")
+        return { ...executed, earlierUnanswered: unanswered };
+      await pause(router.clock, backoffMs(router.random, backoff, tries), context);
+      if (context.ended !== undefined) {
+        const message = `the session had no space to store the response; ${advice}`;
+        throw retrier.ended(context, unanswered, message);
+      }
+    }
+  }
+
+  /** Treats the replacement of the session's cluster like a "session ended" response. Rethrows other errors. */
+  #endedWithCluster(error: unknown): Executed {
+    if (!this.hasEnded || !(error instanceof QuorateError) || error.code !== "CLUSTER_CHANGED") throw error;
+    return {
+      result: { kind: "sessionEnded" },
+      earlierUnanswered: error.outcome === "unknown",
+      clusterId: this.options.clusterId,
+    };
+  }
+
+  /** Executes a command. Returns undefined if the session ended and the command definitely had no effect. */
+  async execute(command: Command, context: CallContext): Promise<Executed | undefined> {
+    const sequence = await this.window.take(context);
+    if (sequence === undefined) throw this.#ports.retrier.ended(context, false);
+    try {
+      if (this.hasEnded) return undefined;
+      const executed = await this.send(sequence, command, context);
+      if (executed.result.kind !== "sessionEnded") return executed;
+      this.end();
+      if (!executed.earlierUnanswered) return undefined;
+      throw new QuorateError(
+        "SESSION_ENDED",
+        "The session ended while the command was in flight. The command may have taken effect: " +
+          `${adviceByCommand[command.kind] ?? defaultAdvice}.`,
+        { outcome: "unknown" },
+      );
+    } finally {
+      this.window.finish(sequence);
+    }
+  }
+
+  /** Retries the command until it is executed or the session ends. Never rejects. */
+  executeEventually(command: Command): Promise<void> {
+    const isOver = (): boolean => this.hasEnded || this.#isClosing;
+    return this.#retryUntil(isOver, (context) => this.execute(command, context));
+  }
+
+  /** Retries an operation until it succeeds or is no longer needed. */
+  async #retryUntil(
+    isOver: () => boolean,
+    operation: (context: CallContext) => Promise<unknown>,
+  ): Promise<void> {
+    const { clock, random } = this.#ports.router;
+    for (let tries = 0; !isOver(); tries += 1) {
+      try {
+        await this.inBackground(this.options.requestTimeoutMs, operation);
+        return;
+      } catch (error) {
+        this.#ports.logger.debug({ session: this.id, error: String(error) }, "Retrying a session command.");
+      }
+      if (isOver()) return;
+      const delayMs = backoffMs(random, backoff, tries);
+      await this.inBackground(pollTimeoutMs, (context) => pause(clock, delayMs, context));
+    }
+  }
+
+  /** Subscribes to updates about the acquire with this sequence number. */
+  join(sequence: number, subscriber: LeaseSubscriber): void {
+    this.#subscribers.set(sequence, subscriber);
+    if (this.hasEnded) subscriber.ended("expired");
+    else void this.#pollLeases();
+  }
+
+  leave(sequence: number, subscriber: LeaseSubscriber): void {
+    if (this.#subscribers.get(sequence) === subscriber) this.#subscribers.delete(sequence);
+    if (this.#subscribers.size === 0)
+      this.#pollContext?.end({ kind: "closed", reason: "The session has no subscribers." });
+  }
+
+  /** Renews the session now and waits for the response. */
+  async refresh(context: CallContext): Promise<void> {
+    const known = this.#set;
+    // A session that had leases earlier must learn that they are gone before it can use batched renewals.
+    const hasLeases = this.#subscribers.size > 0 || known.version > 0;
+    const body: RequestBody = hasLeases
+      ? { kind: "renew", session: this.id, version: known.version }
+      : { kind: "keepAlive", session: this.id };
+    const reply = await this.#ports.retrier.call(body, this.#renewing, context);
+    if (this.hasEnded) return;
+    if (reply.body.kind === "keptAlive") {
+      if (reply.body.alive) this.#confirm(reply.sentMs);
+      else this.end();
+    }
+    if (reply.body.kind !== "sessionState") return;
+    if (!reply.body.alive) {
+      this.end();
+      return;
+    }
+    // Use the set that this response confirms. The current set may already be newer.
+    const set = reply.body.set ?? known;
+    this.renewed(reply.sentMs, set);
+    this.#updateLeases(set);
+  }
+
+  renewed(sentMs: number, { leases }: LeaseSet): void {
+    if (this.hasEnded) return;
+    this.#confirm(sentMs);
+    for (const lease of leases) this.#subscribers.get(lease.sequence)?.renewed(sentMs, lease);
+  }
+
+  #confirm(sentMs: number): void {
+    this.#confirmedMs = Math.max(this.#confirmedMs, sentMs);
+    // Only a command acknowledges responses. Without this empty one, idle clients could use up the space for them.
+    if (this.#unacknowledgedBytes > maxIdleResponseBytes && this.window.isIdle) {
+      this.#unacknowledgedBytes = 0;
+      void this.executeEventually({ kind: "transaction", compares: [], onSuccess: [], onFailure: [] });
+    }
+  }
+
+  async renewIndividually(timeoutMs: number): Promise<void> {
+    if (this.hasEnded || this.#isClosing) return;
+    try {
+      await this.inBackground(timeoutMs, (context) => this.refresh(context));
+    } catch (error) {
+      // Not fatal: only the server decides that a session has expired, and the next renewal may succeed.
+      this.#ports.logger.debug({ session: this.id, error: String(error) }, "Failed to renew the session.");
+    }
+  }
+
+  /** Stops renewing and lets the session expire, which the cluster treats as an unclean end. */
+  giveUp(): void {
+    this.#stopRenewing();
+    this.end("released");
+  }
+
+  #stopRenewing(): void {
+    this.#ports.renewals.remove(this);
+    this.#isClosing = true;
+    for (const context of [...this.#background])
+      context.end({ kind: "closed", reason: "The session was abandoned." });
+  }
+
+  end(why: SessionEnd = "expired"): void {
+    if (this.hasEnded) return;
+    this.#endLocally(why);
+    this.options.onSettled();
+  }
+
+  #endLocally(why: SessionEnd): void {
+    this.hasEnded = true;
+    this.#ports.renewals.remove(this);
+    this.window.release();
+    for (const context of [...this.#background])
+      context.end({ kind: "closed", reason: "The session has ended." });
+    const subscribers = [...this.#subscribers.values()];
+    this.#subscribers.clear();
+    for (const subscriber of subscribers) subscriber.ended(why);
+    this.options.onEnd(why);
+  }
+
+  /**
+   * Closes the session, so that waiters need not wait for its TTL. Notifies subscribers before sending
+   * anything, and retries with no time limit. Never rejects.
+   */
+  async close(): Promise<void> {
+    if (!this.hasEnded) {
+      this.#stopRenewing();
+      this.#endLocally("released");
+      this.#closing = this.#retryUntil(
+        () => this.#isAbandoned,
+        (context) => this.#closeOnce(context),
+      ).finally(() => this.options.onSettled());
+    }
+    await this.#closing;
+  }
+
+  /** Like `close`, but gives up after `closeTimeoutMs`. The limit also applies to a `close` in progress. */
+  async closeWithTimeout(): Promise<void> {
+    const cancelTimer = this.#ports.router.clock.after(this.options.closeTimeoutMs, () => {
+      this.#isAbandoned = true;
+      for (const context of [...this.#background])
+        context.end({
+          kind: "closed",
+          reason: "Timed out closing the session. It will expire after its TTL.",
+        });
+    });
+    await this.close();
+    cancelTimer();
+  }
+
+  async #closeOnce(context: CallContext): Promise<void> {
+    // Commands in flight free their slots in the window as they finish.
+    const sequence = await this.window.take(context);
+    if (sequence === undefined) throw this.#ports.retrier.ended(context, false);
+    try {
+      await this.send(sequence, { kind: "closeSession", session: this.id }, context);
+    } finally {
+      this.window.finish(sequence);
+    }
+  }
+
+  async inBackground<T>(timeoutMs: number, body: (context: CallContext) => Promise<T>): Promise<T> {
+    const context = new CallContext(this.#ports.router.clock, { timeoutMs });
+    this.#background.add(context);
+    try {
+      return await body(context);
+    } finally {
+      this.#background.delete(context);
+      context.dispose();
+    }
+  }
+
+  /** Applies a lease set, unless it is stale. */
+  #updateLeases(set: LeaseSet): void {
+    if (set.version <= this.#set.version) return;
+    this.#set = set;
+    const bySequence = new Map(set.leases.map((lease) => [lease.sequence, lease]));
+    for (const [sequence, subscriber] of [...this.#subscribers]) subscriber.changed(bySequence.get(sequence));
+  }
+
+  /** Keeps one long poll for lease changes open while there are subscribers. */
+  async #pollLeases(): Promise<void> {
+    if (this.#pollContext !== undefined) return;
+    const { clock, random } = this.#ports.router;
+    let failures = 0;
+    while (this.#subscribers.size > 0 && !this.hasEnded && !this.#isClosing) {
+      await this.inBackground(pollTimeoutMs, async (context) => {
+        this.#pollContext = context;
+        try {
+          await this.#pollOnce(context);
+          failures = 0;
+        } catch (error) {
+          if (!(error instanceof QuorateError)) throw error;
+          if (error.code !== "TIMED_OUT") failures += 1;
+          if (failures > 0) await pause(clock, backoffMs(random, backoff, failures - 1), context);
+        }
+      });
+    }
+    this.#pollContext = undefined;
+  }
+
+  async #pollOnce(context: CallContext): Promise<void> {
+    const { version } = this.#set;
+    const body: RequestBody = { kind: "awaitSession", session: this.id, version };
+    const reply = await this.#ports.retrier.call(body, this.#renewing, context);
+    if (this.hasEnded || reply.body.kind !== "sessionState") return;
+    const { alive, set } = reply.body;
+    if (set !== undefined) this.#updateLeases(set);
+    // A new leader may have stale state, so only a renewal can prove that the session has ended.
+    if (!alive || (set !== undefined && set.version < version)) {
+      await this.refresh(context);
+      await pause(this.#ports.router.clock, backoff.firstMs, context);
+    }
+  }
+}
+
+type Waiter = (sequence: number) => void;
+
+/**
+ * Allocates the sequence numbers of one session. It limits the commands in flight, and tracks which responses
+ * the server may discard.
+ *
+ * A number is finished when its command gets a response or is abandoned. Once the number is acknowledged, the
+ * server rejects late copies of the command.
+ */
+export class SequenceWindow {
+  readonly #maxWaiting: number;
+  readonly #finished: Set<number> = new Set();
+  readonly #waiters: Set<Waiter> = new Set();
+  #next = 1;
+  #ackedBelow = 1;
+
+  constructor(maxWaiting: number) {
+    this.#maxWaiting = maxWaiting;
+  }
+
+  /** Every sequence below this one is finished. */
+  get ackedBelow(): number {
+    return this.#ackedBelow;
+  }
+
+  /** True if no command is in flight. */
+  get isIdle(): boolean {
+    return this.#ackedBelow === this.#next;
+  }
+
+  get waiting(): number {
+    return this.#waiters.size;
+  }
+
+  /**
+   * Returns the next sequence number in FIFO order, or undefined if the call is cancelled first. Rejects with
+   * `OVERLOADED` if too many calls are waiting. The caller must `finish` the number.
+   */
+  async take(context: CallContext): Promise<number | undefined> {
+    if (this.#waiters.size === 0 && !this.#isFull) return this.#allocate();
+    if (this.#waiters.size >= this.#maxWaiting) {
+      throw new QuorateError(
+        "OVERLOADED",
+        `Too many writes in this session: ${sessionWindow} in flight and ${this.#maxWaiting} queued. ` +
+          "Wait for some to finish.",
+        { retryable: true },
+      );
+    }
+    return this.#wait(context);
+  }
+
+  finish(sequence: number): void {
+    this.#finished.add(sequence);
+    while (this.#finished.delete(this.#ackedBelow)) this.#ackedBelow += 1;
+    for (const waiter of this.#waiters) {
+      if (this.#isFull) return;
+      waiter(this.#allocate());
+    }
+  }
+
+  /** Wakes all waiters after the session has ended. */
+  release(): void {
+    for (const waiter of this.#waiters) waiter(this.#allocate());
+  }
+
+  get #isFull(): boolean {
+    return this.#next >= this.#ackedBelow + sessionWindow;
+  }
+
+  #allocate(): number {
+    const sequence = this.#next;
+    this.#next += 1;
+    return sequence;
+  }
+
+  #wait(context: CallContext): Promise<number | undefined> {
+    return new Promise((resolve) => {
+      let cancelEnd: Cancel | undefined;
+      const waiter: Waiter = (sequence) => {
+        this.#waiters.delete(waiter);
+        cancelEnd?.();
+        resolve(sequence);
+      };
+      this.#waiters.add(waiter);
+      cancelEnd = context.onEnd(() => {
+        this.#waiters.delete(waiter);
+        resolve(undefined);
+      });
+    });
+  }
+}

@@ -1,0 +1,225 @@
+/**
+ * Sends writes through a session, so that each is executed exactly once despite retries.
+ *
+ * The shared session is opened by the first write and renewed every TTL/4. If it ends, a write that
+ * definitely did not run moves to a new session. A write that may have run is never resent, and fails with
+ * outcome `unknown`.
+ *
+ * If the response to `openSession` is lost, the orphaned session expires after its TTL.
+ */
+
+import { type Command, encodeProposal, maxRequestTimeoutMs } from "@quorate/protocol";
+import { QuorateError } from "@quorate/raft";
+import type { ClusterMetrics } from "../api/metrics.ts";
+import { clusterChanged } from "../errors.ts";
+import { CallContext, within } from "../rpc/context.ts";
+import type { CallPolicy } from "../rpc/retry.ts";
+import type { SessionLossReporter } from "./lossReporter.ts";
+import { Renewals } from "./renewals.ts";
+import { ClientSession, type ClientSessionOptions, type SessionPorts } from "./session.ts";
+import { type Executed, executedOf, unexpected, type Writer } from "./writer.ts";
+
+export type SessionOptions = Pick<
+  ClientSessionOptions,
+  "ttlMs" | "requestTimeoutMs" | "maxWaiting" | "closeTimeoutMs"
+>;
+
+/** Options for a session that is dedicated to one lease. */
+export type DedicatedSessionOptions = Pick<ClientSessionOptions, "ttlMs" | "renewIntervalMs" | "mayRenew">;
+
+const opening: CallPolicy = { target: "leader", resend: "always", hasEffect: false };
+
+export class SessionWriter implements Writer {
+  readonly #ports: SessionPorts;
+  readonly #options: SessionOptions;
+  readonly #losses: SessionLossReporter;
+  /** All shared and dedicated sessions that are open or still closing. */
+  readonly #sessions: Set<ClientSession> = new Set();
+  readonly #openById: Map<number, ClientSession> = new Map();
+  #current: ClientSession | undefined;
+  #opening: Promise<ClientSession> | undefined;
+  readonly #background: Set<CallContext> = new Set();
+  readonly #shared: WeakSet<ClientSession> = new WeakSet();
+  #isClosed = false;
+  #openedCount = 0;
+  #expiredCount = 0;
+
+  constructor(ports: Omit<SessionPorts, "renewals">, options: SessionOptions, losses: SessionLossReporter) {
+    const { retrier, router, logger } = ports;
+    this.#ports = { ...ports, renewals: new Renewals({ retrier, clock: router.clock, logger }) };
+    this.#options = options;
+    this.#losses = losses;
+    router.onClusterChanged(() => {
+      for (const session of [...this.#sessions]) session.end("cluster-changed");
+    });
+  }
+
+  get ttlMs(): number {
+    return this.#options.ttlMs;
+  }
+
+  get requestTimeoutMs(): number {
+    return this.#options.requestTimeoutMs;
+  }
+
+  metrics(): ClusterMetrics["sessions"] {
+    const alive = [...this.#sessions].filter(({ hasEnded }) => !hasEnded);
+    const open = alive.map(({ id, options, remainingMs }) => ({ id, ttlMs: options.ttlMs, remainingMs }));
+    return { open, opened: this.#openedCount, expired: this.#expiredCount };
+  }
+
+  /** The shared session carries writes and all leases that have no dedicated session. */
+  isShared(session: ClientSession): boolean {
+    return this.#shared.has(session);
+  }
+
+  /** Returns the error for a call that was cancelled before it sent anything. */
+  ended(context: CallContext): QuorateError {
+    return this.#ports.retrier.ended(context, false);
+  }
+
+  async execute(command: Command, context: CallContext, leaseSession?: number): Promise<Executed> {
+    for (;;) {
+      const shared = await this.opened(context);
+      const session = this.#fencedSession(command, leaseSession) ?? shared;
+      const executed = await session?.execute(command, context);
+      if (session === undefined || executed === undefined) continue;
+      this.#losses.recordWrite(command, executed.result, session.hasEnded);
+      return executed;
+    }
+  }
+
+  /**
+   * Returns the session of the command's fence if that can outlive the shared session. The shared session could
+   * otherwise expire in an outage, and fail the write while its lease is still valid.
+   */
+  #fencedSession(command: Command, id: number | undefined): ClientSession | undefined {
+    const session = id === undefined ? undefined : this.#openById.get(id);
+    if (session === undefined || session.options.ttlMs <= this.ttlMs / 2) return undefined;
+    const ops = command.kind === "transaction" ? [...command.onSuccess, ...command.onFailure] : [command];
+    // A key is attached to the session that writes it.
+    return ops.some((op) => "attached" in op) ? undefined : session;
+  }
+
+  /** Closes all sessions within `closeTimeoutMs`. Never rejects. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    for (const context of [...this.#background])
+      context.end({ kind: "closed", reason: "The session was closed." });
+    this.#ports.renewals.close();
+    await Promise.all([...this.#sessions].map((session) => session.closeWithTimeout()));
+  }
+
+  /** Returns the shared session, opening it if necessary. Returns undefined if the caller should try again. */
+  async opened(context: CallContext): Promise<ClientSession | undefined> {
+    if (context.ended !== undefined) throw this.ended(context);
+    if (this.#current !== undefined) return this.#current;
+    this.#opening ??= this.#openCurrent().finally(() => {
+      this.#opening = undefined;
+    });
+    try {
+      const session = await within(this.#opening, context);
+      if (session === undefined) throw this.ended(context);
+      return session;
+    } catch (error) {
+      // Opening uses the default timeout, but this caller may be willing to wait longer.
+      if (context.ended !== undefined || !isTimeout(error)) throw error;
+      return undefined;
+    }
+  }
+
+  /** Opens a new session. The caller must close it. */
+  async open(options: DedicatedSessionOptions, context: CallContext): Promise<ClientSession> {
+    const { ttlMs } = options;
+    if (ttlMs === Number.POSITIVE_INFINITY) return this.#openInfinite(options, context);
+    const proposal = encodeProposal({
+      origin: { kind: "anonymous" },
+      command: { kind: "openSession", ttlMs },
+    });
+    const reply = await this.#ports.retrier.call({ kind: "execute", proposal }, opening, context);
+    return this.#register(executedOf(reply), options, reply.sentMs);
+  }
+
+  /**
+   * Opens a session with an infinite TTL. To avoid orphans, the command goes through the shared session,
+   * which deduplicates it. If the caller has given up by then, the new session is closed.
+   */
+  async #openInfinite(options: DedicatedSessionOptions, context: CallContext): Promise<ClientSession> {
+    const { clock } = this.#ports.router;
+    const command: Command = { kind: "openSession", ttlMs: options.ttlMs };
+    const opened = this.#inBackground(maxRequestTimeoutMs, async (background) => {
+      for (;;) {
+        try {
+          return this.#register(await this.execute(command, background), options, clock.bootMs());
+        } catch (error) {
+          // The shared session ended. Retry instead of failing the call, although this may leave an orphan.
+          if (!(error instanceof QuorateError) || error.code !== "SESSION_ENDED") throw error;
+        }
+      }
+    });
+    const session = await within(opened, context);
+    if (session !== undefined) return session;
+    opened.then(
+      (late) => late.close(),
+      (error: unknown) =>
+        this.#ports.logger.debug({ error: String(error) }, "Failed to open a session for a cancelled call."),
+    );
+    throw this.ended(context);
+  }
+
+  #register(
+    { result, clusterId }: Executed,
+    options: DedicatedSessionOptions,
+    openedMs: number,
+  ): ClientSession {
+    if (result.kind === "refused") throw new QuorateError("OVERLOADED", result.reason, { retryable: true });
+    if (result.kind !== "sessionOpened") throw unexpected(result, false);
+    if (this.#isClosed) throw new QuorateError("CLOSED", "The client was closed.");
+    const current = this.#ports.router.clusterId ?? clusterId;
+    if (current !== clusterId) throw clusterChanged(clusterId, current);
+    const session: ClientSession = new ClientSession(this.#ports, result.session, {
+      ...this.#options,
+      ...options,
+      openedMs,
+      clusterId,
+      onEnd: (why) => {
+        if (why !== "released") this.#expiredCount += 1;
+        this.#openById.delete(session.id);
+        if (this.#current !== session) return;
+        this.#current = undefined;
+        if (why !== "released") this.#losses.report(session.id, why);
+      },
+      onSettled: () => this.#sessions.delete(session),
+    });
+    this.#sessions.add(session);
+    this.#openById.set(session.id, session);
+    this.#openedCount += 1;
+    return session;
+  }
+
+  #openCurrent(): Promise<ClientSession> {
+    const { ttlMs, requestTimeoutMs } = this.#options;
+    return this.#inBackground(requestTimeoutMs, async (context) => {
+      const options = { ttlMs, renewIntervalMs: ttlMs / 4, mayRenew: () => true };
+      const session = await this.open(options, context);
+      this.#shared.add(session);
+      this.#current = session;
+      return session;
+    });
+  }
+
+  async #inBackground<T>(timeoutMs: number, body: (context: CallContext) => Promise<T>): Promise<T> {
+    const context = new CallContext(this.#ports.router.clock, { timeoutMs });
+    this.#background.add(context);
+    try {
+      return await body(context);
+    } finally {
+      this.#background.delete(context);
+      context.dispose();
+    }
+  }
+}
+
+function isTimeout(error: unknown): boolean {
+  return error instanceof QuorateError && error.code === "TIMED_OUT";
+}

@@ -1,0 +1,63 @@
+/**
+ * The interface for executing commands, and its implementation for `session: false`. Without a session, a
+ * write is retried only if no earlier attempt can have taken effect.
+ */
+
+import { type Command, type CommandResult, encodeProposal } from "@quorate/protocol";
+import { QuorateError } from "@quorate/raft";
+import type { CallContext } from "../rpc/context.ts";
+import { type CallPolicy, type CallResult, type Retrier, unexpectedResponse } from "../rpc/retry.ts";
+
+export interface Executed {
+  readonly result: CommandResult;
+  /** True if an earlier attempt got no response. It may have been executed, or may still arrive. */
+  readonly earlierUnanswered: boolean;
+  /** The cluster that the result refers to. */
+  readonly clusterId: string;
+}
+
+export interface Writer {
+  /** Rejects if no result arrives and retrying is no longer possible. `leaseSession` holds the command's fence. */
+  execute(command: Command, context: CallContext, leaseSession?: number): Promise<Executed>;
+  /** Never rejects. */
+  close(): Promise<void>;
+}
+
+const once: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: true };
+
+export function sessionlessWriter(retrier: Retrier): Writer {
+  return {
+    async execute(command, context) {
+      const proposal = encodeProposal({ origin: { kind: "anonymous" }, command });
+      return executedOf(await retrier.call({ kind: "execute", proposal }, once, context));
+    },
+    close: () => Promise.resolve(),
+  };
+}
+
+export function executedOf({ body, earlierUnanswered, clusterId }: CallResult): Executed {
+  if (body.kind === "executed") return { result: body.result, earlierUnanswered, clusterId };
+  throw unexpectedResponse("a write", body, "unknown");
+}
+
+/** Converts an unsuccessful command result to an error. */
+export function unexpected(result: CommandResult, earlierUnanswered: boolean): QuorateError {
+  const outcome = earlierUnanswered || result.kind === "alreadyAcknowledged" ? "unknown" : "none";
+  switch (result.kind) {
+    case "refused":
+      return new QuorateError("OVERLOADED", result.reason, { outcome, retryable: true });
+    case "malformed":
+      return new QuorateError("INVALID_ARGUMENT", result.reason, { outcome });
+    case "tooLarge":
+      return new QuorateError("TOO_LARGE", result.reason, { outcome });
+    case "quotaExceeded": {
+      const { neededBytes, quotaBytes } = result;
+      const message =
+        `The store would hold ${neededBytes} bytes, above its quota of ${quotaBytes}. ` +
+        "Delete keys, release leases, or raise the quota.";
+      return new QuorateError("QUOTA_EXCEEDED", message, { outcome });
+    }
+    default:
+      return new QuorateError("REFUSED", `Unexpected result "${result.kind}" for a write.`, { outcome });
+  }
+}

@@ -1,0 +1,226 @@
+/** The node's Prometheus metrics. Counters follow events, and gauges are computed on each scrape. */
+import { type ClusterMetrics, type Metric, metricsOf, type Sample } from "@quorate/client/internal";
+import { type CommandResult, textOfByteString } from "@quorate/protocol";
+import { type Clock, type NodeStatus, nodeIdOf, type RaftNode, type Role } from "@quorate/raft";
+import { listLeases, revision } from "../machine/index.ts";
+import type { ClientServer } from "../server/server.ts";
+import type { MachineHost } from "../server/stateMachine.ts";
+
+export interface MetricSources {
+  readonly raft: RaftNode<CommandResult>;
+  readonly host: MachineHost;
+  readonly server: ClientServer;
+  readonly clock: Clock;
+  /** The metrics of the local client. */
+  readonly metrics: () => ClusterMetrics;
+}
+
+const roles: readonly Role[] = ["follower", "preCandidate", "candidate", "leader"];
+/** Limits the per-lease series, so that the response does not grow with the data. */
+const maxLeases = 1_000;
+
+export class NodeMetrics {
+  readonly #sources: MetricSources;
+  #role: Role = "follower";
+  #leaderSinceMs: number | undefined;
+  #elections = 0;
+  #electionsLost = 0;
+  #leaderChanges = 0;
+  #leader: string | undefined;
+  #snapshots = { taken: 0, installed: 0, failed: 0 };
+
+  /** Subscribes to events for the lifetime of the node. */
+  constructor(sources: MetricSources) {
+    this.#sources = sources;
+    sources.raft.observe((event) => {
+      switch (event.kind) {
+        case "roleChanged":
+          this.#roleChanged(event.role, event.leader);
+          break;
+        case "snapshotTaken":
+          this.#snapshots.taken += 1;
+          break;
+        case "snapshotInstalled":
+          this.#snapshots.installed += 1;
+          break;
+        case "snapshotFailed":
+          this.#snapshots.failed += 1;
+          break;
+        default:
+          break;
+      }
+    });
+  }
+
+  gather(): readonly Metric[] {
+    const status = this.#sources.raft.status();
+    return [
+      ...this.#raft(status),
+      ...this.#elected(),
+      ...peers(status),
+      ...this.#snapshotCounts(status),
+      ...this.#store(),
+      ...this.#leases(),
+      ...metricsOf(this.#sources.metrics()),
+    ];
+  }
+
+  #roleChanged(role: Role, leader: string | undefined): void {
+    if (role === "candidate" && this.#role !== "candidate") this.#elections += 1;
+    if (this.#role === "candidate" && role !== "leader" && role !== "candidate") this.#electionsLost += 1;
+    if (role === "leader" && this.#role !== "leader") this.#leaderSinceMs = this.#sources.clock.nowMs();
+    if (role !== "leader") this.#leaderSinceMs = undefined;
+    if (leader !== undefined && leader !== this.#leader) {
+      this.#leaderChanges += 1;
+      this.#leader = leader;
+    }
+    this.#role = role;
+  }
+
+  #raft(status: NodeStatus): readonly Metric[] {
+    return [
+      {
+        name: "raft_role",
+        kind: "gauge",
+        help: "1 for the current role of this node",
+        samples: roles.map((role) => ({ labels: { role }, value: Number(role === status.role) })),
+      },
+      gauge("raft_term", "Current Raft term", status.term),
+      gauge("raft_has_leader", "1 if this node knows a leader", Number(status.leader !== undefined)),
+      gauge(
+        "raft_recovering",
+        "1 if this node lost acknowledged entries and cannot vote yet",
+        Number(status.recoveryTarget !== undefined),
+      ),
+      gauge("raft_last_index", "Index of the last log entry", status.lastIndex),
+      gauge("raft_durable_index", "Index of the last entry synced to disk", status.durableIndex),
+      gauge("raft_commit_index", "Index of the last entry known to be committed", status.commitIndex),
+      gauge("raft_applied_index", "Index of the last applied entry", status.appliedIndex),
+      gauge("raft_compacted_index", "Index of the last compacted entry", status.compactedIndex),
+      gauge("raft_warnings", "Number of Raft warnings in this node's status", status.warnings.length),
+    ];
+  }
+
+  #elected(): readonly Metric[] {
+    const sinceMs = this.#leaderSinceMs;
+    const tenureMs = sinceMs === undefined ? 0 : this.#sources.clock.nowMs() - sinceMs;
+    return [
+      gauge(
+        "raft_leader_tenure_seconds",
+        "Time since this node became leader, or 0 if it is not the leader",
+        tenureMs / 1_000,
+      ),
+      counter("raft_elections_started_total", "Elections that this node started", this.#elections),
+      counter("raft_elections_lost_total", "Elections that this node started and lost", this.#electionsLost),
+      counter("raft_leader_changes_total", "Leader changes seen by this node", this.#leaderChanges),
+    ];
+  }
+
+  #snapshotCounts({ snapshot }: NodeStatus): readonly Metric[] {
+    const { taken, installed, failed } = this.#snapshots;
+    return [
+      gauge(
+        "raft_snapshot_index",
+        "Index of the last entry in the newest snapshot, or 0",
+        snapshot?.index ?? 0,
+      ),
+      gauge("raft_snapshot_bytes", "Size of the newest snapshot", snapshot?.bytes ?? 0),
+      counter("raft_snapshots_taken_total", "Snapshots that this node took", taken),
+      counter("raft_snapshots_installed_total", "Snapshots received from a leader and installed", installed),
+      counter("raft_snapshots_failed_total", "Snapshots that failed", failed),
+    ];
+  }
+
+  #store(): readonly Metric[] {
+    const { host, server } = this.#sources;
+    return [
+      gauge("store_revision", "Store revision on this node", revision(host.store)),
+      gauge("store_keys", "Keys in the store", host.store.pairs.size),
+      gauge("store_sessions", "Sessions in the store", host.store.sessions.size),
+      counter("sessions_expired_total", "Session expiries applied by this process", server.sessionsExpired),
+      gauge("server_connections", "Open client connections", server.connections),
+      gauge("server_requests_in_flight", "Client requests in flight", server.requestsInFlight),
+    ];
+  }
+
+  #leases(): readonly Metric[] {
+    const { host, server } = this.#sources;
+    const leases = listLeases(host.store, { from: "", to: "" }, maxLeases).leases.map((lease) => ({
+      ...lease,
+      name: textOfByteString(lease.name),
+    }));
+    const each = (value: (lease: (typeof leases)[number]) => number): readonly Sample[] =>
+      leases.map((lease) => ({ labels: { name: lease.name }, value: value(lease) }));
+    return [
+      gauge("store_leases", "Lease names in the store", host.store.leases.size),
+      {
+        name: "lease_ends_total",
+        kind: "counter",
+        help: "Ended grants applied by this process, by reason",
+        samples: [...server.leaseStats.counts].map(([end, value]) => ({ labels: { end }, value })),
+      },
+      {
+        name: "lease_flapping",
+        kind: "gauge",
+        help: "1 for each lease that is lost repeatedly (leader only)",
+        samples: server.leaseStats.flapping
+          .slice(-maxLeases)
+          .map((name) => ({ labels: { name: textOfByteString(name) }, value: 1 })),
+      },
+      {
+        name: "leader_election_master_status",
+        kind: "gauge",
+        help: "1 if the lease is held, by lease name and holder",
+        samples: leases.map(({ name, holder, state }) => ({
+          labels: { name, holder: textOfByteString(holder) },
+          value: Number(state === "held" || state === "ending"),
+        })),
+      },
+      {
+        name: "lease_term",
+        kind: "gauge",
+        help: "Fencing token of the last grant",
+        samples: each(({ term }) => term),
+      },
+      {
+        name: "lease_waiters",
+        kind: "gauge",
+        help: "Number of waiters for the lease",
+        samples: each(({ waiting }) => waiting),
+      },
+      {
+        name: "lease_transitions_total",
+        kind: "counter",
+        help: "Number of times the lease was granted",
+        samples: each(({ transitions }) => transitions),
+      },
+    ];
+  }
+}
+
+function peers({ peers: list }: NodeStatus): readonly Metric[] {
+  const each = (value: (peer: (typeof list)[number]) => number): readonly Sample[] =>
+    list.map((peer) => ({ labels: { peer: nodeIdOf(peer.member) }, value: value(peer) }));
+  return [
+    {
+      name: "raft_peer_connected",
+      kind: "gauge",
+      help: "1 if the peer is connected",
+      samples: each((peer) => Number(peer.connected)),
+    },
+    {
+      name: "raft_peer_match_index",
+      kind: "gauge",
+      help: "Highest index known to be replicated on the peer (0 unless this node is the leader)",
+      samples: each((peer) => peer.matchIndex ?? 0),
+    },
+  ];
+}
+
+function gauge(name: string, help: string, value: number): Metric {
+  return { name, kind: "gauge", help, samples: [{ value }] };
+}
+
+function counter(name: string, help: string, value: number): Metric {
+  return { name, kind: "counter", help, samples: [{ value }] };
+}

@@ -1,0 +1,96 @@
+/**
+ * The replicated state machine: applies one committed entry and returns its result.
+ *
+ *     entry ─► decode ─► deduplicate ─► run ─► settle lease queues ─► record history ─► result
+ *
+ * The result depends only on the entry and the state, so even a malformed command has the same result on
+ * every node. Applying throws only if the log moves to a version that this release does not support.
+ */
+import {
+  type ByteString,
+  type Command,
+  type CommandKind,
+  type CommandResult,
+  decodeProposal,
+} from "@quorate/protocol";
+import { deduplicate } from "./exactlyOnce.ts";
+import { kvHandlers, recordWrites } from "./kv.ts";
+import { settleQueues } from "./leaseQueues.ts";
+import { leaseHandlers } from "./leases.ts";
+import { setLimits } from "./limits.ts";
+import { sessionHandlers } from "./sessions.ts";
+import {
+  type AppliedEntry,
+  type ApplyContext,
+  bumpRevision,
+  createContext,
+  type EndedGrant,
+  type Handlers,
+  type StoreState,
+} from "./state.ts";
+import { runTransaction } from "./transaction.ts";
+import { isTooNew, raiseVersion } from "./version.ts";
+
+/** The result of an entry, and the changes that waiting requests need to know about. */
+export interface Applied {
+  readonly result: CommandResult;
+  readonly leases: ReadonlySet<ByteString>;
+  /** Sessions that ended or whose leases changed. */
+  readonly sessions: ReadonlySet<number>;
+  readonly ended: readonly EndedGrant[];
+  /** The number of sessions that expired. */
+  readonly expired: number;
+}
+
+const nothing: CommandResult = { kind: "nothing" };
+/** Must equal the result on a release that does not know the opcode. */
+const unknownCommand: CommandResult = {
+  kind: "malformed",
+  reason: "The command is malformed: its command is unknown.",
+};
+const none: ReadonlySet<never> = new Set();
+const untouched: Omit<Applied, "result"> = { leases: none, sessions: none, ended: [], expired: 0 };
+
+/** A command without a handler does not compile. */
+const handlers: Handlers<CommandKind> = {
+  ...kvHandlers,
+  ...sessionHandlers,
+  ...leaseHandlers,
+  transaction: runTransaction,
+  setLimits: (context, { limits }) => setLimits(context, limits),
+  bumpRevision: ({ state }, { revision }) => bumpRevision(state, revision),
+  // The server compares the digests. The state does not change.
+  checkHash: () => nothing,
+  raiseVersion,
+};
+
+/** Applies an entry. The caller must apply each entry exactly once, in log order. */
+export function applyEntry(state: StoreState, entry: AppliedEntry): CommandResult {
+  return applyWithEffects(state, entry).result;
+}
+
+export function applyWithEffects(state: StoreState, entry: AppliedEntry): Applied {
+  if (entry.kind !== "command") return { result: nothing, ...untouched };
+  const decoded = decodeProposal(entry.data);
+  if (decoded.kind === "malformed") return { result: decoded, ...untouched };
+  const { origin, command } = decoded.proposal;
+  if (isTooNew(state, command)) return { result: unknownCommand, ...untouched };
+  const context = createContext(state, entry, origin.kind === "anonymous" ? undefined : origin);
+  const run = (): CommandResult => {
+    const result = runCommand(context, command);
+    settleQueues(context);
+    recordWrites(context);
+    return result;
+  };
+  const result = origin.kind === "anonymous" ? run() : deduplicate(state, origin, run);
+  const { touched: leases, sessions, ended, expired } = context;
+  return { result, leases, sessions, ended, expired };
+}
+
+function runCommand(context: ApplyContext, command: Command): CommandResult {
+  const handler = handlers[command.kind] as (
+    context: ApplyContext,
+    command: Command,
+  ) => CommandResult | undefined;
+  return handler(context, command) ?? nothing;
+}

@@ -1,0 +1,208 @@
+/**
+ * Puts and deletes, with an optional condition and fence. Only a write that changes a key raises the store
+ * revision.
+ */
+import {
+  type ByteString,
+  type Command,
+  type CommandResult,
+  type Condition,
+  type Format,
+  keyByteWeight,
+  type kvCommands,
+  type LeaseRef,
+  maxAttachedBytes,
+  maxKeysPerSession,
+  pairOverheadBytes,
+  type StoredKeyValue,
+} from "@quorate/protocol";
+import { quotaRefusal } from "./limits.ts";
+import { addToDigest, removeFromDigest } from "./mvcc/digest.ts";
+import { addRecord, compactHistory } from "./mvcc/history.ts";
+import { currentTermOf, holdsLease } from "./reads.ts";
+import {
+  type ApplyContext,
+  entryRevision,
+  type Handlers,
+  mutableSession,
+  type SessionState,
+  type StoreState,
+} from "./state.ts";
+
+type Put = Extract<Command, { kind: "put" }>;
+type Delete = Extract<Command, { kind: "delete" }>;
+
+export const kvHandlers: Handlers<keyof typeof kvCommands> = {
+  put: putPair,
+  delete: deletePair,
+};
+
+function putPair(context: ApplyContext, command: Put): CommandResult {
+  const { state, sender } = context;
+  const { key, value, format, condition, fence, attached = false } = command;
+  if (attached && sender === undefined) return noSession;
+  const before = state.pairs.get(key);
+  const session = attached ? sender?.session : undefined;
+  const write: Write = { key, before, put: { value, format, session } };
+  const refusal =
+    refusalOf(state, condition, fence, before?.modRevision ?? 0) ??
+    quotaRefusal(state, growthOf(write)) ??
+    attachmentRefusal(context, [write]);
+  return refusal ?? { kind: "put", revision: writePair(context, write) };
+}
+
+function deletePair(context: ApplyContext, { key, condition, fence }: Delete): CommandResult {
+  const { state } = context;
+  const refusal = refusalOf(state, condition, fence, state.pairs.modRevisionOf(key));
+  if (refusal !== undefined) return refusal;
+  const existed = removePair(context, key);
+  return { kind: "deleted", revision: state.revision, existed };
+}
+
+export const noSession: CommandResult = {
+  kind: "malformed",
+  reason: "The command is malformed: attaching a key requires a session.",
+};
+
+/** Checks the fence first, because the condition is irrelevant to a client that has lost its lease. */
+function refusalOf(
+  state: StoreState,
+  condition: Condition,
+  fence: LeaseRef | undefined,
+  modRevision: number,
+): CommandResult | undefined {
+  if (fence !== undefined && !holdsLease(state, fence)) {
+    return { kind: "staleFence", term: currentTermOf(state, fence.name) };
+  }
+  return conditionHolds(condition, modRevision) ? undefined : { kind: "conflict", modRevision };
+}
+
+/** As in etcd, a missing key has modRevision 0, both in conditions and in conflict results. */
+function conditionHolds(condition: Condition, modRevision: number): boolean {
+  if (condition.kind === "none") return true;
+  return modRevision === (condition.kind === "absent" ? 0 : condition.revision);
+}
+
+/** A planned write. An entry may write each key only once. */
+export interface Write {
+  readonly key: ByteString;
+  /** The current pair. */
+  readonly before: StoredKeyValue | undefined;
+  /** Undefined for a delete. */
+  readonly put: NewValue | undefined;
+}
+
+export interface NewValue {
+  readonly value: Uint8Array;
+  readonly format: Format;
+  /** The session that the key is attached to. */
+  readonly session: number | undefined;
+}
+
+/**
+ * Applies a write and returns its revision. Every key change must use this function, which also maintains the
+ * store size, the digest and the attached keys of sessions.
+ */
+export function writePair(context: ApplyContext, { key, before, put }: Write): number {
+  const { state } = context;
+  const revision = entryRevision(context);
+  const after = put === undefined ? undefined : pairOf(key, before, put, revision);
+  if (before?.session !== undefined) countAttached(mutableSession(state, before.session), before, -1);
+  if (after?.session !== undefined) countAttached(mutableSession(state, after.session), after, 1);
+  if (before !== undefined) {
+    state.bytes -= bytesOfPair(before);
+    removeFromDigest(state.digest, before);
+  }
+  if (after === undefined) state.pairs.delete(key);
+  else {
+    state.bytes += bytesOfPair(after);
+    addToDigest(state.digest, after);
+    state.pairs.set(key, after);
+  }
+  context.writes.push({ key, before, puts: after !== undefined });
+  return revision;
+}
+
+/** Adds the pair to the session's attached keys (1) or removes it (-1). */
+export function countAttached(session: SessionState | undefined, pair: StoredKeyValue, sign: 1 | -1): void {
+  if (session === undefined) return;
+  if (sign === 1) session.keys.add(pair.key);
+  else session.keys.delete(pair.key);
+  session.attachedBytes += sign * removalBytes(pair);
+}
+
+function pairOf(
+  key: ByteString,
+  before: StoredKeyValue | undefined,
+  { value, format, session }: NewValue,
+  revision: number,
+): StoredKeyValue {
+  return {
+    key,
+    value,
+    format,
+    createRevision: before?.createRevision ?? revision,
+    modRevision: revision,
+    version: (before?.version ?? 0) + 1,
+    ...(session === undefined ? {} : { session }),
+  };
+}
+
+/** Returns whether the key existed. */
+export function removePair(context: ApplyContext, key: ByteString): boolean {
+  const before = context.state.pairs.get(key);
+  if (before !== undefined) writePair(context, { key, before, put: undefined });
+  return before !== undefined;
+}
+
+/** Adds the entry's writes to the history as one record. Must be the last step of applying an entry. */
+export function recordWrites({ state, revision, writes }: ApplyContext): void {
+  if (revision === undefined || writes.length === 0) return;
+  addRecord(state.history, revision, writes);
+  compactHistory(state.history, state.limits);
+}
+
+/** Returns the bytes that a pair counts towards the quota. */
+export function bytesOfPair({ key, value }: StoredKeyValue): number {
+  return pairOverheadBytes + key.length + value.length;
+}
+
+/** Returns the bytes that a pair counts towards the removal limits of one entry. */
+export function removalBytes({ key, value }: Pick<StoredKeyValue, "key" | "value">): number {
+  return pairOverheadBytes + keyByteWeight * key.length + value.length;
+}
+
+/** Returns the change in store size in bytes, which may be negative. */
+export function growthOf({ key, before, put }: Write): number {
+  const freed = before === undefined ? 0 : bytesOfPair(before);
+  return (put === undefined ? 0 : pairOverheadBytes + key.length + put.value.length) - freed;
+}
+
+/**
+ * Returns a rejection if the writes attach too much to the sender's session. The limits exist because one
+ * entry deletes all attached keys when the session ends.
+ */
+export function attachmentRefusal(
+  { state, sender }: ApplyContext,
+  writes: readonly Write[],
+): CommandResult | undefined {
+  if (sender === undefined) return undefined;
+  const { session } = sender;
+  if (!writes.some(({ put }) => put?.session === session)) return undefined;
+  let bytes = state.sessions.get(session)?.attachedBytes ?? 0;
+  for (const { key, before, put } of writes) {
+    if (before?.session === session) bytes -= removalBytes(before);
+    if (put?.session === session) bytes += removalBytes({ key, value: put.value });
+  }
+  if (bytes > maxAttachedBytes) {
+    const reason = `The keys attached to the session would count as ${bytes} bytes, above its limit of ${maxAttachedBytes}.`;
+    return { kind: "refused", reason };
+  }
+  const more = writes.filter(({ before, put }) => put?.session === session && before?.session !== session);
+  const attached = more.length + (state.sessions.get(session)?.keys.size ?? 0);
+  if (more.length === 0 || attached <= maxKeysPerSession) return undefined;
+  const reason =
+    `The session would have ${attached} keys attached to it, above its limit of ${maxKeysPerSession}. ` +
+    "Delete some, or attach them to more sessions.";
+  return { kind: "refused", reason };
+}

@@ -1,0 +1,67 @@
+/**
+ * The replicated limits of the store. Every part of the state is subject to one of these totals:
+ *
+ *     keys, values, grants, waiters, lock delays   quotaBytes
+ *     key history                                  historyBytes
+ *     stored responses                             a quarter of quotaBytes
+ *     sessions, idle lease names, past grants      maxSessions, maxIdleLeases, maxPastGrants
+ *
+ * The quota covers data that a user can delete or release. The other parts have separate bounds, because a
+ * client needs a session and a stored response to free space, and a release adds a past grant.
+ */
+import { type ByteString, type CommandResult, maxRequestBytes, type StoreLimits } from "@quorate/protocol";
+import { compactHistory } from "./mvcc/history.ts";
+import type { Acquisition, ApplyContext, LeaseState, StoreState } from "./state.ts";
+
+/** Counted for the fixed-size fields of each acquisition and of each lease name that it uses. */
+const leaseOverheadBytes = 128;
+/** Leases may always use this share of the quota, so that a store full of keys does not stop locks and elections. */
+const leaseReserveShare = 1 / 16;
+
+/** Lowering the quota below the current size deletes nothing. It only rejects further growth. */
+export function setLimits({ state }: ApplyContext, limits: Partial<StoreLimits>): CommandResult {
+  state.limits = { ...state.limits, ...limits };
+  compactHistory(state.history, state.limits);
+  return { kind: "limitsSet", limits: state.limits };
+}
+
+/** Returns the bytes that a grant or a waiter counts towards the quota. */
+export function bytesOfAcquisition({ names, holder, data, candidate }: Acquisition): number {
+  const fields = holder.length + data.length + candidate.version.length + candidate.zone.length;
+  return names.reduce((sum, name) => sum + bytesOfName(name), leaseOverheadBytes + fields);
+}
+
+/** Returns the bytes that a lock delay counts towards the quota. It keeps the name after the grant has ended. */
+export function bytesOfDelay({ name, delayMs }: LeaseState): number {
+  return delayMs > 0 ? bytesOfName(name) : 0;
+}
+
+function bytesOfName(name: ByteString): number {
+  return leaseOverheadBytes + name.length;
+}
+
+/** Returns the rejection if the store may not grow by `growth` bytes. A command that adds nothing always passes. */
+export function quotaRefusal(state: StoreState, growth: number): CommandResult | undefined {
+  const neededBytes = state.bytes + state.leaseBytes + growth;
+  const { quotaBytes } = state.limits;
+  return growth > 0 && neededBytes > quotaBytes
+    ? { kind: "quotaExceeded", neededBytes, quotaBytes }
+    : undefined;
+}
+
+/** Like `quotaRefusal`, but allows leases to use their reserve. */
+export function leaseQuotaRefusal(state: StoreState, growth: number): CommandResult | undefined {
+  const fitsReserve = state.leaseBytes + growth <= state.limits.quotaBytes * leaseReserveShare;
+  return fitsReserve ? undefined : quotaRefusal(state, growth);
+}
+
+/** Returns a warning if so little of the quota is free that a large write may be rejected. */
+export function quotaAlarm({ bytes, leaseBytes, limits }: StoreState): string | undefined {
+  const { quotaBytes } = limits;
+  const usedBytes = bytes + leaseBytes;
+  if (quotaBytes - usedBytes >= Math.min(maxRequestBytes, quotaBytes / 10)) return undefined;
+  return (
+    `The store uses ${usedBytes} bytes of its quota of ${quotaBytes} (keys: ${bytes}, leases: ${leaseBytes}). ` +
+    "Writes that need more are rejected. Delete keys, release leases, or raise the quota."
+  );
+}

@@ -1,0 +1,180 @@
+/**
+ * An append-only block of a few hundred packed history changes. Compacted changes stay in memory until their
+ * whole block is dropped, so blocks also have a byte limit. Each change has this layout:
+ *
+ *   revision      8 bytes, double
+ *   next change   8 bytes, double: the number of the key's next change, or 0
+ *   flags         4 bytes: whether the key existed before, and after
+ *   key hash      4 bytes
+ *   previous pair as in a slab; without a value if the key did not exist
+ */
+import { type ByteString, type KeyRange, pairOverheadBytes, type StoredKeyValue } from "@quorate/protocol";
+import {
+  compareKeyAt,
+  contentBytesAt,
+  createSlab,
+  hasKeyAt,
+  modRevisionAt,
+  packedBytes,
+  packedKeyAt,
+  packPair,
+  type Slab,
+  unpackPair,
+} from "./packedPair.ts";
+
+export interface ChangeBlock {
+  /** The number of the block's first change. */
+  readonly first: number;
+  slab: Slab;
+  /** The byte offset of each change. */
+  readonly starts: number[];
+  count: number;
+  /** The number of leading changes that have been compacted. */
+  compacted: number;
+  end: number;
+  /** A closed block accepts no more changes. */
+  readonly isClosed: boolean;
+}
+
+export const maxBlockChanges = 256;
+const maxBlockBytes = 262_144;
+const minBlockBytes = 1_024;
+/** A new block has 1/16 more space than the estimate, and grows by 1/4 if that is not enough. */
+const marginPart = 16;
+const growthPart = 4;
+
+const headerBytes = 24;
+const hasBefore = 1;
+const hasAfter = 2;
+
+const noBytes = new Uint8Array(0);
+
+/** `room` is the initial capacity in bytes. */
+export function createBlock(first: number, room: number): ChangeBlock {
+  return { first, slab: createSlab(room), starts: [], count: 0, compacted: 0, end: 0, isClosed: false };
+}
+
+/** Creates the successor of a full block. It is sized like `block`, to avoid both unused space and reallocation. */
+export function blockAfter(first: number, block: ChangeBlock | undefined): ChangeBlock {
+  const { count, end } = block ?? { count: 1, end: 0 };
+  const likely = (end * maxBlockChanges) / count;
+  const room = Math.min(maxBlockBytes, Math.max(minBlockBytes, likely + likely / marginPart));
+  return createBlock(first, Math.ceil(room));
+}
+
+/** Returns a fixed view of the block. It shares memory with the original, which may keep growing. */
+export function closedBlock(block: ChangeBlock): ChangeBlock {
+  return { ...block, isClosed: true };
+}
+
+export function isFull({ isClosed, count, end }: ChangeBlock): boolean {
+  return isClosed || count >= maxBlockChanges || end >= maxBlockBytes;
+}
+
+/** Returns the packed size of a change. */
+export function neededBytes(key: ByteString, before: StoredKeyValue | undefined): number {
+  return headerBytes + packedBytes(key, before?.value ?? noBytes, before?.session);
+}
+
+export function addChange(
+  block: ChangeBlock,
+  revision: number,
+  key: ByteString,
+  before: StoredKeyValue | undefined,
+  puts: boolean,
+): void {
+  const bytes = neededBytes(key, before);
+  reserve(block, bytes);
+  const { slab, end } = block;
+  slab.view.setFloat64(end, revision);
+  slab.view.setFloat64(end + 8, 0);
+  slab.view.setUint32(end + 16, (before === undefined ? 0 : hasBefore) + (puts ? hasAfter : 0));
+  slab.view.setInt32(end + 20, keyHash(key));
+  packPair(slab, end + headerBytes, before ?? emptyPair(key));
+  block.starts[block.count] = end;
+  block.count += 1;
+  block.end += bytes;
+}
+
+function emptyPair(key: ByteString): StoredKeyValue {
+  return { key, value: noBytes, format: "bytes", createRevision: 0, modRevision: 0, version: 0 };
+}
+
+/** Ensures that `bytes` more bytes fit into the block. */
+export function reserve(block: ChangeBlock, bytes: number): void {
+  const { slab, end } = block;
+  if (end + bytes <= slab.bytes.length) return;
+  const larger = createSlab(Math.max(end + bytes, Math.ceil(slab.bytes.length * (1 + 1 / growthPart))));
+  larger.bytes.set(slab.bytes.subarray(0, end));
+  block.slab = larger;
+}
+
+export function revisionAt({ slab, starts }: ChangeBlock, at: number): number {
+  return slab.view.getFloat64(starts[at] as number);
+}
+
+export function nextOf({ slab, starts }: ChangeBlock, at: number): number {
+  return slab.view.getFloat64((starts[at] as number) + 8);
+}
+
+export function setNext({ slab, starts }: ChangeBlock, at: number, change: number): void {
+  slab.view.setFloat64((starts[at] as number) + 8, change);
+}
+
+/** Returns whether the key exists after the change. */
+export function leavesPair({ slab, starts }: ChangeBlock, at: number): boolean {
+  return (slab.view.getUint32((starts[at] as number) + 16) & hasAfter) !== 0;
+}
+
+export function keyAt({ slab, starts }: ChangeBlock, at: number): ByteString {
+  return packedKeyAt(slab, (starts[at] as number) + headerBytes);
+}
+
+/** FNV-1a. Lets a search skip long keys that differ in only a few bytes. */
+export function keyHash(key: ByteString): number {
+  let hash = 0x811c9dc5 | 0;
+  for (let at = 0; at < key.length; at += 1) hash = Math.imul(hash ^ key.charCodeAt(at), 0x01000193);
+  return hash;
+}
+
+export function keyHashAt({ slab, starts }: ChangeBlock, at: number): number {
+  return slab.view.getInt32((starts[at] as number) + 20);
+}
+
+export function isOfKey({ slab, starts }: ChangeBlock, at: number, key: ByteString): boolean {
+  return hasKeyAt(slab, (starts[at] as number) + headerBytes, key);
+}
+
+/** Like `isInRange` for the change's key, but allocates no string. */
+export function isOfRange({ slab, starts }: ChangeBlock, at: number, { from, to }: KeyRange): boolean {
+  const start = (starts[at] as number) + headerBytes;
+  return compareKeyAt(slab, start, from) >= 0 && (to === "" || compareKeyAt(slab, start, to) < 0);
+}
+
+/** Returns whether the key existed before the change. */
+export function replacesPair({ slab, starts }: ChangeBlock, at: number): boolean {
+  return (slab.view.getUint32((starts[at] as number) + 16) & hasBefore) !== 0;
+}
+
+/**
+ * Returns whether the replaced pair was written after `revision`. If so, this is not the key's first change
+ * since then.
+ */
+export function replacesLater({ slab, starts }: ChangeBlock, at: number, revision: number): boolean {
+  const start = starts[at] as number;
+  const isReplacing = (slab.view.getUint32(start + 16) & hasBefore) !== 0;
+  return isReplacing && modRevisionAt(slab, start + headerBytes) > revision;
+}
+
+/** Returns the pair that the change replaced, or undefined if the key did not exist. */
+export function beforeAt(block: ChangeBlock, at: number): StoredKeyValue | undefined {
+  if (!replacesPair(block, at)) return undefined;
+  const { slab, starts } = block;
+  const start = starts[at] as number;
+  return unpackPair(slab, start + headerBytes, packedKeyAt(slab, start + headerBytes));
+}
+
+/** Returns the bytes that the change counts towards the `historyBytes` limit. */
+export function changeBytesAt({ slab, starts }: ChangeBlock, at: number): number {
+  return pairOverheadBytes + contentBytesAt(slab, (starts[at] as number) + headerBytes);
+}

@@ -1,0 +1,80 @@
+/**
+ * An incremental digest of all pairs: the sum of their hashes. It costs one hash per change and lets members
+ * be compared at any time.
+ *
+ * It keeps two 32-bit sums of a 32-bit hash with MurmurHash3 mixing. It detects accidental differences and is
+ * not cryptographic.
+ */
+import type { StoredKeyValue } from "@quorate/protocol";
+
+export interface PairsDigest {
+  first: number;
+  second: number;
+}
+
+export function createDigest(): PairsDigest {
+  return { first: 0, second: 0 };
+}
+
+export function addToDigest(digest: PairsDigest, pair: StoredKeyValue): void {
+  const hash = hashOf(pair);
+  digest.first = (digest.first + finish(hash)) | 0;
+  digest.second = (digest.second + finish(hash ^ 0x5bd1e995)) | 0;
+}
+
+export function removeFromDigest(digest: PairsDigest, pair: StoredKeyValue): void {
+  const hash = hashOf(pair);
+  digest.first = (digest.first - finish(hash)) | 0;
+  digest.second = (digest.second - finish(hash ^ 0x5bd1e995)) | 0;
+}
+
+/** Mixes integers of up to 53 bits (`numbers`) and up to 32 bits (`words`) into a copy of the digest. */
+export function combineDigest(
+  digest: PairsDigest,
+  numbers: readonly number[],
+  words: readonly number[],
+): readonly [number, number] {
+  let hash = 0;
+  for (const number of numbers) hash = mix(mix(hash, number | 0), Math.floor(number / 0x1_0000_0000));
+  for (const word of words) hash = mix(hash, word);
+  return [(digest.first + finish(hash)) >>> 0, (digest.second + finish(hash ^ 0x5bd1e995)) >>> 0];
+}
+
+function hashOf({
+  key,
+  value,
+  format,
+  createRevision,
+  modRevision,
+  version,
+  session = 0,
+}: StoredKeyValue): number {
+  let hash = key.length;
+  for (let at = 0; at < key.length; at += 1) hash = mix(hash, key.charCodeAt(at));
+  hash = mix(hash, value.length);
+  const { length } = value;
+  const words = length - (length % 4);
+  // Hash four bytes at a time, because hashing the value dominates the cost of a write.
+  const view = new DataView(value.buffer, value.byteOffset, length);
+  for (let at = 0; at < words; at += 4) hash = mix(hash, view.getInt32(at, true));
+  for (let at = words; at < length; at += 1) hash = mix(hash, value[at] as number);
+  hash = mix(hash, format.charCodeAt(0));
+  for (const number of [createRevision, modRevision, version, session]) {
+    hash = mix(mix(hash, number | 0), Math.floor(number / 0x1_0000_0000));
+  }
+  return hash;
+}
+
+function mix(hash: number, unit: number): number {
+  let word = Math.imul(unit, 0xcc9e2d51);
+  word = Math.imul((word << 15) | (word >>> 17), 0x1b873593);
+  const mixed = hash ^ word;
+  return (Math.imul((mixed << 13) | (mixed >>> 19), 5) + 0xe6546b64) | 0;
+}
+
+function finish(hash: number): number {
+  let word = hash ^ (hash >>> 16);
+  word = Math.imul(word, 0x85ebca6b);
+  word = Math.imul(word ^ (word >>> 13), 0xc2b2ae35);
+  return word ^ (word >>> 16);
+}

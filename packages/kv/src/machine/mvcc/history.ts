@@ -1,0 +1,315 @@
+/**
+ * The changes of each retained revision, oldest first. Watches replay them, and historical reads undo them.
+ *
+ * A change stores only the pair that it replaced. Its new pair is found in the key's next change or in the
+ * keyspace. The history is compacted only while an entry is applied, according to replicated limits, so it is
+ * the same on every node. Blocks are append-only, so a view costs one reference per block.
+ */
+import type { ByteString, StoredKeyValue, StoreLimits } from "@quorate/protocol";
+import {
+  addChange,
+  beforeAt,
+  blockAfter,
+  type ChangeBlock,
+  changeBytesAt,
+  closedBlock,
+  createBlock,
+  isFull,
+  isOfKey,
+  keyAt,
+  keyHash,
+  keyHashAt,
+  leavesPair,
+  maxBlockChanges,
+  neededBytes,
+  nextOf,
+  reserve,
+  revisionAt,
+  setNext,
+} from "./changeBlock.ts";
+import type { Keyspace } from "./keyspace.ts";
+
+export interface PairChange {
+  readonly key: ByteString;
+  /** Undefined if the key did not exist. */
+  readonly before: StoredKeyValue | undefined;
+  /** Undefined if the key was deleted. */
+  readonly after: StoredKeyValue | undefined;
+}
+
+export interface NewChange {
+  readonly key: ByteString;
+  readonly before: StoredKeyValue | undefined;
+  /** False for a delete. */
+  readonly puts: boolean;
+}
+
+export interface RevisionRecord {
+  readonly revision: number;
+  readonly changes: readonly PairChange[];
+}
+
+export interface History {
+  /** The oldest readable revision, which is that of the last compacted record, or 0. */
+  oldestRevision: number;
+  /** The number of retained revisions. */
+  size: number;
+  /** The size that counts towards the `historyBytes` limit. */
+  bytes: number;
+  /** No block is empty. */
+  blocks: ChangeBlock[];
+  /** The number of the next change. Changes are numbered consecutively. */
+  nextChange: number;
+}
+
+export function createHistory(oldestRevision: number = 0): History {
+  return { oldestRevision, size: 0, bytes: 0, blocks: [], nextChange: 1 };
+}
+
+/** Appends a record. `revision` must be higher than all others, and the keys must be distinct. */
+export function addRecord(history: History, revision: number, changes: readonly NewChange[]): void {
+  let block = history.blocks.at(-1);
+  if (block === undefined || isFull(block)) {
+    block = blockAfter(history.nextChange, block);
+    history.blocks.push(block);
+  }
+  // Growing the block change by change would copy a large revision several times.
+  if (changes.length > 1)
+    reserve(
+      block,
+      changes.reduce((sum, { key, before }) => sum + neededBytes(key, before), 0),
+    );
+  for (let at = 0; at < changes.length; at += 1) {
+    const { key, before, puts } = changes[at] as NewChange;
+    if (before !== undefined) linkTo(history, key, before.modRevision);
+    addChange(block, revision, key, before, puts);
+    history.bytes += changeBytesAt(block, block.count - 1);
+    history.nextChange += 1;
+  }
+  history.size += 1;
+}
+
+/** Drops the oldest records until the history is within its limits. Always keeps the newest record. */
+export function compactHistory(history: History, limits: StoreLimits): void {
+  let emptied = 0;
+  for (const block of history.blocks) {
+    while (block.compacted < block.count && isAbove(history, limits)) compactRecord(history, block);
+    if (block.compacted < block.count) break;
+    emptied += 1;
+  }
+  if (emptied > 0) history.blocks.splice(0, emptied);
+}
+
+function compactRecord(history: History, block: ChangeBlock): void {
+  const revision = revisionAt(block, block.compacted);
+  while (block.compacted < block.count && revisionAt(block, block.compacted) === revision) {
+    history.bytes -= changeBytesAt(block, block.compacted);
+    block.compacted += 1;
+  }
+  history.size -= 1;
+  history.oldestRevision = revision;
+}
+
+function isAbove({ size, bytes }: History, limits: StoreLimits): boolean {
+  return size > 1 && (size > limits.historyRevisions || bytes > limits.historyBytes);
+}
+
+/** Yields the records after `revision`, oldest first. The history must not change during iteration. */
+export function* recordsAfter(
+  history: History,
+  pairs: Keyspace,
+  revision: number,
+): Generator<RevisionRecord, void> {
+  let found: { revision: number; changes: PairChange[] } | undefined;
+  for (const change of changesAfter(history, revision)) {
+    const of = revisionAt(change.block, change.at);
+    if (found !== undefined && found.revision !== of) {
+      yield found;
+      found = undefined;
+    }
+    found ??= { revision: of, changes: [] };
+    const key = keyAt(change.block, change.at);
+    const before = beforeAt(change.block, change.at);
+    found.changes.push({ key, before, after: afterOf(history, pairs, change, key) });
+  }
+  if (found !== undefined) yield found;
+}
+
+/** The position of a change. Iterators reuse the object, so do not keep it. */
+export interface ChangePosition {
+  block: ChangeBlock;
+  at: number;
+}
+
+/** Yields the changes after `revision`, oldest first. The history must not change during iteration. */
+export function* changesAfter({ blocks }: History, revision: number): Generator<ChangePosition, void> {
+  const first = Math.max(
+    0,
+    lastBlock(blocks, (block) => revisionAt(block, 0) <= revision),
+  );
+  for (let n = first; n < blocks.length; n += 1) {
+    const block = blocks[n] as ChangeBlock;
+    const position: ChangePosition = { block, at: 0 };
+    for (let at = Math.max(block.compacted, firstAfter(block, revision)); at < block.count; at += 1) {
+      position.at = at;
+      yield position;
+    }
+  }
+}
+
+/** Yields all changes, newest revision first. Changes within a revision keep their order. */
+export function* changesBackwards({ blocks }: History): Generator<ChangePosition, void> {
+  for (let n = blocks.length - 1; n >= 0; n -= 1) {
+    const block = blocks[n] as ChangeBlock;
+    const position: ChangePosition = { block, at: 0 };
+    for (let end = block.count; end > block.compacted; ) {
+      let from = end - 1;
+      while (from > block.compacted && revisionAt(block, from - 1) === revisionAt(block, end - 1)) from -= 1;
+      for (position.at = from; position.at < end; position.at += 1) yield position;
+      end = from;
+    }
+  }
+}
+
+/** Returns a view that later changes do not affect. */
+export function historyView({ oldestRevision, size, bytes, blocks, nextChange }: History): History {
+  return { oldestRevision, size, bytes, blocks: blocks.map(closedBlock), nextChange };
+}
+
+/** Returns the pair that the change wrote. */
+function afterOf(
+  history: History,
+  pairs: Keyspace,
+  { block, at }: ChangePosition,
+  key: ByteString,
+): StoredKeyValue | undefined {
+  if (!leavesPair(block, at)) return undefined;
+  const next = nextOf(block, at);
+  // A view shares its blocks with the live state, so ignore links to changes made after the view.
+  if (next === 0 || next >= history.nextChange) return pairs.get(key);
+  const found = blockOf(history, next);
+  const before = found && isOfKey(found, next - found.first, key) && beforeAt(found, next - found.first);
+  if (before && before.modRevision === revisionAt(block, at)) return before;
+  // Two forks of a state share blocks, so the link may belong to the other fork. Fall back to a scan.
+  for (const later of changesAfter(history, revisionAt(block, at))) {
+    if (isOfKey(later.block, later.at, key)) return beforeAt(later.block, later.at);
+  }
+  return pairs.get(key);
+}
+
+/** Links the key's previous change, made at `modRevision`, to the change that is being added. */
+function linkTo(history: History, key: ByteString, modRevision: number): void {
+  if (modRevision <= history.oldestRevision) return;
+  const { blocks, nextChange } = history;
+  // A block that was just created for this change is still empty.
+  const block = blocks[lastBlock(blocks, (one) => one.count > 0 && revisionAt(one, 0) <= modRevision)];
+  if (block === undefined) return;
+  const hash = keyHash(key);
+  for (let at = firstAfter(block, modRevision - 1); at < block.count; at += 1) {
+    if (revisionAt(block, at) !== modRevision) return;
+    if (keyHashAt(block, at) === hash && isOfKey(block, at, key)) {
+      setNext(block, at, nextChange);
+      return;
+    }
+  }
+}
+
+function blockOf({ blocks }: History, change: number): ChangeBlock | undefined {
+  const block = blocks[lastBlock(blocks, ({ first }) => first <= change)];
+  return block !== undefined && change < block.first + block.count ? block : undefined;
+}
+
+/** Binary search for the last block that satisfies `isTrue`, or -1. The matching blocks must come first. */
+function lastBlock(blocks: readonly ChangeBlock[], isTrue: (block: ChangeBlock) => boolean): number {
+  let [low, high] = [0, blocks.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (isTrue(blocks[middle] as ChangeBlock)) low = middle + 1;
+    else high = middle;
+  }
+  return low - 1;
+}
+
+/** Returns the index of the block's first change after `revision`. */
+function firstAfter(block: ChangeBlock, revision: number): number {
+  let [low, high] = [0, block.count];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (revisionAt(block, middle) > revision) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
+
+/** Restored changes are numbered downwards from here, and new changes upwards. */
+const firstNumber: number = 2 ** 52;
+
+export interface ReplacedPair {
+  readonly key: ByteString;
+  readonly before: StoredKeyValue | undefined;
+}
+
+/**
+ * A snapshot stores the history newest first. The builder packs it block by block, so that no long pass is
+ * needed at the end.
+ */
+export class HistoryBuilder {
+  private readonly history: History;
+  private readonly pairs: Keyspace;
+  /** The number of each key's oldest packed change. Negative if that change created the key. */
+  private readonly known: Map<ByteString, number> = new Map();
+  /** Records that are not packed yet, newest first. */
+  private records: { readonly revision: number; readonly changes: readonly ReplacedPair[] }[] = [];
+  private waiting = 0;
+  /** Newest first. */
+  private blocks: ChangeBlock[] = [];
+  private next: number = firstNumber;
+
+  constructor(history: History, pairs: Keyspace) {
+    this.history = history;
+    this.pairs = pairs;
+    history.nextChange = firstNumber;
+  }
+
+  /** `revision` must be lower than all revisions added so far. */
+  add(revision: number, changes: readonly ReplacedPair[]): void {
+    this.records.push({ revision, changes });
+    this.waiting += changes.length;
+    if (this.waiting >= maxBlockChanges) this.build();
+  }
+
+  finish(): void {
+    this.build();
+    this.history.blocks.unshift(...this.blocks.reverse());
+    this.blocks = [];
+  }
+
+  private build(): void {
+    if (this.waiting === 0) return;
+    const { history, known } = this;
+    this.next -= this.waiting;
+    const changes = this.records.reverse().flatMap((record) => record.changes);
+    const room = changes.reduce((sum, { key, before }) => sum + neededBytes(key, before), 0);
+    const block = createBlock(this.next, room);
+    const nexts = new Array<number | undefined>(changes.length);
+    for (let at = changes.length - 1; at >= 0; at -= 1) {
+      const { key, before } = changes[at] as ReplacedPair;
+      nexts[at] = known.get(key);
+      known.set(key, before === undefined ? -(this.next + at) : this.next + at);
+    }
+    let at = 0;
+    for (const { revision, changes: ofRecord } of this.records) {
+      for (const { key, before } of ofRecord) {
+        const next = nexts[at];
+        addChange(block, revision, key, before, next === undefined ? this.pairs.has(key) : next > 0);
+        setNext(block, at, Math.abs(next ?? 0));
+        history.bytes += changeBytesAt(block, at);
+        at += 1;
+      }
+    }
+    history.size += this.records.length;
+    this.blocks.push(block);
+    this.records = [];
+    this.waiting = 0;
+  }
+}

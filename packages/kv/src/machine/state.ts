@@ -1,0 +1,314 @@
+/**
+ * The replicated state. It is the same on all nodes that have applied the same entries, so it must not depend
+ * on time, randomness or the local node.
+ */
+import {
+  type ByteString,
+  type Candidacy,
+  type CommandKind,
+  type CommandOf,
+  type CommandResult,
+  defaultStoreLimits,
+  type Format,
+  type GrantEnd,
+  type LeaseEnding,
+  machineVersion,
+  type PastGrant,
+  type StoreLimits,
+  type TimerProgress,
+} from "@quorate/protocol";
+import { createDigest, type PairsDigest } from "./mvcc/digest.ts";
+import { createHistory, type History, historyView, type NewChange } from "./mvcc/history.ts";
+import { Keyspace } from "./mvcc/keyspace.ts";
+import { createKeyMap, createNumberMap, type OrderedMap } from "./orderedMap.ts";
+
+/** A new field must also be added to `viewOf`, to `hashState` and to a snapshot section. */
+export interface StoreState {
+  /** Incremented by each entry that changes a key or grants a lease. */
+  revision: number;
+  pairs: Keyspace;
+  /** Bytes of all pairs (see `bytesOfPair`). Counts towards the quota. Recomputed on restore. */
+  bytes: number;
+  /** Recomputed on restore. */
+  digest: PairsDigest;
+  /** Bytes of all grants, waiters and lock delays. Counts towards the quota. Recomputed on restore. */
+  leaseBytes: number;
+  /** Bytes of the stored responses of all sessions. Recomputed on restore. */
+  responseBytes: number;
+  history: History;
+  limits: StoreLimits;
+  /** By session id, so oldest first. Use `mutableSession` to modify a session. */
+  sessions: OrderedMap<number, SessionState>;
+  leases: OrderedMap<ByteString, LeaseState>;
+  /** The names of free leases by `idleKey`, so longest idle first. */
+  idleLeases: OrderedMap<ByteString, ByteString>;
+  /** The total number of `past` grants of all leases. Recomputed on restore. */
+  pastGrants: number;
+  /** The remaining grace period after a restore. No lease is granted until it is 0. */
+  graceMs: number;
+  /** The highest `version` that this node accepts. Not replicated. */
+  readonly supportedVersion: number;
+  /** The state machine version. Commands of a later version are not run. */
+  version: number;
+  /** The number of views taken. It is local to this node, and no result or digest depends on it. */
+  generation: number;
+}
+
+export interface SessionState {
+  /** The store's `generation` when this object was created. Views taken since then share the object. */
+  generation: number;
+  readonly ttlMs: number;
+  /** The client has acknowledged the responses to all lower sequence numbers. Never decreases. */
+  ackedBelow: number;
+  /** Stored responses by sequence number, in [ackedBelow, ackedBelow + sessionWindow). */
+  readonly responses: Map<number, CommandResult>;
+  /** Bytes of the stored responses. Recomputed on restore. */
+  responseBytes: number;
+  /** The number of renewals that went through the log. */
+  renewals: number;
+  /** The idle time that leaders have recorded since the last logged renewal. */
+  idleMs: number;
+  /** The log index of the last change to `acquisitions`, or 0. */
+  version: number;
+  /** The session's grants and waiters by sequence number. `StoreState.leases` has the same objects. */
+  readonly acquisitions: Map<number, Acquisition>;
+  /** The keys that are attached to the session. */
+  readonly keys: Set<ByteString>;
+  /** Bytes of the attached pairs (see `removalBytes`). Recomputed on restore. */
+  attachedBytes: number;
+  /** The number of names in all acquisitions. Recomputed on restore. */
+  leaseNames: number;
+}
+
+/** The fields of a committed entry that the state machine uses. */
+export interface AppliedEntry {
+  readonly index: number;
+  readonly term: number;
+  /** The state machine ignores all kinds except `command`. */
+  readonly kind: string;
+  readonly data: Uint8Array;
+}
+
+export function createStore(supportedVersion: number = machineVersion): StoreState {
+  return {
+    supportedVersion,
+    revision: 0,
+    pairs: new Keyspace(),
+    bytes: 0,
+    digest: createDigest(),
+    leaseBytes: 0,
+    responseBytes: 0,
+    history: createHistory(),
+    limits: defaultStoreLimits,
+    sessions: createNumberMap(),
+    leases: createKeyMap(),
+    idleLeases: createKeyMap(),
+    pastGrants: 0,
+    graceMs: 0,
+    version: 1,
+    generation: 0,
+  };
+}
+
+/**
+ * Raises the revision to `revision` if it is lower, so that new fencing tokens are above those of a previous cluster.
+ * Discards the history, because reads and watches need consecutive revisions.
+ */
+export function bumpRevision(state: StoreState, revision: number): void {
+  if (revision <= state.revision) return;
+  state.revision = revision;
+  state.history = createHistory(revision);
+}
+
+export function createSession(ttlMs: number, generation: number): SessionState {
+  return {
+    generation,
+    ttlMs,
+    ackedBelow: 1,
+    responses: new Map(),
+    responseBytes: 0,
+    renewals: 0,
+    idleMs: 0,
+    version: 0,
+    acquisitions: new Map(),
+    keys: new Set(),
+    attachedBytes: 0,
+    leaseNames: 0,
+  };
+}
+
+// Lease records are immutable, so views of the state can share them.
+
+/** One acquire request of a session. It either waits for all of its names or holds all of them. */
+export interface Acquisition {
+  readonly session: number;
+  /** The sequence number of the acquire command, which identifies it within the session. */
+  readonly sequence: number;
+  readonly names: readonly ByteString[];
+  readonly priority: number;
+  readonly candidate: Candidacy;
+  /** The log index of the acquire command. It is unique and gives the arrival order. */
+  readonly ticket: number;
+  readonly holder: ByteString;
+  readonly data: Uint8Array;
+  readonly format: Format;
+  readonly lockDelayMs: number;
+  /** The fencing token for all names: the store revision of the grant. 0 while waiting. */
+  readonly term: number;
+  /** A grant to a waiter takes effect only after the waiter has claimed it. */
+  readonly claimed: boolean;
+  readonly ending: LeaseEnding;
+  /** After a delayed break, the time until the grant is revoked. Otherwise undefined. */
+  readonly breakAfterMs: number | undefined;
+  /** Whether a handover was requested. */
+  readonly handover: boolean;
+}
+
+export type Rank = Pick<Acquisition, "priority" | "candidate">;
+
+export interface LeaseState {
+  readonly name: ByteString;
+  /** The term of the last grant, or 0. It is a revision, so it never decreases. */
+  readonly term: number;
+  /** The number of grants so far. */
+  readonly transitions: number;
+  /** The log index of the last change. */
+  readonly changed: number;
+  readonly grant: Acquisition | undefined;
+  /** The waiters, in the order in which they will be granted. */
+  readonly queue: readonly Acquisition[];
+  /** The lock delay after an unclean end. The lease cannot be granted until this is reset to 0. */
+  readonly delayMs: number;
+  /** The last recorded timer progress. Each kind of timer runs at most once per term, so the two identify the timer. */
+  readonly timer?: Omit<TimerProgress, "name">;
+  /** The most recent ended grants, oldest first. */
+  readonly past: readonly PastGrant[];
+}
+
+/** The order of all queues: by rank, then by arrival. */
+export function comesBefore(a: Acquisition, b: Acquisition): boolean {
+  return outranks(a, b) || (a.ticket < b.ticket && !outranks(b, a));
+}
+
+/** Compares by preference, then by priority. */
+export function outranks(a: Rank, b: Rank): boolean {
+  const [preferred, other] = [a.candidate.preference, b.candidate.preference];
+  return preferred === other ? a.priority > b.priority : preferred > other;
+}
+
+export function isSame(a: Acquisition | undefined, b: Acquisition): boolean {
+  return a?.ticket === b.ticket;
+}
+
+/**
+ * Returns a session that is safe to modify, copying it first if a view shares it. So taking a view copies no
+ * sessions.
+ */
+export function mutableSession(state: StoreState, id: number): SessionState | undefined {
+  const session = state.sessions.get(id);
+  if (session === undefined || session.generation === state.generation) return session;
+  const copy: SessionState = {
+    ...session,
+    generation: state.generation,
+    responses: new Map(session.responses),
+    acquisitions: new Map(session.acquisitions),
+    keys: new Set(session.keys),
+  };
+  state.sessions.set(id, copy);
+  return copy;
+}
+
+/**
+ * Returns a copy-on-write view of the state, from which a snapshot can be written while entries are applied.
+ * It costs one reference per slab and history block. Writing the snapshot consumes the view.
+ *
+ * The fields are listed explicitly, so that the compiler reports a missing one.
+ */
+export function viewOf(state: StoreState): StoreState {
+  const { revision, bytes, digest, limits, pastGrants, graceMs, version, generation } = state;
+  const view: StoreState = {
+    revision,
+    pairs: state.pairs.clone(),
+    bytes,
+    digest: { ...digest },
+    leaseBytes: state.leaseBytes,
+    responseBytes: state.responseBytes,
+    history: historyView(state.history),
+    limits,
+    sessions: state.sessions.clone(),
+    leases: state.leases.clone(),
+    idleLeases: state.idleLeases.clone(),
+    pastGrants,
+    graceMs,
+    version,
+    supportedVersion: state.supportedVersion,
+    generation,
+  };
+  state.generation += 1;
+  return view;
+}
+
+export interface EndedGrant {
+  readonly name: ByteString;
+  readonly end: GrantEnd;
+}
+
+/** The entry that is being applied, and its effects so far. */
+export interface ApplyContext {
+  readonly state: StoreState;
+  readonly index: number;
+  /** The Raft term of the entry. */
+  readonly term: number;
+  /** The session and sequence number of the command, if it has any. */
+  readonly sender: { readonly session: number; readonly sequence: number } | undefined;
+  /** The revision that all writes and grants of the entry share. Undefined until the first of them. */
+  revision: number | undefined;
+  /** The entry's writes, one per key. They become one history record. */
+  readonly writes: NewChange[];
+  /** The grants that ended, one item per lease name. */
+  readonly ended: EndedGrant[];
+  /** The number of sessions that expired. */
+  expired: number;
+  /**
+   * Leases whose grant, queue or lock delay changed. Their queues are settled at the end of the entry, so a
+   * lease is granted at most once per revision.
+   */
+  readonly touched: Set<ByteString>;
+  /** Sessions that ended or whose acquisitions changed. */
+  readonly sessions: Set<number>;
+}
+
+export function createContext(
+  state: StoreState,
+  { index, term }: AppliedEntry,
+  sender: ApplyContext["sender"],
+): ApplyContext {
+  return {
+    state,
+    index,
+    term,
+    sender,
+    revision: undefined,
+    writes: [],
+    ended: [],
+    expired: 0,
+    touched: new Set(),
+    sessions: new Set(),
+  };
+}
+
+/** Returns the revision for this entry's writes and grants. The first call increments the store revision. */
+export function entryRevision(context: ApplyContext): number {
+  if (context.revision === undefined) {
+    context.state.revision += 1;
+    context.revision = context.state.revision;
+  }
+  return context.revision;
+}
+
+/** One handler per command. A handler without a return value has the result `nothing`. */
+export type Handlers<Kinds extends CommandKind> = {
+  readonly [Kind in Kinds]: Handler<Kind, CommandResult> | Handler<Kind, void>;
+};
+
+type Handler<Kind extends CommandKind, Result> = (context: ApplyContext, command: CommandOf<Kind>) => Result;

@@ -1,0 +1,426 @@
+/** The options of `join()`. Unsafe or conflicting options are rejected before any directory or port is opened. */
+import {
+  checkOptionsIn,
+  clientOptions,
+  type OptionsByCall,
+  type ResolvedClientOptions,
+  resolveClientOptions,
+} from "@quorate/client/internal";
+import { maxStartRevision } from "@quorate/protocol";
+import {
+  type Clock,
+  isNodeId,
+  type Logger,
+  maxPriority,
+  maxVoters,
+  type Network,
+  type NodeId,
+  type OptionNames,
+  QuorateError,
+  type RaftOptions,
+  type Random,
+  rejectUnknownOptions,
+  type TransferOptions,
+} from "@quorate/raft";
+import { checkListenAddress, type TlsOptions } from "@quorate/transport";
+import { formatAddress, parseAddress } from "@quorate/transport/links";
+import type { ServerLimits } from "./server/limits.ts";
+
+export interface JoinOptions {
+  /** The node's name, which must stay the same across restarts. It may contain letters, digits, `-` and `_`. */
+  readonly id: string;
+  /**
+   * The addresses of all 1 to 7 nodes by id, including this one. If omitted, the node forms a single-node
+   * cluster.
+   */
+  readonly peers?: Readonly<Record<string, string>>;
+  /**
+   * Addresses of members of a running cluster to join. Use it instead of `peers`. A node whose data directory
+   * was wiped replaces the member with the same id. It is safe to keep this option after the node has joined.
+   */
+  readonly seeds?: readonly string[];
+  /** With `seeds`: joins as a learner, which replicates the log but does not vote. */
+  readonly learner?: boolean;
+  /**
+   * The listen address for peers and clients. Default: this node's address in `peers`, or no listener without
+   * `peers`.
+   */
+  readonly listen?: string;
+  /**
+   * With `seeds`: the address at which members and clients reach this node, for example through a proxy or a
+   * container's published port. Default: `listen`. With `peers`, the node advertises its entry in that list.
+   */
+  readonly advertise?: string;
+  /** The directory for the log and snapshots. A single-node cluster without one runs in memory. */
+  readonly dataDir?: string;
+  /** Keeps all data in memory, for tests. In a multi-node cluster, such a node cannot be restarted. */
+  readonly memory?: boolean;
+  /** A secret of at least 16 characters that all nodes and clients share. Connections without it are rejected. */
+  readonly secret?: string | undefined;
+  readonly tls?: TlsOptions;
+  /**
+   * Allows listening on a non-loopback address without TLS or a secret. Anyone who reaches the port can read
+   * and write.
+   */
+  readonly insecure?: boolean;
+  /**
+   * Additional host names, without ports, under which this node may be reached if it requires neither a secret nor
+   * client certificates. Other `Host` headers get HTTP 403, which prevents DNS rebinding. Loopback names and this
+   * node's own addresses are always allowed. `"*"` allows any name.
+   */
+  readonly allowedHosts?: readonly string[] | undefined;
+  /** Aborts the wait for the listen address or for the `seeds`. Has no effect once the node has started. */
+  readonly signal?: AbortSignal | undefined;
+  /** A pino-compatible logger. Default: no logging. */
+  readonly logger?: Logger;
+  /** The interval between the leader's heartbeats. Default 50. */
+  readonly heartbeatMs?: number;
+  /** Each election timeout is chosen at random from [min, max). Default 150 to 300. */
+  readonly electionTimeoutMs?: { readonly min: number; readonly max: number };
+  /**
+   * From 1 to 100. The leader transfers leadership to a reachable, up-to-date node of higher priority.
+   * Default 1.
+   */
+  readonly priority?: number;
+  /**
+   * The leader raises the store revision to this value before its next write, so all new fencing tokens are above it.
+   * Use it if an empty cluster replaces a lost one, and set it on every node. It has no effect once the revision is
+   * that high. An integer from 0 to 8e15. Default 0.
+   */
+  readonly minRevision?: number | undefined;
+  /**
+   * If a disk write on the leader takes longer than this, leadership moves to a node that has persisted more.
+   * Default 2,000.
+   */
+  readonly diskStallMs?: number;
+  /** Controls snapshots and log compaction. The defaults suit most applications. */
+  readonly snapshots?: SnapshotOptions;
+  /** The timeout for requests of the returned client, including retries. Default 5,000. */
+  readonly requestTimeoutMs?: number;
+  /**
+   * How long the client's session survives without keep-alives. At least 4 × `electionTimeoutMs.max`. Default
+   * 15,000.
+   */
+  readonly sessionTtlMs?: number;
+  /** For tests: `network`, `clock` and `random` replace WebSockets, the system clock and system randomness. */
+  readonly network?: Network;
+  readonly clock?: Clock;
+  readonly random?: Random;
+}
+
+/** See the corresponding fields of `RaftOptions` for details. */
+export interface SnapshotOptions {
+  /** Takes a snapshot after this many log entries. Default 100,000. */
+  readonly everyEntries?: number | undefined;
+  /** Takes a snapshot after this many bytes of log entries. Default 64 MiB. */
+  readonly everyBytes?: number | undefined;
+  /** The number of entries that compaction keeps for slow followers. Default 10,000. */
+  readonly trailingEntries?: number | undefined;
+  /** The rate limit for sending a snapshot to a follower. Default 64 MiB per second. */
+  readonly maxBytesPerSecond?: number | undefined;
+}
+
+export interface ResolvedJoin {
+  readonly node: NodeOptions;
+  readonly nodeId: NodeId;
+  readonly allowedHosts: readonly string[];
+  /** Undefined if the node runs in memory. */
+  readonly dataDir: string | undefined;
+}
+
+export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
+  const { id, dataDir, memory = false } = checkNodeOptions("join", options);
+  if (typeof id !== "string" || !isNodeId(id)) {
+    throw invalid(
+      `Invalid node id ${JSON.stringify(id)}. Use 1 to 63 letters, digits, - and _, starting with a letter or digit`,
+    );
+  }
+  const peers = resolvePeers(id, options.peers);
+  const isSingleNode = peers === undefined || Object.keys(peers).length === 1;
+  if (memory && dataDir !== undefined) {
+    throw invalid(`memory and dataDir (${dataDir}) cannot be used together`);
+  }
+  if (!isSingleNode && !memory && dataDir === undefined) {
+    throw invalid(
+      `Node ${id} requires dataDir because the cluster has ${Object.keys(peers ?? {}).length} nodes. ` +
+        "In tests, set memory: true instead",
+    );
+  }
+  const raft = resolveRaft(options);
+  const seeds = resolveSeeds(options);
+  const node: NodeOptions = {
+    id,
+    listen: resolveListen(id, options, peers),
+    peers,
+    raft,
+    client: resolveClient(options, raft.electionTimeoutMaxMs),
+    ...(seeds === undefined ? {} : { seeds }),
+    pid: process.pid,
+    minRevision: resolveMinRevision(options),
+    signal: options.signal,
+  };
+  const { allowedHosts: hosts = [] } = options;
+  if (!Array.isArray(hosts)) throw invalid("allowedHosts must be an array");
+  const advertised = peers?.[id] ?? seeds?.advertise;
+  const allowedHosts = advertised === undefined ? hosts : [...hosts, parseAddress(advertised).host];
+  return Object.freeze({ node: Object.freeze(node), nodeId: id, allowedHosts, dataDir });
+}
+
+function resolveMinRevision({ minRevision = 0 }: JoinOptions): number {
+  if (Number.isInteger(minRevision) && minRevision >= 0 && minRevision <= maxStartRevision)
+    return minRevision;
+  throw invalid(`minRevision must be an integer from 0 to ${maxStartRevision}, but is ${minRevision}`);
+}
+
+function resolvePeers(
+  id: string,
+  given: Readonly<Record<string, string>> | undefined,
+): Readonly<Record<string, string>> | undefined {
+  if (given === undefined) return undefined;
+  const names = Object.keys(given);
+  if (!names.includes(id)) {
+    throw invalid(`peers must include this node (${id}), but lists ${names.join(", ") || "no nodes"}`);
+  }
+  if (names.length > maxVoters)
+    throw invalid(`peers lists ${names.length} nodes; at most ${maxVoters} can vote`);
+  const peers: Record<string, string> = {};
+  for (const [name, address] of Object.entries(given)) {
+    if (!isNodeId(name)) throw invalid(`peers contains the invalid node id ${JSON.stringify(name)}`);
+    const parsed = parseAddress(address);
+    if (parsed.port === 0 && names.length > 1) {
+      throw invalid(
+        `The address of ${name} in peers (${address}) cannot use port 0, because other nodes must know the port`,
+      );
+    }
+    const duplicate = Object.entries(peers).find(([, other]) => other === formatAddress(parsed));
+    if (duplicate !== undefined)
+      throw invalid(`peers gives ${duplicate[0]} and ${name} the same address, ${address}`);
+    peers[name] = formatAddress(parsed);
+  }
+  return Object.freeze(peers);
+}
+
+function resolveSeeds(options: JoinOptions): NodeOptions["seeds"] {
+  const { id, seeds, learner, peers, listen, advertise, dataDir, memory } = options;
+  if (seeds === undefined) {
+    if (advertise !== undefined)
+      throw invalid("advertise requires seeds. Otherwise, set the address in peers");
+    if (learner) throw invalid("learner requires seeds, because a learner can only join a running cluster");
+    return undefined;
+  }
+  if (peers !== undefined) {
+    throw invalid(
+      "peers and seeds cannot be used together. Use peers for a new cluster and seeds to join a running one",
+    );
+  }
+  if (listen === undefined)
+    throw invalid(`seeds requires listen, so that the other members can reach node ${id}`);
+  if (parseAddress(listen).port === 0) {
+    throw invalid(
+      `listen (${listen}) cannot use port 0 with seeds, because a member must keep its port across restarts`,
+    );
+  }
+  const address = formatAddress(parseAddress(advertise ?? listen));
+  if (/^wss?:\/\/(0\.0\.0\.0|\[::\]):|:0$/.test(address)) {
+    throw invalid(
+      `Other members cannot connect to ${address}. Set advertise to an address that they can reach`,
+    );
+  }
+  if (dataDir === undefined && memory !== true) {
+    throw invalid(`Node ${id} requires dataDir to join a cluster`);
+  }
+  const { endpoints } = resolveClientOptions({ endpoints: seeds });
+  return Object.freeze({
+    endpoints,
+    votes: learner !== true,
+    ...(advertise === undefined ? {} : { advertise: address }),
+  });
+}
+
+function resolveListen(
+  id: string,
+  options: JoinOptions,
+  peers: Readonly<Record<string, string>> | undefined,
+): string | undefined {
+  const listen = options.listen ?? peers?.[id];
+  if (listen === undefined) return undefined;
+  const { port } = parseAddress(listen);
+  if (port === 0 && peers !== undefined) {
+    throw invalid(
+      `listen (${listen}) cannot use port 0 with peers, because other nodes connect to ${peers[id]}`,
+    );
+  }
+  const { tls, secret, insecure } = options;
+  checkListenAddress(listen, {
+    ...(tls === undefined ? {} : { tls }),
+    ...(secret === undefined ? {} : { secret }),
+    ...(insecure === undefined ? {} : { insecure }),
+  });
+  return listen;
+}
+
+function resolveRaft(options: JoinOptions): NodeOptions["raft"] {
+  const { heartbeatMs = 50, electionTimeoutMs = { min: 150, max: 300 } } = options;
+  const { min, max } = checkNestedOptions("electionTimeoutMs", electionTimeoutMs);
+  const { priority = 1, diskStallMs = 2_000 } = options;
+  for (const [name, value] of Object.entries({
+    heartbeatMs,
+    "electionTimeoutMs.min": min,
+    "electionTimeoutMs.max": max,
+    priority,
+    diskStallMs,
+  })) {
+    if (!Number.isSafeInteger(value) || value < 1)
+      throw invalid(`${name} must be a positive integer, but is ${value}`);
+  }
+  if (min >= max) {
+    throw invalid(
+      `electionTimeoutMs.min (${min}) must be less than electionTimeoutMs.max (${max}), ` +
+        "because equal timeouts cause split votes",
+    );
+  }
+  if (heartbeatMs * 2 > min) {
+    throw invalid(
+      `heartbeatMs (${heartbeatMs}) must be at most half of electionTimeoutMs.min (${min}). ` +
+        "Otherwise one late heartbeat starts an election",
+    );
+  }
+  if (priority > maxPriority) throw invalid(`priority must be from 1 to ${maxPriority}, but is ${priority}`);
+  return Object.freeze({
+    heartbeatMs,
+    electionTimeoutMinMs: min,
+    electionTimeoutMaxMs: max,
+    priority,
+    diskStallMs,
+    ...resolveSnapshots(options.snapshots ?? {}),
+  });
+}
+
+function resolveSnapshots(options: SnapshotOptions): RaftOptions {
+  const names = {
+    everyEntries: "snapshotEntries",
+    everyBytes: "snapshotBytes",
+    trailingEntries: "compactionTailEntries",
+    maxBytesPerSecond: "maxSnapshotBytesPerSecond",
+  } as const satisfies Record<keyof SnapshotOptions, keyof RaftOptions>;
+  const resolved: Partial<Record<keyof RaftOptions, number>> = {};
+  for (const [name, value] of Object.entries(checkNestedOptions("snapshots", options))) {
+    if (value === undefined) continue;
+    const minimum = name === "trailingEntries" ? 0 : 1;
+    if (!Number.isSafeInteger(value) || value < minimum) {
+      throw invalid(`snapshots.${name} must be an integer of at least ${minimum}, but is ${value}`);
+    }
+    resolved[names[name as keyof SnapshotOptions]] = value;
+  }
+  return resolved;
+}
+
+function resolveClient(options: JoinOptions, electionTimeoutMaxMs: number): NodeOptions["client"] {
+  const { requestTimeoutMs, sessionTtlMs } = options;
+  const { endpoints: _, ...client } = resolveClientOptions({
+    endpoints: ["ws://in-process:1"],
+    ...(requestTimeoutMs === undefined ? {} : { requestTimeoutMs }),
+    ...(sessionTtlMs === undefined ? {} : { sessionTtlMs }),
+  });
+  const minTtlMs = 4 * electionTimeoutMaxMs;
+  if (client.sessionTtlMs < minTtlMs) {
+    throw invalid(
+      `sessionTtlMs (${client.sessionTtlMs}) must be at least ${minTtlMs}, four times electionTimeoutMs.max ` +
+        `(${electionTimeoutMaxMs}), so that sessions survive a leader change`,
+    );
+  }
+  return Object.freeze(client);
+}
+
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_OPTIONS", `${message}.`);
+}
+
+/** The validated options from which a node is assembled. */
+export interface NodeOptions {
+  readonly id: string;
+  /** The listen address for peers and clients. If undefined, the node accepts no external connections. */
+  readonly listen: string | undefined;
+  /** Addresses by node id. If undefined, the node forms a single-node cluster at its bound address. */
+  readonly peers: Readonly<Record<string, string>> | undefined;
+  readonly raft: Required<
+    Pick<RaftOptions, "heartbeatMs" | "electionTimeoutMinMs" | "electionTimeoutMaxMs">
+  > &
+    RaftOptions;
+  readonly client: Omit<ResolvedClientOptions, "endpoints">;
+  /** Members of a running cluster. An uninitialized node sends them a join request before it starts. */
+  readonly seeds?: {
+    readonly endpoints: readonly string[];
+    readonly votes: boolean;
+    readonly advertise?: string;
+  };
+  /** Aborts the waits during startup. */
+  readonly signal?: AbortSignal | undefined;
+  readonly pid: number;
+  /** See `JoinOptions.minRevision`. */
+  readonly minRevision?: number | undefined;
+  /** Overrides the newest supported state machine version, for upgrade tests. */
+  readonly machineVersion?: number;
+  /** See `StartOptions.turnBudgetMs`. */
+  readonly turnBudgetMs?: number | undefined;
+  readonly limits?: Partial<ServerLimits>;
+}
+
+const join: OptionNames<JoinOptions> = {
+  id: true,
+  peers: true,
+  seeds: true,
+  learner: true,
+  listen: true,
+  advertise: true,
+  dataDir: true,
+  memory: true,
+  secret: true,
+  tls: true,
+  insecure: true,
+  allowedHosts: true,
+  signal: true,
+  logger: true,
+  heartbeatMs: true,
+  electionTimeoutMs: true,
+  priority: true,
+  minRevision: true,
+  diskStallMs: true,
+  snapshots: true,
+  requestTimeoutMs: true,
+  sessionTtlMs: true,
+  network: true,
+  clock: true,
+  random: true,
+};
+const snapshots: OptionNames<SnapshotOptions> = {
+  everyEntries: true,
+  everyBytes: true,
+  trailingEntries: true,
+  maxBytesPerSecond: true,
+};
+const electionTimeoutMs: OptionNames<NonNullable<JoinOptions["electionTimeoutMs"]>> = {
+  min: true,
+  max: true,
+};
+const transfer: OptionNames<TransferOptions> = { target: true, signal: true };
+
+export const nodeOptions: OptionsByCall = { join, "node.transferLeadership": transfer };
+/** The nested options of `join()`. */
+const nestedOptions: Readonly<Record<"snapshots" | "electionTimeoutMs", OptionsByCall[string]>> = {
+  snapshots,
+  electionTimeoutMs,
+};
+
+/** Returns the options unchanged. Throws `INVALID_OPTIONS` if `call` does not accept one of them. */
+export function checkNodeOptions<Options>(call: string, given: Options): Options {
+  return checkOptionsIn({ ...nodeOptions, ...clientOptions }, call, given);
+}
+
+export function checkNestedOptions<Options>(
+  option: "snapshots" | "electionTimeoutMs",
+  given: Options,
+): Options {
+  rejectUnknownOptions(given, { call: `${option} of join()`, names: nestedOptions[option] });
+  return given;
+}

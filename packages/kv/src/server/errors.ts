@@ -1,0 +1,29 @@
+/** The errors that the server sends to clients. */
+import { type Failure, failure } from "@quorate/protocol";
+import { QuorateError } from "@quorate/raft";
+
+/** Wraps an unexpected error. It indicates a bug in this node, so the outcome of the request is unknown. */
+export function asQuorateError(error: unknown): QuorateError {
+  if (error instanceof QuorateError) return error;
+  return new QuorateError(
+    "INVARIANT_VIOLATED",
+    `Internal error while handling the request: ${String(error)}.`,
+    {
+      outcome: "unknown",
+      cause: error,
+    },
+  );
+}
+
+/** Converts an error to its wire form. `CLOSED` becomes retryable, because another node can serve the request. */
+export function failureOf(error: QuorateError, nodeName: string, leaderEndpoint: string): Failure {
+  const { code, message, outcome } = error;
+  const retryable = error.retryable || code === "CLOSED";
+  return failure({ code, message: `Node ${nodeName}: ${message}`, retryable, outcome }, leaderEndpoint);
+}
+
+export function notLeader(): QuorateError {
+  return new QuorateError("NOT_LEADER", "This node is not the leader.", {
+    retryable: true,
+  });
+}

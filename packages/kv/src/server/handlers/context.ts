@@ -1,0 +1,22 @@
+import type { RequestBody, ResponseBody, WatchMessage } from "@quorate/protocol";
+import type { Steps, WorkQueue } from "@quorate/raft";
+import type { WriteCost } from "./writeCost.ts";
+
+export type Respond = (body: ResponseBody) => void;
+
+/** How one request is scheduled and answered. */
+export interface RequestContext {
+  /** The newest version of the state machine that the client knows. */
+  readonly machine: number;
+  readonly timeoutMs: number;
+  /** For keep-alives. Its tasks run even if the client does not read or has disconnected. */
+  readonly urgent: WorkQueue;
+  readonly respond: Respond;
+  /** Responds with the result of `read` once there is time and room. `read` may run any number of times. */
+  readonly read: (read: () => ResponseBody | Steps<ResponseBody>) => void;
+  /** Responds with the result of `propose`, which runs at most once and must not reject. */
+  readonly write: (cost: () => WriteCost, propose: () => Promise<ResponseBody>) => void;
+}
+
+/** A request with a single response. Watches are streams, which the connection handles itself. */
+export type UnaryRequest = Exclude<RequestBody, WatchMessage>;

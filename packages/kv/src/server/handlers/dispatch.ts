@@ -1,0 +1,322 @@
+/** Dispatches client requests. Each request gets exactly one response, which is a result or a failure. */
+
+import {
+  type CommandResult,
+  commandSpecs,
+  decodeProposal,
+  encodeProposal,
+  type LeaseRequest,
+  maxSessionTtlMs,
+  peekCommandKind,
+  type ReportedMember,
+  type ReportedStatus,
+  type ResponseBody,
+  unreachable,
+  versionOfProposal,
+} from "@quorate/protocol";
+import {
+  type Cancel,
+  type Clock,
+  membersOf,
+  type NodeStatus,
+  nodeIdOf,
+  QuorateError,
+  type RaftNode,
+} from "@quorate/raft";
+import { graceWarning, quotaAlarm, revision } from "../../machine/index.ts";
+import { asQuorateError, failureOf, notLeader } from "../errors.ts";
+import type { MachineHost } from "../stateMachine.ts";
+import type { CorruptionChecker } from "../tasks/corruptionChecker.ts";
+import type { LeaseStats } from "../tasks/leaseStats.ts";
+import type { SessionExpirer } from "../tasks/sessionExpirer.ts";
+import type { MachineUpgrade } from "../tasks/upgrade.ts";
+import { SnapshotExports } from "./backup.ts";
+import type { RequestContext, Respond, UnaryRequest } from "./context.ts";
+import { LeaseRequests, type LeaseWaits } from "./leases.ts";
+import { handleMemberRequest } from "./members.ts";
+import { ReadBatch, readStore, type StoreRead } from "./reads.ts";
+import { writeCost } from "./writeCost.ts";
+
+export interface HandlerPorts {
+  readonly node: RaftNode<CommandResult>;
+  readonly host: MachineHost;
+  readonly sessionExpirer: SessionExpirer;
+  readonly waits: LeaseWaits;
+  readonly checker: CorruptionChecker;
+  readonly leaseStats: LeaseStats;
+  readonly upgrade: MachineUpgrade;
+  readonly clock: Clock;
+}
+
+export interface HandlerOptions {
+  readonly pid: number;
+  readonly address: string;
+  readonly configuredPeers: Readonly<Record<string, string>>;
+  /** Four times the maximum election timeout, so that a session survives a leader change. */
+  readonly minSessionTtlMs: number;
+  /** See `JoinOptions.minRevision`. */
+  readonly minRevision?: number | undefined;
+}
+
+export class RequestHandler {
+  readonly #ports: HandlerPorts;
+  readonly #options: HandlerOptions;
+  readonly #name: string;
+  readonly #reads: ReadBatch;
+  readonly #leases: LeaseRequests;
+  readonly #exports: SnapshotExports;
+  #bumping: Promise<unknown> | undefined;
+
+  constructor(ports: HandlerPorts, facts: HandlerOptions) {
+    this.#ports = ports;
+    this.#options = facts;
+    this.#name = nodeIdOf(ports.node.member);
+    this.#reads = new ReadBatch(ports.node);
+    this.#exports = new SnapshotExports(ports);
+    this.#leases = new LeaseRequests({
+      ...ports,
+      reads: this.#reads,
+      failed: (error) => this.failed(error),
+    });
+  }
+
+  stop(): void {
+    this.#exports.stop();
+  }
+
+  get reads(): ReadBatch {
+    return this.#reads;
+  }
+
+  /** Returns a cancel function if the request waits for a change, which can take up to `timeoutMs`. */
+  handle(body: UnaryRequest, context: RequestContext): Cancel | undefined {
+    switch (body.kind) {
+      case "renew":
+      case "renewAll":
+      case "awaitSession":
+      case "getLease":
+      case "awaitLease":
+      case "leaseHistory":
+      case "listLeases":
+      case "listSessions":
+      case "listCandidates":
+        return this.#leases.handle(body, context);
+      default:
+        this.#respond(body, context);
+        return undefined;
+    }
+  }
+
+  #respond(body: Exclude<UnaryRequest, LeaseRequest>, context: RequestContext): void {
+    const { respond } = context;
+    switch (body.kind) {
+      case "execute":
+        this.#execute(body.proposal, context);
+        return;
+      case "get":
+      case "list":
+        this.#read(body, context);
+        return;
+      case "keepAlive":
+        this.#leases.renew({ session: body.session, version: 0 }, context.urgent, (response) => {
+          respond(response.kind === "sessionState" ? { kind: "keptAlive", alive: response.alive } : response);
+        });
+        return;
+      case "status":
+        respond({ kind: "status", status: this.#status() });
+        return;
+      case "transfer":
+        this.#transfer(body.target, respond);
+        return;
+      case "listMembers":
+      case "changeMembers":
+      case "joinCluster":
+        handleMemberRequest(this.#ports.node, body, {
+          supported: context.machine,
+          required: () => this.#ports.host.machine.versions.required,
+        }).then(
+          (membership) => respond({ kind: "members", membership }),
+          (error: unknown) => respond(this.failed(asQuorateError(error))),
+        );
+        return;
+      case "takeSnapshot":
+        this.#reads.add(
+          () => context.read(() => this.#orFailure(() => this.#exports.take())),
+          (error) => respond(this.failed(error)),
+        );
+        return;
+      case "snapshotPart":
+        context.read(() => this.#orFailure(() => this.#exports.part(body.snapshot, body.part)));
+        return;
+      default:
+        unreachable(body);
+    }
+  }
+
+  #orFailure(response: () => ResponseBody): ResponseBody {
+    try {
+      return response();
+    } catch (error) {
+      return this.failed(asQuorateError(error));
+    }
+  }
+
+  /** Builds a failure response. `NOT_LEADER` includes the leader's address if it is known. */
+  failed(error: QuorateError): ResponseBody {
+    const hint = error.code === "NOT_LEADER" ? this.#leaderHint() : "";
+    return {
+      kind: "failed",
+      failure: failureOf(error, this.#name, hint === this.#options.address ? "" : hint),
+    };
+  }
+
+  /** Falls back to the candidate, which buffers writes until it is elected. */
+  #leaderHint(): string {
+    const { leaderAddress, candidateAddress } = this.#ports.node.status();
+    return leaderAddress ?? candidateAddress ?? "";
+  }
+
+  #execute(proposal: Uint8Array, { respond, write }: RequestContext): void {
+    const { host, node, upgrade } = this.#ports;
+    const version = versionOfProposal(proposal);
+    if (version > host.store.version) {
+      // A follower may not have applied the latest version yet.
+      respond(this.failed(node.status().role === "leader" ? upgrade.pending(version) : notLeader()));
+      return;
+    }
+    const problem = this.#validate(proposal);
+    if (problem !== undefined) {
+      respond(this.failed(new QuorateError("INVALID_ARGUMENT", problem)));
+      return;
+    }
+    write(
+      () => writeCost(host.store, proposal),
+      () =>
+        this.#propose(proposal).then(
+          ({ result }) => ({ kind: "executed", result }),
+          (error: unknown) => this.failed(asQuorateError(error)),
+        ),
+    );
+  }
+
+  /** Raises the revision to `minRevision` first, so that the command cannot get a lower revision or term. */
+  #propose(proposal: Uint8Array): Promise<{ readonly result: CommandResult }> {
+    const { host, node } = this.#ports;
+    const { minRevision = 0 } = this.#options;
+    if (host.store.revision >= minRevision && this.#bumping === undefined) return node.propose(proposal);
+    const command = { kind: "bumpRevision", revision: minRevision } as const;
+    this.#bumping ??= node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).finally(() => {
+      this.#bumping = undefined;
+    });
+    return this.#bumping.then(() => node.propose(proposal));
+  }
+
+  #minRevisionWarning(): string | undefined {
+    const { minRevision = 0 } = this.#options;
+    const current = this.#ports.host.store.revision;
+    if (current === 0 || current >= minRevision) return undefined;
+    return `The store revision (${current}) is below this node's minRevision (${minRevision}). Set it on every node.`;
+  }
+
+  /**
+   * Returns why a proposal is invalid, if it is. Checks that depend on node options belong here, because the
+   * state machine must behave the same on all nodes.
+   */
+  #validate(proposal: Uint8Array): string | undefined {
+    const kind = peekCommandKind(proposal);
+    if (kind === undefined) return "The command is malformed: its header cannot be read.";
+    if (commandSpecs[kind].proposer !== "client")
+      return `Clients cannot submit the internal command ${kind}.`;
+    if (kind !== "openSession") return undefined;
+    const decoded = decodeProposal(proposal);
+    if (decoded.kind === "malformed") return decoded.reason;
+    const { command } = decoded.proposal;
+    const { minSessionTtlMs } = this.#options;
+    if (command.kind !== "openSession" || command.ttlMs >= minSessionTtlMs) return undefined;
+    return (
+      `The session time to live must be from ${minSessionTtlMs} to ${maxSessionTtlMs} ms, but is ${command.ttlMs} ms. ` +
+      "The minimum is four times the longest election timeout, so that sessions survive a leader change."
+    );
+  }
+
+  #read(body: StoreRead, { read }: RequestContext): void {
+    const now = (): void =>
+      read(() => readStore(this.#ports.host.store, body, (error) => this.failed(error)));
+    if (body.consistency === "local") now();
+    else this.#reads.add(now, (error) => read(() => this.failed(error)));
+  }
+
+  #transfer(target: string, respond: Respond): void {
+    this.#ports.node.transferLeadership(target === "" ? {} : { target }).then(
+      ({ leader, term }) => respond({ kind: "transferred", leader, term }),
+      (error: unknown) => respond(this.failed(asQuorateError(error))),
+    );
+  }
+
+  #status(): Extract<ResponseBody, { kind: "status" }>["status"] {
+    const { node, host, checker, leaseStats, upgrade } = this.#ports;
+    const notices = [
+      quotaAlarm(host.store),
+      graceWarning(host.store),
+      upgrade.warning,
+      checker.warning,
+      this.#minRevisionWarning(),
+    ];
+    const warnings = [...notices, ...leaseStats.warnings].filter((each) => each !== undefined);
+    return statusReport({
+      status: node.status(),
+      revision: revision(host.store),
+      warnings,
+      ...this.#options,
+    });
+  }
+}
+
+export interface ReportSources {
+  readonly status: NodeStatus;
+  readonly revision: number;
+  /** Warnings from the store, in addition to those from Raft. */
+  readonly warnings: readonly string[];
+  readonly pid: number;
+  /** This node's advertised address. */
+  readonly address: string;
+  /** The `peers` option, which is reported as the member list until the cluster is bootstrapped. */
+  readonly configuredPeers: Readonly<Record<string, string>>;
+}
+
+export function statusReport(sources: ReportSources): ReportedStatus {
+  const { status, revision, pid } = sources;
+  return {
+    id: nodeIdOf(status.member),
+    pid,
+    lifecycle: status.lifecycle,
+    clusterId: status.clusterId ?? "",
+    role: status.role,
+    term: status.term,
+    leader: status.leader === undefined ? "" : nodeIdOf(status.leader),
+    commitIndex: status.commitIndex,
+    appliedIndex: status.appliedIndex,
+    lastIndex: status.lastIndex,
+    revision,
+    recovering: status.recoveryTarget !== undefined,
+    members: reportedMembers(sources),
+    warnings: [...status.warnings, ...sources.warnings],
+  };
+}
+
+function reportedMembers({ status, address, configuredPeers }: ReportSources): ReportedMember[] {
+  const own = nodeIdOf(status.member);
+  if (status.configuration === undefined) {
+    return Object.entries(configuredPeers).map(([id, endpoint]) => ({
+      id,
+      endpoint: id === own ? address : endpoint,
+    }));
+  }
+  return membersOf(status.configuration).map((each) => {
+    const peer = status.peers.find(({ member }) => member === each.id);
+    return {
+      id: nodeIdOf(each.id),
+      endpoint: each.id === status.member ? address : (peer?.address ?? each.address),
+    };
+  });
+}

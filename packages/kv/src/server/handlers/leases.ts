@@ -1,0 +1,337 @@
+/** Handles session renewals, lease reads, and requests that wait for a lease or session to change. */
+
+import {
+  type ByteString,
+  type LeaseRequest,
+  maxLeasePageBytes,
+  type ResponseBody,
+  unreachable,
+} from "@quorate/protocol";
+import { type Cancel, type Clock, QuorateError, type Steps, type WorkQueue } from "@quorate/raft";
+import {
+  type Applied,
+  getLease,
+  grantHistoryOf,
+  leaseSetOf,
+  listCandidates,
+  listLeases,
+  listSessions,
+  revision,
+} from "../../machine/index.ts";
+import { notLeader } from "../errors.ts";
+import { LeaderMonitor, leaderCheckMs, leaderlessError } from "../leaderMonitor.ts";
+import type { MachineHost } from "../stateMachine.ts";
+import type { SessionExpirer } from "../tasks/sessionExpirer.ts";
+import type { KeepAliveResult } from "../tasks/sessionTracker.ts";
+import type { RequestContext, Respond } from "./context.ts";
+import type { ReadBatch } from "./reads.ts";
+
+export interface LeaseRequestPorts {
+  readonly host: MachineHost;
+  readonly clock: Clock;
+  readonly sessionExpirer: SessionExpirer;
+  readonly reads: ReadBatch;
+  readonly waits: LeaseWaits;
+  readonly failed: (error: QuorateError) => ResponseBody;
+}
+
+type Renew = Extract<LeaseRequest, { kind: "renew" }>;
+type RenewAll = Extract<LeaseRequest, { kind: "renewAll" }>;
+type AwaitSession = Extract<LeaseRequest, { kind: "awaitSession" }>;
+type Read = Exclude<LeaseRequest, { kind: "renew" | "renewAll" | "awaitSession" | "awaitLease" }>;
+type AwaitLease = Extract<LeaseRequest, { kind: "awaitLease" }>;
+
+export class LeaseRequests {
+  readonly #ports: LeaseRequestPorts;
+
+  constructor(ports: LeaseRequestPorts) {
+    this.#ports = ports;
+  }
+
+  /** Returns a cancel function if the request waits for a change. Such a request is answered within `timeoutMs`. */
+  handle(body: LeaseRequest, context: RequestContext): Cancel | undefined {
+    switch (body.kind) {
+      case "renew":
+        this.renew(body, context.urgent, context.respond);
+        return undefined;
+      case "renewAll":
+        this.#renewAll(body, context);
+        return undefined;
+      case "awaitSession":
+        return this.#awaitSession(body, context);
+      case "awaitLease":
+        return this.#awaitLease(body, context);
+      case "getLease":
+      case "leaseHistory":
+      case "listLeases":
+      case "listSessions":
+      case "listCandidates":
+        this.#read(body, context);
+        return undefined;
+      default:
+        return unreachable(body);
+    }
+  }
+
+  renew({ session, version }: Pick<Renew, "session" | "version">, urgent: WorkQueue, respond: Respond): void {
+    const { sessionExpirer, reads, failed } = this.#ports;
+    if (!sessionExpirer.isLeader) {
+      respond(failed(notLeader()));
+      return;
+    }
+    let reason: QuorateError | undefined;
+    const decide = sessionExpirer.keepAlive(session, (result) => {
+      respond(reason === undefined ? this.#keepAliveResponse(result, session, version) : failed(reason));
+    });
+    reads.add(
+      (point) => urgent.add(() => decide(point)),
+      (error) => {
+        reason = error;
+        urgent.add(() => decide(undefined));
+      },
+    );
+  }
+
+  #renewAll({ sessions, versions }: RenewAll, { urgent, respond }: RequestContext): void {
+    const { sessionExpirer, reads, failed } = this.#ports;
+    if (!sessionExpirer.isLeader) {
+      respond(failed(notLeader()));
+      return;
+    }
+    const decide = sessionExpirer.keepAlives(sessions, versions);
+    reads.add(
+      (point) =>
+        urgent.add(() => {
+          const excluded = decide(point);
+          respond(excluded === undefined ? failed(notLeader()) : { kind: "renewedAll", excluded });
+        }),
+      (error) =>
+        urgent.add(() => {
+          decide(undefined);
+          respond(failed(error));
+        }),
+    );
+  }
+
+  #keepAliveResponse(result: KeepAliveResult, session: number, version: number): ResponseBody {
+    switch (result) {
+      case "alive":
+      case "ended":
+        return this.#sessionState(session, version);
+      case "notLeader":
+        return this.#ports.failed(notLeader());
+      case "notNow": {
+        const message = "The renewal of this idle session is not confirmed yet. Try again.";
+        return this.#ports.failed(new QuorateError("OVERLOADED", message, { retryable: true }));
+      }
+      default:
+        return unreachable(result);
+    }
+  }
+
+  #sessionState(session: number, version: number): ResponseBody {
+    const { store } = this.#ports.host;
+    const current = store.sessions.get(session)?.version;
+    const set = current === version ? undefined : leaseSetOf(store, session);
+    return { kind: "sessionState", alive: current !== undefined, set };
+  }
+
+  #awaitSession(
+    { session, version }: AwaitSession,
+    { timeoutMs, respond, read }: RequestContext,
+  ): Cancel | undefined {
+    const { host, sessionExpirer, waits, failed } = this.#ports;
+    if (!sessionExpirer.isLeader) {
+      respond(failed(notLeader()));
+      return undefined;
+    }
+    const onEnd = (reason: WaitEnd): void => {
+      read(() => (reason === "leadershipLost" ? failed(notLeader()) : this.#sessionState(session, version)));
+    };
+    const known = host.store.sessions.get(session)?.version;
+    if (known === version) return waits.forSession(session, timeoutMs, onEnd);
+    onEnd("changed");
+    return undefined;
+  }
+
+  #awaitLease({ name, changed }: AwaitLease, { timeoutMs, read }: RequestContext): Cancel | undefined {
+    const { host, waits, failed } = this.#ports;
+    const onEnd = (reason: WaitEnd): void => {
+      if (reason === "leaderless") read(() => failed(leaderlessError()));
+      else read(() => ({ kind: "lease", lease: getLease(host.store, name), revision: revision(host.store) }));
+    };
+    // A lagging node may have an older change than the client has seen. Wait for a newer one.
+    if (getLease(host.store, name).changed <= changed) return waits.forLease(name, timeoutMs, onEnd);
+    onEnd("changed");
+    return undefined;
+  }
+
+  #read(body: Read, { read }: RequestContext): void {
+    const { reads, failed } = this.#ports;
+    const now = (): void => read(() => this.#readNow(body));
+    if (body.consistency === "local") now();
+    else reads.add(now, (error) => read(() => failed(error)));
+  }
+
+  #readNow(body: Read): ResponseBody {
+    const { store } = this.#ports.host;
+    if (body.kind === "getLease") {
+      return { kind: "lease", lease: getLease(store, body.name), revision: revision(store) };
+    }
+    if (body.kind === "leaseHistory") {
+      const [lease, past] = [getLease(store, body.name), grantHistoryOf(store, body.name)];
+      return { kind: "leaseHistory", lease, past, revision: revision(store) };
+    }
+    if (body.kind === "listCandidates") {
+      return {
+        kind: "candidates",
+        ...listCandidates(store, body.name, body.limit),
+        revision: revision(store),
+      };
+    }
+    if (body.kind === "listSessions") {
+      return { kind: "sessions", ...listSessions(store, body.from, body.limit), revision: revision(store) };
+    }
+    return {
+      kind: "leases",
+      ...listLeases(store, body.range, body.limit, maxLeasePageBytes),
+      revision: revision(store),
+    };
+  }
+}
+
+/** Why a wait ended. */
+export type WaitEnd = "changed" | "timedOut" | "leadershipLost" | "leaderless";
+
+/**
+ * Requests that wait for a lease or a session's leases to change. Only the affected requests are woken, so a
+ * thousand waiters for one lease cost nothing until their turn.
+ *
+ * A response reflects local state and may be stale. This is safe, because a client acts on it with a command
+ * that the state machine validates.
+ */
+export class LeaseWaits {
+  readonly #clock: Clock;
+  readonly #bySession: WaitList<number>;
+  readonly #byLease: WaitList<ByteString>;
+  readonly #leaderMonitor: LeaderMonitor;
+  #cancelCheck: Cancel | undefined;
+
+  constructor(clock: Clock, queue: WorkQueue, hasLeader: () => boolean) {
+    this.#clock = clock;
+    this.#leaderMonitor = new LeaderMonitor(hasLeader);
+    this.#bySession = new WaitList(clock, queue);
+    this.#byLease = new WaitList(clock, queue);
+  }
+
+  get size(): number {
+    return this.#bySession.size + this.#byLease.size;
+  }
+
+  /** Calls `end` once, unless the wait is cancelled first. */
+  forSession(session: number, timeoutMs: number, end: (reason: WaitEnd) => void): Cancel {
+    return this.#bySession.add(session, timeoutMs, end);
+  }
+
+  forLease(name: ByteString, timeoutMs: number, end: (reason: WaitEnd) => void): Cancel {
+    this.#scheduleCheck();
+    return this.#byLease.add(name, timeoutMs, end);
+  }
+
+  #scheduleCheck(): void {
+    this.#cancelCheck ??= this.#clock.after(leaderCheckMs, () => {
+      this.#cancelCheck = undefined;
+      if (this.#leaderMonitor.hasTimedOut()) this.#byLease.endAll("leaderless");
+      if (this.#byLease.size > 0) this.#scheduleCheck();
+    });
+  }
+
+  applied({ leases, sessions }: Applied): void {
+    for (const session of sessions) this.#bySession.end(session, "changed");
+    for (const name of leases) this.#byLease.end(name, "changed");
+  }
+
+  /** Wakes all waits, because a snapshot may have changed anything. */
+  restored(): void {
+    this.#bySession.endAll("changed");
+    this.#byLease.endAll("changed");
+  }
+
+  /** Ends the session waits, so that their clients move to the new leader. */
+  leadershipLost(): void {
+    this.#bySession.endAll("leadershipLost");
+  }
+
+  stop(): void {
+    this.#cancelCheck?.();
+    this.#bySession.clear();
+    this.#byLease.clear();
+  }
+}
+
+interface Wait {
+  readonly end: (reason: WaitEnd) => void;
+  readonly cancelTimer: Cancel;
+}
+
+class WaitList<Subject> {
+  readonly #clock: Clock;
+  readonly #waits: Map<Subject, Set<Wait>> = new Map();
+  readonly #queue: WorkQueue;
+
+  constructor(clock: Clock, queue: WorkQueue) {
+    this.#queue = queue;
+    this.#clock = clock;
+  }
+
+  get size(): number {
+    let size = 0;
+    for (const waits of this.#waits.values()) size += waits.size;
+    return size;
+  }
+
+  add(subject: Subject, timeoutMs: number, end: Wait["end"]): Cancel {
+    let isOver = false;
+    const remove = (): void => {
+      isOver = true;
+      wait.cancelTimer();
+      const waits = this.#waits.get(subject);
+      waits?.delete(wait);
+      if (waits?.size === 0) this.#waits.delete(subject);
+    };
+    const cancelTimer = this.#clock.after(timeoutMs, () => this.#queue.add(() => wait.end("timedOut")));
+    const wait: Wait = {
+      cancelTimer,
+      end(reason) {
+        if (isOver) return;
+        remove();
+        end(reason);
+      },
+    };
+    const waits = this.#waits.get(subject) ?? new Set();
+    this.#waits.set(subject, waits.add(wait));
+    return remove;
+  }
+
+  end(subject: Subject, reason: WaitEnd): void {
+    const waits = this.#waits.get(subject);
+    if (waits === undefined) return;
+    this.#waits.delete(subject);
+    this.#queue.run(endEach([waits], reason));
+  }
+
+  endAll(reason: WaitEnd): void {
+    const all = [...this.#waits.values()];
+    this.#waits.clear();
+    this.#queue.run(endEach(all, reason));
+  }
+
+  clear(): void {
+    for (const waits of this.#waits.values()) for (const wait of waits) wait.cancelTimer();
+    this.#waits.clear();
+  }
+}
+
+function* endEach(groups: readonly ReadonlySet<Wait>[], reason: WaitEnd): Steps {
+  for (const waits of groups) for (const wait of waits) yield wait.end(reason);
+}

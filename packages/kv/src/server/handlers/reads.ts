@@ -1,0 +1,108 @@
+import type { RequestBody, ResponseBody } from "@quorate/protocol";
+import { QuorateError, type RaftNode, type ReadPoint, type Steps } from "@quorate/raft";
+import {
+  countPairsAt,
+  getPair,
+  getPairAt,
+  listPairs,
+  listPairsAt,
+  type ReadView,
+  readView,
+  revisionStatus,
+  type StoreState,
+} from "../../machine/index.ts";
+import { asQuorateError } from "../errors.ts";
+
+export type StoreRead = Extract<RequestBody, { readonly kind: "get" | "list" }>;
+
+/**
+ * Reads of the store at the current or a past revision. A read that takes several steps uses a view of the store as it
+ * was in the first step.
+ */
+export function readStore(
+  store: StoreState,
+  read: StoreRead,
+  failed: (error: QuorateError) => ResponseBody,
+): ResponseBody | Steps<ResponseBody> {
+  const { revision = store.revision } = read;
+  const status = revisionStatus(store, revision);
+  if (status.kind === "compacted") return status;
+  if (status.kind === "future") {
+    return failed(futureRevision(revision, status.revision, read.consistency === "local"));
+  }
+  if (revision < store.revision || (read.kind === "list" && read.count === true)) {
+    return readInSteps(readView(store, revision), read, revision);
+  }
+  if (read.kind === "get") return { kind: "got", pair: getPair(store, read.key), revision };
+  return { kind: "listed", ...listPairs(store, read.range, read), revision };
+}
+
+function* readInSteps(view: ReadView, read: StoreRead, revision: number): Steps<ResponseBody> {
+  if (read.kind === "get") return { kind: "got", pair: yield* getPairAt(view, read.key, revision), revision };
+  const page = yield* listPairsAt(view, read.range, revision, read);
+  if (read.count !== true) return { kind: "listed", ...page, revision };
+  return { kind: "listed", ...page, revision, count: yield* countPairsAt(view, read.range, revision) };
+}
+
+function futureRevision(wanted: number, present: number, isLocal: boolean): QuorateError {
+  const advice = isLocal
+    ? 'This node may be behind. Read without { consistency: "local" }.'
+    : "That revision does not exist yet.";
+  return new QuorateError(
+    "FUTURE_REVISION",
+    `Cannot read revision ${wanted}, because the store is at revision ${present}. ${advice}`,
+    {
+      retryable: isLocal,
+    },
+  );
+}
+
+interface Read {
+  readonly run: (point: ReadPoint) => void;
+  readonly fail: (error: QuorateError) => void;
+}
+
+/**
+ * Reads that arrive before the node's next turn share one read index, and so one quorum round trip. The index
+ * is requested immediately, so that it shares a frame with concurrent proposals.
+ *
+ * `readIndex()` returns the same promise until the node processes the request. Later reads form a new batch,
+ * because the older index may miss entries that were committed in between.
+ *
+ * A read may run in any turn after its read index is applied: a later state is linearizable too. Callbacks
+ * only schedule the work, because a batch can be large.
+ */
+export class ReadBatch {
+  readonly #node: Pick<RaftNode<unknown>, "readIndex">;
+  /** The latest batch, until its read index is confirmed. */
+  #newest: { readonly point: Promise<ReadPoint>; readonly reads: Read[] } | undefined;
+
+  constructor(node: Pick<RaftNode<unknown>, "readIndex">) {
+    this.#node = node;
+  }
+
+  /** Calls either `run` or `fail`, exactly once. Neither may throw. */
+  add(run: Read["run"], fail: Read["fail"]): void {
+    const point = this.#node.readIndex();
+    if (this.#newest?.point === point) this.#newest.reads.push({ run, fail });
+    else this.#begin(point, { run, fail });
+  }
+
+  #begin(point: Promise<ReadPoint>, first: Read): void {
+    const batch = { point, reads: [first] };
+    this.#newest = batch;
+    const over = (): readonly Read[] => {
+      if (this.#newest === batch) this.#newest = undefined;
+      return batch.reads;
+    };
+    point.then(
+      (confirmed) => {
+        for (const read of over()) read.run(confirmed);
+      },
+      (error: unknown) => {
+        const failed = asQuorateError(error);
+        for (const read of over()) read.fail(failed);
+      },
+    );
+  }
+}

@@ -1,0 +1,298 @@
+/**
+ * The server for the client protocol. Accepts connections, connects the request handlers and background tasks
+ * to the state machine, and times out overdue requests.
+ */
+import { clientRole, machineOf, serverHello, validateClientHello } from "@quorate/client/internal";
+import type { CommandResult } from "@quorate/protocol";
+import {
+  type Cancel,
+  type Clock,
+  type HandshakeResult,
+  type Hello,
+  type Logger,
+  nodeIdOf,
+  type RaftNode,
+  type Steps,
+  type WorkQueue,
+} from "@quorate/raft";
+import type { Applied } from "../machine/index.ts";
+import { ClientConnection, type SharedCapacity } from "./connections/clientConnection.ts";
+import { Semaphore } from "./connections/semaphore.ts";
+import { UnsentResponses } from "./connections/unsentResponses.ts";
+import { RequestHandler } from "./handlers/dispatch.ts";
+import { LeaseWaits } from "./handlers/leases.ts";
+import type { ServerLimits } from "./limits.ts";
+import type { MachineHost } from "./stateMachine.ts";
+import { CorruptionChecker } from "./tasks/corruptionChecker.ts";
+import { LeaseStats } from "./tasks/leaseStats.ts";
+import { LeaseTimers } from "./tasks/leaseTimers.ts";
+import { SessionExpirer } from "./tasks/sessionExpirer.ts";
+import { MachineUpgrade } from "./tasks/upgrade.ts";
+import { WatchService } from "./watches/service.ts";
+
+export interface ServerPorts {
+  readonly node: RaftNode<CommandResult>;
+  readonly host: MachineHost;
+  readonly clock: Clock;
+  readonly logger: Logger;
+}
+
+export interface ServerOptions {
+  readonly pid: number;
+  /** This node's advertised address. */
+  readonly address: string;
+  readonly configuredPeers: Readonly<Record<string, string>>;
+  /** See `JoinOptions.minRevision`. */
+  readonly minRevision?: number | undefined;
+  readonly heartbeatMs: number;
+  readonly electionTimeoutMinMs: number;
+  readonly electionTimeoutMaxMs: number;
+  readonly limits: ServerLimits;
+}
+
+export interface ClientServer {
+  /** Accepts or rejects the hello of a connection that is not from a peer. */
+  accept(hello: Hello): HandshakeResult;
+  readonly sessionExpirer: SessionExpirer;
+  readonly leaseStats: LeaseStats;
+  /** The number of session expiries that this process has applied. */
+  readonly sessionsExpired: number;
+  readonly unsent: UnsentResponses;
+  readonly connections: number;
+  readonly requestsInFlight: number;
+  /** The number of open watches on all connections. */
+  readonly watches: number;
+  /** For shutdown: resolves when all requests in flight have been answered, or after a few event loop turns. */
+  drain(): Promise<void>;
+  /** Closes every connection, so that clients fail over immediately. Idempotent. */
+  close(reason: string): void;
+}
+
+/** The interval between deadline checks while requests are in flight. */
+const deadlineStepMs = 100;
+/** Leaves a waiter enough time to find a new leader before it claims its grant. */
+function claimWindowMs({ electionTimeoutMaxMs }: ServerOptions): number {
+  return Math.max(1_000, 4 * electionTimeoutMaxMs);
+}
+/** Event loop turns to wait at shutdown. Clients retry slower requests on another node. */
+const maxDrainTurns = 20;
+
+export function createClientServer(ports: ServerPorts, options: ServerOptions): ClientServer {
+  return new Server(ports, options);
+}
+
+function sharedCapacity(
+  clock: Clock,
+  limits: ServerLimits,
+  connections: ReadonlySet<unknown>,
+): SharedCapacity {
+  return {
+    total: { requests: 0, waits: 0, bytes: 0 },
+    connections,
+    unsent: new UnsentResponses(clock, limits),
+    largeFrames: new Semaphore(limits.maxLargeFrames),
+    writeWindow: new Semaphore(limits.maxWriteWeight),
+  };
+}
+
+class Server implements ClientServer {
+  readonly sessionExpirer: SessionExpirer;
+  readonly leaseStats: LeaseStats;
+  sessionsExpired = 0;
+  readonly #ports: ServerPorts;
+  readonly #options: ServerOptions;
+  readonly #handler: RequestHandler;
+  readonly #waits: LeaseWaits;
+  readonly #leaseTimers: LeaseTimers;
+  readonly #upgrade: MachineUpgrade;
+  readonly #watches: WatchService;
+  readonly #connections: Set<ClientConnection> = new Set();
+  readonly #shared: SharedCapacity;
+  readonly #queue: WorkQueue;
+  #cancelDeadlines: Cancel | undefined;
+  #isClosed = false;
+
+  constructor(ports: ServerPorts, options: ServerOptions) {
+    const { node, host, clock, logger } = ports;
+    this.#ports = ports;
+    this.#options = options;
+    this.#shared = sharedCapacity(clock, options.limits, this.#connections);
+    this.#queue = node.scheduler.queue("node");
+    this.#waits = new LeaseWaits(
+      clock,
+      node.scheduler.queue("node"),
+      () => node.status().leader !== undefined,
+    );
+    this.leaseStats = new LeaseStats(clock, logger);
+    this.#upgrade = new MachineUpgrade({ node, host, clock, logger });
+    this.#leaseTimers = new LeaseTimers(
+      {
+        node,
+        clock,
+        logger,
+        store: host.store,
+        lastSeenMs: (session) => this.sessionExpirer.lastSeenMs(session),
+      },
+      { claimWindowMs: claimWindowMs(options), retryMs: options.electionTimeoutMaxMs },
+    );
+    this.sessionExpirer = new SessionExpirer(
+      {
+        node,
+        clock,
+        logger,
+        store: host.store,
+        onLeadership: (term) => this.#leadershipGained(term),
+        onLeadershipLost: () => this.#leadershipLost(),
+      },
+      { ...options, ...options.limits },
+    );
+    host.onLeasesChanged = (applied) => this.#leasesChanged(applied);
+    host.onSessionOpened = (session) => this.sessionExpirer.opened(session);
+    const checker = new CorruptionChecker({ node, logger, defer: (fn) => clock.defer(fn) });
+    const minSessionTtlMs = 4 * options.electionTimeoutMaxMs;
+    this.#handler = new RequestHandler(
+      {
+        node,
+        host,
+        clock,
+        sessionExpirer: this.sessionExpirer,
+        waits: this.#waits,
+        checker,
+        leaseStats: this.leaseStats,
+        upgrade: this.#upgrade,
+      },
+      { ...options, minSessionTtlMs },
+    );
+    this.#watches = new WatchService({
+      node,
+      clock,
+      store: () => host.store,
+      reads: this.#handler.reads,
+      limits: options.limits,
+      failed: (error) => this.#handler.failed(error),
+    });
+    host.onApplied = (entry) => {
+      this.#watches.hub.applied();
+      this.#leaseTimers.applied();
+      checker.applied(entry, host.store);
+    };
+    host.onRestored = () => {
+      this.#waits.restored();
+      this.#watches.hub.replaced();
+    };
+  }
+
+  #leadershipGained(term: number): void {
+    this.#leaseTimers.begin(term);
+    this.#upgrade.leadershipGained(term);
+    this.leaseStats.leadershipGained();
+  }
+
+  #leadershipLost(): void {
+    this.leaseStats.leadershipLost();
+    this.#leaseTimers.end();
+    this.#upgrade.leadershipLost();
+    this.#waits.leadershipLost();
+  }
+
+  #leasesChanged(applied: Applied): void {
+    this.#leaseTimers.changed(applied.leases);
+    this.leaseStats.applied(applied.ended);
+    this.sessionsExpired += applied.expired;
+    this.#waits.applied(applied);
+  }
+
+  get unsent(): UnsentResponses {
+    return this.#shared.unsent;
+  }
+
+  get watches(): number {
+    return this.#watches.size;
+  }
+
+  get connections(): number {
+    return this.#connections.size;
+  }
+
+  get requestsInFlight(): number {
+    return this.#shared.total.requests;
+  }
+
+  accept(hello: Hello): HandshakeResult {
+    const { limits } = this.#options;
+    if (this.#isClosed) return { kind: "refuse", code: "CLOSING", reason: "This node is closing." };
+    if (hello.role !== clientRole) {
+      const reason = `Unknown role ${JSON.stringify(hello.role ?? "")} in the hello. This node accepts only clients and peers.`;
+      return { kind: "refuse", code: "ROLE", reason };
+    }
+    const validation = validateClientHello(hello);
+    if (validation.kind === "refuse") return validation;
+    if (this.#connections.size >= limits.maxConnections) {
+      const reason =
+        `This node has reached its limit of ${limits.maxConnections} client connections. Each long-lived client ` +
+        "connects to every member, so share one cluster object in each process.";
+      return { kind: "refuse", code: "BUSY", reason };
+    }
+    return {
+      kind: "accept",
+      hello: serverHello(nodeIdOf(this.#ports.node.member), this.#ports.node.status().clusterId),
+      opened: (channel) => {
+        const connection = new ClientConnection(
+          {
+            clock: this.#ports.clock,
+            handler: this.#handler,
+            machine: machineOf(hello),
+            watches: this.#watches,
+            limits,
+            shared: this.#shared,
+            logger: this.#ports.logger,
+            scheduler: this.#ports.node.scheduler,
+            expect: () => this.#watchDeadlines(),
+            closed: (closed, reason) => {
+              this.#connections.delete(closed);
+              this.#ports.logger.debug({ reason }, "Client connection closed.");
+            },
+          },
+          channel,
+        );
+        this.#connections.add(connection);
+        if (this.#isClosed) connection.close("this node is closing");
+      },
+    };
+  }
+
+  async drain(): Promise<void> {
+    const turn = (): Promise<void> => new Promise((resolve) => this.#ports.clock.defer(resolve));
+    const isBusy = (): boolean => this.#shared.total.requests > 0 || this.unsent.bytes > 0;
+    for (let turns = 0; isBusy() && turns < maxDrainTurns; turns += 1) await turn();
+    await turn(); // The last responses are sent at the end of a turn.
+  }
+
+  close(reason: string): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.sessionExpirer.stop();
+    this.#upgrade.stop();
+    this.#leaseTimers.end();
+    this.#cancelDeadlines?.();
+    for (const connection of [...this.#connections]) connection.close(reason);
+    this.unsent.stop();
+    this.#waits.stop();
+    this.#watches.stop();
+    this.#handler.stop();
+  }
+
+  #watchDeadlines(): void {
+    if (this.#cancelDeadlines !== undefined || this.#isClosed) return;
+    this.#cancelDeadlines = this.#ports.clock.after(deadlineStepMs, () =>
+      this.#queue.run(this.#checkDeadlines()),
+    );
+  }
+
+  *#checkDeadlines(): Steps {
+    const nowMs = this.#ports.clock.nowMs();
+    for (const connection of this.#connections) yield connection.timeOutOverdue(nowMs);
+    this.#cancelDeadlines = undefined;
+    if (this.#shared.total.requests > 0) this.#watchDeadlines();
+  }
+}

@@ -1,0 +1,96 @@
+/**
+ * Adapts the pure state machine to Raft's `StateMachine` port. Owns the state, which changes only when an
+ * entry is applied or a snapshot is restored.
+ */
+import { type CommandResult, machineVersion } from "@quorate/protocol";
+import {
+  type Entry,
+  type MachineVersions,
+  QuorateError,
+  type Snapshotting,
+  type StateMachine,
+} from "@quorate/raft";
+import {
+  type Applied,
+  applyWithEffects,
+  createStore,
+  restoreContent,
+  type StoreState,
+  UnsupportedVersionError,
+  viewOf,
+  writeContent,
+} from "../machine/index.ts";
+
+export interface MachineHost {
+  readonly store: StoreState;
+  readonly machine: StateMachine<CommandResult> & Snapshotting & { readonly versions: MachineVersions };
+  /** Requires peers to support `version`, ahead of the entry that raises it. Pass 1 to withdraw the requirement. */
+  readonly requireVersion: (version: number) => void;
+  /** Called synchronously when an entry opens a session. */
+  onSessionOpened: (session: number) => void;
+  /** Called synchronously when an entry ends sessions or changes leases. */
+  onLeasesChanged: (applied: Applied) => void;
+  /** Called synchronously after each entry. */
+  onApplied: (entry: Entry) => void;
+  /** Called when a snapshot has replaced the whole state. */
+  onRestored: () => void;
+}
+
+export function createMachineHost(known: number = machineVersion): MachineHost {
+  const store = createStore(known);
+  let requiredVersion = 1;
+  const host: MachineHost = {
+    store,
+    machine: {
+      versions: {
+        known,
+        get required() {
+          return Math.max(store.version, requiredVersion);
+        },
+      },
+      apply(entry: Entry): CommandResult {
+        const applied = withVersionCheck(() => applyWithEffects(store, entry));
+        const { result } = applied;
+        if (result.kind === "sessionOpened") host.onSessionOpened(result.session);
+        if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied);
+        host.onApplied(entry);
+        return result;
+      },
+      view() {
+        const view = viewOf(store);
+        return { chunks: () => writeContent(view) };
+      },
+      restore() {
+        const { add, finish } = restoreContent(known);
+        return {
+          add: (chunk) => withVersionCheck(() => add(chunk)),
+          finish() {
+            Object.assign(store, finish());
+            host.onRestored();
+          },
+        };
+      },
+    },
+    requireVersion(version) {
+      requiredVersion = version;
+    },
+    onSessionOpened: () => {},
+    onLeasesChanged: () => {},
+    onApplied: () => {},
+    onRestored: () => {},
+  };
+  return host;
+}
+
+/**
+ * Runs a function that reads a log or snapshot. Throws `UNSUPPORTED_VERSION` if the data requires a newer
+ * release.
+ */
+export function withVersionCheck<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    if (!(error instanceof UnsupportedVersionError)) throw error;
+    throw new QuorateError("UNSUPPORTED_VERSION", `${error.message}.`, { cause: error });
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * Detects diverged replicas. At every 4,096th entry, the leader proposes its digest at that index, and each
+ * member compares it with its own. This needs no waiting and no scan, and an idle cluster writes nothing.
+ *
+ * The digest covers all keys and values, but only the number and size of sessions and leases. A mismatch does
+ * not show which of the two nodes is wrong, so it raises a warning and stops neither.
+ */
+import { type CommandResult, decodeProposal, encodeProposal, peekCommandKind } from "@quorate/protocol";
+import { type Entry, type Logger, nodeIdOf, QuorateError, type RaftNode } from "@quorate/raft";
+import { comparableDigest, type StoreState } from "../../machine/index.ts";
+
+export interface CorruptionCheckerPorts {
+  readonly node: Pick<RaftNode<CommandResult>, "member" | "propose" | "status">;
+  readonly logger: Logger;
+  readonly defer: (fn: () => void) => void;
+}
+
+export const checkIntervalEntries = 4_096;
+/** The number of digests to keep. A `checkHash` command is applied long before its digest is evicted. */
+const maxKept = 8;
+
+export class CorruptionChecker {
+  readonly #ports: CorruptionCheckerPorts;
+  /** This node's digests by log index. */
+  readonly #digests: Map<number, readonly [number, number]> = new Map();
+  #difference: string | undefined;
+
+  constructor(ports: CorruptionCheckerPorts) {
+    this.#ports = ports;
+  }
+
+  /** Set after a mismatch, for the lifetime of the process. */
+  get warning(): string | undefined {
+    return this.#difference;
+  }
+
+  /** Must be called after each applied entry. */
+  applied({ index, kind, data }: Entry, store: StoreState): void {
+    if (index % checkIntervalEntries === 0) this.#note(index, comparableDigest(store));
+    if (kind === "command" && peekCommandKind(data) === "checkHash") this.#compare(data);
+  }
+
+  #note(index: number, digest: readonly [number, number]): void {
+    this.#digests.set(index, digest);
+    const [oldest] = this.#digests.keys();
+    if (this.#digests.size > maxKept && oldest !== undefined) this.#digests.delete(oldest);
+    this.#ports.defer(() => this.#propose(index, digest));
+  }
+
+  /** A failed proposal is not retried, because the next check covers it. */
+  #propose(index: number, digest: readonly [number, number]): void {
+    const { node, logger } = this.#ports;
+    if (node.status().role !== "leader") return;
+    const command = { kind: "checkHash", index, digest, node: nodeIdOf(node.member) } as const;
+    node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).catch((error: unknown) => {
+      if (!(error instanceof QuorateError)) throw error;
+      logger.debug({ index, code: error.code }, "Failed to propose a corruption check.");
+    });
+  }
+
+  #compare(data: Uint8Array): void {
+    const decoded = decodeProposal(data);
+    if (decoded.kind !== "proposal" || decoded.proposal.command.kind !== "checkHash") return;
+    const { index, digest, node } = decoded.proposal.command;
+    const own = this.#digests.get(index);
+    if (own === undefined || (own[0] === digest[0] && own[1] === digest[1])) return;
+    this.#difference =
+      `At entry ${index} the store of this node differed from that of the leader, ${node}. One of them is corrupt. ` +
+      "If no other node reports this, remove this node and add it again with an empty data directory. " +
+      `If the other nodes report it too, replace ${node}.`;
+    this.#ports.logger.error({ index, node, own, digest }, this.#difference);
+  }
+}

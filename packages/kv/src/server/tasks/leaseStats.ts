@@ -1,0 +1,105 @@
+/**
+ * Counts ended grants by reason and detects flapping leases.
+ *
+ * Frequent releases are normal for a lock. Frequent losses suggest that the TTL is too short or that the
+ * holders crash. Only the leader detects flapping, within its own term, and the only effect is a warning.
+ */
+import { type ByteString, type GrantEnd, grantEnds, textOfByteString } from "@quorate/protocol";
+import type { Clock, Logger } from "@quorate/raft";
+import type { EndedGrant } from "../../machine/index.ts";
+
+/** A lease is flapping if it is lost this many times within `flappingWindowMs`. */
+export const flappingLosses = 5;
+export const flappingWindowMs = 300_000;
+/** Limits for the number of tracked leases and of status warnings. */
+const maxNames = 10_000;
+const maxWarnings = 8;
+
+const losses: ReadonlySet<GrantEnd> = new Set(["expired", "revoked", "unclaimed", "lost"]);
+
+export class LeaseStats {
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #counts: Map<GrantEnd, number> = new Map(grantEnds.map((end) => [end, 0]));
+  /**
+   * The recent loss times of each lease, in two generations. The older generation is dropped as a whole.
+   * Evicting single keys would be slow, because finding the first key of a Map skips over all deleted
+   * entries.
+   */
+  #current: Map<ByteString, readonly number[]> = new Map();
+  #previous: Map<ByteString, readonly number[]> = new Map();
+  /** May include leases that have since stopped flapping. */
+  readonly #flapping: Set<ByteString> = new Set();
+  #isLeader = false;
+
+  constructor(clock: Clock, logger: Logger) {
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  /** Counts since the process started, including entries replayed after a restart. */
+  get counts(): ReadonlyMap<GrantEnd, number> {
+    return this.#counts;
+  }
+
+  /** The names of flapping leases. Empty unless this node is the leader. */
+  get flapping(): readonly ByteString[] {
+    for (const name of this.#flapping) {
+      if (this.#recent(name).length < flappingLosses) this.#flapping.delete(name);
+    }
+    return [...this.#flapping];
+  }
+
+  get warnings(): readonly string[] {
+    return this.flapping.slice(-maxWarnings).map(flappingMessage);
+  }
+
+  leadershipGained(): void {
+    this.leadershipLost();
+    this.#isLeader = true;
+  }
+
+  leadershipLost(): void {
+    this.#current.clear();
+    this.#previous.clear();
+    this.#flapping.clear();
+    this.#isLeader = false;
+  }
+
+  applied(ended: readonly EndedGrant[]): void {
+    for (const { name, end } of ended) {
+      this.#counts.set(end, (this.#counts.get(end) ?? 0) + 1);
+      if (this.#isLeader && losses.has(end)) this.#lose(name);
+    }
+  }
+
+  #lose(name: ByteString): void {
+    const recent = this.#recent(name);
+    this.#current.set(name, [...recent, this.#clock.nowMs()].slice(-flappingLosses));
+    if (recent.length === flappingLosses - 1) {
+      this.#flapping.add(name);
+      this.#logger.warn({ name: textOfByteString(name) }, flappingMessage(name));
+    }
+    if (this.#current.size > maxNames / 2) this.#rotate();
+  }
+
+  #rotate(): void {
+    this.#previous = this.#current;
+    this.#current = new Map();
+    for (const name of this.#flapping) if (!this.#previous.has(name)) this.#flapping.delete(name);
+  }
+
+  #recent(name: ByteString): readonly number[] {
+    const sinceMs = this.#clock.nowMs() - flappingWindowMs;
+    const known = this.#current.get(name) ?? this.#previous.get(name) ?? [];
+    return known.filter((atMs) => atMs >= sinceMs);
+  }
+}
+
+function flappingMessage(name: ByteString): string {
+  return (
+    `The lease ${JSON.stringify(textOfByteString(name))} was lost ${flappingLosses} times within ` +
+    `${flappingWindowMs / 60_000} minutes without being released. Check whether its holders crash, disconnect ` +
+    "or stall, and whether its time to live is too short. See quorate lease show."
+  );
+}

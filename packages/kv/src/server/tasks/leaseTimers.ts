@@ -1,0 +1,295 @@
+/**
+ * The leader's timers for unclaimed grants, delayed breaks, revocations, lock delays and the grace period. A
+ * timer takes effect by proposing a command. Due timers are proposed one batch at a time, so that they do not
+ * delay writes.
+ *
+ * A leader records the progress of the timers that it inherited, and its successor resumes from there. So a
+ * timer restarts at most once however often leaders change, and a stable cluster writes nothing extra.
+ *
+ * A revoked or preempted grant ends one TTL after the last keep-alive whose response may not have reported
+ * that. By then the holder's own deadline has passed, because the holder counts from the send time. Each
+ * command carries the leader term and the lease term, so it cannot affect another grant.
+ */
+import {
+  type ByteString,
+  type Command,
+  type CommandResult,
+  type DueKind,
+  encodeProposal,
+  type LeaseDue,
+  maxBatchedItems,
+  type TimerProgress,
+} from "@quorate/protocol";
+import {
+  type Cancel,
+  type Clock,
+  type Logger,
+  QuorateError,
+  type RaftNode,
+  type WorkQueue,
+} from "@quorate/raft";
+import { canGrant, type LeaseState, type StoreState } from "../../machine/index.ts";
+import { nextCheckpointMs } from "./sessionTracker.ts";
+
+export interface LeaseTimersPorts {
+  readonly node: Pick<RaftNode<CommandResult>, "propose" | "scheduler">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly store: Pick<StoreState, "sessions" | "leases" | "graceMs" | "version">;
+  /** Returns the time of the session's last keep-alive in this term, or else the start of the term, in `bootMs`. */
+  readonly lastSeenMs: (session: number) => number;
+}
+
+export interface LeaseTimersOptions {
+  /** How long a waiter that was granted a lease may take to claim it. */
+  readonly claimWindowMs: number;
+  /** The delay before a failed proposal is retried. */
+  readonly retryMs: number;
+}
+
+interface Timer extends LeaseDue {
+  readonly dueMs: number;
+  /** When to record its progress next. Infinity if it started in this term. */
+  readonly checkpointMs: number;
+}
+
+const leasesPerStep = 4_096;
+
+export class LeaseTimers {
+  readonly #ports: LeaseTimersPorts;
+  readonly #options: LeaseTimersOptions;
+  readonly #queue: WorkQueue;
+  readonly #timers: Map<ByteString, Timer> = new Map();
+  /** Undefined if this node is not the leader. */
+  #leaderTerm: number | undefined;
+  #cancel: Cancel | undefined;
+  #armedMs: number = Number.POSITIVE_INFINITY;
+  /** The batch that is proposed but not yet applied. */
+  #batch: Command | undefined;
+  /** The end of the grace period, or Infinity if there is none. */
+  #graceEndMs: number = Number.POSITIVE_INFINITY;
+  #graceCheckpointMs = 0;
+  #termStartMs = 0;
+
+  constructor(ports: LeaseTimersPorts, options: LeaseTimersOptions) {
+    this.#ports = ports;
+    this.#options = options;
+    this.#queue = ports.node.scheduler.queue("node");
+  }
+
+  get timers(): number {
+    return this.#timers.size;
+  }
+
+  begin(leaderTerm: number): void {
+    this.end();
+    this.#leaderTerm = leaderTerm;
+    const { graceMs } = this.#ports.store;
+    const nowMs = this.#ports.clock.bootMs();
+    const checkpointMs = nextCheckpointMs(nowMs, nowMs);
+    this.#termStartMs = nowMs;
+    this.#updateAll(leaderTerm, checkpointMs);
+    if (graceMs === 0) return;
+    this.#graceEndMs = nowMs + graceMs;
+    this.#graceCheckpointMs = checkpointMs;
+    this.#armBy(Math.min(checkpointMs, this.#graceEndMs));
+  }
+
+  /** Must be called synchronously after each applied entry. */
+  applied(): void {
+    const leaderTerm = this.#leaderTerm;
+    const isOver = this.#graceEndMs < Number.POSITIVE_INFINITY && this.#ports.store.graceMs === 0;
+    if (leaderTerm === undefined || !isOver) return;
+    this.#graceEndMs = Number.POSITIVE_INFINITY;
+    this.#updateAll(leaderTerm, Number.POSITIVE_INFINITY);
+  }
+
+  /** Updates the timers of all leases in several steps. `changed` handles leases that change in the meantime. */
+  #updateAll(leaderTerm: number, checkpointMs: number, from?: ByteString): void {
+    if (leaderTerm !== this.#leaderTerm) return;
+    const { clock, store } = this.#ports;
+    const nowMs = clock.bootMs();
+    let scanned = 0;
+    for (const [name, lease] of store.leases.entries(from)) {
+      if (scanned >= leasesPerStep) {
+        this.#queue.add(() => this.#updateAll(leaderTerm, checkpointMs, name));
+        return;
+      }
+      scanned += 1;
+      this.#updateTimer(lease, nowMs, checkpointMs);
+    }
+  }
+
+  end(): void {
+    this.#leaderTerm = undefined;
+    this.#batch = undefined;
+    this.#timers.clear();
+    this.#cancel?.();
+    this.#cancel = undefined;
+    this.#armedMs = Number.POSITIVE_INFINITY;
+    this.#graceEndMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** Updates the timers of the leases that an entry changed. */
+  changed(names: Iterable<ByteString>): void {
+    if (this.#leaderTerm === undefined) return;
+    const nowMs = this.#ports.clock.bootMs();
+    for (const name of names) {
+      const lease = this.#ports.store.leases.get(name);
+      if (lease === undefined) this.#timers.delete(name);
+      else this.#updateTimer(lease, nowMs, Number.POSITIVE_INFINITY);
+    }
+  }
+
+  #updateTimer(lease: LeaseState, nowMs: number, checkpointMs: number): void {
+    const { name, term, timer } = lease;
+    const next = this.#nextOf(lease, nowMs);
+    const before = this.#timers.get(name);
+    if (next === undefined || next.dueMs === Number.POSITIVE_INFINITY) this.#timers.delete(name);
+    // An unrelated change must not restart a running timer. A second break may shorten it, but never extends
+    // it.
+    else if (
+      before?.what !== next.what ||
+      before.term !== lease.term ||
+      (next.what === "revoke" && next.dueMs < before.dueMs)
+    ) {
+      const isResumed = timer?.what === next.what && timer.term === term;
+      const dueMs = isResumed ? Math.min(next.dueMs, nowMs + timer.remainingMs) : next.dueMs;
+      this.#timers.set(name, { what: next.what, name, term, dueMs, checkpointMs });
+      this.#armBy(Math.min(dueMs, checkpointMs));
+    }
+  }
+
+  /** Returns the lease's timer, if it needs one. A grant of several names has one timer, on its first name. */
+  #nextOf(lease: LeaseState, nowMs: number): { what: DueKind; dueMs: number } | undefined {
+    const { name, grant, delayMs } = lease;
+    if (grant === undefined) {
+      if (delayMs > 0) return { what: "endDelay", dueMs: nowMs + delayMs };
+      return this.#awaitsGrant(lease) ? { what: "grant", dueMs: nowMs } : undefined;
+    }
+    if (grant.names[0] !== name) return undefined;
+    if (!grant.claimed) return { what: "passOn", dueMs: nowMs + this.#options.claimWindowMs };
+    if (grant.ending !== "none") {
+      const ttlMs = this.#ports.store.sessions.get(grant.session)?.ttlMs ?? 0;
+      return { what: "finish", dueMs: this.#ports.lastSeenMs(grant.session) + ttlMs };
+    }
+    return grant.breakAfterMs === undefined
+      ? undefined
+      : { what: "revoke", dueMs: nowMs + grant.breakAfterMs };
+  }
+
+  /** True only just after the grace period. In all other cases, the entry that frees a lease also grants it. */
+  #awaitsGrant({ name, queue: [first] }: LeaseState): boolean {
+    const { store } = this.#ports;
+    if (first === undefined || first.names[0] !== name) return false;
+    return canGrant(store, first);
+  }
+
+  /** All timers share one clock timeout. It does no harm if it fires when nothing is due. */
+  #armBy(dueMs: number): void {
+    if (dueMs >= this.#armedMs) return;
+    this.#cancel?.();
+    this.#armedMs = dueMs;
+    const delayMs = Math.max(1, dueMs - this.#ports.clock.bootMs());
+    this.#cancel = this.#ports.clock.after(delayMs, () => {
+      this.#cancel = undefined;
+      // First process any claims that arrived while this process was paused.
+      this.#ports.clock.defer(() => this.#queue.add(() => this.#run()));
+    });
+  }
+
+  #run(): void {
+    this.#armedMs = Number.POSITIVE_INFINITY;
+    const { clock } = this.#ports;
+    const leaderTerm = this.#leaderTerm;
+    if (leaderTerm === undefined || this.#batch !== undefined) return;
+    const nowMs = clock.bootMs();
+    const due: LeaseDue[] = [];
+    let nextMs = this.#endGraceBy(leaderTerm, nowMs);
+    let names = 0;
+    for (const timer of this.#timers.values()) {
+      if (names >= maxBatchedItems) break;
+      const { what, name, term, dueMs } = timer;
+      if (dueMs <= nowMs) {
+        // The timer of a grant affects all of its names.
+        names += this.#ports.store.leases.get(name)?.grant?.names.length ?? 1;
+        // The command requires a positive term, even for a lease that was never granted.
+        due.push({ what, name, term: Math.max(1, term) });
+        // Schedule a retry. If the command is applied, the lease changes and this timer is removed.
+        this.#timers.set(name, {
+          ...timer,
+          dueMs: nowMs + this.#options.retryMs,
+          checkpointMs: Number.POSITIVE_INFINITY,
+        });
+      }
+      nextMs = Math.min(nextMs, dueMs, timer.checkpointMs);
+    }
+    if (due.length > 0) {
+      const [{ what, name, term } = { what: "", name: "", term: 0 }] = due;
+      const fields = { leases: due.length, what, name, term };
+      this.#proposeBatch({ kind: "leasesDue", leaderTerm, due }, fields, "Lease timers expired.");
+      return;
+    }
+    const timers = this.#takeProgress(nowMs);
+    if (timers.length > 0)
+      this.#proposeBatch({ kind: "checkpointTimers", leaderTerm, timers }, { leases: timers.length });
+    else this.#armBy(nextMs);
+  }
+
+  /** Returns one batch of timers whose progress is to be recorded now. No timer may be due. */
+  #takeProgress(nowMs: number): TimerProgress[] {
+    const progress: TimerProgress[] = [];
+    for (const timer of this.#timers.values()) {
+      const { what, name, term, dueMs, checkpointMs } = timer;
+      if (checkpointMs > nowMs) continue;
+      this.#timers.set(name, { ...timer, checkpointMs: nextCheckpointMs(this.#termStartMs, nowMs) });
+      progress.push({ what, name, term, remainingMs: Math.ceil(dueMs - nowMs) });
+      if (progress.length === maxBatchedItems) break;
+    }
+    return progress;
+  }
+
+  #proposeBatch(command: Command, fields: Readonly<Record<string, unknown>>, done?: string): void {
+    this.#batch = command;
+    void this.#propose(command, fields, done).then(() => {
+      if (this.#batch !== command) return;
+      this.#batch = undefined;
+      this.#armBy(this.#ports.clock.bootMs());
+    });
+  }
+
+  /** Checkpoints or ends the grace period if that is due. Returns the time of the next check. */
+  #endGraceBy(leaderTerm: number, nowMs: number): number {
+    const { graceMs } = this.#ports.store;
+    if (graceMs === 0) return Number.POSITIVE_INFINITY;
+    if (nowMs < this.#graceEndMs) {
+      if (nowMs >= this.#graceCheckpointMs) {
+        const remainingMs = Math.ceil(this.#graceEndMs - nowMs);
+        this.#graceCheckpointMs = nextCheckpointMs(this.#termStartMs, nowMs);
+        void this.#propose({ kind: "checkpointGrace", leaderTerm, remainingMs }, { remainingMs });
+      }
+      return Math.min(this.#graceEndMs, this.#graceCheckpointMs);
+    }
+    void this.#propose(
+      { kind: "endGrace", leaderTerm },
+      { graceMs },
+      "The grace period has ended. Leases can now be granted.",
+    );
+    this.#graceEndMs = nowMs + this.#options.retryMs;
+    return this.#graceEndMs;
+  }
+
+  /** A failed proposal is retried when its timer next fires. */
+  #propose(command: Command, fields: Readonly<Record<string, unknown>>, done?: string): Promise<void> {
+    const { node, logger } = this.#ports;
+    return node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).then(
+      () => {
+        if (done !== undefined) logger.info(fields, done);
+      },
+      (error: unknown) => {
+        if (!(error instanceof QuorateError)) throw error;
+        logger.debug({ ...fields, code: error.code }, "Failed to propose a lease timer command. Retrying.");
+      },
+    );
+  }
+}

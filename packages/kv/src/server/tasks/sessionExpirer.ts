@@ -1,0 +1,528 @@
+/**
+ * Expires idle sessions. Runs only on the leader. A new leader gives each session a full TTL from the start
+ * of its term, minus the idle time that is checkpointed in the log.
+ *
+ *     keep-alive arrives          confirm leadership, then renew the session from the arrival time
+ *     idle for 0.4 TTL            checkpoint the idle time, so that the next leader need not wait for it again
+ *     idle after a short term     checkpoint at short intervals, because this term may be short too
+ *     idle for a full TTL         confirm leadership, wait one heartbeat, read pending input, propose the expiry
+ *
+ * Only opening a session and keep-alives count as activity, because a command may be a delayed duplicate.
+ * Three rules keep expiry safe:
+ *
+ * - If a session has a checkpoint, applied or in flight, its renewal is confirmed only through the log.
+ * - Once an expiry is proposed, no keep-alive of that session is confirmed unless the expiry has definitely
+ *   failed.
+ * - Expiries and checkpoints carry the leader term, so they have no effect in a later term.
+ */
+import { type Command, type CommandResult, encodeProposal, type SessionRef } from "@quorate/protocol";
+import {
+  type Clock,
+  type Logger,
+  type NodeEvent,
+  QuorateError,
+  type RaftNode,
+  type ReadPoint,
+  type WorkQueue,
+} from "@quorate/raft";
+import { effectiveTtlMs, type SessionState, type StoreState } from "../../machine/index.ts";
+import {
+  type Due,
+  type ExpiryAction,
+  hasDueSessions,
+  type KeepAliveResult,
+  SessionTracker,
+} from "./sessionTracker.ts";
+
+export interface SessionExpirerPorts {
+  readonly node: RaftNode<CommandResult>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  /** The live state. */
+  readonly store: Pick<StoreState, "sessions">;
+  /** Called once this node is the leader and has applied all entries of earlier terms. */
+  readonly onLeadership?: (term: number) => void;
+  readonly onLeadershipLost?: () => void;
+}
+
+export interface SessionExpirerOptions {
+  readonly heartbeatMs: number;
+  /** A longer pause of this process may have cost the node its leadership. */
+  readonly electionTimeoutMinMs: number;
+  /** Sessions per entry. */
+  readonly maxSessionsPerBatch: number;
+  /** Batches that are proposed but not yet applied. */
+  readonly maxBatchesInFlight: number;
+}
+
+type SessionEntry = readonly [number, SessionState];
+
+const sessionsPerStep = 1_024;
+
+export class SessionExpirer {
+  readonly #queue: WorkQueue;
+  readonly #ports: SessionExpirerPorts;
+  readonly #options: SessionExpirerOptions;
+  readonly #stopObserving: () => void;
+  #tracker: SessionTracker | undefined;
+  #isPruning = false;
+  /** The term whose leader this node currently knows, and since when. */
+  #observedTerm: { readonly term: number; readonly sinceMs: number } | undefined;
+  /** How long this node knew the previous leader. It starts at 0, so that a crash loop counts as unstable. */
+  #previousTermMs = 0;
+
+  constructor(ports: SessionExpirerPorts, options: SessionExpirerOptions) {
+    this.#ports = ports;
+    this.#options = options;
+    this.#queue = ports.node.scheduler.queue("node");
+    this.#stopObserving = ports.node.observe((event) => this.#observed(event));
+    const { role, term, leader } = ports.node.status();
+    this.#measureTerm(leader === undefined ? undefined : term);
+    if (role === "leader") this.#startTerm(term);
+  }
+
+  get isLeader(): boolean {
+    return this.#tracker !== undefined;
+  }
+
+  /** The number of tracked sessions. 0 unless this node is the leader. */
+  get tracked(): number {
+    return this.#tracker?.lastSeenMs.size ?? 0;
+  }
+
+  /** Returns the latest time, in `bootMs`, from which a confirmed keep-alive of the session can count. */
+  lastSeenMs(session: number): number {
+    return this.#tracker?.idleSinceMs(session) ?? Number.POSITIVE_INFINITY;
+  }
+
+  stop(): void {
+    this.#stopObserving();
+    this.#endTerm();
+  }
+
+  /** Called when an entry opens a session. */
+  opened(session: number): void {
+    const tracker = this.#tracker;
+    const state = this.#session(session);
+    if (tracker === undefined || state === undefined) return;
+    const nowMs = this.#ports.clock.bootMs();
+    tracker.lastSeenMs.set(session, nowMs);
+    // Closed sessions are normally pruned when the timer fires. Prune early if they fill most of the map.
+    if (tracker.lastSeenMs.size > 2 * this.#ports.store.sessions.size + 64) this.#pruneEnded(tracker);
+    const firstMs = tracker.checkpointMs(session, effectiveTtlMs(state));
+    if (tracker.sinceMs !== undefined && firstMs < tracker.dueMs) this.#arm(tracker, firstMs);
+  }
+
+  /**
+   * Registers a keep-alive. Call the returned function once, with the read point, or with undefined if the
+   * quorum check failed. The callback then receives the result.
+   */
+  keepAlive(
+    session: number,
+    respond: (result: KeepAliveResult) => void,
+  ): (point: ReadPoint | undefined) => void {
+    const tracker = this.#tracker;
+    if (tracker === undefined) return () => respond("notLeader");
+    const arrivedMs = this.#ports.clock.bootMs();
+    tracker.arrive(session);
+    const end = (result: KeepAliveResult): void => {
+      tracker.keepAliveDecided(session);
+      respond(result);
+    };
+    return (point) => {
+      if (point === undefined) end("notNow");
+      else this.#decideKeepAlive(tracker, session, arrivedMs, point, end);
+    };
+  }
+
+  /**
+   * The batch form of `keepAlive`. The returned function returns the sessions that must renew individually,
+   * because they could not be confirmed or their version differs. It returns undefined if leadership was not
+   * confirmed.
+   */
+  keepAlives(
+    sessions: readonly number[],
+    versions: readonly number[],
+  ): (point: ReadPoint | undefined) => readonly number[] | undefined {
+    const tracker = this.#tracker;
+    if (tracker === undefined) return () => undefined;
+    const arrivedMs = this.#ports.clock.bootMs();
+    for (const session of sessions) tracker.arrive(session);
+    return (point) => {
+      for (const session of sessions) tracker.keepAliveDecided(session);
+      if (!this.#isConfirmedBy(tracker, point)) return undefined;
+      return sessions.filter((session, at) => {
+        const found = this.#session(session);
+        if (found === undefined || found.version !== versions[at]) return true;
+        if (!tracker.canRenewLocally(session, found)) return true;
+        tracker.touch(session, arrivedMs);
+        return false;
+      });
+    };
+  }
+
+  #isConfirmedBy(tracker: SessionTracker, point: ReadPoint | undefined): boolean {
+    return tracker === this.#tracker && point?.asLeader === true && point.term === tracker.term;
+  }
+
+  #decideKeepAlive(
+    tracker: SessionTracker,
+    session: number,
+    arrivedMs: number,
+    point: ReadPoint,
+    end: (result: KeepAliveResult) => void,
+  ): void {
+    const found = this.#session(session);
+    if (!this.#isConfirmedBy(tracker, point)) end("notLeader");
+    else if (tracker.expiring.has(session)) end("notNow");
+    else if (found === undefined) {
+      tracker.forget(session);
+      end("ended");
+    } else if (!tracker.canRenewLocally(session, found)) {
+      this.#logRenewal(tracker, session, arrivedMs, end);
+    } else {
+      tracker.touch(session, arrivedMs);
+      end("alive");
+    }
+  }
+
+  /** Renews a session through the log. Renewals of the same turn are batched. */
+  #logRenewal(
+    tracker: SessionTracker,
+    session: number,
+    arrivedMs: number,
+    end: (result: KeepAliveResult) => void,
+  ): void {
+    const isFirst = tracker.renewing.length === 0;
+    tracker.renewing.push({ session, arrivedMs, end });
+    if (!isFirst) return;
+    this.#ports.clock.defer(() => {
+      const renewing = tracker.renewing.splice(0);
+      const sessions = [...new Set(renewing.map((one) => one.session))];
+      const batches: Promise<boolean>[] = [];
+      for (let from = 0; from < sessions.length; from += this.#options.maxSessionsPerBatch) {
+        const subset = sessions.slice(from, from + this.#options.maxSessionsPerBatch);
+        batches.push(this.#propose({ kind: "renewSessions", sessions: subset }));
+      }
+      void Promise.all(batches).then((outcomes) => {
+        const isLogged = outcomes.every((isApplied) => isApplied) && tracker === this.#tracker;
+        for (const one of renewing) one.end(isLogged ? this.#renewed(tracker, one) : "notNow");
+      });
+    });
+  }
+
+  #renewed(
+    tracker: SessionTracker,
+    { session, arrivedMs }: { session: number; arrivedMs: number },
+  ): KeepAliveResult {
+    if (this.#session(session) === undefined) return "ended";
+    tracker.touch(session, arrivedMs);
+    return "alive";
+  }
+
+  #session(session: number): SessionState | undefined {
+    return this.#ports.store.sessions.get(session);
+  }
+
+  #observed(event: NodeEvent): void {
+    if (event.kind !== "roleChanged") return;
+    this.#measureTerm(event.leader === undefined ? undefined : event.term);
+    if (event.role === "leader" && this.#tracker?.term === event.term) return;
+    this.#endTerm();
+    if (event.role === "leader") this.#startTerm(event.term);
+  }
+
+  /** `term` is undefined if no leader is known. Time without a leader belongs to no term. */
+  #measureTerm(term: number | undefined): void {
+    if (term === this.#observedTerm?.term) return;
+    const nowMs = this.#ports.clock.nowMs();
+    if (this.#observedTerm !== undefined) this.#previousTermMs = nowMs - this.#observedTerm.sinceMs;
+    this.#observedTerm = term === undefined ? undefined : { term, sinceMs: nowMs };
+  }
+
+  #startTerm(term: number): void {
+    const tracker = new SessionTracker(term, this.#previousTermMs);
+    this.#tracker = tracker;
+    void this.#confirmTerm(tracker);
+  }
+
+  #endTerm(): void {
+    if (this.#tracker === undefined) return;
+    this.#tracker.cancelTimer?.();
+    this.#tracker = undefined;
+    this.#ports.onLeadershipLost?.();
+  }
+
+  /** Waits for a read index in this term, which proves leadership and that all earlier entries are applied. */
+  async #confirmTerm(tracker: SessionTracker): Promise<void> {
+    while (this.#tracker === tracker) {
+      if (await this.#isConfirmed(tracker)) {
+        tracker.begin(this.#ports.clock.bootMs(), this.#ports.store.sessions.entries());
+        this.#armEarliest(tracker);
+        this.#ports.onLeadership?.(tracker.term);
+        return;
+      }
+      if (this.#tracker === tracker) await this.#sleep(tracker, this.#options.heartbeatMs);
+    }
+  }
+
+  async #isConfirmed(tracker: SessionTracker): Promise<boolean> {
+    try {
+      const point = await this.#ports.node.readIndex();
+      return this.#tracker === tracker && point.asLeader && point.term === tracker.term;
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      this.#ports.logger.debug({ term: tracker.term, code: error.code }, "Could not confirm leadership.");
+      return false;
+    }
+  }
+
+  /**
+   * Waits for `delayMs`. Resolves to false if leadership was lost, or if the wait took so long that the
+   * process must have been paused.
+   */
+  #sleep(tracker: SessionTracker, delayMs: number): Promise<boolean> {
+    const { clock } = this.#ports;
+    const startMs = clock.bootMs();
+    return new Promise((resolve) => {
+      const cancel = clock.after(delayMs, () => {
+        tracker.cancelTimer = undefined;
+        // Let the event loop poll first, so that keep-alives that have already arrived are counted.
+        clock.defer(() => resolve(clock.bootMs() - startMs - delayMs < this.#options.electionTimeoutMinMs));
+      });
+      tracker.cancelTimer = () => {
+        cancel();
+        resolve(false);
+      };
+    });
+  }
+
+  #pruneEnded(tracker: SessionTracker): void {
+    if (this.#isPruning) return;
+    this.#isPruning = true;
+    const known = [...tracker.lastSeenMs.keys()];
+    this.#queue.repeat(() => {
+      for (const session of known.splice(-sessionsPerStep)) {
+        if (this.#session(session) === undefined) tracker.forget(session);
+      }
+      this.#isPruning = known.length > 0;
+      return this.#isPruning;
+    });
+  }
+
+  /** Visits all sessions, one batch per scheduler step. Calls `done` in the last step. */
+  #scan(visit: (batch: readonly SessionEntry[]) => void, done: () => void): void {
+    let from = 0;
+    this.#queue.repeat(() => {
+      const batch = this.#ports.store.sessions.getRange(from, Number.MAX_SAFE_INTEGER, true, sessionsPerStep);
+      visit(batch);
+      from = (batch.at(-1)?.[0] ?? 0) + 1;
+      if (batch.length >= sessionsPerStep) return true;
+      done();
+      return false;
+    });
+  }
+
+  #armEarliest(tracker: SessionTracker): void {
+    this.#pruneEnded(tracker);
+    const soonMs = this.#ports.clock.bootMs() + this.#options.heartbeatMs;
+    tracker.isSweeping = true;
+    tracker.dueMs = Number.POSITIVE_INFINITY;
+    this.#scan(
+      (batch) => {
+        for (const [session, state] of batch) {
+          if (tracker.expiring.has(session)) continue;
+          const ttlMs = effectiveTtlMs(state);
+          const nextMs = Math.min(tracker.expiryMs(session, ttlMs), tracker.checkpointMs(session, ttlMs));
+          tracker.dueMs = Math.min(
+            tracker.dueMs,
+            tracker.hasPendingKeepAlive(session) ? Math.max(soonMs, nextMs) : nextMs,
+          );
+        }
+      },
+      () => {
+        tracker.isSweeping = false;
+        this.#arm(tracker, tracker.dueMs);
+      },
+    );
+  }
+
+  #arm(tracker: SessionTracker, dueMs: number): void {
+    // A session may change after a scan has passed it.
+    tracker.dueMs = Math.min(tracker.dueMs, dueMs);
+    if (tracker.isSweeping || this.#tracker !== tracker) return;
+    tracker.cancelTimer?.();
+    tracker.cancelTimer = undefined;
+    tracker.dueMs = dueMs;
+    if (dueMs === Number.POSITIVE_INFINITY) return;
+    const delayMs = Math.max(1, dueMs - this.#ports.clock.bootMs());
+    tracker.cancelTimer = this.#ports.clock.after(delayMs, () => {
+      tracker.cancelTimer = undefined;
+      void this.#sweep(tracker);
+    });
+  }
+
+  async #sweep(tracker: SessionTracker): Promise<void> {
+    tracker.isSweeping = true;
+    while (this.#tracker === tracker && hasDueSessions(await this.#due(tracker))) {
+      // After a process pause, the clock has jumped and keep-alives may still be unread.
+      const isConfirmed = await this.#isConfirmed(tracker);
+      const isSteady = this.#tracker === tracker && (await this.#sleep(tracker, this.#options.heartbeatMs));
+      if (isConfirmed && isSteady) await this.#proposeDue(tracker);
+    }
+    tracker.isSweeping = false;
+    if (this.#tracker === tracker) this.#armEarliest(tracker);
+  }
+
+  /**
+   * Proposes the due expiries and checkpoints a few batches at a time, so that they do not delay writes.
+   * Sessions that become due after the scan wait for the next sweep.
+   */
+  async #proposeDue(tracker: SessionTracker): Promise<void> {
+    const { maxSessionsPerBatch: batchSize, maxBatchesInFlight: inFlight } = this.#options;
+    const { expired, idle } = await this.#due(tracker);
+    if (this.#tracker !== tracker) return;
+    const expiries = splitIntoBatches(expired, batchSize, ({ session }) => weightOf(this.#session(session)));
+    const checkpoints = splitIntoBatches(idle, batchSize, () => 0);
+    const batches = Array.from({ length: Math.max(expiries.length, checkpoints.length) }, (_, at): Due => {
+      return { expired: expiries[at] ?? [], idle: checkpoints[at] ?? [] };
+    });
+    batches.reverse();
+    await Promise.all(Array.from({ length: inFlight }, () => this.#proposeBatches(tracker, batches)));
+  }
+
+  /**
+   * Proposes batches in sequence until one fails. If a batch took long enough to suggest a process pause,
+   * waits for pending keep-alives and then continues. Stopping instead would starve expiry under overload,
+   * when every batch is slow.
+   */
+  async #proposeBatches(tracker: SessionTracker, batches: Due[]): Promise<void> {
+    const { clock } = this.#ports;
+    for (let due = batches.pop(); due !== undefined; due = batches.pop()) {
+      const startMs = clock.bootMs();
+      const outcomes = await Promise.all([
+        this.#expire(tracker, this.#stillDue(tracker, "expired", due.expired)),
+        this.#checkpoint(tracker, this.#stillDue(tracker, "idle", due.idle)),
+      ]);
+      await new Promise<void>((resolve) => clock.defer(resolve));
+      const isSteady = clock.bootMs() - startMs < this.#options.electionTimeoutMinMs;
+      const canContinue = this.#tracker === tracker && outcomes.every((isApplied) => isApplied);
+      if (!canContinue || !(isSteady || (await this.#sharedSleep(tracker)))) batches.length = 0;
+    }
+  }
+
+  /** Waits for one heartbeat interval. Concurrent callers share the wait. */
+  #sharedSleep(tracker: SessionTracker): Promise<boolean> {
+    tracker.sharedSleep ??= this.#sleep(tracker, this.#options.heartbeatMs).finally(() => {
+      tracker.sharedSleep = undefined;
+    });
+    return tracker.sharedSleep;
+  }
+
+  #due(tracker: SessionTracker): Promise<Due> {
+    const nowMs = this.#ports.clock.bootMs();
+    const due: Record<keyof Due, SessionRef[]> = { expired: [], idle: [] };
+    const visit = (batch: readonly SessionEntry[]): void => {
+      const { expired, idle } = tracker.due(batch, nowMs);
+      due.expired.push(...expired);
+      due.idle.push(...idle);
+    };
+    return new Promise((resolve) => this.#scan(visit, () => resolve(due)));
+  }
+
+  /** Keep-alives may have arrived while the previous batch was in flight. */
+  #stillDue(tracker: SessionTracker, action: ExpiryAction, subset: readonly SessionRef[]): SessionRef[] {
+    const nowMs = this.#ports.clock.bootMs();
+    return subset.filter(({ session, renewals }) => {
+      const state = this.#session(session);
+      return state?.renewals === renewals && tracker.actionFor(session, state, nowMs) === action;
+    });
+  }
+
+  async #expire(tracker: SessionTracker, sessions: readonly SessionRef[]): Promise<boolean> {
+    if (sessions.length === 0) return true;
+    const { logger } = this.#ports;
+    for (const { session } of sessions) tracker.expiring.add(session);
+    const outcome = await this.#outcomeOf({ kind: "expireSessions", leaderTerm: tracker.term, sessions });
+    // An unknown outcome means that leadership was lost. The sessions stay in `expiring` until the tracker is
+    // discarded.
+    if (outcome === "unknown") return false;
+    for (const { session } of sessions) {
+      tracker.expiring.delete(session);
+      if (outcome !== "applied") continue;
+      if (this.#session(session) === undefined) tracker.forget(session);
+      else tracker.touch(session, this.#ports.clock.bootMs()); // A renewal reached the log first.
+    }
+    if (outcome === "none") return false;
+    logger.info({ sessions: sessions.length, term: tracker.term }, "Expired idle sessions.");
+    return true;
+  }
+
+  async #checkpoint(tracker: SessionTracker, sessions: readonly SessionRef[]): Promise<boolean> {
+    if (sessions.length === 0) return true;
+    const nowMs = this.#ports.clock.bootMs();
+    for (const { session } of sessions) tracker.checkpointing.add(session);
+    const idle = sessions.map((one) => ({ ...one, idleMs: tracker.idleMs(one.session, nowMs) }));
+    const outcome = await this.#outcomeOf({
+      kind: "checkpointSessions",
+      leaderTerm: tracker.term,
+      sessions: idle,
+    });
+    if (outcome === "unknown") return false;
+    for (const { session } of sessions) {
+      tracker.checkpointing.delete(session);
+      if (outcome === "applied") tracker.checkpointedMs.set(session, nowMs);
+    }
+    return outcome === "applied";
+  }
+
+  async #propose(command: Command): Promise<boolean> {
+    return (await this.#outcomeOf(command)) === "applied";
+  }
+
+  async #outcomeOf(command: Command): Promise<"applied" | "none" | "unknown"> {
+    try {
+      await this.#ports.node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
+      return "applied";
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      return error.outcome;
+    }
+  }
+}
+
+// Mass expiries are split into batches of one entry each. The cost of an entry depends on the keys and leases
+// that it removes, so batches are limited by that weight too.
+
+/** The weight limit of a batch. A single session may exceed it, within the store's per-session limits. */
+export const maxBatchWeight = 2_048;
+
+/** Returns how many keys and leases end with the session. Large values count as one key per 2 KiB. */
+export function weightOf(session: SessionState | undefined): number {
+  return session === undefined
+    ? 0
+    : Math.max(session.keys.size, session.attachedBytes / 2_048) + session.leaseNames;
+}
+
+/** Splits `items` into batches of at most `limit` items, preserving their order. */
+export function splitIntoBatches<Item>(
+  items: readonly Item[],
+  limit: number,
+  weightOf: (item: Item) => number,
+): Item[][] {
+  const batches: Item[][] = [];
+  let batch: Item[] = [];
+  let weight = 0;
+  for (const item of items) {
+    const more = weightOf(item);
+    if (batch.length >= limit || (batch.length > 0 && weight + more > maxBatchWeight)) {
+      batches.push(batch);
+      batch = [];
+      weight = 0;
+    }
+    batch.push(item);
+    weight += more;
+  }
+  if (batch.length > 0) batches.push(batch);
+  return batches;
+}

@@ -1,0 +1,159 @@
+/** Tracks session idle time during one leader term. All times are in `bootMs`. */
+import type { SessionRef } from "@quorate/protocol";
+import type { Cancel } from "@quorate/raft";
+import { effectiveTtlMs, type SessionState } from "../../machine/index.ts";
+
+/** After `notNow`, the client must retry the keep-alive on this leader or the next. */
+export type KeepAliveResult = "alive" | "ended" | "notLeader" | "notNow";
+
+/** Whether a session is due to expire, or only to have its idle time checkpointed. */
+export type ExpiryAction = "expired" | "idle";
+
+export type Due = Readonly<Record<ExpiryAction, readonly SessionRef[]>>;
+
+interface Renewing {
+  readonly session: number;
+  readonly arrivedMs: number;
+  readonly end: (result: KeepAliveResult) => void;
+}
+
+/** Clients renew every quarter of a TTL, so a healthy session is never idle for this share of it. */
+const idleShareOfTtl = 0.4;
+const minCheckpointIntervalMs = 50;
+
+/**
+ * Returns when to record an inherited timer next, given the start of the term and the time of the last record. The
+ * interval grows with the term: a crash loses about a fifth of it, and the number of entries is logarithmic.
+ */
+export function nextCheckpointMs(termStartMs: number, lastMs: number): number {
+  return lastMs + Math.max(minCheckpointIntervalMs, (lastMs - termStartMs) / 4);
+}
+
+export class SessionTracker {
+  readonly term: number;
+  /** When leadership was confirmed and the term's no-op was applied. Undefined until then. */
+  sinceMs: number | undefined;
+  /** The time of each session's last keep-alive in this term. */
+  readonly lastSeenMs: Map<number, number> = new Map();
+  /** Sessions with an expiry in flight. */
+  readonly expiring: Set<number> = new Set();
+  /** Sessions with a checkpoint in flight. */
+  readonly checkpointing: Set<number> = new Set();
+  /** The time of each session's last checkpoint in this term. */
+  readonly checkpointedMs: Map<number, number> = new Map();
+  /** Keep-alives whose renewals are to be logged in this turn. */
+  readonly renewing: Renewing[] = [];
+  cancelTimer: Cancel | undefined;
+  /** When the timer is due. */
+  dueMs: number = Number.POSITIVE_INFINITY;
+  isSweeping = false;
+  /** A delay that concurrent expiry batches share. */
+  sharedSleep: Promise<boolean> | undefined;
+  /** The number of undecided keep-alives per session. */
+  readonly #arrived: Map<number, number> = new Map();
+  /** The idle time that earlier leaders recorded for each session. */
+  readonly #inheritedIdleMs: Map<number, number> = new Map();
+  readonly #previousTermMs: number;
+
+  /** `previousTermMs` is how long the previous leader is known to have led. */
+  constructor(term: number, previousTermMs: number) {
+    this.#previousTermMs = previousTermMs;
+    this.term = term;
+  }
+
+  begin(nowMs: number, sessions: Iterable<readonly [number, SessionState]>): void {
+    this.sinceMs = nowMs;
+    for (const [session, { idleMs }] of sessions) {
+      if (idleMs > 0) this.#inheritedIdleMs.set(session, idleMs);
+    }
+  }
+
+  arrive(session: number): void {
+    this.#arrived.set(session, (this.#arrived.get(session) ?? 0) + 1);
+  }
+
+  keepAliveDecided(session: number): void {
+    const others = (this.#arrived.get(session) ?? 1) - 1;
+    if (others === 0) this.#arrived.delete(session);
+    else this.#arrived.set(session, others);
+  }
+
+  /** Returns whether a keep-alive of the session has arrived and is still undecided. */
+  hasPendingKeepAlive(session: number): boolean {
+    return this.#arrived.has(session);
+  }
+
+  touch(session: number, arrivedMs: number): void {
+    this.lastSeenMs.set(session, Math.max(arrivedMs, this.lastSeenMs.get(session) ?? 0));
+    this.checkpointedMs.delete(session);
+    this.#inheritedIdleMs.delete(session);
+  }
+
+  forget(session: number): void {
+    this.lastSeenMs.delete(session);
+    this.checkpointedMs.delete(session);
+    this.#inheritedIdleMs.delete(session);
+  }
+
+  idleSinceMs(session: number): number {
+    return Math.max(this.sinceMs ?? Number.POSITIVE_INFINITY, this.lastSeenMs.get(session) ?? 0);
+  }
+
+  /**
+   * Returns whether a keep-alive can be confirmed without a log entry. The session must have no recorded idle
+   * time, and no expiry or checkpoint in flight.
+   */
+  canRenewLocally(session: number, { idleMs }: SessionState): boolean {
+    return idleMs === 0 && !this.expiring.has(session) && !this.checkpointing.has(session);
+  }
+
+  /** Returns the action that is due. Nothing is due while an expiry or a keep-alive is in flight. */
+  actionFor(session: number, state: SessionState, nowMs: number): ExpiryAction | undefined {
+    const ttlMs = effectiveTtlMs(state);
+    if (this.expiring.has(session) || this.hasPendingKeepAlive(session)) return undefined;
+    if (this.expiryMs(session, ttlMs) <= nowMs) return "expired";
+    return this.checkpointMs(session, ttlMs) <= nowMs ? "idle" : undefined;
+  }
+
+  due(sessions: Iterable<readonly [number, SessionState]>, nowMs: number): Due {
+    const due: Record<ExpiryAction, SessionRef[]> = { expired: [], idle: [] };
+    for (const [session, state] of sessions) {
+      const action = this.actionFor(session, state, nowMs);
+      if (action !== undefined) due[action].push({ session, renewals: state.renewals });
+    }
+    return due;
+  }
+
+  /** Returns the earliest time at which the session may expire. */
+  expiryMs(session: number, ttlMs: number): number {
+    return this.idleSinceMs(session) + ttlMs - (this.#inheritedIdleMs.get(session) ?? 0);
+  }
+
+  /** Returns the idle time that earlier leaders recorded plus what this leader has observed, rounded down. */
+  idleMs(session: number, nowMs: number): number {
+    return (this.#inheritedIdleMs.get(session) ?? 0) + Math.floor(nowMs - this.idleSinceMs(session));
+  }
+
+  /** Returns when to record the session's idle time next. */
+  checkpointMs(session: number, ttlMs: number): number {
+    if (this.checkpointing.has(session) || ttlMs === Number.POSITIVE_INFINITY)
+      return Number.POSITIVE_INFINITY;
+    const sinceMs = this.idleSinceMs(session);
+    const lastMs = Math.max(sinceMs, this.checkpointedMs.get(session) ?? 0);
+    if (this.#checkpointsEarly(session, ttlMs)) return nextCheckpointMs(sinceMs, lastMs);
+    return lastMs + Math.ceil(idleShareOfTtl * ttlMs);
+  }
+
+  /**
+   * A checkpoint costs a live session one logged renewal. So an inherited session is checkpointed early only
+   * if leadership is unstable, or if it already has a checkpoint.
+   */
+  #checkpointsEarly(session: number, ttlMs: number): boolean {
+    if (this.sinceMs === undefined || this.lastSeenMs.has(session)) return false;
+    return this.#previousTermMs < ttlMs || this.#inheritedIdleMs.has(session);
+  }
+}
+
+export function hasDueSessions({ expired, idle }: Due): boolean {
+  return expired.length + idle.length > 0;
+}

@@ -1,0 +1,414 @@
+/**
+ * Delivers changes to a node's watches: each revision in order, complete and exactly once.
+ *
+ * Live watches receive each revision after it is applied. Watches that start in the past or had no room are
+ * behind, and share one walk through the history. So thousands that reconnect at once cost one walk. Both run
+ * on the node's scheduler, one watch per step, and any watch may be added or removed between two steps.
+ *
+ * A watch never goes backwards. If it starts after this node's revision, it waits for the node to catch up.
+ */
+import {
+  changeBytes,
+  isInRange,
+  type KeyRange,
+  maxChangesBytes,
+  maxChangesInResponse,
+  passes,
+  type ResponseBody,
+  type WatchedChange,
+  type WatchFilter,
+  type WatchRequest,
+  watchWindowBytes,
+} from "@quorate/protocol";
+import type { Scheduler, Steps, WorkQueue } from "@quorate/raft";
+import { type PairChange, type RevisionRecord, recordsAfter, type StoreState } from "../../machine/index.ts";
+import { WatchIndex } from "./watchIndex.ts";
+
+export interface WatchHubPorts {
+  readonly scheduler: Scheduler;
+  /** Returns the current state, which changes completely when a snapshot is installed. */
+  readonly store: () => StoreState;
+}
+
+/** Watches that receive revisions together. */
+interface Walk {
+  readonly watches: WatchIndex<ServedWatch>;
+  /** The last revision whose delivery has started. */
+  at: number;
+}
+
+/** Bytes of revisions that are buffered for live watches. Later revisions are read from the history. */
+const maxBufferedBytes = 4_194_304;
+/** If live watches lag by more revisions than this, large groups leave them, so that the others can catch up. */
+const maxLiveLag = 1_024;
+const largeGroup = 64;
+
+export class WatchHub {
+  /** Live watches have received everything up to this revision. */
+  deliveredRevision: number;
+  readonly #ports: WatchHubPorts;
+  readonly #liveQueue: WorkQueue;
+  readonly #walkQueue: WorkQueue;
+  readonly #live: Walk;
+  readonly #behind: Walk = { watches: new WatchIndex(), at: 0 };
+  /** Watches that have room and wait for the next walk. */
+  readonly #waiting: Set<ServedWatch> = new Set();
+  /** Watches that are blocked by flow control. */
+  readonly #parked: Set<ServedWatch> = new Set();
+  #appliedRevision: number;
+  #bufferedBytes = 0;
+  #liveReadsHistory = false;
+  #isWalking = false;
+
+  constructor(ports: WatchHubPorts) {
+    const { revision } = ports.store();
+    this.#ports = ports;
+    this.#liveQueue = ports.scheduler.queue("node");
+    this.#walkQueue = ports.scheduler.queue("node");
+    this.#live = { watches: new WatchIndex(), at: revision };
+    this.#appliedRevision = revision;
+    this.deliveredRevision = revision;
+  }
+
+  /** The number of active watches. */
+  get size(): number {
+    return this.#live.watches.size + this.#behind.watches.size + this.#waiting.size + this.#parked.size;
+  }
+
+  /** Must be called after each applied entry, before the next one. */
+  applied(): void {
+    const { revision, history, pairs } = this.#ports.store();
+    const previous = this.#appliedRevision;
+    this.#appliedRevision = revision;
+    if (revision === previous || this.#liveReadsHistory) return;
+    if (this.#live.watches.size === 0 && this.#bufferedBytes === 0) {
+      this.#live.at = revision;
+      this.deliveredRevision = revision;
+    } else if (this.#bufferedBytes > maxBufferedBytes) this.replaced();
+    else {
+      // A short history may drop the record before it is delivered.
+      const [record = { revision, changes: [] }] = recordsAfter(history, pairs, previous);
+      const bytes = recordBytes(record);
+      this.#bufferedBytes += bytes;
+      this.#liveQueue.run(this.#deliverBuffered(record, bytes));
+    }
+  }
+
+  /** Makes live watches continue from the history. Must be called after a snapshot is installed. */
+  replaced(): void {
+    this.#appliedRevision = this.#ports.store().revision;
+    if (this.#liveReadsHistory) return;
+    this.#liveReadsHistory = true;
+    this.#liveQueue.run(this.#catchUpLive());
+  }
+
+  /** Starts a watch at `watch.next`, which must be at least 1. */
+  begin(watch: ServedWatch): void {
+    const { oldestRevision } = this.#ports.store().history;
+    watch.headroom = this.#headroomOf(watch);
+    if (watch.next > oldestRevision)
+      watch.sink.send(watch.id, { kind: "watching", revision: watch.next - 1 });
+    this.#activate(watch);
+  }
+
+  /** Resumes a blocked watch if it has room again. */
+  resume(watch: ServedWatch): void {
+    if (!this.#parked.has(watch) || !watch.hasRoom) return;
+    this.#parked.delete(watch);
+    this.#activate(watch);
+  }
+
+  /**
+   * Ends the watches that compaction is about to overtake, while their clients can still resume. Called
+   * periodically. A watch that is far behind but catching up is kept.
+   */
+  *endSlow(): Steps {
+    for (const watch of [...this.#parked]) {
+      yield;
+      if (!this.#parked.has(watch)) continue;
+      const { revision, history } = this.#ports.store();
+      const { oldestRevision } = history;
+      const headroom = this.#headroomOf(watch);
+      const isFallingBehind = headroom < watch.headroom;
+      watch.headroom = headroom;
+      if (watch.next <= oldestRevision) this.end(watch, { kind: "compacted", oldestRevision });
+      else if (isFallingBehind && headroom < (revision - oldestRevision) / 4) {
+        this.end(watch, { kind: "overflowed", revision: watch.next });
+      }
+    }
+  }
+
+  remove(watch: ServedWatch): void {
+    watch.state = "ended";
+    this.#live.watches.remove(watch);
+    this.#behind.watches.remove(watch);
+    this.#waiting.delete(watch);
+    this.#parked.delete(watch);
+  }
+
+  end(watch: ServedWatch, body: ResponseBody): void {
+    this.remove(watch);
+    watch.end(body);
+  }
+
+  *endAll(body: ResponseBody): Steps {
+    for (const watch of this.#all()) if (watch.state !== "ended") yield this.end(watch, body);
+  }
+
+  stop(): void {
+    for (const watch of this.#all()) this.remove(watch);
+  }
+
+  #all(): ServedWatch[] {
+    return [...this.#live.watches, ...this.#behind.watches, ...this.#waiting, ...this.#parked];
+  }
+
+  #activate(watch: ServedWatch): void {
+    const { oldestRevision } = this.#ports.store().history;
+    if (watch.next <= oldestRevision) {
+      this.end(watch, { kind: "compacted", oldestRevision });
+    } else if (watch.next > this.#live.at) {
+      watch.state = "live";
+      this.#live.watches.add(watch);
+    } else {
+      watch.state = "behind";
+      this.#waiting.add(watch);
+      if (this.#isWalking) return;
+      this.#isWalking = true;
+      this.#walkQueue.run(this.#catchUpWaiting());
+    }
+  }
+
+  *#deliverBuffered(record: RevisionRecord, bytes: number): Steps {
+    yield* this.#deliver(record, this.#live);
+    this.#bufferedBytes -= bytes;
+  }
+
+  *#catchUpLive(): Steps {
+    yield* this.#readHistory(this.#live);
+    this.deliveredRevision = this.#live.at;
+    this.#liveReadsHistory = false;
+  }
+
+  *#catchUpWaiting(): Steps {
+    const walk = this.#behind;
+    while (this.#waiting.size > 0) {
+      walk.at = Number.POSITIVE_INFINITY;
+      for (const watch of this.#waiting) {
+        this.#waiting.delete(watch);
+        walk.watches.add(watch);
+        walk.at = Math.min(walk.at, watch.next - 1);
+        yield;
+      }
+      // The store may advance between two steps, so the walk continues until its last watch is live.
+      for (const watch of walk.watches) {
+        yield* this.#readHistory(walk);
+        if (!walk.watches.has(watch)) continue;
+        walk.watches.remove(watch);
+        watch.next = Math.max(watch.next, walk.at + 1);
+        yield this.#activate(watch);
+      }
+    }
+    this.#isWalking = false;
+  }
+
+  /** Returns in a step in which `walk` is at the store's revision. */
+  *#readHistory(walk: Walk): Steps {
+    while (walk.watches.size > 0) {
+      const { history, pairs } = this.#ports.store();
+      if (history.oldestRevision > walk.at) {
+        yield* this.#dropCompacted(walk, history.oldestRevision);
+        continue;
+      }
+      const [record] = recordsAfter(history, pairs, walk.at);
+      if (record === undefined) break;
+      yield* this.#deliver(record, walk);
+      yield;
+    }
+    walk.at = this.#ports.store().revision;
+  }
+
+  /** Ends the watches whose next revision is no longer in the history. */
+  *#dropCompacted(walk: Walk, oldestRevision: number): Steps {
+    walk.at = oldestRevision;
+    for (const watch of walk.watches) {
+      if (watch.next <= oldestRevision) this.end(watch, { kind: "compacted", oldestRevision });
+      yield;
+    }
+  }
+
+  *#deliver({ revision, changes }: RevisionRecord, walk: Walk): Steps {
+    const { watches } = walk;
+    const isLive = walk === this.#live;
+    walk.at = revision;
+    const candidates = candidatesOf(changes, watches);
+    const demotes = isLive && candidates.length > largeGroup && this.#appliedRevision - revision > maxLiveLag;
+    let changesIn: ReturnType<typeof rangeSelector> | undefined;
+    for (const watch of candidates) {
+      if (changesIn !== undefined) yield;
+      changesIn ??= rangeSelector(changes);
+      if (revision < watch.next || !watches.has(watch)) continue;
+      const wanted = changesIn(watch.range).filter((change) => watch.wants(change));
+      if (wanted.length === 0) continue;
+      if (demotes || !watch.hasRoom || !watch.deliver(revision, wanted)) this.#park(watch, watches, revision);
+      if (demotes) this.resume(watch);
+    }
+    if (isLive) this.deliveredRevision = revision;
+  }
+
+  #park(watch: ServedWatch, watches: WatchIndex<ServedWatch>, revision: number): void {
+    watches.remove(watch);
+    watch.next = revision;
+    if (watch.state === "live") watch.headroom = this.#headroomOf(watch);
+    watch.state = "behind";
+    this.#parked.add(watch);
+  }
+
+  #headroomOf({ next }: ServedWatch): number {
+    return next - this.#ports.store().history.oldestRevision;
+  }
+}
+
+/** Includes an allowance for the task that delivers the record. */
+function recordBytes({ changes }: RevisionRecord): number {
+  let bytes = 512;
+  for (const { key, before, after } of changes) bytes += changeBytes({ key, pair: after, previous: before });
+  return bytes;
+}
+
+/** Returns at least the watches that the changes affect, some repeatedly, in time linear in changes plus watches. */
+function candidatesOf(changes: readonly PairChange[], watches: WatchIndex<ServedWatch>): ServedWatch[] {
+  const found: ServedWatch[] = [];
+  for (const { key } of changes) {
+    watches.visit(key, (watch) => {
+      if (found.at(-1) !== watch) found.push(watch);
+    });
+    if (found.length > watches.size) return [...watches];
+  }
+  return found;
+}
+
+/** Returns a function that selects the changes within a range, in their original order. */
+function rangeSelector(changes: readonly PairChange[]): (range: KeyRange) => PairChange[] {
+  if (changes.length <= 8) return (range) => changes.filter(({ key }) => isInRange(key, range));
+  const keyAt = (at: number): string => (changes[at] as PairChange).key;
+  const byKey = changes.map((_, at) => at).sort((a, b) => (keyAt(a) < keyAt(b) ? -1 : 1));
+  const firstFrom = (key: string): number => {
+    let [low, high] = [0, byKey.length];
+    while (low < high) {
+      const middle = (low + high) >>> 1;
+      if (keyAt(byKey[middle] as number) < key) low = middle + 1;
+      else high = middle;
+    }
+    return low;
+  };
+  return ({ from, to }) =>
+    byKey
+      .slice(firstFrom(from), to === "" ? undefined : firstFrom(to))
+      .sort((a, b) => a - b)
+      .map((at) => changes[at] as PairChange);
+}
+
+/** The connection that receives a watch's responses. */
+export interface WatchSink {
+  /** Returns true if a response of `bytes` may be sent now. Otherwise the sink resumes its watches later. */
+  awaitRoom(bytes: number): boolean;
+  send(watch: number, body: ResponseBody): void;
+  /** Called after the watch's last response. */
+  ended(watch: ServedWatch): void;
+}
+
+/**
+ * The server side of one watch: its filter, position and flow control window.
+ *
+ *     starting ─► live ◄─► behind          live: receives each revision as it is applied
+ *                  └── both ─► ended       behind: waits for room, or catches up from the history
+ *
+ * A watch has no queue. Undelivered changes are read from the history, and the watch fails if they have been
+ * compacted.
+ */
+export class ServedWatch {
+  readonly id: number;
+  readonly range: KeyRange;
+  readonly sink: WatchSink;
+  state: "starting" | "live" | "behind" | "ended" = "starting";
+  /** All lower revisions have been delivered. For a live watch, this is only a lower bound. */
+  next: number;
+  /** The distance from the oldest revision to `next` at the last check. It shrinks if the client is too slow. */
+  headroom = 0;
+  readonly #filter: WatchFilter;
+  readonly #previous: boolean;
+  /** The number of changes of revision `next` that were sent before the connection filled up. */
+  #sentOfNext = 0;
+  #sentBytes = 0;
+  #consumedBytes = 0;
+
+  constructor(id: number, { range, from, filter, previous }: WatchRequest, sink: WatchSink) {
+    this.id = id;
+    this.range = range;
+    this.next = from;
+    this.sink = sink;
+    this.#filter = filter;
+    this.#previous = previous;
+  }
+
+  /** A partly sent revision ignores the window, because clients consume only whole revisions. */
+  get hasRoom(): boolean {
+    const isOpen = this.#sentOfNext > 0 || this.#sentBytes - this.#consumedBytes < watchWindowBytes;
+    return isOpen && this.sink.awaitRoom(0);
+  }
+
+  /**
+   * Records the total bytes that the client has consumed. Returns false if the total decreases or exceeds the
+   * bytes sent.
+   */
+  consumed(bytes: number): boolean {
+    if (bytes > this.#sentBytes || bytes < this.#consumedBytes) return false;
+    this.#consumedBytes = bytes;
+    return true;
+  }
+
+  wants(change: PairChange): boolean {
+    return passes(this.#filter, change.after === undefined);
+  }
+
+  /**
+   * Sends the changes of one revision, in several parts if necessary. Returns false if the connection is
+   * full. Another call with the same revision then resumes after the last part sent.
+   */
+  deliver(revision: number, changes: readonly PairChange[]): boolean {
+    this.next = revision;
+    let part: WatchedChange[] = [];
+    let partBytes = 0;
+    for (let at = this.#sentOfNext; at < changes.length; at += 1) {
+      const { key, before, after } = changes[at] as PairChange;
+      const change = { key, pair: after, previous: this.#previous ? before : undefined };
+      const bytes = changeBytes(change);
+      if (part.length > 0 && (partBytes + bytes > maxChangesBytes || part.length >= maxChangesInResponse)) {
+        if (!this.sink.awaitRoom(partBytes)) return false;
+        this.#send({ kind: "changed", revision, changes: part, more: true }, partBytes);
+        this.#sentOfNext = at;
+        part = [];
+        partBytes = 0;
+      }
+      part.push(change);
+      partBytes += bytes;
+    }
+    if (!this.sink.awaitRoom(partBytes)) return false;
+    this.#send({ kind: "changed", revision, changes: part, more: false }, partBytes);
+    this.#sentOfNext = 0;
+    this.next = revision + 1;
+    return true;
+  }
+
+  #send(body: ResponseBody, bytes: number): void {
+    this.#sentBytes += bytes;
+    this.sink.send(this.id, body);
+  }
+
+  end(body: ResponseBody): void {
+    this.state = "ended";
+    this.sink.send(this.id, body);
+    this.sink.ended(this);
+  }
+}

@@ -1,0 +1,230 @@
+/**
+ * Starts watches, sends periodic progress notifications, and ends all watches if the node has no leader for
+ * too long.
+ */
+import type { ResponseBody, WatchRequest } from "@quorate/protocol";
+import {
+  type Cancel,
+  type Clock,
+  QuorateError,
+  type RaftNode,
+  type Steps,
+  type WorkQueue,
+} from "@quorate/raft";
+import type { ResponseWriter } from "../connections/responseWriter.ts";
+import type { ReadBatch } from "../handlers/reads.ts";
+import { LeaderMonitor, leaderCheckMs, leaderlessError } from "../leaderMonitor.ts";
+import type { ServerLimits } from "../limits.ts";
+import { ServedWatch, WatchHub, type WatchHubPorts, type WatchSink } from "./hub.ts";
+
+export interface WatchServicePorts extends Pick<WatchHubPorts, "store"> {
+  readonly node: Pick<RaftNode<unknown>, "status" | "scheduler">;
+  readonly clock: Clock;
+  readonly reads: ReadBatch;
+  readonly limits: ServerLimits;
+  readonly failed: (error: QuorateError) => ResponseBody;
+}
+
+export class WatchService {
+  readonly hub: WatchHub;
+  readonly #ports: WatchServicePorts;
+  readonly #connections: Set<ConnectionWatches> = new Set();
+  readonly #starting: Set<ServedWatch> = new Set();
+  readonly #leaderMonitor: LeaderMonitor;
+  readonly #queue: WorkQueue;
+  #cancelRound: Cancel | undefined;
+  #isStopped = false;
+
+  constructor(ports: WatchServicePorts) {
+    this.#ports = ports;
+    this.hub = new WatchHub({ store: ports.store, scheduler: ports.node.scheduler });
+    this.#queue = ports.node.scheduler.queue("node");
+    this.#leaderMonitor = new LeaderMonitor(() => ports.node.status().leader !== undefined);
+  }
+
+  get limits(): ServerLimits {
+    return this.#ports.limits;
+  }
+
+  get size(): number {
+    return this.hub.size + this.#starting.size;
+  }
+
+  failed(error: QuorateError): ResponseBody {
+    return this.#ports.failed(error);
+  }
+
+  join(connection: ConnectionWatches): void {
+    this.#connections.add(connection);
+  }
+
+  leave(connection: ConnectionWatches): void {
+    connection.endAll();
+    this.#connections.delete(connection);
+  }
+
+  /**
+   * A watch without a start revision first waits for a read index, so that it starts after all acknowledged
+   * writes.
+   */
+  begin(id: number, request: WatchRequest, sink: WatchSink): ServedWatch {
+    const watch = new ServedWatch(id, request, sink);
+    this.#armRound();
+    if (request.from > 0) {
+      this.hub.begin(watch);
+      return watch;
+    }
+    this.#starting.add(watch);
+    this.#ports.reads.add(
+      () =>
+        this.#queue.add(() => {
+          if (!this.#starting.delete(watch)) return;
+          watch.next = this.#ports.store().revision + 1;
+          this.hub.begin(watch);
+        }),
+      (error) =>
+        this.#queue.add(() => {
+          if (this.#starting.delete(watch)) watch.end(this.#ports.failed(error));
+        }),
+    );
+    return watch;
+  }
+
+  resume(watch: ServedWatch): void {
+    this.hub.resume(watch);
+  }
+
+  remove(watch: ServedWatch): void {
+    this.#starting.delete(watch);
+    this.hub.remove(watch);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelRound?.();
+    this.#starting.clear();
+    this.hub.stop();
+  }
+
+  /** Schedules the next progress notification and leader check. */
+  #armRound(): void {
+    if (this.#isStopped) return;
+    this.#cancelRound ??= this.#ports.clock.after(leaderCheckMs, () => this.#queue.run(this.#round()));
+  }
+
+  *#round(): Steps {
+    if (this.#leaderMonitor.hasTimedOut()) yield* this.#endAll();
+    else {
+      yield* this.hub.endSlow();
+      for (const connection of this.#connections) yield connection.sendProgress(this.hub.deliveredRevision);
+    }
+    this.#cancelRound = undefined;
+    if (this.size > 0) this.#armRound();
+  }
+
+  *#endAll(): Steps {
+    const failed = this.#ports.failed(leaderlessError());
+    for (const watch of [...this.#starting]) if (this.#starting.delete(watch)) yield watch.end(failed);
+    yield* this.hub.endAll(failed);
+  }
+}
+
+export interface ConnectionWatchesPorts {
+  readonly service: WatchService;
+  readonly queue: WorkQueue;
+  readonly writer: ResponseWriter;
+}
+
+/**
+ * Watches share their connection's response writer. If it is full, they pause and later catch up from the
+ * history.
+ */
+export class ConnectionWatches implements WatchSink {
+  readonly #ports: ConnectionWatchesPorts;
+  readonly #watches: Map<number, ServedWatch> = new Map();
+  #isResumeDue = false;
+  #progress = 0;
+
+  constructor(ports: ConnectionWatchesPorts) {
+    this.#ports = ports;
+  }
+
+  get size(): number {
+    return this.#watches.size;
+  }
+
+  has(id: number): boolean {
+    return this.#watches.has(id);
+  }
+
+  begin(id: number, request: WatchRequest): void {
+    const { service } = this.#ports;
+    const { maxWatchesPerConnection, maxWatches } = service.limits;
+    if (this.#watches.size >= maxWatchesPerConnection || service.size >= maxWatches) {
+      const message =
+        this.#watches.size >= maxWatchesPerConnection
+          ? `This connection has reached its limit of ${maxWatchesPerConnection} watches. Close some first.`
+          : `This node has reached its limit of ${maxWatches} watches. Try again, or use another node.`;
+      this.send(id, service.failed(new QuorateError("OVERLOADED", message, { retryable: true })));
+      return;
+    }
+    const watch = service.begin(id, request, this);
+    if (watch.state !== "ended") this.#watches.set(id, watch);
+  }
+
+  end(id: number): void {
+    const watch = this.#watches.get(id);
+    this.#watches.delete(id);
+    if (watch !== undefined) this.#ports.service.remove(watch);
+  }
+
+  /** Applies a flow control credit. Returns a message if the credit violates the protocol. */
+  credit(id: number, consumedBytes: number): string | undefined {
+    const watch = this.#watches.get(id);
+    if (watch === undefined) return undefined; // The watch has already ended.
+    if (!watch.consumed(consumedBytes)) {
+      return `invalid credit of ${consumedBytes} consumed bytes for watch ${id}`;
+    }
+    this.#ports.service.resume(watch);
+    return undefined;
+  }
+
+  /** Reports progress up to `revision`, unless a watch is behind or the revision was already reported. */
+  sendProgress(revision: number): void {
+    if (revision <= this.#progress) return;
+    for (const { state } of this.#watches.values()) if (state === "behind") return;
+    this.#progress = revision;
+    if (this.#watches.size > 0) this.#ports.writer.send(0, { kind: "watchProgress", revision });
+  }
+
+  endAll(): void {
+    this.#ports.queue.run(this.#endEach());
+  }
+
+  *#endEach(): Steps {
+    for (const id of this.#watches.keys()) yield this.end(id);
+  }
+
+  send(watch: number, body: ResponseBody): void {
+    this.#ports.writer.send(watch, body);
+  }
+
+  ended({ id }: ServedWatch): void {
+    this.#watches.delete(id);
+  }
+
+  awaitRoom(bytes: number): boolean {
+    const { writer, queue } = this.#ports;
+    if (writer.awaitRoom(bytes, queue)) return true;
+    if (!this.#isResumeDue) {
+      this.#isResumeDue = true;
+      queue.run(this.#resumeEach());
+    }
+    return false;
+  }
+
+  *#resumeEach(): Steps {
+    this.#isResumeDue = false;
+    for (const watch of this.#watches.values()) yield this.#ports.service.resume(watch);
+  }
+}

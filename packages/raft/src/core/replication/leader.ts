@@ -1,0 +1,244 @@
+/**
+ * The leader's side of log replication (§5.3).
+ *
+ * `flushLeader` sends once at the end of a turn, so all proposals of the turn share one append per peer.
+ * Heartbeats detect lost messages.
+ */
+import type { Load, RefusalReason } from "../contract.ts";
+import { invariant } from "../invariant.ts";
+import { cachedFrom, firstCachedIndex, lastIndexOfTermAtMost, termAt } from "../log.ts";
+import type { AppendResponse, AppendResult, HeartbeatResponse } from "../messages.ts";
+import { bufferProposal, electionBuffer } from "../pendingProposals.ts";
+import { post, recordReadStart } from "../persistence.ts";
+import { confirmReads, startReadRound } from "../reads.ts";
+import { appendOwn } from "../roles.ts";
+import {
+  abandonTransfer,
+  beginTransfer,
+  continueTransfer,
+  needsSnapshot,
+  onMatchRaised,
+  resumeTransfer,
+} from "../snapshot/sender.ts";
+import type { LeaderState, RaftState } from "../state.ts";
+import { asIndex, type Entry, type EntryKind, type MemberId } from "../types.ts";
+import { advanceCommitIndex } from "./commit.ts";
+import {
+  beginEpoch,
+  clearInflight,
+  enterProbe,
+  hasRoom,
+  isOverdue,
+  type Progress,
+  raiseMatch,
+  recordResponse,
+  recordSent,
+} from "./progress.ts";
+
+export function propose(state: RaftState, id: number, kind: EntryKind, data: Uint8Array): void {
+  const { leaderState } = state;
+  const buffer = leaderState === undefined ? electionBuffer(state) : leaderState.transfer?.pending;
+  if (buffer !== undefined) {
+    bufferProposal(state, buffer, { id, kind, data });
+    return;
+  }
+  const reason = leaderState === undefined ? "notLeader" : overloadReason(state, leaderState, data.length);
+  if (leaderState === undefined || reason !== undefined) {
+    state.outbox.proposals.push({ kind: "refused", id, reason: reason ?? "notLeader" });
+    return;
+  }
+  invariant(kind !== "configuration", "a proposal is not a configuration entry", { id });
+  const term = state.currentTerm;
+  const index = appendOwn(state.log, term, kind, data);
+  leaderState.uncommittedBytes += data.length;
+  state.outbox.proposals.push({ kind: "appended", id, index, term });
+}
+
+/** The no-op does not count. An entry larger than the limit is accepted if nothing else is uncommitted. */
+function overloadReason(
+  state: RaftState,
+  leaderState: LeaderState,
+  bytes: number,
+): RefusalReason | undefined {
+  const { maxUncommittedBytes, maxUncommittedEntries } = state.options;
+  const entries = state.log.lastIndex - Math.max(state.commitIndex, leaderState.noopIndex);
+  const fits = entries === 0 || leaderState.uncommittedBytes + bytes <= maxUncommittedBytes;
+  return entries < maxUncommittedEntries && fits ? undefined : "overloaded";
+}
+
+// --- Responses
+
+export function onAppendResponse(
+  state: RaftState,
+  leaderState: LeaderState,
+  from: MemberId,
+  response: AppendResponse,
+): void {
+  const peer = leaderState.peers.get(from);
+  if (peer === undefined) return;
+  recordResponse(peer, state.nowMs);
+  if (response.epoch !== peer.epoch) return;
+  const { result } = response;
+  if (result.kind === "rejected") onRejected(state, leaderState, peer, result);
+  else if (result.matchIndex <= state.log.lastIndex && raiseMatch(peer, result.matchIndex)) {
+    onMatchRaised(state, peer);
+    advanceCommitIndex(state, leaderState);
+  }
+}
+
+function onRejected(
+  state: RaftState,
+  leaderState: LeaderState,
+  peer: Progress,
+  result: Extract<AppendResult, { kind: "rejected" }>,
+): void {
+  const { rejectedIndex, hintIndex, hintTerm } = result;
+  if (rejectedIndex === 0) return; // Index 0 matches in every log.
+  if (rejectedIndex <= peer.match) {
+    // Either the rejection is stale or the follower lost acknowledged entries. Start a new epoch to find out.
+    leaderState.epoch += 1;
+    abandonTransfer(state, peer);
+    beginEpoch(peer, leaderState.epoch);
+    return;
+  }
+  if (peer.mode === "snapshot") return; // The append was sent before the snapshot.
+  if (peer.mode === "probe" && rejectedIndex !== peer.next - 1) return; // A response to an earlier probe.
+  // The terms of compacted entries are unknown, so the follower will need a snapshot.
+  const isCompacted = hintIndex < state.log.lastIncluded.index;
+  const agreed = isCompacted ? hintIndex : lastIndexOfTermAtMost(state.log, hintIndex, hintTerm);
+  const next = Math.max(peer.match, Math.min(rejectedIndex - 1, agreed)) + 1;
+  enterProbe(peer, asIndex(next));
+}
+
+/** If a follower responds to heartbeats but not to appends, the appends are presumed lost. */
+export function onHeartbeatResponse(
+  state: RaftState,
+  leaderState: LeaderState,
+  from: MemberId,
+  response: HeartbeatResponse,
+): void {
+  const peer = leaderState.peers.get(from);
+  if (peer === undefined) return;
+  resumeTransfer(state, peer);
+  recordResponse(peer, state.nowMs);
+  if (response.token > peer.token && response.token <= leaderState.token) {
+    peer.token = response.token;
+    confirmReads(state, leaderState);
+  }
+  if (response.epoch !== peer.epoch) return;
+  if (!isOverdue(peer, state.nowMs, state.options.heartbeatMs)) return;
+  if (peer.mode === "probe") clearInflight(peer);
+  else peer.emptyAppendDue = true;
+}
+
+export function onLoaded(
+  state: RaftState,
+  leaderState: LeaderState,
+  load: Load,
+  entries: readonly Entry[],
+): void {
+  const peer = leaderState.peers.get(load.peer);
+  if (peer?.load === undefined || load.term !== state.currentTerm) return;
+  if (load.epoch !== peer.epoch || load.from !== peer.load.from) return;
+  if (!matchesLog(state, load, entries)) return; // The load is retried after a timeout.
+  peer.load = undefined;
+  if (needsSnapshot(state, peer)) return; // The entries were compacted during the read.
+  if (peer.mode === "replicate" && peer.next === load.from) sendAppend(state, peer, entries);
+}
+
+/** The log may have changed during the asynchronous read. */
+function matchesLog(state: RaftState, load: Load, entries: readonly Entry[]): boolean {
+  let index = load.from as number;
+  for (const entry of entries) {
+    if (entry.index !== index || termAt(state.log, entry.index) !== entry.term) return false;
+    index += 1;
+  }
+  return entries.length > 0;
+}
+
+// --- Sending
+
+/** Sends the heartbeats and appends that are due at the end of a turn. */
+export function flushLeader(state: RaftState, leaderState: LeaderState): void {
+  startReadRound(state, leaderState);
+  if (leaderState.heartbeatPending) sendHeartbeats(state, leaderState);
+  for (const peer of leaderState.peers.values()) sendAppends(state, peer);
+}
+
+/** Sends a heartbeat to every peer and restarts the heartbeat interval. Appends do not restart it. */
+function sendHeartbeats(state: RaftState, leaderState: LeaderState): void {
+  leaderState.heartbeatPending = false;
+  leaderState.heartbeatDueMs = state.nowMs + state.options.heartbeatMs;
+  const { currentTerm: term } = state;
+  for (const peer of leaderState.peers.values()) {
+    const commitIndex = asIndex(Math.min(peer.match, state.commitIndex));
+    const { epoch } = peer;
+    post(state, peer.id, { kind: "heartbeat", term, epoch, commitIndex, token: leaderState.token });
+    if (commitIndex > peer.sentCommit) peer.sentCommit = commitIndex;
+  }
+}
+
+function sendAppends(state: RaftState, peer: Progress): void {
+  if (needsSnapshot(state, peer)) beginTransfer(state, peer);
+  if (peer.mode === "snapshot") {
+    continueTransfer(state, peer);
+    return;
+  }
+  if (needsSnapshot(state, peer)) return; // The peer is unreachable, or there is no usable snapshot yet.
+  if (peer.mode === "probe") {
+    if (peer.inflight.length === 0) sendAppend(state, peer, nextEntries(state, peer) ?? []);
+    return;
+  }
+  let sent = false;
+  while (peer.next <= state.log.lastIndex && hasRoom(peer, state.options)) {
+    const entries = nextEntries(state, peer);
+    if (entries === undefined) {
+      requestEntries(state, peer);
+      break;
+    }
+    sendAppend(state, peer, entries);
+    sent = true;
+  }
+  const hasNewCommit = peer.sentCommit < Math.min(state.commitIndex, peer.next - 1);
+  if (!sent && (peer.emptyAppendDue || hasNewCommit)) sendAppend(state, peer, []);
+  peer.emptyAppendDue = false;
+}
+
+function nextEntries(state: RaftState, peer: Progress): readonly Entry[] | undefined {
+  return cachedFrom(state.log, peer.next, state.log.lastIndex, state.options.maxAppendBytes);
+}
+
+function sendAppend(state: RaftState, peer: Progress, entries: readonly Entry[]): void {
+  const prevIndex = asIndex(peer.next - 1);
+  const prevTerm = termAt(state.log, prevIndex);
+  invariant(prevTerm !== undefined, "the previous entry of an append is within the log", {
+    prevIndex,
+    lastIncluded: state.log.lastIncluded,
+  });
+  const lastIndex = asIndex(prevIndex + entries.length);
+  const { currentTerm: term, commitIndex } = state;
+  const { epoch } = peer;
+  post(state, peer.id, { kind: "appendRequest", term, epoch, prevIndex, prevTerm, commitIndex, entries });
+  peer.sentCommit = asIndex(Math.max(peer.sentCommit, Math.min(commitIndex, lastIndex)));
+  if (entries.length === 0 && peer.mode === "replicate") return;
+  let bytes = 0;
+  for (const entry of entries) bytes += entry.data.length;
+  recordSent(peer, lastIndex, bytes, state.nowMs);
+}
+
+/** Requests one load at a time, and retries it after a timeout. */
+function requestEntries(state: RaftState, peer: Progress): void {
+  const timeoutMs = state.options.electionTimeoutMaxMs;
+  if (peer.load !== undefined && state.nowMs - peer.loadSentMs < timeoutMs) return;
+  peer.load = {
+    peer: peer.id,
+    term: state.currentTerm,
+    epoch: peer.epoch,
+    from: peer.next,
+    to: asIndex(firstCachedIndex(state.log) - 1),
+    maxBytes: state.options.maxAppendBytes,
+  };
+  peer.loadSentMs = state.nowMs;
+  state.outbox.loads.push(peer.load);
+  recordReadStart(state.disk, state.nowMs);
+}

@@ -1,0 +1,80 @@
+/** Tracks the newest local snapshot, the incoming snapshot, and how far the log may be compacted. */
+import { compactLog, tailBefore, termAt } from "../log.ts";
+import type { IncomingSnapshot, LeaderState, RaftState, SnapshotsState } from "../state.ts";
+import { asIndex, type Index, type LastIncluded, type SnapshotHeader } from "../types.ts";
+
+export function createSnapshots(newest: SnapshotHeader | undefined, lastIncluded: Index): SnapshotsState {
+  return { newest, isUnusable: false, compactableTo: lastIncluded, incoming: undefined };
+}
+
+/** How long a stalled transfer makes this node reject reads, in maximum election timeouts. */
+const stalledTransferTimeouts = 10;
+
+/** Returns true if this node must receive a snapshot before it can apply committed entries. */
+export function isBehind({ snapshots, nowMs, options }: RaftState): boolean {
+  const { incoming } = snapshots;
+  if (incoming === undefined) return false;
+  return (
+    isPending(incoming) ||
+    nowMs - incoming.lastContactMs < stalledTransferTimeouts * options.electionTimeoutMaxMs
+  );
+}
+
+/** Returns true if the snapshot is fully received. Its installation can then no longer be cancelled. */
+export function isPending(incoming: IncomingSnapshot | undefined): boolean {
+  return incoming !== undefined && incoming.phase !== "receiving";
+}
+
+/** Returns true if the local log already covers a snapshot, so there is nothing to install. */
+export function isCoveredByLog({ commitIndex, log }: RaftState, { index, term }: LastIncluded): boolean {
+  return index <= commitIndex || termAt(log, index) === term;
+}
+
+/** Records a local snapshot, unless a newer one from the leader was installed in the meantime. */
+export function onSnapshotTaken(
+  state: RaftState,
+  header: SnapshotHeader,
+  compactableTo: Index | undefined,
+): void {
+  const { snapshots, log, options, leaderState } = state;
+  if (header.lastIncluded.index < log.lastIncluded.index) return;
+  snapshots.newest = header;
+  snapshots.isUnusable = false;
+  const { compactionTailBytes, compactionTailEntries } = options;
+  const tail = tailBefore(log, header.lastIncluded.index, compactionTailEntries, compactionTailBytes);
+  snapshots.compactableTo = asIndex(Math.min(tail, compactableTo ?? 0));
+  if (leaderState === undefined) return;
+  for (const peer of leaderState.peers.values())
+    if (peer.compactionHold !== undefined) peer.compactionHold.newer += 1;
+}
+
+/**
+ * Returns the index up to which the store should compact, if any. The core discards the entries first, so it
+ * never requests an entry that is being deleted.
+ */
+export function nextCompaction(state: RaftState): Index | undefined {
+  const { log, snapshots, leaderState } = state;
+  let upTo: number = snapshots.compactableTo;
+  if (upTo <= log.lastIncluded.index) return undefined;
+  if (leaderState !== undefined) upTo = limitForFollowers(leaderState, upTo);
+  if (upTo <= log.lastIncluded.index || isPending(snapshots.incoming)) return undefined;
+  compactLog(log, asIndex(upTo));
+  return log.lastIncluded.index;
+}
+
+/** How many newer snapshots may be taken while compaction waits for a follower. */
+const maxNewer = 4;
+
+/**
+ * Delays compaction for followers that received a snapshot. Without the entries after it, they would need one
+ * snapshot after another (hashicorp/raft#697). The delay is limited to a few local snapshots, which bounds
+ * the log in entries and in bytes.
+ */
+function limitForFollowers(leaderState: LeaderState, upTo: number): number {
+  let least = upTo;
+  for (const { compactionHold, match } of leaderState.peers.values()) {
+    if (compactionHold !== undefined && compactionHold.newer <= maxNewer)
+      least = Math.min(least, Math.max(compactionHold.from, match));
+  }
+  return least;
+}

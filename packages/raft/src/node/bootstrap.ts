@@ -1,0 +1,271 @@
+/**
+ * Bootstraps a new cluster, and sends the bootstrap record to members that lack it.
+ *
+ * The node with the lowest id is the coordinator. It creates the cluster only after every listed node has
+ * durably promised to join it. A node that has made a promise or was ever a member accepts no other
+ * coordinator. One peer list therefore never produces two clusters, even if a node is wiped.
+ *
+ * Messages may be lost, so they are repeated until a response arrives.
+ */
+import { unreachable } from "../core/invariant.ts";
+import { votersOnly } from "../core/quorum.ts";
+import { type Configuration, type Member, type MemberId, type NodeId, nodeIdOf } from "../core/types.ts";
+import { QuorateError } from "../errors.ts";
+import {
+  type BootstrapRecord,
+  type Cancel,
+  type Clock,
+  type LogStore,
+  type Random,
+  randomHex,
+} from "../ports/index.ts";
+import type { BootstrapMessage, PeerAddress } from "../ports/transport.ts";
+
+export interface BootstrapPorts {
+  readonly log: LogStore;
+  readonly random: Random;
+  readonly self: MemberId;
+  /** All initial nodes, including this one, sorted by id. */
+  readonly peers: readonly PeerAddress[];
+  /** Id of the cluster that this node was added to. If set, the node never bootstraps a new cluster. */
+  readonly joins: string | undefined;
+  readonly clock: Clock;
+  readonly electionTimeoutMaxMs: number;
+  /** Returns true if the member is in the effective configuration. Called only on an initialized node. */
+  isMember(member: MemberId): boolean;
+  send(to: MemberId, message: BootstrapMessage): void;
+  /** Called once, when the bootstrap record is durable. */
+  initialized(bootstrap: BootstrapRecord): void;
+  warn(message: string, peer: NodeId): void;
+  failed(error: unknown): void;
+}
+
+const repeatMs = 200;
+/** How many election timeouts a joining node waits for the bootstrap record. This leaves time for an election. */
+const joinTimeouts = 10;
+
+export class Bootstrapper {
+  readonly #ports: BootstrapPorts;
+  /** Connected peers that are not known to be initialized. */
+  readonly #uninitialized = new Map<NodeId, MemberId>();
+  readonly #promised = new Map<NodeId, MemberId>();
+  #isInitializing = false;
+  #cancelWait: Cancel | undefined;
+  #cancelRepeat: Cancel | undefined;
+  #isStopped = false;
+
+  constructor(ports: BootstrapPorts) {
+    this.#ports = ports;
+  }
+
+  start(): void {
+    this.#commitIfAllPromised();
+    this.#startJoinTimeout();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancelWait?.();
+    this.#cancelRepeat?.();
+  }
+
+  connected(peer: MemberId, clusterId: string | undefined): void {
+    if (clusterId !== undefined) this.markInitialized(peer);
+    else {
+      this.#uninitialized.set(nodeIdOf(peer), peer);
+      this.#sendTo(peer);
+      this.#scheduleRetry();
+    }
+  }
+
+  /** Stops sending to the peer until it reconnects. */
+  disconnected(peer: MemberId): void {
+    this.markInitialized(peer);
+  }
+
+  /** Records that the peer no longer needs bootstrap messages. */
+  markInitialized(peer: MemberId): void {
+    if (this.#uninitialized.size === 0) return; // Fast path: this runs for every Raft message.
+    if (this.#uninitialized.get(nodeIdOf(peer)) === peer) this.#uninitialized.delete(nodeIdOf(peer));
+  }
+
+  /** Repeats the messages until all connected peers are initialized. */
+  #scheduleRetry(): void {
+    if (this.#cancelRepeat !== undefined || this.#isStopped || this.#uninitialized.size === 0) return;
+    this.#cancelRepeat = this.#ports.clock.after(repeatMs, () => {
+      this.#cancelRepeat = undefined;
+      this.#sendToAll();
+      this.#scheduleRetry();
+    });
+  }
+
+  #sendToAll(): void {
+    for (const peer of this.#uninitialized.values()) this.#sendTo(peer);
+  }
+
+  received(from: MemberId, message: BootstrapMessage): void {
+    switch (message.kind) {
+      case "bootstrapPrepare":
+        this.#onPrepare(from, message.peers);
+        return;
+      case "bootstrapPromise":
+        this.#onPromise(from, message.coordinator, message.peers);
+        return;
+      case "bootstrapReject":
+        this.#ports.warn(`${nodeIdOf(from)} rejected the bootstrap: ${message.reason}`, nodeIdOf(from));
+        return;
+      case "bootstrapCommit":
+        this.#onCommit(from, message.bootstrap);
+        return;
+      case "bootstrapAck":
+        if (message.clusterId === this.#clusterId) this.markInitialized(from);
+        return;
+      default:
+        unreachable(message);
+    }
+  }
+
+  /** A joining node needs a timeout. If it is removed again before a member contacts it, nothing notifies it. */
+  #startJoinTimeout(): void {
+    const { clock, electionTimeoutMaxMs, failed, joins, log, peers, self } = this.#ports;
+    if (joins === undefined || log.lifecycle.kind !== "uninitialized") return;
+    const ownAddress = peers.find(({ nodeId }) => nodeId === nodeIdOf(self))?.address;
+    const withinMs = joinTimeouts * electionTimeoutMaxMs;
+    this.#cancelWait = clock.after(withinMs, () => {
+      const message =
+        `${nodeIdOf(self)} was added to cluster ${joins}, but no member contacted it within ${withinMs} ms. Either no ` +
+        `member can reach it at ${ownAddress}, or it was removed again. Restart it with a reachable listen address, ` +
+        `or remove member ${nodeIdOf(self)} if it is still listed.`;
+      failed(new QuorateError("TIMED_OUT", message, { retryable: true }));
+    });
+  }
+
+  #sendTo(peer: MemberId): void {
+    const { lifecycle } = this.#ports.log;
+    if (lifecycle.kind === "initialized") {
+      if (!this.#ports.isMember(peer)) return;
+      this.#ports.send(peer, { kind: "bootstrapCommit", bootstrap: lifecycle.bootstrap });
+    } else if (this.#isCoordinator() && this.#promised.get(nodeIdOf(peer)) !== peer) {
+      this.#ports.send(peer, { kind: "bootstrapPrepare", peers: this.#ports.peers });
+    }
+  }
+
+  #onPrepare(coordinator: MemberId, proposedPeers: readonly PeerAddress[]): void {
+    const { log, peers, send, failed } = this.#ports;
+    // The commit overtook this prepare, so no promise is needed.
+    if (this.#isInitializing && log.lifecycle.kind === "uninitialized") return;
+    const reason = this.#rejectionReason(coordinator, proposedPeers);
+    if (reason !== undefined) {
+      send(coordinator, { kind: "bootstrapReject", reason });
+      return;
+    }
+    log.promise(coordinator).then(
+      () => send(coordinator, { kind: "bootstrapPromise", coordinator, peers }),
+      (error: unknown) => {
+        // An earlier queued write, of a bootstrap record or another promise, may have ruled out this promise.
+        const late = isRefusal(error) ? this.#rejectionReason(coordinator, proposedPeers) : undefined;
+        if (late === undefined) failed(error);
+        else send(coordinator, { kind: "bootstrapReject", reason: late });
+      },
+    );
+  }
+
+  #rejectionReason(coordinator: MemberId, proposedPeers: readonly PeerAddress[]): string | undefined {
+    const { log, peers } = this.#ports;
+    const { lifecycle } = log;
+    if (lifecycle.kind === "initialized") {
+      const { clusterId } = lifecycle.bootstrap;
+      return `it is already a member of cluster ${clusterId}. A wiped node cannot bootstrap the cluster again.`;
+    }
+    if (lifecycle.kind === "metadataLost")
+      return "it lost its cluster metadata and must get it from an existing member.";
+    if (this.#ports.joins !== undefined) return `it is joining cluster ${this.#ports.joins}.`;
+    if (!sameNodes(peers, proposedPeers)) {
+      return `its peers are ${list(peers)}, but the coordinator's are ${list(proposedPeers)}. Give every node the same peers.`;
+    }
+    if (peers[0]?.nodeId !== nodeIdOf(coordinator))
+      return `only the node with the lowest id (${String(peers[0]?.nodeId)}) can be the coordinator.`;
+    if (lifecycle.promisedTo !== undefined && lifecycle.promisedTo !== coordinator) {
+      return `it already accepted coordinator ${lifecycle.promisedTo}. Wipe its data directory, which has no data yet.`;
+    }
+    return undefined;
+  }
+
+  #onPromise(from: MemberId, coordinator: MemberId, proposedPeers: readonly PeerAddress[]): void {
+    if (coordinator !== this.#ports.self || !sameNodes(this.#ports.peers, proposedPeers)) return;
+    if (!this.#ports.peers.some((peer) => peer.nodeId === nodeIdOf(from))) return;
+    this.#promised.set(nodeIdOf(from), from);
+    this.#commitIfAllPromised();
+  }
+
+  #commitIfAllPromised(): void {
+    const { log, peers, random, self } = this.#ports;
+    if (log.lifecycle.kind !== "uninitialized" || this.#isInitializing || !this.#isCoordinator()) return;
+    const voters: Member[] = [];
+    for (const { nodeId, address } of peers) {
+      const id = nodeId === nodeIdOf(self) ? self : this.#promised.get(nodeId);
+      if (id === undefined) return;
+      voters.push({ id, address });
+    }
+    this.#initialize({ clusterId: randomHex(random, 32), configuration: votersOnly(voters) });
+  }
+
+  /** The commit is acknowledged when it is repeated, once the record is durable. */
+  #onCommit(from: MemberId, bootstrap: BootstrapRecord): void {
+    const { log, self, send } = this.#ports;
+    const { clusterId } = bootstrap;
+    if (clusterId === this.#clusterId) send(from, { kind: "bootstrapAck", clusterId });
+    if (log.lifecycle.kind === "initialized" || this.#isInitializing) return;
+    // A member that joined later is not in the bootstrap configuration, so it can only compare the cluster
+    // id.
+    const isOwn = log.lifecycle.kind === "metadataLost" && log.lifecycle.clusterId === clusterId;
+    if (isOwn || this.#ports.joins === clusterId || hasVoter(bootstrap.configuration, self))
+      this.#initialize(bootstrap);
+  }
+
+  get #clusterId(): string | undefined {
+    const { lifecycle } = this.#ports.log;
+    return lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined;
+  }
+
+  #initialize(bootstrap: BootstrapRecord): void {
+    const { log, initialized, failed } = this.#ports;
+    this.#isInitializing = true;
+    this.#cancelWait?.();
+    log
+      .initialize(bootstrap)
+      .then(() => {
+        initialized(bootstrap);
+        this.#sendToAll();
+      })
+      .catch(failed);
+  }
+
+  #isCoordinator(): boolean {
+    return (
+      this.#ports.log.lifecycle.kind === "uninitialized" &&
+      this.#ports.joins === undefined &&
+      this.#ports.peers[0]?.nodeId === nodeIdOf(this.#ports.self)
+    );
+  }
+}
+
+function isRefusal(error: unknown): boolean {
+  return error instanceof QuorateError && error.code === "REFUSED";
+}
+
+function hasVoter(configuration: Configuration, member: MemberId): boolean {
+  return configuration.voters.some((voter) => voter.id === member);
+}
+
+/**
+ * Compares only ids. Addresses may legitimately differ between nodes (DNS names, proxies), and the handshake
+ * detects a wrong one.
+ */
+function sameNodes(a: readonly PeerAddress[], b: readonly PeerAddress[]): boolean {
+  return a.length === b.length && a.every((peer, position) => peer.nodeId === b[position]?.nodeId);
+}
+
+function list(peers: readonly PeerAddress[]): string {
+  return peers.map((peer) => peer.nodeId).join(", ");
+}

@@ -1,0 +1,274 @@
+/**
+ * Transfers leadership on request, by priority, and before shutdown. A planned restart then delays writes by
+ * a few milliseconds instead of an election timeout.
+ */
+import { configurationOf, isVoter, type MemberId, nodeIdOf, type RaftState } from "../core/index.ts";
+import { QuorateError } from "../errors.ts";
+import type { Cancel, Clock } from "../ports/index.ts";
+import type { CoreDriver } from "./coreDriver.ts";
+import type { NodeEvent, TransferOptions, TransferResult } from "./raftNode.ts";
+import type { Waiters } from "./waiters.ts";
+
+export interface LeadershipPorts {
+  /** Returns the driver, or an error if the node is not accepting requests. */
+  driver(): CoreDriver<unknown> | QuorateError;
+  readonly waiters: Waiters<unknown>;
+  readonly clock: Clock;
+  readonly electionTimeoutMaxMs: number;
+  readonly priority: number;
+  /** Returns the peer's priority, or undefined if it is not connected. */
+  priorityOf(peer: MemberId): number | undefined;
+  observe(listener: (event: NodeEvent) => void): () => void;
+}
+
+export class LeadershipTransfer {
+  readonly #ports: LeadershipPorts;
+  readonly #priorityTransfer: PriorityTransfer;
+  #retiring: Promise<void> | undefined;
+
+  constructor(ports: LeadershipPorts) {
+    this.#ports = ports;
+    this.#priorityTransfer = new PriorityTransfer({
+      clock: ports.clock,
+      priority: ports.priority,
+      priorityOf: (peer) => ports.priorityOf(peer),
+      state: () => this.#stateOf(ports.driver()),
+      transfer: (target) => this.transfer({ target: nodeIdOf(target) }),
+    });
+  }
+
+  #stateOf(driver: CoreDriver<unknown> | QuorateError): RaftState | undefined {
+    return driver instanceof QuorateError || this.#retiring !== undefined ? undefined : driver.state;
+  }
+
+  async transfer({ target, signal }: TransferOptions): Promise<TransferResult> {
+    const driver = this.#ports.driver();
+    if (driver instanceof QuorateError) throw driver;
+    const member = target === undefined ? undefined : voterNamed(driver.state, target);
+    await this.#ports.waiters.transfer(signal, (id) =>
+      driver.push({ kind: "transferRequested", id, target: member }),
+    );
+    return this.#successor(driver.state);
+  }
+
+  /** Gives up leadership before shutdown. Idempotent. Resolves even if no node takes over. */
+  retire(): Promise<void> {
+    this.#retiring ??= this.#retire();
+    return this.#retiring;
+  }
+
+  /** Makes at most one attempt per voter, within one election timeout in total. */
+  async #retire(): Promise<void> {
+    const { clock, electionTimeoutMaxMs } = this.#ports;
+    const driver = this.#ports.driver();
+    if (driver instanceof QuorateError) return;
+    const limit = new AbortController();
+    const cancel = clock.after(electionTimeoutMaxMs, () => limit.abort());
+    const { length } = configurationOf(driver.state.log).voters;
+    for (let tries = 0; tries < length && this.#hasSuccessor(driver.state); tries += 1) {
+      if (limit.signal.aborted) break;
+      try {
+        await this.transfer({ signal: limit.signal });
+        await this.#waitUntilServing(driver, limit.signal);
+      } catch (error) {
+        // If no transfer succeeds, the others elect a leader after this node stops.
+        if (!(error instanceof QuorateError)) throw error;
+      }
+    }
+    cancel();
+  }
+
+  /**
+   * Waits until the new leader has committed an entry, which a successful read proves. Until then this node
+   * may be needed for the quorum and to redirect clients.
+   */
+  async #waitUntilServing(driver: CoreDriver<unknown>, signal: AbortSignal): Promise<void> {
+    await this.#ports.waiters.read(signal, (id) => driver.push({ kind: "readRequested", id }));
+  }
+
+  #hasSuccessor({ role, log }: RaftState): boolean {
+    if (role !== "leader") return false;
+    return configurationOf(log).voters.some(({ id }) => this.#ports.priorityOf(id) !== undefined);
+  }
+
+  /** Waits until the new leader is known, which normally takes milliseconds. */
+  #successor(state: RaftState): Promise<TransferResult> {
+    const { clock, electionTimeoutMaxMs, observe } = this.#ports;
+    return new Promise((resolve, reject) => {
+      const check = (): void => {
+        const { leader, currentTerm: term } = state;
+        if (leader === undefined) return;
+        end();
+        resolve({ leader: nodeIdOf(leader), term });
+      };
+      const end = (): void => {
+        cancel();
+        stopObserving();
+      };
+      const stopObserving = observe((event) => {
+        if (event.kind === "roleChanged") check();
+      });
+      const cancel = clock.after(electionTimeoutMaxMs, () => {
+        end();
+        const message = "This node stepped down, but the new leader is not known yet.";
+        // Not retryable: a second request would take leadership away from the successor.
+        reject(new QuorateError("TRANSFER_FAILED", message, { outcome: "unknown" }));
+      });
+      check();
+    });
+  }
+
+  /**
+   * Rejects the writes that waited for a transfer once they can be redirected: to the new leader, or to the
+   * candidate that this node voted for. They wait for at most one election timeout.
+   */
+  roleChanged(leader: MemberId | undefined): void {
+    const { clock, electionTimeoutMaxMs, waiters } = this.#ports;
+    const isNamed = leader !== undefined || this.#hasVotedForAnother();
+    if (isNamed) waiters.successorKnown();
+    else if (waiters.awaitsSuccessor) clock.after(electionTimeoutMaxMs, () => waiters.successorKnown());
+    this.#priorityTransfer.check();
+  }
+
+  #hasVotedForAnother(): boolean {
+    const driver = this.#ports.driver();
+    if (driver instanceof QuorateError) return false;
+    const { vote, options } = driver.state;
+    return vote !== undefined && vote !== options.self;
+  }
+
+  peersChanged(): void {
+    this.#priorityTransfer.check();
+  }
+
+  stop(): void {
+    this.#priorityTransfer.stop();
+  }
+}
+
+function voterNamed(state: RaftState, target: string): MemberId {
+  const { voters } = configurationOf(state.log);
+  const found = voters.find(({ id }) => nodeIdOf(id) === target);
+  if (found !== undefined) return found.id;
+  const names = voters.map(({ id }) => nodeIdOf(id)).join(", ");
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `${target} is not a voter of this cluster. The voters are ${names}.`,
+  );
+}
+
+// Leader priorities: a leader transfers leadership to a reachable, up-to-date voter with a higher priority.
+//
+// Elections ignore priorities, so a preferred node that is down causes no delay. If it keeps losing
+// leadership, transfers to it back off.
+
+export interface PriorityPorts {
+  readonly clock: Clock;
+  /** This node's priority. */
+  readonly priority: number;
+  /** Returns the peer's priority, or undefined if it is not connected. */
+  priorityOf(peer: MemberId): number | undefined;
+  /** Returns undefined unless the core is running. */
+  state(): RaftState | undefined;
+  transfer(target: MemberId): Promise<unknown>;
+}
+
+/** Gives a new leader time to settle, and a restarted node time to read its clients' requests. */
+const firstWaitMs = 2_000;
+const longestWaitMs = 300_000;
+/** The back-off resets after this long without a priority transfer. */
+const backoffResetMs = 900_000;
+/** Maximum lag of a target in entries, because writes are blocked while it catches up. */
+const maxLag = 1_024;
+
+export class PriorityTransfer {
+  readonly #ports: PriorityPorts;
+  #waitMs = firstWaitMs;
+  #handedOverMs = Number.NEGATIVE_INFINITY;
+  /** The target of the last transfer. The back-off ends when it is no longer a voter. */
+  #lastTarget: MemberId | undefined;
+  #cancelWait: Cancel | undefined;
+
+  constructor(ports: PriorityPorts) {
+    this.#ports = ports;
+  }
+
+  /** Called when the role, the links or the membership change, because a preferred voter may be available now. */
+  check(): void {
+    if (!this.#leads()) {
+      this.stop();
+      return;
+    }
+    this.#resetObsoleteBackoff();
+    if (this.#cancelWait !== undefined || this.#isMostPreferred()) return;
+    const { clock } = this.#ports;
+    if (clock.nowMs() - this.#handedOverMs >= backoffResetMs) this.#waitMs = firstWaitMs;
+    this.#cancelWait = clock.after(this.#waitMs, () => {
+      this.#cancelWait = undefined;
+      void this.#tryTransfer();
+    });
+  }
+
+  stop(): void {
+    this.#cancelWait?.();
+    this.#cancelWait = undefined;
+  }
+
+  #resetObsoleteBackoff(): void {
+    const state = this.#ports.state();
+    if (state === undefined || this.#lastTarget === undefined) return;
+    if (isVoter(configurationOf(state.log), this.#lastTarget)) return;
+    this.#lastTarget = undefined;
+    this.#waitMs = firstWaitMs;
+    this.stop();
+  }
+
+  async #tryTransfer(): Promise<void> {
+    const target = this.#target();
+    if (target !== undefined) {
+      this.#waitMs = Math.min(this.#waitMs * 2, longestWaitMs);
+      this.#lastTarget = target;
+      this.#handedOverMs = this.#ports.clock.nowMs();
+      try {
+        await this.#ports.transfer(target);
+      } catch (error) {
+        // A failed transfer is retried after the back-off.
+        if (!(error instanceof QuorateError)) throw error;
+      }
+    }
+    this.check();
+  }
+
+  #leads(): boolean {
+    return this.#ports.state()?.role === "leader";
+  }
+
+  /** Returns true if no connected voter has a higher priority, in which case no timer is needed. */
+  #isMostPreferred(): boolean {
+    return this.#preferred().length === 0;
+  }
+
+  /** Returns the connected voters with a higher priority, highest first. Ties keep the configuration's order. */
+  #preferred(): readonly MemberId[] {
+    const state = this.#ports.state();
+    if (state === undefined) return [];
+    const { priority, priorityOf } = this.#ports;
+    return configurationOf(state.log)
+      .voters.map(({ id }) => ({ id, theirs: id === state.options.self ? 0 : (priorityOf(id) ?? 0) }))
+      .filter(({ theirs }) => theirs > priority)
+      .sort((one, other) => other.theirs - one.theirs)
+      .map(({ id }) => id);
+  }
+
+  #target(): MemberId | undefined {
+    const state = this.#ports.state();
+    const { leaderState } = state ?? {};
+    if (state === undefined || leaderState === undefined || leaderState.transfer !== undefined)
+      return undefined;
+    return this.#preferred().find((id) => {
+      const peer = leaderState.peers.get(id);
+      if (peer === undefined || state.log.lastIndex - peer.match > maxLag) return false;
+      return state.nowMs - peer.lastContactMs < state.options.electionTimeoutMinMs;
+    });
+  }
+}

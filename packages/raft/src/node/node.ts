@@ -1,0 +1,520 @@
+/**
+ * Starts a node and manages its lifecycle: bootstrap, running the core, and shutdown. It routes peer messages
+ * and API calls, and contains no Raft logic.
+ */
+import {
+  type ConfigurationAt,
+  type Index,
+  InvariantError,
+  invariant,
+  isNodeId,
+  type MemberChange,
+  type MemberId,
+  type MembershipView,
+  maxVoters,
+  memberId,
+  type NodeId,
+  nodeIdOf,
+  type RestoredState,
+  type RoleChange,
+} from "../core/index.ts";
+import { type Outcome, QuorateError } from "../errors.ts";
+import {
+  type BootstrapRecord,
+  type Clock,
+  type CloseCause,
+  type Logger,
+  type LogStore,
+  type PeerHello,
+  type PeerMessage,
+  type PeerWatermark,
+  type Random,
+  type Refusal,
+  randomHex,
+  type StateMachine,
+  type Transport,
+  type TransportHandlers,
+} from "../ports/index.ts";
+import { isBootstrapMessage, type PeerAddress } from "../ports/transport.ts";
+import { Bootstrapper } from "./bootstrap.ts";
+import { callGuarded, guardLogger } from "./callbacks.ts";
+import { CoreDriver, type CoreObserver } from "./coreDriver.ts";
+import { LeadershipTransfer } from "./leadership.ts";
+import { LocalMembership } from "./localMembership.ts";
+import { coreOptions, type RaftOptions, type ResolvedRaftOptions, resolveRaftOptions } from "./options.ts";
+import { PeerRegistry } from "./peerRegistry.ts";
+import type {
+  Applied,
+  ChangeOptions,
+  NodeEvent,
+  NodeStatus,
+  RaftNode,
+  ReadPoint,
+  SnapshotEvent,
+  TransferOptions,
+  TransferResult,
+  WaitOptions,
+} from "./raftNode.ts";
+import { Scheduler } from "./scheduler.ts";
+import { restoreMachine } from "./snapshot/coordinator.ts";
+import { dataLossWarning, isTransient, nodeStatus, RoleLogger, readinessError, Warnings } from "./status.ts";
+import { MembershipWaiters, Waiters } from "./waiters.ts";
+
+export interface StartOptions<Result> {
+  readonly nodeId: string;
+  /** The address of every node, including this one. The list must be complete only for the first start. */
+  readonly peers: Readonly<Record<string, string>>;
+  /**
+   * Id of the existing cluster that this node was added to. The node waits for a member to contact it instead
+   * of bootstrapping, and `peers` lists only this node. Ignored if the node is already initialized.
+   */
+  readonly joins?: string;
+  /** The address that this node advertises. */
+  readonly address: string;
+  /** An open log store for `nodeId`. The node closes it. */
+  readonly log: LogStore;
+  /** The node starts and closes the transport. */
+  readonly transport: Transport;
+  readonly machine: StateMachine<Result>;
+  readonly clock: Clock;
+  /** Milliseconds of scheduled work per event-loop turn. At least one step runs. Default: 5. */
+  readonly turnBudgetMs?: number | undefined;
+  readonly random: Random;
+  readonly options?: RaftOptions;
+  readonly logger?: Logger;
+  readonly observer?: CoreObserver;
+}
+
+/**
+ * Starts a node. Throws `INVALID_OPTIONS` or `WRONG_DIRECTORY`.
+ *
+ * If the log store, the state machine or an invariant fails later, the node stops and `closed` rejects. It
+ * never exits the process.
+ */
+export function startNode<Result>(options: StartOptions<Result>): RaftNode<Result> {
+  const resolved = resolveRaftOptions(options.options);
+  const peers = resolvePeers(options);
+  const { identity } = options.log;
+  if (identity.nodeId !== options.nodeId) {
+    throw new QuorateError(
+      "WRONG_DIRECTORY",
+      `The data directory belongs to node ${identity.nodeId}, not to ${options.nodeId}. ` +
+        "Start each node with its own directory.",
+    );
+  }
+  const node = new RunningNode<Result>({
+    ...options,
+    self: memberId(identity.nodeId, identity.incarnation),
+    configuredPeers: peers,
+    joins: options.joins,
+    resolved,
+    logger: guardLogger(options.logger),
+    observer: options.observer ?? {},
+  });
+  node.start();
+  return node;
+}
+
+function resolvePeers(options: {
+  nodeId: string;
+  peers: Readonly<Record<string, string>>;
+}): readonly PeerAddress[] {
+  const { nodeId, peers } = options;
+  const names = Object.keys(peers).sort();
+  for (const name of [nodeId, ...names]) {
+    if (!isNodeId(name)) {
+      throw new QuorateError(
+        "INVALID_OPTIONS",
+        `${JSON.stringify(name)} is not a valid node id. Use 1 to 63 letters, digits, - and _, ` +
+          "starting with a letter or digit.",
+      );
+    }
+  }
+  if (!names.includes(nodeId)) {
+    throw new QuorateError(
+      "INVALID_OPTIONS",
+      `peers must include this node (${nodeId}), but lists ${names.join(", ") || "no nodes"}.`,
+    );
+  }
+  if (names.length > maxVoters) {
+    throw new QuorateError(
+      "INVALID_OPTIONS",
+      `${names.length} nodes are listed, but at most ${maxVoters} can vote.`,
+    );
+  }
+  return names.map((name) => ({ nodeId: name as NodeId, address: peers[name] as string }));
+}
+
+interface RunningOptions<Result>
+  extends Omit<StartOptions<Result>, "options" | "logger" | "observer" | "joins"> {
+  readonly self: MemberId;
+  readonly joins: string | undefined;
+  readonly configuredPeers: readonly PeerAddress[];
+  readonly resolved: ResolvedRaftOptions;
+  readonly logger: NonNullable<StartOptions<Result>["logger"]>;
+  readonly observer: CoreObserver;
+}
+
+class RunningNode<Result> implements RaftNode<Result> {
+  readonly member: MemberId;
+  readonly scheduler: Scheduler;
+  readonly closed: Promise<void>;
+  readonly #options: RunningOptions<Result>;
+  readonly #runId: string;
+  readonly #peers: PeerRegistry;
+  readonly #bootstrapper: Bootstrapper;
+  readonly #waiters = new Waiters<Result>();
+  readonly #memberships = new MembershipWaiters();
+  readonly #listeners = new Set<(event: NodeEvent) => void>();
+  readonly #leadership: LeadershipTransfer;
+  #driver: CoreDriver<Result> | undefined;
+  readonly #localMembership: LocalMembership;
+  readonly #warnings: Warnings;
+  readonly #roles: RoleLogger;
+  #closing: Promise<void> | undefined;
+  #settleClosed!: { resolve(): void; reject(error: QuorateError): void };
+
+  constructor(options: RunningOptions<Result>) {
+    this.#options = options;
+    this.member = options.self;
+    this.scheduler = new Scheduler(options.clock, (error) => this.#fail(error), options.turnBudgetMs);
+    this.#runId = randomHex(options.random, 16);
+    this.closed = new Promise((resolve, reject) => {
+      this.#settleClosed = { resolve, reject };
+    });
+    // Avoid an unhandled rejection if the application does not await `closed`.
+    this.closed.catch(() => {});
+    this.#roles = new RoleLogger(options.logger);
+    this.#warnings = new Warnings((message) => options.logger.warn({ member: this.member }, message));
+    this.#peers = new PeerRegistry(options.log, options.self, options.configuredPeers, {
+      required: () => options.machine.versions?.required ?? 1,
+      warn: (message, peer) => this.#warnings.add(message, peer),
+    });
+    const removed = (index: Index): void => this.#emit({ kind: "removed", index });
+    this.#localMembership = new LocalMembership(options.self, options.log, removed);
+    this.#leadership = new LeadershipTransfer({
+      driver: () => this.#readyDriver(),
+      waiters: this.#waiters,
+      clock: options.clock,
+      electionTimeoutMaxMs: options.resolved.electionTimeoutMaxMs,
+      priority: options.resolved.priority,
+      priorityOf: (peer) => this.#peers.priorityOf(peer),
+      observe: (listener) => this.observe(listener),
+    });
+    this.#bootstrapper = new Bootstrapper({
+      log: options.log,
+      random: options.random,
+      self: options.self,
+      peers: options.configuredPeers,
+      joins: options.joins,
+      clock: options.clock,
+      electionTimeoutMaxMs: options.resolved.electionTimeoutMaxMs,
+      isMember: (member) => this.#peers.isMember(member),
+      send: (to, message) => options.transport.send(to, [message]),
+      initialized: (bootstrap) => this.#onInitialized(bootstrap),
+      warn: (message, peer) => this.#warnings.add(message, peer),
+      failed: (error) => this.#fail(error),
+    });
+  }
+
+  start(): void {
+    const { log, transport, logger } = this.#options;
+    transport.start(this.#transportHandlers());
+    const { lifecycle } = log;
+    if (lifecycle.kind === "metadataLost") this.#warnings.add(dataLossWarning(lifecycle));
+    if (lifecycle.kind === "initialized") this.#run();
+    else transport.setPeers(this.#peers.targets());
+    this.#bootstrapper.start();
+    logger.info(
+      { member: this.member, lifecycle: lifecycle.kind, bootCount: log.bootCount },
+      "The node started.",
+    );
+  }
+
+  propose(data: Uint8Array, { signal }: WaitOptions = {}): Promise<Applied<Result>> {
+    const { maxCommandBytes } = this.#options.resolved;
+    if (data.byteLength > maxCommandBytes) {
+      const message = `The command has ${data.byteLength} bytes, but the limit is ${maxCommandBytes}.`;
+      return Promise.reject(new QuorateError("TOO_LARGE", message));
+    }
+    const driver = this.#readyDriver();
+    if (driver instanceof QuorateError) return Promise.reject(driver);
+    return this.#waiters.proposal(signal, (id) =>
+      driver.push({ kind: "proposed", id, entry: "command", data }),
+    );
+  }
+
+  readIndex({ signal }: WaitOptions = {}): Promise<ReadPoint> {
+    const driver = this.#readyDriver();
+    return driver instanceof QuorateError ? Promise.reject(driver) : driver.readIndex(signal);
+  }
+
+  changeMembers(
+    changes: readonly MemberChange[],
+    { signal, ifIndex }: ChangeOptions = {},
+  ): Promise<ConfigurationAt> {
+    const driver = this.#readyDriver();
+    if (driver instanceof QuorateError) return Promise.reject(driver);
+    return this.#memberships.request(signal, (id) =>
+      driver.push({ kind: "membershipRequested", id, changes, ifIndex }),
+    );
+  }
+
+  transferLeadership(options: TransferOptions = {}): Promise<TransferResult> {
+    return this.#leadership.transfer(options);
+  }
+
+  retire(): Promise<void> {
+    return this.#leadership.retire();
+  }
+
+  status(): NodeStatus {
+    return nodeStatus({
+      member: this.member,
+      log: this.#options.log,
+      driver: this.#driver,
+      peers: this.#peers,
+      ownAddress: this.#options.address,
+      own: this.#localMembership,
+      warnings: this.#warnings.messages,
+      closed: this.#closing !== undefined,
+    });
+  }
+
+  observe(listener: (event: NodeEvent) => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  async close(): Promise<void> {
+    await this.retire();
+    return this.#end(undefined);
+  }
+
+  #readyDriver(): CoreDriver<Result> | QuorateError {
+    const driver = this.#driver;
+    const refusal = readinessError(driver, this.#options.log.lifecycle.kind, this.#closing !== undefined);
+    if (refusal !== undefined) return refusal;
+    invariant(driver !== undefined, "a node that is ready has a driver", { member: this.member });
+    return driver;
+  }
+
+  #transportHandlers(): TransportHandlers {
+    const { self: member, log, address, resolved } = this.#options;
+    const { priority } = resolved;
+    const machine = this.#options.machine.versions?.known ?? 1;
+    return {
+      hello: () => {
+        const { lifecycle, bootCount, sequence } = log;
+        const clusterId = lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined;
+        return { member, clusterId, runId: this.#runId, bootCount, sequence, address, priority, machine };
+      },
+      sequence: () => this.#options.log.sequence,
+      admit: (peer) => this.#admit(peer),
+      connected: (peer) => this.#guard(() => this.#connected(peer)),
+      received: (from, sequence, messages) => this.#received(from, sequence, messages),
+      disconnected: (peer) => this.#disconnected(peer),
+      lost: (peer, cause) => this.#lost(peer, cause),
+      refusedBy: (node, refusal) => this.#guard(() => this.#refusedBy(node, refusal)),
+    };
+  }
+
+  #admit(peer: PeerHello): Refusal | undefined {
+    const refusal = this.#peers.validate(peer);
+    if (refusal !== undefined) {
+      this.#options.logger.warn(
+        { peer: peer.member, code: refusal.code },
+        `Refused a peer: ${refusal.reason}`,
+      );
+      return refusal;
+    }
+    this.#peers.recordHello(peer);
+    if (this.#peers.isUnknownPeer(peer.member)) this.#retarget();
+    const { runId, bootCount, sequence } = peer;
+    this.#recordPeer(peer.member, { runId, bootCount, sequence });
+    return undefined;
+  }
+
+  #retarget(): void {
+    if (this.#driver !== undefined) this.#options.transport.setPeers(this.#peers.targets());
+  }
+
+  #recordPeer(peer: MemberId, watermark: PeerWatermark): void {
+    this.#options.log.recordPeer(peer, watermark).catch((error: unknown) => this.#fail(error));
+  }
+
+  #connected(peer: PeerHello): void {
+    this.#peers.connected(peer);
+    this.#warnings.clear(nodeIdOf(peer.member));
+    this.#bootstrapper.connected(peer.member, peer.clusterId);
+    this.#leadership.peersChanged();
+    this.#emit({ kind: "peerConnected", peer: nodeIdOf(peer.member) });
+  }
+
+  #disconnected(peer: MemberId): void {
+    this.#peers.disconnected(peer);
+    this.#bootstrapper.disconnected(peer);
+  }
+
+  #lost(peer: MemberId, cause: CloseCause): void {
+    if (this.#peers.lost(peer)) this.#retarget();
+    if (cause === "remote") this.#driver?.push({ kind: "peerLost", peer });
+    this.#emit({ kind: "peerLost", peer: nodeIdOf(peer), reason: cause });
+  }
+
+  #received(from: MemberId, sequence: number, messages: readonly PeerMessage[]): void {
+    if (this.#closing !== undefined || this.#peers.isOfOtherCluster(from) || this.#peers.isOutdated(from))
+      return;
+    const watermark = this.#options.log.peerWatermarks.get(from);
+    if (watermark !== undefined && sequence > watermark.sequence)
+      this.#recordPeer(from, { ...watermark, sequence });
+    for (const message of messages) {
+      if (isBootstrapMessage(message)) this.#bootstrapper.received(from, message);
+      else if (this.#driver !== undefined) {
+        this.#bootstrapper.markInitialized(from);
+        if (this.#peers.recordMessage(from)) this.#retarget();
+        this.#driver.push({ kind: "received", from, message });
+      }
+    }
+  }
+
+  #refusedBy(node: string, refusal: Refusal): void {
+    if (isTransient(refusal)) return;
+    this.#warnings.add(`${node} refused this node: ${refusal.reason}`, node);
+    if (refusal.code !== "rolledBack") return;
+    const { log } = this.#options;
+    log.quarantine(`${node} reported: ${refusal.reason}`).then(
+      () => this.#fail(new QuorateError("DATA_LOST", `${node} reported: ${refusal.reason}`)),
+      (error: unknown) => this.#fail(error),
+    );
+  }
+
+  #onInitialized(bootstrap: BootstrapRecord): void {
+    if (this.#closing !== undefined) return;
+    this.#run();
+    this.#emit({ kind: "initialized", clusterId: bootstrap.clusterId });
+  }
+
+  /** Restores the snapshot, if there is one, and then starts the core. */
+  #run(): void {
+    const { clock, log, machine } = this.#options;
+    const { lifecycle } = log;
+    invariant(lifecycle.kind === "initialized", "a running node is initialized", { member: this.member });
+    const { snapshot } = lifecycle.restored;
+    if (snapshot === undefined) this.#drive(lifecycle.restored);
+    else {
+      restoreMachine(machine, log.snapshots, snapshot, clock).then(
+        () => this.#closing === undefined && this.#drive(lifecycle.restored),
+        (error: unknown) => this.#fail(error),
+      );
+    }
+  }
+
+  #drive(restored: RestoredState): void {
+    const { clock, log, logger, machine, observer, random, resolved, transport } = this.#options;
+    this.#driver = new CoreDriver(coreOptions(resolved, this.member, random.uint32()), restored, {
+      clock,
+      log,
+      machine,
+      scheduler: this.scheduler,
+      waiters: this.#waiters,
+      memberships: this.#memberships,
+      observer,
+      options: resolved,
+      snapshotEvent: (event) => this.#snapshotEvent(event),
+      send: (to, messages) => {
+        if (!this.#peers.isOutdated(to)) transport.send(to, messages);
+      },
+      roleChanged: (change) => this.#roleChanged(change),
+      membershipChanged: (view) => this.#membershipChanged(view),
+      failed: (error) => this.#fail(error),
+    });
+    this.#peers.membershipChanged(this.#driver.state.outbox.reportedMembership);
+    this.#localMembership.follow(this.#driver.state);
+    for (const difference of this.#peers.differences()) {
+      logger.info(difference, "The peers option differs from the log. Using the members in the log.");
+    }
+    transport.setPeers(this.#peers.targets());
+    this.#warnings.add(dataLossWarning(log.lifecycle));
+  }
+
+  #roleChanged(change: RoleChange): void {
+    const { role, term, leader } = change;
+    this.#roles.changed(change);
+    this.#leadership.roleChanged(leader);
+    this.#emit({ kind: "roleChanged", role, term, leader });
+  }
+
+  #snapshotEvent(event: SnapshotEvent): void {
+    const { kind, ...info } = event;
+    if (kind === "snapshotFailed")
+      this.#options.logger.warn(info, "A snapshot operation failed and will be retried.");
+    else this.#options.logger.debug({ kind, ...info }, "Snapshot event.");
+    this.#emit(event);
+  }
+
+  #membershipChanged(view: MembershipView): void {
+    const { effective } = view;
+    this.#peers.membershipChanged(view);
+    this.#options.transport.setPeers(this.#peers.targets());
+    this.#leadership.peersChanged();
+    this.#emit({ kind: "membershipChanged", ...effective });
+    if (this.#driver !== undefined) this.#localMembership.follow(this.#driver.state);
+  }
+
+  #emit(event: NodeEvent): void {
+    for (const listener of this.#listeners) this.#guard(() => listener(event));
+  }
+
+  /** If `fn` throws or rejects, stops the node instead of the process. */
+  #guard(fn: () => unknown): void {
+    callGuarded(fn, (error) => this.#fail(error));
+  }
+
+  #fail(error: unknown): void {
+    if (this.#closing !== undefined) return;
+    const reason = asStopReason(error);
+    this.#options.logger.error(
+      { code: reason.code, ...(reason.cause === undefined ? {} : { cause: String(reason.cause) }) },
+      `Stopping the node: ${reason.message}`,
+    );
+    void this.#end(reason);
+  }
+
+  #end(reason: QuorateError | undefined): Promise<void> {
+    this.#closing ??= this.#shutDown(reason);
+    return this.#closing;
+  }
+
+  async #shutDown(reason: QuorateError | undefined): Promise<void> {
+    const { log, transport } = this.#options;
+    this.#driver?.stop();
+    this.#leadership.stop();
+    this.#bootstrapper.stop();
+    const why = reason === undefined ? "This node was closed." : `This node stopped: ${reason.message}`;
+    const closed = (outcome: Outcome): QuorateError =>
+      new QuorateError("CLOSED", why, { retryable: true, outcome, cause: reason });
+    this.#waiters.end(closed);
+    this.#memberships.end(closed);
+    // Close both even if one fails. Only a failure of the log is reported.
+    const [, logClosed] = await Promise.allSettled([transport.close(), log.close()]);
+    if (reason !== undefined) this.#settleClosed.reject(reason);
+    else if (logClosed.status === "rejected") this.#settleClosed.reject(asStopReason(logClosed.reason));
+    else this.#settleClosed.resolve();
+  }
+}
+
+function asStopReason(error: unknown): QuorateError {
+  if (error instanceof QuorateError) return error;
+  if (error instanceof InvariantError) {
+    return new QuorateError(
+      "INVARIANT_VIOLATED",
+      `${error.message}. Please report this bug and include the node's log.`,
+      {
+        cause: error,
+      },
+    );
+  }
+  const text = error instanceof Error ? error.message : String(error);
+  return new QuorateError("STATE_MACHINE_FAILED", `The state machine threw: ${text}.`, { cause: error });
+}

@@ -1,0 +1,230 @@
+/**
+ * Takes a snapshot in the background whenever the log has grown enough. It yields between chunks and uses at
+ * most half of the node's time.
+ *
+ * The snapshot is written from a point-in-time view while the state machine keeps applying entries. A failure
+ * only delays compaction, so the snapshot is retried later.
+ */
+import {
+  configurationAt,
+  configurationOf,
+  type Index,
+  type RaftState,
+  type SnapshotHeader,
+  termAt,
+} from "../../core/index.ts";
+import type { Cancel, Clock, LogStore, Snapshotting, StateView } from "../../ports/index.ts";
+import type { ResolvedRaftOptions } from "../options.ts";
+
+export interface BuilderPorts {
+  readonly clock: Clock;
+  readonly log: LogStore;
+  readonly machine: Snapshotting;
+  readonly options: ResolvedRaftOptions;
+  readonly state: RaftState;
+  taken(header: SnapshotHeader, durationMs: number): void;
+  failed(error: unknown): void;
+}
+
+const firstRetryMs = 5_000;
+const longestRetryMs = 300_000;
+
+export class SnapshotBuilder {
+  readonly #ports: BuilderPorts;
+  #takenIndex: number;
+  /** Bytes applied since the newest snapshot. */
+  #bytes = 0;
+  #isWanted = false;
+  #taking: Promise<void> | undefined;
+  #isCancelled = false;
+  #awaitDurable: (() => void) | undefined;
+  #cancelRetry: Cancel | undefined;
+  #retryMs = firstRetryMs;
+
+  constructor(ports: BuilderPorts) {
+    this.#ports = ports;
+    this.#takenIndex = ports.state.snapshots.newest?.lastIncluded.index ?? 0;
+  }
+
+  applied(bytes: number): void {
+    this.#bytes += bytes;
+  }
+
+  /** Requests a new snapshot, because the newest one cannot be sent to followers. */
+  want(): void {
+    this.#isWanted = true;
+  }
+
+  /** Called after each turn. */
+  progressed(appliedIndex: Index): void {
+    if (this.#taking !== undefined) this.#awaitDurable?.();
+    else if (this.#cancelRetry === undefined && this.#isDue(appliedIndex)) this.#begin(appliedIndex);
+  }
+
+  #isDue(appliedIndex: Index): boolean {
+    const { options, state } = this.#ports;
+    const entries = appliedIndex - this.#takenIndex;
+    if (this.#isWanted && entries > 0) return true;
+    if (entries < options.snapshotEntries && (entries === 0 || this.#bytes < options.snapshotBytes))
+      return false;
+    const lastBytes = state.snapshots.newest?.bytes ?? 0;
+    return this.#bytes * 100 >= lastBytes * options.snapshotGrowthPercent * (1 + this.#stagger());
+  }
+
+  /**
+   * Returns a different value in [0, 1) for each voter. Otherwise all voters would write a large snapshot at
+   * the same time, which slows down commits and overloads a shared host.
+   */
+  #stagger(): number {
+    const { state } = this.#ports;
+    const { voters } = configurationOf(state.log);
+    let before = 0;
+    for (const { id } of voters) if (id < state.options.self) before += 1;
+    return before / Math.max(1, voters.length);
+  }
+
+  #begin(index: Index): void {
+    this.#isCancelled = false;
+    const bytesBefore = this.#bytes;
+    this.#bytes = 0;
+    this.#taking = this.#take(index).then(
+      (header) => {
+        this.#taking = undefined;
+        if (header === undefined) return;
+        this.#retryMs = firstRetryMs;
+        this.#isWanted = false;
+        this.#takenIndex = header.lastIncluded.index;
+      },
+      (error: unknown) => {
+        this.#taking = undefined;
+        this.#bytes += bytesBefore;
+        this.#retryLater();
+        this.#ports.failed(error);
+      },
+    );
+  }
+
+  async #take(index: Index): Promise<SnapshotHeader | undefined> {
+    const { clock, log, machine, state } = this.#ports;
+    const beganMs = clock.nowMs();
+    const term = termAt(state.log, index);
+    if (term === undefined) return undefined;
+    const configuration = configurationAt(state.log, index);
+    const view = machine.view();
+    await this.#untilDurable(index);
+    if (this.#isCancelled) return undefined;
+    const writer = await log.snapshots.write({ index, term }, configuration);
+    try {
+      const isComplete = await this.#writeAll(view, writer);
+      if (!isComplete) {
+        await writer.abort();
+        return undefined;
+      }
+      const header = await writer.finish();
+      if (!this.#isCancelled) this.#ports.taken(header, clock.nowMs() - beganMs);
+      return header;
+    } catch (error) {
+      await writer.abort();
+      throw error;
+    }
+  }
+
+  async #writeAll(view: StateView, writer: { write(chunk: Uint8Array): Promise<void> }): Promise<boolean> {
+    const throttle = new Throttle(this.#ports.clock);
+    for (const chunk of view.chunks()) {
+      const written = writer.write(chunk); // Computing the checksum also counts as work.
+      throttle.end();
+      await written;
+      await throttle.rest();
+      if (this.#isCancelled) return false;
+      throttle.begin();
+    }
+    return true;
+  }
+
+  /** A follower may apply entries before they are durable, but a snapshot must never be ahead of the durable log. */
+  async #untilDurable(index: Index): Promise<void> {
+    const { disk } = this.#ports.state;
+    while (disk.durableIndex < index && !this.#isCancelled) {
+      await new Promise<void>((resolve) => {
+        this.#awaitDurable = resolve;
+      });
+    }
+    this.#awaitDurable = undefined;
+  }
+
+  #retryLater(): void {
+    this.#cancelRetry = this.#ports.clock.after(this.#retryMs, () => {
+      this.#cancelRetry = undefined;
+    });
+    this.#retryMs = Math.min(2 * this.#retryMs, longestRetryMs);
+  }
+
+  /** Resets the counters after a snapshot from the leader was installed. */
+  installed(header: SnapshotHeader): void {
+    this.#takenIndex = header.lastIncluded.index;
+    this.#bytes = 0;
+    this.#isWanted = false;
+  }
+
+  /** Cancels the current snapshot and resolves when it has stopped. */
+  async cancel(): Promise<void> {
+    this.#isCancelled = true;
+    this.#awaitDurable?.();
+    await this.#taking;
+  }
+
+  stop(): void {
+    this.#isCancelled = true;
+    this.#cancelRetry?.();
+    this.#awaitDurable?.();
+  }
+}
+
+// Throttling limits background work to half of the node's time. Work is measured as the elapsed time between
+// `begin` and `end`, so a slow or busy host also gets longer pauses.
+
+/** Ratio of pause to work. A higher ratio would keep the snapshot's old state in memory for longer. */
+const restPerWork = 1;
+/** Milliseconds of work between pauses. Below this, the work only yields to the event loop. */
+const workMsAtOnce = 2;
+/** Limits the pause, because a very long step means that the process was suspended. */
+const longestRestMs = 10;
+
+class Throttle {
+  readonly #clock: Clock;
+  #beganMs: number;
+  #workedMs = 0;
+
+  /** Starts timing the first step. */
+  constructor(clock: Clock) {
+    this.#clock = clock;
+    this.#beganMs = clock.nowMs();
+  }
+
+  begin(): void {
+    this.#beganMs = this.#clock.nowMs();
+  }
+
+  end(): void {
+    this.#workedMs += this.#clock.nowMs() - this.#beganMs;
+  }
+
+  /** Resolves in a later turn, when the next step may start. */
+  async rest(): Promise<void> {
+    if (this.#workedMs < workMsAtOnce) {
+      await yieldTurn(this.#clock);
+      return;
+    }
+    const restMs = Math.min(longestRestMs, restPerWork * this.#workedMs);
+    this.#workedMs = 0;
+    await new Promise<void>((resolve) => {
+      this.#clock.after(restMs, resolve);
+    });
+  }
+}
+
+/** Yields to the event loop, so that pending I/O is handled first. */
+export function yieldTurn(clock: Clock): Promise<void> {
+  return new Promise((resolve) => clock.defer(resolve));
+}

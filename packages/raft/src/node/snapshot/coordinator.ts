@@ -1,0 +1,217 @@
+/**
+ * Performs the core's snapshot effects and takes local snapshots.
+ *
+ *   chunkLoads ──▶ read     chunks ──▶ store     install ──▶ log, state machine, core     compactTo ──▶ log
+ *
+ * A failure to take, send or receive a snapshot is reported and retried. A failed installation or compaction
+ * stops the node.
+ */
+import type { Effects, Event, Index, RaftState, SnapshotHeader } from "../../core/index.ts";
+import { QuorateError } from "../../errors.ts";
+import {
+  type Clock,
+  isSnapshotting,
+  type LogStore,
+  type SnapshotStore,
+  type Snapshotting,
+  type StateMachine,
+} from "../../ports/index.ts";
+import type { ResolvedRaftOptions } from "../options.ts";
+import type { SnapshotEvent } from "../raftNode.ts";
+import { SnapshotBuilder, yieldTurn } from "./builder.ts";
+import { SnapshotDownload, SnapshotSender } from "./transfer.ts";
+
+export interface SnapshotPorts {
+  readonly clock: Clock;
+  readonly log: LogStore;
+  readonly machine: StateMachine<unknown> & Snapshotting;
+  readonly options: ResolvedRaftOptions;
+  readonly state: RaftState;
+  push(event: Event): void;
+  /** Stops applying entries until `resume` is called. */
+  hold(): void;
+  /** Called after the state machine was restored from the snapshot. */
+  resume(header: SnapshotHeader): void;
+  emit(event: SnapshotEvent): void;
+  /** The node must stop. */
+  failed(error: unknown): void;
+}
+
+type Performed = "chunkLoads" | "chunks" | "install" | "compactTo" | "snapshots" | "snapshotWanted";
+
+export class SnapshotCoordinator {
+  readonly #ports: SnapshotPorts;
+  readonly #builder: SnapshotBuilder;
+  readonly #download: SnapshotDownload;
+  readonly #sender: SnapshotSender;
+  /** Number of log reads in flight. Compaction waits for them. */
+  #reading = 0;
+  #compactDue: Index | undefined;
+  #isCompacting = false;
+  #isStopped = false;
+
+  constructor(ports: SnapshotPorts) {
+    this.#ports = ports;
+    const { log, push } = ports;
+    this.#builder = new SnapshotBuilder({
+      ...ports,
+      taken: (header, durationMs) => this.#taken(header, durationMs),
+      failed: (error) => this.#reportFailure("take", error),
+    });
+    this.#download = new SnapshotDownload({
+      snapshots: log.snapshots,
+      push,
+      failed: (error) => this.#reportFailure("receive", error),
+    });
+    this.#sender = new SnapshotSender({
+      snapshots: log.snapshots,
+      push,
+      failed: (error) => this.#reportFailure("send", error),
+    });
+  }
+
+  perform(effects: Pick<Effects, Performed>): void {
+    for (const progress of effects.snapshots) {
+      this.#sender.progressed(progress);
+      const { peer, header, kind } = progress;
+      this.#ports.emit({ kind: "snapshotTransfer", peer, index: header.lastIncluded.index, progress: kind });
+    }
+    for (const load of effects.chunkLoads) this.#sender.load(load);
+    for (const chunk of effects.chunks) this.#download.take(chunk);
+    if (effects.install !== undefined) void this.#install(effects.install);
+    if (effects.compactTo !== undefined) this.#compactDue = effects.compactTo;
+    if (effects.snapshotWanted) this.#builder.want();
+    if (this.#compactDue !== undefined) this.#compact();
+  }
+
+  applied(bytes: number): void {
+    this.#builder.applied(bytes);
+  }
+
+  turnEnded(appliedIndex: Index): void {
+    this.#builder.progressed(appliedIndex);
+  }
+
+  /** Delays compaction until the log read has settled. */
+  async reading<T>(read: Promise<T>): Promise<T> {
+    this.#reading += 1;
+    try {
+      return await read;
+    } finally {
+      this.#reading -= 1;
+      if (this.#compactDue !== undefined) this.#compact();
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#compactDue = undefined;
+    this.#builder.stop();
+    this.#download.stop();
+    this.#sender.stop();
+  }
+
+  #taken(header: SnapshotHeader, durationMs: number): void {
+    if (this.#isStopped) return;
+    const { log, push, emit } = this.#ports;
+    push({ kind: "snapshotTaken", header, compactableTo: log.snapshots.compactableTo });
+    const { lastIncluded, bytes } = header;
+    emit({ kind: "snapshotTaken", index: lastIncluded.index, bytes, durationMs });
+  }
+
+  /** The core already treats these entries as compacted, so it starts no new read of them. */
+  #compact(): void {
+    const upTo = this.#compactDue;
+    if (upTo === undefined || this.#reading > 0 || this.#isCompacting || this.#isStopped) return;
+    this.#compactDue = undefined;
+    this.#isCompacting = true;
+    this.#ports.log.compact(upTo).then(
+      () => {
+        this.#isCompacting = false;
+        this.#ports.emit({ kind: "compacted", index: upTo });
+        this.#compact();
+      },
+      (error: unknown) => this.#ports.failed(error),
+    );
+  }
+
+  async #install(header: SnapshotHeader): Promise<void> {
+    const { clock, log, machine, hold, resume, push, emit, failed } = this.#ports;
+    try {
+      hold();
+      this.#download.forget();
+      await this.#builder.cancel();
+      await log.install(header);
+      await restoreMachine(machine, log.snapshots, header, clock);
+      if (this.#isStopped) return;
+      this.#builder.installed(header);
+      resume(header);
+      push({ kind: "snapshotInstalled", header });
+      emit({ kind: "snapshotInstalled", index: header.lastIncluded.index, bytes: header.bytes });
+    } catch (error) {
+      failed(error);
+    }
+  }
+
+  #reportFailure(operation: "take" | "receive" | "send", error: unknown): void {
+    if (this.#isStopped) return;
+    const reason = error instanceof Error ? error.message : String(error);
+    this.#ports.emit({ kind: "snapshotFailed", operation, reason });
+  }
+}
+
+/** Bytes per read. Large, because each read opens the file. */
+const readBytes = 1_048_576;
+/** Bytes passed to the state machine per turn. */
+const chunkBytes = 65_536;
+
+/**
+ * Restores the state machine from a local snapshot, yielding between chunks. If the snapshot is unreadable or
+ * malformed, rejects and leaves the state unchanged.
+ */
+export async function restoreMachine(
+  machine: StateMachine<unknown>,
+  snapshots: SnapshotStore,
+  header: SnapshotHeader,
+  clock: Clock,
+): Promise<void> {
+  if (!isSnapshotting(machine)) {
+    const { index } = header.lastIncluded;
+    throw new Error(
+      `cannot restore the snapshot of entry ${index}, because the state machine does not support snapshots`,
+    );
+  }
+  const restoration = machine.restore();
+  let next = readAhead(snapshots, header, 0);
+  for (let offset = 0; offset < header.bytes; ) {
+    const content = await next;
+    if (content === undefined || content.length === 0) {
+      throw new QuorateError(
+        "SNAPSHOT_CORRUPT",
+        `The snapshot of entry ${header.lastIncluded.index} ends after ${offset} of ${header.bytes} bytes.`,
+      );
+    }
+    offset += content.length;
+    next = readAhead(snapshots, header, offset);
+    for (let at = 0; at < content.length; at += chunkBytes) {
+      restoration.add(content.subarray(at, at + chunkBytes));
+      await yieldTurn(clock);
+    }
+  }
+  restoration.finish();
+}
+
+/**
+ * Starts the next read. Its rejection is marked as handled, because it is never awaited if the current chunk
+ * fails.
+ */
+function readAhead(
+  snapshots: SnapshotStore,
+  header: SnapshotHeader,
+  offset: number,
+): Promise<Uint8Array> | undefined {
+  if (offset >= header.bytes) return undefined;
+  const read = snapshots.read(header, offset, readBytes);
+  read.catch(() => {});
+  return read;
+}

@@ -1,0 +1,98 @@
+/**
+ * The system clock and random number generator.
+ *
+ * Linux stops the monotonic clock during suspend (nodejs/node#47724), but uptime keeps counting. If uptime
+ * gets ahead by more than its granularity, `bootMs` permanently adds the difference. The wall clock is never
+ * used, because an operator or NTP can set it back.
+ */
+
+import { randomFillSync } from "node:crypto";
+import { existsSync } from "node:fs";
+import { uptime } from "node:os";
+import type { Cancel, Clock, Random } from "../ports/system.ts";
+
+/** The time sources of a system clock. Tests can replace them. */
+export interface TimeSources {
+  /** Milliseconds that never decrease but may stop during suspend. */
+  monotonicMs(): number;
+  /** Milliseconds since boot, including suspend. Undefined if the platform has no such source. */
+  uptimeMs(): number | undefined;
+  /** The resolution of `uptimeMs`. */
+  readonly uptimeGranularityMs: number;
+}
+
+/** `/proc/uptime` has a resolution of 10 ms. If it is unreadable, libuv falls back to whole seconds. */
+function systemSources(): TimeSources {
+  const isLinux = process.platform === "linux";
+  return {
+    monotonicMs: () => performance.now(),
+    uptimeMs: () => (isLinux ? uptime() * 1_000 : undefined),
+    uptimeGranularityMs: existsSync("/proc/uptime") ? 10 : 1_000,
+  };
+}
+
+/**
+ * Returns a `bootMs` function. Its value never decreases, is at least `monotonicMs`, and lags real time by at
+ * most the uptime granularity.
+ */
+function bootTime(sources: TimeSources): () => number {
+  const startMs = sources.monotonicMs();
+  const startUptimeMs = sources.uptimeMs();
+  let suspendedMs = 0;
+  return () => {
+    // Monotonic time is read last: a pause between the two readings must not look like a suspend.
+    const uptimeMs = sources.uptimeMs();
+    const nowMs = sources.monotonicMs();
+    if (startUptimeMs !== undefined && uptimeMs !== undefined) {
+      const aheadMs = uptimeMs - startUptimeMs - sources.uptimeGranularityMs - (nowMs - startMs);
+      if (aheadMs > suspendedMs) suspendedMs = aheadMs;
+    }
+    return nowMs + suspendedMs;
+  };
+}
+
+const maxTimeoutMs = 0x7fff_ffff;
+
+/** Returns the system clock. Its timers do not keep the process alive. */
+export function systemClock(sources: TimeSources = systemSources()): Clock {
+  return {
+    nowMs: () => sources.monotonicMs(),
+    bootMs: bootTime(sources),
+    bootLagMs: sources.uptimeGranularityMs,
+    after(delayMs, fn): Cancel {
+      const dueMs = sources.monotonicMs() + delayMs;
+      let timer = arm(delayMs);
+      // Node.js measures delays from the start of the event-loop turn, so a timer can fire early. An extra 1
+      // ms avoids most second wake-ups. Delays are limited to 2^31 - 1 ms.
+      function fire(): void {
+        const leftMs = dueMs - sources.monotonicMs();
+        if (leftMs > 0) timer = arm(leftMs);
+        else fn();
+      }
+      function arm(leftMs: number): NodeJS.Timeout {
+        return setTimeout(fire, Math.min(Math.ceil(leftMs) + 1, maxTimeoutMs)).unref();
+      }
+      return () => clearTimeout(timer);
+    },
+    defer(fn): void {
+      setImmediate(fn);
+    },
+  };
+}
+
+/** Returns the operating system's generator, so that identities and seeds never repeat after a restart. */
+export function systemRandom(): Random {
+  const block = new Uint32Array(64);
+  let next = block.length;
+  return {
+    uint32(): number {
+      if (next === block.length) {
+        randomFillSync(block);
+        next = 0;
+      }
+      const value = block[next] as number;
+      next += 1;
+      return value;
+    },
+  };
+}

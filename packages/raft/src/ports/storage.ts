@@ -1,0 +1,213 @@
+/**
+ * Ports for a node's persistent state: its identity, bootstrap record, hard state, log and snapshots.
+ *
+ * A `LogStore` write resolves only when both the batch and the superblock are durable. If it rejects, its
+ * outcome is unknown, every later call rejects, and the node must stop.
+ */
+import type { Persist, RestoredState } from "../core/contract.ts";
+import type {
+  Configuration,
+  ConfigurationAt,
+  Entry,
+  Index,
+  LastIncluded,
+  MemberId,
+  NodeId,
+  RecoveryTarget,
+  SnapshotHeader,
+} from "../core/types.ts";
+
+export interface Identity {
+  readonly nodeId: NodeId;
+  /** 16 random hexadecimal digits, generated when the directory is created. */
+  readonly incarnation: string;
+}
+
+/** The id and initial configuration of a cluster. Identical on every member. */
+export interface BootstrapRecord {
+  /** 32 random hexadecimal digits. */
+  readonly clusterId: string;
+  readonly configuration: Configuration;
+}
+
+export type Lifecycle =
+  /** The node was never a member. If `promisedTo` is set, it accepts only that coordinator. */
+  | { readonly kind: "uninitialized"; readonly promisedTo: MemberId | undefined }
+  /** The node lost its bootstrap record. It must get the record from a member and never bootstraps a new cluster. */
+  | { readonly kind: "metadataLost"; readonly clusterId: string; readonly recoveryTarget: RecoveryTarget }
+  | { readonly kind: "initialized"; readonly bootstrap: BootstrapRecord; readonly restored: RestoredState };
+
+/**
+ * The highest counters that a peer has reported. Every restart increases both, so a new run that reports no
+ * increase has a rolled-back data directory.
+ */
+export interface PeerWatermark {
+  /** The run that reported the counters: 16 random hexadecimal digits. */
+  readonly runId: string;
+  readonly bootCount: number;
+  readonly sequence: number;
+}
+
+export interface LogStore {
+  readonly identity: Identity;
+  /** Number of times the directory was opened, including this time. */
+  readonly bootCount: number;
+  /** Sequence number of the last write that is recorded in the superblock. */
+  readonly sequence: number;
+  readonly lifecycle: Lifecycle;
+  /** The stored watermarks, including updates from `recordPeer`. */
+  readonly peerWatermarks: ReadonlyMap<MemberId, PeerWatermark>;
+  readonly snapshots: SnapshotStore;
+
+  /**
+   * Persists a promise to a bootstrap coordinator. Rejects with `REFUSED` if another coordinator has the
+   * promise.
+   */
+  promise(coordinator: MemberId): Promise<void>;
+  /** Persists the bootstrap record, which makes the lifecycle `initialized`. Idempotent for an equal record. */
+  initialize(bootstrap: BootstrapRecord): Promise<RestoredState>;
+  /** Writes atomically and durably. The caller must have at most one write outstanding. */
+  write(persist: Persist): Promise<void>;
+  /**
+   * Reads and verifies entries `from`..`to` (inclusive): up to `maxBytes` of data, but at least one entry.
+   * Returns an empty array if `from` was compacted.
+   */
+  read(from: Index, to: Index, maxBytes: number): Promise<readonly Entry[]>;
+  /**
+   * Deletes the entries up to `upTo` in bounded batches, so that other writes can run in between. Idempotent.
+   * `upTo` must not exceed `snapshots.compactableTo`.
+   */
+  compact(upTo: Index): Promise<void>;
+  /**
+   * Atomically replaces the log up to `header.lastIncluded` with a received snapshot. Later entries are kept
+   * only if the log matches the snapshot at that index. The caller then restores the state machine.
+   */
+  install(header: SnapshotHeader): Promise<RestoredState>;
+  /** Raises a peer's watermark. It is persisted only if the boot count or run id changed. */
+  recordPeer(peer: MemberId, watermark: PeerWatermark): Promise<void>;
+  /** Permanently marks the directory as unusable. Opening it again fails with `reason`. */
+  quarantine(reason: string): Promise<void>;
+  /** Waits for the write in flight and closes the store. Idempotent. */
+  close(): Promise<void>;
+}
+
+/** Writes a local snapshot. Only one writer can be active, and it must end with either `finish` or `abort`. */
+export interface SnapshotWriter {
+  readonly lastIncluded: LastIncluded;
+  /** Appends a chunk of any size. Wait for the result before writing the next one. */
+  write(chunk: Uint8Array): Promise<void>;
+  /** Resolves when the snapshot is durable and listed in `kept`. Removes all but the two newest snapshots. */
+  finish(): Promise<SnapshotHeader>;
+  /** Discards the snapshot. Idempotent, and allowed after a failure. */
+  abort(): Promise<void>;
+}
+
+/** Stores a snapshot from a peer. Receiving a different snapshot discards an unfinished one. */
+export interface SnapshotReceiver {
+  readonly header: SnapshotHeader;
+  /** Bytes stored so far, including those from an earlier receiver of the same snapshot. */
+  readonly offset: number;
+  /** Appends a chunk. Rejects with `INVALID_ARGUMENT` unless `offset` equals this receiver's offset. */
+  write(offset: number, chunk: Uint8Array): Promise<void>;
+  /**
+   * Resolves when the snapshot is durable and ready for `LogStore.install`. If its length or checksum is
+   * wrong, deletes it and rejects with `SNAPSHOT_CORRUPT`.
+   */
+  finish(): Promise<void>;
+  /** Discards the received data, so the transfer cannot be resumed. Idempotent. */
+  abort(): Promise<void>;
+}
+
+/**
+ * Stores the two newest snapshots, so that the older one and the log can replace a corrupt one. Each is synced
+ * under a temporary name and then renamed, so it appears atomically. A failed write is cleaned up and can be
+ * retried.
+ */
+export interface SnapshotStore {
+  /** Up to two snapshots, newest first. The log contains all entries after each of them. */
+  readonly kept: readonly SnapshotHeader[];
+  /** The compaction limit: the last index of the older snapshot. Undefined if there are fewer than two. */
+  readonly compactableTo: Index | undefined;
+  /** `lastIncluded` must be an applied entry in the log, and `configuration` must be effective at that entry. */
+  write(lastIncluded: LastIncluded, configuration: ConfigurationAt): Promise<SnapshotWriter>;
+  receive(header: SnapshotHeader): Promise<SnapshotReceiver>;
+  /**
+   * Reads up to `maxBytes` (at most 1 MiB) starting at `offset`. The data is not verified, because the
+   * checksum covers the whole snapshot. Rejects with `UNAVAILABLE` if the snapshot was removed.
+   */
+  read(header: SnapshotHeader, offset: number, maxBytes: number): Promise<Uint8Array>;
+  /** Keeps a snapshot readable until the returned function is called, even if two newer ones exist. */
+  retain(header: SnapshotHeader): () => void;
+}
+
+export type BatchOperation =
+  | { readonly kind: "put"; readonly key: Uint8Array; readonly value: Uint8Array }
+  | { readonly kind: "delete"; readonly key: Uint8Array };
+
+/**
+ * An ordered key-value store beneath the log store, implemented by LevelDB or by the simulator. A batch is
+ * atomic and is durable when `write` resolves. Batches become durable in order.
+ *
+ * A corrupt store may silently lose any batch, not only the last ones, and may return wrong values. Callers
+ * must verify what they read.
+ */
+export interface BatchStore {
+  /**
+   * Iterates over the operations once, and may yield to the event loop during a large batch. The caller must
+   * not modify their bytes afterwards. Rejects if the iterator throws.
+   *
+   * After one failure, all later writes reject. The failed batch may still be present when the store is
+   * reopened.
+   */
+  write(operations: Iterable<BatchOperation>): Promise<void>;
+  get(key: Uint8Array): Promise<Uint8Array | undefined>;
+  /** Returns up to `limit` pairs with `from` ≤ key < `to`, in byte order. */
+  range(
+    from: Uint8Array,
+    to: Uint8Array,
+    limit: number,
+  ): Promise<readonly (readonly [Uint8Array, Uint8Array])[]>;
+  close(): Promise<void>;
+}
+
+/**
+ * Two blocks of 4,096 bytes that are written alternately, so that a torn write never damages the newest valid
+ * one.
+ */
+export interface SlotFile {
+  /** Returns the raw content of both slots, or undefined if the file does not exist. */
+  read(): Promise<readonly [Uint8Array, Uint8Array] | undefined>;
+  /** Overwrites one slot and syncs. `content` is at most 4,096 bytes; the rest of the slot is zeros. */
+  write(slot: 0 | 1, content: Uint8Array): Promise<void>;
+  close(): Promise<void>;
+}
+
+export interface SnapshotFile {
+  /** At most 100 characters from `[A-Za-z0-9._-]`. */
+  readonly name: string;
+  readonly bytes: number;
+}
+
+/**
+ * The files beneath the snapshot store, implemented by a directory or by the simulator. A crash may lose any
+ * unsynced data or names, and stored data may become corrupt. Callers must verify what they read.
+ */
+export interface SnapshotFiles {
+  /** Lists the files in any order. */
+  list(): Promise<readonly SnapshotFile[]>;
+  /** Creates an empty file, replacing any existing one. */
+  create(name: string): Promise<void>;
+  /** Appends to a file from `create`. Calls for one file must not overlap. The data is durable after `sync`. */
+  append(name: string, bytes: Uint8Array): Promise<void>;
+  /** Makes the file's content durable, but not its name. */
+  sync(name: string): Promise<void>;
+  /** Renames atomically, replacing any existing file. Durable after `syncNames`. */
+  rename(from: string, to: string): Promise<void>;
+  /** Removes the file if it exists. Durable after `syncNames`. */
+  remove(name: string): Promise<void>;
+  /** Makes all earlier calls of `create`, `rename` and `remove` durable. */
+  syncNames(): Promise<void>;
+  /** Reads `maxBytes` starting at `offset`, or fewer at the end of the file. Rejects if the file does not exist. */
+  read(name: string, offset: number, maxBytes: number): Promise<Uint8Array>;
+  close(): Promise<void>;
+}

@@ -1,0 +1,270 @@
+/**
+ * Factories that start the production node, log store and transport on simulated ports. The only additions
+ * are wrappers that report to the invariant checks.
+ */
+
+import { assembleNode } from "@quorate/kv/internal";
+import { hashState } from "@quorate/kv/machine";
+import {
+  admission,
+  type Logger,
+  type LogStore,
+  type Member,
+  type MemberChange,
+  memberId,
+  membersOf,
+  type Network,
+  nodeIdOf,
+  QuorateError,
+  type RaftNode,
+  type RaftOptions,
+  type Random,
+  type StateMachine,
+  startNode,
+} from "@quorate/raft";
+import { openLog } from "@quorate/storage/internal";
+import { createTransport } from "@quorate/transport/links";
+import { openDirectory } from "../disk/stores.ts";
+import type { MemberHistory } from "../invariants/history.ts";
+import type { Replicas } from "../machine/replicas.ts";
+import type { SimulatedProcess } from "../world/process.ts";
+import type { World } from "../world/world.ts";
+import type { NodeFactory, SimulatedCluster, SimulatedHost } from "./cluster.ts";
+import { listMachine } from "./listMachine.ts";
+import type { JoinPlan } from "./types.ts";
+
+interface Ports {
+  readonly log: LogStore;
+  readonly member: MemberHistory;
+  readonly network: Network;
+  readonly random: Random;
+  readonly logger: Logger;
+}
+
+/** Requests admission if the node has a join plan and is not yet a member. */
+function joinOf(
+  cluster: SimulatedCluster,
+  host: SimulatedHost,
+  process: SimulatedProcess,
+  { log }: Ports,
+): Promise<string> | undefined {
+  if (host.joins === undefined || log.lifecycle.kind !== "uninitialized") return undefined;
+  const { nodeId, incarnation } = log.identity;
+  const member = { id: memberId(nodeId, incarnation), address: host.address };
+  return admit(cluster, process, member, host.joins);
+}
+
+async function openPorts(
+  cluster: SimulatedCluster,
+  host: SimulatedHost,
+  process: SimulatedProcess,
+): Promise<Ports> {
+  const { world, checks } = cluster;
+  const random = world.random(`node ${host.name} start ${host.starts}`);
+  const logger = traceLogger(world, host.name);
+  const disk = {
+    scheduler: world.scheduler,
+    trace: world.trace,
+    random: world.random(`disk ${host.name} start ${host.starts}`),
+  };
+  const stores = openDirectory(disk, process, host.directory, host.diskProfile);
+  const log = await openLog({ ...stores, nodeId: host.name, random, logger });
+  const member = cluster.opened(host, log);
+  return {
+    log: checks.log(log, member),
+    member,
+    network: world.network.portOf(process, host.name),
+    random,
+    logger,
+  };
+}
+
+/** Starts a Raft node with a state machine but no client server. */
+async function startBare<Result>(
+  cluster: SimulatedCluster,
+  host: SimulatedHost,
+  process: SimulatedProcess,
+  options: RaftOptions,
+  wrapped: (member: MemberHistory) => StateMachine<Result>,
+): Promise<{ raft: RaftNode<Result>; closed: Promise<void>; close: () => Promise<void> }> {
+  const ports = await openPorts(cluster, host, process);
+  const { log, member, network, random, logger } = ports;
+  const joins = await joinOf(cluster, host, process, ports);
+  const { clock } = process;
+  const transport = createTransport({ network, clock, random, logger });
+  const raft = startNode<Result>({
+    nodeId: host.name,
+    peers: cluster.peersOf(host),
+    ...(joins === undefined ? {} : { joins }),
+    address: host.address,
+    log,
+    transport: cluster.checks.transport(transport, member),
+    machine: wrapped(member),
+    clock,
+    random,
+    options: { ...options, ...host.timeouts },
+    logger,
+    observer: cluster.checks.observer(host.name, member),
+  });
+  const listener = await network.listen(host.address, (hello) =>
+    hello.role === "peer"
+      ? transport.accept(hello)
+      : { kind: "refuse", code: "ROLE", reason: "This node accepts only peer connections." },
+  );
+  return {
+    raft,
+    closed: raft.closed,
+    async close() {
+      await raft.close();
+      await listener.close();
+    },
+  };
+}
+
+export function raftNodeFactory(options: RaftOptions): NodeFactory {
+  return {
+    async start(cluster, host, process) {
+      const machine = listMachine();
+      const bare = await startBare(cluster, host, process, options, (member) =>
+        cluster.checks.machine(machine, member, machine.digest),
+      );
+      return { ...bare, list: { raft: bare.raft, machine }, digest: machine.digest };
+    },
+  };
+}
+
+export function machineNodeFactory(options: RaftOptions, replicas: Replicas): NodeFactory {
+  return {
+    async start(cluster, host, process) {
+      const replica = replicas.start(host.name, host.starts, host.directory.isEmpty);
+      const bare = await startBare(cluster, host, process, options, (member) => {
+        const checked = cluster.checks.machine(replica, member, () => replica.digest());
+        return {
+          apply(entry): unknown {
+            checked.apply(entry);
+            return replica.result;
+          },
+        };
+      });
+      return { ...bare, replica, digest: () => replica.digest() };
+    },
+  };
+}
+
+export function storeNodeFactory(options: RaftOptions): NodeFactory {
+  return {
+    detectsRemoval: true,
+    async start(cluster, host, process) {
+      const opened = await openPorts(cluster, host, process);
+      const { member, ...ports } = opened;
+      const { checks } = cluster;
+      // A node can request to join by itself, but only an operator can make it replace another node.
+      if (host.joins?.replaces !== undefined) await joinOf(cluster, host, process, opened);
+      const store = await assembleNode(
+        {
+          ...ports,
+          clock: process.clock,
+          observer: checks.observer(host.name, member),
+          wrap: {
+            machine: ({ machine, store }) => checks.machine(machine, member, () => hashState(store), store),
+            transport: (transport) => checks.transport(transport, member),
+          },
+        },
+        {
+          id: host.name,
+          listen: host.address,
+          peers: host.joins === undefined ? cluster.peersOf(host) : undefined,
+          ...(host.joins === undefined ? {} : { seeds: seedsOf(cluster, host, host.joins) }),
+          raft: {
+            heartbeatMs: 50,
+            electionTimeoutMinMs: 150,
+            electionTimeoutMaxMs: 300,
+            ...options,
+            ...host.timeouts,
+          },
+          client: { requestTimeoutMs: 2_000, sessionTtlMs: 5_000, session: true },
+          pid: host.starts,
+          // Simulated work takes no time. Every second start runs one step per turn, as an overloaded node does.
+          turnBudgetMs: host.starts % 2 === 0 ? 0 : undefined,
+        },
+      );
+      return {
+        raft: store.raft,
+        store,
+        closed: store.node.closed,
+        digest: () => hashState(store.host.store),
+        close: () => store.close(),
+      };
+    },
+  };
+}
+
+function seedsOf(
+  { hosts }: SimulatedCluster,
+  host: SimulatedHost,
+  { votes }: JoinPlan,
+): { readonly endpoints: readonly string[]; readonly votes: boolean } {
+  return { endpoints: hosts.filter((other) => other !== host).map(({ address }) => address), votes };
+}
+
+/** Returns a logger that writes to the trace. */
+export function traceLogger(world: World, name: string): Logger {
+  const note = (_fields: Readonly<Record<string, unknown>>, message: string): void => {
+    world.trace.note(name, `“${message}”`);
+  };
+  return { debug: () => {}, info: note, warn: note, error: note };
+}
+
+const retryIntervalMs = 100;
+/** How long to wait for a leader, which may have crashed. */
+const requestTimeoutMs = 2_000;
+
+/**
+ * Acts as an operator who asks the leader to add a member, for nodes that cannot ask by themselves. Retries
+ * until it can resolve with the cluster id, or rejects with a permanent error. Never settles if the process
+ * dies.
+ */
+export async function admit(
+  cluster: SimulatedCluster,
+  process: SimulatedProcess,
+  member: Member,
+  plan: JoinPlan,
+): Promise<string> {
+  for (;;) {
+    const clusterId = await requestAdmission(cluster, process, member, plan);
+    if (clusterId !== undefined) return clusterId;
+    await sleep(process, retryIntervalMs);
+  }
+}
+
+async function requestAdmission(
+  cluster: SimulatedCluster,
+  process: SimulatedProcess,
+  member: Member,
+  plan: JoinPlan,
+): Promise<string | undefined> {
+  const raft = cluster.leader()?.running?.raft;
+  const status = raft?.status();
+  const { configuration, clusterId } = status ?? {};
+  if (raft === undefined || status === undefined || configuration === undefined) return undefined;
+  const admitting = admission(configuration, member, plan.votes);
+  // An uncommitted configuration may be overwritten, which would leave the node waiting forever.
+  if (admitting === undefined) return status.configurationIndex <= status.commitIndex ? clusterId : undefined;
+  const replaced =
+    admitting.kind === "add" && membersOf(configuration).find(({ id }) => nodeIdOf(id) === plan.replaces);
+  const change: MemberChange = replaced ? { kind: "replace", id: replaced.id, by: member } : admitting;
+  const changed = raft.changeMembers([change]).then(
+    () => clusterId,
+    (error: unknown) => {
+      if (!(error instanceof QuorateError)) throw error;
+      if (error.code === "MEMBERSHIP_CHANGE_REJECTED") cluster.checks.history.probe("change refused");
+      if (error.code === "MEMBERSHIP_CHANGE_REJECTED" && !error.retryable) throw error;
+      return undefined;
+    },
+  );
+  return Promise.race([changed, sleep(process, requestTimeoutMs)]);
+}
+
+function sleep(process: SimulatedProcess, delayMs: number): Promise<undefined> {
+  return new Promise((resolve) => process.clock.after(delayMs, () => resolve(undefined)));
+}

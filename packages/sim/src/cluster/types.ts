@@ -1,0 +1,94 @@
+/**
+ * The cluster interface that faults, workloads and liveness checks use. Both full nodes and bare cores
+ * implement it.
+ */
+
+import type { MemberChange, MemberId, NodeId, RaftOptions } from "@quorate/raft";
+import type { DiskProfile } from "../disk/stores.ts";
+import type { Checks } from "../invariants/checks.ts";
+import type { Damage, MemberHistory } from "../invariants/history.ts";
+import type { SimulatedProcess } from "../world/process.ts";
+import type { World } from "../world/world.ts";
+
+export interface FaultyHost {
+  readonly name: NodeId;
+  /** The history of the member on this host. Set when its log is first opened. */
+  readonly member: MemberHistory | undefined;
+  /** True if the process is running or paused. */
+  readonly isUp: boolean;
+  readonly isPaused: boolean;
+  readonly damage: Damage;
+  /** A spare stays down and empty until a membership change adds it. */
+  readonly isSpare: boolean;
+  /** True if the process is running and waiting to become a member. */
+  readonly isJoining: boolean;
+  /** The member whose bootstrap this node has agreed to and is still waiting for. */
+  readonly promisedTo?: MemberId | undefined;
+  /** The reason for the last exit that the node initiated. */
+  readonly stopReason: string | undefined;
+  readonly diskProfile: DiskProfile;
+  /** The current or most recent process. */
+  readonly process: SimulatedProcess | undefined;
+  /** The clock rate of the host's processes, relative to true time. */
+  clockRate: number;
+  /** Overrides the profile's timeouts from the next start. */
+  timeouts: RaftOptions;
+  /** A crash to inject into the next process. */
+  crashOnNextStart: { readonly calls: number; readonly inject: () => void } | undefined;
+  /** True if the host has a copy of another node's directory. */
+  readonly isForeign: boolean;
+  readonly directory: {
+    readonly isEmpty: boolean;
+    /** Called when a write begins. */
+    onWrite: (() => void) | undefined;
+    readonly batchCount: number;
+  };
+  /** Set once the node has started. `digest` returns a digest of its state machine. */
+  readonly running: { digest(): string } | undefined;
+}
+
+/** How an uninitialized node joins the cluster. */
+export interface JoinPlan {
+  readonly votes: boolean;
+  /** Another node that this node replaces. */
+  readonly replaces: string | undefined;
+}
+
+export interface FaultyCluster {
+  readonly world: World;
+  readonly checks: Checks;
+  readonly hosts: readonly FaultyHost[];
+  /** If true, a removed node stops, and can only join again with an empty directory. */
+  readonly detectsRemoval?: boolean;
+  host(name: string): FaultyHost;
+  /** The running leader of the newest term, if any. */
+  leader(): FaultyHost | undefined;
+  startAll(): void;
+  /** Starts the host, unless it is already up. */
+  start(host: FaultyHost): void;
+  /** Kills the process. If `isSilent`, the machine loses power and peers do not see its connections close. */
+  crash(host: FaultyHost, isSilent: boolean): void;
+  /** Pauses the process. If `isSuspended`, its monotonic clock stops too. */
+  pause(host: FaultyHost, isSuspended?: boolean): void;
+  resume(host: FaultyHost, timersFirst: boolean): void;
+  /** Kills the process and deletes the batches `from` to `to` of its directory. */
+  rot(host: FaultyHost, from: number, to: number): void;
+  /** Kills the process and flips a bit in its newest snapshot, at byte `at` modulo the length. */
+  rotSnapshot(host: FaultyHost, at: number): void;
+  /** `joins` is how the node starts from now on. With "bootstrap" it gets a list of peers, and is refused. */
+  wipe(host: FaultyHost, joins?: JoinPlan | "bootstrap"): void;
+  /** Starts the node, which requests to join unless it is already a member. */
+  join(host: FaultyHost, plan: JoinPlan): void;
+  /** Sends the changes to the node in one request. A probe records the result. */
+  changeMembers(host: FaultyHost, changes: readonly MemberChange[]): void;
+  /** Requests a leadership transfer to `target`, or to any node. A probe records the result. */
+  transfer(host: FaultyHost, target: string | undefined): void;
+  /** Kills the process and replaces its directory with a copy of the directory of `other`. */
+  useDirectoryOf(host: FaultyHost, other: FaultyHost): void;
+  /** If the host has a foreign directory, kills the process and restores the host's own directory. */
+  restoreOwnDirectory(host: FaultyHost): void;
+  /** Copies the directory. Returns a function that kills the process and rolls the directory back to the copy. */
+  prepareRollback(host: FaultyHost): () => void;
+  /** Returns true if all other nodes are running and have durably recorded the host's current boot count. */
+  isKnownToAll(host: FaultyHost): boolean;
+}

@@ -1,0 +1,294 @@
+/**
+ * Generates random faults from a profile. Faults prefer leaders and writes in flight, which expose the most
+ * bugs.
+ */
+
+import { type Configuration, maxVoters, nodeIdOf } from "@quorate/raft";
+import { quorumSize } from "../cluster/hosts.ts";
+import type { FaultyCluster, FaultyHost } from "../cluster/types.ts";
+import { memberPhases, type SnapshotPhase, snapshotPhases } from "../invariants/history.ts";
+import type { DeterministicRandom } from "../world/random.ts";
+import {
+  clientCutDirections,
+  type Fault,
+  type FaultKind,
+  type MemberStep,
+  type NetworkFault,
+  type Path,
+  type ProcessFault,
+  partitionShapes,
+} from "./fault.ts";
+import { mayLose } from "./inject.ts";
+import { cutsOf } from "./partitions.ts";
+import type { Profile } from "./profile.ts";
+
+export function generateFault(
+  cluster: FaultyCluster,
+  profile: Profile,
+  random: DeterministicRandom,
+): Fault | undefined {
+  const kind = chooseKind(profile, random);
+  if (kind === undefined) return undefined;
+  const node = chooseNode(cluster, random);
+  const durationMs = Math.ceil(random.exponential(400));
+  switch (kind) {
+    case "clockRate":
+      return { kind, node, rate: random.pick([0.5, 0.95, 1.05, 1.5]), forMs: 5 * durationMs };
+    case "clockBump":
+      return { kind, node, forMs: random.pick([10, 100, 1_000, 60_000]) };
+    case "slowDisk":
+      return { kind, node, meanLatencyMs: random.between(5, 150), forMs: 3 * durationMs };
+    case "slowReads":
+      return { kind, node, meanLatencyMs: random.between(1, 100), forMs: 3 * durationMs };
+    case "foreignDisk":
+      return { kind, node, from: random.pick(cluster.hosts).name, forMs: 100 + durationMs };
+    case "olderDisk":
+      // A node that joins later has not seen the earlier boot, so it cannot detect the rollback.
+      return profile.spares > 0 ? undefined : generateRollback(cluster, random, 200 + durationMs);
+    case "rotSnapshot":
+      return { kind, node, at: random.below(10_000), forMs: durationMs };
+    case "suspend":
+    case "fullDisk":
+    case "hangingDisk":
+    case "diskError":
+      return { kind, node, forMs: durationMs };
+    case "transfer": {
+      const names = cluster.hosts.map((host) => host.name);
+      const target = random.pick([...names, ...names, "", "nobody"]);
+      return { kind, target, times: random.pick([1, 1, 2, 5, 20]), forMs: durationMs };
+    }
+    case "member":
+      return generateMemberFault(cluster, random, durationMs);
+    case "rot":
+    case "wipe":
+      return generateDamage(cluster, kind, random, durationMs);
+    case "crash":
+    case "crashAll":
+    case "crashAtCall":
+    case "crashAtSnapshot":
+    case "pause":
+    case "starvation":
+    case "changedTimeouts":
+      return generateProcessFault(kind, node, random, durationMs);
+    default:
+      return generateNetworkFault(kind, cluster, node, random);
+  }
+}
+
+/** About the number of calls in each phase, so that a crash can happen at any step. */
+const maxCalls: Readonly<Record<SnapshotPhase, number>> = { taking: 20, receiving: 60, installing: 30 };
+
+function generateProcessFault(
+  kind: ProcessFault["kind"],
+  node: string,
+  random: DeterministicRandom,
+  forMs: number,
+): ProcessFault {
+  const silent = random.happens(0.3);
+  switch (kind) {
+    case "crash": {
+      const whenWriting = random.happens(0.5);
+      return { kind, node, silent, whenWriting, forMs: random.happens(0.1) ? 3_000 + forMs : forMs };
+    }
+    case "crashAll":
+      return { kind, silent, forMs };
+    case "pause":
+      return { kind, node, timersFirst: random.happens(0.5), forMs: 10 + Math.ceil(random.exponential(600)) };
+    case "crashAtCall":
+      // Usually soon: a start, a write or an election takes a few dozen calls.
+      return { kind, node, calls: Math.ceil(random.exponential(60)), silent, forMs };
+    case "crashAtSnapshot": {
+      const phase = random.pick(snapshotPhases);
+      return { kind, phase, calls: random.between(1, maxCalls[phase]), silent, forMs };
+    }
+    case "starvation":
+      return { kind, node, eventMs: random.between(1, 80) / 8, forMs: 50 + 2 * forMs };
+    case "changedTimeouts": {
+      const heartbeatMs = random.between(20, 50);
+      // At least twice the heartbeat interval of the other nodes.
+      const electionTimeoutMinMs = random.between(100, 200);
+      const electionTimeoutMaxMs = electionTimeoutMinMs + random.between(50, 100);
+      return { kind, node, heartbeatMs, electionTimeoutMinMs, electionTimeoutMaxMs, forMs };
+    }
+  }
+}
+
+/**
+ * Destroys data on at most one node, so that losing an acknowledged write is always a bug. `rot` needs a
+ * quorum size of two, and `wipe` a quorum size of three. The other nodes must form a quorum in every
+ * configuration that may be in force.
+ */
+function generateDamage(
+  cluster: FaultyCluster,
+  kind: "rot" | "wipe",
+  random: DeterministicRandom,
+  forMs: number,
+): Fault | undefined {
+  const { hosts } = cluster;
+  const damaged = hosts.find((host) => host.damage !== "none");
+  const victim = damaged ?? random.pick(hosts);
+  const quorum = quorumSize(cluster);
+  if (quorum < 2 || victim.damage === "wiped" || victim.damage === "rolledBack") return undefined;
+  if (kind === "wipe" && quorum < 3) return undefined;
+  if (victim.isSpare || !mayLose(cluster, victim)) return undefined;
+  if (kind === "wipe") return { kind, node: victim.name, forMs };
+  const from = random.below(1_000);
+  return { kind, node: victim.name, from, to: random.between(from, 1_000), forMs };
+}
+
+/** Rolls back a random node, provided that no node is damaged yet. */
+function generateRollback(
+  { hosts }: FaultyCluster,
+  random: DeterministicRandom,
+  forMs: number,
+): Fault | undefined {
+  const victim = random.pick(hosts);
+  if (hosts.length < 3 || hosts.some(({ damage }) => damage !== "none")) return undefined;
+  return { kind: "olderDisk", node: victim.name, forMs };
+}
+
+function chooseKind(profile: Profile, random: DeterministicRandom): FaultKind | undefined {
+  const entries = Object.entries(profile.faults) as [FaultKind, number][];
+  let total = 0;
+  for (const [, weight] of entries) total += weight;
+  let at = random.fraction() * total;
+  for (const [kind, weight] of entries) {
+    at -= weight;
+    if (at < 0) return kind;
+  }
+  return undefined;
+}
+
+function chooseNode(cluster: FaultyCluster, random: DeterministicRandom): string {
+  const leader = cluster.leader();
+  const other = random.pick(cluster.hosts);
+  return leader !== undefined && random.happens(0.4) ? leader.name : other.name;
+}
+
+interface Names {
+  readonly voters: readonly string[];
+  readonly learners: readonly string[];
+  /** Spares and removed nodes. */
+  readonly others: readonly string[];
+}
+
+const maxSteps = 3;
+
+function generateMemberFault(
+  cluster: FaultyCluster,
+  random: DeterministicRandom,
+  forMs: number,
+): Fault | undefined {
+  const { configuration } = cluster.checks.history.configuration ?? {};
+  if (configuration === undefined) return undefined;
+  const names = namesIn(cluster, configuration);
+  const count = random.pick([1, 1, 1, 2, maxSteps]);
+  const crashAt = random.happens(0.4) ? random.pick(memberPhases) : "never";
+  const steps: MemberStep[] = [];
+  for (let attempt = 0; attempt < count; attempt += 1) {
+    const step = generateStep(cluster, names, random);
+    if (step === undefined || steps.some(({ node }) => node === step.node)) continue;
+    if (leavesQuorum(cluster, configuration, [...steps, step])) steps.push(step);
+  }
+  return steps.length === 0 ? undefined : { kind: "member", steps, crashAt, forMs };
+}
+
+function namesIn({ hosts }: FaultyCluster, { voters, outgoing, learners }: Configuration): Names {
+  const voting = [...new Set([...voters, ...outgoing].map(({ id }) => nodeIdOf(id) as string))];
+  const learning = learners.map(({ id }) => nodeIdOf(id) as string);
+  const known = new Set([...voting, ...learning]);
+  const others = hosts.map(({ name }) => name as string).filter((name) => !known.has(name));
+  return { voters: voting, learners: learning, others };
+}
+
+/** Generates one membership step, which the cluster may reject. Prefers the leader, which is the hardest case. */
+function generateStep(
+  cluster: FaultyCluster,
+  { voters, learners, others }: Names,
+  random: DeterministicRandom,
+): MemberStep | undefined {
+  const leader = cluster.leader()?.name as string | undefined;
+  const voter = leader !== undefined && random.happens(0.3) ? leader : random.pick(voters);
+  const choice = random.below(12);
+  const other = others.length === 0 ? undefined : random.pick(others);
+  const learner = learners.length === 0 ? undefined : random.pick(learners);
+  if (choice < 3 && other !== undefined && voters.length + learners.length < maxVoters) {
+    return { action: random.happens(0.7) ? "add" : "addLearner", node: other };
+  }
+  if (choice < 5 && other !== undefined) return { action: "replace", node: other, of: voter };
+  if (choice < 7) return { action: "remove", node: random.happens(0.8) ? voter : (learner ?? voter) };
+  if (choice === 7) return { action: "demote", node: voter };
+  if (choice < 10 && learner !== undefined) return { action: "promote", node: learner };
+  const action = choice % 2 === 0 ? "rejoin" : "rejoinAfterRefusal";
+  return mayLose(cluster, cluster.host(voter)) ? { action, node: voter } : undefined;
+}
+
+/**
+ * Returns true if a majority of the remaining voters have intact data after the steps. Losing an acknowledged
+ * write is then always a bug. A wiped node counts as lost. New members are safe, because they catch up before
+ * they vote.
+ */
+function leavesQuorum(
+  cluster: FaultyCluster,
+  { voters }: Configuration,
+  steps: readonly MemberStep[],
+): boolean {
+  const going = new Set(
+    steps.filter(({ action }) => action === "remove" || action === "demote").map(({ node }) => node),
+  );
+  const wiped = new Set(steps.filter(({ action }) => action.startsWith("rejoin")).map(({ node }) => node));
+  const left = voters.filter(({ id }) => !going.has(nodeIdOf(id)));
+  const isIntact = (host: FaultyHost | undefined): boolean =>
+    host !== undefined && host.damage === "none" && !wiped.has(host.name);
+  const whole = left.filter(({ id }) => isIntact(cluster.hosts.find(({ member }) => member?.member === id)));
+  return left.length > 0 && whole.length * 2 > left.length;
+}
+
+/** Twice the longest election timeout of the nodes. */
+const longestGapMs = 600;
+const maxGaps = 64;
+
+function generateNetworkFault(
+  kind: NetworkFault["kind"],
+  cluster: FaultyCluster,
+  node: string,
+  random: DeterministicRandom,
+): NetworkFault {
+  const names = cluster.hosts.map((host) => host.name);
+  const forMs = 50 + Math.ceil(random.exponential(900));
+  switch (kind) {
+    case "partition": {
+      const shape = random.pick(partitionShapes);
+      return { kind, shape, cuts: cutsOf(shape, names, node, random), forMs };
+    }
+    case "lossyPath":
+      return { kind, from: node, to: random.pick(names), loss: 0.05 + random.fraction() * 0.95, forMs };
+    case "clog":
+      return { kind, from: node, to: random.pick(names), forMs };
+    case "swizzleClog": {
+      const paths = pathsOf(names);
+      const stops = random.shuffled(paths).slice(0, random.between(1, Math.max(1, paths.length)));
+      return { kind, stops, releases: random.shuffled(stops), forMs: 2 * forMs };
+    }
+    case "flapping":
+      return generateFlapping(names, node, random);
+    case "clientCut":
+      return { kind, node, lost: random.pick(clientCutDirections), forMs };
+  }
+}
+
+function generateFlapping(names: readonly string[], node: string, random: DeterministicRandom): NetworkFault {
+  const to = random.pick(names);
+  const paths: Path[] = [[node, to]];
+  if (random.happens(0.5)) paths.push([to, node]);
+  const forMs = 1_000 * random.between(1, 30);
+  const gapsMs: number[] = [];
+  for (let totalMs = 0; totalMs < forMs && gapsMs.length < maxGaps; totalMs += gapsMs.at(-1) as number) {
+    gapsMs.push(random.between(10, longestGapMs));
+  }
+  return { kind: "flapping", paths, gapsMs, forMs };
+}
+
+function pathsOf(names: readonly string[]): readonly Path[] {
+  return names.flatMap((from) => names.filter((to) => to !== from).map((to): Path => [from, to]));
+}

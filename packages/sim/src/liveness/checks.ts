@@ -1,0 +1,268 @@
+/**
+ * Checks L1 to L4, L7, L10 and L13 to L15. The healthy set must elect and keep a leader, serve requests on
+ * every node, converge and become idle, regardless of the other nodes.
+ */
+import { type Member, newestConfiguration } from "@quorate/raft";
+import type { FaultyHost } from "../cluster/types.ts";
+import type { InvariantName } from "../invariants/history.ts";
+import { type FaultySimulation, runFor } from "../simulation.ts";
+import { exemptionOf, type HealthySet, isDiskBroken, isolatedLeaders, isRunning } from "./healthySet.ts";
+import {
+  boundMs,
+  describeCluster,
+  divergentHost,
+  haveConverged,
+  haveLeader,
+  heartbeatMs,
+  intactHosts,
+  isSettled,
+  serve,
+  timeoutsMs,
+} from "./progress.ts";
+import { checkQuiescence } from "./quiescence.ts";
+
+const operationsEach = 10;
+/** The leader's events per operation, including concurrent heartbeats, responses and disk writes. */
+const eventsOfAnOperation = 60;
+const idleForMs = 1_000;
+
+/** Checks the liveness of a set that the caller has already healed. */
+export async function checkHealthySet(simulation: FaultySimulation, healthy: HealthySet): Promise<void> {
+  const { history, world } = simulation;
+  await checkIsolatedLeaders(simulation, healthy);
+  if (history.violations.length > 0) return;
+  // Connections reset by healing, or a leader that was just cut off, can still cause one election.
+  await runFor(simulation, timeoutsMs(simulation, 1));
+  const leaderWithinMs = boundMs(simulation, 10);
+  const hasLeader = (): boolean => haveLeader(simulation, intactHosts(simulation, healthy.hosts));
+  if (!(await runFor(simulation, leaderWithinMs, hasLeader))) {
+    failNoProgress(
+      simulation,
+      healthy,
+      "L1 stable leader",
+      `has no common leader after ${leaderWithinMs} ms`,
+    );
+    return;
+  }
+  if (!(await checkSettled(simulation, healthy))) return;
+  // The membership change may have removed the leader, or added a member that does not follow it yet.
+  if (!(await runFor(simulation, leaderWithinMs, hasLeader))) {
+    failNoProgress(
+      simulation,
+      healthy,
+      "L1 stable leader",
+      `has no leader ${leaderWithinMs} ms after its members changed`,
+    );
+    return;
+  }
+  const hosts = intactHosts(simulation, healthy.hosts);
+  if (!(await checkCaughtUp(simulation, healthy))) return;
+  const stability = new StabilityChecker(simulation, healthy);
+  const serveWithinMs = boundMs(simulation, 20) + starvedMs(simulation, healthy);
+  const failure = await serve(simulation, hosts, operationsEach, world.scheduler.nowMs + serveWithinMs);
+  if (failure !== undefined) {
+    failNoProgress(simulation, healthy, "L2 service", `${failure.message} within ${serveWithinMs} ms`);
+    return;
+  }
+  if (!(await checkConvergence(simulation, healthy, "L3 convergence", 30))) return;
+  await checkQuiescence(simulation, healthy, Math.max(idleForMs, stability.leftMs()));
+  stability.check();
+}
+
+/**
+ * Returns the extra time allowed if the leader is outside the set and starved of CPU. Such a leader can keep
+ * its leadership, and every operation then waits for it.
+ */
+function starvedMs(simulation: FaultySimulation, healthy: HealthySet): number {
+  const eventMs = leaderOutside(simulation, healthy)?.process?.eventMs ?? 0;
+  return (2 * healthy.hosts.length + 1) * operationsEach * eventsOfAnOperation * eventMs;
+}
+
+function leaderOutside({ cluster }: FaultySimulation, { outside }: HealthySet): FaultyHost | undefined {
+  return outside.find((host) => host === cluster.leader());
+}
+
+/** Waits for lagging nodes to catch up, because their response time is unbounded until then. */
+async function checkCaughtUp(simulation: FaultySimulation, healthy: HealthySet): Promise<boolean> {
+  const upTo = simulation.cluster.leader()?.member?.state?.log.lastIndex ?? 0;
+  const hasAll = ({ member }: FaultyHost): boolean => (member?.state?.commitIndex ?? 0) >= upTo;
+  const withinMs = boundMs(simulation, 20);
+  const haveCaughtUp = (): boolean => intactHosts(simulation, healthy.hosts).every(hasAll);
+  if (await runWhileProgressing(simulation, healthy, withinMs, haveCaughtUp)) return true;
+  failNoProgress(
+    simulation,
+    healthy,
+    "L3 convergence",
+    `is missing entries and received none for ${withinMs} ms`,
+  );
+  return false;
+}
+
+/** Extends the deadline while logs keep growing, because a long log may be sent one entry at a time. */
+async function runWhileProgressing(
+  simulation: FaultySimulation,
+  healthy: HealthySet,
+  withinMs: number,
+  isDone: () => boolean,
+): Promise<boolean> {
+  const totalEntries = (): number =>
+    healthy.hosts.reduce((sum, { member }) => sum + (member?.state?.log.lastIndex ?? 0), 0);
+  let before = -1;
+  for (let now = totalEntries(); now > before; now = totalEntries()) {
+    before = now;
+    if (await runFor(simulation, withinMs, isDone)) return true;
+  }
+  return false;
+}
+
+/** Checks that pending membership changes and promotions complete. */
+async function checkSettled(simulation: FaultySimulation, healthy: HealthySet): Promise<boolean> {
+  const withinMs = boundMs(simulation, 20);
+  if (await runWhileProgressing(simulation, healthy, withinMs, () => isSettled(simulation, healthy)))
+    return true;
+  failNoProgress(
+    simulation,
+    healthy,
+    "L10 membership settles",
+    `still has a pending membership change ${withinMs} ms after electing a leader (${describeMembership(simulation)})`,
+  );
+  return false;
+}
+
+/** Describes the leader's newest configuration. */
+function describeMembership({ cluster }: FaultySimulation): string {
+  const state = cluster.leader()?.member?.state;
+  if (state === undefined) return "no leader";
+  const { index, configuration } = newestConfiguration(state.log);
+  const { voters, outgoing, learners } = configuration;
+  const names = (members: readonly Member[]): string => members.map(({ id }) => id).join(" ");
+  const coming = learners.map(
+    ({ id, promotes, replaces }) => `${id}${promotes ? ` for ${replaces ?? "none"}` : ""}`,
+  );
+  return `entry ${index}: voters ${names(voters)}, outgoing ${names(outgoing)}, learners ${coming.join(" ")}`;
+}
+
+/** Checks that the healthy nodes converge within `timeouts` election timeouts. */
+export async function checkConvergence(
+  simulation: FaultySimulation,
+  healthy: HealthySet,
+  invariant: InvariantName,
+  timeouts: number,
+): Promise<boolean> {
+  const hosts = intactHosts(simulation, healthy.hosts);
+  const withinMs = boundMs(simulation, timeouts);
+  if (!(await runFor(simulation, withinMs, () => haveConverged(simulation, hosts)))) {
+    failNoProgress(simulation, healthy, invariant, `has not converged after ${withinMs} ms`);
+    return false;
+  }
+  const other = divergentHost(hosts);
+  simulation.history.require(
+    other === undefined,
+    invariant,
+    () => `${other?.name} and ${hosts[0]?.name} have applied the same entries and hold different states`,
+  );
+  return other === undefined;
+}
+
+/** Checks that leaders without a quorum step down. */
+async function checkIsolatedLeaders(simulation: FaultySimulation, healthy: HealthySet): Promise<void> {
+  const isolated = isolatedLeaders(simulation, healthy);
+  if (isolated.length === 0) return;
+  simulation.history.probe("isolated leader outside the healthy set");
+  const withinMs = timeoutsMs(simulation, 2);
+  const isOver = await runFor(simulation, withinMs, () =>
+    isolated.every((host) => host.member?.state?.role !== "leader"),
+  );
+  if (isOver || simulation.history.violations.length > 0) return;
+  const names = isolated.map(({ name }) => name).join(", ");
+  simulation.history.fail(
+    "L7 isolated leader steps down",
+    `${names} still leads ${withinMs} ms after it lost its quorum: ${describeCluster(simulation)}`,
+  );
+}
+
+/** Reports a lack of progress, unless there is an earlier violation or an exemption applies. */
+export function failNoProgress(
+  simulation: FaultySimulation,
+  healthy: HealthySet,
+  invariant: InvariantName,
+  message: string,
+): void {
+  failUnlessExempt(simulation, healthy, invariant, `the healthy set ${namesOf(healthy)} ${message}`);
+}
+
+export function failUnlessExempt(
+  simulation: FaultySimulation,
+  healthy: HealthySet,
+  invariant: InvariantName,
+  message: string,
+): void {
+  const { history, world } = simulation;
+  if (history.violations.length > 0) return;
+  const exemption = exemptionOf(simulation, healthy);
+  if (exemption === undefined) {
+    history.fail(invariant, `${message}: ${describeCluster(simulation)}`);
+    return;
+  }
+  history.probe("healthy set without a quorum");
+  world.trace.note("##", `${message}, but an exemption applies: ${exemption}`);
+}
+
+export function namesOf({ hosts }: HealthySet): string {
+  return hosts.map(({ name }) => name).join(", ");
+}
+
+/**
+ * Checks that no further leader is elected and that no term keeps rising. One extra election is allowed if
+ * the leader is outside the healthy set, and has a broken disk or is starved enough to miss heartbeats.
+ */
+class StabilityChecker {
+  private readonly simulation: FaultySimulation;
+  private readonly elections: number;
+  private readonly mayLoseLeader: () => boolean;
+  private readonly untilMs: number;
+  private readonly termsOutside: ReadonlyMap<string, number>;
+
+  constructor(simulation: FaultySimulation, healthy: HealthySet) {
+    this.simulation = simulation;
+    const leader = simulation.cluster.leader();
+    const outside = leaderOutside(simulation, healthy);
+    const hasBrokenDisk = outside !== undefined && isDiskBroken(simulation, outside);
+    // A heartbeat waits twice, for its timer and for its turn. Shorter delays cannot make a follower miss one.
+    this.mayLoseLeader = () =>
+      hasBrokenDisk || 2 * (outside?.process?.longestDelayMs ?? 0) >= heartbeatMs(simulation);
+    this.elections = simulation.history.leaders.size;
+    this.untilMs = simulation.world.scheduler.nowMs + timeoutsMs(simulation, 20);
+    const leaderTerm = leader?.member?.state?.currentTerm ?? 0;
+    this.termsOutside = new Map(
+      healthy.outside
+        .filter((host) => isRunning(host))
+        .map((host) => [host.name, Math.max(host.member?.state?.currentTerm ?? 0, leaderTerm)]),
+    );
+  }
+
+  leftMs(): number {
+    return this.untilMs - this.simulation.world.scheduler.nowMs;
+  }
+
+  check(): void {
+    const { history, cluster } = this.simulation;
+    if (history.violations.length > 0) return;
+    const more = history.leaders.size - this.elections - (this.mayLoseLeader() ? 1 : 0);
+    history.require(
+      more <= 0,
+      "L1 stable leader",
+      () =>
+        `${more} more elections were won within ${timeoutsMs(this.simulation, 20)} ms after the healthy set had a leader: ` +
+        describeCluster(this.simulation),
+    );
+    for (const [name, before] of this.termsOutside) {
+      const now = cluster.host(name).member?.state?.currentTerm ?? 0;
+      history.require(
+        now <= before + 2,
+        "L4 no election storm",
+        () => `${name}, outside the healthy set, raised its term by more than 2, from ${before} to ${now}`,
+      );
+    }
+  }
+}

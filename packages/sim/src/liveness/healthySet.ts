@@ -1,0 +1,133 @@
+/**
+ * The healthy set is the group of nodes that the liveness phase heals. It contains a quorum with intact data.
+ * All other nodes stay faulty, because healing everything would hide livelocks that depend on them.
+ */
+import { nodeIdOf } from "@quorate/raft";
+import { areQuorum, joiningHosts, mayBecomeQuorum, quorumSize } from "../cluster/hosts.ts";
+import type { FaultyHost } from "../cluster/types.ts";
+import type { FaultySimulation } from "../simulation.ts";
+import type { DeterministicRandom } from "../world/random.ts";
+
+export interface HealthySet {
+  readonly hosts: readonly FaultyHost[];
+  readonly outside: readonly FaultyHost[];
+}
+
+export function healthySetOf({ cluster }: FaultySimulation, names: readonly string[]): HealthySet {
+  return {
+    hosts: cluster.hosts.filter(({ name }) => names.includes(name)),
+    outside: cluster.hosts.filter(({ name }) => !names.includes(name)),
+  };
+}
+
+/** Chooses a random set that contains a quorum of intact nodes. It can include all nodes. */
+export function chooseHealthySet(simulation: FaultySimulation, random: DeterministicRandom): HealthySet {
+  const { cluster, history } = simulation;
+  const { hosts } = cluster;
+  const mixed = random.shuffled(hosts);
+  const chosen = new Set(mixed.slice(0, random.between(quorumSize(cluster), hosts.length)));
+  for (const host of mixed) {
+    if (areQuorum(cluster, (one) => chosen.has(one) && one.damage === "none")) break;
+    if (host.damage === "none") chosen.add(host);
+  }
+  // The leader will finish pending membership changes, and then needs the promoted nodes for its quorum.
+  for (const host of joiningHosts(cluster)) chosen.add(host);
+  // Bootstrap needs all nodes. Once an entry is committed, a quorum is known to be initialized.
+  if (history.commitIndex === 0) for (const host of hosts) chosen.add(host);
+  addPossibleLeaders(simulation, chosen);
+  return healthySetOf(
+    simulation,
+    [...chosen].map(({ name }) => name),
+  );
+}
+
+/**
+ * Adds every node that could lead a quorum without reaching the whole set. Such a leader would starve the
+ * nodes that it cannot reach, because its followers refuse to vote for them. That is inherent in Raft, not a
+ * bug.
+ */
+function addPossibleLeaders(simulation: FaultySimulation, chosen: Set<FaultyHost>): void {
+  const { hosts } = simulation.cluster;
+  for (let changes = true; changes; ) {
+    changes = false;
+    for (const host of hosts) {
+      if (chosen.has(host) || !mayLead(simulation, host, chosen) || reachesAll(simulation, host, chosen))
+        continue;
+      chosen.add(host);
+      changes = true;
+    }
+  }
+}
+
+function mayLead(simulation: FaultySimulation, host: FaultyHost, healthy: ReadonlySet<FaultyHost>): boolean {
+  if (!isRunning(host)) return false;
+  const { cluster, world } = simulation;
+  const { paths } = world;
+  return mayBecomeQuorum(
+    cluster,
+    (other) =>
+      other === host ||
+      ((healthy.has(other) || isRunning(other)) &&
+        !paths.isCut(host.name, other.name) &&
+        !paths.isCut(other.name, host.name)),
+  );
+}
+
+function reachesAll(
+  { world }: FaultySimulation,
+  host: FaultyHost,
+  healthy: ReadonlySet<FaultyHost>,
+): boolean {
+  return [...healthy].every(
+    (other) => world.paths.isIntact(host.name, other.name) && world.paths.isIntact(other.name, host.name),
+  );
+}
+
+export function isRunning(host: FaultyHost): boolean {
+  return host.isUp && !host.isPaused;
+}
+
+/** Returns true if no write can succeed. A leader with such a disk will transfer leadership or stop. */
+export function isDiskBroken({ world }: FaultySimulation, { diskProfile }: FaultyHost): boolean {
+  return diskProfile.hangsUntilMs > world.scheduler.nowMs || diskProfile.isFull || diskProfile.hasFailed;
+}
+
+/** Returns true if the set still has a quorum of intact nodes without `missed`. */
+export function canSpare({ cluster }: FaultySimulation, { hosts }: HealthySet, missed: FaultyHost): boolean {
+  return areQuorum(cluster, (host) => host !== missed && hosts.includes(host) && host.damage === "none");
+}
+
+/** Returns the leaders outside the set that cannot reach a quorum, and so must step down. */
+export function isolatedLeaders(simulation: FaultySimulation, healthy: HealthySet): readonly FaultyHost[] {
+  const inside = new Set(healthy.hosts);
+  return healthy.outside.filter(
+    (host) => isRunning(host) && host.member?.state?.role === "leader" && !mayLead(simulation, host, inside),
+  );
+}
+
+/**
+ * Returns a legitimate reason why the set has no quorum, or undefined if a lack of progress is a bug. A node
+ * that lost data may refuse to start, or may be unable to vote until it has recovered.
+ */
+export function exemptionOf(simulation: FaultySimulation, healthy: HealthySet): string | undefined {
+  const { cluster, history } = simulation;
+  const exempt = healthy.hosts.filter((host) => {
+    const state = host.member?.state;
+    return host.damage !== "none" && (state === undefined || state.recoveryTarget !== undefined);
+  });
+  const names = exempt.map(({ name, damage }) => `${name} (${damage})`).join(", ") || "no node";
+  // The other nodes promised to follow the wiped coordinator, and cannot know that its bootstrap never
+  // completed.
+  const awaitsLostDirectory = ({ promisedTo }: FaultyHost): boolean =>
+    promisedTo !== undefined && exempt.some(({ name }) => name === nodeIdOf(promisedTo));
+  const isBootstrapped =
+    history.commitIndex > 0 || healthy.hosts.some(({ member }) => member?.state !== undefined);
+  if (!isBootstrapped && healthy.hosts.some(awaitsLostDirectory))
+    return `bootstrap needs all nodes; data was lost on ${names}`;
+  const left = healthy.hosts.filter((host) => !exempt.includes(host));
+  if (areQuorum(cluster, (host) => left.includes(host))) return undefined;
+  return (
+    `the healthy set lacks a quorum (${quorumSize(cluster)} voters) in a configuration that may be in force; ` +
+    `data was lost on ${names}`
+  );
+}

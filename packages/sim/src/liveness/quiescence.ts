@@ -1,0 +1,116 @@
+/**
+ * L13 to L15: an idle healthy set has no probing loop, sends little more than heartbeats, and has no work in
+ * flight.
+ */
+import type { RaftState } from "@quorate/raft";
+import { type FaultySimulation, runFor } from "../simulation.ts";
+import type { HealthySet } from "./healthySet.ts";
+import { boundMs, heartbeatMs, intactHosts } from "./progress.ts";
+
+/** The allowance per node for session maintenance and for vote requests from outside the set. */
+const otherMessagesPerS = 100;
+const maxRejections = 3;
+
+export async function checkQuiescence(
+  simulation: FaultySimulation,
+  healthy: HealthySet,
+  forMs: number,
+): Promise<void> {
+  const { history, world } = simulation;
+  const before = Traffic.of(simulation, healthy);
+  await runFor(simulation, forMs);
+  if (history.violations.length > 0) return;
+  checkTraffic(simulation, healthy, before);
+  const withinMs = boundMs(simulation, 1);
+  const untilMs = world.scheduler.nowMs + withinMs;
+  for (const host of intactHosts(simulation, healthy.hosts)) {
+    const left = (): string | undefined =>
+      host.member?.state === undefined ? "no known state" : leftOver(host.member.state);
+    if (await runFor(simulation, untilMs - world.scheduler.nowMs, () => left() === undefined)) continue;
+    if (history.violations.length > 0) return;
+    history.fail(
+      "L15 nothing left pending",
+      `${host.name} still has ${left()} after being idle for ${forMs + withinMs} ms`,
+    );
+  }
+}
+
+/** Per follower. It may need one snapshot, and each new leader restarts the transfer. */
+const maxTransfers = 3;
+
+interface Count {
+  readonly transfers: number;
+  readonly sent: number;
+  readonly rejections: number;
+}
+
+class Traffic {
+  readonly atMs: number;
+  readonly of: ReadonlyMap<string, Count>;
+
+  private constructor(atMs: number, of: ReadonlyMap<string, Count>) {
+    this.atMs = atMs;
+    this.of = of;
+  }
+
+  static of(simulation: FaultySimulation, healthy: HealthySet): Traffic {
+    const counts = intactHosts(simulation, healthy.hosts).map(({ name, member }): [string, Count] => [
+      name,
+      {
+        sent: member?.sent ?? 0,
+        rejections: member?.rejections ?? 0,
+        transfers: member?.transfers ?? 0,
+      },
+    ]);
+    return new Traffic(simulation.world.scheduler.nowMs, new Map(counts));
+  }
+}
+
+function checkTraffic(simulation: FaultySimulation, healthy: HealthySet, before: Traffic): void {
+  const { cluster, history } = simulation;
+  const after = Traffic.of(simulation, healthy);
+  const seconds = (after.atMs - before.atMs) / 1_000;
+  const nodes = cluster.hosts.length;
+  const bound = (2 * nodes * 1_000) / heartbeatMs(simulation) + otherMessagesPerS * nodes;
+  let sent = 0;
+  for (const [name, { sent: sentNow, rejections, transfers }] of after.of) {
+    const earlier = before.of.get(name) ?? { sent: 0, rejections: 0, transfers: 0 };
+    const begun = transfers - earlier.transfers;
+    history.require(
+      begun <= maxTransfers * (nodes - 1),
+      "L13 no probing loop",
+      () => `${name} started ${begun} snapshot transfers in ${seconds} s without writes`,
+    );
+    sent += sentNow - earlier.sent;
+    const more = rejections - earlier.rejections;
+    history.require(
+      more <= maxRejections,
+      "L13 no probing loop",
+      () => `${name} rejected ${more} appends in ${seconds} s without writes; the limit is ${maxRejections}`,
+    );
+  }
+  history.require(
+    sent <= bound * seconds,
+    "L14 no busy loop",
+    () =>
+      `the healthy set sends ${Math.round(sent / seconds)} messages per second while idle; the limit is ${bound}`,
+  );
+}
+
+/** Describes the work in flight in a Raft core. Returns undefined if the core is idle. */
+export function leftOver(state: RaftState): string | undefined {
+  const { leaderState, forwarding, outbox, log, commitIndex, disk } = state;
+  const forwarded = forwarding.waiting.length + forwarding.rounds.length;
+  if (forwarded > 0) return `${forwarded} reads that it forwarded`;
+  if (outbox.sendAfterPersist.length > 0)
+    return `${outbox.sendAfterPersist.length} messages that wait for the disk`;
+  if (disk.durableIndex !== log.lastIndex)
+    return `entries up to ${log.lastIndex}, durable to ${disk.durableIndex}`;
+  if (commitIndex !== log.lastIndex) return `entries up to ${log.lastIndex}, committed to ${commitIndex}`;
+  if (leaderState === undefined) return undefined;
+  const reads = leaderState.readsWaiting.length + (leaderState.readRound?.reads.length ?? 0);
+  if (reads > 0) return `${reads} reads that wait for confirmation`;
+  return leaderState.uncommittedBytes > 0
+    ? `${leaderState.uncommittedBytes} bytes counted as uncommitted`
+    : undefined;
+}

@@ -1,0 +1,78 @@
+/** L11 and L16: restarts that the healthy set must survive. The seed selects at most one per run. */
+import type { FaultyHost } from "../cluster/types.ts";
+import { type FaultySimulation, runFor } from "../simulation.ts";
+import type { DeterministicRandom } from "../world/random.ts";
+import { checkConvergence, failNoProgress } from "./checks.ts";
+import { canSpare, type HealthySet } from "./healthySet.ts";
+import { boundMs, haveLeader, intactHosts, serve } from "./progress.ts";
+
+const writesMissed = 5;
+/** Long enough for the leader to consider the follower unreachable. */
+const downForMs = 1_000;
+
+export async function checkRestart(
+  simulation: FaultySimulation,
+  healthy: HealthySet,
+  random: DeterministicRandom,
+): Promise<void> {
+  const choice = random.below(4);
+  const isSilent = random.happens(0.5);
+  const hasSpare = missed(simulation, healthy).length > 0;
+  if (choice === 0) await restartAll(simulation, healthy, isSilent);
+  else if (choice === 1 && hasSpare) await restartOne(simulation, healthy, random, isSilent);
+}
+
+/** Restarts all healthy nodes at once, and checks that they serve again without intervention. */
+export async function restartAll(
+  simulation: FaultySimulation,
+  healthy: HealthySet,
+  isSilent: boolean,
+): Promise<void> {
+  const { cluster, history, world } = simulation;
+  const hosts = intactHosts(simulation, healthy.hosts);
+  history.probe("healthy set restarted");
+  world.trace.note("##", "all healthy nodes are killed and restarted");
+  for (const host of hosts) cluster.crash(host, isSilent);
+  for (const host of hosts) cluster.start(host);
+  const withinMs = boundMs(simulation, 20);
+  const untilMs = world.scheduler.nowMs + withinMs;
+  const hasLeader = await runFor(simulation, withinMs, () => haveLeader(simulation, hosts));
+  const failure = hasLeader ? await serve(simulation, hosts, 1, untilMs) : { message: "has no leader" };
+  if (failure === undefined) return;
+  failNoProgress(
+    simulation,
+    healthy,
+    "L16 full restart",
+    `${failure.message} within ${withinMs} ms after a full restart`,
+  );
+}
+
+/** Returns the followers that the set can lose without losing its quorum. */
+function missed(simulation: FaultySimulation, healthy: HealthySet): readonly FaultyHost[] {
+  const hosts = intactHosts(simulation, healthy.hosts).filter((host) => host !== simulation.cluster.leader());
+  return hosts.filter((host) => canSpare(simulation, healthy, host));
+}
+
+/** Checks that a restarted follower catches up even if there are no new writes (braft#292). */
+export async function restartOne(
+  simulation: FaultySimulation,
+  healthy: HealthySet,
+  random: DeterministicRandom,
+  isSilent: boolean,
+): Promise<void> {
+  const { cluster, history, world } = simulation;
+  const hosts = intactHosts(simulation, healthy.hosts);
+  const follower = random.pick(missed(simulation, healthy));
+  const others = hosts.filter((host) => host !== follower);
+  history.probe("healthy follower restarted");
+  cluster.crash(follower, isSilent);
+  const untilMs = world.scheduler.nowMs + boundMs(simulation, 20);
+  const failure = await serve(simulation, others.slice(0, 1), writesMissed, untilMs);
+  if (failure !== undefined) {
+    failNoProgress(simulation, healthy, "L2 service", `${failure.message} while ${follower.name} is down`);
+    return;
+  }
+  await runFor(simulation, downForMs);
+  cluster.start(follower);
+  await checkConvergence(simulation, healthy, "L11 idle catch-up", 20);
+}

@@ -1,0 +1,161 @@
+/**
+ * The layout, filters and colours that the drawing functions use for one frame.
+ *
+ *   faults     ▼ partition a b ∣ c d e
+ *   node a     role band, commit index below   ┐
+ *   …          arrows between the bands        │ lanes
+ *   node e                                     ┘
+ *   clients    one line per operation in flight
+ *   time       ticks
+ */
+
+import type { Outcome, roles } from "./recording.ts";
+import type { MessageGroup, RunEvent, RunIndex } from "./runIndex.ts";
+import type { TimeScale } from "./timeScale.ts";
+
+export interface Geometry {
+  readonly width: number;
+  readonly height: number;
+  readonly gutter: number;
+  readonly faultsTop: number;
+  readonly lanesTop: number;
+  readonly laneHeight: number;
+  readonly bandHeight: number;
+  readonly clientsTop: number;
+  readonly lineHeight: number;
+  readonly axisTop: number;
+}
+
+export interface Shown {
+  readonly groups: ReadonlySet<MessageGroup>;
+  readonly isCommitShown: boolean;
+  readonly areClientsShown: boolean;
+}
+
+export interface Scene {
+  readonly context: CanvasRenderingContext2D;
+  readonly index: RunIndex;
+  readonly scale: TimeScale;
+  readonly geometry: Geometry;
+  readonly palette: Palette;
+  readonly shown: Shown;
+  readonly cursorMs: number;
+  readonly selected: RunEvent | undefined;
+}
+
+export function geometryOf(width: number, height: number, nodes: number, lines: number): Geometry {
+  const axisHeight = 26;
+  const faultsTop = 4;
+  const lanesTop = 76;
+  const lineHeight = 11;
+  const clients = lines === 0 ? 0 : Math.min(lines, 10) * lineHeight + 20;
+  const laneHeight = Math.max(56, (height - lanesTop - axisHeight - clients) / Math.max(1, nodes));
+  const clientsTop = lanesTop + laneHeight * nodes + 12;
+  return {
+    width,
+    height,
+    gutter: 84,
+    faultsTop,
+    lanesTop,
+    laneHeight,
+    bandHeight: 18,
+    clientsTop,
+    lineHeight,
+    axisTop: height - axisHeight,
+  };
+}
+
+/** Returns the top of a node's role band. */
+export function bandTop({ lanesTop, laneHeight, bandHeight }: Geometry, node: number): number {
+  return lanesTop + laneHeight * node + Math.max(6, (laneHeight - bandHeight - 24) / 2);
+}
+
+/** Returns the y coordinates of both ends of an arrow. */
+export function arrowYs(geometry: Geometry, from: number, to: number): readonly [number, number] {
+  const isDown = to > from;
+  const { bandHeight } = geometry;
+  return [
+    bandTop(geometry, from) + (isDown ? bandHeight : 0),
+    bandTop(geometry, to) + (isDown ? 0 : bandHeight),
+  ];
+}
+
+export function withAlpha(context: CanvasRenderingContext2D, alpha: number, draw: () => void): void {
+  const before = context.globalAlpha;
+  context.globalAlpha = before * alpha;
+  draw();
+  context.globalAlpha = before;
+}
+
+/** Draws the first of `texts` that fits, if any. */
+export function writeFitting(
+  context: CanvasRenderingContext2D,
+  texts: readonly string[],
+  x: number,
+  y: number,
+  room: number,
+): void {
+  const fitting = texts.find((text) => context.measureText(text).width <= room);
+  if (fitting !== undefined) context.fillText(fitting, x, y);
+}
+
+/**
+ * Canvas colours, read from CSS variables so that the themes are defined in one place. The hues come from the
+ * colour-blind-safe Okabe–Ito palette.
+ */
+export interface Palette {
+  readonly ground: string;
+  readonly text: string;
+  readonly quiet: string;
+  readonly line: string;
+  readonly lane: string;
+  readonly violation: string;
+  readonly lost: string;
+  readonly cursor: string;
+  readonly onBand: string;
+  readonly hatch: string;
+  readonly impairment: string;
+  readonly commit: string;
+  readonly tail: string;
+  readonly roles: Readonly<Record<(typeof roles)[number], string>>;
+  readonly groups: Readonly<Record<MessageGroup, string>>;
+  readonly outcomes: Readonly<Record<Outcome, string>>;
+  readonly sides: readonly string[];
+  readonly font: string;
+}
+
+export function readPalette(): Palette {
+  const style = getComputedStyle(document.documentElement);
+  const of = (name: string): string => style.getPropertyValue(`--${name}`).trim();
+  return {
+    ground: of("ground"),
+    text: of("text"),
+    quiet: of("quiet"),
+    line: of("line"),
+    lane: of("lane"),
+    violation: of("violation"),
+    lost: of("lost"),
+    cursor: of("cursor"),
+    onBand: of("on-band"),
+    hatch: of("hatch"),
+    impairment: of("impairment"),
+    commit: of("commit"),
+    tail: of("tail"),
+    roles: {
+      follower: of("follower"),
+      preCandidate: of("pre-candidate"),
+      candidate: of("candidate"),
+      leader: of("leader"),
+    },
+    groups: {
+      append: of("append"),
+      vote: of("vote"),
+      preVote: of("pre-vote"),
+      read: of("read"),
+      heartbeat: of("heartbeat"),
+    },
+    outcomes: { ok: of("ok"), failed: of("failed"), unknown: of("unknown"), open: of("open") },
+    sides: [of("side-0"), of("side-1"), of("side-2"), of("side-3")],
+    font: of("font"),
+  };
+}

@@ -1,0 +1,156 @@
+/**
+ * Renders a recording as a self-contained HTML file. The compiled browser script is inlined from the built
+ * package. The content security policy blocks all external resources.
+ */
+import { readFileSync } from "node:fs";
+import type { RunRecording } from "./browser/recording.ts";
+import { style } from "./style.ts";
+
+/** The browser modules in dependency order. */
+const scriptFiles = [
+  "recording",
+  "timeScale",
+  "runIndex",
+  "scene",
+  "lanes",
+  "messages",
+  "overlays",
+  "overview",
+  "panel",
+  "pageState",
+  "inputs",
+  "main",
+] as const;
+
+/** Resolves from both the source tree and the build output. */
+const builtScripts = new URL("../../dist/viewer/browser/", import.meta.url);
+
+const policy = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'; img-src data:";
+
+/** Returns an HTML page that shows the run. Throws if the package has not been built. */
+export function renderPage(recording: RunRecording): string {
+  return `<!doctype html>
+<html lang="en">
+<head>
+<meta charset="utf-8">
+<meta name="viewport" content="width=device-width, initial-scale=1">
+<meta http-equiv="Content-Security-Policy" content="${policy}">
+<link rel="icon" href="data:,">
+<title>Run of seed ${recording.seed}</title>
+<style>${style}</style>
+</head>
+<body>
+${bodyOf(recording)}
+<script type="application/json" id="recording">${asInlineJson(recording)}</script>
+<script type="module">${script()}</script>
+</body>
+</html>
+`;
+}
+
+/** Escapes `<`, so that text from a run cannot close the script element. */
+function asInlineJson(recording: RunRecording): string {
+  return JSON.stringify(recording).replaceAll("<", "\\u003c");
+}
+
+/** Concatenates the modules into one scope. Their top-level names must be unique. */
+function script(): string {
+  return scriptFiles
+    .map((name) => withoutModule(readFileSync(new URL(`${name}.js`, builtScripts), "utf8")))
+    .join("\n");
+}
+
+function withoutModule(source: string): string {
+  return source
+    .replaceAll(/^import [^;]*;\n/gm, "")
+    .replaceAll(/^export (?=(?:const|function|class) )/gm, "")
+    .replaceAll(/^export \{\};\n/gm, "")
+    .replaceAll(/^\/\/# sourceMappingURL=.*\n?/gm, "");
+}
+
+/** Text from a run must be escaped with this function, or set as text by the script. */
+export function escapeHtml(text: string): string {
+  const entities: Readonly<Record<string, string>> = {
+    "&": "&amp;",
+    "<": "&lt;",
+    ">": "&gt;",
+    '"': "&quot;",
+    "'": "&#39;",
+  };
+  return text.replace(/[&<>"']/g, (letter) => entities[letter] as string);
+}
+
+export function bodyOf(recording: RunRecording): string {
+  return `${headerOf(recording)}
+${toolsOf(recording)}
+<main id="stage"><canvas id="timeline" tabindex="0" role="img" aria-label="The nodes over time, with the messages between them. The state at the cursor is in the table beside it."></canvas></main>
+<aside>
+<section aria-live="polite"><h2>State at <span id="cursor-time"></span></h2>
+<table><thead><tr><th></th><th>role</th><th>term</th><th>vote</th><th>commit</th><th>applied</th><th>last</th></tr></thead>
+<tbody id="state"></tbody></table></section>
+<section><h2>Selection <span id="event-place"></span></h2><div id="event"></div></section>
+<section><h2>Legend</h2>${legend}
+<p class="keys"><span><kbd>←</kbd> <kbd>→</kbd> step</span> <span><kbd>Shift</kbd> skip messages</span> <span><kbd>+</kbd> <kbd>−</kbd> zoom</span> <span><kbd>0</kbd> whole run</span> <span><kbd>V</kbd> violation</span> <span>Scroll to zoom, drag to pan</span></p></section>
+</aside>
+<footer><canvas id="overview" aria-label="The whole run; drag to move through it."></canvas></footer>
+<div id="tip" hidden></div>`;
+}
+
+function headerOf(recording: RunRecording): string {
+  const { seed, nodes, spares, events, faults, endMs, violations, cutBeforeMs } = recording;
+  const number = (value: number): string => value.toLocaleString("en", { maximumFractionDigits: 1 });
+  const count = (value: number, noun: string): string =>
+    `<b>${number(value)}</b> ${noun}${value === 1 ? "" : "s"}`;
+  const [first] = violations;
+  const verdict =
+    first === undefined
+      ? `<span id="verdict">No violation</span>`
+      : `<span id="verdict" class="broken">${escapeHtml(first.invariant)} was violated</span>`;
+  const notice =
+    cutBeforeMs === undefined
+      ? ""
+      : `<p class="notice">The run exceeded the size limit. Events before ${number(cutBeforeMs)} ms are omitted.</p>`;
+  return `<header><h1>Run of seed ${number(seed).replaceAll(",", "")}</h1>
+<span class="fact">${count(nodes.length - spares, "node")}${spares > 0 ? ` + ${count(spares, "spare")}` : ""}</span>
+<span class="fact"><b>${number(endMs / 1_000)} s</b> of virtual time</span>
+<span class="fact">${count(events, "event")}</span>
+<span class="fact">${count(faults.length, "fault")}</span>
+${verdict}</header>${notice}`;
+}
+
+function toolsOf({ violations }: RunRecording): string {
+  const chip = (shows: string, color: string, text: string, isOn = true): string =>
+    `<button type="button" data-shows="${shows}" aria-pressed="${isOn}" style="--mark: var(--${color})">${text}</button>`;
+  const button = (id: string, text: string, label: string, isHidden = false): string =>
+    `<button type="button" id="${id}" title="${label}" aria-label="${label}"${isHidden ? " hidden" : ""}>${text}</button>`;
+  const gap = '<span class="gap"></span>';
+  return `<nav>${[
+    chip("append", "append", "Appends"),
+    chip("vote", "vote", "Votes"),
+    chip("preVote", "pre-vote", "Pre-votes"),
+    chip("read", "read", "Reads"),
+    chip("heartbeat", "heartbeat", "Heartbeats", false),
+    chip("commit", "commit", "Commit index"),
+    chip("clients", "ok", "Clients"),
+    gap,
+    button("previous-turn", "⇤", "Previous change of role, term or fault"),
+    button("previous", "←", "Previous event"),
+    button("next", "→", "Next event"),
+    button("next-turn", "⇥", "Next change of role, term or fault"),
+    gap,
+    button("nearer", "+", "Zoom in"),
+    button("farther", "−", "Zoom out"),
+    button("whole", "Whole run", "Show the whole run"),
+    button("violation", "Go to violation", "Go to the violation", violations.length === 0),
+  ].join("\n")}</nav>`;
+}
+
+const legend = `<ul class="legend">
+<li><i style="--mark: var(--leader)"></i>leader</li><li><i style="--mark: var(--ok)"></i>write succeeded</li>
+<li><i style="--mark: var(--candidate)"></i>candidate</li><li><i style="--mark: var(--failed)"></i>write failed</li>
+<li><i style="--mark: var(--pre-candidate)"></i>pre-candidate</li><li><i style="--mark: var(--unknown)"></i>outcome unknown</li>
+<li><i style="--mark: var(--follower)"></i>follower</li><li><i class="hollow" style="--mark: var(--ok)"></i>read</li>
+<li><i class="hatched" style="--angle: 135deg"></i>down</li><li><i class="hatched" style="--angle: 90deg"></i>paused</li>
+<li><i style="--mark: var(--side-1)"></i>cut off</li><li><i class="lost">×</i>message lost</li>
+<li><i class="line" style="--mark: var(--commit)"></i>commit index</li><li><i style="--mark: var(--tail)"></i>not committed yet</li>
+</ul>`;

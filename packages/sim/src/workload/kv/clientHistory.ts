@@ -1,0 +1,56 @@
+/**
+ * Records client operations for the linearizability checker, which cross-checks the store oracle.
+ *
+ * Values are unique, so a condition on a revision can be modelled as a compare-and-set on its value. Unknown
+ * outcomes are resolved from the log, because hundreds of them would make the search intractable.
+ */
+
+import { checkLinearizability } from "../../checker/linearizability.ts";
+import { type KeyValueInput, type KeyValueOutput, keyValueModel } from "../../checker/models/keyValue.ts";
+import { type OpenOperation, OperationRecorder } from "../../checker/operation.ts";
+import { explain } from "../../checker/verdict.ts";
+import type { History } from "../../invariants/history.ts";
+
+/** Several hundred times the usual need. Exceeding it counts as a violation. */
+const maxSteps = 2_000_000;
+const maxMemoryBytes = 128 * 1024 * 1024;
+
+export type ClientCall = OpenOperation<KeyValueOutput>;
+
+export class ClientHistory {
+  private readonly recorder = new OperationRecorder<KeyValueInput, KeyValueOutput>();
+  private readonly writes = new Map<number, ClientCall>();
+
+  get(client: string, key: string): ClientCall {
+    return this.recorder.call(client, { kind: "get", key });
+  }
+
+  put(client: string, key: string, value: number): ClientCall {
+    return this.write(client, { kind: "put", key, value });
+  }
+
+  /** Records a conditional put. `expected` is the value at the required revision. */
+  replace(client: string, key: string, expected: number | undefined, value: number): ClientCall {
+    return this.write(client, { kind: "cas", key, expected, value });
+  }
+
+  /** Called when the first node applies the write of `value` and the store changes. */
+  tookEffect(value: number): void {
+    this.writes.get(value)?.tookEffect({ kind: "done" });
+  }
+
+  /** Checks the history and returns the number of operations. An unknown verdict is a violation. */
+  check(history: History): number {
+    const operations = this.recorder.settled();
+    const model = keyValueModel();
+    const verdict = checkLinearizability(model, operations, { maxSteps, maxMemoryBytes });
+    if (verdict.kind !== "linearizable") history.fail("linearizability", explain(model, verdict));
+    return operations.length;
+  }
+
+  private write(client: string, input: KeyValueInput & { readonly value: number }): ClientCall {
+    const call = this.recorder.call(client, input);
+    this.writes.set(input.value, call);
+    return call;
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * Checks one watch against the log. It must deliver every later write to its keys once and in order, or
+ * report compaction.
+ */
+import type { History } from "../../invariants/history.ts";
+import type { StoreOracle } from "./oracle.ts";
+
+export class WatchChecker {
+  private readonly history: History;
+  private readonly oracle: StoreOracle;
+  readonly client: string;
+  /** The watched key, or undefined for all keys. */
+  readonly key: string | undefined;
+  /** The revision up to which all events were delivered. Undefined until the watch starts. */
+  private last: number | undefined;
+
+  constructor(history: History, oracle: StoreOracle, client: string, key: string | undefined) {
+    this.history = history;
+    this.oracle = oracle;
+    this.client = client;
+    this.key = key;
+  }
+
+  /**
+   * Called when the watch starts after `revision`. `observedBefore` is the highest revision seen before the
+   * request.
+   */
+  began(revision: number, observedBefore: number): void {
+    this.require(
+      revision >= observedBefore && revision <= this.oracle.revision,
+      () =>
+        `starts after revision ${revision}, but revision ${observedBefore} was observed before the request`,
+    );
+    this.last = revision;
+  }
+
+  delivered(key: string, revision: number, serial: unknown): void {
+    const written = this.oracle.writeAt(revision);
+    this.require(
+      written?.key === key && written.serial === serial,
+      () =>
+        `delivers write ${String(serial)} to ${key} at revision ${revision}, but that revision has ` +
+        `${written === undefined ? "no write" : `write ${written.serial} to ${written.key}`}`,
+    );
+    const { last = revision } = this;
+    this.require(revision > last, () => `delivers revision ${revision} after ${last}`);
+    this.requireNothingBetween(last, revision - 1);
+    this.last = revision;
+  }
+
+  progressed(revision: number): void {
+    const { last = revision } = this;
+    this.require(
+      revision >= last && revision <= this.oracle.revision,
+      () => `reports progress to revision ${revision} after ${last}`,
+    );
+    this.requireNothingBetween(last, revision);
+    this.last = revision;
+  }
+
+  /** Called when the watch ends because of compaction. */
+  compacted(oldestRevision: number): void {
+    const { last = oldestRevision } = this;
+    this.history.probe("watch compacted");
+    this.require(
+      oldestRevision > last && oldestRevision <= this.oracle.revision,
+      () => `reports compaction before revision ${oldestRevision}, but had delivered up to ${last}`,
+    );
+    this.last = undefined;
+  }
+
+  get description(): string {
+    const upTo = this.last === undefined ? "not started" : `at revision ${this.last}`;
+    return `${this.client}'s watch of ${this.key ?? "all keys"} (${upTo}, store at ${this.oracle.revision})`;
+  }
+
+  /** True if the watch has started and has delivered every write. */
+  get isComplete(): boolean {
+    return this.last !== undefined && this.firstBetween(this.last, this.oracle.revision) === undefined;
+  }
+
+  private requireNothingBetween(after: number, upTo: number): void {
+    const missing = this.firstBetween(after, upTo);
+    this.require(missing === undefined, () => `skips revision ${missing} after ${after}`);
+  }
+
+  private firstBetween(after: number, upTo: number): number | undefined {
+    for (let revision = after + 1; revision <= upTo; revision += 1) {
+      const written = this.oracle.writeAt(revision);
+      if (written !== undefined && (this.key ?? written.key) === written.key) return revision;
+    }
+    return undefined;
+  }
+
+  private require(holds: boolean, message: () => string): void {
+    this.history.require(
+      holds,
+      "complete watches",
+      () => `${this.client}'s watch of ${this.key ?? "all keys"} ${message()}`,
+    );
+  }
+}

@@ -1,0 +1,334 @@
+/**
+ * Runs production clients that use leases, each on its own host. They acquire, release and break leases, make
+ * fenced writes and request handovers. They also suffer pauses, partitions, clock faults and crashes.
+ * `LeaseOracle` checks every grant.
+ */
+import type { Cluster, Lease } from "@quorate/client";
+import { createCluster } from "@quorate/client/internal";
+import { type Channel, type Network, QuorateError } from "@quorate/raft";
+import type { SimulatedCluster } from "../../cluster/cluster.ts";
+import { traceLogger } from "../../cluster/nodeFactory.ts";
+import type { SimulatedProcess } from "../../world/process.ts";
+import type { DeterministicRandom } from "../../world/random.ts";
+import { depart } from "../departure.ts";
+import { cutDirections, type LeaseOperation } from "../operation.ts";
+import type { LeaseLiveness } from "../workload.ts";
+import { LeaseCandidate } from "./candidate.ts";
+import { LeaseOracle, leaseNames } from "./oracle.ts";
+
+const maxInFlight = 3;
+const sessionTtlsMs = [1_300, 2_000, 4_000] as const;
+
+interface LeaseClient {
+  readonly name: string;
+  readonly process: SimulatedProcess;
+  readonly cluster: Cluster;
+  readonly sessionTtlMs: number;
+  /** If true, the client releases a lease on a handover request or a break. Otherwise it ignores both. */
+  readonly honoursHandover: boolean;
+  /** The normal clock rate, which is within the drift that leases tolerate. */
+  readonly rate: number;
+  sentMs: number;
+  inFlight: number;
+  /** The most recently acquired lease. */
+  last: Lease | undefined;
+}
+
+/** The operations that are faults rather than requests. */
+type ClientFault = OperationOf<"leaseLeave" | "leaseStall" | "leaseCut" | "leaseDrift">;
+type OperationOf<Kind extends LeaseOperation["kind"]> = Extract<LeaseOperation, { kind: Kind }>;
+
+export class LeaseClients implements LeaseLiveness {
+  readonly longestTtlMs: number = Math.max(...sessionTtlsMs);
+  readonly oracle: LeaseOracle;
+  private readonly cluster: SimulatedCluster;
+  private readonly generator: DeterministicRandom;
+  private readonly random: DeterministicRandom;
+  private readonly slots: number;
+  private readonly beginWrite: (key: string) => number;
+  private readonly clients: (LeaseClient | undefined)[] = [];
+  private clientCount = 0;
+
+  /** `beginWrite` is called before each write and returns its serial. */
+  constructor(cluster: SimulatedCluster, slots: number, beginWrite: (key: string) => number) {
+    this.beginWrite = beginWrite;
+    const { checks, world } = cluster;
+    this.cluster = cluster;
+    this.slots = slots;
+    this.generator = world.random("leases");
+    this.random = world.random("clients with leases");
+    this.oracle = new LeaseOracle(checks.history, world.clockBound);
+  }
+
+  /** True once any client has been created. */
+  get hasClients(): boolean {
+    return this.clientCount > 0;
+  }
+
+  get isEnabled(): boolean {
+    return this.slots > 0;
+  }
+
+  generate(): LeaseOperation | undefined {
+    const { generator } = this;
+    const client = generator.below(this.slots);
+    const choice = generator.fraction();
+    const name = generator.pick(leaseNames);
+    const forMs = generator.between(50, 1_000) * generator.pick([1, 1, 4]);
+    if (choice < 0.54) return this.generateAcquire(client, name);
+    if (choice < 0.74) return { kind: "fencedPut", client };
+    if (choice < 0.78) return { kind: "requestHandover", client, name };
+    if (choice < 0.81) {
+      const afterMs = generator.pick([0, 0, 500]);
+      return { kind: "breakLease", client, name, afterMs, force: generator.happens(0.3) };
+    }
+    if (choice < 0.88) {
+      const [suspended, timersFirst] = [generator.happens(0.3), generator.happens(0.5)];
+      return { kind: "leaseStall", client, suspended, timersFirst, forMs };
+    }
+    if (choice < 0.95) return { kind: "leaseCut", client, lost: generator.pick(cutDirections), forMs };
+    if (choice < 0.96)
+      return { kind: "leaseDrift", client, rate: generator.pick([0.5, 0.991, 1.009, 2]), forMs };
+    return { kind: "leaseLeave", client, graceful: generator.happens(0.4), silent: generator.happens(0.5) };
+  }
+
+  perform(operation: LeaseOperation): void {
+    const place = operation.client;
+    if (this.clients[place]?.process.isAlive !== true) this.clients[place] = this.connect();
+    const client = this.clients[place] as LeaseClient;
+    switch (operation.kind) {
+      case "leaseLeave":
+        this.leave(client, operation);
+        return;
+      case "leaseStall":
+        this.stall(client, operation);
+        return;
+      case "leaseCut":
+        this.cut(client, operation);
+        return;
+      case "leaseDrift":
+        this.changeClock(client, operation);
+        return;
+      default:
+        // A paused client sends the request when it resumes.
+        client.process.clock.defer(() => this.request(client, operation));
+    }
+  }
+
+  private request(client: LeaseClient, operation: Exclude<LeaseOperation, ClientFault>): void {
+    const { cluster } = client;
+    switch (operation.kind) {
+      case "acquire":
+        void this.acquire(client, operation);
+        return;
+      case "fencedPut":
+        void this.fencedPut(client);
+        return;
+      case "breakLease": {
+        const { afterMs, force, name } = operation;
+        void this.attempt(client, () => cluster.lease.break(name, { afterMs, force }));
+        return;
+      }
+      case "requestHandover":
+        void this.attempt(client, () => cluster.lease.requestHandover(operation.name));
+    }
+  }
+
+  candidate(): LeaseCandidate {
+    return new LeaseCandidate(this.cluster, this.connect());
+  }
+
+  leftOver(): string | undefined {
+    const leases = this.cluster.leader()?.running?.store?.host.store.leases;
+    if (leases === undefined) return "no leader's store is available";
+    for (const name of leaseNames) {
+      const { grant, queue } = leases.get(name) ?? { grant: undefined, queue: [] };
+      if (grant === undefined && queue.length > 0) return `${name} has ${queue.length} waiters and no holder`;
+      if (grant !== undefined && !this.isAlive(grant.holder)) {
+        return `departed client ${grant.holder} still holds ${name}`;
+      }
+    }
+    return undefined;
+  }
+
+  private isAlive(name: string): boolean {
+    return this.clients.some((client) => client?.name === name && client.process.isAlive);
+  }
+
+  private generateAcquire(client: number, name: string): LeaseOperation | undefined {
+    const { generator } = this;
+    const isBoth = generator.happens(0.15);
+    const timeoutMs = generator.pick([0, 300, 2_000, 6_000]);
+    const holdMs = Math.ceil(generator.exponential(generator.pick([200, 2_000, 6_000])));
+    const ttlMs = generator.pick([0, 0, 0, 1_400, 3_000]);
+    const priority = generator.pick([0, 0, 0, 1]);
+    const lockDelayMs = generator.pick([0, 0, 0, 0, 400]);
+    if ((this.clients[client]?.inFlight ?? 0) >= maxInFlight) return undefined;
+    const names = isBoth ? leaseNames : [name];
+    return { kind: "acquire", client, names, timeoutMs, holdMs, ttlMs, priority, lockDelayMs };
+  }
+
+  private connect(): LeaseClient {
+    const { hosts, world } = this.cluster;
+    this.clientCount += 1;
+    const name = `l${this.clientCount}`;
+    const process = world.process(name);
+    const rate = 1 + 0.009 * (2 * this.random.fraction() - 1);
+    process.clock.setRate(rate);
+    const network = observeSends(world.network.portOf(process, name), () => {
+      client.sentMs = process.clock.bootMs();
+    });
+    const sessionTtlMs = this.random.pick(sessionTtlsMs);
+    const cluster = createCluster(
+      {
+        network,
+        clock: process.clock,
+        random: world.random(`client ${name}`),
+        logger: traceLogger(world, name),
+      },
+      {
+        endpoints: this.random.shuffled(hosts).map((host) => host.address),
+        requestTimeoutMs: this.random.pick([300, 1_000, 5_000]),
+        sessionTtlMs,
+        session: true,
+      },
+    );
+    const client: LeaseClient = {
+      name,
+      process,
+      cluster,
+      sessionTtlMs,
+      honoursHandover: this.random.happens(0.7),
+      rate,
+      sentMs: Number.NEGATIVE_INFINITY,
+      inFlight: 0,
+      last: undefined,
+    };
+    return client;
+  }
+
+  private async acquire(client: LeaseClient, request: OperationOf<"acquire">): Promise<void> {
+    const { holdMs, lockDelayMs, names, timeoutMs, priority } = request;
+    const ttlMs = request.ttlMs === 0 ? client.sessionTtlMs : request.ttlMs;
+    const options = { ttlMs, priority, lockDelayMs, holder: client.name, requestHandover: priority > 0 };
+    const { lease: leases, clock } = client.cluster;
+    client.inFlight += 1;
+    await this.attempt(client, async () => {
+      const lease =
+        timeoutMs === 0
+          ? await leases.tryAcquire(names, options)
+          : await leases.acquire(names, { ...options, timeoutMs: timeoutMs });
+      if (lease === undefined) return;
+      this.acquired(client, lease, ttlMs);
+      const release = (): void => void this.attempt(client, () => lease.release());
+      clock.after(holdMs, release);
+      if (!client.honoursHandover) return;
+      lease.handoverSignal.addEventListener("abort", () => clock.after(1, release), { once: true });
+    });
+    client.inFlight -= 1;
+  }
+
+  private acquired(client: LeaseClient, lease: Lease, ttlMs: number): void {
+    const { checks, world } = this.cluster;
+    const { name, process } = client;
+    world.trace.note(name, `acquired ${lease.names.join(" and ")} with term ${lease.term}`);
+    client.last = lease;
+    const onLost = (): void => {
+      const { reason } = lease.signal.reason as { readonly reason: string };
+      world.trace.note(
+        name,
+        `no longer holds ${lease.names.join(" and ")} with term ${lease.term}: ${reason}`,
+      );
+      checks.history.probe(`lease lost: ${reason}`);
+    };
+    if (lease.signal.aborted) onLost();
+    else lease.signal.addEventListener("abort", onLost, { once: true });
+    this.oracle.acquired({ name, process, lease, ttlMs, sentMs: () => client.sentMs });
+  }
+
+  private async fencedPut(client: LeaseClient): Promise<void> {
+    const { last } = client;
+    if (last === undefined) return;
+    this.oracle.verifyCheck(last);
+    const key = `fenced/${last.name}`;
+    const serial = this.beginWrite(key);
+    await this.attempt(client, () => client.cluster.kv.put(key, serial, { fence: last }));
+  }
+
+  /** Errors are only traced, because the oracle reads outcomes from the log. */
+  private async attempt(client: LeaseClient, request: () => Promise<unknown>): Promise<void> {
+    try {
+      await request();
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      this.cluster.world.trace.note(client.name, `request failed with ${error.code}`);
+    }
+  }
+
+  private leave(client: LeaseClient, { client: place, graceful, silent }: OperationOf<"leaseLeave">): void {
+    this.clients[place] = undefined;
+    depart(this.cluster, client, "lease client", graceful, silent);
+  }
+
+  private stall(
+    { name, process }: LeaseClient,
+    { forMs, suspended, timersFirst }: OperationOf<"leaseStall">,
+  ): void {
+    const { checks, world } = this.cluster;
+    if (process.isPaused) return;
+    world.trace.note(name, suspended ? "suspended" : "paused");
+    checks.history.probe(suspended ? "lease client suspended" : "lease client paused");
+    if (suspended) process.suspend();
+    else process.pause();
+    world.scheduler.schedule(forMs, undefined, () => {
+      world.trace.note(name, "resumed");
+      process.resume(timersFirst);
+    });
+  }
+
+  private cut({ name }: LeaseClient, { forMs, lost }: OperationOf<"leaseCut">): void {
+    const { checks, hosts, world } = this.cluster;
+    world.trace.note(name, `cut off, loses ${lost}`);
+    checks.history.probe(`lease client cut off: ${lost}`);
+    const paths = hosts.flatMap((host): (readonly [string, string])[] => [
+      ...(lost === "replies" ? [] : [[name, host.name] as const]),
+      ...(lost === "requests" ? [] : [[host.name, name] as const]),
+    ]);
+    for (const [from, to] of paths) world.network.cut(from, to);
+    world.scheduler.schedule(forMs, undefined, () => {
+      for (const [from, to] of paths) world.network.heal(from, to);
+    });
+  }
+
+  private changeClock(
+    { name, process, rate: ordinary }: LeaseClient,
+    { forMs, rate }: OperationOf<"leaseDrift">,
+  ): void {
+    const { world } = this.cluster;
+    world.trace.note(name, `clock runs at ${rate}`);
+    process.clock.setRate(rate);
+    world.scheduler.schedule(forMs, undefined, () => process.clock.setRate(ordinary));
+  }
+}
+
+/** Wraps a network port to call `sent` before each frame. */
+function observeSends(network: Network, sent: () => void): Network {
+  const seen = (channel: Channel): Channel => ({
+    get bufferedBytes() {
+      return channel.bufferedBytes;
+    },
+    open: (handlers) => channel.open(handlers),
+    send(frame) {
+      sent();
+      channel.send(frame);
+    },
+    close: (reason) => channel.close(reason),
+  });
+  return {
+    async dial(address, hello, options) {
+      const { channel, hello: response } = await network.dial(address, hello, options);
+      return { channel: seen(channel), hello: response };
+    },
+    listen: (address, accept) => network.listen(address, accept),
+  };
+}

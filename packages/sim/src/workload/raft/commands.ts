@@ -1,0 +1,223 @@
+/**
+ * Clients of a custom state machine. They send commands to the presumed leader and retry definite failures.
+ * Unknown outcomes are retried up to `retries` times. Each acknowledgement is checked against the applied
+ * entry.
+ */
+import { QuorateError } from "@quorate/raft";
+import { checkLinearizability } from "../../checker/linearizability.ts";
+import { OperationRecorder } from "../../checker/operation.ts";
+import { explain } from "../../checker/verdict.ts";
+import type { SimulatedCluster, SimulatedHost } from "../../cluster/cluster.ts";
+import type { History } from "../../invariants/history.ts";
+import type { AnyMachineUnderTest } from "../../machine/machineUnderTest.ts";
+import { formatCommand, type Replicas } from "../../machine/replicas.ts";
+import type { ClientOperation } from "../operation.ts";
+import { emptyStats, type Workload, type WorkloadEvent, type WorkloadStats } from "../workload.ts";
+import { abortAfter, readAt } from "./reads.ts";
+
+type Command = Extract<ClientOperation, { kind: "command" }>;
+
+export type CommandOutcome =
+  | { readonly kind: "ok"; readonly result: unknown }
+  /** `failed` means that the command had no effect. */
+  | { readonly kind: "failed" | "unknown"; readonly reason: string };
+
+/** One attempt to send a command. `isRetry` is true if an earlier attempt had an unknown outcome. */
+interface Copy {
+  readonly atMs: number;
+  readonly node: string;
+  readonly isRetry: boolean;
+}
+
+const pauseMs = 50;
+
+export class CommandWorkload implements Workload {
+  readonly stats: WorkloadStats = emptyStats();
+  private readonly cluster: SimulatedCluster;
+  private readonly history: History;
+  private readonly subject: AnyMachineUnderTest;
+  private readonly replicas: Replicas;
+  private readonly recorder = new OperationRecorder<unknown, unknown>();
+  /** The commands that were resent after an unknown outcome. */
+  private readonly repeated: {
+    readonly client: number;
+    readonly data: Uint8Array;
+    readonly copies: Copy[];
+  }[] = [];
+  private acknowledgedIndex = 0;
+
+  constructor(cluster: SimulatedCluster, subject: AnyMachineUnderTest, replicas: Replicas) {
+    this.cluster = cluster;
+    this.history = cluster.checks.history;
+    this.subject = subject;
+    this.replicas = replicas;
+  }
+
+  /** Custom commands come only from a schedule or from `send`. */
+  generate(): undefined {
+    return undefined;
+  }
+
+  operate(): void {}
+
+  perform(operation: ClientOperation): void {
+    // An error from the user's `encode` is thrown here and ends the run.
+    if (operation.kind === "command") void this.send(operation);
+    if (operation.kind !== "read") return;
+    const host = this.cluster.hosts.find(({ name }) => name === operation.node);
+    if (host?.running !== undefined && !host.isPaused) void this.read(host, operation.timeoutMs);
+  }
+
+  takesWrites(): boolean {
+    return false;
+  }
+
+  write(): Promise<boolean> {
+    return Promise.reject(
+      new QuorateError(
+        "INVALID_OPTIONS",
+        "workload.write does not support a custom state machine. Use send(simulation, command).",
+      ),
+    );
+  }
+
+  read(host: SimulatedHost, timeoutMs: number): Promise<boolean> {
+    return readAt(this.cluster, host, timeoutMs, this.acknowledgedIndex, this.stats);
+  }
+
+  checkFinalState(): void {
+    const { model } = this.subject;
+    if (model === undefined) return;
+    const verdict = checkLinearizability(model, this.recorder.operations());
+    if (verdict.kind !== "linearizable") this.history.fail("linearizability", explain(model, verdict));
+  }
+
+  /** Resolves with the final outcome. Throws if `encode` throws. */
+  send(operation: Command): Promise<CommandOutcome> {
+    return this.deliver(operation, this.replicas.encode(operation.command));
+  }
+
+  stateOf({ running }: SimulatedHost): unknown {
+    return running?.replica === undefined ? undefined : this.subject.state(running.replica.machine);
+  }
+
+  retries(): readonly WorkloadEvent[] {
+    return this.repeated.flatMap(({ client, copies, data }) => {
+      const command = formatCommand(this.replicas.sentAs(data));
+      const entries = this.replicas.entriesOf(data);
+      return [
+        ...copies.map(({ atMs, isRetry, node }) => ({
+          atMs,
+          message: isRetry
+            ? `client ${client} resends ${command} to ${node} after an unknown outcome`
+            : `${command} goes to ${node}`,
+        })),
+        ...entries.map(({ atMs, by, index }) => ({
+          atMs,
+          message: `${command} is applied as entry ${index}, on ${by} first`,
+        })),
+      ];
+    });
+  }
+
+  private async deliver({ client, command, timeoutMs }: Command, data: Uint8Array): Promise<CommandOutcome> {
+    const { scheduler, trace } = this.cluster.world;
+    const open = this.recorder.call(`${client}`, command);
+    const ended = trace.observer?.operated(`client ${client}`, "write", formatCommand(command));
+    const untilMs = scheduler.nowMs + timeoutMs;
+    const copies: Copy[] = [];
+    let uncertain: CommandOutcome | undefined;
+    let response: CommandOutcome;
+    for (let retries = this.subject.retries ?? 0; ; ) {
+      const host = this.presumedLeader(client);
+      const node = host?.name ?? "nobody";
+      copies.push({ atMs: scheduler.nowMs, node, isRetry: uncertain !== undefined });
+      if (copies.length > 1 && uncertain !== undefined && !this.repeated.some((it) => it.copies === copies)) {
+        this.repeated.push({ client, data, copies });
+      }
+      response = await this.request(host, client, command, data, untilMs - scheduler.nowMs);
+      if (response.kind === "ok") {
+        this.stats.acknowledged += 1;
+        open.ok(response.result);
+        ended?.("ok");
+        return response;
+      }
+      trace.note(`c${client}`, `${formatCommand(command)} ${response.kind}: ${response.reason}`);
+      // A definite failure cannot cause a duplicate, so it is not reported.
+      if (response.kind === "failed") copies.pop();
+      if (response.kind === "unknown") {
+        uncertain = response;
+        retries -= 1;
+        if (retries < 0) break;
+      }
+      if (scheduler.nowMs + pauseMs >= untilMs) break;
+      await this.passed(pauseMs);
+    }
+    const outcome = uncertain === undefined ? "failed" : "unknown";
+    this.stats[outcome] += 1;
+    open[outcome]();
+    ended?.(outcome);
+    return uncertain ?? response;
+  }
+
+  /** Makes one attempt, which ends when the node responds, dies or times out. */
+  private request(
+    host: SimulatedHost | undefined,
+    client: number,
+    command: unknown,
+    data: Uint8Array,
+    timeoutMs: number,
+  ): Promise<CommandOutcome> {
+    const { scheduler, trace } = this.cluster.world;
+    if (host?.running === undefined) return Promise.resolve({ kind: "failed", reason: "no node is running" });
+    const { raft } = host.running;
+    trace.note(`c${client}`, `asks ${host.name} to apply ${formatCommand(command)}`);
+    return new Promise((resolve, reject) => {
+      const gaveUp = (reason: string) => (): void => resolve({ kind: "unknown", reason });
+      const forget = scheduler.schedule(timeoutMs, undefined, gaveUp("timed out"));
+      host.process?.onExit(gaveUp(`${host.name} died`));
+      const abort = abortAfter(this.cluster, host, timeoutMs);
+      raft
+        .propose(data, { signal: abort.signal })
+        .then(
+          ({ index, result }) => {
+            this.acknowledged(host, command, data, index);
+            resolve({ kind: "ok", result });
+          },
+          (error: unknown) => {
+            if (!(error instanceof QuorateError)) throw error;
+            resolve({ kind: error.outcome === "none" ? "failed" : "unknown", reason: error.code });
+          },
+        )
+        .finally(() => {
+          forget();
+          abort.cancel();
+        })
+        .catch(reject);
+    });
+  }
+
+  /** If several nodes claim leadership, different clients choose different ones. */
+  private presumedLeader(client: number): SimulatedHost | undefined {
+    const there = this.cluster.up().filter((host) => host.running !== undefined);
+    const leaders = there.filter((host) => host.member?.state?.role === "leader");
+    const known = leaders.length > 0 ? leaders : there;
+    return known[client % known.length];
+  }
+
+  private acknowledged(host: SimulatedHost, command: unknown, data: Uint8Array, index: number): void {
+    this.acknowledgedIndex = Math.max(this.acknowledgedIndex, index);
+    this.history.require(
+      this.history.commitIndex >= index && this.replicas.isAppliedAt(index, data),
+      "durability",
+      () =>
+        `${host.name} acknowledges ${formatCommand(command)} at index ${index}, but a different entry was applied`,
+    );
+  }
+
+  private passed(delayMs: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.cluster.world.scheduler.schedule(delayMs, undefined, resolve);
+    });
+  }
+}

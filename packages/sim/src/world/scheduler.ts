@@ -1,0 +1,159 @@
+/**
+ * The event queue that defines virtual time: a heap ordered by time, then by scheduling order. It never reads
+ * a real clock.
+ *
+ * All times are multiples of 1/8 ms, so sums are exact and rounding never fires a timer early. The tasks of a
+ * dead process are dropped, and those of a paused process wait.
+ */
+import type { Cancel } from "@quorate/raft";
+
+/** A process, as the scheduler sees it. */
+interface TaskOwner {
+  readonly isAlive: boolean;
+  /** Returns true if the due task may run now. */
+  takes(task: Task): boolean;
+}
+
+export interface Task {
+  atMs: number;
+  readonly order: number;
+  /** The process that runs the task, or undefined for a task of the simulator itself. */
+  readonly owner: TaskOwner | undefined;
+  /** Timers can be ordered before other tasks when a process resumes. */
+  readonly isTimer: boolean;
+  run: (() => void) | undefined;
+}
+
+/**
+ * The first order number for scripted tasks of each rank. Other tasks start at 0. All fit in V8's unboxed
+ * integers.
+ */
+const firstOrders = [-(2 ** 31), -(2 ** 30)] as const;
+
+export function quantised(ms: number): number {
+  return Math.ceil(ms * 8) / 8;
+}
+
+function isBefore(left: Task, right: Task): boolean {
+  return left.atMs < right.atMs || (left.atMs === right.atMs && left.order < right.order);
+}
+
+export class Scheduler {
+  nowMs = 0;
+  private readonly heap: Task[] = [];
+  private scheduled = 0;
+  private scripted = 0;
+
+  get size(): number {
+    return this.heap.length;
+  }
+
+  /** Schedules `run` after `delayMs`, behind all tasks already scheduled for that time. */
+  schedule(delayMs: number, owner: TaskOwner | undefined, run: () => void, isTimer: boolean = false): Cancel {
+    const task = this.place(delayMs, owner, run, isTimer);
+    return () => {
+      task.run = undefined;
+    };
+  }
+
+  /** Like `schedule`, but without a cancel function, which saves a closure on hot paths. */
+  place(delayMs: number, owner: TaskOwner | undefined, run: () => void, isTimer: boolean = false): Task {
+    this.scheduled += 1;
+    const atMs = this.nowMs + quantised(Math.max(0, delayMs));
+    const task: Task = { atMs, order: this.scheduled, owner, isTimer, run };
+    this.push(task);
+    return task;
+  }
+
+  /**
+   * Schedules a fault or client operation ahead of all other tasks at that time, so that generated and
+   * replayed runs have the same order. Rank 0 runs before rank 1.
+   */
+  script(rank: 0 | 1, delayMs: number, run: () => void): void {
+    this.scripted += 1;
+    const atMs = this.nowMs + quantised(Math.max(0, delayMs));
+    const order = this.scripted + firstOrders[rank];
+    this.push({ atMs, order, owner: undefined, isTimer: false, run });
+  }
+
+  /** Reschedules the timers of `owner`. `timeOf` maps each old time to a new one. */
+  retime(owner: TaskOwner, timeOf: (atMs: number) => number): void {
+    for (const task of this.heap.splice(0)) {
+      if (task.owner === owner && task.isTimer) {
+        task.atMs = Math.max(this.nowMs, timeOf(task.atMs));
+      }
+      this.push(task);
+    }
+  }
+
+  /** Requeues held tasks in order at `atMs`, and returns their replacements. */
+  reschedule(held: readonly Task[], atMs: number = this.nowMs): readonly Task[] {
+    const placed: Task[] = [];
+    for (const task of held) {
+      if (task.run === undefined) continue;
+      this.scheduled += 1;
+      // Delegate to the original task, so that its cancel function still works.
+      const again: Task = {
+        atMs,
+        order: this.scheduled,
+        owner: task.owner,
+        isTimer: task.isTimer,
+        run: () => task.run?.(),
+      };
+      this.push(again);
+      placed.push(again);
+    }
+    return placed;
+  }
+
+  /** Advances to the next runnable task and returns it. Returns undefined if there is none until `untilMs`. */
+  next(untilMs: number): (() => void) | undefined {
+    for (;;) {
+      const first = this.heap[0];
+      if (first === undefined || first.atMs > untilMs) {
+        this.nowMs = Math.max(this.nowMs, untilMs);
+        return undefined;
+      }
+      this.pop();
+      this.nowMs = first.atMs;
+      const { owner, run } = first;
+      if (run === undefined) continue;
+      if (owner !== undefined && !owner.isAlive) continue;
+      if (owner !== undefined && !owner.takes(first)) continue;
+      first.run = undefined;
+      return run;
+    }
+  }
+
+  private push(task: Task): void {
+    const heap = this.heap;
+    let at = heap.length;
+    heap.push(task);
+    while (at > 0) {
+      const parent = (at - 1) >> 1;
+      const above = heap[parent] as Task;
+      if (!isBefore(task, above)) break;
+      heap[at] = above;
+      at = parent;
+    }
+    heap[at] = task;
+  }
+
+  private pop(): void {
+    const heap = this.heap;
+    const last = heap.pop() as Task;
+    if (heap.length === 0) return;
+    let at = 0;
+    for (;;) {
+      let child = 2 * at + 1;
+      if (child >= heap.length) break;
+      const right = child + 1;
+      if (right < heap.length && isBefore(heap[right] as Task, heap[child] as Task)) child = right;
+      const below = heap[child] as Task;
+      if (!isBefore(below, last)) break;
+      heap[at] = below;
+      at = child;
+    }
+    heap[at] = last;
+  }
+}

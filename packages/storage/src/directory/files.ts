@@ -1,0 +1,260 @@
+/** Durable file operations, and the disk adapters of the `SlotFile` and `SnapshotFiles` ports. */
+
+import { constants } from "node:fs";
+import {
+  type FileHandle,
+  link,
+  mkdir,
+  open,
+  readdir,
+  readFile,
+  rename,
+  stat,
+  unlink,
+} from "node:fs/promises";
+import { dirname, join } from "node:path";
+import { QuorateError, type SlotFile, type SnapshotFile, type SnapshotFiles } from "@quorate/raft";
+import { slotBytes } from "../log/superblock.ts";
+import { retryTransient } from "./transientErrors.ts";
+
+/** Opens a file and retries transient errors. A new file is private to its owner. */
+export function openFile(path: string, flags: string | number): Promise<FileHandle> {
+  return retryTransient(() => open(path, flags, 0o600));
+}
+
+/** Durably creates a directory and its missing parents, private to their owner. `path` is absolute. */
+export async function createDirectory(path: string): Promise<void> {
+  const first = await retryTransient(() => mkdir(path, { recursive: true, mode: 0o700 }));
+  if (first === undefined) return;
+  for (let created = path; created.startsWith(first); created = dirname(created)) {
+    await syncDirectory(dirname(created));
+  }
+}
+
+export async function syncDirectory(path: string): Promise<void> {
+  const handle = await openFile(path, "r");
+  try {
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+}
+
+/** Atomically replaces `path`. After a power failure, the file has either the old or the new content. */
+export async function writeDurably(path: string, content: Uint8Array): Promise<void> {
+  const temporary = await writeTemporary(path, content);
+  await retryTransient(() => rename(temporary, path));
+  await syncDirectory(dirname(path));
+}
+
+/** Atomically creates `path`. Does nothing if another process created it first. */
+export async function createDurably(path: string, content: Uint8Array): Promise<void> {
+  const temporary = await writeTemporary(path, content);
+  try {
+    await retryTransient(() => link(temporary, path));
+  } catch (error) {
+    // Some volumes have no hard links. There, only the directory lock excludes another process.
+    if (["EPERM", "ENOTSUP", "ENOSYS"].includes(String(codeOf(error)))) {
+      if ((await readIfPresent(path)) === undefined) await rename(temporary, path);
+    } else if (codeOf(error) !== "EEXIST") throw error;
+  } finally {
+    await unlink(temporary).catch(ignoreMissing);
+  }
+  await syncDirectory(dirname(path));
+}
+
+/** Returns undefined if the file does not exist. */
+export async function readIfPresent(path: string): Promise<Buffer | undefined> {
+  return retryTransient(() => readFile(path)).catch(ignoreMissing);
+}
+
+/** A rejection handler that rethrows every error except `ENOENT`. */
+export function ignoreMissing(error: unknown): undefined {
+  if (codeOf(error) === "ENOENT") return undefined;
+  throw error;
+}
+
+export function codeOf(error: unknown): unknown {
+  return error instanceof Error && "code" in error ? error.code : undefined;
+}
+
+async function writeTemporary(path: string, content: Uint8Array): Promise<string> {
+  const temporary = `${path}.${process.pid}.tmp`;
+  const handle = await openFile(temporary, "w");
+  try {
+    await handle.writeFile(content);
+    await handle.sync();
+  } finally {
+    await handle.close();
+  }
+  return temporary;
+}
+
+/** Lists a directory. Returns an empty array if it does not exist. */
+export async function filesIn(path: string): Promise<readonly string[]> {
+  return (await retryTransient(() => readdir(path)).catch(ignoreMissing)) ?? [];
+}
+
+export const slotFileBytes: number = 2 * slotBytes;
+
+/**
+ * On Linux, `O_DSYNC` syncs within the write call, which saves a round trip to the thread pool. On other
+ * systems the flag is missing or weaker than a sync (macOS).
+ */
+const writesAreSynced = process.platform === "linux";
+const openFlags: string | number = writesAreSynced ? constants.O_RDWR | constants.O_DSYNC : "r+";
+
+/**
+ * The superblock file: 8,192 bytes, allocated once and overwritten in place. Each slot has its own disk
+ * block, so a torn write cannot affect the other slot. A failed sync is never retried; the log store stops.
+ */
+export class DiskSlotFile implements SlotFile {
+  private readonly path: string;
+  private handle: FileHandle | undefined;
+
+  constructor(path: string) {
+    this.path = path;
+  }
+
+  async read(): Promise<readonly [Uint8Array, Uint8Array] | undefined> {
+    const content = await readIfPresent(this.path);
+    return content && slotsOf(content);
+  }
+
+  async write(slot: 0 | 1, content: Uint8Array): Promise<void> {
+    if (content.length > slotBytes)
+      throw new RangeError(`Cannot write ${content.length} bytes to a slot of ${slotBytes} bytes.`);
+    this.handle ??= await openSlotFile(this.path);
+    const block = Buffer.alloc(slotBytes);
+    block.set(content);
+    const { bytesWritten } = await this.handle.write(block, 0, slotBytes, slot * slotBytes);
+    if (bytesWritten !== slotBytes)
+      throw new Error(`${this.path}: ${bytesWritten} of ${slotBytes} bytes written`);
+    if (!writesAreSynced) await this.handle.datasync();
+  }
+
+  async close(): Promise<void> {
+    const { handle } = this;
+    this.handle = undefined;
+    await handle?.close();
+  }
+}
+
+/** Splits a file into its slots. A truncated file is padded with zeros, which do not decode as a record. */
+export function slotsOf(content: Uint8Array): readonly [Uint8Array, Uint8Array] {
+  const whole = Buffer.alloc(slotFileBytes);
+  whole.set(content.subarray(0, slotFileBytes));
+  return [whole.subarray(0, slotBytes), whole.subarray(slotBytes)];
+}
+
+export function slotFileContent(zero: Uint8Array, one: Uint8Array): Uint8Array {
+  const content = Buffer.alloc(slotFileBytes);
+  content.set(zero, 0);
+  content.set(one, slotBytes);
+  return content;
+}
+
+async function openSlotFile(path: string): Promise<FileHandle> {
+  try {
+    return await openFile(path, openFlags);
+  } catch (error) {
+    if (codeOf(error) !== "ENOENT") throw error;
+    await createDurably(path, Buffer.alloc(slotFileBytes));
+    return await openFile(path, openFlags);
+  }
+}
+
+/**
+ * Snapshot files in one folder, which is created with the first file. A file stays open while it is written,
+ * so a sync covers all of its appends.
+ */
+export class DiskSnapshotFiles implements SnapshotFiles {
+  private readonly folder: string;
+  private readonly handles: Map<string, FileHandle> = new Map();
+  private closed = false;
+
+  constructor(folder: string) {
+    this.folder = folder;
+  }
+
+  async list(): Promise<readonly SnapshotFile[]> {
+    const files = await Promise.all((await filesIn(this.folder)).map((name) => this.find(name)));
+    return files.filter((file) => file !== undefined);
+  }
+
+  /** Returns undefined if the file does not exist. */
+  async find(name: string): Promise<SnapshotFile | undefined> {
+    const stats = await retryTransient(() => stat(this.path(name))).catch(ignoreMissing);
+    return stats && { name, bytes: stats.size };
+  }
+
+  async create(name: string): Promise<void> {
+    if (this.closed) throw new QuorateError("CLOSED", `The snapshot files in ${this.folder} are closed.`);
+    await this.release(name);
+    await createDirectory(this.folder);
+    this.handles.set(name, await openFile(this.path(name), "w"));
+  }
+
+  async append(name: string, bytes: Uint8Array): Promise<void> {
+    const handle = this.handleOf(name);
+    for (let from = 0; from < bytes.length; ) {
+      const { bytesWritten } = await handle.write(bytes, from);
+      from += bytesWritten;
+    }
+  }
+
+  async sync(name: string): Promise<void> {
+    await this.handleOf(name).datasync();
+  }
+
+  async rename(from: string, to: string): Promise<void> {
+    await this.release(from);
+    await retryTransient(() => rename(this.path(from), this.path(to)));
+  }
+
+  async remove(name: string): Promise<void> {
+    await this.release(name);
+    await retryTransient(() => unlink(this.path(name))).catch(ignoreMissing);
+  }
+
+  async syncNames(): Promise<void> {
+    await syncDirectory(this.folder);
+  }
+
+  async read(name: string, offset: number, maxBytes: number): Promise<Uint8Array> {
+    const handle = await openFile(this.path(name), "r");
+    try {
+      const bytes = Buffer.allocUnsafeSlow(maxBytes);
+      let length = 0;
+      while (length < maxBytes) {
+        const { bytesRead } = await handle.read(bytes, length, maxBytes - length, offset + length);
+        if (bytesRead === 0) break;
+        length += bytesRead;
+      }
+      return bytes.subarray(0, length);
+    } finally {
+      await handle.close();
+    }
+  }
+
+  async close(): Promise<void> {
+    this.closed = true;
+    for (const name of [...this.handles.keys()]) await this.release(name);
+  }
+
+  private path(name: string): string {
+    return join(this.folder, name);
+  }
+
+  private handleOf(name: string): FileHandle {
+    const handle = this.handles.get(name);
+    if (handle === undefined) throw new Error(`${this.path(name)} is not open for writing.`);
+    return handle;
+  }
+
+  private async release(name: string): Promise<void> {
+    const handle = this.handles.get(name);
+    this.handles.delete(name);
+    await handle?.close();
+  }
+}

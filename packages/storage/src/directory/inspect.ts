@@ -1,0 +1,260 @@
+/** The offline check of a data directory, which `quorate doctor` prints. */
+
+import { copyFile, mkdir, mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join, resolve } from "node:path";
+import {
+  type Identity,
+  type MemberId,
+  type NodeId,
+  nodeIdOf,
+  QuorateError,
+  type RecoveryTarget,
+  type SnapshotFiles,
+} from "@quorate/raft";
+import type { StateRecord } from "../log/stateRecord.ts";
+import {
+  decideRecovery,
+  type RecoveryDecision,
+  readStoredState,
+  type StoredState,
+} from "../recovery/decide.ts";
+import { type Finding, outcomeMessage, planRecovery, type RecoveryPlan } from "../recovery/plan.ts";
+import { isIntact } from "../snapshots/format.ts";
+import { codeOf, DiskSlotFile, DiskSnapshotFiles, filesIn } from "./files.ts";
+import { assertCurrentLayout, type Layout, layoutOf, readIdentity } from "./layout.ts";
+import { corruptionMessage, isCorruption, openLevelBatchStore } from "./levelBatchStore.ts";
+import { holderOf } from "./lock.ts";
+import { assertNoPartialRestore, hasStagedData, isData } from "./staging.ts";
+
+/** The state in which a node would start. `refused` means that it would not start. */
+export type StartupOutcome = "voter" | "recovering" | "metadataLost" | "uninitialized" | "new" | "refused";
+
+export interface Report {
+  readonly directory: string;
+  /** The process that has the directory open, if any. */
+  readonly pid: number | undefined;
+  readonly identity: Identity | undefined;
+  readonly clusterId: string | undefined;
+  /** The number of times that the directory has been opened. */
+  readonly bootCount: number | undefined;
+  /** The latest write in the database and in each superblock slot. Undefined if the record is missing or corrupt. */
+  readonly sequence: {
+    readonly database: number | undefined;
+    readonly slots: readonly [number | undefined, number | undefined] | undefined;
+  };
+  readonly term: number | undefined;
+  readonly vote: MemberId | undefined;
+  readonly recoveryTarget: RecoveryTarget | undefined;
+  readonly log: LogReport | undefined;
+  /** The snapshots that the node would keep, newest first. */
+  readonly snapshots: readonly SnapshotReport[];
+  readonly startupOutcome: StartupOutcome;
+  /** A description of the startup outcome. */
+  readonly verdict: string;
+  /** A description of each difference from a clean shutdown. */
+  readonly findings: readonly string[];
+}
+
+export interface SnapshotReport {
+  /** The index of the last entry that the snapshot includes. */
+  readonly index: number;
+  readonly term: number;
+  /** The size of the content. */
+  readonly bytes: number;
+  /** True if the content matches its checksum. */
+  readonly intact: boolean;
+}
+
+export interface LogReport {
+  readonly firstIndex: number;
+  /** The last index according to the state record. */
+  readonly lastIndex: number;
+  /** Every entry up to this index has a valid checksum and chains to its predecessor. */
+  readonly verifiedTo: number;
+  /** The term at `verifiedTo`. Among several logs, the one with the highest last term is the most recent. */
+  readonly verifiedTerm: number;
+  /** The first problem found in the log, such as "entry 7 is missing". */
+  readonly fault: string | undefined;
+}
+
+export interface Inspection {
+  readonly directory: string;
+  readonly pid: number | undefined;
+  readonly identity: Identity | undefined;
+  readonly stored: StoredState | undefined;
+  readonly decision: RecoveryDecision;
+  readonly plan: RecoveryPlan | undefined;
+  readonly snapshots: readonly SnapshotReport[];
+}
+
+function reportOf(inspection: Inspection): Report {
+  const { directory, pid, identity, stored, decision, plan, snapshots } = inspection;
+  const record = decision.kind === "open" ? decision.record : stored && highest(stored);
+  const slots = stored?.slots;
+  return {
+    directory,
+    pid,
+    identity,
+    clusterId: record?.membership?.clusterId,
+    bootCount: record?.bootCount,
+    sequence: {
+      database: stored?.database?.sequence,
+      slots: slots && [slots[0]?.sequence, slots[1]?.sequence],
+    },
+    term: record?.term,
+    vote: record?.vote,
+    recoveryTarget: plan?.recoveryTarget ?? record?.recoveryTarget,
+    log: plan && logReport(plan),
+    snapshots,
+    startupOutcome: startupOutcomeOf(decision, plan),
+    verdict: verdictOf(decision, plan),
+    findings: (plan?.findings ?? []).map(formatFinding),
+  };
+}
+
+/** Returns the report for a directory whose database cannot be read. */
+function refusalReport(
+  directory: string,
+  pid: number | undefined,
+  identity: Identity | undefined,
+  reason: string,
+): Report {
+  const decision: RecoveryDecision = { kind: "refuse", code: "DATA_LOST", reason };
+  return reportOf({
+    directory,
+    pid,
+    identity,
+    stored: undefined,
+    decision,
+    plan: undefined,
+    snapshots: [],
+  });
+}
+
+function highest({ database, slots }: StoredState): StateRecord | undefined {
+  const records = [database, slots?.[0], slots?.[1]].filter((record) => record !== undefined);
+  return records.sort((one, other) => other.sequence - one.sequence)[0];
+}
+
+function logReport({ lastIncluded, scan, record }: RecoveryPlan): LogReport {
+  return {
+    firstIndex: lastIncluded.index + 1,
+    lastIndex: record.last.index,
+    verifiedTo: scan.tail.last.index,
+    verifiedTerm: scan.tail.last.term,
+    fault: scan.fault,
+  };
+}
+
+function startupOutcomeOf(decision: RecoveryDecision, plan: RecoveryPlan | undefined): StartupOutcome {
+  if (decision.kind === "refuse") return "refused";
+  return decision.kind === "create" || plan === undefined ? "new" : plan.outcome;
+}
+
+function verdictOf(decision: RecoveryDecision, plan: RecoveryPlan | undefined): string {
+  if (decision.kind === "refuse") return `The node would refuse to start. ${decision.reason}`;
+  if (plan === undefined)
+    return "The directory has no data. The node starts as a new node that belongs to no cluster.";
+  return outcomeMessage(plan);
+}
+
+function formatFinding({ text }: Finding): string {
+  return `${text.charAt(0).toUpperCase()}${text.slice(1)}.`;
+}
+
+/** A running node may change the database during the copy, so the copy is retried. */
+const copyAttempts = 5;
+
+/**
+ * Reports the contents of a data directory and predicts how a node would start on it. Changes nothing.
+ *
+ * LevelDB writes to a database when it opens it, so this opens a copy in the system's temporary directory,
+ * which must have enough space. The node may be running: the superblock is copied first, so the copy of the
+ * database is never older than the copy of the superblock.
+ *
+ * Rejects with `INVALID_ARGUMENT` if the directory is empty or missing, and with `WRONG_DIRECTORY` if its
+ * format is unsupported or a restore was interrupted.
+ */
+export async function inspectDirectory(directory: string): Promise<Report> {
+  const layout = layoutOf(resolve(directory));
+  const names = await filesIn(layout.directory);
+  if (hasStagedData(names)) {
+    throw new QuorateError(
+      "WRONG_DIRECTORY",
+      `A restore or recovery of ${layout.directory} was interrupted after it wrote all data. Start the node to complete it.`,
+    );
+  }
+  await assertNoPartialRestore(layout);
+  await assertCurrentLayout(layout);
+  if (!names.some(isData)) {
+    throw new QuorateError("INVALID_ARGUMENT", `${layout.directory} is empty or does not exist.`);
+  }
+  const pid = await holderOf(layout);
+  const identity = await readIdentity(layout.identity);
+  for (let attempt = 1; ; attempt += 1) {
+    try {
+      return await inspectCopy(layout, pid, identity);
+    } catch (error) {
+      const moved = codeOf(error) === "ENOENT" || isCorruption(error);
+      if (moved && pid !== undefined && attempt < copyAttempts) continue;
+      if (!isCorruption(error)) throw error;
+      return refusalReport(layout.directory, pid, identity, corruptionMessage(layout.log, error));
+    }
+  }
+}
+
+async function inspectCopy(
+  layout: Layout,
+  pid: number | undefined,
+  identity: Identity | undefined,
+): Promise<Report> {
+  const temporary = await mkdtemp(join(tmpdir(), "quorate-doctor-"));
+  try {
+    const copy = layoutOf(temporary);
+    await copyInto(layout, copy);
+    const batches = await openLevelBatchStore(copy.log);
+    const snapshots = new DiskSnapshotFiles(layout.snapshots);
+    try {
+      const stored = await readStoredState(batches, new DiskSlotFile(copy.superblock));
+      const decision = decideRecovery(stored, nameOf(identity, stored), stored.slots === undefined);
+      const plan =
+        decision.kind === "open" ? await planRecovery({ batches, snapshots }, stored, decision) : undefined;
+      const reports = await snapshotReports(snapshots, plan);
+      const { directory } = layout;
+      return reportOf({ directory, pid, identity, stored, decision, plan, snapshots: reports });
+    } finally {
+      await batches.close();
+    }
+  } finally {
+    await rm(temporary, { recursive: true });
+  }
+}
+
+/** Verifies the older snapshot too, because it is the node's fallback. */
+async function snapshotReports(
+  files: SnapshotFiles,
+  plan: RecoveryPlan | undefined,
+): Promise<readonly SnapshotReport[]> {
+  const reports: SnapshotReport[] = [];
+  for (const snapshot of plan?.snapshots ?? []) {
+    const { lastIncluded, bytes } = snapshot.header;
+    reports.push({ ...lastIncluded, bytes, intact: await isIntact(files, snapshot) });
+  }
+  return reports;
+}
+
+async function copyInto(from: Layout, to: Layout): Promise<void> {
+  await mkdir(to.log);
+  const names = await filesIn(from.directory);
+  if (names.includes("superblock")) await copyFile(from.superblock, to.superblock);
+  for (const name of await filesIn(from.log)) {
+    if (name !== "LOCK") await copyFile(join(from.log, name), join(to.log, name));
+  }
+}
+
+/** Returns the directory's node id from the first source that is still readable. */
+function nameOf(identity: Identity | undefined, { database, slots }: StoredState): NodeId {
+  const record = slots?.[0] ?? slots?.[1] ?? database;
+  return identity?.nodeId ?? (record === undefined ? ("unknown" as NodeId) : nodeIdOf(record.member));
+}

@@ -1,0 +1,116 @@
+/**
+ * The lock on a data directory. The kernel releases it when its owner dies, so a crash never blocks a start.
+ *
+ * LevelDB's lock is not sufficient. It is a POSIX record lock, which belongs to the whole process and is released when
+ * the process closes any descriptor of the file (fcntl(2)). A second, refused open in the same process does that.
+ * This lock belongs to one descriptor, so it also excludes worker threads and other copies of this module.
+ *
+ * Node.js has no flock(2). On Linux the lock is an abstract Unix socket that is named after the directory's inode. On
+ * macOS and BSD it is `O_EXLOCK`. LevelDB's lock still excludes processes in other network namespaces.
+ *
+ * The file `lock` contains the owner's process id. It is used only in messages.
+ */
+import { once } from "node:events";
+import { constants } from "node:fs";
+import { type FileHandle, open, readdir, readlink, realpath, unlink, writeFile } from "node:fs/promises";
+import { createServer } from "node:net";
+import { join } from "node:path";
+import { QuorateError } from "@quorate/raft";
+import { codeOf, ignoreMissing, openFile, readIfPresent } from "./files.ts";
+import type { Layout } from "./layout.ts";
+import { retryTransient } from "./transientErrors.ts";
+
+/** Releases a lock. Further calls do nothing. */
+export type Unlock = () => Promise<void>;
+
+/** `O_EXLOCK`, which `fs.constants` does not have. */
+const exclusiveLockFlag = 0x20;
+/** Some Node.js versions pad an abstract name to the size of `sun_path`. A full-length name is the same in all. */
+const socketNameLength = 108;
+
+/** Locks an existing directory without changing it. Rejects with `DIRECTORY_IN_USE` if it is locked already. */
+export async function lockDirectory(layout: Layout): Promise<Unlock> {
+  let handle: FileHandle | undefined;
+  try {
+    if (process.platform !== "linux") {
+      handle = await open(layout.directory, constants.O_RDONLY | constants.O_NONBLOCK | exclusiveLockFlag);
+      return handle.close.bind(handle);
+    }
+    handle = await openFile(layout.directory, "r");
+    return await bindSocket(handle);
+  } catch (error) {
+    await handle?.close();
+    throw codeOf(error) === "EADDRINUSE" || codeOf(error) === "EAGAIN" ? await inUse(layout) : error;
+  }
+}
+
+async function bindSocket(directory: FileHandle): Promise<Unlock> {
+  const { dev, ino } = await directory.stat({ bigint: true });
+  const path = `\0quorate/${dev}/${ino}/`.padEnd(socketNameLength, "-");
+  const server = createServer((socket) => socket.destroy()).unref();
+  // Without `exclusive`, the workers of node:cluster would share one socket.
+  await retryTransient(() => once(server.listen({ path, exclusive: true }), "listening"));
+  // A failed accept(2) does not affect the lock.
+  server.on("error", () => {});
+  // The directory stays open as long as the socket, so no other directory can get its inode number.
+  const released = new Promise((resolve) => server.once("close", resolve)).then(() => directory.close());
+  return () => {
+    server.close();
+    return released;
+  };
+}
+
+/** Returns the `DIRECTORY_IN_USE` error, which names the owner if it is known. */
+export async function inUse(layout: Layout): Promise<QuorateError> {
+  const holder = await holderOf(layout);
+  const pid = holder === undefined ? "" : ` (pid ${holder})`;
+  return new QuorateError(
+    "DIRECTORY_IN_USE",
+    holder === process.pid
+      ? `This process already has ${layout.directory} open. Close that node first, or choose another data directory.`
+      : `Another process${pid} has ${layout.directory} open. Stop it, or choose another data directory.`,
+  );
+}
+
+export async function writeLockFile({ lock }: Layout): Promise<void> {
+  await retryTransient(() => writeFile(lock, `${process.pid}\n`, { mode: 0o600 }));
+}
+
+export async function removeLockFile({ lock }: Layout): Promise<void> {
+  await unlink(lock).catch(ignoreMissing);
+}
+
+/** Returns the id of the process that appears to have the directory open. */
+export async function holderOf(layout: Layout): Promise<number | undefined> {
+  const text = (await readIfPresent(layout.lock))?.toString("latin1").trim();
+  if (text === undefined || !/^[1-9][0-9]{0,9}$/.test(text)) return undefined;
+  const pid = Number(text);
+  return isAlive(pid) && (await mayHold(pid, layout)) ? pid : undefined;
+}
+
+function isAlive(pid: number): boolean {
+  try {
+    process.kill(pid, 0);
+    return true;
+  } catch (error) {
+    return codeOf(error) === "EPERM";
+  }
+}
+
+/** Process ids are reused, so this checks in /proc that the process has the database open. */
+async function mayHold(pid: number, { log }: Layout): Promise<boolean> {
+  const descriptors = `/proc/${pid}/fd`;
+  const wanted = await realpath(join(log, "LOCK")).catch(ignoreMissing);
+  if (wanted === undefined) return false;
+  let names: readonly string[];
+  try {
+    names = await readdir(descriptors);
+  } catch {
+    return true; // No /proc, or another user's process. Trust the lock file.
+  }
+  for (const name of names) {
+    const target = await readlink(join(descriptors, name)).catch(() => undefined);
+    if (target === wanted) return true;
+  }
+  return false;
+}

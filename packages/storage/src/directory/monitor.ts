@@ -1,0 +1,56 @@
+/**
+ * Detects that the files of an open data directory were deleted, moved, replaced or unmounted.
+ *
+ * Writes to an open file still succeed after that, but the next start would not find them.
+ */
+import { type BigIntStats, statSync } from "node:fs";
+import { filesIn } from "./files.ts";
+import type { Layout } from "./layout.ts";
+
+/** LevelDB always has these files. Tools that clean up `*.log` files delete the first. */
+const databaseFiles = {
+  "the write-ahead log": /^\d+\.log$/,
+  "the manifest": /^MANIFEST-/,
+  CURRENT: /^CURRENT$/,
+};
+
+const timestampResolutionMs = 20;
+
+export class DirectoryMonitor {
+  readonly #layout: Layout;
+  readonly #known = new Map<string, BigIntStats>();
+  #listedAtNs: bigint | undefined;
+
+  constructor(layout: Layout) {
+    this.#layout = layout;
+    this.#statUnchanged(layout.superblock);
+  }
+
+  /** Rejects if a write that just completed did not go to the files at the directory's path. */
+  async check(): Promise<void> {
+    const { log } = this.#layout;
+    this.#statUnchanged(this.#layout.superblock);
+    const { mtimeMs, mtimeNs } = this.#statUnchanged(log);
+    if (mtimeNs === this.#listedAtNs) return;
+    const names = await filesIn(log);
+    for (const [file, pattern] of Object.entries(databaseFiles)) {
+      if (!names.some((name) => pattern.test(name))) throw missing(`${file} in ${log}`);
+    }
+    // Timestamps are coarse, so a further change may not alter a recent one.
+    if (Math.abs(Date.now() - Number(mtimeMs)) > timestampResolutionMs) this.#listedAtNs = mtimeNs;
+  }
+
+  /** Synchronous, because the kernel caches the paths of open files and the thread pool would cost more. */
+  #statUnchanged(path: string): BigIntStats {
+    const found = statSync(path, { bigint: true, throwIfNoEntry: false });
+    if (found === undefined) throw missing(path);
+    const known = this.#known.get(path);
+    if (known === undefined) this.#known.set(path, found);
+    else if (found.ino !== known.ino || found.dev !== known.dev) throw missing(path);
+    return found;
+  }
+}
+
+function missing(file: string): Error {
+  return new Error(`${file} was deleted, moved or replaced while the node was running`);
+}

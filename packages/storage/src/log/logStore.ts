@@ -1,0 +1,459 @@
+/**
+ * The open log store. Each write syncs one batch and then the superblock. Each read verifies checksums.
+ *
+ * Writes run one at a time. The first failure is permanent, because the failed write may or may not be on
+ * disk. Every later call rejects with the same error.
+ */
+import {
+  asIndex,
+  type BatchOperation,
+  type BootstrapRecord,
+  type Entry,
+  type Identity,
+  type Index,
+  incarnationOf,
+  invariant,
+  type LastIncluded,
+  type Lifecycle,
+  type Logger,
+  type LogStore,
+  type MemberId,
+  nodeIdOf,
+  type PeerWatermark,
+  type Persist,
+  QuorateError,
+  type RestoredState,
+  type SnapshotFiles,
+  type SnapshotHeader,
+} from "@quorate/raft";
+import type { StoredSnapshot } from "../snapshots/format.ts";
+import { FileSnapshotStore, type SnapshotContext } from "../snapshots/snapshotStore.ts";
+import { equalBytes } from "./bytes.ts";
+import { positionAt, type ReadResult, readEntries, restoredState, scanLog } from "./read.ts";
+import {
+  bootstrapKey,
+  deletions,
+  encodeBootstrap,
+  encodeEntry,
+  encodeWatermarks,
+  entryKey,
+  maxWatermarks,
+  peersKey,
+} from "./records.ts";
+import type { Membership, Position, StateRecord } from "./stateRecord.ts";
+import { type Stores, writeBatchAndSuperblock } from "./superblock.ts";
+import type { Tail } from "./tail.ts";
+
+/** The stores and their state after crash recovery. */
+export interface RecoveredLog {
+  readonly stores: Stores;
+  /** The directory's path, for messages. */
+  readonly location: string;
+  /** The durable state record that recovery wrote. */
+  readonly record: StateRecord;
+  readonly tail: Tail;
+  readonly lifecycle: Lifecycle;
+  readonly peerWatermarks: Map<MemberId, PeerWatermark>;
+  readonly snapshots: SnapshotFiles;
+  readonly kept: readonly StoredSnapshot[];
+  readonly logger: Logger;
+}
+
+/** Longer quarantine reasons are truncated, so that the state record fits in a slot. */
+const maxReasonLength = 150;
+
+/** Entries are deleted in batches, so that other writes can run in between. */
+const deletesPerBatch = 512;
+
+export class ChainedLog implements LogStore {
+  readonly identity: Identity;
+  readonly bootCount: number;
+  readonly snapshots: FileSnapshotStore;
+  private readonly stores: Stores;
+  private readonly location: string;
+  private readonly tail: Tail;
+  private readonly watermarksByPeer: Map<MemberId, PeerWatermark>;
+  private record: StateRecord;
+  private currentLifecycle: Lifecycle;
+  private failure: QuorateError | undefined;
+  private lastStep: Promise<void> = Promise.resolve();
+  private closing: Promise<void> | undefined;
+
+  constructor(opened: RecoveredLog) {
+    const { member, bootCount } = opened.record;
+    this.identity = { nodeId: nodeIdOf(member), incarnation: incarnationOf(member) };
+    this.bootCount = bootCount;
+    this.stores = opened.stores;
+    this.location = opened.location;
+    this.tail = opened.tail;
+    this.watermarksByPeer = opened.peerWatermarks;
+    this.record = opened.record;
+    this.currentLifecycle = opened.lifecycle;
+    const { snapshots: files, location, logger, kept } = opened;
+    const context: SnapshotContext = {
+      files,
+      location,
+      logger,
+      chainAt: (lastIncluded) => this.chainAt(lastIncluded),
+      logStart: () => this.record.lastIncluded,
+      membership: () => this.membership(),
+    };
+    this.snapshots = new FileSnapshotStore(context, kept);
+  }
+
+  get sequence(): number {
+    return this.record.sequence;
+  }
+
+  get lifecycle(): Lifecycle {
+    return this.currentLifecycle;
+  }
+
+  get peerWatermarks(): ReadonlyMap<MemberId, PeerWatermark> {
+    return this.watermarksByPeer;
+  }
+
+  promise(coordinator: MemberId): Promise<void> {
+    return this.enqueue(async () => {
+      const { currentLifecycle: lifecycle } = this;
+      if (lifecycle.kind !== "uninitialized")
+        throw this.refused(`it already belongs to a cluster (${lifecycle.kind})`);
+      if (lifecycle.promisedTo === coordinator) return;
+      if (lifecycle.promisedTo !== undefined) throw this.refused(promisedElsewhere(lifecycle.promisedTo));
+      await this.commit([], { promisedTo: coordinator });
+      this.currentLifecycle = { kind: "uninitialized", promisedTo: coordinator };
+    });
+  }
+
+  initialize(bootstrap: BootstrapRecord): Promise<RestoredState> {
+    return this.enqueue(async () => {
+      const { bytes, genesis } = encodeBootstrap(bootstrap);
+      const { currentLifecycle: lifecycle, record } = this;
+      const { membership } = record;
+      if (lifecycle.kind === "initialized") {
+        if (equalBytes(encodeBootstrap(lifecycle.bootstrap).bytes, bytes)) return lifecycle.restored;
+        throw this.refused(`it is already a member of cluster ${lifecycle.bootstrap.clusterId}`);
+      }
+      if (membership !== undefined && membership.genesis !== genesis) {
+        throw this.refused(
+          `it was a member of cluster ${membership.clusterId}, which has a different bootstrap record`,
+        );
+      }
+      const put: BatchOperation = { kind: "put", key: bootstrapKey, value: bytes };
+      const start: Position = { ...record.lastIncluded, chain: genesis };
+      const initial = {
+        membership: { clusterId: bootstrap.clusterId, genesis },
+        lastIncluded: start,
+        last: start,
+      };
+      await this.commit([put], membership === undefined ? initial : {});
+      if (membership === undefined) this.tail.cutTo(start);
+      const restored = await this.restore(bootstrap);
+      this.currentLifecycle = { kind: "initialized", bootstrap, restored };
+      return restored;
+    });
+  }
+
+  write(persist: Persist): Promise<void> {
+    return this.enqueue(async () => {
+      invariant(
+        this.currentLifecycle.kind === "initialized",
+        "the log is initialized before it is written to",
+      );
+      const { term, vote, recoveryTarget, truncateFrom, entries } = persist;
+      const obsolete: BatchOperation[] = [];
+      let kept = this.tail.last;
+      if (truncateFrom !== undefined && truncateFrom <= kept.index) {
+        obsolete.push(...deletions(truncateFrom, kept.index));
+        kept = await this.positionOf(asIndex(truncateFrom - 1));
+      }
+      const encoder = new EntryEncoder(kept, entries);
+      await this.commit(concat(obsolete, encoder.operations()), () => ({
+        term,
+        vote,
+        recoveryTarget,
+        last: encoder.last,
+      }));
+      if (kept.index < this.tail.last.index) this.tail.cutTo(kept);
+      for (const position of encoder.positions) this.tail.push(position);
+    });
+  }
+
+  async read(from: Index, to: Index, maxBytes: number): Promise<readonly Entry[]> {
+    this.assertUsable();
+    const early = await this.readNow(from, to, maxBytes);
+    if (early.kind === "entries") return early.entries;
+    // A concurrent truncation looks like corruption, so read again while no write is in flight.
+    return this.enqueue(async () => {
+      const settled = await this.readNow(from, to, maxBytes);
+      if (settled.kind === "entries") return settled.entries;
+      throw this.checksumFault(settled.fault);
+    });
+  }
+
+  async compact(upTo: Index): Promise<void> {
+    const from = await this.enqueue(async () => {
+      const { index } = this.record.lastIncluded;
+      if (upTo <= index) return upTo;
+      const compactableTo = this.snapshots.compactableTo ?? index;
+      invariant(upTo <= compactableTo, "compaction stops at the older of two snapshots", {
+        upTo,
+        compactableTo,
+      });
+      await this.commit([], { lastIncluded: await this.positionOf(upTo) });
+      return index;
+    });
+    await this.deleteEntries(from, upTo);
+  }
+
+  async install(header: SnapshotHeader): Promise<RestoredState> {
+    const snapshot = this.snapshots.receivedOf(header);
+    const { index } = header.lastIncluded;
+    const [from, restored] = await this.enqueue(async () => {
+      const { currentLifecycle: lifecycle } = this;
+      invariant(lifecycle.kind === "initialized", "the log is initialized before a snapshot is installed");
+      const { lastIncluded } = this.record;
+      invariant(index > lastIncluded.index, "an installed snapshot is newer than the compacted entries", {
+        index,
+      });
+      await this.startAtSnapshot(header);
+      this.snapshots.installed(snapshot);
+      const state = await this.restore(lifecycle.bootstrap);
+      this.currentLifecycle = { ...lifecycle, restored: state };
+      return [lastIncluded.index, state] as const;
+    });
+    await this.deleteEntries(from, index);
+    return restored;
+  }
+
+  async recordPeer(peer: MemberId, watermark: PeerWatermark): Promise<void> {
+    this.assertUsable();
+    const known = this.watermarksByPeer.get(peer) ?? { runId: "", bootCount: 0, sequence: 0 };
+    const raised: PeerWatermark = {
+      runId: watermark.runId,
+      bootCount: Math.max(known.bootCount, watermark.bootCount),
+      sequence: Math.max(known.sequence, watermark.sequence),
+    };
+    this.watermarksByPeer.delete(peer);
+    this.watermarksByPeer.set(peer, raised);
+    for (const oldest of this.watermarksByPeer.keys()) {
+      if (this.watermarksByPeer.size <= maxWatermarks) break;
+      this.watermarksByPeer.delete(oldest);
+    }
+    if (raised.bootCount === known.bootCount && raised.runId === known.runId) return;
+    await this.enqueue(async () => {
+      const { bytes, checksum } = encodeWatermarks(this.watermarksByPeer);
+      await this.commit([{ kind: "put", key: peersKey, value: bytes }], { peersChecksum: checksum });
+    });
+  }
+
+  quarantine(reason: string): Promise<void> {
+    return this.enqueue(async () => {
+      const kept = reason.slice(0, maxReasonLength);
+      await this.commit([], { quarantine: kept });
+      this.failure = new QuorateError("DATA_LOST", `${this.location} is quarantined: ${kept}`);
+    });
+  }
+
+  close(): Promise<void> {
+    this.closing ??= this.lastStep.then(async () => {
+      this.failure ??= new QuorateError("CLOSED", `The log in ${this.location} is closed.`);
+      await this.snapshots
+        .close()
+        .finally(() => this.stores.slots.close())
+        .finally(() => this.stores.batches.close());
+    });
+    return this.closing;
+  }
+
+  /** Atomically moves the start of the log to the snapshot. Keeps later entries only if they chain to it. */
+  private async startAtSnapshot({ lastIncluded, chain }: SnapshotHeader): Promise<void> {
+    const { record } = this;
+    const start: Position = { ...lastIncluded, chain };
+    const before = record.last.index < start.index ? undefined : await this.positionOf(start.index);
+    const follows = before?.term === start.term;
+    if (follows && before.chain !== chain) {
+      throw this.checksumFault(`entry ${start.index} does not match the snapshot's last entry`);
+    }
+    const obsolete = follows ? [] : deletions(start.index + 1, record.last.index);
+    const isNewTerm = start.term > record.term;
+    await this.commit(obsolete, {
+      lastIncluded: start,
+      last: follows ? record.last : start,
+      term: isNewTerm ? start.term : record.term,
+      vote: isNewTerm ? undefined : record.vote,
+    });
+    if (!follows) this.tail.restart(start);
+  }
+
+  /** Deletes the compacted entries in (`from`, `to`]. */
+  private async deleteEntries(from: Index, to: Index): Promise<void> {
+    for (let first = from + 1; first <= to; first += deletesPerBatch) {
+      const last = Math.min(to, first + deletesPerBatch - 1);
+      await this.enqueue(async () => {
+        const removal = this.stores.batches.write(deletions(first, last));
+        await this.guardWrite(removal, `Removing entries ${first} to ${last} from`);
+      });
+    }
+  }
+
+  private async chainAt({ index, term }: LastIncluded): Promise<number> {
+    const position = await this.enqueue(() => this.positionOf(index));
+    invariant(position.term === term, "the snapshot's last entry is in the log", { index, term });
+    return position.chain;
+  }
+
+  private membership(): Membership {
+    const { membership } = this.record;
+    invariant(membership !== undefined, "only a member has snapshots");
+    return membership;
+  }
+
+  private readNow(from: Index, to: Index, maxBytes: number): Promise<ReadResult> {
+    if (from <= this.record.lastIncluded.index) return Promise.resolve({ kind: "entries", entries: [] });
+    const end = asIndex(Math.min(to, this.tail.last.index));
+    return this.guardRead(readEntries(this.stores.batches, this.tail, from, end, maxBytes));
+  }
+
+  private async restore(bootstrap: BootstrapRecord): Promise<RestoredState> {
+    const { lastIncluded, last } = this.record;
+    const scan = await this.guardRead(scanLog(this.stores.batches, lastIncluded, last));
+    if (scan.fault !== undefined) throw this.checksumFault(scan.fault);
+    return restoredState(this.record, bootstrap, scan, this.snapshots.kept[0]);
+  }
+
+  /** `index` must be between `lastIncluded` and the end of the log, inclusive. */
+  private async positionOf(index: Index): Promise<Position> {
+    const { lastIncluded, last } = this.record;
+    invariant(index >= lastIncluded.index && index <= last.index, "the entry is in the log", {
+      index,
+      lastIncluded,
+    });
+    if (index === lastIncluded.index) return lastIncluded;
+    const position = await this.guardRead(positionAt(this.stores.batches, this.tail, index));
+    if (position !== undefined) return position;
+    throw this.checksumFault(`entry ${index} is missing or corrupt`);
+  }
+
+  /** A failed read is as permanent as a failed write. */
+  private async guardRead<T>(result: Promise<T>): Promise<T> {
+    try {
+      return await result;
+    } catch (cause) {
+      throw this.fail(`Reading ${this.location} failed (${messageOf(cause)}).`, cause);
+    }
+  }
+
+  /** If `change` is a function, it is called after `operations` has been consumed and may depend on that. */
+  private async commit(
+    operations: Iterable<BatchOperation>,
+    change: Partial<StateRecord> | (() => Partial<StateRecord>),
+  ): Promise<void> {
+    const before = this.record;
+    const sequence = before.sequence + 1;
+    const recordOf = (): StateRecord => ({
+      ...before,
+      ...(typeof change === "function" ? change() : change),
+      sequence,
+    });
+    this.record = await this.guardWrite(
+      writeBatchAndSuperblock(this.stores, operations, recordOf),
+      `Write ${sequence} to`,
+    );
+  }
+
+  private async guardWrite<T>(result: Promise<T>, action: string): Promise<T> {
+    try {
+      return await result;
+    } catch (cause) {
+      throw this.fail(
+        `${action} ${this.location} failed (${messageOf(cause)}). The write was not ` +
+          "acknowledged, but it may have reached the disk.",
+        cause,
+      );
+    }
+  }
+
+  private fail(message: string, cause: unknown): QuorateError {
+    const advice = "The node is stopping. Check for a full or failing disk, then restart the node.";
+    this.failure ??= new QuorateError("STORAGE_FAILED", `${message} ${advice}`, {
+      outcome: "unknown",
+      cause,
+    });
+    return this.failure;
+  }
+
+  private checksumFault(fault: string): QuorateError {
+    return this.fail(`Checksum failure in ${this.location}: ${fault}.`, undefined);
+  }
+
+  private refused(reason: string): QuorateError {
+    return new QuorateError("REFUSED", `Node ${this.identity.nodeId} rejected the bootstrap: ${reason}.`);
+  }
+
+  private assertUsable(): void {
+    if (this.failure !== undefined) throw this.failure;
+    if (this.closing !== undefined)
+      throw new QuorateError("CLOSED", `The log in ${this.location} is closed.`);
+  }
+
+  /** Runs steps one at a time in call order. No step runs after a failure. */
+  private enqueue<T>(step: () => Promise<T>): Promise<T> {
+    const result = this.lastStep.then(() => {
+      if (this.failure !== undefined) throw this.failure;
+      return step();
+    });
+    this.lastStep = result.then(
+      () => undefined,
+      () => undefined, // The caller gets the rejection. `failure` keeps permanent errors.
+    );
+    return result;
+  }
+}
+
+function* concat<T>(first: Iterable<T>, then: Iterable<T>): Generator<T, void> {
+  yield* first;
+  yield* then;
+}
+
+function promisedElsewhere(coordinator: MemberId): string {
+  return `it has already promised to join coordinator ${coordinator}. Its directory has no data yet, so you can delete it to reset the node`;
+}
+
+function messageOf(cause: unknown): string {
+  return cause instanceof Error ? cause.message : String(cause);
+}
+
+/** Encodes entries as the batch consumes them, so a large batch is neither built at once nor held twice. */
+class EntryEncoder {
+  /** The positions of the entries encoded so far. */
+  readonly positions: Position[] = [];
+  private readonly entries: readonly Entry[];
+  private end: Position;
+
+  constructor(after: Position, entries: readonly Entry[]) {
+    let { index } = after;
+    for (const entry of entries) {
+      invariant(entry.index === index + 1, "entries are consecutive", { after: index, index: entry.index });
+      index = entry.index;
+    }
+    this.end = after;
+    this.entries = entries;
+  }
+
+  /** The position of the last encoded entry. */
+  get last(): Position {
+    return this.end;
+  }
+
+  /** Call this only once. */
+  *operations(): Generator<BatchOperation, void> {
+    for (const entry of this.entries) {
+      const { index, term } = entry;
+      const { bytes, chain } = encodeEntry(entry, this.end.chain);
+      this.end = { index, term, chain };
+      this.positions.push(this.end);
+      yield { kind: "put", key: entryKey(index), value: bytes };
+    }
+  }
+}

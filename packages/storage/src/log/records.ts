@@ -1,0 +1,220 @@
+/**
+ * The keys and records in the batch store. Entries sort by index, before all other keys.
+ *
+ *   e<index, 8 bytes>   a log entry
+ *   m/bootstrap         the bootstrap record, once the node is a member
+ *   m/peers             the peer watermarks
+ *   m/record            the state record, written with every batch
+ */
+
+import { crc32 } from "node:zlib";
+import {
+  asIndex,
+  asTerm,
+  type BatchOperation,
+  type BootstrapRecord,
+  decodeConfiguration,
+  type Entry,
+  type EntryKind,
+  encodeConfiguration,
+  type Index,
+  isMemberId,
+  type MemberId,
+  type PeerWatermark,
+  unreachable,
+} from "@quorate/raft";
+import { getUint32, getUint53, putUint32, putUint53 } from "./bytes.ts";
+
+const entryPrefix = 0x65;
+
+export const bootstrapKey: Uint8Array = Buffer.from("m/bootstrap");
+export const recordKey: Uint8Array = Buffer.from("m/record");
+export const peersKey: Uint8Array = Buffer.from("m/peers");
+
+export function entryKey(index: Index): Uint8Array {
+  const key = new Uint8Array(9);
+  key[0] = entryPrefix;
+  putUint53(key, 1, index);
+  return key;
+}
+
+/** Sorts after all entry keys and before all other keys. */
+export const entriesEnd: Uint8Array = Uint8Array.of(entryPrefix + 1);
+
+/** `firstKey` and `lastKey` enclose all keys. */
+export const firstKey: Uint8Array = Uint8Array.of(0);
+export const lastKey: Uint8Array = Uint8Array.of(0xff);
+
+/** Returns undefined for a malformed key, which a corrupt store may return. */
+export function indexOfKey(key: Uint8Array): Index | undefined {
+  return key.length === 9 && key[0] === entryPrefix ? asIndex(getUint53(key, 1)) : undefined;
+}
+
+/** Deletes entries `first`..`last` (inclusive). */
+export function deletions(first: number, last: number): BatchOperation[] {
+  const operations: BatchOperation[] = [];
+  for (let index = first; index <= last; index += 1) {
+    operations.push({ kind: "delete", key: entryKey(asIndex(index)) });
+  }
+  return operations;
+}
+
+export const entryHeaderBytes = 32;
+
+export interface StoredEntry {
+  readonly entry: Entry;
+  /** The predecessor's chain value, which this entry's checksum covers. */
+  readonly previous: number;
+  readonly chain: number;
+}
+
+export interface EncodedEntry {
+  readonly bytes: Uint8Array;
+  readonly chain: number;
+}
+
+/**
+ * Encodes an entry as a fixed header followed by the payload:
+ *
+ *   0  checksum   CRC-32 of the remaining bytes; the entry's chain value
+ *   4  previous   the predecessor's chain value
+ *   8  length     of the payload
+ *  12  kind       1 byte, then 3 zero bytes
+ *  16  term       8 bytes
+ *  24  index      8 bytes
+ *  32  payload
+ *
+ * Each checksum covers the previous one, so equal chain values at an index imply equal logs up to that index.
+ * Stored bytes must pass `decodeEntry` before they are used.
+ */
+export function encodeEntry(entry: Entry, previous: number): EncodedEntry {
+  const { data } = entry;
+  const bytes = Buffer.allocUnsafe(entryHeaderBytes + data.length);
+  putUint32(bytes, 4, previous);
+  putUint32(bytes, 8, data.length);
+  putUint32(bytes, 12, codeOf(entry.kind) * 0x100_0000);
+  putUint53(bytes, 16, entry.term);
+  putUint53(bytes, 24, entry.index);
+  bytes.set(data, entryHeaderBytes);
+  const chain = crc32(bytes.subarray(4));
+  putUint32(bytes, 0, chain);
+  return { bytes, chain };
+}
+
+/** Returns undefined if the length, checksum or kind is invalid. The entry's data aliases `bytes`. */
+export function decodeEntry(bytes: Uint8Array): StoredEntry | undefined {
+  if (bytes.length < entryHeaderBytes) return undefined;
+  if (getUint32(bytes, 8) !== bytes.length - entryHeaderBytes) return undefined;
+  const chain = getUint32(bytes, 0);
+  if (crc32(bytes.subarray(4)) !== chain) return undefined;
+  const kind = kindOf(bytes[12]!);
+  if (kind === undefined) return undefined;
+  const term = asTerm(getUint53(bytes, 16));
+  const index = asIndex(getUint53(bytes, 24));
+  const data = bytes.subarray(entryHeaderBytes);
+  return { entry: { term, index, kind, data }, previous: getUint32(bytes, 4), chain };
+}
+
+function codeOf(kind: EntryKind): number {
+  switch (kind) {
+    case "noop":
+      return 0;
+    case "command":
+      return 1;
+    case "configuration":
+      return 2;
+    default:
+      return unreachable(kind);
+  }
+}
+
+const kinds: readonly EntryKind[] = ["noop", "command", "configuration"];
+
+function kindOf(code: number): EntryKind | undefined {
+  return kinds[code];
+}
+
+const clusterIdDigits = 32;
+const clusterIdPattern = /^[0-9a-f]{32}$/;
+
+export interface EncodedBootstrap {
+  readonly bytes: Uint8Array;
+  readonly genesis: number;
+}
+
+/**
+ * Encodes the bootstrap record as a checksum, the cluster id and the configuration.
+ *
+ * The checksum is also the first chain value (`Membership.genesis`). So the state record verifies the
+ * bootstrap record, and a log cannot be combined with the bootstrap record of another cluster.
+ */
+export function encodeBootstrap(bootstrap: BootstrapRecord): EncodedBootstrap {
+  if (!clusterIdPattern.test(bootstrap.clusterId)) {
+    throw new RangeError(
+      `A cluster id must have 32 hexadecimal digits. Received ${JSON.stringify(bootstrap.clusterId)}.`,
+    );
+  }
+  const configuration = encodeConfiguration(bootstrap.configuration);
+  const bytes = Buffer.allocUnsafe(4 + clusterIdDigits + configuration.length);
+  bytes.write(bootstrap.clusterId, 4, "latin1");
+  bytes.set(configuration, 4 + clusterIdDigits);
+  const genesis = crc32(bytes.subarray(4));
+  putUint32(bytes, 0, genesis);
+  return { bytes, genesis };
+}
+
+/** Returns undefined if the record is corrupt or does not match `genesis`. */
+export function decodeBootstrap(bytes: Uint8Array, genesis: number): BootstrapRecord | undefined {
+  if (bytes.length < 4 + clusterIdDigits || getUint32(bytes, 0) !== genesis) return undefined;
+  if (crc32(bytes.subarray(4)) !== genesis) return undefined;
+  const clusterId = Buffer.from(bytes.subarray(4, 4 + clusterIdDigits)).toString("latin1");
+  const configuration = decodeConfiguration(bytes.subarray(4 + clusterIdDigits));
+  return configuration === undefined ? undefined : { clusterId, configuration };
+}
+
+/** Above this limit, the least recently updated watermark is dropped. */
+export const maxWatermarks = 256;
+
+export interface EncodedWatermarks {
+  readonly bytes: Uint8Array;
+  readonly checksum: number;
+}
+
+/**
+ * Encodes the watermarks as JSON rows of [member, runId, bootCount, sequence], least recently updated first.
+ * The state record holds the checksum.
+ *
+ * A peer whose counters decrease was wiped or rolled back. This is only a second line of defense, so a node
+ * with a corrupt record logs a warning and continues without it.
+ */
+export function encodeWatermarks(watermarks: ReadonlyMap<MemberId, PeerWatermark>): EncodedWatermarks {
+  const rows = [...watermarks].map(([member, { runId, bootCount, sequence }]) => [
+    member,
+    runId,
+    bootCount,
+    sequence,
+  ]);
+  const bytes = Buffer.from(JSON.stringify(rows), "latin1");
+  return { bytes, checksum: crc32(bytes) };
+}
+
+/** Returns undefined if the bytes do not match `checksum`. A checksum of 0 means no watermarks. */
+export function decodeWatermarks(
+  bytes: Uint8Array | undefined,
+  checksum: number,
+): Map<MemberId, PeerWatermark> | undefined {
+  if (checksum === 0) return new Map();
+  if (bytes === undefined || crc32(bytes) !== checksum) return undefined;
+  const rows: unknown = JSON.parse(Buffer.from(bytes).toString("latin1"));
+  if (!Array.isArray(rows)) return undefined;
+  const watermarks = new Map<MemberId, PeerWatermark>();
+  for (const row of rows as readonly unknown[]) {
+    if (!Array.isArray(row)) return undefined;
+    const [member, runId, bootCount, sequence] = row as readonly unknown[];
+    if (typeof member !== "string" || !isMemberId(member)) return undefined;
+    if (typeof runId !== "string" || typeof bootCount !== "number" || typeof sequence !== "number")
+      return undefined;
+    watermarks.set(member, { runId, bootCount, sequence });
+  }
+  return watermarks;
+}

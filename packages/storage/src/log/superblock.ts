@@ -1,0 +1,86 @@
+/**
+ * The superblock: a redundant copy of the state record outside the database, which reveals lost batches.
+ *
+ * A write syncs the batch first and the superblock second. If they ran in parallel, a power failure could
+ * leave the superblock ahead, and a healthy node would appear to have lost data. Writes alternate between two
+ * slots, so a torn write never destroys the latest valid record.
+ */
+import { type BatchOperation, type BatchStore, invariant, type SlotFile } from "@quorate/raft";
+import { recordKey } from "./records.ts";
+import { decodeStateRecord, encodeStateRecord, type StateRecord } from "./stateRecord.ts";
+
+export interface Stores {
+  readonly batches: BatchStore;
+  readonly slots: SlotFile;
+}
+
+/**
+ * Writes `operations` and the state record as one batch, then writes the superblock. Resolves with the record
+ * when both are durable. Calls `recordOf` after `operations` has been consumed.
+ */
+export async function writeBatchAndSuperblock(
+  { batches, slots }: Stores,
+  operations: Iterable<BatchOperation>,
+  recordOf: () => StateRecord,
+): Promise<StateRecord> {
+  let encoded = undefined as { readonly record: StateRecord; readonly value: Uint8Array } | undefined;
+  function* all(): Generator<BatchOperation, void> {
+    yield* operations;
+    const record = recordOf();
+    encoded = { record, value: encodeStateRecord(record) };
+    yield { kind: "put", key: recordKey, value: encoded.value };
+  }
+  await batches.write(all());
+  invariant(encoded !== undefined, "a batch store consumes all operations of a batch");
+  await slots.write(slotOf(encoded.record.sequence), encodeSlot(encoded.value));
+  return encoded.record;
+}
+
+/** Completes a superblock write that a crash interrupted. */
+export async function writeSuperblock({ slots }: Stores, record: StateRecord): Promise<void> {
+  await slots.write(slotOf(record.sequence), encodeSlot(encodeStateRecord(record)));
+}
+
+export const slotBytes = 4096;
+const copyBytes = slotBytes / 2;
+
+export type Slots = readonly [StateRecord | undefined, StateRecord | undefined];
+
+/** Returns the slot for the write with this sequence number. */
+function slotOf(sequence: number): 0 | 1 {
+  return sequence % 2 === 0 ? 0 : 1;
+}
+
+/**
+ * Puts a copy of an encoded state record in each half of a slot, so that one flipped byte does not destroy
+ * the slot and stop the node. A torn write may update only one copy. That copy is valid, because its batch is
+ * already durable.
+ */
+export function encodeSlot(bytes: Uint8Array): Uint8Array {
+  if (bytes.length > copyBytes)
+    throw new RangeError(`A state record of ${bytes.length} bytes does not fit in a slot.`);
+  const slot = Buffer.alloc(slotBytes);
+  slot.set(bytes, 0);
+  slot.set(bytes, copyBytes);
+  return slot;
+}
+
+/** Decodes both slots. A corrupt slot is undefined. */
+export function decodeSlots(content: readonly [Uint8Array, Uint8Array] | undefined): Slots | undefined {
+  return content && [decodeSlot(content[0], 0), decodeSlot(content[1], 1)];
+}
+
+function decodeSlot(content: Uint8Array, slot: 0 | 1): StateRecord | undefined {
+  const copies = [
+    decodeStateRecord(content.subarray(0, copyBytes)),
+    decodeStateRecord(content.subarray(copyBytes)),
+  ];
+  const [one, other] = copies.map((record) => (isInOwnSlot(record, slot) ? record : undefined));
+  if (one === undefined || other === undefined) return one ?? other;
+  return one.sequence > other.sequence ? one : other;
+}
+
+/** A record in the wrong slot comes from a misdirected write. Sequence 0 is valid in both slots. */
+function isInOwnSlot(record: StateRecord | undefined, slot: 0 | 1): boolean {
+  return record !== undefined && (record.sequence === 0 || slotOf(record.sequence) === slot);
+}

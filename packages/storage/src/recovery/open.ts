@@ -1,0 +1,219 @@
+/**
+ * Opens a log store and runs crash recovery. Recovery ends with a durable write that increments the boot
+ * count, before the node can acknowledge anything.
+ *
+ *   read stored state ──▶ decide ──▶ create
+ *                               ├──▶ refuse
+ *                               └──▶ open ──▶ plan ──▶ complete the superblock ──▶ first write
+ *
+ * A refusal changes nothing. If acknowledged entries are missing, recovery sets a recovery target. The node
+ * does not vote until the leader has replicated the log up to that target.
+ */
+import {
+  asIndex,
+  asTerm,
+  type BatchOperation,
+  type BatchStore,
+  guardLogger,
+  type Index,
+  invariant,
+  type Lifecycle,
+  type Logger,
+  type LogStore,
+  memberId,
+  type NodeId,
+  QuorateError,
+  type Random,
+  randomHex,
+  type SlotFile,
+  type SnapshotFiles,
+} from "@quorate/raft";
+import { ChainedLog } from "../log/logStore.ts";
+import { positionAt, restoredState } from "../log/read.ts";
+import { bootstrapKey, entriesEnd, entryKey } from "../log/records.ts";
+import { encodeStateRecord, initialRecord, type Position, type StateRecord } from "../log/stateRecord.ts";
+import { encodeSlot, type Stores, writeBatchAndSuperblock, writeSuperblock } from "../log/superblock.ts";
+import { decideRecovery, readStoredState, type StoredState } from "./decide.ts";
+import { outcomeMessage, planRecovery, type RecoveryPlan } from "./plan.ts";
+
+export interface LogOptions {
+  readonly batches: BatchStore;
+  readonly slots: SlotFile;
+  readonly snapshots: SnapshotFiles;
+  readonly nodeId: NodeId;
+  /** Generates the incarnation of a new log. */
+  readonly random: Random;
+  /** Receives the findings of crash recovery. Default: no logging. */
+  readonly logger?: Logger;
+  /** The name of the log in messages. Default: "the log". */
+  readonly location?: string;
+  /** Set to false if the stores were already created, so that empty stores count as data loss. Default: true. */
+  readonly mayCreate?: boolean;
+}
+
+/**
+ * Opens the log and takes ownership of the three stores. They are closed with the log, or if opening fails.
+ * Rejects with:
+ *
+ * - `DATA_LOST` if the term or vote may have been lost, or the directory is quarantined.
+ * - `WRONG_DIRECTORY` if the data belongs to another node or has an unsupported format.
+ * - `STORAGE_FAILED` if a read or write fails.
+ */
+export async function openLog(options: LogOptions): Promise<LogStore> {
+  const { batches, slots, snapshots } = options;
+  try {
+    return await open(options);
+  } catch (error) {
+    await snapshots.close();
+    await slots.close();
+    await batches.close();
+    throw error instanceof QuorateError ? error : failedToOpen(error, options.location ?? defaultLocation);
+  }
+}
+
+const defaultLocation = "the log";
+
+async function open(options: LogOptions): Promise<ChainedLog> {
+  const { batches, slots, snapshots, nodeId, location = defaultLocation, mayCreate = true } = options;
+  const logger = guardLogger(options.logger);
+  const stores: Stores = { batches, slots };
+  let stored = await readStoredState(batches, slots);
+  let decision = decideRecovery(stored, nodeId, mayCreate);
+  if (decision.kind === "create") {
+    stored = await create(options, stores);
+    decision = decideRecovery(stored, nodeId, false);
+  }
+  if (decision.kind === "refuse") throw new QuorateError(decision.code, `${location}: ${decision.reason}`);
+  invariant(decision.kind === "open", "a newly created log can be opened");
+  const plan = await planRecovery({ batches, snapshots }, stored, decision);
+  report(logger, location, plan);
+  if (decision.isSuperblockBehind) await writeSuperblock(stores, decision.record);
+  return recover({ stores, snapshots, location, logger }, stored, plan);
+}
+
+/** Creates a new incarnation. An interrupted creation acknowledged nothing, so it is safe to overwrite. */
+async function create({ nodeId, random }: LogOptions, { batches, slots }: Stores): Promise<StoredState> {
+  const [zero, one] = initialSlots(nodeId, randomHex(random, 16));
+  await slots.write(0, zero);
+  await slots.write(1, one);
+  return readStoredState(batches, slots);
+}
+
+/** Returns the content of both slots in a new directory. */
+export function initialSlots(nodeId: NodeId, incarnation: string): readonly [Uint8Array, Uint8Array] {
+  const content = encodeSlot(encodeStateRecord(initialRecord(memberId(nodeId, incarnation))));
+  return [content, content];
+}
+
+interface RecoveryContext {
+  readonly stores: Stores;
+  readonly snapshots: SnapshotFiles;
+  readonly location: string;
+  readonly logger: Logger;
+}
+
+async function recover(
+  context: RecoveryContext,
+  stored: StoredState,
+  plan: RecoveryPlan,
+): Promise<ChainedLog> {
+  const { stores, snapshots } = context;
+  const { scan, peerWatermarks, bootstrap } = plan;
+  const last = await keptPosition(stores.batches, plan);
+  if (plan.cleanUp) await removeEntries(stores.batches, asIndex(last.index + 1), entriesEnd);
+  scan.tail.cutTo(last);
+  const record = openingRecord(plan, last);
+  const operations: BatchOperation[] = [];
+  if (record.membership === undefined && stored.bootstrap !== undefined) {
+    operations.push({ kind: "delete", key: bootstrapKey });
+  }
+  await writeBatchAndSuperblock(stores, operations, () => record);
+  // Compaction and snapshot installation move `lastIncluded` first, so a crash can leave entries before it.
+  await removeEntries(stores.batches, asIndex(0), entryKey(asIndex(record.lastIncluded.index + 1)));
+  for (const name of plan.leftovers) await snapshots.remove(name);
+  const lifecycle = lifecycleOf(record, plan);
+  invariant(
+    lifecycle.kind !== "initialized" || bootstrap !== undefined,
+    "an initialized node has a bootstrap record",
+  );
+  return new ChainedLog({
+    ...context,
+    record,
+    tail: scan.tail,
+    lifecycle,
+    peerWatermarks,
+    kept: plan.snapshots,
+  });
+}
+
+function openingRecord(plan: RecoveryPlan, last: Position): StateRecord {
+  const { record, lastIncluded, recoveryTarget, peerWatermarks } = plan;
+  const term = asTerm(Math.max(record.term, last.term));
+  return {
+    ...record,
+    sequence: record.sequence + 1,
+    bootCount: record.bootCount + 1,
+    term,
+    vote: term > record.term ? undefined : record.vote,
+    recoveryTarget,
+    lastIncluded,
+    last,
+    peersChecksum: peerWatermarks.size === 0 ? 0 : record.peersChecksum,
+  };
+}
+
+function lifecycleOf(record: StateRecord, { bootstrap, scan, snapshots }: RecoveryPlan): Lifecycle {
+  const { membership, promisedTo, recoveryTarget, last } = record;
+  if (membership === undefined) return { kind: "uninitialized", promisedTo };
+  if (bootstrap === undefined) {
+    const { clusterId } = membership;
+    return {
+      kind: "metadataLost",
+      clusterId,
+      recoveryTarget: recoveryTarget ?? { lastIndex: last.index, lastTerm: last.term },
+    };
+  }
+  const restored = restoredState(record, bootstrap, scan, snapshots[0]?.header);
+  return { kind: "initialized", bootstrap, restored };
+}
+
+async function keptPosition(
+  batches: BatchStore,
+  { scan, keepTo, lastIncluded }: RecoveryPlan,
+): Promise<Position> {
+  if (keepTo === lastIncluded.index) return lastIncluded;
+  const position = await positionAt(batches, scan.tail, keepTo);
+  if (position !== undefined) return position;
+  throw new QuorateError(
+    "STORAGE_FAILED",
+    `Entry ${keepTo} passed verification, but reading it again failed.`,
+  );
+}
+
+/**
+ * Deletes entries in small batches. A crash between two batches does not change the outcome of the next
+ * recovery, which finds the same fault or the same start of the log.
+ */
+async function removeEntries(batches: BatchStore, first: Index, end: Uint8Array): Promise<void> {
+  let from = entryKey(first);
+  for (;;) {
+    const obsolete = await batches.range(from, end, 512);
+    if (obsolete.length === 0) return;
+    await batches.write(obsolete.map(([key]) => ({ kind: "delete", key })));
+    from = obsolete.at(-1)![0]; // Resume here, or LevelDB would scan all deleted keys again.
+  }
+}
+
+function report(logger: Logger, location: string, plan: RecoveryPlan): void {
+  const { findings, outcome } = plan;
+  for (const { kind, text } of findings) {
+    if (kind === "note") logger.info({ location }, `${location}: ${text}.`);
+    else logger.warn({ location, outcome }, `${location}: ${text}. ${outcomeMessage(plan)}`);
+  }
+}
+
+function failedToOpen(cause: unknown, location: string): QuorateError {
+  const detail = cause instanceof Error ? cause.message : String(cause);
+  const advice = "Check for a full or failing disk and for missing permissions, then restart the node.";
+  return new QuorateError("STORAGE_FAILED", `Opening ${location} failed: ${detail}. ${advice}`, { cause });
+}

@@ -1,0 +1,318 @@
+/**
+ * The second stage of crash recovery: plans which entries and snapshots to keep, the recovery target, and the
+ * state in which the node starts. Planning only reads, so `inspectDirectory` uses it too.
+ */
+import {
+  asIndex,
+  asTerm,
+  type BatchStore,
+  type BootstrapRecord,
+  type Index,
+  type MemberId,
+  type PeerWatermark,
+  QuorateError,
+  type RecoveryTarget,
+  reachesRecoveryTarget,
+  type SnapshotFiles,
+  type Term,
+} from "@quorate/raft";
+import { keptEnd, positionAt, type Scan, scanLog } from "../log/read.ts";
+import { decodeBootstrap, decodeWatermarks } from "../log/records.ts";
+import { origin, type Position, type StateRecord } from "../log/stateRecord.ts";
+import { Tail } from "../log/tail.ts";
+import { type FoundSnapshots, findSnapshots, isIntact, type StoredSnapshot } from "../snapshots/format.ts";
+import type { RecoveryDecision, StoredState } from "./decide.ts";
+
+export type OpenDecision = Extract<RecoveryDecision, { kind: "open" }>;
+
+export interface RecoveryPlan {
+  /** `recovering` means that the node is initialized, but its log ends before the recovery target. */
+  readonly outcome: "uninitialized" | "metadataLost" | "recovering" | "voter";
+  readonly record: StateRecord;
+  readonly bootstrap: BootstrapRecord | undefined;
+  /** The position before the first retained entry. */
+  readonly lastIncluded: Position;
+  readonly scan: Scan;
+  /** Entries after this one are removed. */
+  readonly keepTo: Index;
+  readonly recoveryTarget: RecoveryTarget | undefined;
+  /** True if the store contains data that is not part of the retained log. */
+  readonly cleanUp: boolean;
+  /** At most two snapshots, newest first. */
+  readonly snapshots: readonly StoredSnapshot[];
+  /** The names of the snapshot files to delete. */
+  readonly leftovers: readonly string[];
+  readonly peerWatermarks: Map<MemberId, PeerWatermark>;
+  readonly findings: readonly Finding[];
+}
+
+export interface Sources {
+  readonly batches: BatchStore;
+  readonly snapshots: SnapshotFiles;
+}
+
+export async function planRecovery(
+  { batches, snapshots }: Sources,
+  stored: StoredState,
+  decision: OpenDecision,
+): Promise<RecoveryPlan> {
+  const { record } = decision;
+  const { membership, last } = record;
+  const scan = await scanLog(batches, record.lastIncluded, last);
+  const initialized = membership !== undefined;
+  const bootstrap =
+    initialized && stored.bootstrap ? decodeBootstrap(stored.bootstrap, membership.genesis) : undefined;
+  const faulty = scan.fault !== undefined;
+  const lost = initialized && bootstrap === undefined;
+  const verifiedTo = faulty ? keptEnd(scan, last.index, last.term, record.lastIncluded) : last.index;
+  const found = await findSnapshots(snapshots, membership);
+  const base = await chooseBase(snapshots, {
+    record,
+    scan,
+    keepTo: verifiedTo,
+    found,
+    positionAt: (index) => positionAt(batches, scan.tail, index),
+  });
+  const recoveryTarget =
+    faulty || lost || base.isStateLost
+      ? raiseRecoveryTarget(record.recoveryTarget, record)
+      : record.recoveryTarget;
+  const watermarks = decodeWatermarks(stored.peerWatermarks, record.peersChecksum);
+  const kept = new Set(base.kept.map(({ name }) => name));
+  return {
+    outcome: !initialized
+      ? "uninitialized"
+      : lost
+        ? "metadataLost"
+        : isRecovering(base, recoveryTarget)
+          ? "recovering"
+          : "voter",
+    record,
+    bootstrap,
+    lastIncluded: base.lastIncluded,
+    scan: base.scan,
+    keepTo: base.keepTo,
+    recoveryTarget,
+    cleanUp: faulty || base.scan.surplus || (!initialized && stored.bootstrap !== undefined),
+    snapshots: base.kept,
+    leftovers: found.names.filter((name) => !kept.has(name)),
+    peerWatermarks: watermarks ?? new Map<MemberId, PeerWatermark>(),
+    findings: [
+      ...batchFindings(stored, decision),
+      ...logFindings(scan, record, base),
+      ...base.findings,
+      ...(lost ? [loss("the bootstrap record is missing or corrupt")] : []),
+      ...(watermarks === undefined
+        ? [loss("the peer watermarks were lost and will be collected again")]
+        : []),
+    ],
+  };
+}
+
+function isRecovering(
+  { scan, keepTo, lastIncluded }: LogBase,
+  recoveryTarget: RecoveryTarget | undefined,
+): boolean {
+  return (
+    recoveryTarget !== undefined &&
+    !reachesRecoveryTarget(recoveryTarget, keepTo, termAt(scan, keepTo, lastIncluded.term))
+  );
+}
+
+/** The term of a scanned entry. */
+function termAt(scan: Scan, index: Index, lastIncludedTerm: Term): Term {
+  return scan.termRuns.findLast((run) => run.firstIndex <= index)?.term ?? lastIncludedTerm;
+}
+
+function batchFindings(
+  stored: StoredState,
+  { record, lostBatches, isSuperblockBehind }: OpenDecision,
+): Finding[] {
+  const findings: Finding[] = [];
+  const torn = stored.slots?.indexOf(undefined) ?? -1;
+  if (torn >= 0) {
+    findings.push(
+      note(`slot ${torn} of the superblock was torn; write ${record.sequence} is complete in the database`),
+    );
+  } else if (isSuperblockBehind) {
+    findings.push(
+      note(`the node stopped before write ${record.sequence} reached the superblock; the write is kept`),
+    );
+  }
+  if (lostBatches > 0 && stored.database === undefined) {
+    findings.push(
+      loss(`the database has no state record, but the superblock is at write ${record.sequence}`),
+    );
+  } else if (lostBatches > 0) {
+    findings.push(
+      loss(
+        `the database lost its last writes (${lostBatches}); the superblock is at write ${record.sequence}`,
+      ),
+    );
+  }
+  return findings;
+}
+
+function logFindings(
+  { fault, surplus }: Scan,
+  { lastIncluded, last }: StateRecord,
+  base: LogBase,
+): Finding[] {
+  if (fault !== undefined) {
+    const first = lastIncluded.index + 1;
+    return [
+      base.keepTo > base.lastIncluded.index || base.lastIncluded.index === lastIncluded.index
+        ? loss(
+            `${fault}; the log had entries ${first} to ${last.index}, and those after ${base.keepTo} cannot be trusted`,
+          )
+        : loss(`${fault}; the log restarts from the intact snapshot at entry ${base.lastIncluded.index}`),
+    ];
+  }
+  if (surplus) return [loss("truncated entries have reappeared after the end of the log")];
+  return [];
+}
+
+/** Describes how the node starts. */
+export function outcomeMessage(plan: RecoveryPlan): string {
+  const { outcome, recoveryTarget, record } = plan;
+  switch (outcome) {
+    case "voter":
+      return "The node starts as a voter with all acknowledged data.";
+    case "uninitialized":
+      return "The node starts uninitialized, because it has not joined a cluster yet.";
+    case "metadataLost":
+      return (
+        `The node is a member of cluster ${record.membership?.clusterId}. It cannot vote until it has ` +
+        "recovered its bootstrap record and log from its peers. No action is needed."
+      );
+    case "recovering":
+      return (
+        `The node cannot vote until it has recovered its log up to entry ` +
+        `${recoveryTarget?.lastIndex} from the leader. No action is needed.`
+      );
+  }
+}
+
+export interface LogBase {
+  readonly lastIncluded: Position;
+  /** The scan of the retained log, starting after `lastIncluded`. */
+  readonly scan: Scan;
+  /** Entries after this one are removed. */
+  readonly keepTo: Index;
+  /** At most two snapshots, newest first. The newest has been verified. */
+  readonly kept: readonly StoredSnapshot[];
+  /** True if no snapshot covers the compacted entries, which makes the whole log unusable. */
+  readonly isStateLost: boolean;
+  readonly findings: readonly Finding[];
+}
+
+export interface BaseCandidates {
+  readonly record: StateRecord;
+  readonly scan: Scan;
+  /** The end of the verified part of the log. */
+  readonly keepTo: Index;
+  readonly found: FoundSnapshots;
+  /** Returns undefined if the log does not contain the entry. */
+  positionAt(index: Index): Promise<Position | undefined>;
+}
+
+/**
+ * Chooses the start of the retained log, and the snapshots that go with it.
+ *
+ * - A snapshot beyond the end of the log was never installed. A snapshot before `lastIncluded` is obsolete.
+ * - A snapshot within the log is valid if its chain value matches the log.
+ * - If the log is corrupt before an intact snapshot, it restarts there. A snapshot contains only committed
+ * data.
+ * - If the log was compacted and no snapshot is intact, the node must recover everything from the leader.
+ */
+async function chooseBase(files: SnapshotFiles, candidates: BaseCandidates): Promise<LogBase> {
+  const { record, scan, keepTo } = candidates;
+  const { lastIncluded } = record;
+  const { kept, findings } = await usableSnapshots(files, candidates);
+  const newest = kept[0];
+  if (newest === undefined && lastIncluded.index > 0) {
+    const start: Position = { ...origin, chain: record.membership?.genesis ?? 0 };
+    const gone = loss(`no intact snapshot is left, and the log begins after entry ${lastIncluded.index}`);
+    return { ...emptyLogAt(start, scan), kept, isStateLost: true, findings: [...findings, gone] };
+  }
+  if (newest !== undefined && newest.header.lastIncluded.index > keepTo) {
+    const { header } = newest;
+    const start: Position = { ...header.lastIncluded, chain: header.chain };
+    return { ...emptyLogAt(start, scan), kept: [newest], isStateLost: false, findings };
+  }
+  return { lastIncluded, scan, keepTo, kept, isStateLost: false, findings };
+}
+
+/** Returns an empty log at `start`. */
+function emptyLogAt(start: Position, { fault }: Scan): Pick<LogBase, "lastIncluded" | "scan" | "keepTo"> {
+  const scan: Scan = { tail: new Tail(start), termRuns: [], configurations: [], fault, surplus: true };
+  return { lastIncluded: start, scan, keepTo: start.index };
+}
+
+/** Selects the newest intact snapshot and its predecessor. */
+async function usableSnapshots(
+  files: SnapshotFiles,
+  candidates: BaseCandidates,
+): Promise<{ readonly kept: readonly StoredSnapshot[]; readonly findings: readonly Finding[] }> {
+  const kept: StoredSnapshot[] = [];
+  const findings: Finding[] = [];
+  for (const name of candidates.found.unusable) findings.push(loss(`${name} is not a usable snapshot`));
+  for (const snapshot of candidates.found.complete) {
+    if (kept.length === 2) break;
+    if (!(await matchesLog(snapshot, candidates))) continue;
+    const damage = kept.length > 0 ? undefined : await corruptionOf(files, snapshot);
+    if (damage === undefined) kept.push(snapshot);
+    else findings.push(loss(`the snapshot at entry ${snapshot.header.lastIncluded.index} ${damage}`));
+  }
+  return { kept, findings };
+}
+
+async function matchesLog({ header }: StoredSnapshot, candidates: BaseCandidates): Promise<boolean> {
+  const { record, keepTo } = candidates;
+  const { index, term } = header.lastIncluded;
+  if (index < record.lastIncluded.index || index > record.last.index) return false;
+  if (index > keepTo) return true;
+  const position =
+    index === record.lastIncluded.index ? record.lastIncluded : await candidates.positionAt(index);
+  return position?.term === term && position.chain === header.chain;
+}
+
+/** Describes the problem with a snapshot, or returns undefined. An unreadable file counts as corrupt. */
+async function corruptionOf(files: SnapshotFiles, snapshot: StoredSnapshot): Promise<string | undefined> {
+  try {
+    return (await isIntact(files, snapshot)) ? undefined : "is corrupt";
+  } catch (error) {
+    // A running node may have removed the file. `inspectDirectory` retries on this error.
+    const isGone = error instanceof Error && "code" in error && error.code === "ENOENT";
+    if (error instanceof QuorateError || isGone) throw error;
+    return `cannot be read (${error instanceof Error ? error.message : String(error)})`;
+  }
+}
+
+/** Returns a recovery target that covers both the previous target and the end of the lost log. */
+function raiseRecoveryTarget(
+  recoveryTarget: RecoveryTarget | undefined,
+  { last }: StateRecord,
+): RecoveryTarget {
+  if (recoveryTarget === undefined) return { lastIndex: last.index, lastTerm: last.term };
+  return {
+    lastIndex: asIndex(Math.max(last.index, recoveryTarget.lastIndex)),
+    lastTerm: asTerm(Math.max(last.term, recoveryTarget.lastTerm)),
+  };
+}
+
+/** A difference from the state after a clean shutdown. */
+export interface Finding {
+  /** `loss`: acknowledged data is missing. `note`: a harmless result of a crash. */
+  readonly kind: "loss" | "note";
+  /** A lowercase clause without a final period. */
+  readonly text: string;
+}
+
+function loss(text: string): Finding {
+  return { kind: "loss", text };
+}
+
+function note(text: string): Finding {
+  return { kind: "note", text };
+}

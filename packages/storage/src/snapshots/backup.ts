@@ -1,0 +1,85 @@
+/**
+ * Backups: snapshot files outside a data directory, which `quorate snapshot` saves, inspects and restores.
+ * They have the same format as a node's own snapshots.
+ */
+import { access } from "node:fs/promises";
+import { basename, dirname, join, resolve } from "node:path";
+import { QuorateError, type SnapshotHeader } from "@quorate/raft";
+import { DiskSnapshotFiles } from "../directory/files.ts";
+import type { Membership } from "../log/stateRecord.ts";
+import { type DescribedSnapshot, isIntact, preamble, readTrailer } from "./format.ts";
+import { PartialFile } from "./partialFile.ts";
+
+const readChunkBytes = 1_048_576;
+
+/** The snapshot metadata that is known before the content is written. */
+export type SnapshotMetadata = Omit<SnapshotHeader, "bytes" | "checksum"> & {
+  readonly membership: Membership;
+};
+
+/** Writes `content` to `path` atomically and durably. Rejects with `INVALID_ARGUMENT` if the file exists. */
+export async function writeSnapshotFile(
+  path: string,
+  metadata: SnapshotMetadata,
+  content: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+): Promise<SnapshotHeader> {
+  const name = basename(path);
+  if (await exists(path)) {
+    throw new QuorateError("INVALID_ARGUMENT", `${path} already exists. Choose another file name.`);
+  }
+  const files = new DiskSnapshotFiles(dirname(resolve(path)));
+  const file = await PartialFile.begin(files, `${name}.${process.pid}.partial`);
+  try {
+    for await (const chunk of content) await file.append(chunk);
+    const { membership, ...known } = metadata;
+    const header: SnapshotHeader = { ...known, bytes: file.bytes, checksum: file.checksum };
+    await file.commit({ header, membership }, name);
+    return header;
+  } catch (error) {
+    await file.remove();
+    throw error;
+  } finally {
+    await files.close();
+  }
+}
+
+/**
+ * Verifies the whole file and returns its metadata. Rejects with `INVALID_ARGUMENT` if the file does not
+ * exist, and with `SNAPSHOT_CORRUPT` if it is corrupt or not a snapshot.
+ */
+export async function inspectSnapshotFile(path: string): Promise<DescribedSnapshot> {
+  const name = basename(path);
+  const files = new DiskSnapshotFiles(dirname(resolve(path)));
+  const file = await files.find(name);
+  if (file === undefined) {
+    throw new QuorateError("INVALID_ARGUMENT", `The file ${join(dirname(path), name)} does not exist.`);
+  }
+  const described = await readTrailer(files, file);
+  if (described === undefined) {
+    throw new QuorateError(
+      "SNAPSHOT_CORRUPT",
+      `${path} is not a snapshot, or its trailer is missing or corrupt.`,
+    );
+  }
+  if (await isIntact(files, { header: described.header, name })) return described;
+  throw new QuorateError(
+    "SNAPSHOT_CORRUPT",
+    `${path} is corrupt: its content does not match its checksum. Use another snapshot.`,
+  );
+}
+
+/** Yields the content without verifying it. Call `inspectSnapshotFile` first. */
+export async function* readSnapshotFile(path: string, { bytes }: SnapshotHeader): AsyncIterable<Uint8Array> {
+  const files = new DiskSnapshotFiles(dirname(resolve(path)));
+  for (let offset = 0; offset < bytes; offset += readChunkBytes) {
+    const wanted = Math.min(readChunkBytes, bytes - offset);
+    yield await files.read(basename(path), preamble.length + offset, wanted);
+  }
+}
+
+async function exists(path: string): Promise<boolean> {
+  return access(path).then(
+    () => true,
+    () => false,
+  );
+}

@@ -1,0 +1,191 @@
+/**
+ * The snapshot file format. Only a complete file has a trailer.
+ *
+ *   preamble   "quorate snapshot", 16 bytes
+ *   content    its size is in the trailer
+ *   trailer    CRC-32 of length and JSON (4 bytes), length (4 bytes), the header as UTF-8 JSON
+ *   footer     the size of the trailer, 4 bytes
+ *
+ * The header comes last, because it depends on the content and files are append-only.
+ */
+import { crc32 } from "node:zlib";
+import {
+  asIndex,
+  asTerm,
+  type ConfigurationAt,
+  decodeConfiguration,
+  encodeConfiguration,
+  type SnapshotFile,
+  type SnapshotFiles,
+  type SnapshotHeader,
+} from "@quorate/raft";
+import { equalBytes, getUint32, putUint32 } from "../log/bytes.ts";
+import {
+  assertFormat,
+  isCount,
+  isMembership,
+  isObject,
+  type Membership,
+  magic,
+  parseJson,
+} from "../log/stateRecord.ts";
+
+export const snapshotFormat = 1;
+
+/** The first bytes of every snapshot file. */
+export const preamble: Uint8Array = Buffer.from("quorate snapshot", "latin1");
+
+export const footerBytes = 4;
+
+/** Ample for a configuration with hundreds of members. */
+export const maxTrailerBytes = 1_048_576;
+
+export interface DescribedSnapshot {
+  readonly header: SnapshotHeader;
+  /** The cluster that the snapshot belongs to. A node ignores snapshots of other clusters. */
+  readonly membership: Membership;
+}
+
+export function encodeTrailer({ header, membership }: DescribedSnapshot): Uint8Array {
+  const { configuration, ...rest } = header;
+  const members = Buffer.from(encodeConfiguration(configuration.configuration)).toString("base64");
+  const json = JSON.stringify({
+    format: snapshotFormat,
+    magic,
+    ...rest,
+    configurationIndex: configuration.index,
+    configuration: members,
+    membership,
+  });
+  const length = Buffer.byteLength(json, "utf8");
+  const bytes = Buffer.allocUnsafe(8 + length + footerBytes);
+  putUint32(bytes, 4, length);
+  bytes.write(json, 8, "utf8");
+  putUint32(bytes, 0, crc32(bytes.subarray(4, 8 + length)));
+  putUint32(bytes, 8 + length, 8 + length);
+  return bytes;
+}
+
+/** Decodes a trailer without its footer. Returns undefined if it is corrupt. Throws if the format is unsupported. */
+export function decodeTrailer(bytes: Uint8Array): DescribedSnapshot | undefined {
+  if (bytes.length < 8 || getUint32(bytes, 4) !== bytes.length - 8) return undefined;
+  if (crc32(bytes.subarray(4)) !== getUint32(bytes, 0)) return undefined;
+  const value = parseJson(Buffer.from(bytes.subarray(8)).toString("utf8"));
+  if (!isObject(value)) return undefined;
+  assertFormat(value, snapshotFormat);
+  const { lastIncluded, chain, bytes: length, checksum, membership } = value;
+  const configuration = configurationOf(value.configurationIndex, value.configuration);
+  if (!isObject(lastIncluded) || !isCount(lastIncluded.index) || !isCount(lastIncluded.term))
+    return undefined;
+  if (!isCount(chain) || !isCount(length) || !isCount(checksum)) return undefined;
+  if (configuration === undefined || !isMembership(membership)) return undefined;
+  return {
+    header: {
+      lastIncluded: { index: asIndex(lastIncluded.index), term: asTerm(lastIncluded.term) },
+      chain,
+      configuration,
+      bytes: length,
+      checksum,
+    },
+    membership,
+  };
+}
+
+function configurationOf(index: unknown, members: unknown): ConfigurationAt | undefined {
+  if (!isCount(index) || typeof members !== "string") return undefined;
+  const configuration = decodeConfiguration(Buffer.from(members, "base64"));
+  return configuration && { index: asIndex(index), configuration };
+}
+
+const suffix = ".snapshot";
+
+/** Returns a name that sorts by index. It includes the checksum, so different contents get different names. */
+export function fileNameOf({ lastIncluded, checksum }: SnapshotHeader): string {
+  const index = String(lastIncluded.index).padStart(16, "0");
+  return `${index}-${lastIncluded.term}-${checksum.toString(16).padStart(8, "0")}${suffix}`;
+}
+
+export function isSnapshotName(name: string): boolean {
+  return name.endsWith(suffix);
+}
+
+export function sameSnapshot(one: SnapshotHeader, other: SnapshotHeader): boolean {
+  return (
+    one.lastIncluded.index === other.lastIncluded.index &&
+    one.lastIncluded.term === other.lastIncluded.term &&
+    one.chain === other.chain &&
+    one.bytes === other.bytes &&
+    one.checksum === other.checksum
+  );
+}
+
+/** The size of one read. */
+const readChunkBytes = 1_048_576;
+
+export interface StoredSnapshot {
+  readonly header: SnapshotHeader;
+  readonly name: string;
+}
+
+export interface FoundSnapshots {
+  /** This cluster's snapshots with a valid trailer, newest first. Their content is not verified yet. */
+  readonly complete: readonly StoredSnapshot[];
+  /** Files that are named like a snapshot, but are malformed or belong to another cluster. */
+  readonly unusable: readonly string[];
+  /** Names of all files. */
+  readonly names: readonly string[];
+}
+
+export async function findSnapshots(
+  files: SnapshotFiles,
+  membership: Membership | undefined,
+): Promise<FoundSnapshots> {
+  const complete: StoredSnapshot[] = [];
+  const unusable: string[] = [];
+  const listed = await files.list();
+  for (const file of listed) {
+    if (!isSnapshotName(file.name)) continue;
+    const described = await readTrailer(files, file);
+    if (described !== undefined && described.membership.genesis === membership?.genesis) {
+      complete.push({ header: described.header, name: file.name });
+    } else {
+      unusable.push(file.name);
+    }
+  }
+  complete.sort((one, other) => newerFirst(one.header, other.header));
+  unusable.sort();
+  return { complete, unusable, names: listed.map(({ name }) => name).sort() };
+}
+
+function newerFirst(one: SnapshotHeader, other: SnapshotHeader): number {
+  return other.lastIncluded.index - one.lastIncluded.index || other.lastIncluded.term - one.lastIncluded.term;
+}
+
+/** Reads the trailer. Returns undefined if it is missing or corrupt. Throws if the format is unsupported. */
+export async function readTrailer(
+  files: SnapshotFiles,
+  { name, bytes }: SnapshotFile,
+): Promise<DescribedSnapshot | undefined> {
+  if (bytes < preamble.length + footerBytes) return undefined;
+  const footer = await files.read(name, bytes - footerBytes, footerBytes);
+  const length = footer.length === footerBytes ? getUint32(footer, 0) : 0;
+  const from = bytes - footerBytes - length;
+  if (length > maxTrailerBytes || from < preamble.length) return undefined;
+  const described = decodeTrailer(await files.read(name, from, length));
+  if (described === undefined || preamble.length + described.header.bytes !== from) return undefined;
+  return described;
+}
+
+/** Reads the whole content, and returns true if it matches the header. */
+export async function isIntact(files: SnapshotFiles, { header, name }: StoredSnapshot): Promise<boolean> {
+  if (!equalBytes(await files.read(name, 0, preamble.length), preamble)) return false;
+  let sum = 0;
+  for (let offset = 0; offset < header.bytes; ) {
+    const wanted = Math.min(readChunkBytes, header.bytes - offset);
+    const piece = await files.read(name, preamble.length + offset, wanted);
+    if (piece.length !== wanted) return false;
+    sum = crc32(piece, sum);
+    offset += wanted;
+  }
+  return sum === header.checksum;
+}

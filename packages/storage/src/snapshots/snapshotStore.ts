@@ -1,0 +1,327 @@
+/**
+ * Manages the snapshots of an open directory: the retained ones, one being written and one being received.
+ *
+ * A file gets its final name only when it is complete and synced. An obsolete file is removed after its last
+ * reader releases it. After a crash, the log's state record determines which snapshots are valid.
+ */
+import {
+  type ConfigurationAt,
+  type Index,
+  invariant,
+  type LastIncluded,
+  type Logger,
+  QuorateError,
+  type SnapshotFiles,
+  type SnapshotHeader,
+  type SnapshotReceiver,
+  type SnapshotStore,
+  type SnapshotWriter,
+} from "@quorate/raft";
+import type { Membership } from "../log/stateRecord.ts";
+import type { StoredSnapshot } from "./format.ts";
+import { preamble, sameSnapshot } from "./format.ts";
+import { PartialFile } from "./partialFile.ts";
+
+const maxReadBytes = 1_048_576;
+const maxKept = 2;
+
+const writingName = "writing.partial";
+const receivingName = "receiving.partial";
+
+/** The parts of the log store that the snapshot store uses. */
+export interface SnapshotContext {
+  readonly files: SnapshotFiles;
+  /** The directory's path, for messages. */
+  readonly location: string;
+  readonly logger: Logger;
+  /** Returns the chain value of an entry in the log, or of the last compacted entry. */
+  chainAt(lastIncluded: LastIncluded): Promise<number>;
+  /** Returns the last compacted entry. */
+  logStart(): LastIncluded;
+  membership(): Membership;
+}
+
+interface Receiving {
+  readonly header: SnapshotHeader;
+  readonly file: PartialFile;
+}
+
+export class FileSnapshotStore implements SnapshotStore {
+  private readonly context: SnapshotContext;
+  private stored: readonly StoredSnapshot[];
+  private writing: SnapshotWriter | undefined;
+  private receiving: Receiving | undefined;
+  /** A complete and durable snapshot that is not installed yet. */
+  private received: StoredSnapshot | undefined;
+  /** The number of readers of each file. */
+  private readonly readers = new Map<string, number>();
+  /** Obsolete files that still have readers. */
+  private readonly obsolete = new Map<string, SnapshotHeader>();
+  private removals: Promise<void> = Promise.resolve();
+  /** File operations that have not completed. */
+  private readonly inFlight = new Set<Promise<unknown>>();
+  private isClosed = false;
+
+  constructor(context: SnapshotContext, kept: readonly StoredSnapshot[]) {
+    this.context = context;
+    this.stored = kept;
+  }
+
+  get kept(): readonly SnapshotHeader[] {
+    return this.stored.map(({ header }) => header);
+  }
+
+  get compactableTo(): Index | undefined {
+    return this.stored[maxKept - 1]?.header.lastIncluded.index;
+  }
+
+  async write(lastIncluded: LastIncluded, configuration: ConfigurationAt): Promise<SnapshotWriter> {
+    invariant(this.writing === undefined, "one snapshot is written at a time");
+    const newest = this.stored[0]?.header.lastIncluded.index ?? 0;
+    invariant(lastIncluded.index > newest, "a snapshot is newer than those before it", {
+      lastIncluded,
+      newest,
+    });
+    const writer = this.writerAt(lastIncluded, configuration);
+    this.writing = writer;
+    try {
+      await writer.begin();
+    } catch (error) {
+      this.writing = undefined;
+      throw this.failed("Beginning", error);
+    }
+    return writer;
+  }
+
+  private writerAt(
+    lastIncluded: LastIncluded,
+    configuration: ConfigurationAt,
+  ): SnapshotWriter & { begin(): Promise<void> } {
+    let file: PartialFile | undefined;
+    let chain = 0;
+    const ended = (): void => {
+      if (this.writing === writer) this.writing = undefined;
+    };
+    const open = (): PartialFile => {
+      invariant(
+        file !== undefined && this.writing === writer,
+        "a snapshot writer is not used after finish or abort",
+      );
+      return file;
+    };
+    const writer = {
+      lastIncluded,
+      begin: async (): Promise<void> => {
+        chain = await this.context.chainAt(lastIncluded);
+        file = await this.runIo(() => PartialFile.begin(this.context.files, writingName));
+      },
+      write: (chunk: Uint8Array): Promise<void> => this.runIo(() => open().append(chunk)),
+      finish: async (): Promise<SnapshotHeader> => {
+        const { bytes, checksum } = open();
+        const header: SnapshotHeader = { lastIncluded, chain, configuration, bytes, checksum };
+        if (lastIncluded.index < this.context.logStart().index) throw this.obsoleteError(lastIncluded);
+        await this.runIo(async () => {
+          const name = await open().commit({ header, membership: this.context.membership() });
+          ended();
+          this.keep({ header, name });
+        });
+        return header;
+      },
+      abort: async (): Promise<void> => {
+        if (this.writing !== writer) return;
+        ended();
+        // If the store is closed, the next start removes the file.
+        const left = file;
+        if (left !== undefined && !this.isClosed) await this.runIo(() => left.remove());
+      },
+    };
+    return writer;
+  }
+
+  async receive(header: SnapshotHeader): Promise<SnapshotReceiver> {
+    if (this.received !== undefined && sameSnapshot(this.received.header, header))
+      return completedReceiver(header);
+    const unfinished = this.receiving;
+    const resumes =
+      unfinished !== undefined && sameSnapshot(unfinished.header, header) && !unfinished.file.isBroken;
+    if (resumes) {
+      // A new object invalidates the previous receiver.
+      this.receiving = { header, file: unfinished.file };
+    } else {
+      const file = await this.runIo(() => PartialFile.begin(this.context.files, receivingName));
+      this.receiving = { header, file };
+    }
+    return this.receiverOf(this.receiving);
+  }
+
+  private receiverOf(receiving: Receiving): SnapshotReceiver {
+    const { header, file } = receiving;
+    const discard = async (): Promise<void> => {
+      if (this.receiving !== receiving) return;
+      this.receiving = undefined;
+      if (!this.isClosed) await this.runIo(() => file.remove());
+    };
+    const rejectCorrupt = async (what: string): Promise<never> => {
+      await discard();
+      throw new QuorateError(
+        "SNAPSHOT_CORRUPT",
+        `The snapshot at entry ${header.lastIncluded.index} ${what}.`,
+      );
+    };
+    const assertCurrent = (): void => {
+      if (this.receiving === receiving) return;
+      throw new QuorateError("INVALID_ARGUMENT", "This snapshot receiver has ended or was replaced.");
+    };
+    return {
+      header,
+      get offset() {
+        return file.bytes;
+      },
+      write: async (offset, chunk) => {
+        assertCurrent();
+        if (offset !== file.bytes) {
+          const detail = `Expected a chunk at offset ${file.bytes}. Received offset ${offset}.`;
+          throw new QuorateError("INVALID_ARGUMENT", detail);
+        }
+        if (offset + chunk.length > header.bytes) await rejectCorrupt("exceeds the size in its header");
+        await this.runIo(() => file.append(chunk));
+      },
+      finish: async () => {
+        assertCurrent();
+        if (file.bytes !== header.bytes) await rejectCorrupt(`has ${file.bytes} bytes, not ${header.bytes}`);
+        if (file.checksum !== header.checksum)
+          await rejectCorrupt("does not match the checksum in its header");
+        const name = await this.runIo(() => file.commit({ header, membership: this.context.membership() }));
+        this.receiving = undefined;
+        this.release(this.received);
+        this.received = { header, name };
+      },
+      abort: discard,
+    };
+  }
+
+  async read(header: SnapshotHeader, offset: number, maxBytes: number): Promise<Uint8Array> {
+    const name = this.nameOf(header);
+    const wanted = Math.min(maxBytes, maxReadBytes, Math.max(0, header.bytes - offset));
+    const piece = await this.runIo(() => this.context.files.read(name, preamble.length + offset, wanted));
+    if (piece.length === wanted) return piece;
+    throw new QuorateError(
+      "SNAPSHOT_CORRUPT",
+      `The snapshot at entry ${header.lastIncluded.index} is truncated.`,
+    );
+  }
+
+  retain(header: SnapshotHeader): () => void {
+    const name = this.nameOf(header);
+    this.readers.set(name, (this.readers.get(name) ?? 0) + 1);
+    let released = false;
+    return () => {
+      if (released) return;
+      released = true;
+      const left = this.readers.get(name)! - 1;
+      if (left > 0) this.readers.set(name, left);
+      else this.readers.delete(name);
+      if (left === 0 && this.obsolete.delete(name)) this.removeFile(name);
+    };
+  }
+
+  /** Returns the completely received snapshot with this header. Throws if there is none. */
+  receivedOf(header: SnapshotHeader): StoredSnapshot {
+    if (this.received !== undefined && sameSnapshot(this.received.header, header)) return this.received;
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `Cannot install the snapshot at entry ${header.lastIncluded.index}, because it was not received completely.`,
+    );
+  }
+
+  /** Records that the log now starts at `snapshot`, and discards all other snapshots. */
+  installed(snapshot: StoredSnapshot): void {
+    this.received = undefined;
+    const before = this.stored;
+    this.stored = [snapshot];
+    for (const one of before) if (one.name !== snapshot.name) this.release(one);
+  }
+
+  /** Waits for operations in flight. The store does not access the directory afterwards. */
+  async close(): Promise<void> {
+    this.isClosed = true;
+    while (this.inFlight.size > 0) await Promise.allSettled(this.inFlight);
+    await this.removals;
+    await this.context.files.close();
+  }
+
+  private keep(snapshot: StoredSnapshot): void {
+    const all = [snapshot, ...this.stored];
+    this.stored = all.slice(0, maxKept);
+    for (const one of all.slice(maxKept)) this.release(one);
+  }
+
+  private release(snapshot: StoredSnapshot | undefined): void {
+    if (snapshot === undefined) return;
+    if (this.readers.has(snapshot.name)) this.obsolete.set(snapshot.name, snapshot.header);
+    else this.removeFile(snapshot.name);
+  }
+
+  /** A failure only wastes space until the next start, which removes the file. */
+  private removeFile(name: string): void {
+    const { files, logger, location } = this.context;
+    const remove = async (): Promise<void> => {
+      try {
+        await files.remove(name);
+      } catch (error) {
+        logger.warn(
+          { location, name, error },
+          `${location}: failed to remove ${name}. It will be removed at the next start.`,
+        );
+      }
+    };
+    this.removals = this.removals.then(remove);
+  }
+
+  private nameOf(header: SnapshotHeader): string {
+    const held = this.stored.find((one) => sameSnapshot(one.header, header));
+    if (held !== undefined) return held.name;
+    for (const [name, obsolete] of this.obsolete) if (sameSnapshot(obsolete, header)) return name;
+    throw new QuorateError(
+      "UNAVAILABLE",
+      `The snapshot at entry ${header.lastIncluded.index} is no longer kept.`,
+    );
+  }
+
+  private obsoleteError({ index }: LastIncluded): QuorateError {
+    return new QuorateError(
+      "UNAVAILABLE",
+      `The snapshot at entry ${index} is obsolete, because the log now starts after it.`,
+    );
+  }
+
+  private async runIo<T>(begin: () => Promise<T>): Promise<T> {
+    if (this.isClosed)
+      throw new QuorateError("CLOSED", `The snapshots in ${this.context.location} are closed.`);
+    const result = begin();
+    this.inFlight.add(result);
+    try {
+      return await result;
+    } catch (cause) {
+      throw this.failed("Reading or writing", cause);
+    } finally {
+      this.inFlight.delete(result);
+    }
+  }
+
+  private failed(what: string, cause: unknown): QuorateError {
+    if (cause instanceof QuorateError) return cause;
+    const detail = cause instanceof Error ? cause.message : String(cause);
+    return new QuorateError(
+      "STORAGE_FAILED",
+      `${what} a snapshot in ${this.context.location} failed (${detail}). The log is not affected.`,
+      { cause },
+    );
+  }
+}
+
+/** Returns a receiver for a snapshot that has already been received completely. */
+function completedReceiver(header: SnapshotHeader): SnapshotReceiver {
+  const nothing = (): Promise<void> => Promise.resolve();
+  return { header, offset: header.bytes, write: nothing, finish: nothing, abort: nothing };
+}

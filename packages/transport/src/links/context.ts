@@ -1,0 +1,97 @@
+/**
+ * The settings and state that all links of a node share.
+ *
+ * An unreachable peer is retried quickly, so that it is found as soon as it returns. A peer that refused the
+ * connection is retried slowly, because that usually needs an operator. All delays have jitter, so that nodes
+ * that disconnected together do not retry together.
+ */
+import type {
+  Channel,
+  ChannelHandlers,
+  Clock,
+  Logger,
+  Network,
+  Random,
+  TransportHandlers,
+} from "@quorate/raft";
+import type { VersionRange } from "./handshake.ts";
+
+/** The dependencies that all links of a node share. */
+export interface LinkContext {
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly versions: VersionRange;
+  readonly linkSettings: LinkSettings;
+  readonly handlers: TransportHandlers;
+  readonly channels: OpenChannels;
+}
+
+export interface LinkSettings {
+  readonly dialTimeoutMs: number;
+  /** The first retry delay. It doubles after each failure, up to `retryMaxMs`. */
+  readonly retryMinMs: number;
+  readonly retryMaxMs: number;
+  readonly refusedRetryMs: number;
+  /** A connection resets the back-off only if it stays open this long. */
+  readonly stableAfterMs: number;
+  /** Messages are dropped while the send buffer is larger than this. */
+  readonly maxBufferedBytes: number;
+  /** The link is closed if the send buffer stays over its limit this long. */
+  readonly maxCongestionMs: number;
+  /** How long `close` waits for the closing handshakes. */
+  readonly closeTimeoutMs: number;
+}
+
+export const defaultLinkSettings: LinkSettings = {
+  dialTimeoutMs: 2_000,
+  retryMinMs: 20,
+  retryMaxMs: 1_000,
+  refusedRetryMs: 5_000,
+  stableAfterMs: 1_000,
+  maxBufferedBytes: 8 * 1024 * 1024,
+  maxCongestionMs: 5_000,
+  closeTimeoutMs: 2_000,
+};
+
+/** Returns 50 to 100 % of the exponential delay after `failures` consecutive failures (at least 1). */
+export function retryMs(linkSettings: LinkSettings, failures: number, random: Random): number {
+  const fullMs = Math.min(linkSettings.retryMaxMs, linkSettings.retryMinMs * 2 ** Math.min(failures - 1, 30));
+  return fullMs * (0.5 + fraction(random) / 2);
+}
+
+/** Returns 75 to 125 % of the configured delay after a refusal. */
+export function refusedRetryMs(linkSettings: LinkSettings, random: Random): number {
+  return linkSettings.refusedRetryMs * (0.75 + fraction(random) / 2);
+}
+
+function fraction(random: Random): number {
+  return random.uint32() / 0x1_0000_0000;
+}
+
+/** Tracks open channels, so that the transport can wait for all of them to close. */
+export class OpenChannels {
+  readonly #open = new Set<Channel>();
+  #onAllClosed: (() => void) | undefined;
+
+  /** Opens the channel and tracks it until it closes. */
+  open(channel: Channel, handlers: ChannelHandlers): void {
+    this.#open.add(channel);
+    channel.open({
+      frame: handlers.frame,
+      closed: (cause, reason) => {
+        this.#open.delete(channel);
+        handlers.closed(cause, reason);
+        if (this.#open.size === 0) this.#onAllClosed?.();
+      },
+    });
+  }
+
+  allClosed(): Promise<void> {
+    if (this.#open.size === 0) return Promise.resolve();
+    return new Promise((resolve) => {
+      this.#onAllClosed = resolve;
+    });
+  }
+}

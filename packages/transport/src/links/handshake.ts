@@ -1,0 +1,129 @@
+/**
+ * The hello that members exchange when they connect:
+ *
+ *     role=peer  protocol=1-1  cluster=9f86…  node=a  incarnation=d081884c7d659a2f  run-id=60b725f10c9c85c7
+ *     boot-count=4  sequence=1207  address=ws://10.0.0.1:7101  priority=10  machine=1  to=b
+ *
+ * An uninitialized node omits `cluster`. Only the dialler sends `to`, the node that it expects. `machine` is the
+ * latest state machine version that the node supports. `priority` and `machine` default to 1.
+ */
+import {
+  type Hello,
+  incarnationOf,
+  isIncarnation,
+  maxPriority,
+  memberId,
+  type NodeId,
+  nodeIdOf,
+  type PeerHello,
+  type Refusal,
+} from "@quorate/raft";
+import { isAddress, isClusterId, isCount, isNode } from "../codec/fields.ts";
+
+/** The value of `role` in the hello of a member. */
+export const peerRole = "peer";
+
+export function writePeerHello(peer: PeerHello, versions: VersionRange, to?: NodeId): Hello {
+  return {
+    role: peerRole,
+    protocol: formatVersions(versions),
+    ...(peer.clusterId === undefined ? {} : { cluster: peer.clusterId }),
+    node: nodeIdOf(peer.member),
+    incarnation: incarnationOf(peer.member),
+    "run-id": peer.runId,
+    "boot-count": String(peer.bootCount),
+    sequence: String(peer.sequence),
+    address: peer.address,
+    priority: String(peer.priority),
+    machine: String(peer.machine),
+    ...(to === undefined ? {} : { to }),
+  };
+}
+
+/** Returns the parsed hello, or an error message that names the invalid field. */
+export function readPeerHello(hello: Hello): PeerHello | string {
+  const { role, cluster, node, incarnation, "run-id": runId, address } = hello;
+  if (role !== peerRole) return fault("role", role);
+  if (cluster !== undefined && !isClusterId(cluster)) return fault("cluster", cluster);
+  if (!isNode(node)) return fault("node", node);
+  if (incarnation === undefined || !isIncarnation(incarnation)) return fault("incarnation", incarnation);
+  if (runId === undefined || !isIncarnation(runId)) return fault("run-id", runId);
+  if (!isAddress(address)) return fault("address", address);
+  const bootCount = readCount(hello["boot-count"]);
+  if (bootCount === undefined) return fault("boot-count", hello["boot-count"]);
+  const sequence = readCount(hello.sequence);
+  if (sequence === undefined) return fault("sequence", hello.sequence);
+  const priority = readCount(hello.priority ?? "1");
+  if (priority === undefined || priority < 1 || priority > maxPriority) {
+    return fault("priority", hello.priority);
+  }
+  const machine = readCount(hello.machine ?? "1");
+  if (machine === undefined || machine < 1) return fault("machine", hello.machine);
+  return {
+    member: memberId(node, incarnation),
+    clusterId: cluster,
+    runId,
+    bootCount,
+    sequence,
+    address,
+    priority,
+    machine,
+  };
+}
+
+function fault(field: string, value: string | undefined): string {
+  const received = value === undefined ? "is missing" : `is ${JSON.stringify(value.slice(0, 80))}`;
+  return `Invalid peer hello: field ${field} ${received}.`;
+}
+
+function readCount(text: string | undefined): number | undefined {
+  if (text === undefined || !/^(0|[1-9][0-9]{0,15})$/.test(text)) return undefined;
+  const value = Number(text);
+  return isCount(value) ? value : undefined;
+}
+
+export interface VersionRange {
+  readonly min: number;
+  readonly max: number;
+}
+
+/** The peer protocol versions that this release supports. */
+export const peerVersions: VersionRange = { min: 1, max: 1 };
+
+/** Formats a range for a hello, for example `1-3`. */
+export function formatVersions(range: VersionRange): string {
+  return `${range.min}-${range.max}`;
+}
+
+const shape = /^([1-9][0-9]{0,5})-([1-9][0-9]{0,5})$/;
+
+export function parseVersions(text: string | undefined): VersionRange | undefined {
+  const match = shape.exec(text ?? "");
+  if (match === null) return undefined;
+  const range = { min: Number(match[1]), max: Number(match[2]) };
+  return range.min <= range.max ? range : undefined;
+}
+
+export type Negotiated = { readonly kind: "agreed"; readonly version: number } | Refusal;
+
+/**
+ * Selects the highest protocol version in both ranges. `theirs` is the field from the remote hello.
+ *
+ * Both sides compute the same result, so no further message is needed. Rolling upgrades work as long as
+ * consecutive releases share a version. A refusal names both ranges.
+ */
+export function negotiate(own: VersionRange, theirs: string | undefined): Negotiated {
+  const range = parseVersions(theirs);
+  if (range !== undefined) {
+    const version = Math.min(own.max, range.max);
+    if (version >= Math.max(own.min, range.min)) return { kind: "agreed", version };
+  }
+  const received = range === undefined ? "an invalid version range" : `versions ${formatVersions(range)}`;
+  return {
+    kind: "refuse",
+    code: "VERSION",
+    reason:
+      `Protocol mismatch: received ${received}, but this node supports versions ${formatVersions(own)}. ` +
+      "Upgrade the older side. Consecutive releases are compatible.",
+  };
+}

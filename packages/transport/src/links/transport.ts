@@ -1,0 +1,303 @@
+/**
+ * The peer transport, over any network. A node sends on the connections that it dials, and receives on the
+ * connections that it accepts.
+ *
+ *            ┌── dials ──▶ b     a sends to b
+ *     node a │
+ *            └◀─ accepts ─ b     a receives from b
+ *
+ * The transport has no Raft logic. The node decides which peers may connect and handles all messages.
+ */
+import {
+  type Channel,
+  type Clock,
+  type CloseCause,
+  guardLogger,
+  type HandshakeResult,
+  type Hello,
+  invariant,
+  type Logger,
+  type MemberId,
+  type Network,
+  type NodeId,
+  nodeIdOf,
+  type PeerHello,
+  type PeerMessage,
+  type PeerTarget,
+  type Random,
+  type Refusal,
+  type Transport,
+  type TransportHandlers,
+} from "@quorate/raft";
+import { FrameDecoder } from "../codec/frame.ts";
+import { frameTargetBytes, maxIncomingPeers } from "../limits.ts";
+import { defaultLinkSettings, type LinkContext, type LinkSettings, OpenChannels } from "./context.ts";
+import { negotiate, peerVersions, readPeerHello, type VersionRange, writePeerHello } from "./handshake.ts";
+import { OutgoingLink } from "./outgoingLink.ts";
+
+export interface TransportOptions {
+  readonly network: Network;
+  readonly clock: Clock;
+  readonly random: Random;
+  /** Default: no logging. */
+  readonly logger?: Logger;
+  readonly linkSettings?: Partial<LinkSettings>;
+  /** The protocol versions to offer. A narrower range imitates an older release. Default: all supported versions. */
+  readonly versions?: VersionRange;
+}
+
+/**
+ * A transport that does not listen itself, because peers and clients share one port. The caller listens, and
+ * passes each hello with the role `peer` to `accept`:
+ *
+ *     network.listen(address, (hello) =>
+ *       hello.role === peerRole ? transport.accept(hello) : clients.accept(hello))
+ */
+export interface PeerTransport extends Transport {
+  /** Accepts or refuses a peer's hello with the node's `admit` handler, before any frame is decoded. */
+  accept(hello: Hello): HandshakeResult;
+}
+
+export function createTransport(options: TransportOptions): PeerTransport {
+  return new Links(options);
+}
+
+class Links implements PeerTransport {
+  readonly #options: TransportOptions;
+  readonly #settings: LinkSettings;
+  readonly #channels = new OpenChannels();
+  readonly #outgoing = new Map<NodeId, OutgoingLink>();
+  #context: LinkContext | undefined;
+  #incoming: IncomingLinks | undefined;
+  #isClosing = false;
+  #closed: Promise<void> | undefined;
+
+  constructor(options: TransportOptions) {
+    this.#options = options;
+    this.#settings = Object.freeze({ ...defaultLinkSettings, ...options.linkSettings });
+  }
+
+  start(handlers: TransportHandlers): void {
+    invariant(this.#context === undefined, "a transport is started once");
+    const { network, clock, random, versions = peerVersions } = this.#options;
+    const logger = guardLogger(this.#options.logger);
+    const guarded = this.#whileOpen(handlers);
+    this.#context = {
+      network,
+      clock,
+      random,
+      logger,
+      versions,
+      linkSettings: this.#settings,
+      handlers: guarded,
+      channels: this.#channels,
+    };
+    this.#incoming = new IncomingLinks(this.#context, (peer: PeerHello) => {
+      this.#outgoing.get(nodeIdOf(peer.member))?.onPeerConnected(peer);
+    });
+  }
+
+  accept(hello: Hello): HandshakeResult {
+    if (this.#isClosing) return { kind: "refuse", code: "CLOSING", reason: "This node is closing." };
+    if (this.#incoming === undefined) {
+      return { kind: "refuse", code: "STARTING", reason: "This node is starting. Try again shortly." };
+    }
+    return this.#incoming.accept(hello);
+  }
+
+  setPeers(peers: readonly PeerTarget[]): void {
+    const context = this.#context;
+    invariant(context !== undefined, "a transport is started before it is given peers");
+    if (this.#isClosing) return;
+    const self = nodeIdOf(context.handlers.hello().member);
+    const wanted = new Map(peers.filter(({ nodeId }) => nodeId !== self).map((peer) => [peer.nodeId, peer]));
+    for (const [node, link] of [...this.#outgoing]) {
+      if (wanted.has(node)) continue;
+      this.#outgoing.delete(node);
+      link.close("removed from the peer list");
+    }
+    for (const [node, target] of wanted) {
+      const link = this.#outgoing.get(node);
+      if (link !== undefined) link.setTarget(target);
+      else this.#outgoing.set(node, new OutgoingLink(context, target, this.#incoming?.addressOf(node)));
+    }
+  }
+
+  send(to: MemberId, messages: readonly PeerMessage[]): void {
+    const link = this.#outgoing.get(nodeIdOf(to));
+    if (this.#context === undefined || link?.member !== to || !link.canSend()) return;
+    if (messages.length === 0) return;
+    const sequence = this.#context.handlers.sequence();
+    if (messages.length === 1) link.send(sequence, messages);
+    else for (const part of frameParts(messages)) link.send(sequence, part);
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.#close();
+    return this.#closed;
+  }
+
+  async #close(): Promise<void> {
+    this.#isClosing = true;
+    this.#incoming?.close();
+    for (const link of this.#outgoing.values()) link.close("this node is closing");
+    this.#outgoing.clear();
+    let cancel = (): void => {};
+    const timeout = new Promise<void>((resolve) => {
+      cancel = this.#options.clock.after(this.#settings.closeTimeoutMs, resolve);
+    });
+    await Promise.race([this.#channels.allClosed(), timeout]);
+    cancel();
+  }
+
+  /** Suppresses events after the node has called `close`. */
+  #whileOpen(handlers: TransportHandlers): TransportHandlers {
+    const isOpen = (): boolean => !this.#isClosing;
+    return {
+      hello: () => handlers.hello(),
+      sequence: () => handlers.sequence(),
+      admit: (peer) => handlers.admit(peer),
+      connected: (peer) => isOpen() && handlers.connected(peer),
+      received: (from, sequence, messages) => isOpen() && handlers.received(from, sequence, messages),
+      disconnected: (peer) => isOpen() && handlers.disconnected(peer),
+      lost: (peer, cause) => isOpen() && handlers.lost(peer, cause),
+      refusedBy: (node, refusal) => isOpen() && handlers.refusedBy(node, refusal),
+    };
+  }
+}
+
+/** Splits a large turn into several frames, so that no frame approaches the limit or blocks the link for long. */
+function frameParts(messages: readonly PeerMessage[]): readonly (readonly PeerMessage[])[] {
+  const parts: PeerMessage[][] = [];
+  let part: PeerMessage[] = [];
+  let bytes = 0;
+  for (const message of messages) {
+    const size = estimateBytes(message);
+    if (part.length > 0 && bytes + size > frameTargetBytes) {
+      parts.push(part);
+      part = [];
+      bytes = 0;
+    }
+    part.push(message);
+    bytes += size;
+  }
+  parts.push(part);
+  return parts;
+}
+
+const overheadBytes = 16;
+
+function estimateBytes(message: PeerMessage): number {
+  if (message.kind === "snapshotChunk") return overheadBytes + message.data.length;
+  if (message.kind !== "appendRequest") return overheadBytes;
+  let bytes = overheadBytes;
+  for (const entry of message.entries) bytes += entry.data.length + overheadBytes;
+  return bytes;
+}
+
+interface Incoming {
+  readonly channel: Channel;
+  readonly peer: PeerHello;
+  /** The order of acceptance. If a member has two connections, the later one is kept. */
+  readonly order: number;
+}
+
+/**
+ * The receive-only connections from other members. A peer is admitted on its hello alone. A malformed frame
+ * is logged and closes only its own connection.
+ */
+class IncomingLinks {
+  readonly #context: LinkContext;
+  readonly #onPeerConnected: (peer: PeerHello) => void;
+  readonly #current = new Map<MemberId, Incoming>();
+  #accepted = 0;
+  #isClosed = false;
+
+  /** The callback runs whenever a peer opens a connection. */
+  constructor(context: LinkContext, onPeerConnected: (peer: PeerHello) => void) {
+    this.#context = context;
+    this.#onPeerConnected = onPeerConnected;
+  }
+
+  accept(hello: Hello): HandshakeResult {
+    const peer = this.#validate(hello);
+    if ("kind" in peer) {
+      this.#context.logger.info({ code: peer.code, node: hello.node }, `Refused a peer: ${peer.reason}`);
+      return peer;
+    }
+    this.#accepted += 1;
+    const order = this.#accepted;
+    return {
+      kind: "accept",
+      hello: writePeerHello(this.#context.handlers.hello(), this.#context.versions),
+      opened: (channel) => this.#opened(channel, peer, order),
+    };
+  }
+
+  /** Returns the address that the node advertised on its open connection, if it has one. */
+  addressOf(node: NodeId): string | undefined {
+    return [...this.#current.values()].findLast(({ peer }) => nodeIdOf(peer.member) === node)?.peer.address;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const { channel } of [...this.#current.values()]) channel.close("this node is closing");
+  }
+
+  #validate(hello: Hello): PeerHello | Refusal {
+    if (this.#isClosed) return refuse("CLOSING", "This node is closing.");
+    // Check versions first, because a later protocol may use different hello fields.
+    const agreed = negotiate(this.#context.versions, hello.protocol);
+    if (agreed.kind === "refuse") return agreed;
+    const peer = readPeerHello(hello);
+    if (typeof peer === "string") return refuse("HELLO", peer);
+    const self = nodeIdOf(this.#context.handlers.hello().member);
+    if (hello.to !== self) {
+      return refuse("WRONG_NODE", `Expected node ${hello.to ?? "(none)"}, but this is node ${self}.`);
+    }
+    const refusal = this.#context.handlers.admit(peer);
+    if (refusal !== undefined) return refusal;
+    if (this.#current.size >= maxIncomingPeers && !this.#current.has(peer.member)) {
+      return refuse("BUSY", `This node has reached its limit of ${maxIncomingPeers} peer connections.`);
+    }
+    return peer;
+  }
+
+  #opened(channel: Channel, peer: PeerHello, order: number): void {
+    const older = this.#current.get(peer.member);
+    if (this.#isClosed || (older !== undefined && older.order > order)) {
+      channel.close(this.#isClosed ? "this node is closing" : "replaced by a newer connection");
+      return;
+    }
+    this.#current.set(peer.member, { channel, peer, order });
+    older?.channel.close("replaced by a newer connection");
+    const decoder = new FrameDecoder();
+    this.#context.channels.open(channel, {
+      frame: (bytes) => this.#received(channel, peer.member, decoder, bytes),
+      closed: (cause, reason) => this.#ended(channel, peer.member, cause, reason),
+    });
+    this.#context.logger.debug({ peer: peer.member, address: peer.address }, `${peer.member} has connected.`);
+    this.#onPeerConnected(peer);
+  }
+
+  #received(channel: Channel, member: MemberId, decoder: FrameDecoder, bytes: Uint8Array): void {
+    const frame = decoder.decode(bytes);
+    if (frame === undefined) {
+      const fields = { peer: member, bytes: bytes.length };
+      this.#context.logger.warn(fields, `Closing the connection from ${member}: it sent a malformed frame.`);
+      channel.close("malformed frame");
+      return;
+    }
+    this.#context.handlers.received(member, frame.sequence, frame.messages);
+  }
+
+  #ended(channel: Channel, member: MemberId, cause: CloseCause, reason: string): void {
+    if (this.#current.get(member)?.channel === channel) this.#current.delete(member);
+    this.#context.logger.debug({ peer: member, cause, reason }, `The connection from ${member} closed.`);
+    this.#context.handlers.lost(member, cause);
+  }
+}
+
+function refuse(code: string, reason: string): Refusal {
+  return { kind: "refuse", code, reason };
+}

@@ -1,0 +1,227 @@
+/**
+ * A channel over one WebSocket. Frames are passed on immediately in both directions, without a queue.
+ *
+ * The socket is paused until the owner calls `open`, so no frame is lost. The close cause is the first of
+ * these events: a local close, a remote FIN or RST, or a failure.
+ */
+import type { Socket } from "node:net";
+import type { Channel, ChannelHandlers, CloseCause, Logger } from "@quorate/raft";
+import type { RawData, WebSocket } from "ws";
+import { asText } from "../codec/fields.ts";
+import { addChecksum, verifyChecksum } from "../codec/frame.ts";
+import { maxSilentIntervals } from "./options.ts";
+
+/** WebSocket close codes (RFC 6455 §7.4.1). */
+const normalClosure = 1_000;
+const protocolError = 1_002;
+const unsupportedData = 1_003;
+const internalError = 1_011;
+
+const maxCloseReasonBytes = 120;
+/** The header and mask of a ping or pong from a client (RFC 6455 §5.2). */
+const controlHeaderBytes = 6;
+
+/** These socket errors mean that the remote process or host closed the connection. */
+const remoteErrors: ReadonlySet<string> = new Set(["ECONNRESET", "EPIPE"]);
+
+interface End {
+  readonly cause: CloseCause;
+  readonly reason: string;
+}
+
+export class WebSocketChannel implements Channel, Monitored {
+  readonly #webSocket: WebSocket;
+  readonly #socket: Socket;
+  readonly #logger: Logger;
+  #handlers: ChannelHandlers | undefined;
+  /** Set when closing starts, and reported when the WebSocket has closed. */
+  #end: End | undefined;
+  #isClosed = false;
+  /** Bytes read since the last complete frame, if the owner controls reading. */
+  #partialBytes = 0;
+
+  /** `webSocket` has just opened. `ended` is called once, when it has closed. */
+  constructor(
+    webSocket: WebSocket,
+    socket: Socket,
+    keepAlive: KeepAlive,
+    logger: Logger,
+    ended: () => void = () => {},
+  ) {
+    this.#webSocket = webSocket;
+    this.#socket = socket;
+    this.#logger = logger;
+    webSocket.pause();
+    webSocket.on("message", (data, isBinary) => this.guard(() => this.#received(data, isBinary)));
+    webSocket.on("error", (error) => this.#setCloseCause({ cause: "failed", reason: error.message }));
+    webSocket.on("close", (code, reason) => {
+      keepAlive.forget(this);
+      this.#setCloseCause({ cause: "remote", reason: reason.toString() || `closed with code ${code}` });
+      this.#isClosed = true;
+      ended();
+      this.#notifyClosed();
+    });
+    socket.on("error", (error: NodeJS.ErrnoException) => {
+      const cause = remoteErrors.has(error.code ?? "") ? "remote" : "failed";
+      this.#setCloseCause({ cause, reason: error.message });
+    });
+    keepAlive.watch(this);
+  }
+
+  open(handlers: ChannelHandlers): void {
+    this.#handlers = handlers;
+    if (this.#isClosed) queueMicrotask(() => this.#notifyClosed());
+    else {
+      if (handlers.readable !== undefined) this.#readOnDemand();
+      this.#webSocket.resume();
+    }
+  }
+
+  /** A stream with a `readable` listener emits `data`, which `ws` parses, only during a call of `read`. */
+  #readOnDemand(): void {
+    const read = (): number => {
+      this.#partialBytes += this.#socket.readableLength;
+      if (!this.#socket.destroyed) this.#socket.read();
+      return this.#partialBytes;
+    };
+    const discount = (payload: Buffer): void => {
+      this.#partialBytes = Math.max(0, this.#partialBytes - controlHeaderBytes - payload.length);
+    };
+    this.#webSocket.on("ping", discount).on("pong", discount);
+    this.#webSocket.on("message", () => {
+      this.#partialBytes = 0;
+    });
+    this.#socket.on("readable", () => this.#handlers?.readable?.(read));
+  }
+
+  abort(): void {
+    this.#webSocket.terminate();
+  }
+
+  send(frame: Uint8Array): void {
+    if (this.#end === undefined) this.#webSocket.send(addChecksum(frame));
+  }
+
+  get bufferedBytes(): number {
+    return this.#webSocket.bufferedAmount;
+  }
+
+  close(reason: string): void {
+    this.#finish({ cause: "local", reason }, normalClosure);
+  }
+
+  get bytesRead(): number {
+    return this.#socket.bytesRead;
+  }
+
+  ping(): void {
+    if (this.#end === undefined) this.#webSocket.ping();
+  }
+
+  timeOut(): void {
+    // The other side is not silent if its input is waiting for the owner to read it.
+    if (this.#handlers?.readable !== undefined && this.#socket.readableLength > 0) return;
+    this.#setCloseCause({ cause: "failed", reason: "keep-alive timed out" });
+    this.#webSocket.terminate();
+  }
+
+  /** Runs a handler for this connection. If it throws, logs the error and closes only this connection. */
+  guard(handler: () => void): void {
+    try {
+      handler();
+    } catch (error) {
+      this.#logger.error({ err: error, from: this.#socket.remoteAddress }, "A connection handler failed.");
+      this.#finish({ cause: "failed", reason: "internal error" }, internalError);
+    }
+  }
+
+  #received(data: RawData, isBinary: boolean): void {
+    if (this.#end !== undefined) return;
+    if (!isBinary) {
+      this.#finish({ cause: "failed", reason: "unexpected text frame" }, unsupportedData);
+      return;
+    }
+    const frame = verifyChecksum(data as Buffer);
+    if (frame !== undefined) this.#handlers?.frame(frame);
+    else this.#finish({ cause: "failed", reason: "frame checksum mismatch" }, protocolError);
+  }
+
+  #finish(end: End, code: number): void {
+    if (this.#end !== undefined) return;
+    this.#end = end;
+    this.#webSocket.close(code, asText(end.reason, maxCloseReasonBytes));
+    this.#webSocket.resume(); // Read the remote close frame, even if the channel was never opened.
+  }
+
+  #setCloseCause(end: End): void {
+    this.#end ??= end;
+  }
+
+  #notifyClosed(): void {
+    const handlers = this.#handlers;
+    if (handlers === undefined || this.#end === undefined || !this.#isClosed) return;
+    this.#handlers = undefined;
+    const { cause, reason } = this.#end;
+    this.guard(() => handlers.closed(cause, reason));
+  }
+}
+
+export interface Monitored {
+  readonly bytesRead: number;
+  ping(): void;
+  /** Called if nothing has arrived for `maxSilentIntervals` intervals. */
+  timeOut(): void;
+}
+
+interface Activity {
+  bytesRead: number;
+  silentRounds: number;
+}
+
+/** Each ping is a system call, and thousands in one turn would delay heartbeats. */
+const checksPerTurn = 64;
+
+/**
+ * Detects connections that died without closing, for example after a power failure or a firewall timeout.
+ *
+ * A network has one timer, which runs only while there are connections. There is no cost per frame: the check
+ * reads the byte count of each socket and pings only idle connections. It counts rounds instead of time, so a
+ * paused process does not drop its peers when it resumes.
+ */
+export class KeepAlive {
+  readonly #intervalMs: number;
+  readonly #activity = new Map<Monitored, Activity>();
+  #timer: NodeJS.Timeout | undefined;
+
+  constructor(intervalMs: number) {
+    this.#intervalMs = intervalMs;
+  }
+
+  watch(connection: Monitored): void {
+    this.#activity.set(connection, { bytesRead: connection.bytesRead, silentRounds: 0 });
+    this.#timer ??= setInterval(() => this.#round([...this.#activity]), this.#intervalMs).unref();
+  }
+
+  forget(connection: Monitored): void {
+    this.#activity.delete(connection);
+    if (this.#activity.size > 0) return;
+    clearInterval(this.#timer);
+    this.#timer = undefined;
+  }
+
+  #round(remaining: [Monitored, Activity][]): void {
+    if (remaining.length > checksPerTurn) setImmediate(() => this.#round(remaining));
+    for (const [connection, activity] of remaining.splice(0, checksPerTurn)) {
+      if (!this.#activity.has(connection)) continue;
+      const { bytesRead } = connection;
+      if (bytesRead !== activity.bytesRead) {
+        activity.bytesRead = bytesRead;
+        activity.silentRounds = 0;
+        continue;
+      }
+      activity.silentRounds += 1;
+      if (activity.silentRounds >= maxSilentIntervals) connection.timeOut();
+      else connection.ping();
+    }
+  }
+}

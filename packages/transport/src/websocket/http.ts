@@ -1,0 +1,171 @@
+/**
+ * The listener's plain HTTP responses: configured routes, authentication challenges, refusals and errors.
+ * Responses are small, and a route may long-poll.
+ */
+import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
+import type { Duplex } from "node:stream";
+import type { Logger, Refusal } from "@quorate/raft";
+import { asText } from "../codec/fields.ts";
+import { maxReasonLength } from "../limits.ts";
+import { type Challenges, challengeHeader, headerOf, isEqual, refusalHeader } from "./handshake.ts";
+import type { HostPolicy } from "./hostPolicy.ts";
+import type { SocketBudget } from "./socketBudget.ts";
+
+export interface HttpRequest {
+  /** The path without the query, such as `/metrics`. */
+  readonly path: string;
+  readonly query: URLSearchParams;
+  /** True if the request has the shared secret (`authorization: Bearer …`), or no secret is required. */
+  readonly isTrusted: boolean;
+  /** Aborted when the response closes. */
+  readonly signal: AbortSignal;
+  /** Closes the connection and discards what the client has not read. */
+  readonly disconnect: () => void;
+}
+
+export interface HttpResponse {
+  readonly status: number;
+  readonly contentType: string;
+  readonly body: string;
+}
+
+/**
+ * Returns undefined if no route matches. A promise counts as a long poll. A `queued` response does not,
+ * because it waits only for CPU time. A rejection is logged and causes a 500 response.
+ */
+export type HttpRoutes = (
+  request: HttpRequest,
+) => HttpResponse | Promise<HttpResponse> | { readonly queued: Promise<HttpResponse> } | undefined;
+
+interface HttpOptions {
+  readonly secret: string | undefined;
+  readonly routes: HttpRoutes | undefined;
+  readonly logger: Logger;
+}
+
+const textContentType = "text/plain; charset=utf-8";
+
+export class HttpHandler {
+  readonly #options: HttpOptions;
+  readonly #challenges: Challenges;
+  readonly #budget: SocketBudget;
+  readonly #hostPolicy: HostPolicy;
+  #longPolls = 0;
+
+  constructor(options: HttpOptions, challenges: Challenges, budget: SocketBudget, hostPolicy: HostPolicy) {
+    this.#options = options;
+    this.#challenges = challenges;
+    this.#budget = budget;
+    this.#hostPolicy = hostPolicy;
+  }
+
+  /** Never rejects. */
+  async handle(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    // A pipelined request has no socket yet. Serving it would let one connection start any number of requests.
+    if (response.socket === null) {
+      queueMicrotask(() => request.socket.destroy()); // The previous response is written first, if it is ready.
+      return;
+    }
+    try {
+      response.setHeader("connection", "close");
+      end(response, await this.#route(request, response));
+    } catch (error) {
+      this.#options.logger.error({ err: error }, "An HTTP handler failed.");
+      if (response.headersSent) response.destroy();
+      else end(response, textResponse(500, "Internal error. See the log of this node."));
+    }
+  }
+
+  #route(request: IncomingMessage, response: ServerResponse): HttpResponse | Promise<HttpResponse> {
+    const { secret, routes } = this.#options;
+    const refusal = this.#hostPolicy(request.headers);
+    if (refusal !== undefined) return textResponse(403, refusal.reason);
+    if (secret !== undefined && headerOf(request.headers, challengeHeader) !== undefined) {
+      if (response.shouldKeepAlive) response.setHeader("connection", "keep-alive");
+      response.setHeader(challengeHeader, this.#challenges.issue(performance.now()));
+      return textResponse(401, "Authenticate with the shared secret.");
+    }
+    const url = URL.parse(request.url ?? "/", "http://node");
+    if (url === null) return textResponse(400, "The request target is not a valid URL.");
+    if (url.pathname === "/") {
+      response.setHeader("upgrade", "websocket");
+      return textResponse(426, "This is a Quorate node. Connect with WebSocket.");
+    }
+    if (request.method !== "GET" && request.method !== "HEAD") {
+      return textResponse(405, "Method not allowed. Use GET or HEAD.");
+    }
+    const closed = new AbortController();
+    response.once("close", () => closed.abort());
+    const isTrusted = secret === undefined || isEqual(`Bearer ${secret}`, request.headers.authorization);
+    const result = routes?.({
+      path: url.pathname,
+      query: url.searchParams,
+      isTrusted,
+      signal: closed.signal,
+      disconnect: () => void response.destroy(),
+    });
+    if (result !== undefined && "queued" in result) return result.queued;
+    if (result instanceof Promise && isTrusted) return this.#longPoll(request, result);
+    return result ?? textResponse(404, "Not found.");
+  }
+
+  /** Only requests that wait count towards the limit, so long polls cannot make a health check fail. */
+  async #longPoll(request: IncomingMessage, result: Promise<HttpResponse>): Promise<HttpResponse> {
+    const { longPolls } = this.#budget.limits;
+    if (this.#longPolls >= longPolls) {
+      result.catch(() => {}); // The end of the response aborts the handler.
+      return textResponse(503, `This node has reached its limit of ${longPolls} waiting HTTP requests.`);
+    }
+    const unprotect = this.#budget.protect(request.socket);
+    this.#longPolls += 1;
+    try {
+      return await result;
+    } finally {
+      this.#longPolls -= 1;
+      unprotect();
+    }
+  }
+}
+
+function textResponse(status: number, message: string): HttpResponse {
+  return { status, contentType: textContentType, body: `${message}\n` };
+}
+
+function end(response: ServerResponse, { status, contentType, body }: HttpResponse): void {
+  if (response.destroyed) return;
+  response.writeHead(status, { "content-type": contentType, "cache-control": "no-store" }).end(body);
+}
+
+/** Writes a complete response to a socket that the HTTP server has released, and closes it. */
+export function respondAndClose(
+  socket: Duplex,
+  status: number,
+  message: string,
+  headers: Readonly<Record<string, string>> = {},
+): void {
+  // The HTTP server has removed its own error listener, and the other side may reset the connection.
+  socket.on("error", () => socket.destroy());
+  if (!socket.writable) {
+    socket.destroy();
+    return;
+  }
+  const body = `${asText(message, maxReasonLength)}\n`;
+  const head = Object.entries({
+    connection: "close",
+    "content-type": "text/plain; charset=utf-8",
+    "content-length": String(body.length),
+    ...headers,
+  }).map(([name, value]) => `${name}: ${value}\r\n`);
+  socket.once("finish", () => socket.destroy());
+  socket.end(`HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${head.join("")}\r\n${body}`);
+}
+
+/** Sends a refusal in the format that `readRefusal` parses. */
+export function refuse(
+  socket: Duplex,
+  status: number,
+  refusal: Refusal,
+  headers: Readonly<Record<string, string>> = {},
+): void {
+  respondAndClose(socket, status, refusal.reason, { ...headers, [refusalHeader]: asText(refusal.code, 64) });
+}

@@ -1,0 +1,35 @@
+import { execFileSync } from "node:child_process";
+import { collectorFlags, nodeEnvironment, nodeExecArgv } from "quorate/internal";
+import { describe, expect, it } from "vitest";
+
+describe("garbage collector tuning", () => {
+  it("uses a small young generation unless the user sets its size", () => {
+    expect(nodeExecArgv(undefined)).toEqual(["--max-semi-space-size=4"]);
+    expect(nodeExecArgv("--max-old-space-size=500")).toEqual(["--max-semi-space-size=4"]);
+    expect(nodeExecArgv("--enable-source-maps --max-semi-space-size=16")).toEqual([]);
+    expect(nodeExecArgv("--max_semi_space_size=16")).toEqual([]);
+  });
+
+  it("uses only flags that this version of Node.js supports", () => {
+    const program = 'console.log(require("node:v8").getHeapStatistics().heap_size_limit > 0)';
+    const started = (argv: readonly string[]): string =>
+      execFileSync(process.execPath, [...argv, "-e", program], { encoding: "utf8" });
+    expect(started(nodeExecArgv(undefined))).toBe("true\n");
+    // An unknown V8 flag is an error on the command line, but is ignored if it is set at run time.
+    expect(started(collectorFlags)).toBe("true\n");
+    expect(() => started(["--no-such-flag-of-v8"])).toThrow();
+  });
+});
+
+describe("allocator tuning", () => {
+  it("returns large blocks to the system unless the user overrides it", () => {
+    const settings = { MALLOC_MMAP_THRESHOLD_: "524288", MALLOC_TRIM_THRESHOLD_: "4194304" };
+    expect(nodeEnvironment({ PATH: "/bin" })).toEqual({ PATH: "/bin", ...settings });
+    expect(nodeEnvironment({ MALLOC_TRIM_THRESHOLD_: "8" })).toEqual({
+      ...settings,
+      MALLOC_TRIM_THRESHOLD_: "8",
+    });
+    const tuned = { GLIBC_TUNABLES: "glibc.malloc.arena_max=3" };
+    expect(nodeEnvironment(tuned)).toEqual(tuned);
+  });
+});

@@ -1,0 +1,109 @@
+/** A fake client connection, and a server on a fake Raft node. */
+import { clientHello, readResponses, requestFrames } from "@quorate/client/internal";
+import {
+  type ClientServer,
+  createClientServer,
+  defaultServerLimits,
+  type MachineHost,
+  type ServerLimits,
+} from "@quorate/kv/internal";
+import type { RequestBody, Response, ResponseBody, WatchRequest } from "@quorate/protocol";
+import { type Channel, type ChannelHandlers, type Clock, silentLogger } from "@quorate/raft";
+import type { FakeRaftNode } from "./fakeRaftNode.ts";
+
+export class ClientWire implements Channel {
+  bufferedBytes = 0;
+  closeReason: string | undefined;
+  frames = 0;
+  readonly responses: Response[] = [];
+  #handlers: ChannelHandlers | undefined;
+  #nextId = 1;
+
+  open(handlers: ChannelHandlers): void {
+    this.#handlers = handlers;
+  }
+
+  send(frame: Uint8Array): void {
+    this.frames += 1;
+    this.responses.push(...(readResponses(frame) ?? []));
+  }
+
+  close(reason: string): void {
+    this.closeReason ??= reason;
+  }
+
+  raw(bytes: Uint8Array): void {
+    this.#handlers?.frame(bytes);
+  }
+
+  /** Sends the requests and returns the id of the first. */
+  request(...bodies: RequestBody[]): number {
+    return this.requestWithin(5_000, ...bodies);
+  }
+
+  requestWithin(timeoutMs: number, ...bodies: RequestBody[]): number {
+    const first = this.#nextId;
+    const requests = bodies.map((body) => ({ id: this.#nextId++, timeoutMs, body }));
+    for (const frame of requestFrames(requests)) this.raw(frame);
+    return first;
+  }
+
+  hangUp(): void {
+    this.#handlers?.closed("remote", "the client is gone");
+  }
+
+  codes(): (string | undefined)[] {
+    return this.responses.map(({ body }) => (body.kind === "failed" ? body.failure.code : body.kind));
+  }
+}
+
+export function serverOf(
+  node: FakeRaftNode,
+  host: MachineHost,
+  clock: Clock,
+  limits: Partial<ServerLimits>,
+): ClientServer {
+  return createClientServer(
+    { node, host, clock, logger: silentLogger },
+    {
+      pid: 42,
+      address: "ws://10.0.0.1:7101",
+      configuredPeers: { a: "ws://10.0.0.1:7101" },
+      heartbeatMs: 50,
+      electionTimeoutMinMs: 150,
+      electionTimeoutMaxMs: 300,
+      limits: { ...defaultServerLimits, ...limits },
+    },
+  );
+}
+
+export function connect<Wire extends ClientWire>(server: ClientServer, wire: Wire): Wire {
+  const answer = server.accept(clientHello());
+  if (answer.kind === "refuse") throw new Error(answer.reason);
+  answer.opened(wire);
+  return wire;
+}
+
+export class WatchWire extends ClientWire {
+  watch(request: Partial<WatchRequest> = {}): number {
+    const all: WatchRequest = {
+      kind: "watch",
+      range: { from: "", to: "" },
+      from: 1,
+      filter: "all",
+      previous: false,
+    };
+    return this.request({ ...all, ...request });
+  }
+
+  of(id: number): ResponseBody[] {
+    return this.responses.filter((answer) => answer.id === id).map(({ body }) => body);
+  }
+
+  /** Returns the revisions that the watch received, followed by the kind of its final response, if any. */
+  received(id: number): (number | string)[] {
+    return this.of(id).flatMap((body) =>
+      body.kind === "watching" ? [] : [body.kind === "changed" ? body.revision : body.kind],
+    );
+  }
+}

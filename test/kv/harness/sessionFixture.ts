@@ -1,0 +1,63 @@
+/** A session expirer on a fake Raft node, in virtual time. */
+
+import { createMachineHost, type MachineHost, SessionExpirer } from "@quorate/kv/internal";
+import { type Command, decodeProposal, encodeProposal } from "@quorate/protocol";
+import { silentLogger } from "@quorate/raft";
+import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
+import { FakeRaftNode } from "./fakeRaftNode.ts";
+
+export const ttlMs = 4_000;
+export const heartbeatMs = 50;
+/** Sessions per entry. */
+export const batchSize = 8;
+
+export class SessionFixture {
+  readonly clock: VirtualClock = virtualClock();
+  readonly host: MachineHost = createMachineHost();
+  readonly node: FakeRaftNode = new FakeRaftNode(this.host.machine);
+
+  start(): SessionExpirer {
+    const { clock, host, node } = this;
+    const made = new SessionExpirer(
+      { node, clock, logger: silentLogger, store: host.store },
+      { heartbeatMs, electionTimeoutMinMs: 150, maxSessionsPerBatch: batchSize, maxBatchesInFlight: 2 },
+    );
+    host.onSessionOpened = (session) => made.opened(session);
+    return made;
+  }
+
+  commit(command: Command): number {
+    const { result } = this.node.commit(encodeProposal({ origin: { kind: "anonymous" }, command }));
+    return result.kind === "sessionOpened" ? result.session : 0;
+  }
+
+  open(): number {
+    return this.commit({ kind: "openSession", ttlMs });
+  }
+
+  /** Attaches a key, using sequence number `n`. */
+  attach(session: number, n: number, key: string): void {
+    const origin = { kind: "session", session, sequence: n, ackedBelow: n } as const;
+    const value = new Uint8Array(1);
+    const write = { key, value, format: "bytes", condition: { kind: "none" }, attached: true } as const;
+    this.node.commit(encodeProposal({ origin, command: { kind: "put", ...write } }));
+  }
+
+  expiries(): number[] {
+    return this.node.proposed.flatMap(expiredBy);
+  }
+
+  /** Intercepts expiry proposals. Other proposals commit immediately. */
+  onExpiry(react: () => Promise<void> | undefined): void {
+    const { node } = this;
+    node.onPropose = () => (expiredBy(node.proposed.at(-1)).length > 0 ? react() : undefined);
+  }
+}
+
+// Returns the sessions that a proposal would expire.
+
+export function expiredBy(data: Uint8Array | undefined): number[] {
+  const decoded = decodeProposal(data ?? new Uint8Array(0));
+  if (decoded.kind !== "proposal" || decoded.proposal.command.kind !== "expireSessions") return [];
+  return decoded.proposal.command.sessions.map(({ session }) => session);
+}

@@ -1,0 +1,241 @@
+import { readFileSync } from "node:fs";
+import { request } from "node:http";
+import { join as pathOf } from "node:path";
+import { metricsText } from "@quorate/client/internal";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { join, type NodeCluster } from "@quorate/kv";
+import { type AssembledNode, NodeRoutes } from "@quorate/kv/internal";
+import { systemClock } from "@quorate/raft";
+import { afterEach, describe, expect, it } from "vitest";
+import { handleWatch } from "../../packages/kv/src/http/watch.ts";
+
+const ended: NodeCluster[] = [];
+
+afterEach(async () => {
+  await Promise.all(ended.splice(0).map((cluster) => cluster.close()));
+});
+
+interface Answer {
+  readonly status: number;
+  readonly type: string;
+  readonly body: string;
+}
+
+function get(cluster: NodeCluster, path: string, headers = {}, method = "GET"): Promise<Answer> {
+  const url = new URL(path, cluster.node.address.replace("ws:", "http:"));
+  return new Promise((resolve, reject) => {
+    const httpRequest = request(url, { method, headers, agent: false }, (response) => {
+      let body = "";
+      response.setEncoding("utf8").on("data", (part: string) => {
+        body += part;
+      });
+      response.once("end", () => {
+        resolve({ status: response.statusCode ?? 0, type: response.headers["content-type"] ?? "", body });
+      });
+    });
+    httpRequest.once("error", reject).end();
+  });
+}
+
+async function singleNode(secret?: string): Promise<NodeCluster> {
+  const cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", secret });
+  ended.push(cluster);
+  await cluster.kv.put("key", "value");
+  return cluster;
+}
+
+describe("a node's HTTP server", () => {
+  it("reports liveness and readiness", async () => {
+    const cluster = await singleNode();
+    expect(await get(cluster, "/healthz")).toMatchObject({ status: 200, body: "ok\n" });
+    expect(await get(cluster, "/readyz?verbose")).toMatchObject({ status: 200, body: "ok\n" });
+    expect(await get(cluster, "/other")).toMatchObject({ status: 404 });
+    expect(await get(cluster, "/healthz", {}, "POST")).toMatchObject({ status: 405 });
+    expect(await get(cluster, "/healthz", {}, "HEAD")).toMatchObject({ status: 200, body: "" });
+  });
+
+  it("reports a node without its peers as live but not ready", async () => {
+    const port = await freePortBlock(2);
+    const peers = { a: `ws://127.0.0.1:${port}`, b: `ws://127.0.0.1:${port + 1}` };
+    const cluster = await join({ id: "a", memory: true, peers });
+    ended.push(cluster);
+    expect(await get(cluster, "/healthz")).toMatchObject({ status: 200 });
+    expect(await get(cluster, "/readyz")).toMatchObject({
+      status: 503,
+      body: expect.stringMatching(/not belong to a cluster/),
+    });
+  });
+
+  it("counts a response as unsent until its request ends", async () => {
+    const node = (await singleNode()) as AssembledNode;
+    const routes = new NodeRoutes();
+    routes.open({ ...node, clock: systemClock() });
+    await node.kv.put("large", "v".repeat(500_000));
+    const ended = new AbortController();
+    const query = new URLSearchParams("key=large&from=1");
+    await routes.handle({
+      path: "/v1/watch",
+      query,
+      isTrusted: true,
+      signal: ended.signal,
+      disconnect: () => {},
+    });
+    const before = node.server.unsent.bytes;
+    ended.abort();
+    expect(before - node.server.unsent.bytes).toBeGreaterThan(500_000);
+  });
+
+  it("serves metrics in the Prometheus format", async () => {
+    const cluster = await singleNode();
+    const { status, type, body } = await get(cluster, "/metrics");
+    expect([status, type]).toEqual([200, "text/plain; version=0.0.4; charset=utf-8"]);
+    expect(body).toMatch(/^quorate_store_keys 1$/m);
+    expect(body).toMatch(/^quorate_raft_role\{role="leader"\} 1$/m);
+    expect(body).toMatch(/^quorate_raft_has_leader 1$/m);
+    expect(body).toMatch(/^quorate_client_requests_completed_total\{kind="write"\} [1-9]/m);
+    expect(body).toMatch(/^quorate_client_session_remaining_seconds\{session="\d+"\} 1[0-5]\./m);
+    const names = new Set<string>();
+    for (const line of body.trimEnd().split("\n")) {
+      const match =
+        /^(?:# (?:HELP|TYPE) (\w+) .+|(\w+)(?:\{\w+="[^"]*"(?:,\w+="[^"]*")*\})? [-+.e\d]+)$/.exec(line);
+      expect(match, line).not.toBeNull();
+      if (match?.[1] !== undefined) names.add(match[1]);
+      else expect(names).toContain(match?.[2]?.replace(/(?<=_seconds)_(?:bucket|sum|count)$/, ""));
+    }
+  });
+
+  it("serves exactly the documented metrics", async () => {
+    const page = readFileSync(pathOf(import.meta.dirname, "../../docs/reference/metrics.md"), "utf8");
+    const documented = [...page.matchAll(/^\| `(\w+)` \| (\w+) \| [^|]*\| (.+) \|$/gm)].map(
+      ([, name, kind, help]) => `# HELP ${name} ${help}\n# TYPE ${name} ${kind}`,
+    );
+    const { body } = await get(await singleNode(), "/metrics");
+    expect(documented).toEqual(body.match(/^# HELP .*\n# TYPE .*$/gm));
+    // Labels that appear in the output must be documented too.
+    const labelled = [...body.matchAll(/^(\w+?)(?:_bucket|_sum|_count)?\{(\w+)=/gm)];
+    expect(labelled.length).toBeGreaterThan(10);
+    for (const [, name, label] of labelled) {
+      expect(page).toMatch(new RegExp(`^\\| \`${name}\` \\| \\w+ \\| [^|]*\`${label}\``, "m"));
+    }
+  });
+
+  it("requires the secret for metrics but not for health checks", async () => {
+    const secret = "correct horse battery staple";
+    const cluster = await singleNode(secret);
+    expect(await get(cluster, "/metrics")).toMatchObject({ status: 401 });
+    expect(await get(cluster, "/metrics", { authorization: "Bearer wrong" })).toMatchObject({ status: 401 });
+    expect(await get(cluster, "/metrics", { authorization: `Bearer ${secret}` })).toMatchObject({
+      status: 200,
+    });
+    expect(await get(cluster, "/healthz")).toMatchObject({ status: 200 });
+  });
+});
+
+describe("the watch over HTTP", () => {
+  async function ask(cluster: NodeCluster, query: string): Promise<Record<string, unknown>> {
+    const { status, body } = await get(cluster, `/v1/watch?${query}`);
+    return { status, ...JSON.parse(body) };
+  }
+
+  it("returns a starting revision, and then each change once, in order", async () => {
+    const cluster = await singleNode();
+    const { next } = await ask(cluster, "prefix=jobs/");
+    const waited = ask(cluster, `prefix=jobs/&from=${next}`);
+    const first = await cluster.kv.put("jobs/1", { n: 1 });
+    await cluster.kv.put("other", "x");
+    expect(await waited).toMatchObject({
+      status: 200,
+      events: [
+        { kind: "put", key: "jobs/1", revision: first.revision, value: { n: 1 }, format: "json", version: 1 },
+      ],
+      next: first.revision + 1,
+    });
+    await cluster.kv.put("jobs/2", Uint8Array.of(1, 2));
+    const { revision } = await cluster.kv.delete("jobs/1");
+    const kinds: unknown[] = [];
+    for (let from = first.revision + 1; from <= revision; ) {
+      const page = await ask(cluster, `prefix=jobs/&from=${from}`);
+      for (const event of page.events as { kind: string; key: string }[])
+        kinds.push(`${event.kind} ${event.key}`);
+      from = page.next as number;
+    }
+    expect(kinds).toEqual(["put jobs/2", "delete jobs/1"]);
+  });
+
+  it("limits the size of a response", async () => {
+    const bytes = new Uint8Array(500_000);
+    let revision = 0;
+    const next = async () => {
+      revision += 1;
+      const entry = { value: "v".repeat(bytes.length), format: "text", bytes, createRevision: 1, version: 1 };
+      return { value: { kind: "put", key: "k", revision, last: revision % 2 === 0, entry } };
+    };
+    const kv = { watch: () => ({ next, return: async () => {} }) };
+    const query = new URLSearchParams("key=k&from=1");
+    const { signal } = new AbortController();
+    const httpRequest = { path: "/v1/watch", query, isTrusted: true, disconnect: () => {}, signal };
+    const page = await handleWatch(
+      { kv, clock: systemClock(), raft: { status: () => ({ clusterId: "c" }) } } as never,
+      httpRequest,
+      async (make) => make(),
+    );
+    // The response includes both events of the second revision.
+    expect(JSON.parse(String(page.body))).toMatchObject({ events: { length: 4 }, next: 5 });
+  });
+
+  it("refuses to resume a watch of another cluster", async () => {
+    const cluster = await singleNode();
+    const { next, cluster: id } = await ask(cluster, "key=k");
+    const resume = (clusterId: unknown) =>
+      ask(cluster, `key=k&from=${next}&cluster=${clusterId}&timeoutMs=0`);
+    expect(await resume(id)).toMatchObject({ status: 200, cluster: cluster.node.status().clusterId });
+    expect(await resume("0".repeat(32))).toMatchObject({ status: 410, error: { code: "CLUSTER_CHANGED" } });
+  });
+
+  it("returns no events on timeout", async () => {
+    const cluster = await singleNode();
+    const { next } = await ask(cluster, "key=quiet");
+    expect(await ask(cluster, `key=quiet&from=${next}&timeoutMs=50`)).toMatchObject({
+      status: 200,
+      events: [],
+    });
+  });
+
+  it("rejects invalid queries and compacted revisions", async () => {
+    const cluster = await singleNode();
+    expect(await ask(cluster, "")).toMatchObject({ status: 400, error: { code: "INVALID_ARGUMENT" } });
+    expect(await ask(cluster, "key=a&from=x")).toMatchObject({ status: 400 });
+    await cluster.kv.limit({ historyRevisions: 1 });
+    for (let n = 0; n < 5; n += 1) await cluster.kv.put("key", n);
+    expect(await ask(cluster, "key=key&from=1")).toMatchObject({ status: 410, error: { code: "COMPACTED" } });
+  });
+
+  it("requires the secret", async () => {
+    expect(await get(await singleNode("correct horse battery staple"), "/v1/watch?key=a")).toMatchObject({
+      status: 401,
+    });
+  });
+});
+
+it("all endpoints return 503 while the node starts", () => {
+  const httpRequest = {
+    query: new URLSearchParams(),
+    isTrusted: true,
+    disconnect: () => {},
+    signal: new AbortController().signal,
+  };
+  const routes = new NodeRoutes();
+  for (const path of ["/healthz", "/readyz", "/metrics", "/v1/watch"]) {
+    expect(routes.handle({ ...httpRequest, path })).toMatchObject({
+      status: 503,
+      body: "This node is starting.\n",
+    });
+  }
+});
+
+it("label values are escaped", () => {
+  const samples = [{ labels: { name: 'a "b"\\\nc' }, value: 1.5 }];
+  expect(metricsText([{ name: "x", kind: "gauge", help: "An x", samples }])).toBe(
+    '# HELP quorate_x An x\n# TYPE quorate_x gauge\nquorate_x{name="a \\"b\\"\\\\\\nc"} 1.5\n',
+  );
+});

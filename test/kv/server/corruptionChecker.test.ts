@@ -1,0 +1,88 @@
+import { createMachineHost, type MachineHost } from "@quorate/kv/internal";
+import { type Command, encodeProposal } from "@quorate/protocol";
+import { asIndex, asTerm, type Entry, silentLogger } from "@quorate/raft";
+import { describe, expect, it } from "vitest";
+import {
+  CorruptionChecker,
+  checkIntervalEntries,
+} from "../../../packages/kv/src/server/tasks/corruptionChecker.ts";
+import { member } from "../../transport/harness.ts";
+
+type Proposing = ConstructorParameters<typeof CorruptionChecker>[0]["node"];
+
+interface Replica {
+  readonly host: MachineHost;
+  readonly checker: CorruptionChecker;
+  readonly proposed: Uint8Array[];
+}
+
+function replica(id: "a" | "b", role: "leader" | "follower"): Replica {
+  const host = createMachineHost();
+  const proposed: Uint8Array[] = [];
+  const node = {
+    member: member(id),
+    status: () => ({ role }),
+    propose: (data: Uint8Array) => {
+      proposed.push(data);
+      return Promise.resolve();
+    },
+  } as unknown as Proposing;
+  const checker = new CorruptionChecker({ node, logger: silentLogger, defer: (fn) => fn() });
+  host.onApplied = (entry) => checker.applied(entry, host.store);
+  return { host, checker, proposed };
+}
+
+function entryOf(index: number, data: Uint8Array): Entry {
+  return { index: asIndex(index), term: asTerm(1), kind: "command", data };
+}
+
+function write(index: number, value = index): Entry {
+  const bytes = Uint8Array.of(value % 256, value >> 8);
+  const condition = { kind: "none" } as const;
+  const command: Command = { kind: "put", key: `k${index % 100}`, value: bytes, format: "bytes", condition };
+  return entryOf(index, encodeProposal({ origin: { kind: "anonymous" }, command }));
+}
+
+function applyUpTo({ host }: Replica, first: number, last: number): void {
+  for (let index = first; index <= last; index += 1) host.machine.apply(write(index));
+}
+
+describe("the corruption checker", () => {
+  it("reports nothing for equal stores, including one restored from a snapshot", () => {
+    const [leader, follower] = [replica("a", "leader"), replica("b", "follower")];
+    applyUpTo(leader, 1, 3_000);
+    const restoration = follower.host.machine.restore();
+    for (const chunk of leader.host.machine.view().chunks()) restoration.add(chunk);
+    restoration.finish();
+    for (const one of [leader, follower]) applyUpTo(one, 3_001, checkIntervalEntries);
+    expect(leader.proposed).toHaveLength(1);
+    expect(follower.proposed).toHaveLength(0);
+    for (const { host, checker } of [leader, follower]) {
+      host.machine.apply(entryOf(checkIntervalEntries + 1, leader.proposed[0] as Uint8Array));
+      expect(checker.warning).toBeUndefined();
+    }
+    expect(follower.host.store.revision).toBe(checkIntervalEntries);
+  });
+
+  it("reports the index and the leader if a value differs", () => {
+    const [leader, follower] = [replica("a", "leader"), replica("b", "follower")];
+    applyUpTo(leader, 1, checkIntervalEntries);
+    applyUpTo(follower, 1, 3_999);
+    follower.host.machine.apply(write(4_000, 7));
+    applyUpTo(follower, 4_001, checkIntervalEntries);
+    for (const { host } of [leader, follower]) {
+      host.machine.apply(entryOf(checkIntervalEntries + 1, leader.proposed[0] as Uint8Array));
+    }
+    expect(leader.checker.warning).toBeUndefined();
+    expect(follower.checker.warning).toContain(
+      "At entry 4096 the store of this node differed from that of the leader, a",
+    );
+  });
+
+  it("skips an index for which it has no digest", () => {
+    const [leader, late] = [replica("a", "leader"), replica("b", "follower")];
+    applyUpTo(leader, 1, checkIntervalEntries);
+    late.host.machine.apply(entryOf(checkIntervalEntries + 1, leader.proposed[0] as Uint8Array));
+    expect(late.checker.warning).toBeUndefined();
+  });
+});

@@ -1,0 +1,84 @@
+import { type ByteString, byteStringOf, type GrantEnd } from "@quorate/protocol";
+import { silentLogger } from "@quorate/raft";
+import { beforeEach, describe, expect, it } from "vitest";
+import {
+  flappingLosses,
+  flappingWindowMs,
+  LeaseStats,
+} from "../../../packages/kv/src/server/tasks/leaseStats.ts";
+import { virtualClock } from "../../client/virtualClock.ts";
+
+const clock = virtualClock();
+let warnings: string[];
+let ends: LeaseStats;
+
+beforeEach(() => {
+  warnings = [];
+  ends = new LeaseStats(clock, {
+    ...silentLogger,
+    warn: (_fields: unknown, message: string) => void warnings.push(message),
+  });
+  ends.leadershipGained();
+});
+
+function end(name: ByteString, how: GrantEnd, times = 1): void {
+  for (let n = 0; n < times; n += 1) ends.applied([{ name, end: how }]);
+}
+
+describe("flapping detection", () => {
+  it("logs once and shows a status warning while the lease is flapping", () => {
+    end("x", "expired", flappingLosses - 2);
+    end("x", "lost");
+    expect([ends.flapping, ends.warnings, warnings]).toEqual([[], [], []]);
+    end("x", "revoked");
+    expect(ends.flapping).toEqual(["x"]);
+    end("x", "revoked", 2);
+    expect(ends.warnings).toEqual([
+      expect.stringMatching(/^The lease "x" was lost 5 times within 5 minutes/),
+    ]);
+    expect(warnings).toEqual(ends.warnings);
+    clock.stall(flappingWindowMs + 1);
+    expect([ends.flapping, ends.warnings]).toEqual([[], []]);
+  });
+
+  it("ignores releases, and single losses of many leases", () => {
+    end("lock", "released", 1_000);
+    end("lock", "closed", 1_000);
+    for (let n = 0; n < 20_000; n += 1) end(`crowd ${n}`, "expired");
+    expect(ends.flapping).toEqual([]);
+    expect(ends.counts.get("released")).toBe(1_000);
+    expect(ends.counts.get("expired")).toBe(20_000);
+  });
+
+  it("tracks a lease among thousands of others and eventually evicts it", () => {
+    const crowd = (from: number, count: number): void => {
+      for (let n = from; n < from + count; n += 1) end(`crowd ${n}`, "expired");
+    };
+    for (let n = 0; n < flappingLosses; n += 1) {
+      crowd(n * 4_000, 4_000);
+      end("x", "expired");
+    }
+    expect(ends.flapping).toEqual(["x"]);
+    crowd(50_000, 10_100);
+    expect(ends.flapping).toEqual([]);
+    end("x", "expired", flappingLosses - 1);
+    expect(ends.flapping).toEqual([]);
+  });
+
+  it("counts only losses in the current leader term", () => {
+    ends.leadershipLost();
+    end("x", "expired", 10);
+    ends.leadershipGained();
+    end("x", "expired", flappingLosses - 1);
+    expect(ends.flapping).toEqual([]);
+    end("x", "unclaimed");
+    expect(ends.flapping).toEqual(["x"]);
+    ends.leadershipLost();
+    expect(ends.flapping).toEqual([]);
+  });
+
+  it("shows the lease name as Unicode text", () => {
+    end(byteStringOf(Buffer.from("größe")), "expired", flappingLosses);
+    expect(ends.warnings[0]).toContain('"größe"');
+  });
+});

@@ -1,3 +1,0 @@
-import { testShard } from "./namedSuite.ts";
-
-testShard(3, 4);

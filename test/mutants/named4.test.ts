@@ -1,3 +1,0 @@
-import { testShard } from "./namedSuite.ts";
-
-testShard(4, 4);

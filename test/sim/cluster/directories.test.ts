@@ -1,0 +1,71 @@
+import * as sim from "@quorate/sim";
+import { describe, expect, it } from "vitest";
+import { healthyCluster, leaderOf, operateFor, outcomeOf, verdict } from "../harness/scenarios.ts";
+
+async function loadedCluster(seed: number) {
+  const simulation = await healthyCluster(sim, { seed, nodes: 3, layer: "raft" });
+  await operateFor(sim, simulation, 500);
+  const leader = leaderOf(simulation);
+  const victim = simulation.cluster.hosts.find((host) => host !== leader) as sim.SimulatedHost;
+  return { simulation, victim };
+}
+
+describe("a directory that was wiped", () => {
+  it("is refused as an unknown incarnation, while the cluster continues", async () => {
+    const { simulation, victim } = await loadedCluster(21);
+    const { cluster } = simulation;
+    const lines: string[] = [];
+    cluster.wipe(victim);
+    cluster.start(victim);
+    await sim.runFor(simulation, 8_000);
+    const status = victim.running?.raft.status();
+    expect(status?.lifecycle).toBe("uninitialized");
+    lines.push(...(status?.warnings ?? []));
+    expect(lines.join("\n")).toMatch(/wiped/);
+    expect(await outcomeOf(sim, simulation, simulation.workload.write(leaderOf(simulation), 1_000))).toBe(
+      true,
+    );
+    await sim.checkRecovery(simulation);
+    expect(verdict(simulation)).toBe("nothing violated");
+  });
+});
+
+describe("an older copy of a directory", () => {
+  it("is refused by peers with a higher watermark, and the node stops", async () => {
+    const { simulation, victim } = await loadedCluster(22);
+    const { cluster } = simulation;
+    const copy = cluster.copy(victim);
+    await operateFor(sim, simulation, 500);
+    cluster.rollBack(victim, copy);
+    cluster.start(victim);
+    await sim.runFor(simulation, 8_000, () => victim.stopReason !== undefined);
+    expect(victim.stopReason).toMatch(/older copy/);
+    cluster.start(victim);
+    await sim.runFor(simulation, 2_000, () => victim.stopReason !== undefined);
+    expect(victim.stopReason).toMatch(/quarantined/);
+    expect(await outcomeOf(sim, simulation, simulation.workload.write(leaderOf(simulation), 1_000))).toBe(
+      true,
+    );
+    expect(verdict(simulation)).toBe("nothing violated");
+  });
+});
+
+describe("a log that silently lost batches", () => {
+  it.each([0, 0.3, 0.6, 0.9])(
+    "keeps its node from voting until it has recovered them, cut at %d of the log",
+    async (share) => {
+      const { simulation, victim } = await loadedCluster(23);
+      const { cluster, history } = simulation;
+      const count = victim.directory.batchCount;
+      cluster.rot(victim, Math.floor(count * share), count);
+      cluster.start(victim);
+      await sim.runFor(simulation, 6_000);
+      const found =
+        (history.probes.get("data loss detected") ?? 0) + (history.probes.get("membership record lost") ?? 0);
+      expect(found + (victim.isUp ? 0 : 1)).toBeGreaterThan(0);
+      await operateFor(sim, simulation, 200);
+      await sim.checkRecovery(simulation);
+      expect(verdict(simulation)).toBe("nothing violated");
+    },
+  );
+});

@@ -1,0 +1,140 @@
+/** Seeds of the `membership` profile, and regression tests for bugs that such seeds found. */
+import { type MemberId, nodeIdOf } from "@quorate/raft";
+import {
+  heal,
+  healthyLink,
+  healthyProfile,
+  namedProfiles,
+  openSimulation,
+  partition,
+  runFor,
+  runUntilLeader,
+  simulate,
+} from "@quorate/sim";
+import { describe, expect, it } from "vitest";
+import { report } from "../harness/seedRuns.ts";
+
+const { profile } = namedProfiles.membership;
+const durationMs = 4_000;
+
+describe.each(["raft", "store"] as const)("membership changes, layer %s", (layer) => {
+  for (let seed = 1; seed <= 20; seed += 1) {
+    const nodes = 1 + (seed % 7);
+    it(`seed ${seed} with ${nodes} initial nodes has no violation`, { timeout: 120_000 }, async () => {
+      const result = await simulate({ seed, nodes, layer, profile, durationMs });
+      if (result.violations.length > 0) expect.fail(report(result, "membership"));
+      if (seed % 5 !== 0) return;
+      const again = await simulate({ seed, nodes, layer, profile, durationMs });
+      expect(again.traceHash).toBe(result.traceHash);
+      const replayed = await simulate({ schedule: result.schedule });
+      expect(replayed.traceHash).toBe(result.traceHash);
+    });
+  }
+});
+
+describe("a member that was partitioned while another node joined", () => {
+  it("follows the new node as leader, although its own log does not list that node", async () => {
+    const simulation = openSimulation({
+      seed: 5,
+      nodes: 3,
+      layer: "raft",
+      // Resetting the connections discards the messages sent during the partition.
+      profile: { ...healthyProfile, link: { ...healthyLink, healMode: "reset" }, spares: 1 },
+    });
+    const { cluster, history } = simulation;
+    cluster.startAll();
+    const leader = await runUntilLeader(simulation);
+    const names = cluster.hosts.map(({ name }) => name);
+    const away = cluster.hosts.find((host) => host !== leader && !host.isSpare)!;
+    const newcomer = cluster.host("d");
+    partition(
+      simulation,
+      [away.name],
+      names.filter((name) => name !== away.name),
+    );
+    cluster.join(newcomer, { votes: true, replaces: undefined });
+    const isVoter = (): boolean => history.configuration?.configuration.voters.length === 4;
+    expect(await runFor(simulation, 20_000, isVoter)).toBe(true);
+    cluster.transfer(leader, "d");
+    expect(await runFor(simulation, 5_000, () => cluster.leader() === newcomer)).toBe(true);
+    heal(simulation);
+    const hasAll = (): boolean =>
+      away.member?.state?.commitIndex === newcomer.member?.state?.log.lastIndex &&
+      newcomer === cluster.leader();
+    expect(await runFor(simulation, 10_000, hasAll)).toBe(true);
+  });
+});
+
+describe("a node that is wiped again before it was promoted", () => {
+  it.each(["raft", "store"] as const)("still replaces its old incarnation, layer %s", async (layer) => {
+    const simulation = openSimulation({ seed: 6, nodes: 3, layer, profile: healthyProfile });
+    const { cluster, history } = simulation;
+    cluster.startAll();
+    const leader = await runUntilLeader(simulation);
+    const wiped = cluster.hosts.find((host) => host !== leader)!;
+    const rest = cluster.hosts.filter((host) => host !== wiped).map(({ name }) => name);
+    const plan = { votes: true, replaces: undefined };
+    cluster.wipe(wiped, plan);
+    cluster.start(wiped);
+    const waits = (): boolean =>
+      leader.member?.state?.log.configurations.at(-1)?.configuration.learners.length === 1;
+    expect(await runFor(simulation, 10_000, waits)).toBe(true);
+    partition(simulation, [wiped.name], rest);
+    await runFor(simulation, 500);
+    expect(waits()).toBe(true);
+    cluster.wipe(wiped, plan);
+    heal(simulation);
+    cluster.start(wiped);
+    const isBack = (): boolean =>
+      history.configuration?.configuration.voters.some(({ id }) => id === wiped.member?.member) === true;
+    expect(await runFor(simulation, 20_000, isBack)).toBe(true);
+  });
+});
+
+describe("a joining node that is removed before it learns that it was added", () => {
+  it.each(["raft", "store"] as const)("retries and joins, layer %s", async (layer) => {
+    const profile = { ...healthyProfile, spares: 1 };
+    const simulation = openSimulation({ seed: 7, nodes: 3, layer, profile });
+    const { cluster, history } = simulation;
+    cluster.startAll();
+    await runUntilLeader(simulation);
+    const newcomer = cluster.host("d");
+    const named = (): MemberId | undefined => {
+      const { voters, learners } = history.configuration?.configuration ?? { voters: [], learners: [] };
+      return [...voters, ...learners].find(({ id }) => nodeIdOf(id) === "d")?.id;
+    };
+    cluster.join(newcomer, { votes: true, replaces: undefined });
+    // Partition the node as soon as it becomes a member.
+    const isAdded = await runFor(simulation, 10_000, () => {
+      if (named() === undefined) return false;
+      partition(simulation, ["d"], ["a", "b", "c"]);
+      return true;
+    });
+    expect(isAdded && newcomer.isJoining).toBe(true);
+    cluster.changeMembers(cluster.leader()!, [{ kind: "remove", id: named()! }]);
+    expect(await runFor(simulation, 10_000, () => named() === undefined)).toBe(true);
+    heal(simulation);
+    expect(await runFor(simulation, 30_000, () => named() !== undefined && !newcomer.isJoining)).toBe(true);
+    expect(history.violations).toEqual([]);
+  });
+});
+
+describe("a wiped and removed node that was restarted with its old options", () => {
+  it("can join again", async () => {
+    const simulation = openSimulation({ seed: 8, nodes: 3, layer: "raft", profile: healthyProfile });
+    const { cluster, history } = simulation;
+    cluster.startAll();
+    const leader = await runUntilLeader(simulation);
+    const wiped = cluster.hosts.find((host) => host !== leader)!;
+    cluster.wipe(wiped);
+    const voters = (): readonly MemberId[] =>
+      (history.configuration?.configuration.voters ?? []).map(({ id }) => id);
+    const before = voters().find((id) => nodeIdOf(id) === wiped.name)!;
+    cluster.changeMembers(leader, [{ kind: "remove", id: before }]);
+    expect(await runFor(simulation, 5_000, () => voters().length === 2)).toBe(true);
+    cluster.start(wiped);
+    await runFor(simulation, 2_000);
+    cluster.join(wiped, { votes: true, replaces: undefined });
+    expect(await runFor(simulation, 10_000, () => voters().length === 3)).toBe(true);
+  });
+});

@@ -1,0 +1,145 @@
+/** Proves that each liveness check can fail, by running the liveness scenarios on mutated sources. */
+import type { LivenessName } from "@quorate/sim";
+import { describe, expect, it } from "vitest";
+import { loadMutated } from "../mutants/loadMutated.ts";
+import { occurrences, type Patch } from "../mutants/sources.ts";
+import {
+  deafFollower,
+  halfLeader,
+  leasesPassedOn,
+  restarted,
+  type ScenarioResult,
+  star,
+  undisturbed,
+} from "./harness/livenessScenarios.ts";
+import type { Simulator } from "./harness/scenarios.ts";
+
+interface Broken extends Patch {
+  readonly name: string;
+  readonly scenario: (sim: Simulator) => Promise<ScenarioResult>;
+  readonly as: LivenessName;
+}
+
+const core = "packages/raft/src/core";
+
+const noQuorumCheck: Patch = {
+  file: `${core}/step.ts`,
+  find: "      becomeFollower(state, state.currentTerm, undefined);\n      return;",
+  replace: "      leaderState.quorumCheckMs = nowMs + options.electionTimeoutMaxMs;",
+};
+
+const broken: readonly Broken[] = [
+  {
+    name: "a leader without a quorum keeps sending heartbeats",
+    ...noQuorumCheck,
+    scenario: (sim) => star(sim, "raft"),
+    as: "L1 stable leader",
+  },
+  {
+    name: "a follower's read is never answered",
+    file: `${core}/reads.ts`,
+    find: 'if (read.kind === "remote") respond(state, read.from, read.requestId, index);',
+    replace: 'if (read.kind === "remote") continue;',
+    scenario: (sim) => undisturbed(sim, "raft"),
+    as: "L2 service",
+  },
+  {
+    name: "followers do not learn of later commits",
+    file: `${core}/replication/commit.ts`,
+    find: "if (index <= state.commitIndex) return;",
+    replace: 'if (index <= state.commitIndex || (state.role !== "leader" && index > 8)) return;',
+    scenario: (sim) => undisturbed(sim, "raft"),
+    as: "L3 convergence",
+  },
+  {
+    name: "equal logs lead to different states",
+    file: "packages/sim/src/cluster/nodeFactory.ts",
+    find: "machine }, digest: machine.digest };",
+    replace: "machine }, digest: () => host.name + machine.digest() };",
+    scenario: (sim) => undisturbed(sim, "raft"),
+    as: "L3 convergence",
+  },
+  {
+    name: "there is no pre-vote",
+    file: `${core}/election.ts`,
+    find: "  becomePreCandidate(state);\n",
+    replace: "  campaign(state);\n  if (state.recoveryTarget === undefined) return;\n",
+    scenario: (sim) => deafFollower(sim, "raft"),
+    as: "L4 no election storm",
+  },
+  {
+    name: "a leader never checks its quorum",
+    ...noQuorumCheck,
+    scenario: (sim) => halfLeader(sim, "raft", "send"),
+    as: "L7 isolated leader steps down",
+  },
+  {
+    name: "a follower does not report missing entries",
+    file: `${core}/replication/follower.ts`,
+    find: "  if (leader === undefined) return;\n  const hintIndex",
+    replace: "  if (log.lastIndex >= 0) return;\n  const hintIndex",
+    scenario: (sim) => restarted(sim, "raft", "one"),
+    as: "L11 idle catch-up",
+  },
+  {
+    name: "every heartbeat is answered with a rejection",
+    file: `${core}/replication/follower.ts`,
+    find: "if (commitIndex > Math.max(verified, state.commitIndex)) reject",
+    replace: "if (commitIndex > 0) reject",
+    scenario: (sim) => undisturbed(sim, "raft"),
+    as: "L13 no probing loop",
+  },
+  {
+    name: "heartbeats are sent each millisecond",
+    file: `${core}/replication/leader.ts`,
+    find: "leaderState.heartbeatDueMs = state.nowMs + state.options.heartbeatMs;",
+    replace: "leaderState.heartbeatDueMs = state.nowMs + 1;",
+    scenario: (sim) => undisturbed(sim, "raft"),
+    as: "L14 no busy loop",
+  },
+  {
+    name: "committed bytes still count as uncommitted",
+    file: `${core}/replication/commit.ts`,
+    find: "leaderState.uncommittedBytes -= bytes;",
+    replace: "leaderState.uncommittedBytes -= bytes - 1;",
+    scenario: (sim) => undisturbed(sim, "raft"),
+    as: "L15 nothing left pending",
+  },
+  {
+    name: "a restarted node never campaigns",
+    file: `${core}/roles.ts`,
+    find: "commitIndex, options }: RaftState): boolean {\n  if (recoveryTarget !== undefined ||",
+    replace: "commitIndex, options, bootCount }) {\n  if (bootCount > 1 || recoveryTarget !== undefined ||",
+    scenario: (sim) => restarted(sim, "raft", "all"),
+    as: "L16 full restart",
+  },
+  {
+    name: "an idle session never expires",
+    file: "packages/kv/src/server/tasks/sessionTracker.ts",
+    find: 'if (this.expiryMs(session, ttlMs) <= nowMs) return "expired";',
+    replace: 'if (this.expiryMs(session, ttlMs) < 0) return "expired";',
+    scenario: (sim) => leasesPassedOn(sim),
+    as: "L17 lease failover",
+  },
+  {
+    name: "a keep-alive is acknowledged but not recorded",
+    file: "packages/kv/src/server/tasks/sessionTracker.ts",
+    find: "this.lastSeenMs.set(session, Math.max(arrivedMs, this.lastSeenMs.get(session) ?? 0));",
+    replace: "this.lastSeenMs.set(session, this.lastSeenMs.get(session) ?? arrivedMs);",
+    scenario: (sim) => leasesPassedOn(sim),
+    as: "L17 lease failover",
+  },
+];
+
+describe("each liveness check detects its bug", () => {
+  it.each(broken)("$as: $name", { timeout: 60_000 }, async (patch) => {
+    expect(occurrences(patch), `the text to replace is in ${patch.file} once`).toBe(1);
+    const { sim, close } = await loadMutated(patch);
+    try {
+      const { simulation } = await patch.scenario(sim);
+      expect(simulation.history.violations[0]).toMatchObject({ invariant: patch.as });
+    } finally {
+      await close();
+    }
+  });
+});

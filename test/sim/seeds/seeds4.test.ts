@@ -1,0 +1,6 @@
+import { describe } from "vitest";
+import { runSeeds } from "../harness/seedRuns.ts";
+
+describe("five nodes under every fault", () => {
+  runSeeds(151, 200);
+});
