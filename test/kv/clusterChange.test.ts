@@ -2,6 +2,7 @@
 import { type Cluster, connect } from "@quorate/client";
 import { type JoinOptions, join, type NodeCluster } from "@quorate/kv";
 import { describe, expect, it, onTestFinished } from "vitest";
+import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
 
 const changed = { code: "CLUSTER_CHANGED", retryable: true, outcome: "none" };
 
@@ -94,6 +95,23 @@ describe("a client whose cluster is replaced", () => {
     await (await replace()).lease.acquire("job", { holder: "new" });
     expect((await states.next()).value).toMatchObject({ holder: "new", term: 1 });
   });
+});
+
+it("does not return to a replaced cluster whose revision is lower", async () => {
+  const dataDir = temporaryDirectory();
+  const first = await start({ dataDir });
+  const listen = first.node.address;
+  await using client = connect({ endpoints: [listen], requestTimeoutMs: 30_000 });
+  await client.kv.put("k", "first");
+  await first.close();
+  const second = await start({ listen, minRevision: 1_000 });
+  await second.kv.put("k", "second");
+  expect((await client.kv.get("k"))?.value).toBe("second");
+  await second.close();
+  const revived = await start({ listen, dataDir });
+  expect((await revived.kv.get("k"))?.value).toBe("first");
+  await expect(client.kv.put("k", "third", { timeoutMs: 500 })).rejects.toMatchObject({ code: "TIMED_OUT" });
+  await revived.close();
 });
 
 describe("minRevision", () => {

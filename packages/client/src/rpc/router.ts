@@ -59,6 +59,7 @@ const penaltyMs = 60_000;
  * running. An ordinary election must not move the client to a misconfigured node.
  */
 const clusterSwitchMs = 2_000;
+const maxReplacedClusters = 16;
 /** Transient handshake rejections. All others last until the configuration changes. */
 const transientRefusals: ReadonlySet<string> = new Set(["BUSY", "CLOSING", "STARTING"]);
 
@@ -76,6 +77,8 @@ export class Router {
   readonly #warmConnections: WarmConnections;
   readonly #changeListeners: (() => void)[] = [];
   #clusterId: string | undefined;
+  /** For each cluster that the client left, the revision that its replacement had at the time. */
+  readonly #replacedAtRevision: Map<string, number> = new Map();
   /** When a search first found another cluster and no leader of the current one. */
   #otherClusterSinceMs: number | undefined;
   #leader: Connection | undefined;
@@ -287,10 +290,16 @@ export class Router {
   #considerSwitch({ connection, status }: NodeStatus, mayStillRun: boolean): void {
     const previous = this.#clusterId;
     if (previous === undefined || !this.#isInOtherCluster(connection)) return;
+    // A revived node of a replaced cluster would lose the newer writes and grant lower fencing tokens.
+    if (status.revision < (this.#replacedAtRevision.get(connection.clusterId) ?? 0)) return;
     this.#otherClusterSinceMs ??= this.clock.nowMs();
     if (mayStillRun && this.clock.nowMs() - this.#otherClusterSinceMs < clusterSwitchMs) return;
     const { clusterId } = connection;
     this.#clusterId = clusterId;
+    this.#replacedAtRevision.set(previous, status.revision);
+    for (const oldest of [...this.#replacedAtRevision.keys()].slice(0, -maxReplacedClusters)) {
+      this.#replacedAtRevision.delete(oldest);
+    }
     this.#otherClusterSinceMs = undefined;
     this.#newestTerm = 0;
     this.#guessedAfterTerm = 0;
