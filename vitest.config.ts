@@ -1,6 +1,8 @@
 /**
- * Tests import the sources (condition `development`) and run in parallel. Process tests use the built CLI. They run
- * last, one file at a time, because they are sensitive to timing.
+ * `pnpm test` runs the "fast" project. `pnpm test:full` adds "slow" and "processes".
+ *
+ * Tests import the sources (condition `development`). Process tests use the built CLI. They run last, one file at a
+ * time, because they are sensitive to timing.
  */
 import { defineConfig } from "vitest/config";
 
@@ -8,7 +10,18 @@ const sources = {
   resolve: { conditions: ["development"] },
   ssr: { resolve: { conditions: ["development", "node", "import", "module", "default"] } },
 };
-const timeouts = { testTimeout: 60_000, hookTimeout: 60_000 };
+const common = { pool: "forks", testTimeout: 180_000, hookTimeout: 60_000 };
+
+/** Long simulations, exhaustive searches, mutants, and tests that depend on real timers. */
+const slow = [
+  "test/{explorer,mutants,raft/specification,sim/seeds}/*.test.ts",
+  "test/sim/{determinism,liveness,livenessMutants,networkFaults,oracle,processFaults,viewer}.test.ts",
+  "test/sim/cluster/{directories,membership,powerCuts,restoredCluster,sessions}.test.ts",
+  "test/sim/leases/{invariants,leaderChanges,mutualExclusion,stress}.test.ts",
+  "test/sim/{checker/agreement,checker/knownHistories,property/checkSafety}.test.ts",
+  "test/storage/{crash,hostFaults,recovery}.test.ts",
+  "test/{cli/guardedChild,client/fencing/pglite,client/longPolls,tidy/tree}.test.ts",
+];
 
 export default defineConfig({
   test: {
@@ -18,24 +31,24 @@ export default defineConfig({
       {
         ...sources,
         test: {
-          name: "code",
+          ...common,
+          name: "fast",
           include: ["test/**/*.test.ts"],
-          exclude: ["**/node_modules/**", "test/nightly/**", "test/process/**", "test/system/**"],
-          pool: "forks",
+          exclude: ["**/node_modules/**", "test/{nightly,process,system}/**", ...slow],
+          // Loading the packages again for each file would take longer than the tests.
+          isolate: false,
           sequence: { groupOrder: 0 },
-          ...timeouts,
         },
       },
+      { ...sources, test: { ...common, name: "slow", include: slow, sequence: { groupOrder: 1 } } },
       {
         ...sources,
         test: {
+          ...common,
           name: "processes",
           include: ["test/process/**/*.test.ts"],
-          pool: "forks",
           fileParallelism: false,
-          sequence: { groupOrder: 1 },
-          testTimeout: 180_000,
-          hookTimeout: 60_000,
+          sequence: { groupOrder: 2 },
         },
       },
     ],
