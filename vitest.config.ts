@@ -20,7 +20,7 @@ const slow = [
   "test/sim/leases/{invariants,leaderChanges,mutualExclusion,stress}.test.ts",
   "test/sim/{checker/agreement,checker/knownHistories,property/checkSafety}.test.ts",
   "test/storage/{crash,hostFaults,recovery}.test.ts",
-  "test/{cli/guardedChild,client/fencing/pglite,client/longPolls,tidy/tree}.test.ts",
+  "test/{cli/guardedChild,client/fencing/pglite,client/longPolls,tidy/tree,transport/invalidInput}.test.ts",
 ];
 
 export default defineConfig({

@@ -79,7 +79,9 @@ async function prepare(client: RawClient, bodies: RequestBody[], batch = 1_000):
 function fill(client: RawClient, keys: number, valueBytes: number): Promise<unknown> {
   return prepare(
     client,
-    times(keys / 100, (n) => txn(times(100, (m) => putOp(keyOf(100 * n + m), valueBytes)))),
+    times(Math.ceil(keys / 100), (n) =>
+      txn(times(Math.min(100, keys - 100 * n), (m) => putOp(keyOf(100 * n + m), valueBytes))),
+    ),
     50,
   );
 }

@@ -1,4 +1,4 @@
-/** Runs three local nodes with the built CLI, as separate processes in a temporary directory. */
+/** Runs local nodes with the built CLI, as separate processes in a temporary directory. */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
@@ -23,11 +23,11 @@ export async function freePort(): Promise<number> {
   return address.port;
 }
 
-export async function startNodes(): Promise<LocalNodes> {
+export async function startNodes(size = 3): Promise<LocalNodes> {
   const command = fileURLToPath(new URL("bin/quorate.js", import.meta.resolve("quorate/package.json")));
   const directory = mkdtempSync(join(tmpdir(), "quorate-bench-"));
   const addresses: [string, string][] = [];
-  for (const id of ["a", "b", "c"]) addresses.push([id, `ws://127.0.0.1:${await freePort()}`]);
+  for (const id of "abcdefg".slice(0, size)) addresses.push([id, `ws://127.0.0.1:${await freePort()}`]);
   const peers = addresses.map(([id, address]) => `${id}=${address}`).join(",");
   const nodes = addresses.map(([id, address]) => {
     const options = ["--id", id, "--listen", address, "--peers", peers, "--data-dir", join(directory, id)];
@@ -40,7 +40,7 @@ export async function startNodes(): Promise<LocalNodes> {
     nodes,
     async stop() {
       for (const node of nodes) node.kill("SIGTERM");
-      await Promise.all(nodes.map((node) => node.exitCode ?? once(node, "exit")));
+      await Promise.all(nodes.map((node) => node.exitCode ?? node.signalCode ?? once(node, "exit")));
       rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
     },
   };

@@ -146,9 +146,10 @@ describe("every client call", () => {
         : {}),
     };
     const owner = path.length > 1 ? roots[path[0] as string] : roots;
+    const hint = call === "cluster.lock" ? "it accepts no options" : "valid options are ";
     const act = (owner as Loose)[path.at(-1) as string] as Loose[string];
     expect(await refusalOf(() => act?.(...before, { strangeOption: 5 }))).toMatch(
-      `INVALID_OPTIONS: Unknown option strangeOption for ${call}(): valid options are `,
+      `INVALID_OPTIONS: Unknown option strangeOption for ${call}(): ${hint}`,
     );
   });
 });

@@ -124,7 +124,7 @@ describe("a write that definitely had no effect", () => {
     await using cluster = nodes.connect();
     const error = await errorFrom(advance(nodes.clock, 6_000, cluster.kv.put("n", 1)));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "none", retryable: true });
-    expect(error.message).toContain("Nobody listens at ws://10.0.0.2:7101");
+    expect(error.message).toContain("No listener at ws://10.0.0.2:7101");
   });
 
   it("fails immediately if every node refuses the client", async () => {

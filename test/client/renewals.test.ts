@@ -73,8 +73,8 @@ describe("sessions that are due together", () => {
     expect(leases.filter(({ status }) => status !== "lost")).toEqual([]);
   });
 
-  it("are renewed individually if the node rejects the batch", async () => {
-    const message = "This node does not know it.";
+  it("are lost at their deadline if the node rejects the batch", async () => {
+    const message = "Rejected.";
     nodes.node("a").handler = ({ body }, respond) =>
       body.kind === "renewAll"
         ? {
@@ -83,8 +83,8 @@ describe("sessions that are due together", () => {
           }
         : respond();
     await nodes.clock.pass(ttlMs + 100);
-    expect(received("renew")).toBeGreaterThanOrEqual(4 * 200);
-    expect(leases.filter(({ status }) => status !== "held")).toEqual([]);
+    expect(received("renewAll")).toBeGreaterThanOrEqual(3);
+    expect(leases.filter(({ status }) => status !== "lost")).toEqual([]);
   });
 
   it("are no longer renewed after their leases are released", async () => {

@@ -165,7 +165,7 @@ describe("a node that joins with an unreachable address", () => {
     expect(await errorFrom(deadline(unreachable.node.closed))).toMatchObject({
       code: "TIMED_OUT",
       message: expect.stringMatching(
-        /can reach it at ws:\/\/10\.0\.0\.4:7101.*--listen.*quorate member remove d/,
+        /can reach it at ws:\/\/10\.0\.0\.4:7101.*reachable listen address.*remove member d/,
       ),
     });
     kept(await join({ ...d, listen: good }));
@@ -195,6 +195,21 @@ describe("a node that joins with an unreachable address", () => {
       code: "REMOVED",
       message: expect.stringContaining(`entry ${index} of its log removes it`),
     });
+  });
+});
+
+describe("a node that joins with the id of the leader", () => {
+  it("is rejected and leaves the membership unchanged", async () => {
+    const options = { id: "a", memory: true, network: memoryNetwork(), insecure: true };
+    await using leader = await join({ ...options, listen: peers.a });
+    const before = await leader.members.list();
+    await expect(join({ ...options, listen: good, seeds: [peers.a] }).then(kept)).rejects.toMatchObject({
+      code: "MEMBERSHIP_CHANGE_REJECTED",
+      retryable: false,
+      outcome: "none",
+      message: expect.stringContaining('The node id "a" is in use by the running leader'),
+    });
+    expect(await leader.members.list()).toEqual(before);
   });
 });
 

@@ -3,6 +3,7 @@ import { execFile, spawn } from "node:child_process";
 import { mkdtemp, open, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { connect } from "@quorate/client";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { authority, certificate, key } from "../transport/certificates.ts";
@@ -95,6 +96,20 @@ describe("the basic commands", () => {
     expect(tooLong).toMatchObject({ code: 2, stderr: expect.stringContaining("1 MiB") });
   });
 
+  it("delete a prefix only if it has at most 2,048 keys", async () => {
+    await using cluster = connect({ endpoints: [endpoint], requestTimeoutMs: 60_000 });
+    for (let batch = 0; batch < 16; batch += 1) {
+      await Promise.all(Array.from({ length: 128 }, (_, n) => cluster.kv.put(`many/${batch}/${n}`, "v")));
+    }
+    await cluster.kv.put("many", "v");
+    const refused = await quorate("del", "--prefix", "many", "--json");
+    expect([refused.code, JSON.parse(refused.stderr).error.code]).toEqual([1, "TOO_LARGE"]);
+    for (const deleted of [2_048, 0]) {
+      const { code, stdout } = await quorate("del", "--prefix", "many/", "--json");
+      expect([code, JSON.parse(stdout).deleted]).toEqual([0, deleted]);
+    }
+  });
+
   it("paginate lists", async () => {
     for (const key of ["p/1", "p/2", "p/3"]) await quorate("put", key, "v");
     const first = await quorate("list", "p/", "--limit", "2", "--keys-only");
@@ -154,10 +169,10 @@ describe("the basic commands", () => {
 });
 
 describe("an unreachable node", () => {
-  it("makes put, get and status time out with exit code 3", async () => {
+  it("makes put, get, status and health time out with exit code 3", async () => {
     node.signal("SIGSTOP");
     try {
-      for (const args of [["put", "k", "v"], ["get", "k"], ["status"]]) {
+      for (const args of [["put", "k", "v"], ["get", "k"], ["status"], ["health"]]) {
         const result = await quorate(...args, "--timeout", "500ms");
         expect(result.code).toBe(3);
         expect(result.stderr).toContain(endpoint);
@@ -180,7 +195,7 @@ describe("an unreachable node", () => {
     const secured = endpoint.replace("ws:", "wss:");
     const mistaken = await run(["get", "k", "--endpoints", secured, "--timeout", "300ms"]);
     expect(mistaken.stderr.trimEnd().split("\n")).toEqual([
-      expect.stringMatching(/^quorate: No answer .*EPROTO/),
+      expect.stringMatching(/^quorate: Timed out .*EPROTO/),
     ]);
     const status = await run(["--json", "status", "--endpoints", nowhere, "--timeout", "300ms"]);
     expect(status.code).toBe(3);

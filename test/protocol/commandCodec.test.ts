@@ -207,7 +207,7 @@ describe("an encoded proposal", () => {
   it.each([
     ["nothing", [], "The command is malformed: it ends before its version."],
     ["another version", [2, 3, 0, 5], "its version is 2, not 1"],
-    ["an unknown command", [1, 99, 0, 5], "its command is unknown"],
+    ["an unknown command", [1, 99, 0, 5], "its opcode is unknown"],
     ["an unknown origin", [1, 3, 2, 5], "its origin is unknown"],
     ["a longer varint than needed", [1, 3, 0, 0x85, 0], "its session is not minimally encoded"],
     [

@@ -7,7 +7,7 @@ import { statSync } from "node:fs";
 const parts = [
   "cli/dist",
   "client/dist",
-  "client/dist/protocol",
+  "protocol/dist",
   "kv/dist",
   "kv/dist/machine",
   "raft/dist",

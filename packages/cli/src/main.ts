@@ -96,7 +96,7 @@ function report(error: unknown, { command, json }: ErrorContext): void {
     const fields = quorateError(error);
     const code = errorCodeOf(error);
     const retryable = fields?.retryable ?? false;
-    // A failed request of `elect` may follow a term in which the command ran.
+    // `elect` may already have run the command under an earlier grant of the lease.
     const outcome = command === "elect" && fields !== undefined ? "unknown" : outcomeOf(error);
     process.stderr.write(`${JSON.stringify({ error: { code, message: message, retryable, outcome } })}\n`);
     return;
@@ -109,13 +109,14 @@ function report(error: unknown, { command, json }: ErrorContext): void {
 async function main(args: readonly string[]): Promise<void> {
   const errorContext = errorContextOf(args);
   if (errorContext.command === "node") setProcessTitle(["quorate", ...args]);
-  // This also covers the files of LevelDB. A user's command keeps the user's mask.
+  // Make new files private, including those of LevelDB. `lock` and `elect` keep the user's umask for their
+  // command.
   if (!runsCommand(errorContext)) process.umask(0o077);
   process.once("exit", detachClosedTerminal);
   // A closed pipe (`| head`) is not a failure.
   process.stdout.on("error", onOutputError);
   process.stderr.on("error", onOutputError);
-  // The library's timers do not keep the process alive, so this timer does until the command finishes.
+  // The library's timers do not keep the process alive. This timer keeps it alive until the command finishes.
   const alive = setInterval(() => {}, 60_000);
   try {
     requireUtf8(args);
@@ -126,7 +127,7 @@ async function main(args: readonly string[]): Promise<void> {
   } finally {
     clearInterval(alive);
   }
-  // A server must exit even if nobody reads its output or a part of it did not close in time.
+  // A server must exit even if its output is not being read or one of its components did not close in time.
   if (errorContext.command === "node" || errorContext.command === "cluster") {
     await (await import("./serverOutput.ts")).flushAndExit();
   }

@@ -1,8 +1,9 @@
 /**
  * Standard output and standard error of `quorate node` and `quorate cluster`.
  *
- * A full disk, an unread pipe or a paused terminal costs output, but never blocks the event loop or the exit.
- * `process.stdout` blocks on a terminal, and pino's destination retries without limit at exit, so neither is used.
+ * If the disk is full, a pipe is not read or the terminal is paused, output may be lost. Writing never blocks
+ * the event loop or prevents the process from exiting. This rules out `process.stdout`, which blocks on a
+ * terminal, and pino's destination, which retries without limit at exit.
  */
 import { write, writeSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -71,7 +72,8 @@ process.once("uncaughtExceptionMonitor", () => serverStderr.writeNow());
 export async function flushAndExit(): Promise<never> {
   const outputs = [serverStdout, serverStderr];
   await waitWhile(() => outputs.some(({ backlogBytes }) => backlogBytes > 0));
-  // process.exit() joins the thread pool, so only a signal ends a process with a thread that is blocked in a write.
+  // process.exit() waits for the thread pool. If a thread is blocked in a write, only a signal can end the
+  // process.
   if (await waitWhile(() => outputs.some(({ isWriting }) => isWriting))) {
     process.kill(process.pid, "SIGKILL");
   }

@@ -21,7 +21,7 @@ import type {
   TransferOptions,
   TransferResult,
 } from "./api/cluster.ts";
-import type { RequestOptions } from "./api/common.ts";
+import type { RequestOptions } from "./api/types.ts";
 import { checkOptions } from "./options.ts";
 import {
   type CallPolicy,
@@ -144,8 +144,8 @@ async function listSessions(
 }
 
 /**
- * Sends the command anonymously, because a session that closes itself is trusted to have stopped using its
- * leases.
+ * Sends the command without a session. If the command came from the target session, the cluster would assume
+ * that the client had stopped using its leases.
  */
 async function closeSession(ports: RequestPorts, session: number, options: RequestOptions): Promise<boolean> {
   if (!Number.isSafeInteger(session) || session < 1) {

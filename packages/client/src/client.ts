@@ -12,8 +12,8 @@ import {
   transferLeadership,
 } from "./admin.ts";
 import type { Cluster, ClusterStatus, MemberList } from "./api/cluster.ts";
-import type { RequestOptions } from "./api/common.ts";
 import type { ClusterHealth } from "./api/metrics.ts";
+import type { RequestOptions } from "./api/types.ts";
 import { keyValueStore } from "./kv/store.ts";
 import { Watches } from "./kv/watch.ts";
 import { FencedCalls } from "./lease/fencedCalls.ts";
@@ -70,24 +70,18 @@ export interface ClientCluster extends Cluster {
 }
 
 export function createCluster(ports: ClusterPorts, options: ClusterOptions): ClientCluster {
-  const { clock, hold = () => () => {} } = ports;
-  const { requestTimeoutMs, sessionTtlMs, endpoints, preferredEndpoint } = options;
+  const { clock, logger, hold = () => () => {} } = ports;
+  const { requestTimeoutMs, endpoints, preferredEndpoint } = options;
   const router = new Router(ports, { endpoints, preferred: preferredEndpoint, limits });
   const calls = new CallTracker(clock, maxCalls, hold);
   const retrier = new Retrier(router);
-  const losses = new SessionLossReporter(clock, ports.logger);
-  const sessions = options.session
-    ? new SessionWriter(
-        { retrier, router, logger: ports.logger },
-        { ttlMs: sessionTtlMs, requestTimeoutMs, maxWaiting: maxWaitingWrites, closeTimeoutMs },
-        losses,
-      )
-    : undefined;
+  const losses = new SessionLossReporter(clock, logger);
+  const sessions = createSessionWriter({ retrier, router, logger }, options, losses);
   const writer = sessions ?? sessionlessWriter(retrier);
   const watches = new Watches({
     router,
     clock,
-    logger: ports.logger,
+    logger,
     hold,
     requestTimeoutMs,
     errorOf: (failure) => errorOf(failure, "none"),
@@ -107,15 +101,8 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const requestPorts = { calls, retrier, requestTimeoutMs };
   const fenced = new FencedCalls(clock, requestTimeoutMs);
   const kv = keyValueStore({ ...requestPorts, fenced, writer, watches });
-  const lease = leaseStore({
-    ...requestPorts,
-    fenced,
-    router,
-    sessions,
-    writer,
-    kv,
-    counts: collector.leases,
-  });
+  const counts = collector.leases;
+  const lease = leaseStore({ ...requestPorts, fenced, router, sessions, writer, kv, counts });
   const cluster: ClientCluster = {
     kv,
     lease,
@@ -145,6 +132,19 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     [Symbol.asyncDispose]: () => cluster.close(),
   };
   return cluster;
+}
+
+function createSessionWriter(
+  ports: ConstructorParameters<typeof SessionWriter>[0],
+  { session, sessionTtlMs: ttlMs, requestTimeoutMs }: ClusterOptions,
+  losses: SessionLossReporter,
+): SessionWriter | undefined {
+  if (!session) return undefined;
+  return new SessionWriter(
+    ports,
+    { ttlMs, requestTimeoutMs, maxWaiting: maxWaitingWrites, closeTimeoutMs },
+    losses,
+  );
 }
 
 async function checkHealth(

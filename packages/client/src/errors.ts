@@ -13,8 +13,8 @@ export class ConflictError extends QuorateError {
 }
 
 /**
- * Returns the error for a request that refers to a cluster that another cluster has replaced. Session ids, revisions
- * and terms have a meaning only in the cluster that issued them.
+ * Returns the error for a request that refers to a replaced cluster. Session ids, revisions and lease terms
+ * are valid only in the cluster that issued them.
  */
 export function clusterChanged(expected: string, actual: string, outcome: Outcome = "none"): QuorateError {
   const effect = outcome === "unknown" ? " The request may have taken effect in the previous cluster." : "";
@@ -112,7 +112,10 @@ export class LeaseLostError extends QuorateError {
   }
 }
 
-/** Returns the error for a loss after work has started. It is a copy, because the lease's signal shares `loss`. */
+/**
+ * Returns the error for a lease that was lost after work started. Copies `loss`, because that object is also
+ * the abort reason of the lease's signal.
+ */
 export function lostDuringWork(loss: LeaseLostError, cause?: unknown): LeaseLostError {
   return new LeaseLostError(loss.lease, loss.term, loss.reason, { outcome: "unknown", cause });
 }

@@ -2,11 +2,11 @@
 
 export type { CompareOperator, Format, GrantEnd, StoreLimits } from "@quorate/protocol";
 export type * from "./api/cluster.ts";
-export type * from "./api/common.ts";
 export type * from "./api/kv.ts";
 export type * from "./api/lease.ts";
 export type * from "./api/metrics.ts";
 export type * from "./api/recipes.ts";
+export type * from "./api/types.ts";
 export type * from "./api/watch.ts";
 export { connect } from "./connect.ts";
 export { CompactedError, ConflictError, LeaseLostError, type LossReason, OverflowError } from "./errors.ts";

@@ -13,10 +13,10 @@ import type {
   SessionListOptions,
   TransferOptions,
 } from "./api/cluster.ts";
-import type { RequestOptions, Value } from "./api/common.ts";
 import type { ListOptions, PutOptions, ReadOptions, WriteOptions } from "./api/kv.ts";
 import type { BreakOptions, CandidateOptions, LeaseListOptions, LeaseOptions } from "./api/lease.ts";
 import type { ElectionOptions, LeadOptions, OnceOptions, WorkOptions } from "./api/recipes.ts";
+import type { RequestOptions, Value } from "./api/types.ts";
 import type { WatchOptions } from "./api/watch.ts";
 import { copyValue } from "./kv/encoding.ts";
 

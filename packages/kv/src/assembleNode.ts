@@ -359,7 +359,7 @@ function nodeControl({ id, address, raft }: Parts, closed: Promise<void>): NodeC
   return {
     id,
     address,
-    // The status refers to the configuration that Raft uses.
+    // Return a copy, because the status contains the configuration object that Raft uses.
     status: () => structuredClone(raft.status()),
     transferLeadership: async (options) =>
       raft.transferLeadership(checkNodeOptions("node.transferLeadership", options)),

@@ -16,8 +16,8 @@ import { NodeRoutes } from "./http/routes.ts";
 import { type JoinOptions, resolveJoinOptions } from "./options.ts";
 
 /**
- * Starts a node in this process and returns a client for its cluster. Without other options, `join({ id: "a"
- * })` creates an in-memory single-node cluster, which is useful in tests.
+ * Starts a node in this process and returns a client for its cluster. Without other options,
+ * `join({ id: "a" })` creates an in-memory single-node cluster, which is useful in tests.
  *
  * Resolves once this node is running, even if its peers are not. Requests wait for a leader until they time
  * out.

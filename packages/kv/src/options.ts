@@ -22,8 +22,8 @@ import {
   rejectUnknownOptions,
   type TransferOptions,
 } from "@quorate/raft";
-import { checkListenAddress, type TlsOptions } from "@quorate/transport";
-import { formatAddress, parseAddress } from "@quorate/transport/links";
+import type { TlsOptions } from "@quorate/transport";
+import { checkListenAddress, formatAddress, parseAddress } from "@quorate/transport/links";
 import type { ServerLimits } from "./server/limits.ts";
 
 export interface JoinOptions {
@@ -83,9 +83,9 @@ export interface JoinOptions {
    */
   readonly priority?: number;
   /**
-   * The leader raises the store revision to this value before its next write, so all new fencing tokens are above it.
-   * Use it if an empty cluster replaces a lost one, and set it on every node. It has no effect once the revision is
-   * that high. An integer from 0 to 8e15. Default 0.
+   * The leader raises the store revision to this value before the next write, so all new fencing tokens are
+   * higher. Set this option on every node if an empty cluster replaces a lost one. It has no effect once the
+   * revision has reached this value. An integer from 0 to 8e15. Default 0.
    */
   readonly minRevision?: number | undefined;
   /**
@@ -98,8 +98,8 @@ export interface JoinOptions {
   /** The timeout for requests of the returned client, including retries. Default 5,000. */
   readonly requestTimeoutMs?: number;
   /**
-   * How long the client's session survives without keep-alives. At least 4 × `electionTimeoutMs.max`. Default
-   * 15,000.
+   * How long the client's session survives without keep-alives. Must be at least four times the maximum
+   * election timeout (`electionTimeoutMs.max`). Default 15,000.
    */
   readonly sessionTtlMs?: number;
   /** For tests: `network`, `clock` and `random` replace WebSockets, the system clock and system randomness. */

@@ -46,7 +46,7 @@ export const maxTransactionOps = 128;
  */
 export const maxRangeDeletes = 2_048;
 export const maxRangeDeleteBytes = 4_194_304;
-/** Removing a byte of a key takes about as long as this many bytes of a value, and counts as that many. */
+/** In delete limits, each key byte counts as this many value bytes, because keys take that much longer to remove. */
 export const keyByteWeight = 16;
 
 /**
@@ -71,7 +71,7 @@ export const maxSessionResponseBytes = 8_388_608;
 
 /** Maximum keys attached to a session, because one log entry deletes them all. */
 export const maxKeysPerSession = 2_048;
-/** Bytes of those keys and their values, counted as for `maxRangeDeleteBytes`. */
+/** Maximum size of a session's attached keys and their values, counted as for `maxRangeDeleteBytes`. */
 export const maxAttachedBytes = 4_194_304;
 
 /** Maximum lease names per store, whether held, queued for, delayed or idle. */

@@ -66,7 +66,7 @@ export class QuorateError extends Error {
   }
 }
 
-/** Corrects the outcome of an error from a later step of a call whose earlier step had an effect. */
+/** Changes an error's outcome to `unknown`. Use it if an earlier step of the same call had an effect. */
 export function afterEffect(error: unknown, effect: string): unknown {
   if (!(error instanceof QuorateError) || error.outcome === "unknown") return error;
   const { code, message, retryable, cause } = error;

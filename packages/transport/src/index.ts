@@ -1,5 +1,6 @@
 /** @quorate/transport: links between members, and the networks that carry them. */
 export {
+  checkListenAddress,
   createTransport,
   defaultLinkSettings,
   type LinkSettings,
@@ -11,4 +12,4 @@ export {
 } from "./links.ts";
 export type { HttpRequest, HttpResponse, HttpRoutes } from "./websocket/http.ts";
 export { websocketNetwork } from "./websocket/network.ts";
-export { checkListenAddress, type TlsOptions, type WebSocketNetworkOptions } from "./websocket/options.ts";
+export type { TlsOptions, WebSocketNetworkOptions } from "./websocket/options.ts";

@@ -1,6 +1,6 @@
 import { getLease, getPair, hashState, isAlive, leaseSetOf } from "@quorate/kv/machine";
 import { type Command, maxKeysPerSession } from "@quorate/protocol";
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { due, expire, grantedTerm, TestSession } from "./harness/leaseFixture.ts";
 import { createLog, type Log, put } from "./harness/log.ts";
 
@@ -302,14 +302,15 @@ describe("idle leases", () => {
 });
 
 describe("thousands of waiters for one lease", () => {
-  it("expire in less than quadratic time", () => {
+  it("expire with one queue update per entry", () => {
     const clients = Array.from({ length: 5_000 }, () => new TestSession(log));
     for (const client of clients) client.acquire("x");
-    const startMs = performance.now();
+    // Each update copies the queue, so one update per waiter would be quadratic.
+    const updates = vi.spyOn(log.state.leases, "set");
     expire(log, ...clients.slice(1, 1_001));
     for (let from = 1_001; from < clients.length; from += 1_000)
       expire(log, ...clients.slice(from, from + 1_000));
-    expect(performance.now() - startMs).toBeLessThan(2_000);
+    expect(updates).toHaveBeenCalledTimes(5);
     expect(getLease(log.state, "x")).toMatchObject({ session: clients[0]?.id, waiting: 0, transitions: 1 });
   });
 });

@@ -35,7 +35,7 @@ describe("a command of a later version than the state's", () => {
     const digest = hashState(log.state);
     expect(log.run({ kind: "skipGracePeriod" })).toEqual({
       kind: "malformed",
-      reason: "The command is malformed: its command is unknown.",
+      reason: "The command is malformed: its opcode is unknown.",
     });
     expect(hashState(log.state)).toBe(digest);
     raise(log, 2);

@@ -51,12 +51,13 @@ const sameRelease = { supported: 2, required: () => 2 };
 
 describe("a join request", () => {
   it("adds the node, or replaces the member with the same node id", async () => {
-    const node = leader(votersOnly([a]), { configurationIndex: 0, commitIndex: 9 });
+    const b = { id: memberId("b" as NodeId, "00000000000000bb"), address: "ws://127.0.0.1:2" };
+    const node = leader(votersOnly([a, b]), { configurationIndex: 0, commitIndex: 9 });
     await handleMemberRequest(node, request, sameRelease);
     expect(node.calls).toEqual([[{ kind: "add", member: joiner, promotes: true }]]);
-    const wiped = memberId("a" as NodeId, "00000000000000a2");
+    const wiped = memberId("b" as NodeId, "00000000000000b2");
     await handleMemberRequest(node, { ...request, member: wiped }, sameRelease);
-    expect(node.calls[1]).toEqual([{ kind: "replace", id: a.id, by: { ...joiner, id: wiped } }]);
+    expect(node.calls[1]).toEqual([{ kind: "replace", id: b.id, by: { ...joiner, id: wiped } }]);
   });
 
   it("succeeds only after the change is committed", async () => {

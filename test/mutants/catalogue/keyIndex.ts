@@ -1,6 +1,5 @@
 import { type Mutant, unsearched } from "../mutant.ts";
 
-const machine = "packages/kv/src/machine";
 const indexModel = "test/kv/machine/keyIndex.test.ts";
 const byBytes = "keys compare by bytes";
 const everywhere = unsearched("all replicas make the same error, and runs use few keys");
@@ -10,8 +9,8 @@ export const keyIndex: readonly Mutant[] = [
     id: "index-view-shared",
     name: "writes modify the key index of a snapshot view",
     source: "a snapshot is a copy-on-write clone",
-    file: `${machine}/keyIndex.ts`,
-    find: "    // What both have now is of neither any more.\n    this.owner = {};\n",
+    file: "packages/kv/src/machine/mvcc/keyIndex.ts",
+    find: "    this.owner = {};\n",
     replace: "",
     killedBy: indexModel,
     search: unsearched("a small snapshot completes before the next entry is applied"),
@@ -20,9 +19,9 @@ export const keyIndex: readonly Mutant[] = [
     id: "leaf-prefix-ignored",
     name: "an insert ignores the common prefix of a leaf",
     source: byBytes,
-    file: `${machine}/keyLeaf.ts`,
-    find: "return -1 - (beginsAsAll(leaf, slabs, key) ? low : endFor(leaf, slabs, key));",
-    replace: "return -1 - (beginsAsAll(leaf, slabs, key) ? low : Math.min(low, leaf.places.length));",
+    file: "packages/kv/src/machine/mvcc/keyIndex.ts",
+    find: "return -1 - (hasCommonPrefix(leaf, slabs, key) ? low : endFor(leaf, slabs, key));",
+    replace: "return -1 - (hasCommonPrefix(leaf, slabs, key) ? low : Math.min(low, leaf.addresses.length));",
     killedBy: indexModel,
     search: everywhere,
   },
@@ -30,7 +29,7 @@ export const keyIndex: readonly Mutant[] = [
     id: "signed-key-bytes",
     name: "key bytes compare as signed values",
     source: byBytes,
-    file: `${machine}/packedKey.ts`,
+    file: "packages/kv/src/machine/mvcc/packedPair.ts",
     find: "const signBit = -0x8000_0000;",
     replace: "const signBit = 0;",
     killedBy: indexModel,
@@ -40,7 +39,7 @@ export const keyIndex: readonly Mutant[] = [
     id: "separator-wrong-leaf",
     name: "a separator key is looked up in the left leaf",
     source: "a B+ tree separator belongs to the right subtree",
-    file: `${machine}/keyNodes.ts`,
+    file: "packages/kv/src/machine/mvcc/keyIndex.ts",
     find: "if ((separators[middle] as ByteString) <= key) low = middle + 1;",
     replace: "if ((separators[middle] as ByteString) < key) low = middle + 1;",
     killedBy: indexModel,
@@ -50,7 +49,7 @@ export const keyIndex: readonly Mutant[] = [
     id: "descending-bound",
     name: "a descending list includes its exclusive upper bound",
     source: "range ends are exclusive, as in etcd",
-    file: `${machine}/keyCursor.ts`,
+    file: "packages/kv/src/machine/mvcc/keyIndex.ts",
     find: "this.slot = step > 0 ? from : from - 1;",
     replace: "this.slot = step > 0 || found >= 0 ? from : from - 1;",
     killedBy: indexModel,

@@ -1,6 +1,8 @@
 /** Generates a steady load of puts and records their outcomes. */
+
 import type { Cluster } from "@quorate/client";
 import { QuorateError } from "@quorate/raft";
+import { onTestFinished } from "vitest";
 import type { WriteOutcome, WriteRecord } from "./history.ts";
 import { until } from "./waiting.ts";
 
@@ -27,6 +29,7 @@ export class Load {
   constructor(options: LoadOptions) {
     this.#options = { requestTimeoutMs: 10_000, maxInFlight: 256, ...options };
     this.#timer = setInterval(() => this.#tick(), 1);
+    onTestFinished(() => clearInterval(this.#timer));
   }
 
   get acknowledged(): number {

@@ -27,10 +27,17 @@ export interface NodeSpec {
   readonly wrap?: (commandLine: readonly string[]) => readonly string[];
 }
 
-const children = new Set<ChildProcess>();
-process.once("exit", () => {
-  for (const child of children) child.kill("SIGKILL");
-});
+/**
+ * Kills the child when the test process dies, which closes the reaper's stdin. An `exit` handler is not enough: a test
+ * that times out never cleans up, and Vitest ends its workers with a signal.
+ */
+function killWithParent(child: ChildProcess): void {
+  const reaper = spawn("sh", ["-c", `read line; kill -KILL ${child.pid}`], {
+    stdio: ["pipe", "ignore", "ignore"],
+    detached: true,
+  });
+  child.once("exit", () => reaper.kill("SIGKILL"));
+}
 
 const maxLogLines = 2_000;
 /** Log lines per node to include in a timeout error. */
@@ -97,7 +104,7 @@ export class NodeProcess {
 
   #follow(child: ChildProcess): void {
     this.#child = child;
-    children.add(child);
+    killWithParent(child);
     const log = this.#log;
     let end = "";
     const report = (): string => `--- ${this.id}${end}\n${log.slice(-shownLogLines).join("\n")}`;
@@ -112,7 +119,6 @@ export class NodeProcess {
     });
     this.#exited = new Promise((resolve) => {
       child.once("close", (code, signal) => {
-        children.delete(child);
         // Keep the log of an unexpected exit, so that a failing test can show the cause.
         if (this.#exitExpected) diagnostics.delete(report);
         else end = `, exited with code ${code}, signal ${signal}`;

@@ -121,7 +121,7 @@ function stateOf(pid: number): string | undefined {
 
 /** Process ids are reused, so check the command line before killing a process. */
 function isQuorateNode(pid: number): boolean {
-  return isAlive(pid) && commandLineOf(pid).includes(quorateCommand);
+  return isAlive(pid) && /quorate\S* node /.test(commandLineOf(pid));
 }
 
 export function commandLineOf(pid: number): string {

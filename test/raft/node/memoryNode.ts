@@ -17,7 +17,21 @@ import {
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { createTransport, peerVersions } from "@quorate/transport/links";
 
-export const clock: Clock = systemClock();
+const maxClockStepMs = 10;
+let lastRealMs = performance.now();
+let elapsedMs = 0;
+
+/** Follows real time but skips stalls of the process, so that a busy machine causes no election. */
+export const clock: Clock = systemClock({
+  monotonicMs() {
+    const realMs = performance.now();
+    elapsedMs += Math.min(realMs - lastRealMs, maxClockStepMs);
+    lastRealMs = realMs;
+    return elapsedMs;
+  },
+  uptimeMs: () => undefined,
+  uptimeGranularityMs: 0,
+});
 export const random: Random = systemRandom();
 
 export interface Running {

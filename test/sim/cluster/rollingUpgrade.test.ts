@@ -269,7 +269,7 @@ describe("a rolling upgrade", () => {
     await fleet.until("the node reports the refusal", () =>
       restarted.node.raft
         .status()
-        .warnings.some((each) => each.includes("knows version 1 of the state machine")),
+        .warnings.some((each) => each.includes("supports only version 1 of the state machine")),
     );
     await fleet.stop("c");
     fleet.wipe("c");

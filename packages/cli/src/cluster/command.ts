@@ -81,7 +81,7 @@ async function openReporter(options: ClusterOptions): Promise<(event: Supervisor
   return lineReporter(out, { cwd: process.cwd(), basePort: options.basePort });
 }
 
-/** A second signal kills the nodes, except SIGHUP: a closed terminal sends that more than once. */
+/** A second signal kills the nodes. SIGHUP is an exception, because a closed terminal sends it more than once. */
 function stopOnSignals(supervisor: Supervisor): void {
   let firstMs: number | undefined;
   const onSignal = (signal: NodeJS.Signals): void => {

@@ -137,7 +137,10 @@ function linkOrCopy(from: string, to: string): void {
   }
 }
 
-/** Several processes may find the same stale lock. None of them may remove the new lock of another. */
+/**
+ * Several processes may find the same stale lock. A process must not remove a lock that another has just
+ * created.
+ */
 function removeStale(path: string, stale: Holder | undefined): void {
   const aside = `${path}.stale.${process.pid}`;
   try {
@@ -178,8 +181,8 @@ function isAlive({ pid, startedAt }: Holder): boolean {
 function startOf(pid: number): string | null {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
-    // The name in parentheses can contain any character. The state follows it, and the start time is 19
-    // fields later.
+    // The name in parentheses can contain any character. After the name, field 0 is the state and field 19 is
+    // the start time.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
     return fields[0] === "Z" ? null : (fields[19] ?? null);
   } catch {

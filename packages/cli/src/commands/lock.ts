@@ -185,7 +185,7 @@ function wallNowMs(): number {
 /** Shorter waits do not trigger the check. */
 const warnAfterMs = 1_000;
 
-/** Warns once if the cluster is unreachable during an acquire, which would otherwise look like a normal wait. */
+/** Warns once if the cluster is unreachable during an acquire. An outage would otherwise look like a normal wait. */
 class UnreachableWarning implements Disposable {
   readonly #cluster: Cluster;
   readonly #name: string;

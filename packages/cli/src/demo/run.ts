@@ -30,13 +30,13 @@ export async function runBillingDemo(out: Output, interrupted: Promise<never>): 
       (it) => it.close(),
     );
     const addresses = { endpoints: cluster.endpoints, billingUrl: service.url, paymentUrl: provider.url };
-    const world = { ...addresses, customers, invoiceMs, leaseTtlMs };
+    const environment = { ...addresses, customers, invoiceMs, leaseTtlMs };
 
     const found: string[] = [];
     for (const [number, scenario] of scenarios.entries()) {
       out.line("");
       out.line(`${number + 1}. ${scenario.title}`);
-      const current = new ScenarioRun(scenario.rules, world, out);
+      const current = new ScenarioRun(scenario.rules, environment, out);
       scenarioRun = current;
       try {
         await Promise.race([scenario.run(current, customers), interrupted]);

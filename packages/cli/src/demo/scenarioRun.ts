@@ -28,15 +28,15 @@ type EventDetails = TimelineEvent extends infer Event
 
 export class ScenarioRun {
   readonly #rules: BillingRules;
-  readonly #world: Environment;
+  readonly #environment: Environment;
   readonly #out: Output;
   readonly #events: TimelineEvent[] = [];
   readonly #children: SchedulerChild[] = [];
   #startMs: number = performance.now();
 
-  constructor(rules: BillingRules, world: Environment, out: Output) {
+  constructor(rules: BillingRules, environment: Environment, out: Output) {
     this.#rules = rules;
-    this.#world = world;
+    this.#environment = environment;
     this.#out = out;
   }
 
@@ -45,8 +45,8 @@ export class ScenarioRun {
   }
 
   /** Starts the schedulers and waits until they are ready. The timeline begins at that point. */
-  async enter(names: readonly SchedulerName[]): Promise<SchedulerChild[]> {
-    const { customers, invoiceMs, leaseTtlMs, endpoints, billingUrl, paymentUrl } = this.#world;
+  async start(names: readonly SchedulerName[]): Promise<SchedulerChild[]> {
+    const { customers, invoiceMs, leaseTtlMs, endpoints, billingUrl, paymentUrl } = this.#environment;
     const settings = { customers, invoiceMs, leaseTtlMs, endpoints, billingUrl, paymentUrl };
     const children = names.map((name) => {
       const config = { ...this.#rules, ...settings, name };
@@ -95,7 +95,7 @@ export class ScenarioRun {
     switch (message.kind) {
       case "leads":
         this.record(scheduler, { kind: "leads", term: message.term });
-        if (message.from <= this.#world.customers) {
+        if (message.from <= this.#environment.customers) {
           this.log(`${scheduler} leads in term ${message.term} and ${beginning(message.from)}`);
         }
         return;

@@ -34,7 +34,7 @@ export const scenarios: readonly Scenario[] = [
     rules: { period: "2026-11/uncoordinated", coordination: "none", fenced: false },
     showTimeline: false,
     async run(scenarioRun, customers) {
-      const children = await scenarioRun.enter(schedulerNames);
+      const children = await scenarioRun.start(schedulerNames);
       for (const child of children) child.midnight();
       scenarioRun.log(`It is midnight, and ${schedulerNames.join(", ")} bill ${customers} customers each`);
       await Promise.all(children.map((child) => child.next("finish billing", ofKind("finished"))));
@@ -51,7 +51,7 @@ export const scenarios: readonly Scenario[] = [
     rules: { period: "2026-11/pinned", coordination: "none", fenced: false },
     showTimeline: false,
     async run(scenarioRun) {
-      const [only] = (await scenarioRun.enter(["A"])) as [SchedulerChild];
+      const [only] = (await scenarioRun.start(["A"])) as [SchedulerChild];
       await only.end();
       scenarioRun.log("It is midnight, but A has been killed (SIGKILL)");
     },
@@ -101,7 +101,7 @@ export const scenarios: readonly Scenario[] = [
  * writes.
  */
 async function runTakeover(scenarioRun: ScenarioRun, customers: number): Promise<void> {
-  const [a, b, c] = (await scenarioRun.enter(schedulerNames)) as [
+  const [a, b, c] = (await scenarioRun.start(schedulerNames)) as [
     SchedulerChild,
     SchedulerChild,
     SchedulerChild,

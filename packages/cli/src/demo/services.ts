@@ -53,7 +53,7 @@ export class BillingDatabase {
     return billing;
   }
 
-  /** Registers a new term. After this commits, older terms are rejected. */
+  /** Registers a new lease term. After the transaction commits, older terms are rejected. */
   async enter(period: string, term: number): Promise<void> {
     await this.#database.transaction((transaction) =>
       this.#fence.guard(transaction, { resource: period, term }),

@@ -1,10 +1,10 @@
 /**
- * Runs a command in its own process group while a lease is held, and forwards signals to it. The group
+ * Runs a command in its own process group while a lease is held, and forwards signals to the group. The group
  * receives SIGTERM when the lease is at risk and SIGKILL at the deadline.
  *
- * The deadline is earlier than any grant to another holder. Both this process and a watchdog process enforce
- * it, so either of them can be killed or stopped. If the whole machine is paused, only fencing with
- * `QUORATE_TERM` helps.
+ * The deadline passes before the lease can be granted to another holder. Both this process and a watchdog
+ * process enforce the deadline, in case one of them is killed or stopped. If the whole machine is paused,
+ * only fencing with `QUORATE_TERM` protects the resource.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -33,10 +33,10 @@ export interface GuardedLease {
 /** SIGKILL is sent this long before the deadline, because timers can be late and a process takes time to exit. */
 const killMs = 25;
 
-/** The longest time between two deadlines that are sent to the watchdog. */
+/** The maximum interval between deadline updates to the watchdog. */
 const maxFeedIntervalMs = 250;
 
-/** The compiled file, also if this module runs from its source. */
+/** The compiled file, even if this module runs from its source. */
 const watchdogPath = fileURLToPath(new URL("../../dist/lease/watchdog.js", import.meta.url));
 
 /**
@@ -73,7 +73,7 @@ class Guard {
   async run(): Promise<CommandResult> {
     const watchdog = spawn(process.execPath, [watchdogPath], {
       stdio: ["ignore", "ignore", "ignore", "ipc", 0, 1, 2],
-      // In its own session, it does not receive signals that are sent to this process group.
+      // A separate session keeps signals for this process group from reaching the watchdog.
       detached: true,
       env: { ...process.env, NODE_OPTIONS: "" },
     });

@@ -15,7 +15,7 @@ export const forwardedSignals = [
   "SIGWINCH",
 ] as const;
 
-type PassedOn = (typeof forwardedSignals)[number];
+type ForwardedSignal = (typeof forwardedSignals)[number];
 
 export class Interruption implements Disposable {
   readonly #controller = new AbortController();
@@ -35,7 +35,7 @@ export class Interruption implements Disposable {
     for (const signal of forwardedSignals) process.off(signal, this.#onSignal);
   }
 
-  readonly #onSignal = (signal: PassedOn): void => {
+  readonly #onSignal = (signal: ForwardedSignal): void => {
     const isEnd =
       signal === "SIGINT" ||
       signal === "SIGTERM" ||

@@ -14,7 +14,7 @@ export function signalGroup(groupId: number, signal: NodeJS.Signals): Error | un
   return undefined;
 }
 
-/** Resolves when no process in the group can run. Zombies do not count: in a container, nothing may reap them. */
+/** Resolves when no process in the group can run. Zombies are ignored, because a container might never reap them. */
 export async function waitUntilEmpty(groupId: number): Promise<void> {
   let running: string | undefined;
   let zombies = "";
@@ -23,7 +23,7 @@ export async function waitUntilEmpty(groupId: number): Promise<void> {
     const members = processIds().filter((pid) => memberState(pid, groupId) !== undefined);
     running = members.find((pid) => memberState(pid, groupId) === "running");
     if (running !== undefined || members.length === 0) continue;
-    // A scan can miss a process that is forked meanwhile. So two scans must agree, and SIGKILL makes it certain.
+    // A scan can miss a process that is forked meanwhile. Require two equal scans, then SIGKILL any missed process.
     if (members.join() === zombies) {
       signalGroup(groupId, "SIGKILL");
       return;

@@ -1,9 +1,10 @@
 /**
- * The watchdog process of `quorate lock` and `quorate elect`. It kills the command's process group at the last deadline
- * that it received, so the command does not outlive the lease if the lease holder is killed, stopped or blocked.
+ * The watchdog process of `quorate lock` and `quorate elect`. It kills the command's process group when the
+ * most recently received deadline passes. The command therefore does not outlive the lease if the lease
+ * holder is killed, stopped or blocked.
  *
- * The watchdog starts the command itself, so the command never runs without it. It writes no output, because a write
- * could block.
+ * The watchdog starts the command, so the command never runs unguarded. The watchdog writes no output,
+ * because a write could block.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -78,7 +79,7 @@ function send(event: WatchdogEvent): Promise<void> {
   return new Promise((resolve) => process.send?.(event, undefined, {}, () => resolve()));
 }
 
-// A command that kills every process named "node" or "quorate" must not kill both guards.
+// Killing every process named "node" or "quorate" must not kill the watchdog along with its parent.
 process.title = "lease-watchdog";
 // A service manager signals every process of a service. The parent forwards these signals to the command.
 for (const signal of forwardedSignals) process.on(signal, () => {});

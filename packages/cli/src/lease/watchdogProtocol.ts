@@ -10,11 +10,14 @@ export interface GuardedCommand {
 
 export type CommandResult =
   | { readonly kind: "exited"; readonly code: number }
-  /** The command was stopped because the lease was lost or about to expire. */
+  /** The command was stopped because the lease was lost or about to expire, or because a handover was requested. */
   | { readonly kind: "lost" }
   | { readonly kind: "notStarted"; readonly code: 126 | 127; readonly message: string };
 
-/** An instant on clocks that all processes share. A duration would grow by the time that it spends in the pipe. */
+/**
+ * An instant on clocks that all processes share. A duration would not account for the message's time in the
+ * pipe.
+ */
 export interface Deadline {
   readonly monotonicMs: number;
   /** Unlike the monotonic clock, the uptime advances while the machine is suspended. */

@@ -11,7 +11,7 @@ const sendTimeoutMs = 1_000;
 export interface SupervisorLink {
   /** Resolves when the supervisor is gone. */
   readonly gone: Promise<void>;
-  /** Resolves when the message has been sent or sending has failed. */
+  /** Resolves when the message has been sent, or when sending has failed or timed out. */
   send(message: NodeMessage): Promise<void>;
 }
 

@@ -21,8 +21,8 @@ export const collectorFlags: readonly string[] = [
   "--no-parallel-pointer-update",
   // Otherwise, a young-generation collection waits until a helper has finished the previous sweep.
   "--no-concurrent-array-buffer-sweeping",
-  // Buffers are freed with the smaller objects that own them, so collect after 60% heap growth instead of
-  // 100%.
+  // A buffer is freed only when the small object that owns it is collected, so collect earlier: after the
+  // heap has grown by 60% instead of 100%.
   "--heap-growing-percent=60",
 ];
 

@@ -1,11 +1,11 @@
 import type { MembershipChange } from "@quorate/protocol";
 import type { Clock, Logger, Network, Random } from "@quorate/raft";
 import type { TlsOptions } from "@quorate/transport";
-import type { Json, RequestOptions } from "./common.ts";
 import type { KeyValueStore } from "./kv.ts";
 import type { Lease, LeaseStore } from "./lease.ts";
 import type { ClusterHealth, ClusterMetrics } from "./metrics.ts";
 import type { Election, ElectionOptions, Lock, OnceOptions, OnceResult } from "./recipes.ts";
+import type { Json, RequestOptions } from "./types.ts";
 
 export interface NodeReport {
   readonly id: string;
@@ -24,7 +24,7 @@ export interface NodeReport {
 
 export interface ClusterStatus {
   readonly clusterId: string | null;
-  /** The leader's node id, according to most of the nodes in the highest term. */
+  /** The leader's node id, according to most of the nodes in the highest Raft term. */
   readonly leader: string | null;
   readonly term: number;
   readonly revision: number;

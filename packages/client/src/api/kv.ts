@@ -1,5 +1,5 @@
 import type { CompareOperator, StoreLimits } from "@quorate/protocol";
-import type { Key, KeySet, KeyValue, RequestOptions, Value } from "./common.ts";
+import type { Key, KeySet, KeyValue, RequestOptions, Value } from "./types.ts";
 import type { Watch, WatchEvent, WatchOptions } from "./watch.ts";
 
 export interface ReadOptions extends RequestOptions {

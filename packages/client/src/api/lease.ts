@@ -2,12 +2,12 @@
  * The lease API.
  *
  * A lease lives as long as its session, which the client renews. The holder's deadline counts from the send
- * time of the last confirmed renewal, so it passes before the cluster can grant the lease again. To prevent
- * late side effects, call `check()` before each one and have the resource verify the term.
+ * time of the last confirmed renewal, so the deadline passes before the cluster can grant the lease again. To
+ * prevent late side effects, call `check()` before each one and have the resource verify the lease term.
  */
 
 import type { GrantEnd } from "@quorate/protocol";
-import type { RequestOptions, Value } from "./common.ts";
+import type { RequestOptions, Value } from "./types.ts";
 
 /** `jeopardy` means that renewals are failing or the lease is being revoked. `lost` and `released` are final. */
 export type LeaseStatus = "held" | "jeopardy" | "lost" | "released";
@@ -172,8 +172,8 @@ export interface BreakOptions extends RequestOptions {
   readonly afterMs?: number;
   /**
    * Grants the lease to the next waiter immediately. The old holder may keep working for up to one TTL, so
-   * only fencing protects the resource. Without `force`, the holder of a lease with an infinite TTL is
-   * notified, but keeps the lease until it releases it.
+   * only fencing protects the resource. Without `force`, a lease with an infinite TTL ends only when its
+   * holder, which is notified of the break, releases it.
    */
   readonly force?: boolean;
 }

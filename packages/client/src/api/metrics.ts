@@ -25,7 +25,7 @@ export interface ClusterMetrics {
   readonly overdueWork: readonly OverdueWork[];
 }
 
-/** `write` covers all commands, `renewal` session keep-alives, and `admin` cluster administration. */
+/** `write` covers all commands, `renewal` covers session keep-alives, and `admin` covers cluster administration. */
 export type RequestKind = "write" | "read" | "renewal" | "admin";
 
 export interface RequestMetrics {
@@ -83,7 +83,7 @@ export interface ClusterHealth {
   readonly warnings: readonly string[];
   /** True if a linearizable read succeeded during the check. */
   readonly hasQuorum: boolean;
-  /** The leader's node id, according to most of the nodes in the highest term. */
+  /** The leader's node id, according to most of the nodes in the highest Raft term. */
   readonly leader: string | null;
   readonly term: number;
   /** This client's open sessions. */

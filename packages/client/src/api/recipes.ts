@@ -1,6 +1,6 @@
 import type { LeaseLostError } from "../errors.ts";
-import type { RequestOptions, Value } from "./common.ts";
 import type { Lease, LeaseCandidate, LeaseOptions } from "./lease.ts";
+import type { RequestOptions, Value } from "./types.ts";
 
 export type Work<Result> = (lease: Lease) => Result | Promise<Result>;
 
@@ -62,17 +62,18 @@ export interface LeadOptions extends WorkOptions {
   readonly rejoin?: boolean;
   /**
    * Like `OnStoppedLeading` in client-go. Called after each loss once the work has settled, and awaited
-   * before the next campaign. If the work threw another error, that is the `cause`. If the callback fails,
-   * `lead` rejects with its error.
+   * before the next campaign. If the work threw a different error, that error is in `error.cause`. If the
+   * callback fails, `lead` rejects with the callback's error.
    */
   readonly onLost?: (error: LeaseLostError) => unknown;
   /**
-   * Like `OnNewLeader` in client-go. Called once for each leader that this process observes, in term order,
-   * including the initial leader and this candidate. It is not called while the process is disconnected or
-   * when a leader steps down. Use `observe()`, `leader()` or `lease.signal` to detect a step-down.
+   * Like `OnNewLeader` in client-go. Called once for each leader that this process observes, in order of
+   * lease term, including the initial leader and this candidate. It is not called while the process is
+   * disconnected or when a leader steps down. Use `observe()`, `leader()` or `lease.signal` to detect a
+   * step-down.
    *
    * Async calls may overlap, and `lead` waits for all of them before it settles. If a call fails, `lead`
-   * rejects with its error after any running work has settled.
+   * rejects with that call's error after any running work has settled.
    */
   readonly onNewLeader?: (leader: Leader) => unknown;
 }
@@ -118,7 +119,8 @@ export interface Lock {
   tryAcquire(options?: LeaseOptions): Promise<Lease | undefined>;
   /**
    * Acquires the lock, runs `work`, releases the lock, and returns the result. If the lock was lost, rejects
-   * with `LeaseLostError` even if the work succeeded. An error from the work becomes its `cause`.
+   * with `LeaseLostError` even if the work succeeded. If the work also failed, the work's error is the
+   * `cause`.
    */
   run<Result>(work: Work<Result>, options?: LeaseOptions & WorkOptions): Promise<Result>;
 }

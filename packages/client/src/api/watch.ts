@@ -1,4 +1,4 @@
-import type { KeyValue } from "./common.ts";
+import type { KeyValue } from "./types.ts";
 
 export interface WatchOptions {
   /**

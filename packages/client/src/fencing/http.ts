@@ -1,4 +1,4 @@
-/** Framework-independent helpers for sending and checking a term over HTTP. */
+/** Framework-independent helpers for sending and checking a lease term over HTTP. */
 import { invalidTermError, isInvalidTermError, requireTerm, StaleTermError } from "./term.ts";
 
 /** Lowercase, as in Node.js request headers. */

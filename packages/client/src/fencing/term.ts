@@ -62,8 +62,8 @@ export class StaleTermError extends QuorateError {
   /** The rejected term. */
   readonly term: number;
   /**
-   * The highest term that the resource has seen. For the key-value store, the current term, or 0 if the lease
-   * is free.
+   * The highest lease term that the resource has seen. For the key-value store, this is the lease's current
+   * term, or 0 if the lease is free.
    */
   readonly highest: number;
 

@@ -17,7 +17,7 @@ import {
   utf8ByteString,
 } from "@quorate/protocol";
 import { QuorateError, rejectUnknownOptions } from "@quorate/raft";
-import type { Key, KeySet, KeyValue, Value } from "../api/common.ts";
+import type { Key, KeySet, KeyValue, Value } from "../api/types.ts";
 import { losslessJson } from "./json.ts";
 
 /** Values can be large, so they use the native codecs. */

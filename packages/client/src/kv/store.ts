@@ -16,8 +16,8 @@ import {
   type Transaction,
 } from "@quorate/protocol";
 import { QuorateError, rejectUnknownOptions } from "@quorate/raft";
-import type { Key, KeySet, KeyValue, RequestOptions, Value } from "../api/common.ts";
 import type { KeyValueStore, ListOptions, Page, PutOptions, ReadOptions, WriteOptions } from "../api/kv.ts";
+import type { Key, KeySet, KeyValue, RequestOptions, Value } from "../api/types.ts";
 import type { WatchOptions } from "../api/watch.ts";
 import { CompactedError, ConflictError } from "../errors.ts";
 import { StaleTermError } from "../fencing/term.ts";
@@ -208,7 +208,10 @@ async function read(
   throw new CompactedError(`the read needs revision ${revision}`, reply.body.oldestRevision);
 }
 
-/** Terms and revisions have a meaning in one cluster only, so a write that compares them is bound to that cluster. */
+/**
+ * Lease terms and revisions are valid in one cluster only, so a write that compares them is bound to that
+ * cluster.
+ */
 function write(ports: StorePorts, command: Command, given: BoundOptions & WriteOptions): Promise<Executed> {
   const compares =
     command.kind === "transaction"

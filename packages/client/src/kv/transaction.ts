@@ -13,8 +13,8 @@ import {
   transactionProblem,
 } from "@quorate/protocol";
 import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
-import type { Key, KeySet, RequestOptions, Value } from "../api/common.ts";
 import type { Txn, TxnCompare, TxnHolds, TxnOp, TxnOpResult, TxnResult } from "../api/kv.ts";
+import type { Key, KeySet, RequestOptions, Value } from "../api/types.ts";
 import { checkOptions, requireOptionType } from "../options.ts";
 import { encodeValue, keyBytes, keyValueOf, rangeOf, requireListOptions } from "./encoding.ts";
 
@@ -23,7 +23,10 @@ export type CommitTransaction = (
   options: RequestOptions & { readonly clusterId: string | undefined },
 ) => Promise<Extract<CommandResult, { readonly kind: "transacted" }>>;
 
-/** Encoded when they are added, so that the caller can reuse its arguments before `commit()`. */
+/**
+ * Compares and operations are encoded when they are added, so the caller can reuse its arguments before
+ * `commit()`.
+ */
 interface Parts extends Omit<Transaction, "kind"> {
   /** The cluster that granted the leases in the compares. */
   readonly clusterId?: string | undefined;

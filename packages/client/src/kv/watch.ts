@@ -19,7 +19,7 @@ import {
   watchWindowBytes,
 } from "@quorate/protocol";
 import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/raft";
-import type { KeySet } from "../api/common.ts";
+import type { KeySet } from "../api/types.ts";
 import type { ChangeEvent, Watch, WatchEvent, WatchOptions } from "../api/watch.ts";
 import { CompactedError, clusterChanged, OverflowError } from "../errors.ts";
 import { checkOptions } from "../options.ts";

@@ -205,7 +205,8 @@ export class LeaseAcquirer {
         if (context.ended?.kind === "timedOut") throw timeoutError(plan.displayNames, context.timeoutMs);
         throw this.#ports.sessions.ended(context);
       case "ended":
-        // The cluster ends such a session if it misses a grant. A waiter that is still alive queues again.
+        // The cluster ends a session with an infinite TTL that fails to claim a grant. This waiter is still
+        // alive, so it queues again.
         if (session.hasInfiniteTtl && context.ended === undefined) return "again";
         throw new QuorateError(
           "SESSION_ENDED",
@@ -278,7 +279,7 @@ type AcquireState =
 /** Tracks a queued acquire until it is granted, disappears, or its session ends. */
 class PendingAcquire implements LeaseSubscriber {
   #state: AcquireState = { kind: "waiting" };
-  /** True once a lease set has included this acquire. After that, a set without it means that it is gone. */
+  /** True once a lease set has included this acquire. If a later set omits the acquire, the acquire is gone. */
   #isKnown = false;
   #wake: () => void = () => {};
 
@@ -291,7 +292,7 @@ class PendingAcquire implements LeaseSubscriber {
     if (lease.term > 0) this.#settle({ kind: "granted", term: lease.term });
   }
 
-  /** Called after a renewal sent after the acquire was queued. If the acquire is still unlisted, it is gone. */
+  /** Called when a renewal that was sent after queueing completes. If the acquire is still unlisted, it is gone. */
   refreshed(): void {
     if (!this.#isKnown) this.#settle({ kind: "gone" });
   }

@@ -1,11 +1,12 @@
 /**
- * Calls that depend on a lease that this client holds. Without an explicit timeout they wait as long as the lease is
- * valid. So an outage either delays the holder's work or costs it the lease, but never fails the work with a timeout.
+ * Tracks calls that depend on a lease held by this client. Without an explicit timeout, such a call waits as
+ * long as the lease is valid. An outage can therefore delay the work or end the lease, but never causes a
+ * timeout error.
  */
 
 import { type Command, type LeaseRef, maxRequestTimeoutMs } from "@quorate/protocol";
 import { type Cancel, type Clock, QuorateError } from "@quorate/raft";
-import type { RequestOptions } from "../api/common.ts";
+import type { RequestOptions } from "../api/types.ts";
 import { LeaseLostError } from "../errors.ts";
 import type { CallContext } from "../rpc/context.ts";
 import { type RequestPorts, runCall } from "../rpc/retry.ts";

@@ -7,8 +7,8 @@
 
 import type { LeaseEnding, SessionLease } from "@quorate/protocol";
 import { type Cancel, type Clock, callListener, QuorateError } from "@quorate/raft";
-import type { RequestOptions, Value } from "../api/common.ts";
 import type { Lease, LeaseCheck, LeaseStatus, Sequencer } from "../api/lease.ts";
+import type { RequestOptions, Value } from "../api/types.ts";
 import { LeaseLostError, type LossReason, lostDuringWork } from "../errors.ts";
 import { checkOptions } from "../options.ts";
 import type { ClientSession, LeaseSubscriber, SessionEnd } from "../session/session.ts";
@@ -231,7 +231,10 @@ export class HeldLease implements Lease, LeaseSubscriber {
     if (this.#loss === undefined) this.#updateStatus();
   }
 
-  /** Called after a renewal sent after the grant. If the lease is still unlisted, it was revoked. */
+  /**
+   * Called when a renewal that was sent after the grant completes. If the lease is still unlisted, it was
+   * revoked.
+   */
   refreshed(): void {
     if (!this.#isKnown && this.#loss === undefined) this.#lose("revoked");
   }
@@ -299,7 +302,10 @@ export class HeldLease implements Lease, LeaseSubscriber {
     }
   }
 
-  /** Keeps an earlier timer, which reschedules itself, unless a suspend has delayed that timer. */
+  /**
+   * Sets the timer. An existing timer that is due sooner is kept, because it reschedules itself. That timer
+   * is replaced if a machine suspend has delayed it.
+   */
   #wakeAt(dueMs: number): void {
     const sleptMs = this.#clock.bootMs() - this.#clock.nowMs();
     const isLate = sleptMs - this.#timerSleptMs > leadMs / 2;

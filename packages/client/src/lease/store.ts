@@ -13,7 +13,6 @@ import {
   textOfByteString,
 } from "@quorate/protocol";
 import { afterEffect, QuorateError } from "@quorate/raft";
-import type { RequestOptions } from "../api/common.ts";
 import type { KeyValueStore } from "../api/kv.ts";
 import type {
   BreakOptions,
@@ -25,6 +24,7 @@ import type {
   LeaseStore,
   Sequencer,
 } from "../api/lease.ts";
+import type { RequestOptions } from "../api/types.ts";
 import { LeaseLostError } from "../errors.ts";
 import { StaleTermError } from "../fencing/term.ts";
 import { decodeValue, keyBytes } from "../kv/encoding.ts";

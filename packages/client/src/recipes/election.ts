@@ -1,9 +1,9 @@
 /** Leader election on top of the public lease API. The holder of the lease is the leader. */
 
 import { afterEffect, type Clock, QuorateError } from "@quorate/raft";
-import type { RequestOptions } from "../api/common.ts";
 import type { Lease, LeaseInfo, LeaseOptions, LeaseStore } from "../api/lease.ts";
 import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
+import type { RequestOptions } from "../api/types.ts";
 import { checkOptions } from "../options.ts";
 import { requireWorkOptions, runWithLease, type WorkPorts } from "./runWithLease.ts";
 
@@ -234,8 +234,8 @@ interface NewLeaders {
 }
 
 /**
- * Calls `listener` once for each new leader, in term order, and retries through outages. Notifications stop
- * when the listener fails. Without a listener, no requests are sent.
+ * Calls `listener` once for each new leader, in order of lease term, and retries through outages.
+ * Notifications stop when the listener fails. Without a listener, no requests are sent.
  */
 function watchNewLeaders(
   clock: Clock,
@@ -273,7 +273,8 @@ function watchNewLeaders(
 function onlyNew(listener: (leader: Leader) => void): (leader: Leader | undefined) => void {
   let last: Leader | undefined;
   return (leader) => {
-    // Terms start again in a cluster that was bootstrapped with empty disks, so a lower term is also new.
+    // Lease terms start again in a cluster that was bootstrapped with empty disks, so a lower term is also
+    // new.
     if (leader === undefined || (leader.term === last?.term && leader.candidate === last.candidate)) return;
     last = leader;
     listener(leader);

@@ -1,8 +1,8 @@
 /** Distributed locks on top of the public lease API. */
 
-import type { RequestOptions } from "../api/common.ts";
 import type { Lease, LeaseOptions, LeaseStore } from "../api/lease.ts";
 import type { Lock, Work, WorkOptions } from "../api/recipes.ts";
+import type { RequestOptions } from "../api/types.ts";
 import { checkOptions } from "../options.ts";
 import { requireWorkOptions, runWithLease, type WorkPorts } from "./runWithLease.ts";
 

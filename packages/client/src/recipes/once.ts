@@ -7,9 +7,9 @@
  */
 import { afterEffect, QuorateError } from "@quorate/raft";
 import type { Cluster } from "../api/cluster.ts";
-import type { Json } from "../api/common.ts";
 import type { Lease } from "../api/lease.ts";
 import type { OnceOptions, OnceResult } from "../api/recipes.ts";
+import type { Json } from "../api/types.ts";
 import { checkOptions } from "../options.ts";
 import { runWithLease, type WorkPorts } from "./runWithLease.ts";
 
@@ -18,8 +18,9 @@ const prefix = "quorate/once/";
 const maxTimeoutMs = 2_147_483_647;
 
 /**
- * The value of the key `prefix + key`. "started" is written before the work and is longer than "done". It reserves
- * enough quota to record that the work ran, even if the store rejects the result. A stored result has no state.
+ * The value stored under `prefix + key`. The "started" record is written before the work runs. It is longer
+ * than the "done" record, so it reserves enough quota to write "done" if the store rejects the result. A
+ * record that holds a result has no `state` field.
  */
 type OnceRecord<Result> = { readonly state: "started" | "done" } | { readonly result: Result };
 
@@ -78,7 +79,7 @@ export async function runOnce<Result extends Json>(
   throw outcome.error;
 }
 
-/** Ignores the caller's signal and timeout, because the work would run again without a record. */
+/** Ignores the caller's signal and timeout, because the work runs again if no record is written. */
 async function recordResult(
   { kv }: Pick<Cluster, "kv">,
   record: string,
@@ -96,7 +97,7 @@ async function recordResult(
   }
 }
 
-/** A read takes no fence, so it is repeated after each timeout as long as the lease is valid. */
+/** A read cannot be fenced, so it is retried after each timeout as long as the lease is valid. */
 async function retryWhileHeld<T>(lease: Lease, read: () => Promise<T>): Promise<T> {
   for (;;) {
     try {

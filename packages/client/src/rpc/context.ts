@@ -7,7 +7,7 @@
 
 import { maxRequestTimeoutMs } from "@quorate/protocol";
 import { type Cancel, type Clock, QuorateError } from "@quorate/raft";
-import type { RequestOptions } from "../api/common.ts";
+import type { RequestOptions } from "../api/types.ts";
 
 export type CancelReason =
   | { readonly kind: "timedOut"; readonly timeoutMs: number }

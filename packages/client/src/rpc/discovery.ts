@@ -297,7 +297,7 @@ export class WarmConnections {
     this.#scheduleReconnect(reconnectBackoff);
   }
 
-  /** Resets the backoff. It may have grown because of another node, while this one may be back soon. */
+  /** Resets the backoff. Failures of another node may have increased it, but the missing node may be back soon. */
   #scheduleReconnect(backoff: BackoffOptions): void {
     const hasTried = this.#tries > 0;
     this.#isMissing = true;

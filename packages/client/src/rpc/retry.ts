@@ -7,7 +7,7 @@
 
 import type { Failure, RequestBody, ResponseBody } from "@quorate/protocol";
 import { type ErrorCode, errorCodes, type Outcome, QuorateError } from "@quorate/raft";
-import type { RequestOptions } from "../api/common.ts";
+import type { RequestOptions } from "../api/types.ts";
 import { clusterChanged } from "../errors.ts";
 import { type RequestCounter, RequestCounts } from "../metrics/requests.ts";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
@@ -155,7 +155,10 @@ export class Retrier {
     };
   }
 
-  /** Returns the error for a cancelled call. A timeout reports the latest transient error, which explains it. */
+  /**
+   * Returns the error for a cancelled call. After a timeout, reports the latest transient error as the likely
+   * cause.
+   */
   #finalError(
     lastFailure: Failure | undefined,
     context: CallContext,

@@ -2,12 +2,12 @@
  * Chooses the node for each request. Writes go to the leader. Reads go to the home node, which can be any
  * responsive member.
  *
- * The leader is the node that reports itself as leader in the highest known term. Hints only determine which
- * node is tried first. All waiting calls share one search, so the cost of a failover does not grow with their
- * number.
+ * The leader is the node that reports itself as leader in the highest known Raft term. Hints only determine
+ * which node is tried first. All waiting calls share one search, so the cost of a failover does not grow with
+ * their number.
  *
  * The router uses one cluster at a time. It switches only if that cluster has no leader and a configured
- * endpoint belongs to another cluster that has one, as happens after a restore.
+ * endpoint belongs to another cluster that has a leader, as happens after a restore.
  */
 
 import type { ReportedStatus } from "@quorate/protocol";
@@ -50,7 +50,7 @@ const staggerMs = 50;
 const roundMs = 200;
 /** Backoff between searches for a newer leader while the current one is late. */
 const leaderCheckBackoff: BackoffOptions = { firstMs: 25, factor: 1.5, capMs: 250 };
-/** How long reads avoid the preferred node after it fails one. */
+/** How long reads avoid the preferred node after a read fails there. */
 const fallbackMs = 2_000;
 /** How long a node that failed a read is tried last. A removed node can look healthy but fail every read. */
 const penaltyMs = 60_000;
@@ -89,7 +89,7 @@ export class Router {
   readonly #failedAtMs: Map<string, number> = new Map();
   #fallbackUntilMs = 0;
   #newestTerm = 0;
-  /** The term after which the router last guessed a successor. */
+  /** The highest known Raft term when the router last guessed the next leader. */
   #guessedAfterTerm = 0;
   #isCheckingLeader = false;
   #cancelLeaderCheck: () => void = () => {};
@@ -278,7 +278,7 @@ export class Router {
       return isLeader && result.status.term >= this.#newestTerm;
     });
     this.#hint = undefined;
-    // The highest known term may have been lost with the cluster's data. Fall back to the newest leader
+    // The highest known Raft term may have been lost with the cluster's data. Fall back to the newest leader
     // found.
     const found = response ?? leaders.sort((a, b) => b.status.term - a.status.term)[0];
     if (found !== undefined && this.#isUsable(found.connection)) return this.#follow(found);

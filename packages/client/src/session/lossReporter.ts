@@ -86,7 +86,7 @@ function appliedOps(command: Command, result: CommandResult): readonly (Command 
   return result.kind === "put" || result.kind === "deleted" ? [command] : [];
 }
 
-/** Drops the oldest key at the limit. The set could grow forever, because it misses deletes by other clients. */
+/** Drops the oldest key at the limit. The limit is needed because this client does not see other clients' deletes. */
 function addBounded(keys: Set<ByteString>, key: ByteString): void {
   keys.add(key);
   if (keys.size > maxKeysPerSession) keys.delete(keys.values().next().value as ByteString);

@@ -257,7 +257,8 @@ export class ClientSession implements Renewable {
 
   #confirm(sentMs: number): void {
     this.#confirmedMs = Math.max(this.#confirmedMs, sentMs);
-    // Only a command acknowledges responses. Without this empty one, idle clients could use up the space for them.
+    // Only a command can acknowledge responses, so send an empty transaction. Otherwise idle clients could
+    // fill the cluster's space for stored responses.
     if (this.#unacknowledgedBytes > maxIdleResponseBytes && this.window.isIdle) {
       this.#unacknowledgedBytes = 0;
       void this.executeEventually({ kind: "transaction", compares: [], onSuccess: [], onFailure: [] });

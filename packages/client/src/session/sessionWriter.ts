@@ -90,8 +90,9 @@ export class SessionWriter implements Writer {
   }
 
   /**
-   * Returns the session of the command's fence if that can outlive the shared session. The shared session could
-   * otherwise expire in an outage, and fail the write while its lease is still valid.
+   * Returns the session that holds the fencing lease, if that session can outlive the shared session. A write
+   * in the shared session would fail if the shared session expired during an outage, even with the lease
+   * still valid.
    */
   #fencedSession(command: Command, id: number | undefined): ClientSession | undefined {
     const session = id === undefined ? undefined : this.#openById.get(id);

@@ -17,7 +17,7 @@ export interface Executed {
 }
 
 export interface Writer {
-  /** Rejects if no result arrives and retrying is no longer possible. `leaseSession` holds the command's fence. */
+  /** Rejects if no result arrives and retrying is no longer possible. `leaseSession` holds the fencing lease. */
   execute(command: Command, context: CallContext, leaseSession?: number): Promise<Executed>;
   /** Never rejects. */
   close(): Promise<void>;

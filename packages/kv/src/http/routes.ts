@@ -23,7 +23,7 @@ type RouteSources = MetricSources & WatchSources;
 interface Opened {
   readonly sources: RouteSources;
   readonly metrics: NodeMetrics;
-  /** All HTTP requests together get the share of one client connection. Health checks bypass it. */
+  /** The queue for all HTTP requests except health checks. It gets as much time as one client connection. */
   readonly queue: WorkQueue;
 }
 

@@ -46,7 +46,7 @@ const nothing: CommandResult = { kind: "nothing" };
 /** Must equal the result on a release that does not know the opcode. */
 const unknownCommand: CommandResult = {
   kind: "malformed",
-  reason: "The command is malformed: its command is unknown.",
+  reason: "The command is malformed: its opcode is unknown.",
 };
 const none: ReadonlySet<never> = new Set();
 const untouched: Omit<Applied, "result"> = { leases: none, sessions: none, ended: [], expired: 0 };

@@ -18,7 +18,7 @@ import { mutableSession } from "./state.ts";
 
 export type SessionOrigin = Extract<Origin, { kind: "session" }>;
 
-/** Each session may store this many bytes beyond the total bound, so that it can still delete and release. */
+/** Bytes that each session may store beyond the total limit, so that it can still delete keys and release leases. */
 const sessionReserveBytes = 512;
 
 const sessionEnded: CommandResult = { kind: "sessionEnded" };
@@ -39,7 +39,8 @@ export function deduplicate(
   if (stored !== undefined) return stored;
   if (origin.sequence - session.ackedBelow >= sessionWindow) return beyondWindow;
   const limitBytes = areResponsesFull(state) ? sessionReserveBytes : maxSessionResponseBytes;
-  // The oldest command always runs, because the client cannot acknowledge any response before it has that one.
+  // The oldest command is exempt, because the client needs its response before it can acknowledge any later
+  // one.
   if (session.responseBytes >= limitBytes && origin.sequence > session.ackedBelow) return responsesFull;
   const response = run();
   // The client retries `responsesFull` with the same sequence. The command may also have ended its own session.

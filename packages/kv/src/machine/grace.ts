@@ -26,12 +26,12 @@ export function beginGrace(state: StoreState, forMs: number): void {
   state.graceMs = forMs;
 }
 
-/** Shortens the grace period to what the leader of `term` has not yet counted. */
+/** Records the time left in the grace period. `term` is the Raft term of the leader that measured it. */
 export function checkpointGrace(context: ApplyContext, term: number, remainingMs: number): void {
   if (term === context.term) context.state.graceMs = Math.min(context.state.graceMs, remainingMs);
 }
 
-/** Applies only in the term of the leader that proposed it. */
+/** Ends the grace period. The command applies only in the Raft term in which it was proposed. */
 export function endGrace(context: ApplyContext, leaderTerm: number): void {
   if (leaderTerm === context.term) skipGracePeriod(context);
 }

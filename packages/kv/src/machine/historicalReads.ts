@@ -52,7 +52,7 @@ export function readView({ pairs, history }: StoreState, revision: number): Read
   return { pairs: pairs.clone(), history: { ...history, blocks } };
 }
 
-/** Returns the pair of `key` at `revision`, which must be kept. */
+/** Returns the pair of `key` at `revision`, which must not be compacted. */
 export function* getPairAt(
   view: ReadView,
   key: ByteString,
@@ -69,8 +69,8 @@ export function* getPairAt(
 }
 
 /**
- * Returns a page at `revision`, which must be kept. A pair existed then if it was written by then and is either
- * current or was replaced later.
+ * Returns a page at `revision`, which must not be compacted. The page has the pairs that were written at or
+ * before that revision, and are still current or were replaced after it.
  */
 export function* listPairsAt(
   view: ReadView,
@@ -144,7 +144,7 @@ class PageCandidates {
   }
 }
 
-/** Returns how many pairs `range` had at `revision`, which must be kept. */
+/** Returns how many pairs `range` had at `revision`, which must not be compacted. */
 export function* countPairsAt(
   view: ReadView,
   range: KeyRange,

@@ -2,8 +2,8 @@
  * Maintains lease queues and grants on behalf of the command handlers. `settleQueues` runs at the end of each
  * entry and grants the leases that have become free.
  *
- * A waiter for several names is granted when all are free and it is first in every queue. All queues use the
- * same order, so such waiters cannot deadlock.
+ * A waiter for several leases receives them when all are free and the waiter is first in every queue. All
+ * queues use the same order, so such waiters cannot deadlock.
  */
 import {
   type ByteString,

@@ -1,6 +1,6 @@
 /**
- * Handlers for the lease commands of clients and of the leader's timers. A command that names a term affects
- * only the grant with that term.
+ * Handlers for the lease commands of clients and of the leader's timers. A command that names a lease term
+ * affects only the grant with that term.
  */
 
 import type { leaseCommands } from "@quorate/protocol";

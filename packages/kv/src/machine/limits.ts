@@ -31,7 +31,10 @@ export function bytesOfAcquisition({ names, holder, data, candidate }: Acquisiti
   return names.reduce((sum, name) => sum + bytesOfName(name), leaseOverheadBytes + fields);
 }
 
-/** Returns the bytes that a lock delay counts towards the quota. It keeps the name after the grant has ended. */
+/**
+ * Returns the bytes that a lock delay counts towards the quota. The lease name stays stored until the delay
+ * ends.
+ */
 export function bytesOfDelay({ name, delayMs }: LeaseState): number {
   return delayMs > 0 ? bytesOfName(name) : 0;
 }

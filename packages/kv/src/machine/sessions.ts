@@ -2,8 +2,8 @@
  * Opens, renews and ends sessions.
  *
  * The state machine has no clock. The leader's `SessionExpirer` proposes expiries, which apply only in the
- * term in which they were proposed. A deposed leader must not expire a session, because its successor counts
- * the TTL from the start of its own term, minus the recorded idle time.
+ * Raft term in which they were proposed. A deposed leader must not expire a session, because the new leader
+ * restarts the session's TTL, minus the recorded idle time.
  *
  * When a session ends, its attached keys, grants and waiters are removed in one revision. If an entry ends
  * several sessions, all are removed before any lease is granted.
@@ -49,8 +49,8 @@ function openSession({ state, index }: ApplyContext, ttlMs: number): CommandResu
 }
 
 /**
- * Closes a session. If it holds or waits for leases, only its owner may close it, because the owner would
- * otherwise keep using them.
+ * Closes a session. Only the owner may close a session that holds or waits for leases. If another client
+ * closed it, the owner would keep using those leases.
  */
 function closeSession(context: ApplyContext, session: number): CommandResult {
   const found = context.state.sessions.get(session);

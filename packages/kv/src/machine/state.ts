@@ -179,7 +179,10 @@ export interface LeaseState {
   readonly queue: readonly Acquisition[];
   /** The lock delay after an unclean end. The lease cannot be granted until this is reset to 0. */
   readonly delayMs: number;
-  /** The last recorded timer progress. Each kind of timer runs at most once per term, so the two identify the timer. */
+  /**
+   * The last recorded timer progress. A kind and a lease term identify a timer, because each kind runs at
+   * most once per grant.
+   */
   readonly timer?: Omit<TimerProgress, "name">;
   /** The most recent ended grants, oldest first. */
   readonly past: readonly PastGrant[];

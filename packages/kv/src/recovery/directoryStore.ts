@@ -33,9 +33,9 @@ export interface DirectoryStore {
 }
 
 /**
- * Opens the directory as a starting node would, reads the store, and closes it. Rejects with
- * `DIRECTORY_IN_USE` if the node is running, and with `DATA_LOST` or `WRONG_DIRECTORY` if it could not start
- * as a cluster member.
+ * Opens the directory as a starting node would, reads the store, and closes the directory. Rejects with
+ * `DIRECTORY_IN_USE` if the node is running, and with `DATA_LOST` or `WRONG_DIRECTORY` if the node would be
+ * unable to start as a cluster member.
  */
 export async function readDirectoryStore(directory: string): Promise<DirectoryStore> {
   const report = await inspectDirectory(directory);

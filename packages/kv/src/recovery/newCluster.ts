@@ -58,7 +58,7 @@ export interface NewCluster {
   readonly sessionsEnded: number;
   /** The number of ended sessions with an infinite TTL. Their owners may keep using their leases indefinitely. */
   readonly infiniteSessionsEnded: number;
-  /** How long after the first election no lease is granted. 0 if the grace period was skipped. */
+  /** The length of the grace period, counted from the first election. 0 if the grace period was skipped. */
   readonly graceMs: number;
   readonly lastIncluded: LastIncluded;
 }
@@ -102,8 +102,9 @@ export async function bootstrapFromStore(
 }
 
 /**
- * Returns the first revision of the new cluster: the wall clock in microseconds since 1970. No cluster writes a million
- * revisions per second, so this is above every term that an earlier restore of the same backup can have granted.
+ * Returns the first revision of the new cluster: the wall clock in microseconds since 1970, or `minRevision`
+ * if that is higher. No cluster writes a million revisions per second, so the result exceeds every fencing
+ * token of any cluster that was restored earlier from the same backup.
  */
 export function startRevision(
   store: StoreState,

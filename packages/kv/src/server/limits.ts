@@ -16,11 +16,11 @@ export interface ServerLimits {
   readonly maxLargeFrames: number;
   /** The total weight of writes that are proposed and not yet applied (see `writeCost`). Others wait. */
   readonly maxWriteWeight: number;
-  /** Bytes of unsent responses of one connection, above which its reads, writes and watches wait. */
+  /** A connection's reads, writes and watches pause while it has at least this many bytes of unsent responses. */
   readonly busyBytes: number;
   /** Bytes of unsent responses of the node (see `UnsentResponses`). */
   readonly maxUnsentBytes: number;
-  /** How long a client with unsent responses may read nothing. */
+  /** How long a client with a backlog of responses may go without reading before it is disconnected. */
   readonly maxStalledMs: number;
   /** Sessions per expiry, checkpoint or renewal entry. */
   readonly maxSessionsPerBatch: number;

@@ -163,4 +163,4 @@ export const leaseNameField = byteString(1, maxLeaseNameBytes);
 export const leaseRef: Field<LeaseRef> = struct({ name: leaseNameField, term: positive });
 
 /** The Raft term in which the leader proposed the command. The command has no effect in an entry of another term. */
-export const proposalTerm = positive;
+export const proposalTerm = integer(1);

@@ -8,7 +8,10 @@ export type CommandResult =
   | { readonly kind: "put"; readonly revision: number }
   /** `revision` is the store revision afterwards. It does not change if the key was missing. */
   | { readonly kind: "deleted"; readonly revision: number; readonly existed: boolean }
-  /** The condition was not met. `modRevision` is the key's current value, or 0 if the key is missing. */
+  /**
+   * The condition was not met. `modRevision` is the revision of the key's last write, or 0 if the key is
+   * missing.
+   */
   | { readonly kind: "conflict"; readonly modRevision: number }
   | { readonly kind: "sessionOpened"; readonly session: number }
   /** `existed` is false if the session had already ended. */
@@ -62,11 +65,14 @@ export type LeaseResult =
   | { readonly kind: "gracePeriod"; readonly forMs: number }
   /** The command was applied to the grant with this term. */
   | { readonly kind: "leaseDone"; readonly term: number }
-  /** The grant has ended or belongs to another session. `term` is the current term, or 0 if the lease is free. */
+  /**
+   * The grant has ended or belongs to another session. `term` is the current lease term, or 0 if the lease is
+   * free.
+   */
   | { readonly kind: "leaseNotHeld"; readonly term: number }
   /** The result of `cancelAcquire`, and of the acquire that it cancelled. */
   | { readonly kind: "acquireCancelled" }
-  /** A fenced write used an outdated grant. `term` is the current term, or 0 if the lease is free. */
+  /** A fenced write used an outdated grant. `term` is the current lease term, or 0 if the lease is free. */
   | { readonly kind: "staleFence"; readonly term: number };
 
 /** Estimates the size of a result from the entries and messages that it contains. */

@@ -94,7 +94,7 @@ export function decodeProposal(
   if (version !== encodingVersion) reader.fail(`its version is ${version}, not ${encodingVersion}`);
   const row = byOpcode.get(reader.byte("command"));
   const origin = readOrigin(reader);
-  if (row === undefined) return malformed(reader.problem ?? "its command is unknown");
+  if (row === undefined) return malformed(reader.problem ?? "its opcode is unknown");
   const fields: { kind?: CommandKind } = row.codec.read(reader, row.kind);
   reader.end();
   const problem = reader.problem ?? row.codec.validate(fields, row.kind) ?? originProblem(origin);

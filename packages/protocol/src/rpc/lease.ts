@@ -66,7 +66,7 @@ export type GrantEnd =
 
 /** A grant that has ended. */
 export interface PastGrant {
-  /** Also the store revision of the grant. */
+  /** The lease term, which is also the store revision of the grant. */
   readonly term: number;
   readonly session: number;
   readonly holder: ByteString;
@@ -102,7 +102,7 @@ export interface SessionReport {
 export interface SessionLease {
   /** The sequence number of the acquire command. */
   readonly sequence: number;
-  /** 0 while the acquire is queued. */
+  /** The lease term, or 0 while the acquire is queued. */
   readonly term: number;
   readonly claimed: boolean;
   readonly ending: LeaseEnding;

@@ -69,7 +69,7 @@ export function requestsToWire(requests: readonly Request[]): unknown[] {
   return requests.map(requestToWire);
 }
 
-/** Returns undefined if any response is malformed. */
+/** Returns undefined if any request is malformed. */
 export function requestsFromWire(value: unknown): Request[] | undefined {
   const copies = new FrameCopies(smallProposalBytes(value));
   return decodeArray(value, Number.MAX_SAFE_INTEGER, (item) => requestFromWire(item, copies));

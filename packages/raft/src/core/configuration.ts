@@ -92,7 +92,8 @@ function plain({ id, address }: Member): Member {
 function add(draft: Draft, learner: Learner): MemberChangeRefusal | undefined {
   for (const { id } of [...draft.voters, ...draft.learners]) {
     if (id === learner.id) return "isMember";
-    // A wiped node rejoins under the same node id. Its old incarnation is removed when it is promoted.
+    // A wiped node rejoins under the same node id. The old incarnation is removed when the new one is
+    // promoted.
     if (nodeIdOf(id) === nodeIdOf(learner.id) && id !== learner.replaces) return "nameTaken";
   }
   draft.learners.push(learner);

@@ -12,25 +12,9 @@ import { createFollowerState, finishRecoveryIfCaughtUp, type HardState, type Raf
 /** Creates the state of a follower from its persistent state. */
 export function createState(options: CoreOptions, restored: RestoredState, nowMs: number): RaftState {
   const log = createLog(restored);
-  invariant(log.lastIndex >= log.lastIncluded.index, "the log does not end before its last compacted entry", {
-    lastIndex: log.lastIndex,
-    lastIncluded: log.lastIncluded,
-  });
   // Entries in the snapshot are committed, and the state machine is restored from it.
   const settled = restored.snapshot?.lastIncluded.index ?? log.lastIncluded.index;
-  invariant(
-    settled >= log.lastIncluded.index && settled <= log.lastIndex,
-    "the snapshot index is within the log",
-    {
-      settled,
-      lastIndex: log.lastIndex,
-      lastIncluded: log.lastIncluded,
-    },
-  );
-  invariant(lastTerm(log) <= restored.term, "no entry has a term above the current term", {
-    term: restored.term,
-    lastTerm: lastTerm(log),
-  });
+  checkRestoredLog(log, restored, settled);
   const durable: HardState = {
     term: restored.term,
     vote: restored.vote,
@@ -86,6 +70,26 @@ export function createState(options: CoreOptions, restored: RestoredState, nowMs
   // A sole voter can campaign immediately.
   if (isOnlyVoter(state)) state.election.deadlineMs = nowMs;
   return state;
+}
+
+function checkRestoredLog(log: RaftState["log"], restored: RestoredState, settled: number): void {
+  invariant(log.lastIndex >= log.lastIncluded.index, "the log does not end before its last compacted entry", {
+    lastIndex: log.lastIndex,
+    lastIncluded: log.lastIncluded,
+  });
+  invariant(
+    settled >= log.lastIncluded.index && settled <= log.lastIndex,
+    "the snapshot index is within the log",
+    {
+      settled,
+      lastIndex: log.lastIndex,
+      lastIncluded: log.lastIncluded,
+    },
+  );
+  invariant(lastTerm(log) <= restored.term, "no entry has a term above the current term", {
+    term: restored.term,
+    lastTerm: lastTerm(log),
+  });
 }
 
 function isOnlyVoter(state: RaftState): boolean {

@@ -188,9 +188,9 @@ function randomDelayMs({ log, random }: RaftState): number {
 }
 
 /**
- * Called after this node rejected a pre-vote because its own log is newer. Its own round may have failed
- * because the requester still had a live leader. It retries immediately, because the requester may be unable
- * to win.
+ * Called after this node rejected a pre-vote because the requester's log is older. The requester may be
+ * unable to win, so this node retries its own pre-vote immediately. Its previous round may have failed only
+ * because the requester still had a live leader.
  */
 function retryPreVoteEarly(state: RaftState, requester: MemberId): void {
   const { role, election } = state;

@@ -145,9 +145,9 @@ function nextToPromote(
 }
 
 /**
- * A learner catches up in rounds. A round ends when the learner has all entries that existed at its start. If
- * a round takes at most one election timeout, the promotion will not affect availability (Dissertation
- * §4.2.1).
+ * A learner catches up in rounds (Dissertation §4.2.1). A round ends when the learner has all entries that
+ * existed when the round started. If a round takes at most one election timeout, the promotion will not
+ * affect availability.
  */
 function hasCaughtUp(state: RaftState, leaderState: LeaderState, learner: Learner): boolean {
   const peer = leaderState.peers.get(learner.id);

@@ -1,6 +1,6 @@
 /**
- * Tracks which state is durable, builds the next write, and delays messages until the state behind them is
- * durable.
+ * Tracks which state is durable, builds the next write, and delays messages until the state that they
+ * depend on is durable.
  *
  * At most one write is outstanding. A truncation also shortens the range of that write, so that its
  * completion never marks an overwritten entry as durable (the ABA problem of asynchronous storage writes).

@@ -110,8 +110,10 @@ export function appendOwn(log: LogState, term: Term, kind: EntryKind, data: Uint
 
 /**
  * Returns false for a learner, a recovering node, a node that is installing a snapshot, and a node whose
- * removal is committed. A node with an uncommitted removal may be needed to commit it, so it may campaign,
- * although its own vote does not count (openraft#2091, Dissertation §4.2.2).
+ * removal is committed.
+ *
+ * A node whose removal is uncommitted may campaign, because the cluster may need that node to commit the
+ * removal. The node's own vote does not count (openraft#2091, Dissertation §4.2.2).
  */
 export function mayCampaign({ recoveryTarget, log, snapshots, commitIndex, options }: RaftState): boolean {
   if (recoveryTarget !== undefined || isPending(snapshots.incoming)) return false;

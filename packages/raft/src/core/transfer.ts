@@ -153,12 +153,13 @@ const backoffResetStalls = 8;
 
 /**
  * Called on every leader tick. A leader with a stalled disk still sends heartbeats, so no election replaces
- * it (hashicorp/raft#503, #612, #666). It transfers leadership to a voter with more durable entries and backs
- * off from campaigning.
+ * it (hashicorp/raft#503, #612, #666). The leader therefore transfers leadership to a voter with more durable
+ * entries and backs off from campaigning.
  *
- * If there is no such voter, it stays, because a shared slow disk must not make every leader resign. If the
- * transfer fails, it steps down. A transfer waits for the whole log to commit, which may require reads from
- * the stalled disk.
+ * If there is no such voter, the leader stays, because a shared slow disk must not make every leader resign.
+ *
+ * The transfer can fail, because it waits for the whole log to commit, which may require reads from the
+ * stalled disk. In that case, the leader steps down.
  */
 export function checkDiskStall(state: RaftState, leaderState: LeaderState): void {
   const { backoff, disk, nowMs, options } = state;

@@ -125,7 +125,7 @@ export class Bootstrapper {
     }
   }
 
-  /** A joining node needs a timeout. If it is removed again before a member contacts it, nothing notifies it. */
+  /** A joining node needs a timeout, because it is never notified if it is removed before a member makes contact. */
   #startJoinTimeout(): void {
     const { clock, electionTimeoutMaxMs, failed, joins, log, peers, self } = this.#ports;
     if (joins === undefined || log.lifecycle.kind !== "uninitialized") return;
@@ -210,7 +210,10 @@ export class Bootstrapper {
     this.#initialize({ clusterId: randomHex(random, 32), configuration: votersOnly(voters) });
   }
 
-  /** The commit is acknowledged when it is repeated, once the record is durable. */
+  /**
+   * The sender repeats `bootstrapCommit`. This node acknowledges only a copy that arrives after the record is
+   * durable.
+   */
   #onCommit(from: MemberId, bootstrap: BootstrapRecord): void {
     const { log, self, send } = this.#ports;
     const { clusterId } = bootstrap;

@@ -159,8 +159,8 @@ function voterNamed(state: RaftState, target: string): MemberId {
 
 // Leader priorities: a leader transfers leadership to a reachable, up-to-date voter with a higher priority.
 //
-// Elections ignore priorities, so a preferred node that is down causes no delay. If it keeps losing
-// leadership, transfers to it back off.
+// Elections ignore priorities, so a preferred node that is down causes no delay. If a preferred node keeps
+// losing leadership, the delay between transfers increases.
 
 export interface PriorityPorts {
   readonly clock: Clock;

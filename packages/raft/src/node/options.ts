@@ -22,15 +22,15 @@ export interface RaftOptions {
   /** Size of the cache of applied entries for slow followers, including 160 bytes per entry. Default: 16 MiB. */
   readonly maxCachedBytes?: number;
   /**
-   * A snapshot is taken after this many entries or bytes have been applied since the last one. Defaults:
-   * 100,000 and 64 MiB.
+   * A snapshot is taken after this many entries or bytes have been applied since the last one.
+   * Defaults: 100,000 and 64 MiB.
    */
   readonly snapshotEntries?: number;
   readonly snapshotBytes?: number;
   /**
-   * Delays a snapshot until the bytes applied since the last one reach this percentage of its size, so that a
-   * large state is not rewritten too often. Each voter multiplies the value by a different factor between 1
-   * and 2. Use 0 to disable the delay. Default: 50.
+   * Delays a snapshot until the bytes applied since the previous snapshot reach this percentage of the
+   * previous snapshot's size. This prevents a large state from being rewritten too often. Each voter
+   * multiplies the value by a different factor between 1 and 2. Use 0 to disable the delay. Default: 50.
    */
   readonly snapshotGrowthPercent?: number;
   /**

@@ -101,7 +101,10 @@ export interface NodeStatus {
   readonly configuration: Configuration | undefined;
   /** Index of the entry that set the configuration, or 0 for the bootstrap configuration. */
   readonly configurationIndex: Index;
-  /** Index of the committed entry that removed this node. It may have been added again in an entry that it lacks. */
+  /**
+   * Index of the committed entry that removed this node. A later entry, not yet received, may add the node
+   * again.
+   */
   readonly removedAt: Index | undefined;
   /** Set while the node is recovering from data loss and cannot vote. */
   readonly recoveryTarget: RecoveryTarget | undefined;
@@ -140,9 +143,11 @@ export interface RaftNode<Result> {
    * Replicates `data` as a command and resolves with the state machine's result. Do not modify `data`
    * afterwards.
    *
-   * Rejects with outcome `none` and `NOT_LEADER`, `OVERLOADED` or `UNAVAILABLE` if the command was not
-   * accepted, or `PROPOSAL_DROPPED` if its entry was overwritten. Rejects with outcome `unknown` and
-   * `PROPOSAL_DROPPED` (leadership lost), `CLOSED` or `ABORTED` if the command was in flight.
+   * If the command was not accepted, rejects with `NOT_LEADER`, `OVERLOADED`, `TOO_LARGE` or `UNAVAILABLE`.
+   * If its entry was overwritten, rejects with `PROPOSAL_DROPPED`. These errors have outcome `none`.
+   *
+   * While the command is in flight, the call can also reject with `PROPOSAL_DROPPED` (leadership lost),
+   * `CLOSED` or `ABORTED`. These errors have outcome `unknown`.
    */
   propose(data: Uint8Array, options?: WaitOptions): Promise<Applied<Result>>;
   /**

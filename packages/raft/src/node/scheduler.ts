@@ -1,9 +1,10 @@
 /**
- * Gives the client work and background work of a node one time budget per turn of the event loop.
+ * Limits a node's client work and background work to a shared time budget per turn of the event loop.
  *
- * Raft messages and timers do not pass through the scheduler, so they wait for one budget and one step at most. While
- * budget is left, a task runs at once. Otherwise busy classes get equal time, and so do the busy queues of a class
- * (start-time fair queuing: Goyal, Vin and Cheng, SIGCOMM 1996). A queue that has used little time runs next.
+ * Raft messages and timers bypass the scheduler, so their delay is at most the budget plus one step. While
+ * budget is left, a task runs immediately. Otherwise, time is divided equally between the busy classes, and
+ * then between the busy queues of each class. The queue that has used the least time runs next (start-time
+ * fair queuing: Goyal, Vin and Cheng, SIGCOMM 1996).
  */
 import type { Clock } from "../ports/index.ts";
 
@@ -45,7 +46,7 @@ export class Scheduler {
     client: new FairSet(),
   };
   readonly #ready: FairSet<FairSet<Queue>> = new FairSet();
-  /** Not reset while it is small, so that a quiet node needs no callback per turn. */
+  /** The used part of the budget. A small value is not reset, so that a quiet node needs no callback per turn. */
   #spentMs = 0;
   #isBusy = false;
   #isResetDue = false;
@@ -96,7 +97,8 @@ export class Scheduler {
       const costMs = Math.max(minStepMs, endMs - startMs);
       startMs = endMs;
       this.#spentMs += costMs;
-      // A long step may be a pause of the whole process, for which one queue must not wait afterwards.
+      // Limit the charge. A long step may mean that the whole process was paused, which must not penalize one
+      // queue.
       const chargedMs = Math.min(costMs, 4 * defaultBudgetMs);
       queues.putBack(queue, chargedMs);
       this.#ready.putBack(queues, chargedMs);

@@ -70,7 +70,8 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
   const { state } = driver;
   const { index: configurationIndex, configuration } = newestConfiguration(state.log);
   return {
-    // Not spread: V8 is many times slower at adding properties after a spread, and requests call this.
+    // This runs for client requests, so it avoids `...common`. V8 is much slower at adding properties after a
+    // spread.
     member,
     lifecycle: common.lifecycle,
     clusterId: common.clusterId,

@@ -62,8 +62,8 @@ export function systemClock(sources: TimeSources = systemSources()): Clock {
     after(delayMs, fn): Cancel {
       const dueMs = sources.monotonicMs() + delayMs;
       let timer = arm(delayMs);
-      // Node.js measures delays from the start of the event-loop turn, so a timer can fire early. An extra 1
-      // ms avoids most second wake-ups. Delays are limited to 2^31 - 1 ms.
+      // Node.js measures delays from the start of the event-loop turn, so a timer can fire early. An extra
+      // 1 ms usually avoids having to set the timer again. Delays are limited to 2^31 - 1 ms.
       function fire(): void {
         const leftMs = dueMs - sources.monotonicMs();
         if (leftMs > 0) timer = arm(leftMs);

@@ -229,8 +229,8 @@ function waiting<T>(
       reject(aborted("none", signal));
       return;
     }
-    // An aborted waiter stays registered until its outcome arrives. That is bounded, and settling twice is
-    // harmless.
+    // An aborted waiter stays registered until its outcome arrives. The wait is bounded, and settling a
+    // promise twice is harmless.
     const abort = (): void => reject(aborted(outcomeOfAbort, signal));
     signal?.addEventListener("abort", abort, { once: true });
     register({

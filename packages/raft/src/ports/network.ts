@@ -19,9 +19,11 @@ export interface ChannelHandlers {
   /** Receives one complete frame. The bytes may alias a receive buffer, so copy them to keep them. */
   frame(bytes: Uint8Array): void;
   /**
-   * Optional flow control. A channel over a socket calls this if input is available, and parses nothing until `read`
-   * is called. `read` delivers the frames that one chunk completes. It returns about how many bytes of an incomplete
-   * frame the channel holds. Other channels deliver frames without calling this.
+   * Optional flow control. A socket-based channel calls this handler when input is available, and parses
+   * nothing until `read` is called. Other channels deliver frames without calling this handler.
+   *
+   * `read` parses one chunk of input and delivers the completed frames. It returns the approximate number of
+   * bytes that are buffered for an incomplete frame.
    */
   readable?(read: () => number): void;
   /** Called exactly once, after all frames. */
@@ -75,7 +77,10 @@ export interface Network {
     hello: Hello,
     options: DialOptions,
   ): Promise<{ readonly channel: Channel; readonly hello: Hello }>;
-  /** Rejects `ADDRESS_IN_USE` if the port is taken, and `UNAVAILABLE` if the address may become available later. */
+  /**
+   * Rejects with `ADDRESS_IN_USE` if the port is taken, or with `UNAVAILABLE` if the address may become
+   * available later.
+   */
   listen(address: string, accept: (hello: Hello) => HandshakeResult): Promise<Listener>;
 }
 

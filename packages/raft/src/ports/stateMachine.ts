@@ -35,7 +35,10 @@ export interface Snapshotting {
 export interface MachineVersions {
   /** The highest version that this release supports, starting at 1. It is advertised to peers. */
   readonly known: number;
-  /** The version that entries use or are about to use. Peers below it are refused. It can increase at run time. */
+  /**
+   * The version that entries use or are about to use, which can increase at run time. Peers that do not
+   * support this version are refused.
+   */
   readonly required: number;
 }
 

@@ -119,9 +119,9 @@ export interface SnapshotReceiver {
 }
 
 /**
- * Stores the two newest snapshots, so that the older one and the log can replace a corrupt one. Each is synced
- * under a temporary name and then renamed, so it appears atomically. A failed write is cleaned up and can be
- * retried.
+ * Stores the two newest snapshots. If the newer snapshot is corrupt, the state is rebuilt from the older
+ * snapshot and the log. Each snapshot is synced under a temporary name and then renamed, so it appears
+ * atomically. A failed write is cleaned up and can be retried.
  */
 export interface SnapshotStore {
   /** Up to two snapshots, newest first. The log contains all entries after each of them. */

@@ -8,8 +8,8 @@
  *   operations.
  * - Operations with an unknown outcome are optional. They are tried last, and only if they change the state.
  *   Equal ones are interchangeable, so only the oldest is tried.
- * - An operation is not placed after an optional one if it reaches the same state without it. If a legal
- *   order exists, one with the fewest optional operations exists, and this rule keeps that order.
+ * - An operation is not placed after an optional one if omitting the optional one gives the same state.
+ *   This rule never discards a legal order that has the fewest optional operations.
  * - The search ends when all completed operations are placed.
  */
 
@@ -166,7 +166,7 @@ export class Search<S, I, O> {
     return true;
   }
 
-  /** Returns true if the last placed operation is optional and `operation` also reaches `next` without it. */
+  /** Returns true if the last placed operation is optional, and omitting it still lets `operation` reach `next`. */
   private makesLastRedundant(operation: number, next: number): boolean {
     const before = this.depth - 1;
     if (before < 0 || (this.stack[before] as number) < this.part.completed) return false;

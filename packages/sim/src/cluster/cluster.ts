@@ -69,7 +69,7 @@ export class SimulatedHost implements FaultyHost {
   isSpare: boolean;
   /** How the node joins if its directory is uninitialized. If undefined, it bootstraps a cluster with its peers. */
   joins: JoinPlan | undefined;
-  /** If true, its list of peers is as long as allowed, so that wiped nodes cannot bootstrap a second cluster. */
+  /** If true, the host lists as many peers as allowed, so that wiped nodes cannot bootstrap a second cluster. */
   listsAllHosts = false;
   /** The log of the current process, once open. */
   log: LogStore | undefined;

@@ -10,18 +10,18 @@ import { belongs } from "./hosts.ts";
 import type { FaultyCluster, FaultyHost } from "./types.ts";
 
 const sampleIntervalMs = 10;
-/** Enough to contact a node that was added: the longest retry delay on a clock at half speed, and a margin. */
+/** Time allowed to contact a node that was added: the longest retry delay on a clock at half speed, and a margin. */
 const contactWithinMs = 2 * defaultLinkSettings.retryMaxMs + 500;
-/** Enough for a joining node to find the leader and be added. */
+/** Time allowed for a joining node to find the leader and be added. */
 const addWithinMs = 15_000;
 
 export class ExitChecker {
   private readonly cluster: FaultyCluster;
   /** The hosts whose current attempt to join has had enough undisturbed time. */
   private readonly overdue = new Set<FaultyHost>();
-  /** By path: until when a dial that a partition dropped may still be waiting for its timeout. */
+  /** For each path, the latest time at which a dial dropped by a partition times out. */
   private readonly dialLostUntilMs = new Map<string, number>();
-  /** By member: until when connections from before its power loss may still look open. */
+  /** For each member that lost power, the latest time at which its old connections may appear open. */
   private readonly halfOpenUntilMs = new Map<MemberId, number>();
 
   constructor(cluster: FaultyCluster) {
@@ -82,7 +82,10 @@ export class ExitChecker {
     sample();
   }
 
-  /** Adding a node takes a leader with no change in progress. Then any node that has the entry can contact it. */
+  /**
+   * Only a leader with no change in progress can add `joiner`. After that, any peer with the entry can
+   * contact `joiner`.
+   */
   private canServe(peer: FaultyHost, joiner: FaultyHost, isAdded: boolean): boolean {
     const state = peer.member?.state;
     const id = joiner.member?.member;

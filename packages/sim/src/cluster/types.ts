@@ -75,7 +75,10 @@ export interface FaultyCluster {
   rot(host: FaultyHost, from: number, to: number): void;
   /** Kills the process and flips a bit in its newest snapshot, at byte `at` modulo the length. */
   rotSnapshot(host: FaultyHost, at: number): void;
-  /** `joins` is how the node starts from now on. With "bootstrap" it gets a list of peers, and is refused. */
+  /**
+   * Kills the process and wipes its directory. `joins` sets how the node starts from now on. With
+   * "bootstrap", the node starts with a list of peers, and the existing cluster refuses it.
+   */
   wipe(host: FaultyHost, joins?: JoinPlan | "bootstrap"): void;
   /** Starts the node, which requests to join unless it is already a member. */
   join(host: FaultyHost, plan: JoinPlan): void;

@@ -256,6 +256,12 @@ export function describeFault(fault: Fault): string {
   return `${summarize(fault)} for ${fault.forMs} ms`;
 }
 
+/** Returns a short label for the viewer's timeline, such as `crash a`. */
+export function faultLabel(fault: Fault): string {
+  if (fault.kind === "member") return fault.steps.map(describeStep).join(", ");
+  return "node" in fault ? `${fault.kind} ${fault.node}` : fault.kind;
+}
+
 function summarize(fault: Fault): string {
   switch (fault.kind) {
     case "partition":

@@ -95,7 +95,7 @@ function generateProcessFault(
     case "pause":
       return { kind, node, timersFirst: random.happens(0.5), forMs: 10 + Math.ceil(random.exponential(600)) };
     case "crashAtCall":
-      // Usually soon: a start, a write or an election takes a few dozen calls.
+      // Prefer an early crash, because a start, a write or an election takes a few dozen calls.
       return { kind, node, calls: Math.ceil(random.exponential(60)), silent, forMs };
     case "crashAtSnapshot": {
       const phase = random.pick(snapshotPhases);

@@ -80,7 +80,7 @@ export const networkInjectors: Injectors<NetworkFault["kind"]> = {
   },
 };
 
-/** Cuts the paths after an even number of gaps. Heals them after an odd number, and at the end. */
+/** Alternately cuts and heals the paths, starting with a cut. The paths are healed at the end. */
 function flap(context: FaultContext, fault: FaultOf<"flapping">, passed: number, untilMs: number): void {
   const { network, scheduler } = context.cluster.world;
   const gapMs = fault.gapsMs[passed];

@@ -77,7 +77,7 @@ export const healthyProfile: Profile = {
   options: {},
 };
 
-/** These kinds were added later. They are left out of the main loop so that existing seeds keep their runs. */
+/** The main loop of `generateProfile` skips these kinds, so that they do not change the runs of existing seeds. */
 const generatedSeparately: ReadonlySet<string> = new Set(["member", "rotSnapshot", "crashAtSnapshot"]);
 
 export function generateProfile(random: DeterministicRandom): Profile {

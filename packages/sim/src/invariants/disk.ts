@@ -34,8 +34,8 @@ export function writeStarted(history: History, member: MemberHistory, persist: P
 
 /**
  * A committed entry must not be truncated, unless it is rewritten unchanged. The exception is a member that
- * has not reached the commit term. Its copy was not counted, so a delayed message from an earlier leader may
- * replace it.
+ * has not reached the term in which the entry was committed. That member's copy did not count towards the
+ * quorum, so a delayed message from an earlier leader may replace the copy.
  */
 function checkTruncation(history: History, member: MemberHistory, persist: Persist, from: number): void {
   history.probe("conflict truncated");

@@ -1,5 +1,5 @@
 /**
- * Checks that the state that a message depends on is durable when the message is sent.
+ * Checks that a message is sent only after the state on which it depends is durable.
  *
  * A leader may send entries before its own sync. Only pre-vote messages and vote requests may carry a term
  * that is not durable yet.

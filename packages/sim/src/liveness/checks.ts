@@ -213,8 +213,8 @@ export function namesOf({ hosts }: HealthySet): string {
 }
 
 /**
- * Checks that no further leader is elected and that no term keeps rising. One extra election is allowed if
- * the leader is outside the healthy set, and has a broken disk or is starved enough to miss heartbeats.
+ * Checks that no further leader is elected and that no Raft term keeps rising. One extra election is allowed
+ * if a leader outside the healthy set has a broken disk or is too starved of CPU to send heartbeats on time.
  */
 class StabilityChecker {
   private readonly simulation: FaultySimulation;
@@ -228,7 +228,8 @@ class StabilityChecker {
     const leader = simulation.cluster.leader();
     const outside = leaderOutside(simulation, healthy);
     const hasBrokenDisk = outside !== undefined && isDiskBroken(simulation, outside);
-    // A heartbeat waits twice, for its timer and for its turn. Shorter delays cannot make a follower miss one.
+    // A heartbeat is delayed twice: at its timer and at the node's next turn. A follower can miss a heartbeat
+    // only if the two delays add up to a heartbeat interval.
     this.mayLoseLeader = () =>
       hasBrokenDisk || 2 * (outside?.process?.longestDelayMs ?? 0) >= heartbeatMs(simulation);
     this.elections = simulation.history.leaders.size;

@@ -24,8 +24,8 @@ export async function checkLeases(
   const { leases } = workload;
   if (leases?.isEnabled !== true) return;
   const hosts = intactHosts(simulation, healthy.hosts);
-  // A restarted set may still be electing. If it finds no leader, an earlier check has already found an
-  // exemption.
+  // An election may still be in progress after a restart. If no leader is elected, an earlier check has
+  // already recorded an exemption.
   if (!(await runFor(simulation, boundMs(simulation, 10), () => haveLeader(simulation, hosts)))) return;
   if (!(await checkOrphanedLeases(simulation, healthy, hosts, leases))) return;
   await checkPassingOn(simulation, healthy, leases, random);
@@ -34,7 +34,10 @@ export async function checkLeases(
   if (random.happens(0.5)) await checkShortTerms(simulation, healthy, leases.candidate(), random);
 }
 
-/** A dead holder expires although each leader transfers its leadership or crashes after a quarter of the TTL. */
+/**
+ * Checks that a dead holder's lease expires even if each leader transfers leadership or crashes after a
+ * quarter of the TTL.
+ */
 async function checkShortTerms(
   simulation: FaultySimulation,
   healthy: HealthySet,

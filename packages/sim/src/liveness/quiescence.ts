@@ -35,7 +35,10 @@ export async function checkQuiescence(
   }
 }
 
-/** Per follower. It may need one snapshot, and each new leader restarts the transfer. */
+/**
+ * Snapshot transfers allowed per follower. A follower may need one snapshot, and each new leader restarts the
+ * transfer.
+ */
 const maxTransfers = 3;
 
 interface Count {

@@ -166,7 +166,7 @@ export class Paths {
     return this.link.reordering > 0 && this.random.happens(this.link.reordering);
   }
 
-  /** Whether this frame waits for the next one, to come after it. */
+  /** Decides whether this frame swaps places with the next one. */
   swaps(): boolean {
     return this.link.swapping > 0 && this.random.happens(this.link.swapping);
   }

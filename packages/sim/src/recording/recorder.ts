@@ -1,6 +1,6 @@
 import type { Event, PeerMessage, RaftState } from "@quorate/raft";
 import type { FaultyCluster } from "../cluster/types.ts";
-import { describeFault } from "../faults/fault.ts";
+import { describeFault, faultLabel } from "../faults/fault.ts";
 import type { Nemesis } from "../faults/nemesis.ts";
 import type { History } from "../invariants/history.ts";
 import { describeMessage } from "../invariants/traceFormat.ts";
@@ -54,7 +54,7 @@ export class RunRecorder implements RunObserver {
   private readonly intervals = new Rows(intervalColumns);
   private readonly operations = new Rows(operationColumns);
   private readonly pending = new PendingMessages();
-  /** The last row of each node, while it runs. */
+  /** The last row of each running node. */
   private readonly latest = new Map<number, StateRow>();
   /** Rows of the intervals that have not ended. */
   private readonly open = new Map<string, number>();
@@ -175,7 +175,7 @@ export class RunRecorder implements RunObserver {
         .slice(-this.maxEvents)
         .map(({ atMs, fault }) => ({
           atMs,
-          label: "node" in fault ? `${fault.kind} ${fault.node}` : fault.kind,
+          label: faultLabel(fault),
           message: describeFault(fault),
         })),
       violations: run.history.violations.slice(0, this.maxEvents).map((violation) => ({ ...violation })),

@@ -1,8 +1,9 @@
 /**
  * Checks what surviving clients observe while their cluster is replaced.
  *
- * Each cluster is a generation. Every write has its own key and every acquire its own holder name, so the applied
- * entries show which generation executed it. The checker does not use the cluster ids that clients track.
+ * Each cluster is a generation. Every write has a unique key and every acquire has a unique holder name, so
+ * the applied entries show which generation executed each request. The checker does not use the cluster ids
+ * that clients track.
  */
 import type { Lease } from "@quorate/client";
 import { getPair, type StoreState } from "@quorate/kv/machine";
@@ -35,10 +36,10 @@ export class ReplacementChecker {
   readonly #failed = new Set<string>();
   /** The generation that granted the fence, by the key of a fenced write. */
   readonly #fences = new Map<string, Generation | undefined>();
-  /** By holder name and term. */
+  /** The generation of each grant, by holder name and lease term. */
   readonly #grants = new Map<string, Generation>();
   readonly #held = new Map<Lease, Generation>();
-  /** The highest term, by generation number. */
+  /** The highest lease term, by generation number. */
   readonly #terms: number[] = [];
 
   constructor(history: History) {

@@ -31,7 +31,7 @@ const names = ["ra", "rb", "rc"] as NodeId[];
 const peers = Object.fromEntries(names.map((name) => [name, addressOf(name)]));
 /** The wall clock at virtual time 0. */
 const epochMs = 1_800_000_000_000;
-/** Covers the grace period of 15 s, reconnecting, and one turn at the lease for each client. */
+/** Allows time for the 15-second grace period, for reconnecting, and for each client to hold the lease once. */
 const progressWithinMs = 60_000;
 
 interface Host {
@@ -126,7 +126,8 @@ class ReplacementPhase {
   async #destroy(generation: Generation): Promise<void> {
     const { network, scheduler } = this.#world;
     const random = this.#random;
-    // Lost responses leave writes in flight. A client that returns late finds its session id in use.
+    // Drop responses, so that writes stay in flight. By the time a client reconnects, the new cluster may
+    // have given its session id to another client.
     for (const client of this.#clients.filter(() => random.happens(0.5))) {
       for (const name of names) network.cut(name, client.name);
       scheduler.schedule(random.between(300, 2_000), undefined, () => {

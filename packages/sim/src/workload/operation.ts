@@ -8,7 +8,10 @@
 export type ClientOperation =
   | { readonly kind: "write"; readonly node: string; readonly timeoutMs: number }
   | { readonly kind: "read"; readonly node: string; readonly timeoutMs: number }
-  /** `client` (0 to 2) sends the command to its presumed leader. It must be plain data unless `encode` is set. */
+  /**
+   * `client` (0 to 2) sends `command` to its presumed leader. The command must be plain data unless `encode`
+   * is set.
+   */
   | {
       readonly kind: "command";
       readonly client: number;

@@ -106,7 +106,7 @@ export class Scheduler {
     return placed;
   }
 
-  /** Advances to the next runnable task and returns it. Returns undefined if there is none until `untilMs`. */
+  /** Advances to the next runnable task and returns it. Returns undefined if no task can run by `untilMs`. */
   next(untilMs: number): (() => void) | undefined {
     for (;;) {
       const first = this.heap[0];

@@ -1,14 +1,16 @@
 /**
  * The lock on a data directory. The kernel releases it when its owner dies, so a crash never blocks a start.
  *
- * LevelDB's lock is not sufficient. It is a POSIX record lock, which belongs to the whole process and is released when
- * the process closes any descriptor of the file (fcntl(2)). A second, refused open in the same process does that.
- * This lock belongs to one descriptor, so it also excludes worker threads and other copies of this module.
+ * LevelDB's lock is not sufficient. It is a POSIX record lock, which belongs to the whole process and is
+ * released when the process closes any descriptor of the file (fcntl(2)). A failed second attempt to open the
+ * database in the same process therefore releases LevelDB's lock. The directory lock belongs to one
+ * descriptor, so it also excludes worker threads and other copies of this module.
  *
- * Node.js has no flock(2). On Linux the lock is an abstract Unix socket that is named after the directory's inode. On
- * macOS and BSD it is `O_EXLOCK`. LevelDB's lock still excludes processes in other network namespaces.
+ * Node.js has no flock(2). On Linux the lock is an abstract Unix socket that is named after the directory's
+ * inode. On macOS and BSD it is `O_EXLOCK`. LevelDB's lock still excludes processes in other network
+ * namespaces.
  *
- * The file `lock` contains the owner's process id. It is used only in messages.
+ * The file `lock` contains the owner's process id, which is used only in messages.
  */
 import { once } from "node:events";
 import { constants } from "node:fs";
@@ -25,7 +27,7 @@ export type Unlock = () => Promise<void>;
 
 /** `O_EXLOCK`, which `fs.constants` does not have. */
 const exclusiveLockFlag = 0x20;
-/** Some Node.js versions pad an abstract name to the size of `sun_path`. A full-length name is the same in all. */
+/** Some Node.js versions pad an abstract name to the size of `sun_path`. A full-length name is never padded. */
 const socketNameLength = 108;
 
 /** Locks an existing directory without changing it. Rejects with `DIRECTORY_IN_USE` if it is locked already. */

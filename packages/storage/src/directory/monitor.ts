@@ -7,7 +7,7 @@ import { type BigIntStats, statSync } from "node:fs";
 import { filesIn } from "./files.ts";
 import type { Layout } from "./layout.ts";
 
-/** LevelDB always has these files. Tools that clean up `*.log` files delete the first. */
+/** LevelDB always has these files. Tools that clean up `*.log` files can delete the write-ahead log. */
 const databaseFiles = {
   "the write-ahead log": /^\d+\.log$/,
   "the manifest": /^MANIFEST-/,
@@ -36,7 +36,7 @@ export class DirectoryMonitor {
     for (const [file, pattern] of Object.entries(databaseFiles)) {
       if (!names.some((name) => pattern.test(name))) throw missing(`${file} in ${log}`);
     }
-    // Timestamps are coarse, so a further change may not alter a recent one.
+    // Do not cache a recent timestamp. Timestamps are coarse, so the next change could have the same value.
     if (Math.abs(Date.now() - Number(mtimeMs)) > timestampResolutionMs) this.#listedAtNs = mtimeNs;
   }
 

@@ -8,7 +8,7 @@
  *   .installing   The new data and the archive are being moved up into the data directory.
  *
  * The rename to `.staged` is the commit point. Every later step can be repeated after a crash. Each of those steps
- * has the subdirectory in its path, so a process that repeats one too late changes nothing.
+ * uses a path inside the subdirectory, so it has no effect after the subdirectory is renamed or removed.
  */
 import { rename, rmdir } from "node:fs/promises";
 import { basename, join } from "node:path";
@@ -21,7 +21,7 @@ export const stagingName = ".staging";
 const stagedName = ".staged";
 const installingName = ".installing";
 
-/** The start of the name of a subdirectory that holds replaced data. */
+/** The name prefix of a subdirectory that holds replaced data. */
 export const archivePrefix = "before-recovery-";
 
 /** Commits the data in `.staging`. From here on, `installStaged` completes the replacement. */

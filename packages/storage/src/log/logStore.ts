@@ -344,7 +344,7 @@ export class ChainedLog implements LogStore {
     }
   }
 
-  /** If `change` is a function, it is called after `operations` has been consumed and may depend on that. */
+  /** If `change` is a function, it is called after `operations` has been consumed. */
   private async commit(
     operations: Iterable<BatchOperation>,
     change: Partial<StateRecord> | (() => Partial<StateRecord>),

@@ -85,7 +85,7 @@ function unchained(index: Index): ReadResult {
   return { kind: "fault", fault: `entry ${index} is not the one that was written` };
 }
 
-/** The most pairs that a scan reads at once. It reads fewer large entries, to stay near `chunkBytes`. */
+/** The maximum number of pairs per read. If entries are large, a scan reads fewer to stay near `chunkBytes`. */
 const maxChunkPairs = 512;
 const chunkBytes = 4 * 1024 * 1024;
 

@@ -74,8 +74,10 @@ export class OutgoingLink {
   }
 
   /**
-   * A back-off, a dial in flight and an open connection all belong to one incarnation at one address. None of them may
-   * delay a new member, which cannot connect to this node first because it does not know its peers yet.
+   * Dials again immediately if the peer has a new incarnation, or has a new address while the link is down.
+   *
+   * The back-off, pending dial or open connection of the old incarnation must not delay a new member. A new
+   * member cannot connect to this node first, because it does not know its peers yet.
    */
   setTarget(target: PeerTarget): void {
     const previous = this.#target;

@@ -39,3 +39,27 @@ export function formatAddress(address: Address): string {
 export function isLoopback(host: string): boolean {
   return host === "localhost" || host === "::1" || /^127(\.\d{1,3}){3}$/.test(host);
 }
+
+/**
+ * Throws `INVALID_OPTIONS` if a non-loopback address has no TLS, no `secret` and no `insecure` option, or if
+ * a `wss://` address has no certificate and key.
+ */
+export function checkListenAddress(
+  address: string,
+  options: {
+    readonly tls?: { readonly cert?: string | Uint8Array; readonly key?: string | Uint8Array };
+    readonly secret?: string;
+    readonly insecure?: boolean;
+  },
+): void {
+  const { secure, host } = parseAddress(address);
+  if (secure && (options.tls?.cert === undefined || options.tls.key === undefined)) {
+    throw new QuorateError("INVALID_OPTIONS", `Listening at ${address} requires a TLS certificate and key.`);
+  }
+  if (secure || isLoopback(host) || options.secret !== undefined || options.insecure === true) return;
+  throw new QuorateError(
+    "INVALID_OPTIONS",
+    `${address} can be reached from other machines, which could read and change the data. ` +
+      "Use a wss:// address with TLS, set a shared secret, or set the insecure option.",
+  );
+}

@@ -77,7 +77,10 @@ export class WebSocketChannel implements Channel, Monitored {
     }
   }
 
-  /** A stream with a `readable` listener emits `data`, which `ws` parses, only during a call of `read`. */
+  /**
+   * `ws` parses the socket's `data` events. With a `readable` listener, the socket emits them only during
+   * `read`.
+   */
   #readOnDemand(): void {
     const read = (): number => {
       this.#partialBytes += this.#socket.readableLength;
@@ -119,7 +122,7 @@ export class WebSocketChannel implements Channel, Monitored {
   }
 
   timeOut(): void {
-    // The other side is not silent if its input is waiting for the owner to read it.
+    // Input that the owner has not read yet counts as activity.
     if (this.#handlers?.readable !== undefined && this.#socket.readableLength > 0) return;
     this.#setCloseCause({ cause: "failed", reason: "keep-alive timed out" });
     this.#webSocket.terminate();

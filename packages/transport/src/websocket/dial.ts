@@ -81,7 +81,7 @@ export async function dialWebSocket(
     abort.signal.throwIfAborted();
     return await upgrade(attempt, proofInput);
   } finally {
-    agent.destroy(); // An upgraded socket no longer belongs to it.
+    agent.destroy(); // This does not close an upgraded socket, which has left the pool.
     clearTimeout(timer);
     signal.removeEventListener("abort", onAbort);
   }
@@ -223,7 +223,8 @@ function notUpgraded(
       `it responded with HTTP ${response.statusCode} and does not appear to be a Quorate node`,
     );
   }
-  // Some refusals stop a node, so they count only if the listener knows the secret. The others are retried.
+  // Some refusals stop this node, so the listener must prove that it knows the secret. Except for `SECRET`, a
+  // refusal without that proof is treated as a connection failure and retried.
   const isAuthentic =
     secret === undefined ||
     proofInput === undefined ||

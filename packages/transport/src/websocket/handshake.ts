@@ -35,8 +35,8 @@ export function isChallenge(text: string | undefined): text is string {
 }
 
 /**
- * Returns the input that authenticates a refusal. The field name is not valid in a hello, so the two cannot
- * collide.
+ * Returns the input that authenticates a refusal. `-refusal` is not a valid hello field name, so the proof of
+ * a refusal cannot be mistaken for the proof of a hello.
  */
 export function refusalProofInput(proofInput: ProofInput, code: string): ProofInput {
   return { ...proofInput, answer: { "-refusal": code } };

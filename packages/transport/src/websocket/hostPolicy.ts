@@ -1,5 +1,5 @@
 /**
- * Keeps web pages away from a listener that requires no credentials.
+ * Rejects requests from web pages to a listener that requires no credentials.
  *
  * A page can reach a private port through DNS rebinding, which shows as a foreign `Host`, or with a cross-origin
  * request, which shows as a foreign `Origin` (RFC 6455, section 10.2). The port in `Host` is ignored, because proxies

@@ -30,8 +30,9 @@ export interface HttpResponse {
 }
 
 /**
- * Returns undefined if no route matches. A promise counts as a long poll. A `queued` response does not,
- * because it waits only for CPU time. A rejection is logged and causes a 500 response.
+ * Returns undefined if no route matches. A returned promise counts towards the limit on long polls. A
+ * `queued` response does not count, because it waits only for CPU time. A rejection is logged and causes a
+ * 500 response.
  */
 export type HttpRoutes = (
   request: HttpRequest,

@@ -9,8 +9,8 @@ import { resolveOptions, type WebSocketNetworkOptions } from "./options.ts";
  *
  * Both sides exchange hellos in HTTP headers, and prove the `secret` if there is one, before any frame is
  * decoded. A frame is one binary message of at most `maxFrameBytes` (16 MiB). A larger message or a text
- * message closes only its own connection. A connection fails if nothing arrives for three ping intervals (6
- * s).
+ * message closes only its own connection. A connection fails if nothing arrives for three ping intervals
+ * (6 s).
  *
  * Throws `INVALID_OPTIONS` if the options are invalid or contradictory.
  */

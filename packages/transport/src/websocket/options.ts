@@ -8,7 +8,6 @@ import {
 } from "@quorate/raft";
 import { checksumBytes } from "../codec/frame.ts";
 import { maxFrameBytes } from "../limits.ts";
-import { isLoopback, parseAddress } from "../network/address.ts";
 import { checkAllowedHosts } from "./hostPolicy.ts";
 import type { HttpRoutes } from "./http.ts";
 
@@ -100,25 +99,6 @@ export function resolveOptions(options: WebSocketNetworkOptions): ResolvedOption
   checkSecret(resolved.secret);
   checkTls(resolved.tls);
   return resolved;
-}
-
-/**
- * Throws `INVALID_OPTIONS` if a non-loopback address has no TLS, no `secret` and no `insecure` option, or if
- * a `wss://` address has no certificate and key.
- */
-export function checkListenAddress(
-  address: string,
-  options: { readonly tls?: TlsOptions; readonly secret?: string; readonly insecure?: boolean },
-): void {
-  const { secure, host } = parseAddress(address);
-  if (secure && (options.tls?.cert === undefined || options.tls.key === undefined)) {
-    throw invalid(`Listening at ${address} requires a TLS certificate and key.`);
-  }
-  if (secure || isLoopback(host) || options.secret !== undefined || options.insecure === true) return;
-  throw invalid(
-    `${address} can be reached from other machines, which could read and change the data. ` +
-      "Use a wss:// address with TLS, set a shared secret, or set the insecure option.",
-  );
 }
 
 function checkRange(name: string, value: number, min: number, max: number): void {

@@ -14,7 +14,7 @@ const reservedHandshakes = 1_024;
 
 interface SocketLimits {
   readonly sockets: number;
-  /** WebSocket connections. The ones above `clientChannels` are reserved for peers. */
+  /** The limit on WebSocket connections. Capacity above `clientChannels` is reserved for peers. */
   readonly channels: number;
   readonly clientChannels: number;
   readonly longPolls: number;
@@ -25,7 +25,7 @@ let descriptorLimit: number | undefined;
 
 export class SocketBudget {
   readonly #maxConnections: number;
-  /** TCP sockets by their addresses, which a TLS socket shares with the TCP socket that it wraps. */
+  /** TCP sockets by address. A TLS socket has the same key as the TCP socket that it wraps. */
   readonly #sockets = new Map<string, Socket>();
   /** By remote address, oldest first. */
   readonly #evictable = new Map<string | undefined, Set<Socket>>();
@@ -104,7 +104,7 @@ export class SocketBudget {
   }
 }
 
-/** A closed socket no longer reports its local address. */
+/** Caches each socket's key, because a closed socket no longer reports its local address. */
 const keys = new WeakMap<Socket, string>();
 
 function keyOf(socket: Socket): string {

@@ -108,8 +108,8 @@ export function sqlFence(dialect: SqlDialect, options: SqlFenceOptions = {}): Sq
       requireConnection(connection);
       const statements = statementsOf(operation);
       if (dialect === "sqlite") await requireTransaction(connection);
-      // The savepoint detects a missing transaction, without which the lock would not last. PostgreSQL then
-      // rejects the SAVEPOINT, and MySQL rejects the RELEASE.
+      // The row lock lasts only inside a transaction, so a savepoint checks that one is open. If none is
+      // open, PostgreSQL rejects the SAVEPOINT, and MySQL rejects the RELEASE.
       await execute(connection, bare(`SAVEPOINT ${guardSavepoint}`));
       await claim(connection, operation, statements);
       await execute(connection, bare(`RELEASE SAVEPOINT ${guardSavepoint}`));
@@ -160,8 +160,8 @@ async function claim(
 const busyConnections = new WeakSet<SqlConnection>();
 
 /**
- * Allows one guarded transaction per connection. A second would join or end the first, leaving some writes
- * unguarded. It is rejected, because queueing would deadlock a nested call.
+ * Allows one guarded transaction per connection. A second transaction would join or end the first, leaving
+ * some writes unguarded. The second is rejected instead of queued, because a nested call would deadlock.
  */
 async function exclusively<Result>(connection: SqlConnection, run: () => Promise<Result>): Promise<Result> {
   if (busyConnections.has(connection)) {

@@ -346,7 +346,7 @@ export type KeyNode = KeyLeaf | InnerNode;
 export interface InnerNode {
   readonly owner: Owner;
   /**
-   * `separators[n]` is the shortest key that is above all keys in `children[n]` and not above any in
+   * `separators[n]` is greater than all keys in `children[n]`, and less than or equal to all keys in
    * `children[n + 1]`.
    */
   readonly separators: ByteString[];

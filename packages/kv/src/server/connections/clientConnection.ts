@@ -41,7 +41,10 @@ export interface SharedCapacity {
   readonly connections: { readonly size: number };
   readonly unsent: UnsentResponses;
   readonly largeFrames: Semaphore;
-  /** Limits the cost of writes that are proposed and not yet applied. Reads and keep-alives wait for those. */
+  /**
+   * Limits the total cost of writes that are proposed but not yet applied, because they delay reads and
+   * keep-alives.
+   */
   readonly writeWindow: Semaphore;
 }
 
@@ -65,19 +68,22 @@ interface Pending {
   readonly kind: "request" | "keepAlive" | "wait";
   readonly bytes: number;
   readonly deadlineMs: number;
-  /** The work that waits in a queue. Cleared with the response, so that a paused queue retains no payload. */
+  /** The queued work. It is cleared when the request is answered, so that a paused queue retains no payload. */
   step: (() => boolean) | undefined;
   cancel: Cancel | undefined;
 }
 
-/** Keep-alives in flight on one connection that no limit rejects. Enough to renew all sessions of a store. */
+/**
+ * This many keep-alives in flight per connection are exempt from all limits. That is enough to renew all
+ * sessions.
+ */
 const reservedKeepAlives = 128;
 
 export class ClientConnection {
   readonly #ports: ConnectionPorts;
   readonly #channel: Channel;
   readonly #requests: Map<number, Pending> = new Map();
-  /** These have their own timers and do not delay a shutdown. */
+  /** Requests that wait for a change. They have their own timers and do not delay a shutdown. */
   readonly #waits: Map<number, Pending> = new Map();
   readonly #watches: ConnectionWatches;
   readonly #reader: RequestReader;

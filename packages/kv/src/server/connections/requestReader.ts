@@ -1,8 +1,8 @@
 /**
  * Reads and decodes the requests of one connection within the node's time budget.
  *
- * Reading and decoding share a queue, so the socket is read only after all earlier frames are decoded. A client that
- * sends faster than that is slowed down by TCP.
+ * Reading and decoding share a queue, so the socket is read only after all earlier frames are decoded. If a
+ * client sends faster than the node decodes, TCP flow control slows the client down.
  */
 import { requestsIn } from "@quorate/client/internal";
 import type { Request } from "@quorate/protocol";
@@ -75,7 +75,7 @@ export class RequestReader {
     const { clock, largeFrames, close } = this.#ports;
     const expectedBytes = this.#partialBytes + minProgressBytes;
     this.#cancelTimeout = clock.after(largeFrameTimeoutMs, () => {
-      // If input is waiting to be read, the delay is not the client's.
+      // If input is waiting to be read, this node caused the delay, not the client.
       if (largeFrames.hasWaiters && !this.#isReadDue && this.#partialBytes < expectedBytes)
         close(`a frame did not arrive within ${largeFrameTimeoutMs} ms`);
       else this.#startTimeout();
@@ -86,7 +86,7 @@ export class RequestReader {
     if (!this.#holdsSlot) return;
     this.#holdsSlot = false;
     this.#cancelTimeout?.();
-    // As a task, this runs after the slot is granted and the frame is decoded.
+    // Queue the release, so that it runs after the slot is granted and the frame is decoded.
     this.#ports.queue.add(() => this.#ports.largeFrames.release(1));
   }
 }

@@ -13,7 +13,10 @@ export interface WriterPorts {
   readonly close: (reason: string) => void;
 }
 
-/** One turn of the node settles many promise chains. After this many microtasks their responses share a frame. */
+/**
+ * The number of microtasks to wait before a flush, so that the responses from one turn of the node share a
+ * frame.
+ */
 const settlingHops = 8;
 /** A batch is encoded in one step. It ends with the response that exceeds this size. */
 const batchBytes = 131_072;

@@ -1,4 +1,4 @@
-/** A weighted semaphore that grants in order of arrival. A request above the capacity is granted alone. */
+/** A weighted FIFO semaphore. A request that exceeds the capacity is granted when nothing else is held. */
 import type { WorkQueue } from "@quorate/raft";
 
 interface Waiter {

@@ -1,5 +1,5 @@
 /**
- * The one bound of a node on responses that clients have not read yet, over WebSocket and HTTP.
+ * Bounds the total size of a node's WebSocket and HTTP responses that clients have not read yet.
  *
  *     above 1/4 of the bound   only clients that have read their earlier responses get more
  *     above 3/8                clients that have read nothing for a second are disconnected

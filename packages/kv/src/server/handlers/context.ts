@@ -6,13 +6,13 @@ export type Respond = (body: ResponseBody) => void;
 
 /** How one request is scheduled and answered. */
 export interface RequestContext {
-  /** The newest version of the state machine that the client knows. */
+  /** The newest state machine version that the client supports. */
   readonly machine: number;
   readonly timeoutMs: number;
   /** For keep-alives. Its tasks run even if the client does not read or has disconnected. */
   readonly urgent: WorkQueue;
   readonly respond: Respond;
-  /** Responds with the result of `read` once there is time and room. `read` may run any number of times. */
+  /** Responds with the result of `read` when the time and memory budgets allow. `read` may run any number of times. */
   readonly read: (read: () => ResponseBody | Steps<ResponseBody>) => void;
   /** Responds with the result of `propose`, which runs at most once and must not reject. */
   readonly write: (cost: () => WriteCost, propose: () => Promise<ResponseBody>) => void;

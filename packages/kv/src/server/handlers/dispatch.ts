@@ -199,7 +199,10 @@ export class RequestHandler {
     );
   }
 
-  /** Raises the revision to `minRevision` first, so that the command cannot get a lower revision or term. */
+  /**
+   * Raises the revision to `minRevision` first, so that the command cannot get a lower revision or fencing
+   * token.
+   */
   #propose(proposal: Uint8Array): Promise<{ readonly result: CommandResult }> {
     const { host, node } = this.#ports;
     const { minRevision = 0 } = this.#options;

@@ -94,6 +94,13 @@ async function admitNode(
       },
     );
   }
+  if (change.kind === "replace" && nodeIdOf(id) === nodeIdOf(node.status().member)) {
+    // The leader cannot replicate to a peer with its own node id, so the replacement would never finish.
+    throw new QuorateError(
+      "MEMBERSHIP_CHANGE_REJECTED",
+      `The node id "${nodeIdOf(id)}" is in use by the running leader. Join with a different id.`,
+    );
+  }
   parseAddress(member.address);
   await node.changeMembers([change]);
 }

@@ -19,7 +19,7 @@ import type { StoreState } from "../../machine/index.ts";
 import { weightOf } from "../tasks/sessionExpirer.ts";
 
 export interface WriteCost {
-  /** The size in bytes of a value that takes about as long to write. */
+  /** The cost in bytes: the command takes about as long as writing a value of this size. */
   readonly weight: number;
   readonly responseBytes: number;
 }

@@ -4,11 +4,13 @@
  * delay writes.
  *
  * A leader records the progress of the timers that it inherited, and its successor resumes from there. So a
- * timer restarts at most once however often leaders change, and a stable cluster writes nothing extra.
+ * timer restarts at most once, no matter how often the leader changes, and a stable cluster writes nothing
+ * extra.
  *
- * A revoked or preempted grant ends one TTL after the last keep-alive whose response may not have reported
- * that. By then the holder's own deadline has passed, because the holder counts from the send time. Each
- * command carries the leader term and the lease term, so it cannot affect another grant.
+ * A revoked or preempted grant ends one TTL after the last keep-alive that may have been confirmed without
+ * notifying the holder. By then the holder's own deadline has passed, because the holder counts from the time
+ * it sent the keep-alive. Each command carries the Raft term and the lease term, so it cannot affect another
+ * grant.
  */
 import {
   type ByteString,
@@ -36,7 +38,10 @@ export interface LeaseTimersPorts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly store: Pick<StoreState, "sessions" | "leases" | "graceMs" | "version">;
-  /** Returns the time of the session's last keep-alive in this term, or else the start of the term, in `bootMs`. */
+  /**
+   * Returns the `bootMs` of the session's last keep-alive in this Raft term, or of the term's start if there
+   * was none.
+   */
   readonly lastSeenMs: (session: number) => number;
 }
 
@@ -49,7 +54,7 @@ export interface LeaseTimersOptions {
 
 interface Timer extends LeaseDue {
   readonly dueMs: number;
-  /** When to record its progress next. Infinity if it started in this term. */
+  /** When to record the timer's progress next. Infinity if the timer started in this Raft term. */
   readonly checkpointMs: number;
 }
 
@@ -213,7 +218,7 @@ export class LeaseTimers {
       if (dueMs <= nowMs) {
         // The timer of a grant affects all of its names.
         names += this.#ports.store.leases.get(name)?.grant?.names.length ?? 1;
-        // The command requires a positive term, even for a lease that was never granted.
+        // The command requires a positive lease term, even for a lease that was never granted.
         due.push({ what, name, term: Math.max(1, term) });
         // Schedule a retry. If the command is applied, the lease changes and this timer is removed.
         this.#timers.set(name, {
@@ -236,7 +241,7 @@ export class LeaseTimers {
     else this.#armBy(nextMs);
   }
 
-  /** Returns one batch of timers whose progress is to be recorded now. No timer may be due. */
+  /** Returns one batch of timers whose progress must be recorded now. Call this method only if no timer is due. */
   #takeProgress(nowMs: number): TimerProgress[] {
     const progress: TimerProgress[] = [];
     for (const timer of this.#timers.values()) {

@@ -77,7 +77,7 @@ export class RemovalDetector {
     this.#cancel = clock.after(checkIntervalMs, () => this.#checkNow());
   }
 
-  /** Does nothing during a check, which schedules the next one when it ends. */
+  /** Does nothing if a check is running. That check schedules the next one when it ends. */
   #checkNow(): void {
     if (this.#isChecking) return;
     this.#cancel?.();
@@ -88,7 +88,7 @@ export class RemovalDetector {
     });
   }
 
-  /** One check without a leader may just coincide with an election, so it takes two in a row. */
+  /** A single check may coincide with an election, so a missing leader counts only after two consecutive checks. */
   async #check(): Promise<void> {
     const { node } = this.#ports;
     const { leader, lifecycle, configuration, removedAt } = node.status();

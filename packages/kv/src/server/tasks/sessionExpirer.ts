@@ -1,6 +1,6 @@
 /**
  * Expires idle sessions. Runs only on the leader. A new leader gives each session a full TTL from the start
- * of its term, minus the idle time that is checkpointed in the log.
+ * of its Raft term, minus the idle time that is checkpointed in the log.
  *
  *     keep-alive arrives          confirm leadership, then renew the session from the arrival time
  *     idle for 0.4 TTL            checkpoint the idle time, so that the next leader need not wait for it again
@@ -13,7 +13,7 @@
  * - If a session has a checkpoint, applied or in flight, its renewal is confirmed only through the log.
  * - Once an expiry is proposed, no keep-alive of that session is confirmed unless the expiry has definitely
  *   failed.
- * - Expiries and checkpoints carry the leader term, so they have no effect in a later term.
+ * - Expiries and checkpoints carry the Raft term, so they have no effect in a later term.
  */
 import { type Command, type CommandResult, encodeProposal, type SessionRef } from "@quorate/protocol";
 import {
@@ -66,7 +66,7 @@ export class SessionExpirer {
   readonly #stopObserving: () => void;
   #tracker: SessionTracker | undefined;
   #isPruning = false;
-  /** The term whose leader this node currently knows, and since when. */
+  /** The current leader's Raft term, and the time at which this node learned of that leader. */
   #observedTerm: { readonly term: number; readonly sinceMs: number } | undefined;
   /** How long this node knew the previous leader. It starts at 0, so that a crash loop counts as unstable. */
   #previousTermMs = 0;
@@ -90,7 +90,7 @@ export class SessionExpirer {
     return this.#tracker?.lastSeenMs.size ?? 0;
   }
 
-  /** Returns the latest time, in `bootMs`, from which a confirmed keep-alive of the session can count. */
+  /** Returns the session's last activity in `bootMs`. No confirmed keep-alive arrived after that time. */
   lastSeenMs(session: number): number {
     return this.#tracker?.idleSinceMs(session) ?? Number.POSITIVE_INFINITY;
   }

@@ -1,4 +1,4 @@
-/** Tracks session idle time during one leader term. All times are in `bootMs`. */
+/** Tracks session idle time on the leader during one Raft term. All times are in `bootMs`. */
 import type { SessionRef } from "@quorate/protocol";
 import type { Cancel } from "@quorate/raft";
 import { effectiveTtlMs, type SessionState } from "../../machine/index.ts";
@@ -17,13 +17,14 @@ interface Renewing {
   readonly end: (result: KeepAliveResult) => void;
 }
 
-/** Clients renew every quarter of a TTL, so a healthy session is never idle for this share of it. */
+/** Clients renew four times per TTL, so a healthy session is never idle for this fraction of its TTL. */
 const idleShareOfTtl = 0.4;
 const minCheckpointIntervalMs = 50;
 
 /**
- * Returns when to record an inherited timer next, given the start of the term and the time of the last record. The
- * interval grows with the term: a crash loses about a fifth of it, and the number of entries is logarithmic.
+ * Returns the time of an inherited timer's next checkpoint, given the start of the Raft term and the time of
+ * the last checkpoint. The interval grows with the age of the term, so the number of log entries grows only
+ * logarithmically. A crash loses up to about a fifth of the time that this leader has measured.
  */
 export function nextCheckpointMs(termStartMs: number, lastMs: number): number {
   return lastMs + Math.max(minCheckpointIntervalMs, (lastMs - termStartMs) / 4);
@@ -145,8 +146,8 @@ export class SessionTracker {
   }
 
   /**
-   * A checkpoint costs a live session one logged renewal. So an inherited session is checkpointed early only
-   * if leadership is unstable, or if it already has a checkpoint.
+   * After a checkpoint, a live session must renew once through the log. So an inherited session is
+   * checkpointed early only if it already has a checkpoint or if leadership is unstable.
    */
   #checkpointsEarly(session: number, ttlMs: number): boolean {
     if (this.sinceMs === undefined || this.lastSeenMs.has(session)) return false;

@@ -5,7 +5,7 @@
  * all support a later version, it stops accepting older peers and proposes `raiseVersion`. Commands of that
  * version are accepted once the entry is applied.
  *
- * A member with an unknown version blocks the upgrade. The command carries the leader term, so it has no
+ * A member with an unknown version blocks the upgrade. The command carries the Raft term, so it has no
  * effect if it is appended in a later term.
  */
 import { type CommandResult, encodeProposal } from "@quorate/protocol";

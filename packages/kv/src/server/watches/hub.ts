@@ -1,9 +1,10 @@
 /**
  * Delivers changes to a node's watches: each revision in order, complete and exactly once.
  *
- * Live watches receive each revision after it is applied. Watches that start in the past or had no room are
- * behind, and share one walk through the history. So thousands that reconnect at once cost one walk. Both run
- * on the node's scheduler, one watch per step, and any watch may be added or removed between two steps.
+ * Live watches receive each revision after it is applied. A watch is behind if it starts in the past or was
+ * blocked by flow control. Such watches share one walk through the history, even if thousands reconnect at
+ * once. Live delivery and the walk both run on the node's scheduler, one watch per step. Any watch may be
+ * added or removed between two steps.
  *
  * A watch never goes backwards. If it starts after this node's revision, it waits for the node to catch up.
  */
@@ -39,7 +40,10 @@ interface Walk {
 
 /** Bytes of revisions that are buffered for live watches. Later revisions are read from the history. */
 const maxBufferedBytes = 4_194_304;
-/** If live watches lag by more revisions than this, large groups leave them, so that the others can catch up. */
+/**
+ * If live delivery lags by more revisions than this, large groups of watches switch to reading the history,
+ * so that the remaining live watches can catch up.
+ */
 const maxLiveLag = 1_024;
 const largeGroup = 64;
 
@@ -51,7 +55,7 @@ export class WatchHub {
   readonly #walkQueue: WorkQueue;
   readonly #live: Walk;
   readonly #behind: Walk = { watches: new WatchIndex(), at: 0 };
-  /** Watches that have room and wait for the next walk. */
+  /** Unblocked watches that wait for the next scan of the history. */
   readonly #waiting: Set<ServedWatch> = new Set();
   /** Watches that are blocked by flow control. */
   readonly #parked: Set<ServedWatch> = new Set();
@@ -212,7 +216,7 @@ export class WatchHub {
     this.#isWalking = false;
   }
 
-  /** Returns in a step in which `walk` is at the store's revision. */
+  /** Delivers revisions from the history. When the generator returns, `walk` is at the store's current revision. */
   *#readHistory(walk: Walk): Steps {
     while (walk.watches.size > 0) {
       const { history, pairs } = this.#ports.store();
@@ -276,7 +280,10 @@ function recordBytes({ changes }: RevisionRecord): number {
   return bytes;
 }
 
-/** Returns at least the watches that the changes affect, some repeatedly, in time linear in changes plus watches. */
+/**
+ * Returns the watches that the changes affect. The result may also contain duplicates and unaffected watches.
+ * The running time is linear in the number of changes plus the number of watches.
+ */
 function candidatesOf(changes: readonly PairChange[], watches: WatchIndex<ServedWatch>): ServedWatch[] {
   const found: ServedWatch[] = [];
   for (const { key } of changes) {

@@ -27,7 +27,7 @@ export interface SnapshotTransfer {
   load: ChunkLoad | undefined;
   /** Attempts since the last response. */
   attempts: number;
-  /** How often the follower discarded the complete snapshot and started again. */
+  /** How many times the follower discarded the complete snapshot and started again. */
   restarts: number;
   /** When the next step is due. */
   dueMs: number;

@@ -66,9 +66,9 @@ export function nextCompaction(state: RaftState): Index | undefined {
 const maxNewer = 4;
 
 /**
- * Delays compaction for followers that received a snapshot. Without the entries after it, they would need one
- * snapshot after another (hashicorp/raft#697). The delay is limited to a few local snapshots, which bounds
- * the log in entries and in bytes.
+ * Delays compaction for followers that received a snapshot. If the entries that follow the snapshot were
+ * compacted, those followers would need one snapshot after another (hashicorp/raft#697). The delay is limited
+ * to a few local snapshots, which bounds the log in entries and in bytes.
  */
 function limitForFollowers(leaderState: LeaderState, upTo: number): number {
   let least = upTo;

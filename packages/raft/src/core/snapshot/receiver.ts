@@ -39,8 +39,9 @@ export function onSnapshotChunk(state: RaftState, from: MemberId, message: Snaps
 }
 
 /**
- * Stops the node if the snapshot's last entry cannot be in one log with the committed entries (State Machine Safety,
- * §5.4.3). Terms never decrease along a log, so the nearest committed entry also bounds the term at any other index.
+ * Stops the node if the snapshot's last entry conflicts with the committed entries, which violates State
+ * Machine Safety (§5.4.3). Terms never decrease along a log, so the nearest committed entry also bounds the
+ * term at any other index.
  */
 function checkAgainstCommitted({ log, commitIndex }: RaftState, { lastIncluded }: SnapshotHeader): void {
   const index = asIndex(Math.max(log.lastIncluded.index, Math.min(lastIncluded.index, commitIndex)));

@@ -22,7 +22,7 @@ const noData = new Uint8Array(0);
 /** The retry delay doubles with each attempt, up to this multiple of the maximum election timeout. */
 const maxRetryTimeouts = 16;
 const maxAttempts = 8;
-/** How often a follower may reject the complete snapshot before the leader considers its own copy corrupt. */
+/** How many times a follower may reject the complete snapshot before the leader considers its own copy corrupt. */
 const maxRestarts = 2;
 
 /** Returns true if the follower's next entry was compacted. */

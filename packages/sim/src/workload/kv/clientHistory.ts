@@ -11,7 +11,7 @@ import { type OpenOperation, OperationRecorder } from "../../checker/operation.t
 import { explain } from "../../checker/verdict.ts";
 import type { History } from "../../invariants/history.ts";
 
-/** Several hundred times the usual need. Exceeding it counts as a violation. */
+/** Several hundred times the steps of a typical search. Exceeding it counts as a violation. */
 const maxSteps = 2_000_000;
 const maxMemoryBytes = 128 * 1024 * 1024;
 

@@ -205,10 +205,7 @@ export class LeaseOracle {
     this.failWithinBound(ttlMs, () => `${describeHolder(held)}, but the grant of ${name} is over: ${how}`);
   }
 
-  /**
-   * Reports a violation, unless a clock was out of bounds recently. A clock fault shows its effects within a
-   * TTL.
-   */
+  /** Reports a violation, unless a clock was out of bounds within the last two TTLs. */
   private failWithinBound(ttlMs: number, message: () => string): void {
     if (this.bound.holdsSince(this.history.scheduler.nowMs - 2 * ttlMs)) {
       this.history.fail("lease exclusion", message());

@@ -15,9 +15,12 @@ export type Json =
   | { readonly [key: string]: Json | undefined };
 
 /**
- * A `Uint8Array` is stored as bytes, a string as text, and everything else as JSON. At most 1 MiB. The value is copied
- * at the call. As in JSON, `toJSON()` is called and `undefined` properties are omitted. Anything else that would not
- * read back unchanged, such as `NaN`, a `Map` or a class instance, is rejected with `INVALID_ARGUMENT` and its path.
+ * A `Uint8Array` is stored as bytes, a string as text, and everything else as JSON. The limit is 1 MiB. The
+ * value is copied when the call is made.
+ *
+ * As in JSON, `toJSON()` is called and `undefined` properties are omitted. Anything else that would not read
+ * back unchanged, such as `NaN`, a `Map` or a class instance, is rejected with `INVALID_ARGUMENT`. The error
+ * message gives the path of the invalid field.
  */
 export type Value = Uint8Array | Json;
 
@@ -40,7 +43,10 @@ export interface KeyValue {
   readonly value: unknown;
   readonly bytes: Uint8Array;
   readonly format: Format;
-  /** The revision that created the key. `modRevision` is that of its last write, and `version` counts its writes. */
+  /**
+   * The revision that created the key. `modRevision` is the revision of the last write to the key, and
+   * `version` is the number of writes.
+   */
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
