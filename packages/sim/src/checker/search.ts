@@ -261,15 +261,15 @@ export class Search<S, I, O> {
   }
 
   private flip(operation: number): void {
-    const word = this.formatArgument(operation);
+    const word = this.wordOf(operation);
     this.placedBits[word] = (this.placedBits[word] as number) ^ this.bitOf(operation);
   }
 
   private isPlaced(operation: number): boolean {
-    return ((this.placedBits[this.formatArgument(operation)] as number) & this.bitOf(operation)) !== 0;
+    return ((this.placedBits[this.wordOf(operation)] as number) & this.bitOf(operation)) !== 0;
   }
 
-  private formatArgument(operation: number): number {
+  private wordOf(operation: number): number {
     const { completed } = this.part;
     if (operation < completed) return operation >>> wordBits;
     return this.completedWords + ((operation - completed) >>> wordBits);

@@ -93,7 +93,7 @@ interface VirtualStage {
 }
 
 function openStage(options: VirtualClusterOptions, failed: (error: unknown) => void): VirtualStage {
-  requireNames(options, ["nodes", "seed", "withinMs", "wire", "onLine"]);
+  requireNames(options, ["nodes", "seed", "withinMs", "link", "onLine"]);
   const { nodes = 3, seed = 1, withinMs = defaultWithinMs, link, onLine } = options;
   requireInteger("nodes", nodes, 1, 7);
   requireInteger("seed", seed, 0, 0xffff_ffff);
