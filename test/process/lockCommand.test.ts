@@ -152,7 +152,7 @@ describe("quorate lock", () => {
     expect(await within("the end", waiting.ended), waiting.out()).toBe(125);
     const inJson = quorateAt(dead.address, "lock", "x", "--try", "--timeout", "100ms", "--", "cmd", "--json");
     expect(await within("the end", inJson.ended), inJson.out()).toBe(125);
-    expect(inJson.out()).toMatch(/^quorate: No answer/);
+    expect(inJson.out()).toMatch(/^quorate: Timed out after/);
   });
 
   it.each(["SIGINT", "SIGTERM", "SIGHUP", "SIGQUIT"] as const)(
