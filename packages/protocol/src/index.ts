@@ -8,6 +8,7 @@ export * from "./commands/session.ts";
 export * from "./commands/table.ts";
 export * from "./commands/txn.ts";
 export * from "./limits.ts";
+export * from "./recipeKeys.ts";
 export * from "./rpc/lease.ts";
 export * from "./rpc/messages.ts";
 export * from "./rpc/requests.ts";

@@ -1,0 +1,13 @@
+/**
+ * The layout of the keys and lease names that recipes use: `quorate/KIND/NAME`, and below it
+ * `quorate/KIND/NAME#PART`. Access rules and namespaces apply to the text after `quorate/KIND/`.
+ */
+export const recipeRoot = "quorate/";
+
+/** Separates the name of a recipe from the rest of a key. A recipe that has parts rejects names that contain it. */
+export const recipeSeparator = "#";
+
+/** Returns a key or lease name of a recipe. If `part` is empty, the result is the prefix of all its parts. */
+export function recipeKey(kind: string, name: string, part?: string): string {
+  return `${recipeRoot}${kind}/${name}${part === undefined ? "" : recipeSeparator + part}`;
+}
