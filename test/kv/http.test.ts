@@ -76,7 +76,7 @@ describe("a node's HTTP server", () => {
     await routes.handle({
       path: "/v1/watch",
       query,
-      isTrusted: true,
+      caller: { kind: "open" } as const,
       signal: ended.signal,
       disconnect: () => {},
     });
@@ -173,7 +173,13 @@ describe("the watch over HTTP", () => {
     const kv = { watch: () => ({ next, return: async () => {} }) };
     const query = new URLSearchParams("key=k&from=1");
     const { signal } = new AbortController();
-    const httpRequest = { path: "/v1/watch", query, isTrusted: true, disconnect: () => {}, signal };
+    const httpRequest = {
+      path: "/v1/watch",
+      query,
+      caller: { kind: "open" } as const,
+      disconnect: () => {},
+      signal,
+    };
     const page = await handleWatch(
       { kv, clock: systemClock(), raft: { status: () => ({ clusterId: "c" }) } } as never,
       httpRequest,
@@ -220,7 +226,7 @@ describe("the watch over HTTP", () => {
 it("all endpoints return 503 while the node starts", () => {
   const httpRequest = {
     query: new URLSearchParams(),
-    isTrusted: true,
+    caller: { kind: "open" } as const,
     disconnect: () => {},
     signal: new AbortController().signal,
   };

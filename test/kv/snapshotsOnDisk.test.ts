@@ -90,7 +90,7 @@ describe("a node with frequent snapshots", () => {
       const ready = {
         path: "/readyz",
         query: new URLSearchParams(),
-        isTrusted: true,
+        caller: { kind: "open" } as const,
         disconnect: () => {},
         signal: new AbortController().signal,
       };

@@ -13,6 +13,8 @@ import type { Cluster } from "@quorate/client";
 import { createCluster, pauseFor, type ResolvedClientOptions } from "@quorate/client/internal";
 import type { CommandResult } from "@quorate/protocol";
 import {
+  type Accept,
+  type Caller,
   type Cancel,
   type Clock,
   type HandshakeResult,
@@ -96,7 +98,7 @@ export async function assembleNode(ports: NodePorts, options: NodeOptions): Prom
     const address =
       options.peers?.[options.id] ?? options.seeds?.advertise ?? listener?.address ?? inProcessAddress;
     const loopback = memoryNetwork({ defer: (fn) => ports.clock.defer(fn) });
-    const local = await loopback.listen(address, (hello) => acceptor.accept(hello));
+    const local = await loopback.listen(address, (hello, caller) => acceptor.accept(hello, caller));
     const joins = await joinThroughSeeds(ports, options, address);
     return assemble(ports, options, {
       joins,
@@ -125,7 +127,7 @@ async function listenWithRetry(
   const deadlineMs = clock.nowMs() + listenTimeoutMs;
   for (let attempt = 0; signal?.aborted !== true; attempt += 1) {
     try {
-      return await network.listen(address, (hello) => acceptor.accept(hello));
+      return await network.listen(address, (hello, caller) => acceptor.accept(hello, caller));
     } catch (error) {
       if (!(error instanceof QuorateError && error.retryable) || clock.nowMs() >= deadlineMs) throw error;
       if (attempt === 0) logger.warn({ address }, `${error.message} Retrying for ${listenTimeoutMs} ms.`);
@@ -208,7 +210,9 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
       limits: { ...defaultServerLimits, ...options.limits },
     },
   );
-  acceptor.open((hello) => (hello.role === peerRole ? transport.accept(hello) : server.accept(hello)));
+  acceptor.open((hello, caller) =>
+    hello.role === peerRole ? transport.accept(hello) : server.accept(hello, caller),
+  );
   const client = createCluster(
     {
       network: withLoopback(address, loopback, network),
@@ -373,17 +377,17 @@ function stoppedMessage(reason: string): string {
 
 /** The listener opens before the node is ready. Until then, connections are rejected with `STARTING`. */
 class Acceptor {
-  #accept: (hello: Hello) => HandshakeResult = () => ({
+  #accept: Accept = () => ({
     kind: "refuse",
     code: "STARTING",
     reason: "This node is starting. Try again.",
   });
 
-  open(accept: (hello: Hello) => HandshakeResult): void {
+  open(accept: Accept): void {
     this.#accept = accept;
   }
 
-  accept(hello: Hello): HandshakeResult {
-    return this.#accept(hello);
+  accept(hello: Hello, caller: Caller): HandshakeResult {
+    return this.#accept(hello, caller);
   }
 }

@@ -78,7 +78,7 @@ export function serverOf(
 }
 
 export function connect<Wire extends ClientWire>(server: ClientServer, wire: Wire): Wire {
-  const answer = server.accept(clientHello());
+  const answer = server.accept(clientHello(), { kind: "open" });
   if (answer.kind === "refuse") throw new Error(answer.reason);
   answer.opened(wire);
   return wire;

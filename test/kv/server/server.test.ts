@@ -55,22 +55,25 @@ const get: RequestBody = { kind: "get", key: "key", consistency: "linearizable" 
 
 describe("a hello", () => {
   it("with an unsupported version is rejected with both version ranges", () => {
-    const answer = server.accept(clientHello({ min: 7, max: 9 }));
+    const answer = server.accept(clientHello({ min: 7, max: 9 }), { kind: "open" });
     expect(answer).toMatchObject({ kind: "refuse", code: "VERSION" });
     expect(answer.kind === "refuse" && answer.reason).toMatch(/7-9.*1-1/);
   });
 
   it("with an unknown role is rejected", () => {
-    expect(server.accept({ role: "visitor" })).toMatchObject({ kind: "refuse", code: "ROLE" });
+    expect(server.accept({ role: "visitor" }, { kind: "open" })).toMatchObject({
+      kind: "refuse",
+      code: "ROLE",
+    });
   });
 
   it("is rejected at the connection limit", () => {
     serve({ maxConnections: 2 });
     const first = connected();
     connected();
-    expect(server.accept(clientHello())).toMatchObject({ kind: "refuse", code: "BUSY" });
+    expect(server.accept(clientHello(), { kind: "open" })).toMatchObject({ kind: "refuse", code: "BUSY" });
     first.hangUp();
-    expect(server.accept(clientHello())).toMatchObject({ kind: "accept" });
+    expect(server.accept(clientHello(), { kind: "open" })).toMatchObject({ kind: "accept" });
   });
 });
 
@@ -389,7 +392,7 @@ describe("close", () => {
     wire.request(put("key"));
     server.close("this node is closing");
     expect(wire.closeReason).toBe("this node is closing");
-    expect(server.accept(clientHello())).toMatchObject({ kind: "refuse", code: "CLOSING" });
+    expect(server.accept(clientHello(), { kind: "open" })).toMatchObject({ kind: "refuse", code: "CLOSING" });
     gate.open();
     await settle();
     expect(wire.responses).toEqual([]);

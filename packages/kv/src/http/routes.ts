@@ -10,7 +10,7 @@
  * The last two require the shared secret if one is configured.
  */
 import { metricsText, metricsType } from "@quorate/client/internal";
-import { type NodeStatus, scheduled, type WorkQueue } from "@quorate/raft";
+import { hasFullAccess, type NodeStatus, scheduled, type WorkQueue } from "@quorate/raft";
 import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
 import { type MetricSources, NodeMetrics } from "./metrics.ts";
 import { handleWatch, type WatchSources } from "./watch.ts";
@@ -69,8 +69,8 @@ export class NodeRoutes {
     return reason === undefined ? textResponse(200, "ok") : textResponse(503, reason);
   }
 
-  #trusted<T>({ isTrusted }: HttpRequest, response: (node: Opened) => T): T | HttpResponse {
-    if (!isTrusted) {
+  #trusted<T>({ caller }: HttpRequest, response: (node: Opened) => T): T | HttpResponse {
+    if (!hasFullAccess(caller)) {
       return textResponse(
         401,
         "This endpoint requires the shared secret. Send the header Authorization: Bearer SECRET.",

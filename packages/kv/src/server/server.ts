@@ -5,10 +5,12 @@
 import { clientRole, machineOf, serverHello, validateClientHello } from "@quorate/client/internal";
 import type { CommandResult } from "@quorate/protocol";
 import {
+  type Caller,
   type Cancel,
   type Clock,
   type HandshakeResult,
   type Hello,
+  hasFullAccess,
   type Logger,
   nodeIdOf,
   type RaftNode,
@@ -52,7 +54,7 @@ export interface ServerOptions {
 
 export interface ClientServer {
   /** Accepts or rejects the hello of a connection that is not from a peer. */
-  accept(hello: Hello): HandshakeResult;
+  accept(hello: Hello, caller: Caller): HandshakeResult;
   readonly sessionExpirer: SessionExpirer;
   readonly leaseStats: LeaseStats;
   /** The number of session expiries that this process has applied. */
@@ -218,12 +220,15 @@ class Server implements ClientServer {
     return this.#shared.total.requests;
   }
 
-  accept(hello: Hello): HandshakeResult {
+  accept(hello: Hello, caller: Caller): HandshakeResult {
     const { limits } = this.#options;
     if (this.#isClosed) return { kind: "refuse", code: "CLOSING", reason: "This node is closing." };
     if (hello.role !== clientRole) {
       const reason = `Unknown role ${JSON.stringify(hello.role ?? "")} in the hello. This node accepts only clients and peers.`;
       return { kind: "refuse", code: "ROLE", reason };
+    }
+    if (!hasFullAccess(caller)) {
+      return { kind: "refuse", code: "UNAUTHENTICATED", reason: "The credential is not valid." };
     }
     const validation = validateClientHello(hello);
     if (validation.kind === "refuse") return validation;

@@ -1,6 +1,8 @@
 /** The interfaces through which a node performs I/O. */
 
 export {
+  type Accept,
+  type Caller,
   type Channel,
   type ChannelHandlers,
   type CloseCause,
@@ -8,6 +10,7 @@ export {
   type DialOptions,
   type HandshakeResult,
   type Hello,
+  hasFullAccess,
   type Listener,
   type Network,
   type Refusal,

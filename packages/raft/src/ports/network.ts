@@ -55,6 +55,27 @@ export type HandshakeResult =
   | { readonly kind: "accept"; readonly hello: Hello; readonly opened: (channel: Channel) => void }
   | Refusal;
 
+/** The credential that the other side of an incoming connection or HTTP request presented. */
+export type Caller =
+  /** It holds the peer secret or the certificate of `node`, or it runs in this process. */
+  | { readonly kind: "peer"; readonly node?: string }
+  /** It sent a bearer token, which the network has not verified. */
+  | { readonly kind: "token"; readonly token: string }
+  /** It holds a verified client certificate with this common name. */
+  | { readonly kind: "certificate"; readonly name: string }
+  /** It has no credential, and the listener requires one. */
+  | { readonly kind: "anonymous" }
+  /** It has no credential, and the listener requires none. */
+  | { readonly kind: "open" };
+
+/** Returns true if the caller may do everything, which includes acting as a member. */
+export function hasFullAccess(caller: Caller): boolean {
+  return caller.kind === "peer" || caller.kind === "open";
+}
+
+/** Decides on an incoming connection. Only an accepted connection counts towards the listener's limits. */
+export type Accept = (hello: Hello, caller: Caller) => HandshakeResult;
+
 export interface Listener {
   /** The bound address, with the actual port if port 0 was requested. */
   readonly address: string;
@@ -81,7 +102,7 @@ export interface Network {
    * Rejects with `ADDRESS_IN_USE` if the port is taken, or with `UNAVAILABLE` if the address may become
    * available later.
    */
-  listen(address: string, accept: (hello: Hello) => HandshakeResult): Promise<Listener>;
+  listen(address: string, accept: Accept): Promise<Listener>;
 }
 
 /** Thrown if the other side refuses the handshake. `refusal.code` identifies the reason. */

@@ -3,10 +3,10 @@
  * listeners and connections close. When a machine loses power, its peers notice only by timeout.
  */
 import {
+  type Accept,
   type Channel,
   ConnectionRefusedError,
   type DialOptions,
-  type HandshakeResult,
   type Hello,
   type Listener,
   type Network,
@@ -19,7 +19,7 @@ import { ChannelEnd, type NetworkContext } from "./connection.ts";
 interface Listening {
   readonly host: string;
   readonly process: SimulatedProcess;
-  readonly accept: (hello: Hello) => HandshakeResult;
+  readonly accept: Accept;
 }
 
 type DialResult = { readonly channel: Channel; readonly hello: Hello };
@@ -100,7 +100,7 @@ export class SimulatedNetwork {
     process: SimulatedProcess,
     host: string,
     address: string,
-    accept: (hello: Hello) => HandshakeResult,
+    accept: Accept,
   ): Promise<Listener> {
     process.countInteraction();
     return new Promise((resolve, reject) => {
@@ -184,7 +184,7 @@ export class SimulatedNetwork {
         back(() => outcome.failed("connection refused"));
         return;
       }
-      const response = target.accept(attempt.hello);
+      const response = target.accept(attempt.hello, { kind: "peer" });
       if (response.kind === "refuse") {
         back(() => outcome.refused(response));
         return;

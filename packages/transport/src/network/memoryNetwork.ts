@@ -3,13 +3,12 @@
  * its own network for that. Frames are delivered in a later turn, without being copied.
  */
 import {
+  type Accept,
   type Channel,
   type ChannelHandlers,
   type CloseCause,
   ConnectionRefusedError,
   type DialOptions,
-  type HandshakeResult,
-  type Hello,
   type Listener,
   type Network,
   QuorateError,
@@ -23,7 +22,7 @@ export interface MemoryNetworkOptions {
 }
 
 type Listening = {
-  readonly accept: (hello: Hello) => HandshakeResult;
+  readonly accept: Accept;
   readonly channels: Set<MemoryChannel>;
 };
 
@@ -43,7 +42,7 @@ export function memoryNetwork(options: MemoryNetworkOptions = {}): Network {
       if (listener === undefined) {
         throw new QuorateError("CONNECTION_FAILED", `No listener at ${address}.`, { retryable: true });
       }
-      const answer = listener.accept(hello);
+      const answer = listener.accept(hello, { kind: "peer" });
       if (answer.kind === "refuse") throw new ConnectionRefusedError(address, answer);
       checkHello(answer.hello);
       const [near, far] = pair(defer);

@@ -4,7 +4,7 @@
  */
 import { type IncomingMessage, type ServerResponse, STATUS_CODES } from "node:http";
 import type { Duplex } from "node:stream";
-import type { Logger, Refusal } from "@quorate/raft";
+import type { Caller, Logger, Refusal } from "@quorate/raft";
 import { asText } from "../codec/fields.ts";
 import { maxReasonLength } from "../limits.ts";
 import { type Challenges, challengeHeader, headerOf, isEqual, refusalHeader } from "./handshake.ts";
@@ -15,8 +15,8 @@ export interface HttpRequest {
   /** The path without the query, such as `/metrics`. */
   readonly path: string;
   readonly query: URLSearchParams;
-  /** True if the request has the shared secret (`authorization: Bearer …`), or no secret is required. */
-  readonly isTrusted: boolean;
+  /** A route must verify a token, and respond synchronously if it is invalid. */
+  readonly caller: Caller;
   /** Aborted when the response closes. */
   readonly signal: AbortSignal;
   /** Closes the connection and discards what the client has not read. */
@@ -101,7 +101,7 @@ export class HttpHandler {
     const result = routes?.({
       path: url.pathname,
       query: url.searchParams,
-      isTrusted,
+      caller: { kind: secret === undefined ? "open" : isTrusted ? "peer" : "anonymous" },
       signal: closed.signal,
       disconnect: () => void response.destroy(),
     });

@@ -10,8 +10,8 @@ import { createServer as createSecureServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import {
+  type Accept,
   type Channel,
-  type HandshakeResult,
   type Hello,
   type Listener,
   QuorateError,
@@ -43,7 +43,7 @@ import { SocketBudget } from "./socketBudget.ts";
 
 export async function listenWebSocket(
   address: string,
-  accept: (hello: Hello) => HandshakeResult,
+  accept: Accept,
   options: ResolvedOptions,
   keepAlive: KeepAlive,
 ): Promise<Listener> {
@@ -54,7 +54,7 @@ export async function listenWebSocket(
 
 class WebSocketListener implements Listener {
   readonly #requestedAddress: Address;
-  readonly #accept: (hello: Hello) => HandshakeResult;
+  readonly #accept: Accept;
   readonly #options: ResolvedOptions;
   readonly #keepAlive: KeepAlive;
   readonly #server: Server;
@@ -67,12 +67,7 @@ class WebSocketListener implements Listener {
   #address = "";
   #closed: Promise<void> | undefined;
 
-  constructor(
-    wanted: Address,
-    accept: (hello: Hello) => HandshakeResult,
-    options: ResolvedOptions,
-    keepAlive: KeepAlive,
-  ) {
+  constructor(wanted: Address, accept: Accept, options: ResolvedOptions, keepAlive: KeepAlive) {
     this.#requestedAddress = wanted;
     this.#accept = accept;
     this.#options = options;
@@ -208,7 +203,7 @@ class WebSocketListener implements Listener {
     }
     const fault = validateHello(hello);
     if (fault !== undefined) return refused(400, "HELLO", `Invalid hello: ${fault}.`);
-    const answer = this.#accept(hello);
+    const answer = this.#accept(hello, { kind: proofInput === undefined ? "open" : "peer" });
     if (answer.kind === "refuse") return refused(403, answer.code, answer.reason);
     checkHello(answer.hello);
     const headers = { ...helloToHeaders(answer.hello), ...this.#proofOf(proofInput, answer.hello) };
