@@ -9,6 +9,8 @@ export * from "./commands/table.ts";
 export * from "./commands/txn.ts";
 export * from "./limits.ts";
 export * from "./recipeKeys.ts";
+export * from "./requirements.ts";
+export * from "./rpc/accessRules.ts";
 export * from "./rpc/lease.ts";
 export * from "./rpc/messages.ts";
 export * from "./rpc/requests.ts";

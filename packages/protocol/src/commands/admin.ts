@@ -30,21 +30,21 @@ const digest: Field<readonly [number, number]> = {
 
 export const adminCommands = {
   /** Changes the given limits and returns all limits in force. */
-  setLimits: command({ opcode: 19, since: 1, proposer: "client", fields: { limits: limitChanges } }),
+  setLimits: command({ opcode: 19, since: 1, access: "admin", fields: { limits: limitChanges } }),
   /** Carries the digest of the store on `node` after entry `index`. Each member compares it with its own. */
   checkHash: command({
     opcode: 20,
     since: 1,
-    proposer: "internal",
+    access: "internal",
     fields: { index: positive, digest, node: byteString(0, maxIdChars) },
   }),
   /** Enables the commands of `version` once every member supports it. A node that does not support it stops. */
   raiseVersion: command({
     opcode: 22,
     since: 1,
-    proposer: "internal",
+    access: "internal",
     fields: { leaderTerm: proposalTerm, version: positive },
   }),
   /** Raises the store revision to `revision` if it is lower. */
-  bumpRevision: command({ opcode: 25, since: 1, proposer: "internal", fields: { revision: positive } }),
+  bumpRevision: command({ opcode: 25, since: 1, access: "internal", fields: { revision: positive } }),
 };

@@ -1,6 +1,7 @@
 /** The building blocks of the command table: fields, which encode and validate one value, and rows. */
 import type { ByteReader, ByteSink } from "../bytes.ts";
 import { isByteString, maxBatchedItems, maxLeaseNameBytes } from "../limits.ts";
+import type { AccessRule } from "../requirements.ts";
 import { type ByteString, formats, type LeaseRef } from "../types.ts";
 
 export interface Field<Value> {
@@ -14,17 +15,17 @@ export interface Field<Value> {
 /** One field per property. The declaration order is the byte order. */
 type Fields<Value> = { readonly [Name in keyof Value]: Field<Value[Name]> };
 
-interface CommandHeader {
+interface CommandHeader<Value> {
   /** Identifies the command in the log. Never change or reuse an opcode. */
   readonly opcode: number;
   /** The first state machine version that runs the command. See `machineVersion`. */
   readonly since: number;
-  /** A server accepts the command from a client only if this is "client". */
-  readonly proposer: "client" | "internal";
+  /** Who may submit the command. No client may submit an `internal` one. */
+  readonly access: "internal" | AccessRule<NoInfer<Value>>;
 }
 
 /** A row of the command table. */
-export interface CommandSpec<Value> extends CommandHeader {
+export interface CommandSpec<Value> extends CommandHeader<Value> {
   readonly codec: Field<Value>;
   /** A second encoding for rarely used fields, which keeps the usual encoding short. */
   readonly extended?: {
@@ -36,7 +37,7 @@ export interface CommandSpec<Value> extends CommandHeader {
 
 /** Defines a row from a list of `fields`, or from a hand-written `codec`. */
 export function command<Value extends object>(
-  row: (CommandHeader & { readonly fields: Fields<Value> }) | CommandSpec<Value>,
+  row: (CommandHeader<Value> & { readonly fields: Fields<Value> }) | CommandSpec<Value>,
 ): CommandSpec<Value> {
   return "fields" in row ? { ...row, codec: struct(row.fields) } : row;
 }

@@ -1,6 +1,7 @@
 /** Commands that write a single key. */
 
 import { maxKeyBytes, maxValueBytes } from "../limits.ts";
+import { mayFence, mayWrite, type Requirement } from "../requirements.ts";
 import type { ByteString, Format, LeaseRef } from "../types.ts";
 import {
   byteArray,
@@ -100,18 +101,22 @@ const guardedPut: Field<Put> = {
     plainPut.validate(put, name) ?? (put.fence && leaseRef.validate(put.fence, "fence")),
 };
 
+function writesKey({ key, fence }: KeyWrite): readonly Requirement[] {
+  return [mayWrite(key), ...mayFence(fence)];
+}
+
 export const kvCommands = {
   put: command({
     opcode: 0,
     since: 1,
-    proposer: "client",
+    access: writesKey,
     codec: plainPut,
     extended: { opcode: 5, codec: guardedPut, isNeeded: (put: Put) => guardFlags(put) !== 0 },
   }),
   delete: command({
     opcode: 1,
     since: 1,
-    proposer: "client",
+    access: writesKey,
     codec: plainDelete,
     extended: { opcode: 6, codec: fencedDelete, isNeeded: ({ fence }: KeyWrite) => fence !== undefined },
   }),

@@ -10,6 +10,7 @@ import {
   maxPreference,
   maxPriority,
 } from "../limits.ts";
+import { mayWrite, type Requirement } from "../requirements.ts";
 import type { ByteString, Format, LeaseRef } from "../types.ts";
 import {
   byteArray,
@@ -148,44 +149,58 @@ const acquireCodec: Field<Acquire> = {
   },
 };
 
+function writesLease({ lease }: { readonly lease: LeaseRef }): readonly Requirement[] {
+  return [mayWrite(lease.name)];
+}
+
 export const leaseCommands = {
   /** Acquires all of the names or none. The command's sequence number identifies the grant or the queue position. */
-  acquireLease: command({ opcode: 11, since: 1, proposer: "client", codec: acquireCodec }),
+  acquireLease: command({
+    opcode: 11,
+    since: 1,
+    access: ({ names }) => names.map(mayWrite),
+    codec: acquireCodec,
+  }),
   /** Undoes the session's acquire with this sequence number, even if that acquire has not arrived yet. */
-  cancelAcquire: command({ opcode: 12, since: 1, proposer: "client", fields: { sequence: positive } }),
+  cancelAcquire: command({ opcode: 12, since: 1, access: "user", fields: { sequence: positive } }),
   /** Confirms a grant that the session received while it waited. The grant is in force from then on. */
-  claimLease: command({ opcode: 13, since: 1, proposer: "client", fields: { lease: leaseRef } }),
-  releaseLease: command({ opcode: 14, since: 1, proposer: "client", fields: { lease: leaseRef } }),
+  claimLease: command({ opcode: 13, since: 1, access: writesLease, fields: { lease: leaseRef } }),
+  releaseLease: command({ opcode: 14, since: 1, access: writesLease, fields: { lease: leaseRef } }),
   /** Reports that the holder's deadline passed, or that it saw a revocation. Its session stays open. */
-  loseLease: command({ opcode: 24, since: 1, proposer: "client", fields: { lease: leaseRef } }),
+  loseLease: command({ opcode: 24, since: 1, access: writesLease, fields: { lease: leaseRef } }),
   /** Replaces the data of a held lease. */
   updateLease: command<LeaseUpdate>({
     opcode: 15,
     since: 1,
-    proposer: "client",
+    access: writesLease,
     fields: { lease: leaseRef, format: valueFormat, data: leaseData },
   }),
   /** Revokes a lease. With `force`, the next waiter gets it immediately, possibly before the holder knows. */
   breakLease: command({
     opcode: 16,
     since: 1,
-    proposer: "client",
+    access: "admin",
     fields: { force: oneOf([false, true]), afterMs: integer(0, maxBreakAfterMs), name: leaseNameField },
   }),
   /** Asks the holder to finish its work and release the lease. */
-  requestHandover: command({ opcode: 17, since: 1, proposer: "client", fields: { name: leaseNameField } }),
+  requestHandover: command({
+    opcode: 17,
+    since: 1,
+    access: ({ name }) => [mayWrite(name)],
+    fields: { name: leaseNameField },
+  }),
   /** Reports lease timers that have expired on the leader. */
   leasesDue: command({
     opcode: 10,
     since: 1,
-    proposer: "internal",
+    access: "internal",
     fields: { leaderTerm: proposalTerm, due: listOf(struct<LeaseDue>(dueFields)) },
   }),
   /** Records the progress of lease timers, so that a later leader resumes them. */
   checkpointTimers: command({
     opcode: 26,
     since: 1,
-    proposer: "internal",
+    access: "internal",
     fields: {
       leaderTerm: proposalTerm,
       timers: listOf(struct<TimerProgress>({ ...dueFields, remainingMs: positive })),
@@ -195,11 +210,11 @@ export const leaseCommands = {
   checkpointGrace: command({
     opcode: 27,
     since: 1,
-    proposer: "internal",
+    access: "internal",
     fields: { leaderTerm: proposalTerm, remainingMs: positive },
   }),
   /** Ends the grace period after a restore, once every lease of the old cluster has expired. */
-  endGrace: command({ opcode: 21, since: 1, proposer: "internal", fields: { leaderTerm: proposalTerm } }),
+  endGrace: command({ opcode: 21, since: 1, access: "internal", fields: { leaderTerm: proposalTerm } }),
   /** Ends the grace period early. The administrator asserts that no client holds a lease of the old cluster. */
-  skipGracePeriod: command({ opcode: 23, since: 1, proposer: "client", fields: {} }),
+  skipGracePeriod: command({ opcode: 23, since: 1, access: "admin", fields: {} }),
 };

@@ -28,34 +28,39 @@ const idleSession = struct<IdleSession>({ session: positive, renewals: nonNegati
 
 export const sessionCommands = {
   /** The session id is the index of the entry. If `ttlMs` is Infinity, the session never expires. */
-  openSession: command({ opcode: 2, since: 1, proposer: "client", fields: { ttlMs: timeToLive } }),
-  closeSession: command({ opcode: 3, since: 1, proposer: "client", fields: { session: positive } }),
+  openSession: command({ opcode: 2, since: 1, access: "user", fields: { ttlMs: timeToLive } }),
+  closeSession: command({
+    opcode: 3,
+    since: 1,
+    access: ({ session }) => [{ kind: "own", session }],
+    fields: { session: positive },
+  }),
   /** Expires a session regardless of its renewals. A restore uses it for the sessions of the old cluster. */
   expireSession: command({
     opcode: 4,
     since: 1,
-    proposer: "internal",
+    access: "internal",
     fields: { session: positive, term: proposalTerm },
   }),
   /** Expires each session unless a later renewal is in the log. */
   expireSessions: command({
     opcode: 7,
     since: 1,
-    proposer: "internal",
+    access: "internal",
     fields: { leaderTerm: proposalTerm, sessions: listOf(sessionRef) },
   }),
   /** Records idle time, so that a later leader does not wait for it again. */
   checkpointSessions: command({
     opcode: 8,
     since: 1,
-    proposer: "internal",
+    access: "internal",
     fields: { leaderTerm: proposalTerm, sessions: listOf(idleSession) },
   }),
   /** Clears the recorded idle time of the sessions. */
   renewSessions: command({
     opcode: 9,
     since: 1,
-    proposer: "internal",
+    access: "internal",
     fields: { sessions: listOf(positive) },
   }),
 };

@@ -13,6 +13,7 @@ import {
   maxTransactionOps,
   maxValueBytes,
 } from "../limits.ts";
+import { mayRead, mayWrite, type Requirement } from "../requirements.ts";
 import {
   type ByteString,
   type Format,
@@ -262,12 +263,37 @@ function readRange(reader: ByteReader): KeyRange {
   return { from, to: reader.byteString("range", maxRangeBoundBytes) };
 }
 
+/** Covers both branches, so that the decision does not depend on the data. */
+function transactionRequirements({ compares, onSuccess, onFailure }: Transaction): readonly Requirement[] {
+  return [
+    ...compares.map((compare) => mayRead(compare.kind === "holds" ? compare.lease.name : compare.key)),
+    ...onSuccess.map(opRequirement),
+    ...onFailure.map(opRequirement),
+  ];
+}
+
+function opRequirement(op: TransactionOp): Requirement {
+  switch (op.kind) {
+    case "put":
+    case "delete":
+      return mayWrite(op.key);
+    case "deleteRange":
+      return mayWrite(op.range);
+    case "get":
+      return mayRead(op.key);
+    case "list":
+      return mayRead(op.range);
+    default:
+      return unreachable(op);
+  }
+}
+
 export const txnCommands = {
   /** Encoded as three lists. Each list is a count followed by its items. */
   transaction: command({
     opcode: 18,
     since: 1,
-    proposer: "client",
+    access: transactionRequirements,
     codec: { write: writeTransaction, read: readTransaction, validate: transactionProblem },
   }),
 };

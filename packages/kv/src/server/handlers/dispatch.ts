@@ -228,7 +228,7 @@ export class RequestHandler {
   #validate(proposal: Uint8Array): string | undefined {
     const kind = peekCommandKind(proposal);
     if (kind === undefined) return "The command is malformed: its header cannot be read.";
-    if (commandSpecs[kind].proposer !== "client")
+    if (commandSpecs[kind].access === "internal")
       return `Clients cannot submit the internal command ${kind}.`;
     if (kind !== "openSession") return undefined;
     const decoded = decodeProposal(proposal);

@@ -1,0 +1,31 @@
+/** The vocabulary of the access rules in the command table and the request table. */
+import { singleKeyRange } from "./bytes.ts";
+import type { ByteString, KeyRange, LeaseRef } from "./types.ts";
+
+export type Requirement =
+  /** A permission for every key or lease name in the range. `write` includes `read`. */
+  | { readonly kind: "read" | "write"; readonly range: KeyRange }
+  /** The session belongs to the user. To `renew` it, the user must also be allowed to write all that it holds. */
+  | { readonly kind: "own" | "renew"; readonly session: number };
+
+/** Each level includes the ones before it. `peer` is a holder of the nodes' credential. */
+export type AccessLevel = "user" | "monitor" | "admin" | "peer";
+
+/**
+ * Who may send a command or request. A function must list everything that the operation can change or reveal,
+ * including through a failure.
+ */
+export type AccessRule<Value> = AccessLevel | { rule(value: Value): readonly Requirement[] }["rule"];
+
+export function mayRead(names: ByteString | KeyRange): Requirement {
+  return { kind: "read", range: typeof names === "string" ? singleKeyRange(names) : names };
+}
+
+export function mayWrite(names: ByteString | KeyRange): Requirement {
+  return { kind: "write", range: typeof names === "string" ? singleKeyRange(names) : names };
+}
+
+/** A rejected fence reveals the current term of its lease. */
+export function mayFence(fence: LeaseRef | undefined): readonly Requirement[] {
+  return fence === undefined ? [] : [mayRead(fence.name)];
+}

@@ -1,0 +1,37 @@
+import { type AccessRule, mayRead } from "../requirements.ts";
+import type { RequestBody } from "./messages.ts";
+
+type RequestRules = {
+  readonly [Kind in Exclude<RequestBody["kind"], "execute">]: AccessRule<RequestBody & { kind: Kind }>;
+};
+
+/** Who may send each request. The rules for `execute` are in the command table. */
+export const requestRules: RequestRules = {
+  get: ({ key }) => [mayRead(key)],
+  list: ({ range }) => [mayRead(range)],
+  watch: ({ range }) => [mayRead(range)],
+  // These two can refer only to watches of the same connection.
+  watchCredit: "user",
+  unwatch: "user",
+
+  getLease: ({ name }) => [mayRead(name)],
+  leaseHistory: ({ name }) => [mayRead(name)],
+  awaitLease: ({ name }) => [mayRead(name)],
+  listCandidates: ({ name }) => [mayRead(name)],
+  listLeases: ({ range }) => [mayRead(range)],
+
+  keepAlive: ({ session }) => [{ kind: "renew", session }],
+  renew: ({ session }) => [{ kind: "renew", session }],
+  renewAll: ({ sessions }) => sessions.map((session) => ({ kind: "renew", session })),
+  awaitSession: ({ session }) => [{ kind: "own", session }],
+  listSessions: "monitor",
+
+  // Every client needs the members and the leader to route its requests.
+  status: "user",
+  listMembers: "user",
+  transfer: "admin",
+  changeMembers: "admin",
+  joinCluster: "peer",
+  takeSnapshot: "admin",
+  snapshotPart: "admin",
+};
