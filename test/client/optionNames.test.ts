@@ -84,6 +84,9 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "kv.put": ["k", 1],
   "kv.delete": ["k"],
   "kv.list": [""],
+  "kv.pages": [""],
+  "kv.update": ["k", () => 1],
+  "kv.cache": [""],
   "kv.count": [""],
   "kv.deleteRange": ["k"],
   "kv.watch": ["k"],
@@ -128,7 +131,7 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
 };
 
 /** These calls need a running cluster, so the kv tests cover them. */
-const held = /^(lease|txn|watch)\./;
+const held = /^(cache|lease|txn|watch)\./;
 
 describe("every client call", () => {
   it("that accepts options is covered here or in the kv tests", () => {

@@ -2,7 +2,7 @@
 import { decodeProposal, type RequestBody } from "@quorate/protocol";
 import { afterEach, describe, expect, it } from "vitest";
 import { settle } from "../transport/harness.ts";
-import { advance, errorFrom, FakeCluster } from "./fakeCluster.ts";
+import { advance, errorFrom, FakeCluster, failed } from "./fakeCluster.ts";
 
 let nodes: FakeCluster;
 
@@ -84,6 +84,21 @@ describe("a session", () => {
     const error = await errorFrom(advance(nodes.clock, 9_000, cluster.kv.put("n", 2, { timeoutMs: 3_000 })));
     expect(error).toMatchObject({ code: "TIMED_OUT", outcome: "none" });
     refusals = 3;
+  });
+
+  it("reports outcome unknown if an attempt before a full response buffer got no response", async () => {
+    nodes = await FakeCluster.start(1);
+    await using cluster = nodes.connect();
+    let attempts = 0;
+    nodes.node("a").handler = ({ body }, respond) => {
+      if (originOf(body) === undefined) return respond();
+      attempts += 1;
+      if (attempts === 1) return "hang up";
+      if (attempts === 2) return { kind: "executed", result: { kind: "responsesFull" } };
+      return attempts === 3 ? failed("REFUSED") : respond();
+    };
+    const error = await errorFrom(advance(nodes.clock, 3_000, cluster.kv.put("n", 1)));
+    expect(error).toMatchObject({ code: "REFUSED", outcome: "unknown" });
   });
 
   it("keeps at most 1,024 writes in flight and queues the rest", async () => {

@@ -100,7 +100,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const collector = new MetricsCollector({ retrier, router, sessions });
   const requestPorts = { calls, retrier, requestTimeoutMs };
   const fenced = new FencedCalls(clock, requestTimeoutMs);
-  const kv = keyValueStore({ ...requestPorts, fenced, writer, watches });
+  const kv = keyValueStore({ ...requestPorts, fenced, writer, watches, clock, random: ports.random });
   const counts = collector.leases;
   const lease = leaseStore({ ...requestPorts, fenced, router, sessions, writer, kv, counts });
   const cluster: ClientCluster = {

@@ -6,6 +6,7 @@
 
 import { defaultSessionTtlMs, isFiniteTtl, maxRequestTimeoutMs, maxSessionTtlMs } from "@quorate/protocol";
 import { invariant, type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import type { CacheOptions } from "./api/cache.ts";
 import type {
   ClientOptions,
   ConnectOptions,
@@ -13,7 +14,14 @@ import type {
   SessionListOptions,
   TransferOptions,
 } from "./api/cluster.ts";
-import type { ListOptions, PutOptions, ReadOptions, WriteOptions } from "./api/kv.ts";
+import type {
+  ListOptions,
+  PagesOptions,
+  PutOptions,
+  ReadOptions,
+  UpdateOptions,
+  WriteOptions,
+} from "./api/kv.ts";
 import type { BreakOptions, CandidateOptions, LeaseListOptions, LeaseOptions } from "./api/lease.ts";
 import type { ElectionOptions, LeadOptions, OnceOptions, WorkOptions } from "./api/recipes.ts";
 import type { RequestOptions, Value } from "./api/types.ts";
@@ -33,6 +41,9 @@ const list: OptionNames<ListOptions> = {
   keysOnly: true,
   count: true,
 };
+const pages: OptionNames<PagesOptions> = { ...read, limit: true, order: true, keysOnly: true };
+const update: OptionNames<UpdateOptions> = { ...request, fence: true, attached: true };
+const cache: OptionNames<CacheOptions> = { ...request, maxBytes: true };
 const watch: OptionNames<WatchOptions> = {
   from: true,
   prevKv: true,
@@ -106,6 +117,10 @@ export const clientOptions: OptionsByCall = {
   "kv.put": put,
   "kv.delete": write,
   "kv.list": list,
+  "kv.pages": pages,
+  "kv.update": update,
+  "kv.cache": cache,
+  "cache.waitFor": request,
   "kv.count": read,
   "kv.deleteRange": request,
   "kv.watch": watch,

@@ -8,7 +8,7 @@ export {
   type Outcome,
   QuorateError,
 } from "./errors.ts";
-export { callListener, guardLogger } from "./node/callbacks.ts";
+export { callListener, guardLogger, onAbort } from "./node/callbacks.ts";
 export { type StartOptions, startNode } from "./node/node.ts";
 export { maxPriority, type RaftOptions } from "./node/options.ts";
 export type {

@@ -1,4 +1,5 @@
 import type { CompareOperator, StoreLimits } from "@quorate/protocol";
+import type { CacheOptions, KeyValueCache } from "./cache.ts";
 import type { Key, KeySet, KeyValue, RequestOptions, Value } from "./types.ts";
 import type { Watch, WatchEvent, WatchOptions } from "./watch.ts";
 
@@ -43,8 +44,28 @@ export interface ListOptions extends ReadOptions {
   readonly count?: boolean;
 }
 
-export interface Page {
-  readonly entries: readonly KeyValue[];
+export type PagesOptions = Omit<ListOptions, "cursor" | "count">;
+
+/** `timeoutMs` covers all attempts, including the time spent in the updater. */
+export type UpdateOptions = Omit<PutOptions, "ifRevision" | "ifAbsent">;
+
+/** Returns the new value, or undefined to leave the key unchanged. The arguments are undefined for a missing key. */
+export type Updater<T> = (
+  value: T | undefined,
+  entry: KeyValue<T> | undefined,
+) => T | undefined | Promise<T | undefined>;
+
+export interface Updated<T> {
+  /** The key's value after the call. */
+  readonly value: T | undefined;
+  /** The key's `modRevision`, or 0 if it does not exist. */
+  readonly revision: number;
+  /** False if the updater returned undefined. */
+  readonly updated: boolean;
+}
+
+export interface Page<T = unknown> {
+  readonly entries: readonly KeyValue<T>[];
   /** Pass this as the `cursor` option to get the next page. Undefined on the last page. */
   readonly cursor: string | undefined;
   /** The revision at which this page was read. Pass it with `cursor` to get consistent pages. */
@@ -55,11 +76,23 @@ export interface Page {
 
 export interface KeyValueStore {
   /** Returns the entry, or undefined if the key does not exist. */
-  get(key: Key, options?: ReadOptions): Promise<KeyValue | undefined>;
+  get<T = unknown>(key: Key, options?: ReadOptions): Promise<KeyValue<T> | undefined>;
   put(key: Key, value: Value, options?: PutOptions): Promise<{ readonly revision: number }>;
   delete(key: Key, options?: WriteOptions): Promise<{ readonly revision: number; readonly deleted: boolean }>;
   /** Returns one page of entries, sorted by key in byte order. */
-  list(keys: KeySet, options?: ListOptions): Promise<Page>;
+  list<T = unknown>(keys: KeySet, options?: ListOptions): Promise<Page<T>>;
+  /**
+   * Yields all pages of a list, read at one revision. An empty list has one empty page. `timeoutMs` applies to
+   * each page. Rejects with `CompactedError` if the revision is compacted before the last page is read.
+   */
+  pages<T = unknown>(keys: KeySet, options?: PagesOptions): AsyncIterable<Page<T>>;
+  /**
+   * Replaces a value with the result of `updater`, using compare-and-set. After a conflict, `updater` is called
+   * again, so it must have no side effects. Rejects with the updater's error, or like `put`.
+   */
+  update<T extends Value>(key: Key, updater: Updater<T>, options?: UpdateOptions): Promise<Updated<T>>;
+  /** Loads the keys below a prefix and keeps them current until the cache is closed. See `KeyValueCache`. */
+  cache<T = unknown>(prefix: Key, options?: CacheOptions): Promise<KeyValueCache<T>>;
   /** Returns the number of matching keys. */
   count(keys: KeySet, options?: ReadOptions): Promise<{ readonly count: number; readonly revision: number }>;
   /** Deletes the keys atomically. Above 2,048 keys or 4 MiB, rejects with `TOO_LARGE` and deletes nothing. */

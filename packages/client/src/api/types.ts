@@ -12,7 +12,14 @@ export type Json =
   | number
   | string
   | readonly Json[]
-  | { readonly [key: string]: Json | undefined };
+  | { readonly [key: string]: Json | undefined }
+  | DataObject;
+
+/**
+ * Accepts a value whose type is an interface, which has no index signature. Excludes functions, promises, maps
+ * and sets. The properties are checked at run time.
+ */
+type DataObject = object & { readonly [Symbol.toStringTag]?: never; readonly [Symbol.hasInstance]?: never };
 
 /**
  * A `Uint8Array` is stored as bytes, a string as text, and everything else as JSON. The limit is 1 MiB. The
@@ -35,12 +42,13 @@ export interface RequestOptions {
   readonly timeoutMs?: number;
 }
 
-export interface KeyValue {
+/** A stored entry. `T` is the type that the caller expects; it is not checked. */
+export interface KeyValue<T = unknown> {
   /** The key as text. Invalid UTF-8 is replaced with U+FFFD; `keyBytes` has the exact bytes. */
   readonly key: string;
   readonly keyBytes: Uint8Array;
   /** A `Uint8Array`, a string or parsed JSON, depending on `format`. Undefined with `keysOnly`. */
-  readonly value: unknown;
+  readonly value: T;
   readonly bytes: Uint8Array;
   readonly format: Format;
   /**

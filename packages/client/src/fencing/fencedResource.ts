@@ -10,7 +10,7 @@
 
 import { open, readFile, rename } from "node:fs/promises";
 import { dirname, resolve } from "node:path";
-import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import { type OptionNames, onAbort, QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import { requireResource, requireTerm, StaleTermError } from "./term.ts";
 
 /** Durable storage for the highest term. Only one process may use it. */
@@ -179,9 +179,8 @@ function throwIfAborted(signal: AbortSignal | undefined): void {
 function orAborted(work: Promise<void>, signal: AbortSignal | undefined): Promise<void> {
   if (signal === undefined) return work;
   return new Promise((resolve, reject) => {
-    const onAbort = (): void => reject(aborted(signal));
-    signal.addEventListener("abort", onAbort, { once: true });
-    work.then(resolve, reject).finally(() => signal.removeEventListener("abort", onAbort));
+    const removeListener = onAbort(signal, () => reject(aborted(signal)));
+    work.then(resolve, reject).finally(removeListener);
   });
 }
 

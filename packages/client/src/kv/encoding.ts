@@ -48,6 +48,11 @@ export function keyBytes(key: Key, label: string, minBytes: 0 | 1 = 1): ByteStri
   return bytes;
 }
 
+/** Copies a key that is used after the call returns. */
+export function copyKey(key: Key): Key {
+  return types.isUint8Array(key) ? new Uint8Array(key) : key;
+}
+
 /** Quotes and truncates a key for use in messages. */
 export function formatKey(key: ByteString): string {
   const text = textOfByteString(key);

@@ -7,6 +7,7 @@ import {
   type Condition,
   type Consistency,
   defaultListLimit,
+  type KeyRange,
   type LeaseRef,
   maxListLimit,
   type RequestBody,
@@ -15,7 +16,7 @@ import {
   storeLimitProblem,
   type Transaction,
 } from "@quorate/protocol";
-import { QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import { type Clock, QuorateError, type Random, rejectUnknownOptions } from "@quorate/raft";
 import type { KeyValueStore, ListOptions, Page, PutOptions, ReadOptions, WriteOptions } from "../api/kv.ts";
 import type { Key, KeySet, KeyValue, RequestOptions, Value } from "../api/types.ts";
 import type { WatchOptions } from "../api/watch.ts";
@@ -27,6 +28,7 @@ import { checkOptions } from "../options.ts";
 import type { BoundOptions } from "../rpc/context.ts";
 import { type CallResult, type RequestPorts, reading, runCall, unexpectedResponse } from "../rpc/retry.ts";
 import { type Executed, unexpected, type Writer } from "../session/writer.ts";
+import { Cache } from "./cache.ts";
 import {
   cursorAfter,
   encodeValue,
@@ -38,27 +40,31 @@ import {
   requireListOptions,
 } from "./encoding.ts";
 import { transactionBuilder } from "./transaction.ts";
+import { updateKey } from "./update.ts";
 import type { Watches } from "./watch.ts";
 
 export interface StorePorts extends RequestPorts {
   readonly writer: Writer;
   readonly watches: Watches;
   readonly fenced: FencedCalls;
+  readonly clock: Clock;
+  readonly random: Random;
 }
 
 export function keyValueStore(ports: StorePorts): KeyValueStore {
-  return {
+  const kv: KeyValueStore = {
     get: async (key, options = {}) => get(ports, key, checkOptions("kv.get", options)),
     put: async (key, value, options = {}) => put(ports, key, value, checkOptions("kv.put", options)),
     delete: async (key, options = {}) => remove(ports, key, checkOptions("kv.delete", options)),
-    list: async (keys, options = {}) => list(ports, keys, checkOptions("kv.list", options)),
+    list: async (keys, options = {}) => list(ports, checkOptions("kv.list", options), rangeOf(keys)),
+    pages: (keys, options = {}) => pages(ports, checkOptions("kv.pages", options), rangeOf(keys)),
+    update: async (key, updater, options = {}) =>
+      updateKey({ ...ports, kv }, key, updater, checkOptions("kv.update", options)),
+    cache: async (prefix, options = {}) =>
+      Cache.open({ ...ports, kv }, prefix, checkOptions("kv.cache", options)),
     count: async (keys, options = {}) => {
-      const { count = 0, revision } = await list(ports, keys, {
-        ...checkOptions("kv.count", options),
-        limit: 1,
-        keysOnly: true,
-        count: true,
-      });
+      const counting = { ...checkOptions("kv.count", options), limit: 1, keysOnly: true, count: true };
+      const { count = 0, revision } = await list(ports, counting, rangeOf(keys));
       return { count, revision };
     },
     deleteRange: async (keys, options = {}) => {
@@ -78,6 +84,7 @@ export function keyValueStore(ports: StorePorts): KeyValueStore {
       ports.watches.open(keys, checkOptions("kv.watch", options))) as KeyValueStore["watch"],
     limit: async (limits, options = {}) => setLimits(ports, limits, checkOptions("kv.limit", options)),
   };
+  return kv;
 }
 
 async function transact(
@@ -107,7 +114,7 @@ async function setLimits(
   throw unexpected(result, earlierUnanswered);
 }
 
-async function get(ports: StorePorts, key: Key, options: ReadOptions): Promise<KeyValue | undefined> {
+async function get<T>(ports: StorePorts, key: Key, options: ReadOptions): Promise<KeyValue<T> | undefined> {
   const body: RequestBody = {
     kind: "get",
     key: keyBytes(key, "key"),
@@ -116,7 +123,7 @@ async function get(ports: StorePorts, key: Key, options: ReadOptions): Promise<K
   };
   const { body: response } = await read(ports, body, options);
   if (response.kind !== "got") throw unexpectedResponse("a read", response, "none");
-  return response.pair === undefined ? undefined : keyValueOf(response.pair, false);
+  return response.pair === undefined ? undefined : (keyValueOf(response.pair, false) as KeyValue<T>);
 }
 
 async function put(
@@ -154,7 +161,17 @@ async function remove(
   throw unexpected(result, earlierUnanswered);
 }
 
-async function list(ports: StorePorts, keys: KeySet, options: ListOptions): Promise<Page> {
+async function* pages<T>(ports: StorePorts, options: ListOptions, range: KeyRange): AsyncGenerator<Page<T>> {
+  for (let next = options; ; ) {
+    const page = await list<T>(ports, next, range);
+    const { cursor, revision } = page;
+    yield page;
+    if (cursor === undefined) return;
+    next = { ...options, cursor, revision };
+  }
+}
+
+async function list<T>(ports: StorePorts, options: ListOptions, whole: KeyRange): Promise<Page<T>> {
   const { cursor, order = "ascending", keysOnly = false, limit = defaultListLimit, count } = options;
   requireListOptions(order, keysOnly);
   if (!Number.isInteger(limit) || limit < 1 || limit > maxListLimit) {
@@ -163,7 +180,6 @@ async function list(ports: StorePorts, keys: KeySet, options: ListOptions): Prom
       `limit is ${limit}; it must be an integer from 1 to ${maxListLimit}.`,
     );
   }
-  const whole = rangeOf(keys);
   const resumed = cursor === undefined ? undefined : rangeFrom(whole, cursor, order);
   const range = resumed?.range ?? whole;
   const reverse = order === "descending";
@@ -181,7 +197,7 @@ async function list(ports: StorePorts, keys: KeySet, options: ListOptions): Prom
   if (response.kind !== "listed") throw unexpectedResponse("a read", response, "none");
   const last = response.pairs.at(-1);
   return {
-    entries: response.pairs.map((pair) => keyValueOf(pair, keysOnly)),
+    entries: response.pairs.map((pair) => keyValueOf(pair, keysOnly) as KeyValue<T>),
     cursor: response.more && last !== undefined ? cursorAfter(last.key, order, clusterId) : undefined,
     revision: response.revision,
     ...(response.count === undefined ? {} : { count: response.count }),

@@ -18,7 +18,7 @@ import {
   type WatchFilter,
   watchWindowBytes,
 } from "@quorate/protocol";
-import { type Cancel, type Clock, type Logger, QuorateError } from "@quorate/raft";
+import { type Cancel, type Clock, type Logger, onAbort, QuorateError } from "@quorate/raft";
 import type { KeySet } from "../api/types.ts";
 import type { ChangeEvent, Watch, WatchEvent, WatchOptions } from "../api/watch.ts";
 import { CompactedError, clusterChanged, OverflowError } from "../errors.ts";
@@ -63,7 +63,7 @@ class KeyWatch implements Watch<WatchEvent> {
   readonly #plan: WatchPlan;
   readonly #queue: WatchQueue;
   readonly #startWaiters: Set<() => void> = new Set();
-  readonly #abort: () => void;
+  readonly #removeAbortListener: Cancel;
   /** The next revision to deliver, or 0 until a node reports the start revision. */
   #next: number;
   /** The cluster that `#next` refers to. */
@@ -88,12 +88,12 @@ class KeyWatch implements Watch<WatchEvent> {
     this.#clusterId = plan.from === 0 ? undefined : ports.router.clusterId;
     this.#queue = new WatchQueue((item) => this.#onConsumed(item));
     const { signal } = plan;
-    this.#abort = (): void => {
+    const abort = (): void => {
       const options = { cause: signal?.reason };
       this.finish(new QuorateError("ABORTED", "The watch was aborted.", options));
     };
-    if (signal?.aborted) this.#abort();
-    else signal?.addEventListener("abort", this.#abort, { once: true });
+    this.#removeAbortListener = onAbort(signal, abort);
+    if (signal?.aborted) abort();
     void this.#run();
   }
 
@@ -158,7 +158,7 @@ class KeyWatch implements Watch<WatchEvent> {
     if (this.#isOver) return;
     this.#isOver = true;
     this.#error = error;
-    this.#plan.signal?.removeEventListener("abort", this.#abort);
+    this.#removeAbortListener();
     this.#queue.end(error);
     this.#finishStream({ kind: "over", error });
     this.#context?.end({ kind: "closed", reason: "The watch has ended." });

@@ -12,7 +12,7 @@ import {
   type RequestBody,
   textOfByteString,
 } from "@quorate/protocol";
-import { afterEffect, QuorateError } from "@quorate/raft";
+import { afterEffect, onAbort, QuorateError } from "@quorate/raft";
 import type { KeyValueStore } from "../api/kv.ts";
 import type {
   BreakOptions,
@@ -145,11 +145,11 @@ async function renew(ports: LeaseStorePorts, lease: HeldLease, options: RequestO
   await runFenced(ports, [lease], options, async (context) => {
     // In Node.js 20, `AbortSignal.any` leaks memory if a source signal is long-lived.
     const end = (): void => context.end({ kind: "aborted", reason: signal.reason });
-    signal.addEventListener("abort", end, { once: true });
+    const removeListener = onAbort(signal, end);
     try {
       await lease.params.session.refresh(context);
     } finally {
-      signal.removeEventListener("abort", end);
+      removeListener();
     }
   });
 }

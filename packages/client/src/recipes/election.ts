@@ -1,6 +1,6 @@
 /** Leader election on top of the public lease API. The holder of the lease is the leader. */
 
-import { afterEffect, type Clock, QuorateError } from "@quorate/raft";
+import { afterEffect, type Clock, onAbort, QuorateError } from "@quorate/raft";
 import type { Lease, LeaseInfo, LeaseOptions, LeaseStore } from "../api/lease.ts";
 import type { Election, ElectionOptions, Leader, LeadOptions, Work } from "../api/recipes.ts";
 import type { RequestOptions } from "../api/types.ts";
@@ -305,10 +305,10 @@ export function pauseFor(clock: Clock, delayMs: number, signal: AbortSignal | un
   return new Promise((resolve) => {
     const end = (): void => {
       cancel();
-      signal?.removeEventListener("abort", end);
+      removeListener();
       resolve();
     };
     const cancel = clock.after(delayMs, end);
-    signal?.addEventListener("abort", end, { once: true });
+    const removeListener = onAbort(signal, end);
   });
 }

@@ -6,7 +6,7 @@
  */
 
 import { maxRequestTimeoutMs } from "@quorate/protocol";
-import { type Cancel, type Clock, QuorateError } from "@quorate/raft";
+import { type Cancel, type Clock, onAbort, QuorateError } from "@quorate/raft";
 import type { RequestOptions } from "../api/types.ts";
 
 export type CancelReason =
@@ -27,8 +27,7 @@ export class CallContext {
   readonly #clock: Clock;
   readonly #deadlineMs: number;
   readonly #listeners: Set<() => void> = new Set();
-  readonly #signal: AbortSignal | undefined;
-  readonly #abort: () => void;
+  readonly #removeAbortListener: Cancel;
   #cancelTimer: Cancel;
   #ended: CancelReason | undefined;
 
@@ -38,14 +37,13 @@ export class CallContext {
     this.clusterId = options.clusterId;
     this.#clock = clock;
     this.#deadlineMs = clock.nowMs() + timeoutMs;
-    this.#signal = signal;
-    this.#abort = (): void => this.end({ kind: "aborted", reason: signal?.reason });
+    const abort = (): void => this.end({ kind: "aborted", reason: signal?.reason });
     // Time out after the poll phase, so that a response that has already arrived is read first.
     this.#cancelTimer = clock.after(timeoutMs, () => {
       clock.defer(() => this.end({ kind: "timedOut", timeoutMs }));
     });
-    if (signal?.aborted) this.#abort();
-    else signal?.addEventListener("abort", this.#abort, { once: true });
+    this.#removeAbortListener = onAbort(signal, abort);
+    if (signal?.aborted) abort();
   }
 
   get ended(): CancelReason | undefined {
@@ -87,7 +85,7 @@ export class CallContext {
 
   #release(): void {
     this.#cancelTimer();
-    this.#signal?.removeEventListener("abort", this.#abort);
+    this.#removeAbortListener();
   }
 }
 

@@ -16,7 +16,7 @@ import {
   type SessionLease,
   sessionWindow,
 } from "@quorate/protocol";
-import { type Cancel, type Logger, QuorateError } from "@quorate/raft";
+import { afterEffect, type Cancel, type Logger, QuorateError } from "@quorate/raft";
 import { guaranteedMs } from "../lease/deadline.ts";
 import { type BackoffOptions, backoffMs } from "../rpc/backoff.ts";
 import { CallContext, pause } from "../rpc/context.ts";
@@ -140,7 +140,11 @@ export class ClientSession implements Renewable {
       const proposal = encodeProposal({ origin, command });
       const executed = await retrier
         .call({ kind: "execute", proposal }, repeatable, context)
-        .then(executedOf, (error: unknown) => this.#endedWithCluster(error));
+        .then(executedOf, (error: unknown) =>
+          this.#endedWithCluster(
+            unanswered ? afterEffect(error, "An earlier attempt may have succeeded.") : error,
+          ),
+        );
       unanswered ||= executed.earlierUnanswered;
       if (sequence === ackedBelow) this.#unacknowledgedBytes = 0;
       this.#unacknowledgedBytes += resultBytes(executed.result);

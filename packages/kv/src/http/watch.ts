@@ -7,6 +7,7 @@
  *
  * A client that passes each `next` as `from` receives every change exactly once, in order.
  */
+import { isUtf8 } from "node:buffer";
 import type { ChangeEvent, KeySet, KeyValue, KeyValueStore, Watch, WatchEvent } from "@quorate/client";
 import { CompactedError, clusterChanged } from "@quorate/client/internal";
 import { type Clock, QuorateError, type RaftNode } from "@quorate/raft";
@@ -150,10 +151,10 @@ function statusOf(code: string): number {
 }
 
 function eventAsJson(event: ChangeEvent): object {
-  const { kind, key, revision } = event;
-  return event.kind === "put"
-    ? { kind, key, revision, ...entryAsJson(event.entry) }
-    : { kind, key, revision };
+  const { kind, key, keyBytes, revision } = event;
+  // If the key is not valid UTF-8, `key` contains replacement characters.
+  const exactKey = isUtf8(keyBytes) ? {} : { keyBase64: Buffer.from(keyBytes).toString("base64") };
+  return { kind, key, ...exactKey, revision, ...(event.kind === "put" ? entryAsJson(event.entry) : {}) };
 }
 
 /** Values of the format `bytes` are encoded in base64. */

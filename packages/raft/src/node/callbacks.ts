@@ -1,7 +1,7 @@
 /** Calls application callbacks so that their errors cannot end the process or interrupt the caller. */
 import { inspect } from "node:util";
 import { QuorateError } from "../errors.ts";
-import { type LogFields, type Logger, silentLogger } from "../ports/index.ts";
+import { type Cancel, type LogFields, type Logger, silentLogger } from "../ports/index.ts";
 
 /** Calls `fn` synchronously. If it throws or rejects, calls `onError` in a later microtask. */
 export function callGuarded(fn: () => unknown, onError: (error: unknown) => void): void {
@@ -48,4 +48,28 @@ export function guardLogger(logger: Logger = silentLogger): Logger {
 function warn(message: string, error: unknown): void {
   const detail = inspect(error, { customInspect: false });
   process.emitWarning(message, { code: "QUORATE_CALLBACK_FAILED", detail });
+}
+
+const abortListeners = new WeakMap<EventTarget, Set<() => void>>();
+
+function dispatchAbort(this: AbortSignal): void {
+  for (const listener of abortListeners.get(this) ?? []) listener();
+  abortListeners.delete(this);
+}
+
+/**
+ * Calls `fn` when `signal` aborts, unless it has already aborted. Returns a function that removes `fn`.
+ * All callers share one event listener per signal, because Node.js prints a warning above ten listeners.
+ */
+export function onAbort(signal: AbortSignal | undefined, fn: () => void): Cancel {
+  if (signal === undefined || signal.aborted) return () => {};
+  const listeners = abortListeners.get(signal) ?? new Set();
+  abortListeners.set(signal, listeners);
+  if (listeners.size === 0) signal.addEventListener("abort", dispatchAbort, { once: true });
+  const listener = (): void => fn();
+  listeners.add(listener);
+  return () => {
+    if (listeners.delete(listener) && listeners.size === 0)
+      signal.removeEventListener("abort", dispatchAbort);
+  };
 }

@@ -1,4 +1,5 @@
 /** Tracks the pending requests of a node's callers. Every request settles, at the latest when the node stops. */
+
 import type {
   MembershipOutcome,
   MembershipRefusal,
@@ -12,6 +13,7 @@ import { type LogState, newestConfiguration, termAt } from "../core/log.ts";
 import { isJoint } from "../core/quorum.ts";
 import type { ConfigurationAt, Index, Term } from "../core/types.ts";
 import { QuorateError } from "../errors.ts";
+import { onAbort } from "./callbacks.ts";
 import type { Applied, ReadPoint } from "./raftNode.ts";
 
 /** Settles the promise of one request. */
@@ -231,15 +233,14 @@ function waiting<T>(
     }
     // An aborted waiter stays registered until its outcome arrives. The wait is bounded, and settling a
     // promise twice is harmless.
-    const abort = (): void => reject(aborted(outcomeOfAbort, signal));
-    signal?.addEventListener("abort", abort, { once: true });
+    const removeListener = onAbort(signal, () => reject(aborted(outcomeOfAbort, signal)));
     register({
       resolve(value) {
-        signal?.removeEventListener("abort", abort);
+        removeListener();
         resolve(value);
       },
       reject(error) {
-        signal?.removeEventListener("abort", abort);
+        removeListener();
         reject(error);
       },
     });

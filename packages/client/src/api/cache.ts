@@ -1,0 +1,43 @@
+import type { Key, KeyValue, RequestOptions } from "./types.ts";
+
+/** `signal` ends the cache with `ABORTED`. `timeoutMs` applies to each page that the cache loads. */
+export interface CacheOptions extends RequestOptions {
+  /** The cache fails with `TOO_LARGE` above this total size of keys and values. Default: 64 MiB. */
+  readonly maxBytes?: number;
+}
+
+export interface CacheChange<T> {
+  readonly key: string;
+  /** The new entry, or undefined if the key was deleted. */
+  readonly entry: KeyValue<T> | undefined;
+  readonly previous: KeyValue<T> | undefined;
+}
+
+/**
+ * A local copy of the keys below a prefix. It always equals the store at `revision`, which falls behind while
+ * the cluster is unreachable. After a compaction or a restore, the cache reloads and reports the differences.
+ *
+ * Once the cache has failed or is closed, `get` and `entries` throw instead of returning outdated data.
+ */
+export interface KeyValueCache<T = unknown> extends AsyncDisposable {
+  readonly revision: number;
+  /** The number of keys. */
+  readonly size: number;
+  /** How often the cache has reloaded because it could not resume its watch. */
+  readonly reloads: number;
+  /** Returns the entry for a key, which includes the prefix. Entries are shared, so do not modify them. */
+  get(key: Key): KeyValue<T> | undefined;
+  /** Returns all entries, sorted by key. */
+  entries(): KeyValue<T>[];
+  /**
+   * Calls `listener` after each revision or reload that changed the cache. If the listener throws or rejects,
+   * a process warning is emitted. Returns a function that removes the listener.
+   */
+  onChange(listener: (changes: readonly CacheChange<T>[]) => unknown): () => void;
+  /** Resolves when the cache has reached a revision, such as that of your own write. Rejects with `TIMED_OUT`. */
+  waitFor(revision: number, options?: RequestOptions): Promise<void>;
+  /** Resolves when the cache or its client is closed. Rejects if the cache fails. Handling it is optional. */
+  readonly closed: Promise<void>;
+  /** Stops following the store. Idempotent; never rejects. */
+  close(): Promise<void>;
+}

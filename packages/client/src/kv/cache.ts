@@ -1,0 +1,210 @@
+/** Implements `kv.cache`: list at one revision, watch from the next, and start again if the watch cannot resume. */
+import { type ByteString, byteStringOf } from "@quorate/protocol";
+import { type Clock, callListener, onAbort, QuorateError } from "@quorate/raft";
+import type { CacheChange, CacheOptions, KeyValueCache } from "../api/cache.ts";
+import type { KeyValueStore } from "../api/kv.ts";
+import type { Key, KeyValue, RequestOptions } from "../api/types.ts";
+import { checkOptions } from "../options.ts";
+import { pause } from "../rpc/context.ts";
+import { type RequestPorts, runCall } from "../rpc/retry.ts";
+import { copyKey, formatKey, keyBytes } from "./encoding.ts";
+
+type CachePorts = RequestPorts & { readonly kv: KeyValueStore; readonly clock: Clock };
+/** New entries by key. An undefined entry is a deletion. */
+type Updates<T> = Map<ByteString, KeyValue<T> | undefined>;
+
+const defaultMaxBytes = 64 * 1024 * 1024;
+const reloadDelayMs = 250;
+const reloadCodes: readonly string[] = ["COMPACTED", "OVERFLOW", "CLUSTER_CHANGED"];
+
+export class Cache<T> implements KeyValueCache<T> {
+  revision = 0;
+  reloads = 0;
+  readonly closed: Promise<void>;
+  readonly #loaded: Promise<void>;
+  readonly #ports: CachePorts;
+  readonly #prefix: Key;
+  readonly #maxBytes: number;
+  readonly #request: RequestOptions;
+  readonly #entries: Map<ByteString, KeyValue<T>> = new Map();
+  readonly #listeners: Set<(changes: readonly CacheChange<T>[]) => unknown> = new Set();
+  readonly #waiters: Set<() => void> = new Set();
+  /** The abort reason is the error that later calls throw. */
+  readonly #end: AbortController = new AbortController();
+  #bytes = 0;
+
+  /** Resolves when the first load is complete. */
+  static async open<T>(ports: CachePorts, prefix: Key, options: CacheOptions): Promise<KeyValueCache<T>> {
+    const cache = new Cache<T>(ports, prefix, options);
+    await cache.#loaded;
+    return cache;
+  }
+
+  private constructor(ports: CachePorts, prefix: Key, options: CacheOptions) {
+    const { maxBytes = defaultMaxBytes, signal, ...request } = options;
+    if (!Number.isSafeInteger(maxBytes) || maxBytes < 1) {
+      throw new QuorateError("INVALID_OPTIONS", `maxBytes is ${maxBytes}; it must be a positive integer.`);
+    }
+    this.#ports = ports;
+    this.#prefix = copyKey(prefix);
+    this.#maxBytes = maxBytes;
+    this.#request = { ...request, signal: this.#end.signal };
+    const abort = (): void =>
+      this.#end.abort(new QuorateError("ABORTED", "The cache was aborted.", { cause: signal?.reason }));
+    if (signal?.aborted) abort();
+    const removeListener = onAbort(signal, abort);
+    this.#loaded = this.#load();
+    this.closed = this.#loaded
+      .then(() => this.#follow())
+      .catch((error: unknown) => this.#finish(error))
+      .finally(removeListener);
+    // Reads report the failure too, so an application need not handle `closed`.
+    void Promise.allSettled([this.closed]);
+  }
+
+  get size(): number {
+    return this.#entries.size;
+  }
+
+  get(key: Key): KeyValue<T> | undefined {
+    this.#end.signal.throwIfAborted();
+    return this.#entries.get(keyBytes(key, "key"));
+  }
+
+  entries(): KeyValue<T>[] {
+    this.#end.signal.throwIfAborted();
+    return [...this.#entries].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, entry]) => entry);
+  }
+
+  onChange(listener: (changes: readonly CacheChange<T>[]) => unknown): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  async waitFor(revision: number, options: RequestOptions = {}): Promise<void> {
+    if (!Number.isSafeInteger(revision)) {
+      throw new QuorateError("INVALID_ARGUMENT", `revision is ${revision}; it must be an integer.`);
+    }
+    const { signal } = this.#end;
+    await runCall(this.#ports, checkOptions("cache.waitFor", options), async (call) => {
+      await new Promise<void>((resolve) => {
+        const check = (): void => {
+          if (this.revision < revision && !signal.aborted && call.ended === undefined) return;
+          this.#waiters.delete(check);
+          resolve();
+        };
+        this.#waiters.add(check);
+        call.onEnd(check);
+        check();
+      });
+      signal.throwIfAborted();
+      if (this.revision < revision) throw this.#ports.retrier.ended(call, false);
+    });
+  }
+
+  async close(): Promise<void> {
+    this.#end.abort(new QuorateError("CLOSED", "The cache was closed."));
+    await Promise.allSettled([this.closed]);
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #finish(error: unknown): void {
+    this.#end.abort(error);
+    this.#entries.clear();
+    for (const check of this.#waiters) check();
+    const reason: unknown = this.#end.signal.reason;
+    if (!(reason instanceof QuorateError) || reason.code !== "CLOSED") throw reason;
+  }
+
+  async #follow(): Promise<never> {
+    const { calls, clock } = this.#ports;
+    for (let isCurrent = true; ; isCurrent = false) {
+      try {
+        if (!isCurrent) {
+          await this.#load();
+          this.reloads += 1;
+        }
+        await this.#watch();
+      } catch (error) {
+        this.#end.signal.throwIfAborted();
+        if (!(error instanceof QuorateError) || !(error.retryable || reloadCodes.includes(error.code)))
+          throw error;
+      }
+      const wait = { timeoutMs: reloadDelayMs, signal: this.#end.signal };
+      await calls.wait(wait, (call) => pause(clock, reloadDelayMs, call));
+    }
+  }
+
+  async #load(): Promise<void> {
+    const updates: Updates<T> = new Map([...this.#entries.keys()].map((key) => [key, undefined]));
+    let revision = 0;
+    let bytes = 0;
+    for await (const page of this.#ports.kv.pages<T>({ prefix: this.#prefix }, this.#request)) {
+      revision = page.revision;
+      for (const entry of page.entries) {
+        updates.set(byteStringOf(entry.keyBytes), entry);
+        bytes += sizeOf(entry);
+      }
+      this.#requireSpace(bytes);
+    }
+    this.#apply(updates, revision);
+  }
+
+  async #watch(): Promise<void> {
+    const updates: Updates<T> = new Map();
+    const options = { from: this.revision + 1, progress: true, signal: this.#end.signal } as const;
+    for await (const event of this.#ports.kv.watch({ prefix: this.#prefix }, options)) {
+      if (event.kind !== "progress") {
+        updates.set(
+          byteStringOf(event.keyBytes),
+          event.kind === "put" ? (event.entry as KeyValue<T>) : undefined,
+        );
+        // Readers must never see a part of a transaction.
+        if (!event.last) continue;
+      }
+      this.#apply(updates, event.revision);
+      updates.clear();
+    }
+  }
+
+  #apply(updates: Updates<T>, revision: number): void {
+    this.#end.signal.throwIfAborted();
+    const changes: CacheChange<T>[] = [];
+    for (const [key, entry] of updates) {
+      const previous = this.#entries.get(key);
+      const either = entry ?? previous;
+      if (either === undefined || isSame(entry, previous)) continue;
+      if (entry === undefined) this.#entries.delete(key);
+      else this.#entries.set(key, entry);
+      this.#bytes += sizeOf(entry) - sizeOf(previous);
+      changes.push({ key: either.key, entry, previous });
+    }
+    this.revision = revision;
+    this.#requireSpace(this.#bytes);
+    for (const check of this.#waiters) check();
+    if (changes.length === 0) return;
+    for (const listener of [...this.#listeners]) callListener("onChange", () => listener(changes));
+  }
+
+  #requireSpace(bytes: number): void {
+    if (bytes <= this.#maxBytes) return;
+    const prefix = formatKey(keyBytes(this.#prefix, "prefix", 0));
+    throw new QuorateError(
+      "TOO_LARGE",
+      `The cache of ${prefix} exceeds ${this.#maxBytes} bytes. Use a longer prefix or raise maxBytes.`,
+    );
+  }
+}
+
+function sizeOf(entry: KeyValue | undefined): number {
+  return entry === undefined ? 0 : entry.keyBytes.length + entry.bytes.length;
+}
+
+/** Also compares the values, because a new cluster can reuse a revision. */
+function isSame(a: KeyValue | undefined, b: KeyValue | undefined): boolean {
+  if (a === undefined || b === undefined) return false;
+  return a.modRevision === b.modRevision && a.format === b.format && Buffer.compare(a.bytes, b.bytes) === 0;
+}

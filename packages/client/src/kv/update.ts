@@ -1,0 +1,54 @@
+/** Implements `kv.update`: read, compute, and write if the key is unchanged. */
+import { type Clock, QuorateError, type Random } from "@quorate/raft";
+import type { KeyValueStore, Updated, UpdateOptions, Updater } from "../api/kv.ts";
+import type { Key, Value } from "../api/types.ts";
+import { ConflictError } from "../errors.ts";
+import { backoffMs } from "../rpc/backoff.ts";
+import { pause, within } from "../rpc/context.ts";
+import { type RequestPorts, runCall } from "../rpc/retry.ts";
+import { copyKey, formatKey, keyBytes } from "./encoding.ts";
+
+const backoff = { firstMs: 2, factor: 2, capMs: 200 };
+
+export async function updateKey<T extends Value>(
+  ports: RequestPorts & { readonly kv: KeyValueStore; readonly clock: Clock; readonly random: Random },
+  givenKey: Key,
+  updater: Updater<T>,
+  options: UpdateOptions,
+): Promise<Updated<T>> {
+  const label = formatKey(keyBytes(givenKey, "key"));
+  const key = copyKey(givenKey);
+  if (typeof updater !== "function") {
+    throw new QuorateError("INVALID_ARGUMENT", "The second argument of kv.update() must be a function.");
+  }
+  const { kv, clock, random, retrier } = ports;
+  const signal = options.signal === undefined ? {} : { signal: options.signal };
+  return runCall(ports, options, async (call) => {
+    let conflicts = 0;
+    for (; call.ended === undefined; conflicts += 1) {
+      const entry = await kv.get<T>(key, { ...signal, timeoutMs: call.remainingMs });
+      const { clusterId } = retrier;
+      const value = await within(Promise.resolve(updater(entry?.value, entry)), call);
+      if (call.ended !== undefined) break;
+      if (value === undefined)
+        return { value: entry?.value, revision: entry?.modRevision ?? 0, updated: false };
+      // A revision of a replaced cluster must not be compared in its successor.
+      if (retrier.clusterId !== clusterId) continue;
+      const condition = entry === undefined ? { ifAbsent: true } : { ifRevision: entry.modRevision };
+      try {
+        const { revision } = await kv.put(key, value, {
+          ...options,
+          ...condition,
+          timeoutMs: call.remainingMs,
+        });
+        return { value, revision, updated: true };
+      } catch (error) {
+        if (!(error instanceof ConflictError)) throw error;
+      }
+      await pause(clock, backoffMs(random, backoff, conflicts), call);
+    }
+    if (call.ended?.kind !== "timedOut") throw retrier.ended(call, false);
+    const message = `Timed out after ${call.timeoutMs} ms updating key ${label} (conflicts: ${conflicts}).`;
+    throw new QuorateError("TIMED_OUT", message, { retryable: true });
+  });
+}
