@@ -14,7 +14,7 @@ const common = { pool: "forks", testTimeout: 180_000, hookTimeout: 60_000 };
 
 /** Long simulations, exhaustive searches, mutants, and tests that depend on real timers. */
 const slow = [
-  "test/{explorer,mutants,raft/specification,sim/seeds}/*.test.ts",
+  "test/{explorer,mutants,raft/specification,sim/recipes,sim/seeds}/*.test.ts",
   "test/sim/{determinism,liveness,livenessMutants,networkFaults,oracle,processFaults,viewer}.test.ts",
   "test/sim/cluster/{directories,membership,powerCuts,restoredCluster,sessions}.test.ts",
   "test/sim/leases/{invariants,leaderChanges,mutualExclusion,stress}.test.ts",

@@ -30,6 +30,7 @@ export function virtualClock(): VirtualClock {
   return {
     nowMs: () => nowMs,
     bootMs: () => nowMs + sleptMs,
+    wallMs: () => nowMs + sleptMs,
     after(delayMs, fn): Cancel {
       const timer = { dueMs: nowMs + delayMs, fn };
       timers.add(timer);

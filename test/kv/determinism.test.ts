@@ -93,6 +93,7 @@ class Follower {
   private readonly clock: Clock = {
     nowMs: () => this.turn,
     bootMs: () => this.turn,
+    wallMs: () => this.turn,
     after: () => () => {},
     defer: (fn) => void this.deferred.push(fn),
   };

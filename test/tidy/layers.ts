@@ -74,10 +74,15 @@ const layers: readonly Layer[] = [
     within: ["packages/client/src/errors.ts"],
   },
   {
-    // Recipes use only the public API.
+    // Recipes use only the public API, and the helpers that validate arguments.
     folder: "packages/client/src/recipes/",
-    within: ["packages/client/src/api/", "packages/client/src/errors.ts", "packages/client/src/options.ts"],
-    others: ["@quorate/raft"],
+    within: [
+      "packages/client/src/api/",
+      "packages/client/src/errors.ts",
+      "packages/client/src/options.ts",
+      "packages/client/src/kv/encoding.ts",
+    ],
+    others: ["@quorate/protocol", "@quorate/raft"],
   },
   {
     folder: "packages/kv/src/machine/",

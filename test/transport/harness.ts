@@ -58,6 +58,7 @@ export function virtualClock(): VirtualClock {
   return {
     nowMs: () => nowMs,
     bootMs: () => nowMs,
+    wallMs: () => nowMs,
     after(delayMs, fn): Cancel {
       const timer = { dueMs: nowMs + delayMs, fn };
       timers.push(timer);

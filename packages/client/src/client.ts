@@ -24,7 +24,7 @@ import { checkOptions, type ResolvedClientOptions } from "./options.ts";
 import { createElection } from "./recipes/election.ts";
 import { createLock, usingLocks } from "./recipes/lock.ts";
 import { runOnce } from "./recipes/once.ts";
-import type { WorkPorts } from "./recipes/runWithLease.ts";
+import type { RecipePorts } from "./recipes/recipe.ts";
 import type { ConnectionLimits } from "./rpc/connection.ts";
 import { type CallContext, CallTracker, callOptions, within } from "./rpc/context.ts";
 import { errorOf, Retrier } from "./rpc/retry.ts";
@@ -101,12 +101,12 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const requestPorts = { calls, retrier, requestTimeoutMs };
   const fenced = new FencedCalls(clock, requestTimeoutMs);
   const kv = keyValueStore({ ...requestPorts, fenced, writer, watches, clock, random: ports.random });
-  const counts = collector.leases;
+  const { leases: counts, workTracker, meters } = collector;
   const lease = leaseStore({ ...requestPorts, fenced, router, sessions, writer, kv, counts });
   const cluster: ClientCluster = {
     kv,
     lease,
-    ...recipesOf({ kv, lease, clock, workTracker: collector.workTracker }),
+    ...recipesOf({ kv, lease, clock, logger, random: ports.random, workTracker, meters }),
     members: clusterMembers(requestPorts),
     sessions: clusterSessions(requestPorts),
     onSessionLost: (listener) => losses.subscribe(listener),
@@ -201,7 +201,7 @@ async function fetchNodeStatus(router: Router, endpoint: string, context: CallCo
 type Recipes = Pick<Cluster, "election" | "lock" | "using" | "once">;
 
 /** Returns the recipe methods of a client. */
-function recipesOf(ports: Pick<Cluster, "kv" | "lease"> & WorkPorts): Recipes {
+function recipesOf(ports: RecipePorts): Recipes {
   return {
     election: (name, options = {}) => createElection(ports, name, options),
     lock: (name, ...options: readonly unknown[]) => {

@@ -109,6 +109,7 @@ function setClock(ms: number): SetClock {
     ms,
     nowMs: () => clock.ms,
     bootMs: () => clock.ms,
+    wallMs: () => clock.ms,
     after: () => () => {},
     defer: () => {},
   };

@@ -83,6 +83,7 @@ export class TimerModel {
         clock: {
           nowMs: () => nowMs,
           bootMs: () => nowMs,
+          wallMs: () => nowMs,
           after: (delayMs, fn) => {
             armed = { dueMs: nowMs + delayMs, fn };
             return () => {};

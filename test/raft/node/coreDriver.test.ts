@@ -54,6 +54,7 @@ class Rig {
     const clock = {
       nowMs: () => this.nowMs,
       bootMs: () => this.nowMs,
+      wallMs: () => this.nowMs,
       after: () => () => {},
       defer: (fn: () => void) => void this.deferred.push(fn),
     };

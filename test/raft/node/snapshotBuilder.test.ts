@@ -37,6 +37,7 @@ class Fixture {
     const clock: Clock = {
       nowMs: () => this.nowMs,
       bootMs: () => 0,
+      wallMs: () => 0,
       after: (delayMs, run) => {
         this.timers.push({ delayMs, run });
         return () => {};

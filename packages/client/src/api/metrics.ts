@@ -23,6 +23,18 @@ export interface ClusterMetrics {
   };
   /** Work that is still running after its lease was lost. */
   readonly overdueWork: readonly OverdueWork[];
+  /** The 1,000 recipes that this client used most recently, sorted by kind and name. */
+  readonly recipes: readonly RecipeMetrics[];
+}
+
+/** The guide of each recipe lists its events and gauges. */
+export interface RecipeMetrics {
+  /** The kind of recipe, such as `schedule`. */
+  readonly recipe: string;
+  readonly name: string;
+  /** How often each event has occurred in this client. */
+  readonly events: Readonly<Record<string, number>>;
+  readonly gauges: Readonly<Record<string, number>>;
 }
 
 /** `write` covers all commands, `renewal` covers session keep-alives, and `admin` covers cluster administration. */

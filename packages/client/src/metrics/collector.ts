@@ -4,6 +4,7 @@ import type { Lease } from "../api/lease.ts";
 import type { ClusterMetrics, LeaseMetrics, OverdueWork } from "../api/metrics.ts";
 import { LeaseLostError, type LossReason } from "../errors.ts";
 import type { HeldLease } from "../lease/lease.ts";
+import { RecipeMeters } from "../recipes/meters.ts";
 import type { Retrier } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
 import type { SessionWriter } from "../session/sessionWriter.ts";
@@ -18,6 +19,7 @@ export interface MetricsSources {
 export class MetricsCollector {
   readonly leases: LeaseCounts;
   readonly workTracker: WorkTracker;
+  readonly meters: RecipeMeters = new RecipeMeters();
   readonly #parts: MetricsSources;
 
   constructor(parts: MetricsSources) {
@@ -38,6 +40,7 @@ export class MetricsCollector {
       sessions: sessions?.metrics() ?? { open: [], opened: 0, expired: 0 },
       leases: { held, acquired, jeopardies, ended },
       overdueWork: this.workTracker.overdue,
+      recipes: this.meters.read(),
     };
   }
 }

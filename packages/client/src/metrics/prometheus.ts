@@ -66,6 +66,21 @@ export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
     metric("overdue_work", "gauge", "Work functions still running after their lease was lost", [
       { value: overdueWork.length },
     ]),
+    ...recipeMetrics(metrics.recipes),
+  ];
+}
+
+function recipeMetrics(recipes: ClusterMetrics["recipes"]): readonly Metric[] {
+  const each = (label: "event" | "gauge"): readonly Sample[] =>
+    recipes.flatMap(({ recipe, name, ...values }) =>
+      Object.entries(values[`${label}s`]).map(([key, value]) => ({
+        labels: { recipe, name, [label]: key },
+        value,
+      })),
+    );
+  return [
+    metric("recipe_events_total", "counter", "Events of a recipe in this client", each("event")),
+    metric("recipe_state", "gauge", "Current values of a recipe in this client", each("gauge")),
   ];
 }
 

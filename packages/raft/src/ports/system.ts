@@ -8,6 +8,8 @@ export interface Clock {
   nowMs(): number;
   /** Like `nowMs`, but keeps counting during suspend. Used for leases and sessions. */
   bootMs(): number;
+  /** Integer milliseconds since 1970. May jump in either direction, so safety never depends on it. */
+  wallMs(): number;
   /** How far `bootMs` may lag real time. Default: 0. */
   readonly bootLagMs?: number;
   /** Runs `fn` once, after at least `delayMs`. Does not keep the process alive. */

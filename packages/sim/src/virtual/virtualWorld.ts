@@ -6,7 +6,7 @@ import type { SimulatedCluster, SimulatedHost } from "../cluster/cluster.ts";
 import { traceLogger } from "../cluster/nodeFactory.ts";
 import { cutsBetween } from "../faults/partitions.ts";
 import { requireNames, requireOption } from "../options.ts";
-import type { SimulatedProcess } from "../world/process.ts";
+import { epochMs, type SimulatedProcess } from "../world/process.ts";
 import type { DeterministicRandom } from "../world/random.ts";
 import type { PendingCalls } from "./pendingCalls.ts";
 import { inRealTime } from "./realTime.ts";
@@ -58,6 +58,7 @@ export class VirtualWorld {
     this.clock = {
       nowMs: () => scheduler.nowMs,
       bootMs: () => scheduler.nowMs,
+      wallMs: () => Math.floor(epochMs + scheduler.nowMs),
       after: (delayMs, fn) => scheduler.schedule(delayMs, undefined, fn),
       defer: (fn) => void scheduler.schedule(0, undefined, fn),
     };
@@ -245,6 +246,17 @@ export class VirtualWorld {
     const process = this.#process(name);
     this.#note(name, `clock jumps by ${byMs}`);
     process.clock.bump(byMs);
+  }
+
+  /**
+   * Sets the wall clock of a running process, in ms since 1970. Timers and leases are not affected. By default,
+   * a run starts at 2030-01-01T00:00:00Z.
+   */
+  setWallClock(name: string, wallMs: number): void {
+    requireOption(wallMs >= 0 && wallMs <= 1e14, "wallMs", wallMs, "from 0 to 10^14 ms");
+    const process = this.#process(name);
+    this.#note(name, `wall clock is set to ${wallMs}`);
+    process.clock.setWall(wallMs);
   }
 
   /** Adds a line to the trace. The line affects the trace hash. */

@@ -1,6 +1,9 @@
 import type { Cancel, Clock } from "@quorate/raft";
 import { quantised, type Scheduler, type Task } from "./scheduler.ts";
 
+/** The wall-clock time at which every simulation starts: 2030-01-01T00:00:00Z. */
+export const epochMs = 1_893_456_000_000;
+
 /**
  * A simulated operating system process. Killing it drops its pending events, pausing it holds them, and
  * starving it delays them. A restarted node is a new process with a different clock origin.
@@ -173,6 +176,7 @@ class ProcessClock implements Clock {
   private sinceMs: number;
   private atMs: number;
   private suspendedMs = 0;
+  private wallOffsetMs: number;
 
   constructor(scheduler: Scheduler, process: SimulatedProcess, originMs: number, bound?: ClockBound) {
     this.scheduler = scheduler;
@@ -180,6 +184,7 @@ class ProcessClock implements Clock {
     this.bound = bound;
     this.sinceMs = scheduler.nowMs;
     this.atMs = quantised(originMs);
+    this.wallOffsetMs = epochMs + scheduler.nowMs - this.atMs;
   }
 
   nowMs(): number {
@@ -189,6 +194,15 @@ class ProcessClock implements Clock {
   bootMs(): number {
     const { sleepsForMs } = this;
     return this.nowMs() + this.suspendedMs + (sleepsForMs === 0 ? 0 : quantised(sleepsForMs * this.rate));
+  }
+
+  wallMs(): number {
+    return Math.floor(this.bootMs() + this.wallOffsetMs);
+  }
+
+  /** Sets the wall clock. Timers and the monotonic clocks are not affected. */
+  setWall(wallMs: number): void {
+    this.wallOffsetMs = wallMs - this.bootMs();
   }
 
   after(delayMs: number, fn: () => void): Cancel {

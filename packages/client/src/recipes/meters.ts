@@ -1,0 +1,58 @@
+/** Counters and gauges of recipes, by kind and name. */
+import type { RecipeMetrics } from "../api/metrics.ts";
+
+/** The maximum number of recipes with metrics. Beyond it, the least recently updated one is dropped. */
+const maxRecipes = 1_000;
+
+/** Records the metrics of one recipe. Event and gauge names must be constants, in snake case. */
+export interface RecipeMeter {
+  count(event: string, by?: number): void;
+  set(gauge: string, value: number): void;
+  /** Adds 1 to a gauge until the returned function is called. Further calls of that function do nothing. */
+  track(gauge: string): () => void;
+}
+
+interface Entry extends RecipeMetrics {
+  readonly events: Record<string, number>;
+  readonly gauges: Record<string, number>;
+}
+
+export class RecipeMeters {
+  /** Ordered from the least to the most recently updated. */
+  readonly #entries: Map<string, Entry> = new Map();
+
+  of(recipe: string, name: string): RecipeMeter {
+    return {
+      count: (event, by = 1) => add(this.#entry(recipe, name).events, event, by),
+      set: (gauge, value) => {
+        this.#entry(recipe, name).gauges[gauge] = value;
+      },
+      track: (gauge) => {
+        const { gauges } = this.#entry(recipe, name);
+        let added = 1;
+        add(gauges, gauge, added);
+        return () => {
+          add(gauges, gauge, -added);
+          added = 0;
+        };
+      },
+    };
+  }
+
+  read(): readonly RecipeMetrics[] {
+    return [...this.#entries.keys()].sort().map((key) => structuredClone(this.#entries.get(key) as Entry));
+  }
+
+  #entry(recipe: string, name: string): Entry {
+    const key = `${recipe}/${name}`;
+    const entry = this.#entries.get(key) ?? { recipe, name, events: {}, gauges: {} };
+    this.#entries.delete(key);
+    this.#entries.set(key, entry);
+    if (this.#entries.size > maxRecipes) this.#entries.delete(this.#entries.keys().next().value as string);
+    return entry;
+  }
+}
+
+function add(values: Record<string, number>, name: string, by: number): void {
+  values[name] = (values[name] ?? 0) + by;
+}

@@ -1,0 +1,56 @@
+/** The ports and helpers that all recipes share. */
+import { recipeSeparator } from "@quorate/protocol";
+import { type Clock, type Logger, QuorateError, type Random } from "@quorate/raft";
+import type { Cluster } from "../api/cluster.ts";
+import { keyBytes } from "../kv/encoding.ts";
+import { pauseFor } from "./election.ts";
+import type { RecipeMeters } from "./meters.ts";
+import type { WorkPorts } from "./runWithLease.ts";
+
+export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
+  readonly meters: RecipeMeters;
+  readonly logger: Logger;
+  readonly random: Random;
+}
+
+/** The kind, a name and a part of this size fit in a lease name together. */
+const maxNameBytes = 240;
+
+/** Validates a recipe name or a part of a key. `what` is its role, as in "queue name". */
+export function requireRecipeName(what: string, name: string): void {
+  if (typeof name !== "string") {
+    throw new QuorateError("INVALID_ARGUMENT", `The ${what} must be a string, but has type ${typeof name}.`);
+  }
+  const { length } = keyBytes(name, what);
+  if (length > maxNameBytes) {
+    throw new QuorateError(
+      "TOO_LARGE",
+      `The ${what} has ${length} bytes; at most ${maxNameBytes} are allowed.`,
+    );
+  }
+  if (name.includes(recipeSeparator)) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `The ${what} ${JSON.stringify(name)} must not contain "${recipeSeparator}".`,
+    );
+  }
+}
+
+/**
+ * Repeats `attempt` with backoff while it fails with a retryable error. The attempt must be idempotent, and
+ * must pass `signal` to its requests.
+ */
+export async function retrying<T>(
+  clock: Clock,
+  signal: AbortSignal | undefined,
+  attempt: () => Promise<T>,
+): Promise<T> {
+  for (let delayMs = 50; ; delayMs = Math.min(2 * delayMs, 1_000)) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (signal?.aborted || !(error instanceof QuorateError) || !error.retryable) throw error;
+    }
+    await pauseFor(clock, delayMs, signal);
+  }
+}
