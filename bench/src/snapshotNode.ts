@@ -3,10 +3,10 @@
  * pauses and snapshots to its parent.
  */
 import { join } from "quorate";
-import { tuneGarbageCollector } from "quorate/internal";
+import { dedicateProcess } from "quorate/internal";
 import { LoopPauses } from "./loopPauses.ts";
 
-tuneGarbageCollector();
+dedicateProcess();
 
 const [id = "", dataDir = "", peersOrVia = ""] = process.argv.slice(2);
 const given = JSON.parse(peersOrVia) as { peers?: Record<string, string>; seeds?: string[]; listen: string };
@@ -17,6 +17,7 @@ const send = (report: Record<string, unknown>): void => {
 const ignore = (): void => {};
 
 const node = await join({
+  isolation: "inline",
   id,
   dataDir,
   ...given,

@@ -1,5 +1,6 @@
 /** Exports for this repository's tests. Not a public API. */
 
+export { collectorFlags, dedicateProcess, nodeEnvironment, nodeExecArgv } from "@quorate/kv/internal/tuning";
 export { lockDataDir, resolveNodeCount } from "./cluster/dataDirectory.ts";
 export type { NodeView, SupervisorEvent } from "./cluster/events.ts";
 export { expectFreePorts } from "./cluster/freePorts.ts";
@@ -51,7 +52,6 @@ export { nodeLogger } from "./node/logger.ts";
 export { type NodeOptions, nodeOptions } from "./node/options.ts";
 export type { NodeMessage, NodeSummary } from "./node/supervisorLink.ts";
 export { reportStatus } from "./node/supervisorLink.ts";
-export { collectorFlags, nodeEnvironment, nodeExecArgv, tuneGarbageCollector } from "./node/tuning.ts";
 export { durationOption, integerOption, parseEndpoints, parsePeers } from "./optionValues.ts";
 export { errorContextOf, type Invocation, type ParsedOptions, parseInvocation } from "./program.ts";
 export { requireBuiltInOperations, simOptions } from "./sim/options.ts";

@@ -10,7 +10,13 @@
  */
 
 import type { Cluster } from "@quorate/client";
-import { createCluster, pauseFor, type ResolvedClientOptions } from "@quorate/client/internal";
+import {
+  type ClientCluster,
+  type ClusterOptions,
+  createCluster,
+  pauseFor,
+  type ResolvedClientOptions,
+} from "@quorate/client/internal";
 import type { CommandResult } from "@quorate/protocol";
 import {
   type Accept,
@@ -51,6 +57,10 @@ export interface NodePorts {
   readonly logger: Logger;
   /** See `ClusterPorts`. */
   readonly hold?: () => Cancel;
+  /** Stops the application's client, if that runs in another thread. The node still serves it meanwhile. */
+  readonly stopClient?: ((reason: string) => Promise<void>) | undefined;
+  /** Returns additional warnings for `status` and `health`. */
+  readonly warnings?: () => readonly string[];
   readonly observer?: StartOptions<unknown>["observer"];
   /** Lets checkers intercept calls to the state machine and the transport. */
   readonly wrap?: {
@@ -59,17 +69,18 @@ export interface NodePorts {
   };
 }
 
-/** The node that runs in this process. */
+/** The embedded node. */
 export interface NodeControl {
   readonly id: string;
   /** The advertised address, with the port that was actually bound. */
   readonly address: string;
+  /** Unless the node runs inline, this is its latest report. It reports with each response and every 50 ms. */
   status(): NodeStatus;
   /** Transfers leadership from this node to another. See `RaftNode.transferLeadership`. */
   transferLeadership(options?: TransferOptions): Promise<TransferResult>;
   /**
    * Resolves when the node is closed. Rejects with the cause if the node stops on its own, for example with
-   * `REMOVED` if it is no longer a member.
+   * `REMOVED` if it is no longer a member, or `NODE_CRASHED` if its thread or process dies.
    */
   readonly closed: Promise<void>;
 }
@@ -83,6 +94,13 @@ export interface AssembledNode extends NodeCluster {
   readonly raft: RaftNode<CommandResult>;
   readonly host: MachineHost;
   readonly server: ClientServer;
+  readonly local: LocalEndpoint;
+}
+
+/** Lets a client in another thread take the place of the local client. */
+interface LocalEndpoint {
+  readonly options: ClusterOptions;
+  accept(hello: Hello): HandshakeResult;
 }
 
 /** The placeholder address of a node without a listener. Only the local client uses it. */
@@ -178,8 +196,8 @@ interface Endpoints {
 }
 
 function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints): AssembledNode {
-  const { clock, random, logger, network, log, observer, hold, wrap } = ports;
-  const { acceptor, address, loopback, joins } = listening;
+  const { clock, random, logger, network, log, observer, hold, wrap, stopClient } = ports;
+  const { acceptor, address, loopback, joins, listeners } = listening;
   const { id, raft: raftOptions } = options;
   const peers = options.peers ?? { [id]: address };
   const host = createMachineHost(options.machineVersion);
@@ -203,6 +221,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
     { node: raft, host, clock, logger },
     {
       pid: options.pid,
+      warnings: ports.warnings,
       minRevision: options.minRevision,
       address,
       configuredPeers: peers,
@@ -213,24 +232,17 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
   acceptor.open((hello, caller) =>
     hello.role === peerRole ? transport.accept(hello) : server.accept(hello, caller),
   );
+  const endpoints = endpointsOf(address, [...Object.values(peers), ...(options.seeds?.endpoints ?? [])]);
+  const local: LocalEndpoint = {
+    options: { ...options.client, endpoints, preferredEndpoint: address },
+    accept: (hello) => acceptor.accept(hello, { kind: "peer" }),
+  };
   const client = createCluster(
-    {
-      network: withLoopback(address, loopback, network),
-      clock,
-      random,
-      logger,
-      ...(hold === undefined ? {} : { hold }),
-    },
-    {
-      ...options.client,
-      endpoints: endpointsOf(address, [...Object.values(peers), ...(options.seeds?.endpoints ?? [])]),
-      preferredEndpoint: address,
-    },
+    { network: withLoopback(address, loopback, network), clock, random, logger, ...(hold && { hold }) },
+    local.options,
   );
   const removal = (removed: (error: QuorateError) => void): RemovalDetector => {
-    const known = endpointsOf(address, [...Object.values(peers), ...(options.seeds?.endpoints ?? [])]).slice(
-      1,
-    );
+    const known = endpoints.slice(1);
     return new RemovalDetector({
       node: raft,
       clock,
@@ -246,7 +258,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
       removed,
     });
   };
-  return createHandle({ id, address, raft, host, server, client, removal, listeners: listening.listeners });
+  return createHandle({ id, address, raft, host, server, client, local, stopClient, removal, listeners });
 }
 
 /** The interval between removal checks, in election timeouts. */
@@ -273,7 +285,7 @@ function endpointsOf(address: string, others: readonly string[]): readonly strin
 }
 
 /** Routes connections to the local node's address through the in-memory network. */
-function withLoopback(address: string, loopback: Network, network: Network): Network {
+export function withLoopback(address: string, loopback: Pick<Network, "dial">, network: Network): Network {
   return {
     dial: (to, hello, options) => (to === address ? loopback : network).dial(to, hello, options),
     listen: (at, accept) => network.listen(at, accept),
@@ -286,7 +298,9 @@ interface Parts {
   readonly raft: RaftNode<CommandResult>;
   readonly host: MachineHost;
   readonly server: ClientServer;
-  readonly client: ReturnType<typeof createCluster>;
+  readonly client: ClientCluster;
+  readonly local: LocalEndpoint;
+  readonly stopClient: NodePorts["stopClient"];
   readonly removal: (removed: (error: QuorateError) => void) => RemovalDetector;
   readonly listeners: readonly Listener[];
 }
@@ -309,6 +323,7 @@ function createHandle(parts: Parts): AssembledNode {
     removal.stop();
     await raft.retire();
     await server.drain();
+    if (parts.stopClient !== undefined) await parts.stopClient(reason);
     await client.stop(reason);
     server.close("this node is closing");
     await raft.close();
@@ -334,21 +349,8 @@ function createHandle(parts: Parts): AssembledNode {
   closed.catch(() => {});
 
   const assembled: AssembledNode = {
-    kv: client.kv,
-    lease: client.lease,
-    election: (name, options) => client.election(name, options),
-    lock: client.lock,
-    using: (names, ms, work, options) => client.using(names, ms, work, options),
-    once: (key, work, options) => client.once(key, work, options),
-    members: client.members,
-    sessions: client.sessions,
-    onSessionLost: client.onSessionLost,
-    clock: client.clock,
-    status: (options) => client.status(options),
-    metrics: () => client.metrics(),
-    health: (options) => client.health(options),
-    snapshot: (options) => client.snapshot(options),
-    transferLeadership: (options) => client.transferLeadership(options),
+    ...publicClient(client),
+    local: parts.local,
     node: nodeControl(parts, closed),
     raft,
     host,
@@ -357,6 +359,10 @@ function createHandle(parts: Parts): AssembledNode {
     [Symbol.asyncDispose]: () => assembled.close(),
   };
   return assembled;
+}
+
+export function publicClient({ stop, requestJoin, ...client }: ClientCluster): Cluster {
+  return client;
 }
 
 function nodeControl({ id, address, raft }: Parts, closed: Promise<void>): NodeControl {
@@ -371,7 +377,7 @@ function nodeControl({ id, address, raft }: Parts, closed: Promise<void>): NodeC
   };
 }
 
-function stoppedMessage(reason: string): string {
+export function stoppedMessage(reason: string): string {
   return `The embedded node stopped: ${reason}`;
 }
 

@@ -1,4 +1,4 @@
-/** Runs a Quorate node in the current process. Start with `join()`. */
+/** Embeds a Quorate node in an application. Start with `join()`. */
 export type * from "@quorate/client";
 export {
   CompactedError,
@@ -9,4 +9,4 @@ export {
 } from "@quorate/client";
 export type { NodeCluster, NodeControl } from "./assembleNode.ts";
 export { join } from "./join.ts";
-export type { JoinOptions, SnapshotOptions } from "./options.ts";
+export type { Isolation, JoinOptions, SnapshotOptions } from "./options.ts";

@@ -1,6 +1,8 @@
 /** Unstable API for other Quorate packages and tests. It loads no WebSocket or disk code. */
 export { type AssembledNode, assembleNode, type NodePorts } from "./assembleNode.ts";
 export { NodeRoutes } from "./http/routes.ts";
+export { DelayMonitor } from "./isolation/delayMonitor.ts";
+export { Link, type Message } from "./isolation/link.ts";
 export type { NodeOptions } from "./options.ts";
 export { nodeOptions } from "./options.ts";
 export { bootstrapFromStore, replayLog, type StoreAt } from "./recovery/newCluster.ts";

@@ -1,8 +1,9 @@
-import { holdProcess } from "@quorate/client/internal";
+import { type ClusterMetrics, holdProcess } from "@quorate/client/internal";
 import {
   guardLogger,
   type Logger,
   type LogStore,
+  type Network,
   type NodeId,
   type Random,
   systemClock,
@@ -10,13 +11,16 @@ import {
 } from "@quorate/raft";
 import { openDirectory } from "@quorate/storage";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
-import { websocketNetwork } from "@quorate/transport";
-import { assembleNode, type NodeCluster } from "./assembleNode.ts";
+import { type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
+import { type AssembledNode, assembleNode, type NodeCluster } from "./assembleNode.ts";
 import { NodeRoutes } from "./http/routes.ts";
-import { type JoinOptions, resolveJoinOptions } from "./options.ts";
+import { DelayMonitor } from "./isolation/delayMonitor.ts";
+import { runIsolated } from "./isolation/host.ts";
+import { isDedicatedProcess } from "./isolation/tuning.ts";
+import { checkNodeOptions, type JoinOptions, type ResolvedJoin, resolveJoinOptions } from "./options.ts";
 
 /**
- * Starts a node in this process and returns a client for its cluster. Without other options,
+ * Starts an embedded node and returns a client for its cluster. Without other options,
  * `join({ id: "a" })` creates an in-memory single-node cluster, which is useful in tests.
  *
  * Resolves once this node is running, even if its peers are not. Requests wait for a leader until they time
@@ -27,24 +31,71 @@ import { type JoinOptions, resolveJoinOptions } from "./options.ts";
  * `UNAVAILABLE`.
  */
 export async function join(options: JoinOptions): Promise<NodeCluster> {
-  const { node, nodeId, dataDir, allowedHosts } = resolveJoinOptions(options);
+  const { isolation, node } = resolveJoinOptions(options);
+  if (isolation === "inline") return runNode(options);
+  const logger = guardLogger(options.logger);
+  const network = networkOf(options, { logger });
+  const ports = { network, clock: systemClock(), random: systemRandom(), logger, hold: holdProcess };
+  return runIsolated({ ...checkNodeOptions("join", options), isolation }, ports, node.listen !== undefined);
+}
+
+/** The application's client, as seen from an isolated node. */
+interface HostClient {
+  stopClient(reason: string): Promise<void>;
+  metrics(): ClusterMetrics | undefined;
+}
+
+/** Starts a node in this thread. */
+export async function runNode(options: JoinOptions, host?: HostClient): Promise<AssembledNode> {
+  const resolved = resolveJoinOptions(options);
+  const { node, nodeId, dataDir, allowedHosts } = resolved;
   const logger = guardLogger(options.logger);
   const { clock = systemClock(), random = systemRandom() } = options;
-  const { secret, tls } = options;
   const routes = new NodeRoutes();
-  const network =
-    options.network ??
-    websocketNetwork({
+  const network = networkOf(options, { logger, allowedHosts, routes: (request) => routes.handle(request) });
+  const log = await openStorage(dataDir, nodeId, random, logger);
+  const delays = delayMonitor(resolved, logger);
+  const assembled = await assembleNode(
+    {
+      log,
+      network,
+      clock,
+      random,
       logger,
-      allowedHosts,
-      routes: (request) => routes.handle(request),
+      hold: holdProcess,
+      stopClient: host?.stopClient,
+      warnings: () => delays.warnings(),
+    },
+    node,
+  );
+  routes.open({ ...assembled, clock, delays, metrics: () => host?.metrics() ?? assembled.metrics() });
+  // A node with test ports cannot be isolated, so a warning would not help.
+  if ((options.network ?? options.clock ?? options.random) === undefined) delays.start();
+  const stop = (): void => delays.stop();
+  assembled.node.closed.then(stop, stop);
+  return assembled;
+}
+
+function networkOf({ network, secret, tls }: JoinOptions, settings: WebSocketNetworkOptions): Network {
+  return (
+    network ??
+    websocketNetwork({
+      ...settings,
       ...(secret === undefined ? {} : { secret }),
       ...(tls === undefined ? {} : { tls }),
-    });
-  const log = await openStorage(dataDir, nodeId, random, logger);
-  const assembled = await assembleNode({ log, network, clock, random, logger, hold: holdProcess }, node);
-  routes.open({ ...assembled, clock });
-  return assembled;
+    })
+  );
+}
+
+function delayMonitor({ isolation, hasPeers, dataDir, node }: ResolvedJoin, logger: Logger): DelayMonitor {
+  const isShared = !isDedicatedProcess();
+  return new DelayMonitor(systemClock(), logger, {
+    shared: {
+      eventLoop: isShared && isolation === "inline" && hasPeers,
+      threadPool: isShared && dataDir !== undefined,
+    },
+    thresholdMs: Math.max(100, node.raft.electionTimeoutMinMs - node.raft.heartbeatMs),
+  });
 }
 
 function openStorage(

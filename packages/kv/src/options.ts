@@ -24,7 +24,10 @@ import {
 } from "@quorate/raft";
 import type { TlsOptions } from "@quorate/transport";
 import { checkListenAddress, formatAddress, parseAddress } from "@quorate/transport/links";
+import { isCloneable } from "./isolation/link.ts";
 import type { ServerLimits } from "./server/limits.ts";
+
+export type Isolation = "inline" | "worker" | "process";
 
 export interface JoinOptions {
   /** The node's name, which must stay the same across restarts. It may contain letters, digits, `-` and `_`. */
@@ -55,6 +58,15 @@ export interface JoinOptions {
   readonly dataDir?: string;
   /** Keeps all data in memory, for tests. In a multi-node cluster, such a node cannot be restarted. */
   readonly memory?: boolean;
+  /**
+   * Where the node runs. The client always runs in the calling thread.
+   *
+   * - `"worker"`: a worker thread, which a blocked event loop does not delay. The default for a node with peers.
+   * - `"process"`: a child process, which also has its own thread pool for disk writes.
+   * - `"inline"`: the calling thread. The default for a single node, and if an option such as `network` cannot be
+   *   copied to another thread.
+   */
+  readonly isolation?: Isolation | undefined;
   /** A secret of at least 16 characters that all nodes and clients share. Connections without it are rejected. */
   readonly secret?: string | undefined;
   readonly tls?: TlsOptions;
@@ -123,6 +135,8 @@ export interface SnapshotOptions {
 export interface ResolvedJoin {
   readonly node: NodeOptions;
   readonly nodeId: NodeId;
+  readonly isolation: Isolation;
+  readonly hasPeers: boolean;
   readonly allowedHosts: readonly string[];
   /** Undefined if the node runs in memory. */
   readonly dataDir: string | undefined;
@@ -163,7 +177,24 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
   if (!Array.isArray(hosts)) throw invalid("allowedHosts must be an array");
   const advertised = peers?.[id] ?? seeds?.advertise;
   const allowedHosts = advertised === undefined ? hosts : [...hosts, parseAddress(advertised).host];
-  return Object.freeze({ node: Object.freeze(node), nodeId: id, allowedHosts, dataDir });
+  const hasPeers = !isSingleNode || seeds !== undefined;
+  const isolation = resolveIsolation(options, hasPeers);
+  return Object.freeze({ node: Object.freeze(node), nodeId: id, allowedHosts, dataDir, isolation, hasPeers });
+}
+
+function resolveIsolation(options: JoinOptions, hasPeers: boolean): Isolation {
+  // An isolated node reaches `logger` and `signal` through messages.
+  const { isolation, logger, signal, ...copied } = checkNodeOptions("join", options);
+  if (isolation !== undefined && !["inline", "worker", "process"].includes(isolation)) {
+    throw invalid(`isolation must be "worker", "process" or "inline", but is ${String(isolation)}`);
+  }
+  // An instance of a class can be cloned, but loses its methods.
+  const local = Object.entries(copied).find(
+    ([name, value]) => ["network", "clock", "random"].includes(name) || !isCloneable(value),
+  );
+  if (local === undefined) return isolation ?? (hasPeers ? "worker" : "inline");
+  if (isolation === undefined || isolation === "inline") return "inline";
+  throw invalid(`${local[0]} cannot be copied to a ${isolation}. Remove it, or set isolation: "inline"`);
 }
 
 function resolveMinRevision({ minRevision = 0 }: JoinOptions): number {
@@ -375,6 +406,7 @@ const join: OptionNames<JoinOptions> = {
   advertise: true,
   dataDir: true,
   memory: true,
+  isolation: true,
   secret: true,
   tls: true,
   insecure: true,

@@ -4,8 +4,8 @@
  */
 import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
+import { nodeEnvironment, nodeExecArgv } from "@quorate/kv/internal/tuning";
 import { type NodeMessage, supervisedVariable } from "../node/supervisorLink.ts";
-import { nodeEnvironment, nodeExecArgv } from "../node/tuning.ts";
 
 export interface NodeSpec {
   readonly id: string;

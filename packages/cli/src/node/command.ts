@@ -3,6 +3,7 @@
  * itself never exits the process.
  */
 import type { NodeCluster } from "@quorate/kv";
+import { dedicateProcess } from "@quorate/kv/internal/tuning";
 import type { Logger, NodeStatus } from "@quorate/raft";
 import { errorMessage, exitCodeOf, exitCodes, quorateError } from "../errors.ts";
 import type { ParsedOptions } from "../program.ts";
@@ -11,7 +12,6 @@ import { nodeLogger } from "./logger.ts";
 import { type NodeOptions, nodeOptions } from "./options.ts";
 import type { NodeSummary } from "./supervisorLink.ts";
 import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorLink.ts";
-import { tuneGarbageCollector } from "./tuning.ts";
 
 /** The process exits after this time even if the node has not closed. No data is lost. */
 const closeTimeoutMs = 2_500;
@@ -25,7 +25,7 @@ type StopReason =
   | { readonly kind: "fault"; readonly error: unknown };
 
 export async function runNode(given: ParsedOptions): Promise<number> {
-  tuneGarbageCollector();
+  dedicateProcess();
   const link = supervisorLink();
   try {
     const stop = stopRequested(link);
@@ -87,6 +87,7 @@ async function openNode(options: NodeOptions, logger: Logger): Promise<NodeClust
   const { electionTimeoutMs, heartbeatMs, priority, snapshots } = options;
   const { join } = await import("@quorate/kv");
   return join({
+    isolation: "inline",
     id,
     listen,
     dataDir,

@@ -2,6 +2,7 @@
 import { type ClusterMetrics, type Metric, metricsOf, type Sample } from "@quorate/client/internal";
 import { type CommandResult, textOfByteString } from "@quorate/protocol";
 import { type Clock, type NodeStatus, nodeIdOf, type RaftNode, type Role } from "@quorate/raft";
+import type { DelayMonitor } from "../isolation/delayMonitor.ts";
 import { listLeases, revision } from "../machine/index.ts";
 import type { ClientServer } from "../server/server.ts";
 import type { MachineHost } from "../server/stateMachine.ts";
@@ -11,6 +12,7 @@ export interface MetricSources {
   readonly host: MachineHost;
   readonly server: ClientServer;
   readonly clock: Clock;
+  readonly delays?: DelayMonitor;
   /** The metrics of the local client. */
   readonly metrics: () => ClusterMetrics;
 }
@@ -56,6 +58,7 @@ export class NodeMetrics {
     const status = this.#sources.raft.status();
     return [
       ...this.#raft(status),
+      ...delays(this.#sources.delays),
       ...this.#elected(),
       ...peers(status),
       ...this.#snapshotCounts(status),
@@ -214,6 +217,22 @@ function peers({ peers: list }: NodeStatus): readonly Metric[] {
       help: "Highest index known to be replicated on the peer (0 unless this node is the leader)",
       samples: each((peer) => peer.matchIndex ?? 0),
     },
+  ];
+}
+
+function delays(monitor: DelayMonitor | undefined): readonly Metric[] {
+  if (monitor === undefined) return [];
+  return [
+    gauge(
+      "event_loop_delay_seconds",
+      "Longest recent delay of the node's event loop",
+      monitor.longestMs("eventLoop") / 1_000,
+    ),
+    gauge(
+      "thread_pool_delay_seconds",
+      "Longest recent wait for the node's thread pool",
+      monitor.longestMs("threadPool") / 1_000,
+    ),
   ];
 }
 

@@ -46,6 +46,8 @@ export interface ServerOptions {
   readonly configuredPeers: Readonly<Record<string, string>>;
   /** See `JoinOptions.minRevision`. */
   readonly minRevision?: number | undefined;
+  /** See `NodePorts.warnings`. */
+  readonly warnings?: (() => readonly string[]) | undefined;
   readonly heartbeatMs: number;
   readonly electionTimeoutMinMs: number;
   readonly electionTimeoutMaxMs: number;

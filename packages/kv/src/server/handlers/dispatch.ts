@@ -56,6 +56,8 @@ export interface HandlerOptions {
   readonly minSessionTtlMs: number;
   /** See `JoinOptions.minRevision`. */
   readonly minRevision?: number | undefined;
+  /** See `NodePorts.warnings`. */
+  readonly warnings?: (() => readonly string[]) | undefined;
 }
 
 export class RequestHandler {
@@ -264,13 +266,14 @@ export class RequestHandler {
       upgrade.warning,
       checker.warning,
       this.#minRevisionWarning(),
+      ...(this.#options.warnings?.() ?? []),
     ];
     const warnings = [...notices, ...leaseStats.warnings].filter((each) => each !== undefined);
     return statusReport({
       status: node.status(),
       revision: revision(host.store),
-      warnings,
       ...this.#options,
+      warnings,
     });
   }
 }

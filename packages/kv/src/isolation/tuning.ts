@@ -1,4 +1,4 @@
-/** Memory tuning for node processes. It does not apply to embedded nodes. */
+/** Memory tuning for processes that run only a node. */
 import { setFlagsFromString } from "node:v8";
 
 const youngGeneration = "--max-semi-space-size";
@@ -26,8 +26,16 @@ export const collectorFlags: readonly string[] = [
   "--heap-growing-percent=60",
 ];
 
-/** Applies `collectorFlags` to this process. Call it before starting the node. */
-export function tuneGarbageCollector(): void {
+let isDedicated = false;
+
+/** Returns true if no application shares this process with the node. */
+export function isDedicatedProcess(): boolean {
+  return isDedicated;
+}
+
+/** Declares that this process runs only a node, and applies `collectorFlags`. Call it before starting the node. */
+export function dedicateProcess(): void {
+  isDedicated = true;
   for (const flag of collectorFlags) setFlagsFromString(flag);
 }
 

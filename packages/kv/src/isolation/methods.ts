@@ -1,0 +1,32 @@
+/** The methods that an isolated node and its host, the application, offer each other. */
+import type { ClusterMetrics, ClusterOptions } from "@quorate/client/internal";
+import type { Hello, Logger, NodeStatus, Refusal } from "@quorate/raft";
+import type { JoinOptions } from "../options.ts";
+import type { Encoded } from "./link.ts";
+
+export interface Started {
+  readonly id: string;
+  readonly address: string;
+  readonly client: ClusterOptions;
+  /** The asynchronous methods of `cluster.node`. */
+  readonly methods: readonly string[];
+}
+
+export type NodeMethods = {
+  start(options: Omit<JoinOptions, "logger">): Promise<Started>;
+  /** Connects the host's client on the link's channel `id`. */
+  accept(id: number, hello: Hello): { readonly kind: "accept"; readonly hello: Hello } | Refusal;
+  /** Reports the metrics of the host's client, which `/metrics` includes. */
+  metrics(metrics: ClusterMetrics): void;
+  close(...args: unknown[]): Promise<void>;
+  [method: `node.${string}`]: (...args: unknown[]) => Promise<unknown>;
+};
+
+export type HostMethods = {
+  log(level: keyof Logger, fields: readonly (readonly [string, Encoded])[], message: string): void;
+  status(status: NodeStatus): void;
+  /** See `NodePorts.stopClient`. */
+  stopClient(reason: string): Promise<void>;
+  /** Reports that `node.closed` has settled. The host then ends the thread or process. */
+  stopped(error?: Encoded): void;
+};
