@@ -82,6 +82,8 @@ describe("an unknown option", () => {
 const calls: Readonly<Record<string, readonly unknown[]>> = {
   "kv.get": ["k"],
   "kv.put": ["k", 1],
+  "kv.putSequential": ["k", 1],
+  "kv.increment": ["k"],
   "kv.delete": ["k"],
   "kv.list": [""],
   "kv.pages": [""],

@@ -47,6 +47,7 @@ export const commandExamples = examples<Command>({
     { ...stored, condition: { kind: "absent" }, attached: true },
     { ...stored, condition: { kind: "revision", revision }, fence: lease },
     { ...stored, condition: { kind: "none" }, attached: true, fence: lease },
+    { ...stored, condition: { kind: "none" }, ttlMs: 60_000 },
   ],
   delete: [
     { key, condition: { kind: "absent" } },
@@ -69,6 +70,8 @@ export const commandExamples = examples<Command>({
       ],
       onFailure: [
         { kind: "put", ...stored, attached: true },
+        { kind: "put", ...stored, sequential: true, expiry: { ttlMs: 5, moveTo: "m", movedTtlMs: 6 } },
+        { kind: "increment", key: "\x01", by: -2, ttlMs: 7 },
         { kind: "get", key },
         { kind: "list", ...page },
       ],
@@ -104,6 +107,7 @@ export const commandExamples = examples<Command>({
   setLimits: [{ limits }, { limits: {} }],
   checkHash: [{ index, digest: [1, 0xffffffff], node: "a" }],
   raiseVersion: [{ leaderTerm: 2, version: 3 }],
+  advanceKeyClock: [{ leaderTerm: 3, clockMs: 70_000, revision }],
   bumpRevision: [{ revision }],
 });
 
@@ -170,6 +174,8 @@ const results = examples<CommandResult>({
         { kind: "deleted", count: 2 },
         { kind: "got", pair },
         { kind: "listed", pairs: [pair], more: false },
+        { kind: "created", key: "s" },
+        { kind: "incremented", value: -2 },
       ],
     },
   ],

@@ -128,6 +128,15 @@ it("encodes the content of a snapshot as recorded", async () => {
     leaderTerm: 1,
     timers: [{ what: "endDelay", name: "y", term, remainingMs: 9 }],
   });
+  log.run({
+    kind: "put",
+    key: "t",
+    value: Uint8Array.of(5),
+    format: "bytes",
+    condition: { kind: "none" },
+    ttlMs: 60,
+  });
+  log.run({ kind: "advanceKeyClock", leaderTerm: 1, clockMs: 7, revision: log.state.revision });
   beginGrace(log.state, 20_000);
   log.state.version = 2;
   await expectRecorded("snapshot", [...writeContent(viewOf(log.state))]);

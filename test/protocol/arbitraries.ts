@@ -153,7 +153,7 @@ export const commands: fc.Arbitrary<Command> = fc.oneof(
         format: formats,
         condition: conditions,
       })
-      .chain((put) => fc.constantFrom(put, { ...put, attached: true as const })),
+      .chain((put) => fc.constantFrom(put, { ...put, attached: true as const }, { ...put, ttlMs: 2 ** 35 })),
   ),
   fenced(fc.record({ kind: fc.constant("delete" as const), key: keys, condition: conditions })),
   leaseCommands,

@@ -225,7 +225,7 @@ describe("an encoded proposal", () => {
       "longer than 4096 bytes",
     ],
     ["trailing bytes", [1, 3, 0, 5, 0], "it has trailing bytes"],
-    ["unknown flags", [1, 5, 0, 4, 0, 0, 1, 97, 0], "its flags are unknown"],
+    ["unknown flags", [1, 5, 0, 8, 0, 0, 1, 97, 0], "its flags are unknown"],
     ["missing flags", [1, 5, 0, 0, 0, 0, 1, 97, 0], "its flags are unknown"],
     ["a term of 0", [1, 13, 0, 1, 120, 0], "term must be an integer from 1"],
     ["a lease without a name", [1, 17, 0, 0], "name must have 1 to 512 bytes"],

@@ -46,9 +46,28 @@ export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
     fc.record({ kind: fc.constant("holds" as const), lease: leasesAt }),
   );
   const put = fc.record({ kind: fc.constant("put" as const), key: keys, value: values, format: formats });
+  const ttlMs = fc.integer({ min: 1, max: 315_360_000_000 });
+  const expiry = fc.oneof(
+    fc.record({ ttlMs }),
+    fc.record({ ttlMs, moveTo: keys, movedTtlMs: ttlMs }, { requiredKeys: ["ttlMs", "moveTo"] }),
+  );
+  const extension = fc.record(
+    { attached: fc.constant(true), sequential: fc.constant(true), expiry },
+    { requiredKeys: [] },
+  );
   const ops: fc.Arbitrary<TransactionOp[]> = fc.array(
     fc.oneof(
-      put.chain((each) => fc.constantFrom(each, { ...each, attached: true as const })),
+      put,
+      fc.tuple(put, extension).map(([each, more]) => ({ ...each, ...more })),
+      fc.record(
+        {
+          kind: fc.constant("increment" as const),
+          key: keys,
+          by: fc.integer({ min: -1e15, max: 1e15 }),
+          ttlMs,
+        },
+        { requiredKeys: ["kind", "key", "by"] },
+      ),
       fc.record({ kind: fc.constantFrom("delete", "get"), key: keys }),
       fc.record({ kind: fc.constant("deleteRange" as const), range: ranges }),
       fc.record({ kind: fc.constant("list" as const), range: ranges, ...listed }),
@@ -72,6 +91,12 @@ export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
   return fc.oneof(
     transactions.filter((transaction) => transactionProblem(transaction) === undefined),
     fc.record({ kind: fc.constant("setLimits" as const), limits }),
+    fc.record({
+      kind: fc.constant("advanceKeyClock" as const),
+      leaderTerm: counts,
+      clockMs: naturals,
+      revision: naturals,
+    }),
     fc.record({ kind: fc.constant("bumpRevision" as const), revision: counts }),
     fc.record({
       kind: fc.constant("checkHash" as const),
@@ -113,7 +138,7 @@ export function storeRequests({ keys, naturals, counts, ranges }: Basics): fc.Ar
 }
 
 export function storeResults(
-  { naturals, counts }: Basics,
+  { keys, naturals, counts }: Basics,
   pairs: fc.Arbitrary<StoredKeyValue>,
 ): fc.Arbitrary<CommandResult> {
   return fc.oneof(
@@ -125,6 +150,8 @@ export function storeResults(
       results: fc.array(
         fc.oneof(
           fc.constant({ kind: "put" } as const),
+          fc.record({ kind: fc.constant("created" as const), key: keys }),
+          fc.record({ kind: fc.constant("incremented" as const), value: fc.maxSafeInteger() }),
           fc.record({ kind: fc.constant("deleted" as const), count: naturals }),
           fc.record({ kind: fc.constant("got" as const), pair: fc.option(pairs, { nil: undefined }) }),
           fc.record({

@@ -81,6 +81,8 @@ const layers: readonly Layer[] = [
       "packages/client/src/errors.ts",
       "packages/client/src/options.ts",
       "packages/client/src/kv/encoding.ts",
+      "packages/client/src/fencing/term.ts",
+      "packages/client/src/lease/deadline.ts",
     ],
     others: ["@quorate/protocol", "@quorate/raft"],
   },

@@ -133,7 +133,8 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "put <KEY> <VALUE>",
     about: "Write a value and print the new revision",
-    options: ["if-revision", "if-absent", ...connection],
+    options: ["if-revision", "if-absent", "ttl", ...connection],
+    optionDescriptions: { ttl: "delete the key after this time, such as 30s, 12h or 14d (default: never)" },
     example: "greeting hello",
     notes: "If VALUE is -, the value is read from standard input.",
   },

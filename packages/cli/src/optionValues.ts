@@ -27,17 +27,24 @@ export function minRevisionOption(options: ParsedOptions): number | undefined {
   return integerOption(options, "min-revision", { from: 0, to: maxStartRevision });
 }
 
-const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000 };
+const unitMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
-/** Parses a duration such as `500ms`, `1.5s` or `1m` into milliseconds. The range is 1 ms to 1 hour. */
-export function durationOption(options: ParsedOptions, name: OptionName): number | undefined {
+/** Parses a duration such as `500ms`, `1.5s` or `1m` into milliseconds. The range is 1 ms to `maxMs`. */
+export function durationOption(
+  options: ParsedOptions,
+  name: OptionName,
+  maxMs = 3_600_000,
+): number | undefined {
   const text = textOption(options, name);
   if (text === undefined) return undefined;
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m)$/.exec(text);
+  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text);
   const ms =
     match === null ? Number.NaN : Math.round(Number(match[1]) * (unitMs[match[2] ?? ""] ?? Number.NaN));
-  if (ms >= 1 && ms <= 3_600_000) return ms;
-  throw new UsageError(`--${name} must be a time from 1ms to 60m such as 500ms, 5s or 1m, but is "${text}".`);
+  if (ms >= 1 && ms <= maxMs) return ms;
+  const max = maxMs < 86_400_000 ? `${maxMs / 60_000}m` : `${maxMs / 86_400_000}d`;
+  throw new UsageError(
+    `--${name} must be a time from 1ms to ${max} such as 500ms, 5s or 1m, but is "${text}".`,
+  );
 }
 
 /** Validates an address and removes any trailing slash. `source` names the option in errors. */

@@ -15,10 +15,12 @@ import type {
   TransferOptions,
 } from "./api/cluster.ts";
 import type {
+  IncrementOptions,
   ListOptions,
   PagesOptions,
   PutOptions,
   ReadOptions,
+  SequentialPutOptions,
   UpdateOptions,
   WriteOptions,
 } from "./api/kv.ts";
@@ -32,7 +34,14 @@ const request: OptionNames<RequestOptions> = { signal: true, timeoutMs: true };
 const signal: OptionNames<Pick<RequestOptions, "signal">> = { signal: true };
 const read: OptionNames<ReadOptions> = { ...request, consistency: true, revision: true };
 const write: OptionNames<WriteOptions> = { ...request, ifRevision: true, ifAbsent: true, fence: true };
-const put: OptionNames<PutOptions> = { ...write, attached: true };
+const put: OptionNames<PutOptions> = { ...write, attached: true, ttlMs: true };
+const sequential: OptionNames<SequentialPutOptions> = {
+  ...request,
+  fence: true,
+  attached: true,
+  ttlMs: true,
+};
+const increment: OptionNames<IncrementOptions> = { ...request, fence: true, by: true, ttlMs: true };
 const list: OptionNames<ListOptions> = {
   ...read,
   limit: true,
@@ -42,7 +51,7 @@ const list: OptionNames<ListOptions> = {
   count: true,
 };
 const pages: OptionNames<PagesOptions> = { ...read, limit: true, order: true, keysOnly: true };
-const update: OptionNames<UpdateOptions> = { ...request, fence: true, attached: true };
+const update: OptionNames<UpdateOptions> = { ...request, fence: true, attached: true, ttlMs: true };
 const cache: OptionNames<CacheOptions> = { ...request, maxBytes: true };
 const watch: OptionNames<WatchOptions> = {
   from: true,
@@ -105,7 +114,7 @@ const breaking: OptionNames<BreakOptions> = { ...request, afterMs: true, force: 
 const leaseList: OptionNames<LeaseListOptions> = { ...request, prefix: true, limit: true };
 const candidates: OptionNames<CandidateOptions> = { ...request, limit: true };
 const sessionList: OptionNames<SessionListOptions> = { ...request, after: true, limit: true };
-const once: OptionNames<OnceOptions> = { ...request, ttlMs: true };
+const once: OptionNames<OnceOptions> = { ...request, ttlMs: true, retentionMs: true };
 const transfer: OptionNames<TransferOptions> = { ...request, target: true };
 
 export type OptionsByCall = Readonly<Record<string, Readonly<Record<string, true>>>>;
@@ -115,6 +124,8 @@ export const clientOptions: OptionsByCall = {
   connect,
   "kv.get": read,
   "kv.put": put,
+  "kv.putSequential": sequential,
+  "kv.increment": increment,
   "kv.delete": write,
   "kv.list": list,
   "kv.pages": pages,

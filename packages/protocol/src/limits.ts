@@ -13,6 +13,12 @@ export const maxRangeBoundBytes: number = maxKeyBytes + 1;
 
 export const maxValueBytes = 1_048_576;
 
+/** Ten years. */
+export const maxKeyTtlMs = 315_360_000_000;
+
+/** Maximum absolute amount of one increment. */
+export const maxIncrement = 1e15;
+
 /** Maximum size of an encoded proposal. It fits the largest key and value, with headroom. */
 export const maxRequestBytes = 1_572_864;
 

@@ -11,8 +11,9 @@ import type {
   WatchOptions,
   WriteOptions,
 } from "@quorate/client";
+import { maxKeyTtlMs } from "@quorate/protocol";
 import { CommandFailure, exitCodes, UsageError } from "../errors.ts";
-import { integerOption, textOption } from "../optionValues.ts";
+import { durationOption, integerOption, textOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 
@@ -22,9 +23,10 @@ const valueBytesMax = 1024 * 1024;
 export async function runPut(positionals: readonly string[], options: ParsedOptions): Promise<number> {
   const [key = "", given = ""] = positionals;
   const connection = connectionOptions(options);
-  const condition = writeCondition(options);
+  const ttlMs = durationOption(options, "ttl", maxKeyTtlMs);
+  const putOptions = { ...writeCondition(options), ...(ttlMs === undefined ? {} : { ttlMs }) };
   const value = given === "-" ? valueFrom(await readStandardInput("The value", valueBytesMax)) : given;
-  const { revision } = await withCluster(connection, (cluster) => cluster.kv.put(key, value, condition));
+  const { revision } = await withCluster(connection, (cluster) => cluster.kv.put(key, value, putOptions));
   process.stdout.write(options.json ? `${JSON.stringify({ revision })}\n` : `${revision}\n`);
   return exitCodes.done;
 }
@@ -212,6 +214,8 @@ interface Description {
 }
 
 interface OpResult {
+  readonly key?: string;
+  readonly value?: number;
   readonly deleted?: number;
   readonly entry?: KeyValue | undefined;
   readonly entries?: readonly KeyValue[];
@@ -290,11 +294,12 @@ function resultAsJson(result: OpResult): object {
   const { deleted, entry, entries, more } = result;
   if (deleted !== undefined) return { deleted };
   if (entries !== undefined) return { entries: entries.map(pairAsJson), more };
-  return "entry" in result ? { entry: entry === undefined ? null : pairAsJson(entry) } : {};
+  return "entry" in result ? { entry: entry === undefined ? null : pairAsJson(entry) } : result;
 }
 
-/** Formats the result of a read, one key per line. */
-function resultAsLines({ entry, entries }: OpResult): string[] {
+/** Formats the result of a read, a sequential put or an increment, one key or number per line. */
+function resultAsLines({ key, value, entry, entries }: OpResult): string[] {
+  if (key !== undefined || value !== undefined) return [escapeControls(key ?? String(value))];
   const pairs = entries ?? (entry === undefined ? [] : [entry]);
   return pairs.map((pair) => pairAsLine(pair, false));
 }

@@ -31,6 +31,20 @@ export interface WriteOptions extends RequestOptions {
 export interface PutOptions extends WriteOptions {
   /** Deletes the key when this client's session ends (see `onSessionLost`). Default: false. */
   readonly attached?: boolean;
+  /**
+   * Deletes the key after this time: an integer from 1 ms to ten years. The key never expires early, and time
+   * without a leader does not count. Each put replaces the TTL, so a put without `ttlMs` removes it.
+   */
+  readonly ttlMs?: number;
+}
+
+export type SequentialPutOptions = Omit<PutOptions, "ifRevision" | "ifAbsent">;
+
+export interface IncrementOptions extends RequestOptions, Pick<WriteOptions, "fence"> {
+  /** The amount to add: an integer from -10^15 to 10^15. Default: 1. */
+  readonly by?: number;
+  /** The TTL of the key if this call creates it. An existing key keeps its deadline. */
+  readonly ttlMs?: number;
 }
 
 export interface ListOptions extends ReadOptions {
@@ -78,6 +92,23 @@ export interface KeyValueStore {
   /** Returns the entry, or undefined if the key does not exist. */
   get<T = unknown>(key: Key, options?: ReadOptions): Promise<KeyValue<T> | undefined>;
   put(key: Key, value: Value, options?: PutOptions): Promise<{ readonly revision: number }>;
+  /**
+   * Creates a key that consists of `prefix` and a 20-character suffix, like a sequential node in ZooKeeper.
+   * The keys sort in creation order and are never reused. Their numbers have gaps.
+   */
+  putSequential(
+    prefix: string,
+    value: Value,
+    options?: SequentialPutOptions,
+  ): Promise<{ readonly key: string; readonly revision: number }>;
+  /**
+   * Atomically adds to an integer and returns the sum. A missing key counts as 0. Rejects with
+   * `INVALID_ARGUMENT` if the stored value or the sum is not a safe integer.
+   */
+  increment(
+    key: Key,
+    options?: IncrementOptions,
+  ): Promise<{ readonly value: number; readonly revision: number }>;
   delete(key: Key, options?: WriteOptions): Promise<{ readonly revision: number; readonly deleted: boolean }>;
   /** Returns one page of entries, sorted by key in byte order. */
   list<T = unknown>(keys: KeySet, options?: ListOptions): Promise<Page<T>>;
@@ -135,6 +166,23 @@ export interface TxnPut {
   readonly value: Value;
   /** Deletes the key when this client's session ends. */
   readonly attached?: boolean;
+  /** See `PutOptions.ttlMs`. */
+  readonly ttlMs?: number;
+  /**
+   * Moves the value to another key in the revision in which this key expires. Requires `ttlMs`. The move is like
+   * a put that has only the given `ttlMs` as an option.
+   */
+  readonly onExpiry?: { readonly moveTo: Key; readonly ttlMs?: number };
+}
+
+/** See `kv.putSequential`. `onExpiry.moveTo` is a prefix too, and gets the same suffix. */
+export interface TxnSequentialPut extends Omit<TxnPut, "put"> {
+  readonly putSequential: string;
+}
+
+/** See `kv.increment`. If the increment fails, the whole transaction is rejected. */
+export interface TxnIncrement extends Pick<IncrementOptions, "by" | "ttlMs"> {
+  readonly increment: Key;
 }
 
 /** Deletes a key, a `{ prefix }` or a `{ from, to }` range. */
@@ -154,7 +202,7 @@ export interface TxnList {
   readonly keysOnly?: boolean;
 }
 
-export type TxnOp = TxnPut | TxnDelete | TxnGet | TxnList;
+export type TxnOp = TxnPut | TxnSequentialPut | TxnIncrement | TxnDelete | TxnGet | TxnList;
 
 export interface TxnDeleted {
   /** The number of deleted keys. */
@@ -175,11 +223,15 @@ type TxnPutDone = Readonly<Record<never, never>>;
 
 export type TxnOpResult<Op> = Op extends TxnPut
   ? TxnPutDone
-  : Op extends TxnDelete
-    ? TxnDeleted
-    : Op extends TxnGet
-      ? TxnGot
-      : TxnListed;
+  : Op extends TxnSequentialPut
+    ? { readonly key: string }
+    : Op extends TxnIncrement
+      ? { readonly value: number }
+      : Op extends TxnDelete
+        ? TxnDeleted
+        : Op extends TxnGet
+          ? TxnGot
+          : TxnListed;
 
 type TxnResults<Ops extends readonly TxnOp[]> = { readonly [At in keyof Ops]: TxnOpResult<Ops[At]> };
 

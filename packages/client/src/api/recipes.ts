@@ -128,6 +128,11 @@ export interface Lock {
 /** `signal` and `timeoutMs` apply until the work starts. Storing the result is retried while the lease is held. */
 export interface OnceOptions extends RequestOptions {
   readonly ttlMs?: LeaseOptions["ttlMs"];
+  /**
+   * How long the result is kept after the work has finished, up to ten years. A call after that runs the work
+   * again. By default, the result is kept until its key is deleted.
+   */
+  readonly retentionMs?: number;
 }
 
 export interface OnceResult<Result> {

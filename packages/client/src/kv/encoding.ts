@@ -9,6 +9,7 @@ import {
   type KeyRange,
   keyAfter,
   maxKeyBytes,
+  maxKeyTtlMs,
   maxValueBytes,
   prefixRange,
   type StoredKeyValue,
@@ -51,6 +52,16 @@ export function keyBytes(key: Key, label: string, minBytes: 0 | 1 = 1): ByteStri
 /** Copies a key that is used after the call returns. */
 export function copyKey(key: Key): Key {
   return types.isUint8Array(key) ? new Uint8Array(key) : key;
+}
+
+/** Validates the TTL of a key, and returns it as a property to spread. `name` names the option in errors. */
+export function keyTtl(ttlMs: number | undefined, name = "ttlMs"): { readonly ttlMs?: number } {
+  if (ttlMs === undefined) return {};
+  if (Number.isInteger(ttlMs) && ttlMs >= 1 && ttlMs <= maxKeyTtlMs) return { ttlMs };
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `${name} is ${ttlMs}; it must be an integer from 1 to ${maxKeyTtlMs} ms (ten years).`,
+  );
 }
 
 /** Quotes and truncates a key for use in messages. */

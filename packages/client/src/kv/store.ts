@@ -17,7 +17,16 @@ import {
   type Transaction,
 } from "@quorate/protocol";
 import { type Clock, QuorateError, type Random, rejectUnknownOptions } from "@quorate/raft";
-import type { KeyValueStore, ListOptions, Page, PutOptions, ReadOptions, WriteOptions } from "../api/kv.ts";
+import type {
+  KeyValueStore,
+  ListOptions,
+  Page,
+  PutOptions,
+  ReadOptions,
+  TxnOp,
+  TxnOpResult,
+  WriteOptions,
+} from "../api/kv.ts";
 import type { Key, KeySet, KeyValue, RequestOptions, Value } from "../api/types.ts";
 import type { WatchOptions } from "../api/watch.ts";
 import { CompactedError, ConflictError } from "../errors.ts";
@@ -34,6 +43,7 @@ import {
   encodeValue,
   formatKey,
   keyBytes,
+  keyTtl,
   keyValueOf,
   rangeFrom,
   rangeOf,
@@ -55,6 +65,14 @@ export function keyValueStore(ports: StorePorts): KeyValueStore {
   const kv: KeyValueStore = {
     get: async (key, options = {}) => get(ports, key, checkOptions("kv.get", options)),
     put: async (key, value, options = {}) => put(ports, key, value, checkOptions("kv.put", options)),
+    putSequential: async (prefix, value, options = {}) => {
+      const { attached = false, ttlMs, ...rest } = checkOptions("kv.putSequential", options);
+      return runOp(ports, { putSequential: prefix, value, attached, ...keyTtl(ttlMs) }, rest);
+    },
+    increment: async (key, options = {}) => {
+      const { by = 1, ttlMs, ...rest } = checkOptions("kv.increment", options);
+      return runOp(ports, { increment: key, by, ...keyTtl(ttlMs) }, rest);
+    },
     delete: async (key, options = {}) => remove(ports, key, checkOptions("kv.delete", options)),
     list: async (keys, options = {}) => list(ports, checkOptions("kv.list", options), rangeOf(keys)),
     pages: (keys, options = {}) => pages(ports, checkOptions("kv.pages", options), rangeOf(keys)),
@@ -97,6 +115,20 @@ async function transact(
   throw unexpected(result, earlierUnanswered);
 }
 
+/** Runs one operation as a transaction. */
+async function runOp<Op extends TxnOp>(
+  ports: StorePorts,
+  op: Op,
+  { fence, ...request }: WriteOptions,
+): Promise<TxnOpResult<Op> & { readonly revision: number }> {
+  const done = await transactionBuilder((transaction, options) => transact(ports, transaction, options))
+    .if(...(fence === undefined ? [] : [{ holds: fence }]))
+    .then(op)
+    .commit(request);
+  if (done.succeeded) return { ...done.results[0], revision: done.revision };
+  throw new StaleTermError(fence?.name ?? "", fence?.term ?? 0, 0, "the lease is not held in that term");
+}
+
 async function setLimits(
   ports: StorePorts,
   limits: Partial<StoreLimits>,
@@ -135,7 +167,15 @@ async function put(
   const target = keyBytes(key, "key");
   const condition = conditionOf(options);
   const { bytes, format } = encodeValue(value);
-  const command: Command = { kind: "put", key: target, value: bytes, format, condition, ...guardOf(options) };
+  const command: Command = {
+    kind: "put",
+    key: target,
+    value: bytes,
+    format,
+    condition,
+    ...guardOf(options),
+    ...keyTtl(options.ttlMs),
+  };
   const { result, earlierUnanswered } = await write(ports, command, options);
   if (result.kind === "put") return { revision: result.revision };
   if (result.kind === "conflict") throw conflict(target, condition, result.modRevision);

@@ -6,17 +6,28 @@ import {
   type CompareOperator,
   defaultListLimit,
   encodeProposal,
+  type KeyExpiry,
   maxRequestBytes,
   type Transaction,
   type TransactionOp,
   type TransactionOpResult,
+  textOfByteString,
   transactionProblem,
 } from "@quorate/protocol";
 import { type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
-import type { Txn, TxnCompare, TxnHolds, TxnOp, TxnOpResult, TxnResult } from "../api/kv.ts";
+import type {
+  Txn,
+  TxnCompare,
+  TxnHolds,
+  TxnOp,
+  TxnOpResult,
+  TxnPut,
+  TxnResult,
+  TxnSequentialPut,
+} from "../api/kv.ts";
 import type { Key, KeySet, RequestOptions, Value } from "../api/types.ts";
 import { checkOptions, requireOptionType } from "../options.ts";
-import { encodeValue, keyBytes, keyValueOf, rangeOf, requireListOptions } from "./encoding.ts";
+import { encodeValue, keyBytes, keyTtl, keyValueOf, rangeOf, requireListOptions } from "./encoding.ts";
 
 export type CommitTransaction = (
   transaction: Transaction,
@@ -119,8 +130,11 @@ const maxOriginBytes = 24;
 const targets = ["version", "createRevision", "modRevision", "session", "value"] as const;
 const operators: readonly CompareOperator[] = ["=", "!=", "<", ">"];
 
+const putNames = { value: true, attached: true, ttlMs: true, onExpiry: true } as const;
 const opNames = {
-  put: { put: true, value: true, attached: true },
+  put: { put: true, ...putNames },
+  putSequential: { putSequential: true, ...putNames },
+  increment: { increment: true, by: true, ttlMs: true },
   delete: { delete: true },
   get: { get: true },
   list: { list: true, limit: true, order: true, keysOnly: true },
@@ -161,20 +175,25 @@ function encodeCompare(compare: TxnCompare): Compare {
 }
 
 function encodeOp(op: TxnOp): TransactionOp {
-  const names = (["put", "delete", "get", "list"] as const).filter((name) => name in op);
+  const names = (["put", "putSequential", "increment", "delete", "get", "list"] as const).filter(
+    (name) => name in op,
+  );
   if (names.length !== 1) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "A transaction operation must be exactly one of { put, value }, { delete }, { get } or { list }.",
+      "A transaction operation must be exactly one of { put, value }, { putSequential, value }, { increment }, { delete }, { get } or { list }.",
     );
   }
   const [name = "get"] = names;
-  rejectUnknownOptions(op, { call: `a ${name} in a transaction`, names: opNames[name], hintFor: hintFor });
-  if ("put" in op) {
-    const { bytes, format } = encodeValue(op.value);
-    requireOptionType("a put in a transaction", "attached", op.attached);
-    const attached = op.attached === true ? ({ attached: true } as const) : {};
-    return { kind: "put", key: keyBytes(op.put, "key of a put"), value: bytes, format, ...attached };
+  rejectUnknownOptions(op, {
+    call: `${name === "increment" ? "an" : "a"} ${name} in a transaction`,
+    names: opNames[name],
+    hintFor: hintFor,
+  });
+  if ("put" in op || "putSequential" in op) return encodePut(op);
+  if ("increment" in op) {
+    const { increment, by = 1, ttlMs } = op;
+    return { kind: "increment", key: keyBytes(increment, "key of an increment"), by, ...keyTtl(ttlMs) };
   }
   if ("get" in op) return { kind: "get", key: keyBytes(op.get, "key of a get") };
   if ("delete" in op) {
@@ -187,10 +206,41 @@ function encodeOp(op: TxnOp): TransactionOp {
   return { kind: "list", range: rangeOf(op.list), limit, reverse: order === "descending", keysOnly };
 }
 
+function encodePut(op: TxnPut | TxnSequentialPut): TransactionOp {
+  const { bytes, format } = encodeValue(op.value);
+  for (const name of ["attached", "ttlMs"] as const)
+    requireOptionType("a put in a transaction", name, op[name]);
+  const expiry = encodeExpiry(op);
+  return {
+    kind: "put",
+    ...("put" in op
+      ? { key: keyBytes(op.put, "key of a put") }
+      : { key: keyBytes(op.putSequential, "prefix of a sequence key"), sequential: true }),
+    value: bytes,
+    format,
+    ...(op.attached === true ? { attached: true } : {}),
+    ...(expiry === undefined ? {} : { expiry }),
+  };
+}
+
+function encodeExpiry({ ttlMs, onExpiry }: Omit<TxnPut, "put">): KeyExpiry | undefined {
+  keyTtl(ttlMs);
+  if (onExpiry === undefined) return ttlMs === undefined ? undefined : { ttlMs };
+  if (ttlMs === undefined) throw new QuorateError("INVALID_ARGUMENT", "onExpiry requires ttlMs.");
+  rejectUnknownOptions(onExpiry, { call: "onExpiry", names: { moveTo: true, ttlMs: true } });
+  const moveTo = keyBytes(onExpiry.moveTo, "key in onExpiry.moveTo");
+  const { ttlMs: movedTtlMs } = keyTtl(onExpiry.ttlMs, "onExpiry.ttlMs");
+  return movedTtlMs === undefined ? { ttlMs, moveTo } : { ttlMs, moveTo, movedTtlMs };
+}
+
 function resultOf(result: TransactionOpResult, op: TransactionOp | undefined): TxnOpResult<TxnOp> {
   switch (result.kind) {
     case "put":
       return {};
+    case "created":
+      return { key: textOfByteString(result.key) };
+    case "incremented":
+      return { value: result.value };
     case "deleted":
       return { deleted: result.count };
     case "got":

@@ -5,11 +5,14 @@
  * the same time. If a process dies between the work and the record, the work runs again. Give external
  * services an idempotency key.
  */
+import { recipeKey } from "@quorate/protocol";
 import { afterEffect, QuorateError } from "@quorate/raft";
 import type { Cluster } from "../api/cluster.ts";
 import type { Lease } from "../api/lease.ts";
 import type { OnceOptions, OnceResult } from "../api/recipes.ts";
 import type { Json } from "../api/types.ts";
+import { StaleTermError } from "../fencing/term.ts";
+import { keyTtl } from "../kv/encoding.ts";
 import { checkOptions } from "../options.ts";
 import { runWithLease, type WorkPorts } from "./runWithLease.ts";
 
@@ -33,13 +36,14 @@ export async function runOnce<Result extends Json>(
   work: (lease: Lease) => Result | Promise<Result>,
   options: OnceOptions,
 ): Promise<OnceResult<Result>> {
-  const { ttlMs, ...request } = checkOptions("cluster.once", options);
+  const { ttlMs, retentionMs, ...request } = checkOptions("cluster.once", options);
   if (typeof key !== "string") {
     throw new QuorateError(
       "INVALID_ARGUMENT",
       `The key of once() must be a string, but has type ${typeof key}.`,
     );
   }
+  const retention = keyTtl(retentionMs, "retentionMs");
   const record = prefix + key;
   const recorded = async (): Promise<OnceResult<Result> | undefined> => {
     const found = (await cluster.kv.get(record, request))?.value as OnceRecord<Result> | undefined;
@@ -62,13 +66,13 @@ export async function runOnce<Result extends Json>(
     async (held) => {
       const existing = await (request.timeoutMs === undefined ? retryWhileHeld(held, recorded) : recorded());
       if (existing !== undefined) return existing;
-      await cluster.kv.put(record, { state: "started" }, { ...request, fence: held });
+      await cluster.kv.put(record, { state: "started" }, { ...request, ...retention, fence: held });
       const result = await held.run(work).catch(async (error: unknown) => {
         // The caller needs the work's error. If the cleanup fails, the next call overwrites the reservation.
         await Promise.allSettled([cluster.kv.delete(record, { fence: held, signal: held.signal })]);
         throw error;
       });
-      await recordResult(cluster, record, result, held).catch((error: unknown) => {
+      await recordResult(cluster, record, result, held, retention).catch((error: unknown) => {
         throw afterEffect(error, `The work ${JSON.stringify(key)} has run, but its result was not stored.`);
       });
       return { result, ran: true };
@@ -85,13 +89,23 @@ async function recordResult(
   record: string,
   result: Json,
   lease: Lease,
+  retention: { readonly ttlMs?: number },
 ): Promise<void> {
-  const options = { fence: lease, signal: lease.signal, timeoutMs: maxTimeoutMs };
+  const options = { signal: lease.signal, timeoutMs: maxTimeoutMs };
+  const write = async (value: OnceRecord<Json>): Promise<void> => {
+    // A run after the retention period must not resume from the checkpoint of this one.
+    const { succeeded } = await kv
+      .txn()
+      .if({ holds: lease })
+      .then({ put: record, value, ...retention }, { delete: recipeKey("checkpoint", lease.name) })
+      .commit(options);
+    if (!succeeded) throw new StaleTermError(lease.name, lease.term, 0, "the lease is not held in that term");
+  };
   try {
-    await kv.put(record, { result }, options);
+    await write({ result });
   } catch (error) {
     if (error instanceof QuorateError && rejectedResultCodes.includes(error.code)) {
-      await kv.put(record, { state: "done" }, options);
+      await write({ state: "done" });
     }
     throw error;
   }

@@ -21,6 +21,8 @@ export class SessionLossReporter {
   readonly #logger: Logger;
   readonly #listeners: Set<(event: SessionLostEvent) => unknown> = new Set();
   readonly #attached: Set<ByteString> = new Set();
+  /** Attached sequence keys and keys with a TTL. The application is not expected to write them again. */
+  readonly #temporary: Set<ByteString> = new Set();
   /** Keys that were attached to a lost session, and that this client has not written or deleted since. */
   readonly #missing: Set<ByteString> = new Set();
   #last: { readonly message: string; readonly atMs: number } | undefined;
@@ -46,20 +48,25 @@ export class SessionLossReporter {
       if (op.kind !== "put" && op.kind !== "delete") continue;
       this.#attached.delete(op.key);
       this.#missing.delete(op.key);
-      if (op.kind === "put" && op.attached) addBounded(hasEnded ? this.#missing : this.#attached, op.key);
+      this.#temporary.delete(op.key);
+      if (op.kind !== "put" || !op.attached) continue;
+      const isTemporary = "sequential" in op || "expiry" in op || "ttlMs" in op;
+      if (!isTemporary) addBounded(hasEnded ? this.#missing : this.#attached, op.key);
+      else if (!hasEnded) addBounded(this.#temporary, op.key);
     }
   }
 
   #forgetRange({ from, to }: KeyRange): void {
-    for (const keys of [this.#attached, this.#missing]) {
+    for (const keys of [this.#attached, this.#temporary, this.#missing]) {
       for (const key of keys) if (key >= from && (to === "" || key < to)) keys.delete(key);
     }
   }
 
   report(session: number, reason: SessionLostEvent["reason"]): void {
-    const keys = Object.freeze([...this.#attached].map(textOfByteString));
+    const keys = Object.freeze([...this.#attached, ...this.#temporary].map(textOfByteString));
     for (const key of this.#attached) addBounded(this.#missing, key);
     this.#attached.clear();
+    this.#temporary.clear();
     const message = `Session ${session} was lost (${reason}), along with its attached keys and leases.`;
     this.#last = { message, atMs: this.#clock.nowMs() };
     this.#logger.warn({ session, reason, attachedKeys: keys.length }, message);
@@ -81,7 +88,10 @@ export class SessionLossReporter {
 
 function appliedOps(command: Command, result: CommandResult): readonly (Command | TransactionOp)[] {
   if (command.kind === "transaction" && result.kind === "transacted") {
-    return result.succeeded ? command.onSuccess : command.onFailure;
+    return (result.succeeded ? command.onSuccess : command.onFailure).map((op, at) => {
+      const done = result.results[at];
+      return done?.kind === "created" ? { ...op, key: done.key } : op;
+    });
   }
   return result.kind === "put" || result.kind === "deleted" ? [command] : [];
 }

@@ -14,6 +14,7 @@ import {
   decodeProposal,
 } from "@quorate/protocol";
 import { deduplicate } from "./exactlyOnce.ts";
+import { advanceKeyClock } from "./keyExpiry.ts";
 import { kvHandlers, recordWrites } from "./kv.ts";
 import { settleQueues } from "./leaseQueues.ts";
 import { leaseHandlers } from "./leases.ts";
@@ -56,6 +57,7 @@ const handlers: Handlers<CommandKind> = {
   ...kvHandlers,
   ...sessionHandlers,
   ...leaseHandlers,
+  advanceKeyClock,
   transaction: runTransaction,
   setLimits: (context, { limits }) => setLimits(context, limits),
   bumpRevision: ({ state }, { revision }) => bumpRevision(state, revision),

@@ -23,6 +23,7 @@ export function hashState(state: StoreState): string {
   addNumber(digest, state.pairs.size);
   for (const pair of state.pairs.pairs()) addPair(digest, pair);
   for (const name of storeLimitNames) addNumber(digest, state.limits[name]);
+  addKeyTimers(digest, state);
   addHistory(digest, state);
   addNumber(digest, state.graceMs);
   addNumber(digest, state.version);
@@ -48,6 +49,12 @@ function addPair(digest: Digest, pair: StoredKeyValue): void {
   addText(digest, pair.format);
   const { createRevision, modRevision, version, session = 0 } = pair;
   for (const number of [createRevision, modRevision, version, session]) addNumber(digest, number);
+}
+
+function addKeyTimers(digest: Digest, { keyTimers, bytes }: StoreState): void {
+  for (const number of [keyTimers.clockMs, keyTimers.byKey.size, bytes]) addNumber(digest, number);
+  for (const { key, revision, dueMs, expiry } of keyTimers.byKey.values())
+    addWire(digest, [key, revision, dueMs, expiry.ttlMs, expiry.moveTo ?? "", expiry.movedTtlMs ?? 0]);
 }
 
 function addHistory(digest: Digest, { history, pairs }: StoreState): void {
@@ -159,6 +166,8 @@ export function comparableDigest(state: StoreState): readonly [number, number] {
       revision,
       bytes,
       pairs.size,
+      state.keyTimers.clockMs,
+      state.keyTimers.running.size,
       oldestRevision,
       size,
       history.bytes,

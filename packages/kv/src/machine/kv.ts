@@ -8,14 +8,15 @@ import {
   type CommandResult,
   type Condition,
   type Format,
+  type KeyExpiry,
   keyByteWeight,
-  type kvCommands,
   type LeaseRef,
   maxAttachedBytes,
   maxKeysPerSession,
   pairOverheadBytes,
   type StoredKeyValue,
 } from "@quorate/protocol";
+import { bytesOfTimer, setKeyTimer } from "./keyTimers.ts";
 import { quotaRefusal } from "./limits.ts";
 import { addToDigest, removeFromDigest } from "./mvcc/digest.ts";
 import { addRecord, compactHistory } from "./mvcc/history.ts";
@@ -32,21 +33,22 @@ import {
 type Put = Extract<Command, { kind: "put" }>;
 type Delete = Extract<Command, { kind: "delete" }>;
 
-export const kvHandlers: Handlers<keyof typeof kvCommands> = {
+export const kvHandlers: Handlers<"put" | "delete"> = {
   put: putPair,
   delete: deletePair,
 };
 
 function putPair(context: ApplyContext, command: Put): CommandResult {
   const { state, sender } = context;
-  const { key, value, format, condition, fence, attached = false } = command;
+  const { key, value, format, condition, fence, ttlMs, attached = false } = command;
   if (attached && sender === undefined) return noSession;
   const before = state.pairs.get(key);
   const session = attached ? sender?.session : undefined;
-  const write: Write = { key, before, put: { value, format, session } };
+  const expiry = ttlMs === undefined ? undefined : { ttlMs };
+  const write: Write = { key, before, put: { value, format, session, expiry } };
   const refusal =
     refusalOf(state, condition, fence, before?.modRevision ?? 0) ??
-    quotaRefusal(state, growthOf(write)) ??
+    quotaRefusal(state, growthOf(state, write)) ??
     attachmentRefusal(context, [write]);
   return refusal ?? { kind: "put", revision: writePair(context, write) };
 }
@@ -97,11 +99,13 @@ export interface NewValue {
   readonly format: Format;
   /** The session that the key is attached to. */
   readonly session: number | undefined;
+  /** Replaces the TTL of the key. With "keep", its timer continues. */
+  readonly expiry: KeyExpiry | "keep" | undefined;
 }
 
 /**
  * Applies a write and returns its revision. Every key change must use this function, which also maintains the
- * store size, the digest and the attached keys of sessions.
+ * store size, the digest, the timers and the attached keys of sessions.
  */
 export function writePair(context: ApplyContext, { key, before, put }: Write): number {
   const { state } = context;
@@ -119,6 +123,8 @@ export function writePair(context: ApplyContext, { key, before, put }: Write): n
     addToDigest(state.digest, after);
     state.pairs.set(key, after);
   }
+  const expiry = put?.expiry;
+  if (expiry !== "keep") setKeyTimer(state, key, expiry && { key, expiry, revision, dueMs: 0 });
   context.writes.push({ key, before, puts: after !== undefined });
   return revision;
 }
@@ -173,9 +179,12 @@ export function removalBytes({ key, value }: Pick<StoredKeyValue, "key" | "value
 }
 
 /** Returns the change in store size in bytes, which may be negative. */
-export function growthOf({ key, before, put }: Write): number {
+export function growthOf({ keyTimers }: StoreState, { key, before, put }: Write): number {
+  const expiry = put?.expiry;
+  const timerGrowth =
+    expiry === "keep" ? 0 : bytesOfTimer(key, expiry) - bytesOfTimer(key, keyTimers.byKey.get(key)?.expiry);
   const freed = before === undefined ? 0 : bytesOfPair(before);
-  return (put === undefined ? 0 : pairOverheadBytes + key.length + put.value.length) - freed;
+  return (put === undefined ? 0 : pairOverheadBytes + key.length + put.value.length) + timerGrowth - freed;
 }
 
 /**

@@ -58,6 +58,15 @@ export function leaseQuotaRefusal(state: StoreState, growth: number): CommandRes
   return fitsReserve ? undefined : quotaRefusal(state, growth);
 }
 
+/**
+ * Like `quotaRefusal`, for a transaction that only gives existing data a TTL. It may exceed the quota by the
+ * size of the lease reserve. Otherwise nobody could receive from a queue that has filled the store.
+ */
+export function timerQuotaRefusal(state: StoreState, growth: number): CommandResult | undefined {
+  const fitsReserve = state.bytes + growth <= state.limits.quotaBytes * (1 + leaseReserveShare);
+  return fitsReserve ? undefined : quotaRefusal(state, growth);
+}
+
 /** Returns a warning if so little of the quota is free that a large write may be rejected. */
 export function quotaAlarm({ bytes, leaseBytes, limits }: StoreState): string | undefined {
   const { quotaBytes } = limits;

@@ -11,6 +11,10 @@ export type OrderedMap<Key, Value> = sortedBtree.default<Key, Value>;
 const Tree: typeof sortedBtree.default =
   sortedBtree.default ?? (sortedBtree as unknown as typeof sortedBtree.default);
 
+export function createOrderedMap<Key, Value>(compare: (a: Key, b: Key) => number): OrderedMap<Key, Value> {
+  return new Tree<Key, Value>(undefined, compare);
+}
+
 export function createKeyMap<Value>(): OrderedMap<ByteString, Value> {
   return new Tree<ByteString, Value>(undefined, compareKeys);
 }

@@ -17,6 +17,7 @@ import {
   type StoreLimits,
   type TimerProgress,
 } from "@quorate/protocol";
+import { createKeyTimers, type KeyTimers, keyTimersView } from "./keyTimers.ts";
 import { createDigest, type PairsDigest } from "./mvcc/digest.ts";
 import { createHistory, type History, historyView, type NewChange } from "./mvcc/history.ts";
 import { Keyspace } from "./mvcc/keyspace.ts";
@@ -27,7 +28,8 @@ export interface StoreState {
   /** Incremented by each entry that changes a key or grants a lease. */
   revision: number;
   pairs: Keyspace;
-  /** Bytes of all pairs (see `bytesOfPair`). Counts towards the quota. Recomputed on restore. */
+  keyTimers: KeyTimers;
+  /** Bytes of all pairs (see `bytesOfPair`) and their timers. Counts towards the quota. Recomputed on restore. */
   bytes: number;
   /** Recomputed on restore. */
   digest: PairsDigest;
@@ -94,6 +96,7 @@ export function createStore(supportedVersion: number = machineVersion): StoreSta
     supportedVersion,
     revision: 0,
     pairs: new Keyspace(),
+    keyTimers: createKeyTimers(),
     bytes: 0,
     digest: createDigest(),
     leaseBytes: 0,
@@ -232,6 +235,7 @@ export function viewOf(state: StoreState): StoreState {
   const view: StoreState = {
     revision,
     pairs: state.pairs.clone(),
+    keyTimers: keyTimersView(state.keyTimers),
     bytes,
     digest: { ...digest },
     leaseBytes: state.leaseBytes,

@@ -4,6 +4,8 @@
  * nothing.
  */
 import {
+  byteStringOf,
+  bytesOf,
   type CommandResult,
   type Compare,
   type CompareOperator,
@@ -15,6 +17,7 @@ import {
   maxTransactionResponseBytes,
   pairOverheadBytes,
   type StoredKeyValue,
+  sequenceSuffix,
   type Transaction,
   type TransactionOp,
   type TransactionOpResult,
@@ -30,7 +33,7 @@ import {
   type Write,
   writePair,
 } from "./kv.ts";
-import { quotaRefusal } from "./limits.ts";
+import { quotaRefusal, timerQuotaRefusal } from "./limits.ts";
 import { holdsLease, listPairs, pairsIn } from "./reads.ts";
 import type { ApplyContext, StoreState } from "./state.ts";
 
@@ -47,6 +50,8 @@ interface Plan {
   /** The number of keys that range deletes match. */
   deletes: number;
   deletedBytes: number;
+  /** Set if an operation cannot run. */
+  refusal?: CommandResult;
 }
 
 const readsTooLarge: CommandResult = {
@@ -75,19 +80,42 @@ export function runTransaction(context: ApplyContext, transaction: Transaction):
   };
   for (const op of succeeded ? transaction.onSuccess : transaction.onFailure) {
     planOp(state, plan, op);
+    if (plan.refusal !== undefined) return plan.refusal;
     if (plan.readBytes > maxPageBytes || plan.responseBytes > maxTransactionResponseBytes)
       return readsTooLarge;
     if (plan.deletes > maxRangeDeletes || plan.deletedBytes > maxRangeDeleteBytes) return deletesTooLarge;
   }
   const { writes, results } = plan;
-  const growth = writes.reduce((sum, write) => sum + growthOf(write), 0);
+  const growth = writes.reduce((sum, write) => sum + growthOf(state, write), 0);
   const refusal =
-    quotaRefusal(state, growth) ??
+    collisionRefusal(state, plan) ??
+    (addsOnlyTimers(writes) ? timerQuotaRefusal : quotaRefusal)(state, growth) ??
     attachmentRefusal(context, writes) ??
     responseRefusal(context, { kind: "transacted", revision: state.revision, succeeded, results });
   if (refusal !== undefined) return refusal;
   for (const write of writes) writePair(context, write);
   return { kind: "transacted", revision: state.revision, succeeded, results: results.map(copyResult) };
+}
+
+/** A sequence key must be new, but a client can write any key, including one that looks like a sequence key. */
+function collisionRefusal({ pairs }: StoreState, { writes, results }: Plan): CommandResult | undefined {
+  const created = results.filter((result) => result.kind === "created");
+  if (created.length === 0) return undefined;
+  const collides =
+    created.some(({ key }) => pairs.has(key)) || new Set(writes.map(({ key }) => key)).size < writes.length;
+  const reason = "The next sequence key is already in use. Do not write other keys under its prefix.";
+  return collides ? { kind: "refused", reason } : undefined;
+}
+
+/** Returns whether the writes set a TTL without increasing the number of keys or the size of the values. */
+function addsOnlyTimers(writes: readonly Write[]): boolean {
+  if (!writes.some(({ put }) => typeof put?.expiry === "object")) return false;
+  let [keys, valueBytes] = [0, 0];
+  for (const { before, put } of writes) {
+    keys += Number(put !== undefined) - Number(before !== undefined);
+    valueBytes += (put?.value.length ?? 0) - (before?.value.length ?? 0);
+  }
+  return keys <= 0 && valueBytes <= 0;
 }
 
 function needsSession({ onSuccess, onFailure }: Transaction): boolean {
@@ -130,13 +158,12 @@ function byteOrder(a: Uint8Array, b: Uint8Array): number {
 
 function planOp(state: StoreState, plan: Plan, op: TransactionOp): void {
   switch (op.kind) {
-    case "put": {
-      const { key, value, format } = op;
-      const session = op.attached === true ? plan.session : undefined;
-      plan.writes.push({ key, before: state.pairs.get(key), put: { value, format, session } });
-      plan.results.push({ kind: "put" });
+    case "put":
+      planPut(state, plan, op);
       return;
-    }
+    case "increment":
+      planIncrement(state, plan, op);
+      return;
     case "delete": {
       const before = state.pairs.get(op.key);
       if (before !== undefined) plan.writes.push({ key: op.key, before, put: undefined });
@@ -168,6 +195,45 @@ function planOp(state: StoreState, plan: Plan, op: TransactionOp): void {
     default:
       unreachable(op);
   }
+}
+
+function planPut(state: StoreState, plan: Plan, op: Extract<TransactionOp, { kind: "put" }>): void {
+  const { value, format } = op;
+  const suffix = op.sequential ? sequenceSuffix(state.revision + 1, plan.results.length) : "";
+  const key = op.key + suffix;
+  const session = op.attached === true ? plan.session : undefined;
+  const expiry =
+    op.expiry?.moveTo === undefined ? op.expiry : { ...op.expiry, moveTo: op.expiry.moveTo + suffix };
+  plan.writes.push({ key, before: state.pairs.get(key), put: { value, format, session, expiry } });
+  plan.results.push(op.sequential ? { kind: "created", key } : { kind: "put" });
+  if (op.sequential) plan.responseBytes += key.length;
+}
+
+function planIncrement(
+  state: StoreState,
+  plan: Plan,
+  { key, by, ttlMs }: Extract<TransactionOp, { kind: "increment" }>,
+): void {
+  const before = state.pairs.get(key);
+  // One byte more than the longest safe integer is enough to reject a long value.
+  const text = before === undefined ? "0" : byteStringOf(before.value.subarray(0, 18));
+  const isInteger = /^-?\d{1,16}$/.test(text) && Number.isSafeInteger(Number(text));
+  const sum = Number(text) + by;
+  if (!isInteger || !Number.isSafeInteger(sum)) {
+    const problem = isInteger ? `${text} + ${by}` : "its value";
+    plan.refusal = {
+      kind: "malformed",
+      reason: `Cannot increment the key: ${problem} is not a safe integer.`,
+    };
+    return;
+  }
+  const expiry = before === undefined && ttlMs !== undefined ? { ttlMs } : "keep";
+  plan.writes.push({
+    key,
+    before,
+    put: { value: bytesOf(String(sum)), format: "json", session: before?.session, expiry },
+  });
+  plan.results.push({ kind: "incremented", value: sum });
 }
 
 /** Copies the values, so that a stored response does not keep whole slabs in memory. */

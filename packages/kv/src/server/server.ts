@@ -26,6 +26,7 @@ import { LeaseWaits } from "./handlers/leases.ts";
 import type { ServerLimits } from "./limits.ts";
 import type { MachineHost } from "./stateMachine.ts";
 import { CorruptionChecker } from "./tasks/corruptionChecker.ts";
+import { KeyExpirer } from "./tasks/keyExpirer.ts";
 import { LeaseStats } from "./tasks/leaseStats.ts";
 import { LeaseTimers } from "./tasks/leaseTimers.ts";
 import { SessionExpirer } from "./tasks/sessionExpirer.ts";
@@ -108,6 +109,7 @@ class Server implements ClientServer {
   readonly #handler: RequestHandler;
   readonly #waits: LeaseWaits;
   readonly #leaseTimers: LeaseTimers;
+  readonly #keyExpirer: KeyExpirer;
   readonly #upgrade: MachineUpgrade;
   readonly #watches: WatchService;
   readonly #connections: Set<ClientConnection> = new Set();
@@ -129,6 +131,7 @@ class Server implements ClientServer {
     );
     this.leaseStats = new LeaseStats(clock, logger);
     this.#upgrade = new MachineUpgrade({ node, host, clock, logger });
+    this.#keyExpirer = new KeyExpirer({ node, clock, logger, store: host.store });
     this.#leaseTimers = new LeaseTimers(
       {
         node,
@@ -178,6 +181,7 @@ class Server implements ClientServer {
     host.onApplied = (entry) => {
       this.#watches.hub.applied();
       this.#leaseTimers.applied();
+      this.#keyExpirer.schedule();
       checker.applied(entry, host.store);
     };
     host.onRestored = () => {
@@ -188,6 +192,7 @@ class Server implements ClientServer {
 
   #leadershipGained(term: number): void {
     this.#leaseTimers.begin(term);
+    this.#keyExpirer.begin(term);
     this.#upgrade.leadershipGained(term);
     this.leaseStats.leadershipGained();
   }
@@ -195,6 +200,7 @@ class Server implements ClientServer {
   #leadershipLost(): void {
     this.leaseStats.leadershipLost();
     this.#leaseTimers.end();
+    this.#keyExpirer.end();
     this.#upgrade.leadershipLost();
     this.#waits.leadershipLost();
   }

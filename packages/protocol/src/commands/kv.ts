@@ -1,6 +1,6 @@
-/** Commands that write a single key. */
+/** Commands that write a single key, and the command that expires keys. */
 
-import { maxKeyBytes, maxValueBytes } from "../limits.ts";
+import { maxKeyBytes, maxKeyTtlMs, maxValueBytes } from "../limits.ts";
 import { mayFence, mayWrite, type Requirement } from "../requirements.ts";
 import type { ByteString, Format, LeaseRef } from "../types.ts";
 import {
@@ -8,9 +8,11 @@ import {
   byteString,
   command,
   type Field,
+  integer,
   leaseRef,
   nonNegative,
   oneOf,
+  proposalTerm,
   struct,
   valueFormat,
 } from "./field.ts";
@@ -33,11 +35,46 @@ export interface Put extends KeyWrite {
   readonly format: Format;
   /** The key is deleted when the session that sent the command ends. */
   readonly attached?: true;
+  /** The key is deleted after this time, unless it is written again. */
+  readonly ttlMs?: number;
+}
+
+/** When a key expires, and what happens to its value. */
+export interface KeyExpiry {
+  readonly ttlMs: number;
+  /** The key that receives the value. Without it, the value is discarded. */
+  readonly moveTo?: ByteString;
+  /** The TTL of `moveTo`. */
+  readonly movedTtlMs?: number;
 }
 
 const keyField = byteString(1, maxKeyBytes);
 const valueField = byteArray(maxValueBytes);
 const conditionKind = oneOf(["none", "absent", "revision"] as const);
+
+const ttlField = integer(1, maxKeyTtlMs);
+
+/** An omitted property is written as 0 or as an empty key, and so is the TTL of a key that does not expire. */
+export const expiryField: Field<KeyExpiry | undefined> = {
+  write(sink, expiry) {
+    sink.varint(expiry?.ttlMs ?? 0);
+    if (expiry !== undefined) sink.byteString(expiry.moveTo ?? "");
+    if (expiry?.moveTo !== undefined) sink.varint(expiry.movedTtlMs ?? 0);
+  },
+  read(reader) {
+    const ttlMs = reader.varint("ttlMs");
+    if (ttlMs === 0) return undefined;
+    const moveTo = reader.byteString("moveTo", maxKeyBytes);
+    if (moveTo === "") return { ttlMs };
+    const movedTtlMs = reader.varint("movedTtlMs");
+    return movedTtlMs === 0 ? { ttlMs, moveTo } : { ttlMs, moveTo, movedTtlMs };
+  },
+  validate: (expiry) =>
+    expiry &&
+    (ttlField.validate(expiry.ttlMs, "ttlMs") ??
+      (expiry.moveTo === undefined ? undefined : keyField.validate(expiry.moveTo, "moveTo")) ??
+      ttlField.validate(expiry.movedTtlMs ?? 1, "movedTtlMs")),
+};
 
 const conditionField: Field<Condition> = {
   write(sink, condition) {
@@ -77,28 +114,37 @@ const plainPut: Field<Put> = {
 
 const attachedBit = 1;
 const fencedBit = 2;
+const ttlBit = 4;
 
-function guardFlags({ attached, fence }: Put): number {
-  return (attached === true ? attachedBit : 0) | (fence === undefined ? 0 : fencedBit);
+function guardFlags({ attached, fence, ttlMs }: Put): number {
+  return (
+    (attached === true ? attachedBit : 0) |
+    (fence === undefined ? 0 : fencedBit) |
+    (ttlMs === undefined ? 0 : ttlBit)
+  );
 }
 
 const guardedPut: Field<Put> = {
   write(sink, put) {
     sink.byte(guardFlags(put));
     if (put.fence !== undefined) leaseRef.write(sink, put.fence);
+    if (put.ttlMs !== undefined) sink.varint(put.ttlMs);
     plainPut.write(sink, put);
   },
   read(reader, name) {
     const flags = reader.byte("flags");
-    if (flags < 1 || flags > (attachedBit | fencedBit)) reader.fail("its flags are unknown");
+    if (flags < 1 || flags > (attachedBit | fencedBit | ttlBit)) reader.fail("its flags are unknown");
     return {
       ...((flags & attachedBit) === 0 ? {} : { attached: true }),
       ...((flags & fencedBit) === 0 ? {} : { fence: leaseRef.read(reader, "fence") }),
+      ...((flags & ttlBit) === 0 ? {} : { ttlMs: reader.varint("ttlMs") }),
       ...plainPut.read(reader, name),
     };
   },
   validate: (put, name) =>
-    plainPut.validate(put, name) ?? (put.fence && leaseRef.validate(put.fence, "fence")),
+    plainPut.validate(put, name) ??
+    ttlField.validate(put.ttlMs ?? 1, "ttlMs") ??
+    (put.fence && leaseRef.validate(put.fence, "fence")),
 };
 
 function writesKey({ key, fence }: KeyWrite): readonly Requirement[] {
@@ -119,5 +165,12 @@ export const kvCommands = {
     access: writesKey,
     codec: plainDelete,
     extended: { opcode: 6, codec: fencedDelete, isNeeded: ({ fence }: KeyWrite) => fence !== undefined },
+  }),
+  /** A reading of the key clock, which the leader took after it had applied `revision`. Expires the keys that are due. */
+  advanceKeyClock: command({
+    opcode: 30,
+    since: 1,
+    access: "internal",
+    fields: { leaderTerm: proposalTerm, clockMs: nonNegative, revision: nonNegative },
   }),
 };

@@ -83,6 +83,7 @@ export function resultBytes(result: CommandResult): number {
       for (const each of result.results) {
         if (each.kind === "listed") for (const pair of each.pairs) bytes += pairBytes(pair);
         else if (each.kind === "got" && each.pair !== undefined) bytes += pairBytes(each.pair);
+        else if (each.kind === "created") bytes += each.key.length;
       }
       return bytes;
     }

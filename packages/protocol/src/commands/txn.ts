@@ -4,9 +4,10 @@
  * Reads see the store as it was before the transaction's writes. The result and any rejection are therefore
  * known before anything changes, so a transaction is applied completely, in one revision, or not at all.
  */
-import type { ByteReader, ByteSink } from "../bytes.ts";
+import { type ByteReader, type ByteSink, prefixRange } from "../bytes.ts";
 import {
   isKey,
+  maxIncrement,
   maxKeyBytes,
   maxListLimit,
   maxRangeBoundBytes,
@@ -22,7 +23,8 @@ import {
   type StoredKeyValue,
   unreachable,
 } from "../types.ts";
-import { command, leaseRef, readList, valueFormat } from "./field.ts";
+import { command, leaseRef, readList, signedInteger, valueFormat } from "./field.ts";
+import { expiryField, type KeyExpiry } from "./kv.ts";
 
 export type CompareOperator = "=" | "!=" | "<" | ">";
 
@@ -55,7 +57,12 @@ export type TransactionOp =
       readonly format: Format;
       /** Attaches the key to the sender's session. */
       readonly attached?: true;
+      /** `key` and `expiry.moveTo` are prefixes, to which the store appends `sequenceSuffix`. */
+      readonly sequential?: true;
+      readonly expiry?: KeyExpiry;
     }
+  /** Adds to a decimal integer. A missing key counts as 0, and only then does `ttlMs` apply. */
+  | { readonly kind: "increment"; readonly key: ByteString; readonly by: number; readonly ttlMs?: number }
   | { readonly kind: "delete"; readonly key: ByteString }
   | { readonly kind: "deleteRange"; readonly range: KeyRange }
   | { readonly kind: "get"; readonly key: ByteString }
@@ -77,10 +84,24 @@ export interface Transaction {
 /** The result of one operation in the branch that ran. */
 export type TransactionOpResult =
   | { readonly kind: "put" }
+  /** The result of a sequential put. */
+  | { readonly kind: "created"; readonly key: ByteString }
+  | { readonly kind: "incremented"; readonly value: number }
   /** `count` is the number of deleted keys. */
   | { readonly kind: "deleted"; readonly count: number }
   | { readonly kind: "got"; readonly pair: StoredKeyValue | undefined }
   | { readonly kind: "listed"; readonly pairs: readonly StoredKeyValue[]; readonly more: boolean };
+
+/**
+ * Returns the end of a sequence key: the revision of the transaction and the position of the operation in its
+ * branch. Keys therefore sort in creation order and never repeat, and the store needs no counter per prefix.
+ */
+export function sequenceSuffix(revision: number, position: number): string {
+  return `${String(revision).padStart(16, "0")}-${String(position).padStart(3, "0")}`;
+}
+
+const maxSequencePrefixBytes = maxKeyBytes - sequenceSuffix(0, 0).length;
+const amountField = signedInteger(maxIncrement);
 
 export function isInRange(key: ByteString, { from, to }: KeyRange): boolean {
   return key >= from && (to === "" || key < to);
@@ -126,17 +147,33 @@ function opProblem(op: TransactionOp): string | undefined {
       : `a list's limit is not from 1 to ${maxListLimit}`;
   }
   if (!isKey(op.key)) return `an operation's key is not 1 to ${maxKeyBytes} bytes`;
-  if (op.kind === "put" && op.value.length > maxValueBytes) {
-    return `a value is longer than ${maxValueBytes} bytes`;
-  }
-  return undefined;
+  if (op.kind === "increment")
+    return (
+      amountField.validate(op.by, "the amount of an increment") ??
+      expiryField.validate({ ttlMs: op.ttlMs ?? 1 }, "expiry")
+    );
+  return op.kind === "put" ? putProblem(op) : undefined;
+}
+
+function putProblem({
+  key,
+  value,
+  sequential,
+  expiry,
+}: Extract<TransactionOp, { kind: "put" }>): string | undefined {
+  if (value.length > maxValueBytes) return `a value is longer than ${maxValueBytes} bytes`;
+  if (expiry?.moveTo === key) return "a key cannot move to itself";
+  if (sequential && Math.max(key.length, expiry?.moveTo?.length ?? 0) > maxSequencePrefixBytes)
+    return `the prefix of a sequence key is longer than ${maxSequencePrefixBytes} bytes`;
+  return expiryField.validate(expiry, "expiry");
 }
 
 /** If any two ranges overlap, then two adjacent ranges overlap after sorting. */
 function isAnyWrittenTwice(ops: readonly TransactionOp[]): boolean {
   const written: KeyRange[] = [];
   for (const op of ops) {
-    if (op.kind === "put" || op.kind === "delete") written.push({ from: op.key, to: `${op.key}\0` });
+    if ((op.kind === "put" && !op.sequential) || op.kind === "delete" || op.kind === "increment")
+      written.push({ from: op.key, to: `${op.key}\0` });
     else if (op.kind === "deleteRange" && (op.range.to === "" || op.range.from < op.range.to))
       written.push(op.range);
   }
@@ -150,11 +187,14 @@ function isAnyWrittenTwice(ops: readonly TransactionOp[]): boolean {
 /** Positions in these lists are stored on disk. Append only. */
 const compareKinds = ["version", "createRevision", "modRevision", "session", "value", "holds"] as const;
 const operators: readonly CompareOperator[] = ["=", "!=", "<", ">"];
-const opKinds = ["put", "delete", "deleteRange", "get", "list", "attachedPut"] as const;
+const opKinds = ["put", "delete", "deleteRange", "get", "list", "extendedPut", "increment"] as const;
 
 /** Flag bits of a list operation. */
 const reverseBit = 1;
 const keysOnlyBit = 2;
+/** Flag bits of an extended put. */
+const attachedBit = 1;
+const sequentialBit = 2;
 
 function writeTransaction(sink: ByteSink, { compares, onSuccess, onFailure }: Transaction): void {
   sink.varint(compares.length);
@@ -199,12 +239,21 @@ function readCompare(reader: ByteReader): Compare {
 }
 
 function writeOp(sink: ByteSink, op: TransactionOp): void {
-  sink.byte(opKinds.indexOf(op.kind === "put" && op.attached === true ? "attachedPut" : op.kind));
+  const isExtended = op.kind === "put" && (op.attached ?? op.sequential ?? op.expiry) !== undefined;
+  sink.byte(opKinds.indexOf(isExtended ? "extendedPut" : op.kind));
   switch (op.kind) {
     case "put":
       valueFormat.write(sink, op.format);
       sink.byteString(op.key);
       sink.run(op.value);
+      if (!isExtended) return;
+      sink.byte((op.attached ? attachedBit : 0) | (op.sequential ? sequentialBit : 0));
+      expiryField.write(sink, op.expiry);
+      return;
+    case "increment":
+      sink.byteString(op.key);
+      amountField.write(sink, op.by);
+      sink.varint(op.ttlMs ?? 0);
       return;
     case "delete":
     case "get":
@@ -230,12 +279,16 @@ function readOp(reader: ByteReader): TransactionOp {
       reader.fail("its operation is unknown");
       return { kind: "get", key: "" };
     case "put":
-    case "attachedPut": {
+    case "extendedPut": {
       const format = valueFormat.read(reader, "format");
       const key = reader.byteString("key", maxKeyBytes);
       const value = reader.view("value", maxValueBytes);
-      const attached = kind === "attachedPut" ? ({ attached: true } as const) : {};
-      return { kind: "put", format, key, value, ...attached };
+      return { kind: "put", format, key, value, ...(kind === "put" ? {} : readPutExtension(reader)) };
+    }
+    case "increment": {
+      const op = { kind, key: reader.byteString("key", maxKeyBytes), by: amountField.read(reader, "amount") };
+      const ttlMs = reader.varint("ttlMs");
+      return ttlMs === 0 ? op : { ...op, ttlMs };
     }
     case "delete":
     case "get":
@@ -253,6 +306,18 @@ function readOp(reader: ByteReader): TransactionOp {
   }
 }
 
+function readPutExtension(reader: ByteReader): { attached?: true; sequential?: true; expiry?: KeyExpiry } {
+  const flags = reader.byte("flags");
+  const expiry = expiryField.read(reader, "expiry");
+  if (flags > (attachedBit | sequentialBit) || (flags === 0 && expiry === undefined))
+    reader.fail("its flags are unknown");
+  return {
+    ...((flags & attachedBit) === 0 ? {} : { attached: true }),
+    ...((flags & sequentialBit) === 0 ? {} : { sequential: true }),
+    ...(expiry === undefined ? {} : { expiry }),
+  };
+}
+
 function writeRange(sink: ByteSink, { from, to }: KeyRange): void {
   sink.byteString(from);
   sink.byteString(to);
@@ -267,14 +332,19 @@ function readRange(reader: ByteReader): KeyRange {
 function transactionRequirements({ compares, onSuccess, onFailure }: Transaction): readonly Requirement[] {
   return [
     ...compares.map((compare) => mayRead(compare.kind === "holds" ? compare.lease.name : compare.key)),
-    ...onSuccess.map(opRequirement),
-    ...onFailure.map(opRequirement),
+    ...onSuccess.flatMap(opRequirement),
+    ...onFailure.flatMap(opRequirement),
   ];
 }
 
-function opRequirement(op: TransactionOp): Requirement {
+function opRequirement(op: TransactionOp): Requirement | Requirement[] {
   switch (op.kind) {
     case "put":
+      return [op.key, op.expiry?.moveTo ?? []]
+        .flat()
+        .map((key) => mayWrite(op.sequential ? prefixRange(key) : key));
+    case "increment":
+      return [mayRead(op.key), mayWrite(op.key)];
     case "delete":
       return mayWrite(op.key);
     case "deleteRange":

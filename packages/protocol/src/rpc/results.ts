@@ -3,6 +3,7 @@ import type { CommandResult, LeaseResult } from "../commands/results.ts";
 import type { TransactionOpResult } from "../commands/txn.ts";
 import {
   maxHolderBytes,
+  maxKeyBytes,
   maxListLimit,
   maxMessageChars,
   maxNamesPerAcquire,
@@ -172,7 +173,7 @@ function leaseResultFromWire(kind: LeaseResult["kind"], fields: readonly unknown
 }
 
 /** Positions are sent on the wire. Append only. */
-const opResultKinds = ["put", "deleted", "got", "listed"] as const;
+const opResultKinds = ["put", "deleted", "got", "listed", "created", "incremented"] as const;
 
 type StoreResult = Extract<
   CommandResult,
@@ -233,6 +234,10 @@ function opResultToWire(result: TransactionOpResult): unknown[] {
       return [kind];
     case "deleted":
       return [kind, result.count];
+    case "created":
+      return [kind, result.key];
+    case "incremented":
+      return [kind, result.value];
     case "got":
       return [kind, optionalPairToWire(result.pair)];
     case "listed":
@@ -254,6 +259,14 @@ function opResultFromWire(value: unknown): TransactionOpResult | undefined {
     case "deleted": {
       const count = fields[1];
       return isTuple(fields, 2) && isInteger(count, 0) ? { kind, count } : undefined;
+    }
+    case "created": {
+      const key = fields[1];
+      return isTuple(fields, 2) && isByteText(key, maxKeyBytes) ? { kind, key } : undefined;
+    }
+    case "incremented": {
+      const sum = fields[1];
+      return isTuple(fields, 2) && isInteger(sum, Number.MIN_SAFE_INTEGER) ? { kind, value: sum } : undefined;
     }
     case "got": {
       const pair = isTuple(fields, 2) ? optionalPairFromWire(fields[1]) : "wrong";

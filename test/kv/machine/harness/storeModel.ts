@@ -109,6 +109,8 @@ export class StoreModel {
       case "put":
         writes.set(op.key, op);
         return { kind: "put" };
+      case "increment":
+        throw new Error("The model does not cover increments.");
       case "get":
         return { kind: "got", pair: this.now.get(op.key) };
       case "delete":

@@ -23,6 +23,8 @@ import {
 } from "./leaseSections.ts";
 import {
   historySection,
+  keyClockSection,
+  keyTimersSection,
   limitsSection,
   oldestRevisionSection,
   pairsSection,
@@ -58,6 +60,8 @@ const sections: readonly StateSection[] = [
   versionSection,
   revisionSection,
   pairsSection,
+  keyClockSection,
+  keyTimersSection,
   sessionsSection,
   responsesSection,
   idleTimesSection,

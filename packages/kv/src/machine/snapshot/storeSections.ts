@@ -1,5 +1,6 @@
 import {
   type ByteReader,
+  expiryField,
   isKey,
   isStoreLimit,
   maxKeyBytes,
@@ -12,6 +13,7 @@ import {
   ttlToWire,
 } from "@quorate/protocol";
 import { storeResponse } from "../exactlyOnce.ts";
+import { setKeyTimer } from "../keyTimers.ts";
 import { bytesOfPair } from "../kv.ts";
 import { beforeAt, keyAt, revisionAt } from "../mvcc/changeBlock.ts";
 import { addToDigest } from "../mvcc/digest.ts";
@@ -129,6 +131,50 @@ export function readPair(input: ByteReader): StoredKeyValue {
     version: input.varint("version"),
   };
 }
+
+/** One item: the last reading of the key clock. */
+export const keyClockSection: StateSection = {
+  tag: 20,
+  name: "key clock",
+  *write({ keyTimers }, out) {
+    if (keyTimers.clockMs === 0) return;
+    out.varint(keyTimers.clockMs);
+    yield;
+  },
+  restore: ({ keyTimers }) => ({
+    item(input) {
+      keyTimers.clockMs = input.varint("key clock");
+    },
+    end: () => {},
+  }),
+};
+
+/** Timers are written in key order: key, revision, deadline, expiry. */
+export const keyTimersSection: StateSection = {
+  tag: 21,
+  name: "key timers",
+  *write({ keyTimers }, out) {
+    for (const { key, revision, dueMs, expiry } of keyTimers.byKey.values()) {
+      out.byteString(key);
+      out.varint(revision);
+      out.varint(dueMs);
+      expiryField.write(out, expiry);
+      yield;
+    }
+  },
+  restore: (state) => ({
+    item(input) {
+      const key = input.byteString("key", maxKeyBytes);
+      const revision = input.varint("revision");
+      const dueMs = input.varint("deadline");
+      const expiry = expiryField.read(input, "expiry");
+      if (expiry === undefined || expiry.moveTo === key || !state.pairs.has(key))
+        input.fail("a key timer is invalid or refers to an unknown key");
+      else setKeyTimer(state, key, { key, expiry, revision, dueMs });
+    },
+    end: () => {},
+  }),
+};
 
 /**
  * Sessions are written in id order: id, ttlMs, ackedBelow. Their stored responses have a separate section,

@@ -1,0 +1,51 @@
+/** Advances the key clock. Each entry starts and expires a bounded number of timers, and the leader proposes more. */
+import { type ByteString, type CommandOf, maxBatchedItems, maxValueBytes } from "@quorate/protocol";
+import { setKeyTimer } from "./keyTimers.ts";
+import { removalBytes, writePair } from "./kv.ts";
+import type { ApplyContext, StoreState } from "./state.ts";
+
+export function advanceKeyClock(
+  context: ApplyContext,
+  { leaderTerm, clockMs, revision }: CommandOf<"advanceKeyClock">,
+): void {
+  const { keyTimers } = context.state;
+  // A later leader continues from the last reading that it applied, so an older leader's reading may be ahead.
+  if (leaderTerm !== context.term || clockMs < keyTimers.clockMs) return;
+  keyTimers.clockMs = clockMs;
+  startTimers(context.state, revision);
+  expireKeys(context);
+}
+
+function startTimers(state: StoreState, throughRevision: number): void {
+  const { pending, clockMs } = state.keyTimers;
+  for (let count = 0, bytes = 0; count < maxBatchedItems && bytes < maxValueBytes; count += 1) {
+    const timer = pending.minKey();
+    if (timer === undefined || timer.revision > throughRevision) return;
+    bytes += timer.key.length;
+    // Readings are rounded down, which the extra millisecond makes up for.
+    setKeyTimer(state, timer.key, { ...timer, dueMs: clockMs + timer.expiry.ttlMs + 1 });
+  }
+}
+
+function expireKeys(context: ApplyContext): void {
+  const { pairs, keyTimers } = context.state;
+  const written = new Set<ByteString>();
+  for (let bytes = 0; written.size < maxBatchedItems && bytes < maxValueBytes; ) {
+    const timer = keyTimers.running.minKey();
+    const before = timer && pairs.get(timer.key);
+    if (timer === undefined || before === undefined || timer.dueMs > keyTimers.clockMs) return;
+    const { moveTo, movedTtlMs } = timer.expiry;
+    // A revision may change a key only once, so this move waits for the next entry.
+    if (moveTo !== undefined && written.has(moveTo)) return;
+    writePair(context, { key: before.key, before, put: undefined });
+    written.add(before.key);
+    bytes += removalBytes(before);
+    if (moveTo === undefined) continue;
+    const { value, format } = before;
+    const replaced = pairs.get(moveTo);
+    const expiry = movedTtlMs === undefined ? undefined : { ttlMs: movedTtlMs };
+    writePair(context, { key: moveTo, before: replaced, put: { value, format, session: undefined, expiry } });
+    written.add(moveTo);
+    bytes += removalBytes({ key: moveTo, value }) + (replaced?.value.length ?? 0);
+  }
+}

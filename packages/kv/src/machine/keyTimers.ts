@@ -1,0 +1,76 @@
+/**
+ * The timers of keys that have a TTL.
+ *
+ * Deadlines refer to the key clock, which is the sum of the time that all leaders have measured and logged. It
+ * never runs faster than the leaders' monotonic clocks, and one entry records the progress of all timers.
+ *
+ * The last logged reading can be much older than a write, so counting from it would expire the key early. A
+ * timer therefore starts at the first reading that was taken after the write.
+ */
+import type { ByteString, KeyExpiry } from "@quorate/protocol";
+import { createKeyMap, createOrderedMap, type OrderedMap } from "./orderedMap.ts";
+
+export interface KeyTimer {
+  readonly key: ByteString;
+  readonly expiry: KeyExpiry;
+  /** The revision of the write that set the TTL. */
+  readonly revision: number;
+  /** The deadline on the key clock, or 0 if the timer has not started. */
+  readonly dueMs: number;
+}
+
+export interface KeyTimers {
+  /** The last logged reading of the key clock. */
+  clockMs: number;
+  readonly byKey: OrderedMap<ByteString, KeyTimer>;
+  /** The timers that have not started, oldest first. */
+  readonly pending: OrderedMap<KeyTimer, undefined>;
+  /** The other timers, earliest deadline first. */
+  readonly running: OrderedMap<KeyTimer, undefined>;
+}
+
+interface Store {
+  readonly keyTimers: KeyTimers;
+  bytes: number;
+}
+
+const timerOverheadBytes = 128;
+
+export function createKeyTimers(): KeyTimers {
+  return {
+    clockMs: 0,
+    byKey: createKeyMap(),
+    pending: createOrderedMap(compareTimers),
+    running: createOrderedMap(compareTimers),
+  };
+}
+
+export function keyTimersView({ clockMs, byKey, pending, running }: KeyTimers): KeyTimers {
+  return { clockMs, byKey: byKey.clone(), pending: pending.clone(), running: running.clone() };
+}
+
+function compareTimers(a: KeyTimer, b: KeyTimer): number {
+  return a.dueMs - b.dueMs || a.revision - b.revision || (a.key < b.key ? -1 : a.key > b.key ? 1 : 0);
+}
+
+/**
+ * Returns the bytes that a TTL counts towards the quota. They include the key and the timer that a move
+ * creates, so an expiry never grows the store.
+ */
+export function bytesOfTimer(key: ByteString, expiry: KeyExpiry | undefined): number {
+  return expiry === undefined ? 0 : timerOverheadBytes + key.length + 2 * (expiry.moveTo?.length ?? 0);
+}
+
+/** Replaces or removes the timer of a key, and updates the store size. */
+export function setKeyTimer(store: Store, key: ByteString, timer: KeyTimer | undefined): void {
+  const { byKey, pending, running } = store.keyTimers;
+  const before = byKey.get(key);
+  if (before === timer) return;
+  store.bytes += bytesOfTimer(key, timer?.expiry) - bytesOfTimer(key, before?.expiry);
+  if (before !== undefined) (before.dueMs === 0 ? pending : running).delete(before);
+  if (timer === undefined) byKey.delete(key);
+  else {
+    byKey.set(key, timer);
+    (timer.dueMs === 0 ? pending : running).set(timer, undefined);
+  }
+}

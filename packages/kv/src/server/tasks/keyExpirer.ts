@@ -1,0 +1,116 @@
+/**
+ * Runs the key clock on the leader (see `machine/keyTimers.ts`). The leader logs a reading to start new timers,
+ * to expire keys, and to save its progress for the next leader. If no key has a TTL, it logs nothing.
+ */
+import { type CommandResult, encodeProposal } from "@quorate/protocol";
+import { type Cancel, type Clock, type Logger, QuorateError, type RaftNode } from "@quorate/raft";
+import type { StoreState } from "../../machine/index.ts";
+import { nextCheckpointMs } from "./sessionTracker.ts";
+
+export interface KeyExpirerPorts {
+  readonly node: Pick<RaftNode<CommandResult>, "propose">;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly store: Pick<StoreState, "keyTimers" | "revision">;
+}
+
+/** The state of one Raft term. Times are in `bootMs`. */
+interface Leadership {
+  readonly leaderTerm: number;
+  readonly startMs: number;
+  /** The key clock is `bootMs` plus this offset. */
+  readonly offsetMs: number;
+  /** The time and store revision of the last reading. */
+  lastMs: number;
+  lastRevision: number;
+  hasFailed: boolean;
+  isProposing: boolean;
+  timer: { readonly dueMs: number; readonly cancel: Cancel } | undefined;
+}
+
+/** The minimum time between readings, unless the last entry left work undone. */
+const resolutionMs = 50;
+/** A long-lived leader saves its progress after a tenth of the time to the next deadline, within these bounds. */
+const minCheckpointMs = 1_000;
+const maxCheckpointMs = 60_000;
+
+export class KeyExpirer {
+  readonly #ports: KeyExpirerPorts;
+  #leadership: Leadership | undefined;
+
+  constructor(ports: KeyExpirerPorts) {
+    this.#ports = ports;
+  }
+
+  /** Call this method only after all entries of earlier terms are applied. */
+  begin(leaderTerm: number): void {
+    this.end();
+    const { clock, store } = this.#ports;
+    const startMs = clock.bootMs();
+    this.#leadership = {
+      leaderTerm,
+      startMs,
+      offsetMs: store.keyTimers.clockMs - startMs,
+      lastMs: startMs,
+      lastRevision: store.revision,
+      hasFailed: false,
+      isProposing: false,
+      timer: undefined,
+    };
+    this.schedule();
+  }
+
+  end(): void {
+    this.#leadership?.timer?.cancel();
+    this.#leadership = undefined;
+  }
+
+  /** Schedules the next reading. Must be called after each applied entry. */
+  schedule(): void {
+    const leadership = this.#leadership;
+    if (leadership === undefined || leadership.isProposing) return;
+    const dueMs = this.#nextReadingMs(leadership);
+    if (dueMs >= (leadership.timer?.dueMs ?? Number.POSITIVE_INFINITY)) return;
+    const { clock } = this.#ports;
+    leadership.timer?.cancel();
+    const cancel = clock.after(Math.max(1, dueMs - clock.bootMs()), () => {
+      leadership.timer = undefined;
+      if (this.#nextReadingMs(leadership) <= clock.bootMs()) void this.#propose(leadership);
+      else this.schedule();
+    });
+    leadership.timer = { dueMs, cancel };
+  }
+
+  #nextReadingMs({ startMs, offsetMs, lastMs, lastRevision, hasFailed }: Leadership): number {
+    const { pending, running, clockMs } = this.#ports.store.keyTimers;
+    const pendingRevision = pending.minKey()?.revision ?? Number.POSITIVE_INFINITY;
+    const dueMs = running.minKey()?.dueMs ?? Number.POSITIVE_INFINITY;
+    if (!hasFailed && (pendingRevision <= lastRevision || dueMs <= clockMs)) return lastMs;
+    if (Number.isFinite(pendingRevision)) return lastMs + resolutionMs;
+    if (!Number.isFinite(dueMs)) return dueMs;
+    const intervalMs = Math.min(maxCheckpointMs, Math.max(minCheckpointMs, (dueMs - clockMs) / 10));
+    const checkpointMs = Math.min(lastMs + intervalMs, nextCheckpointMs(startMs, lastMs));
+    return Math.max(lastMs + resolutionMs, Math.min(checkpointMs, dueMs - offsetMs + 1));
+  }
+
+  async #propose(leadership: Leadership): Promise<void> {
+    const { node, clock, logger, store } = this.#ports;
+    const { leaderTerm, offsetMs } = leadership;
+    const { revision } = store;
+    leadership.lastMs = clock.bootMs();
+    leadership.lastRevision = revision;
+    leadership.isProposing = true;
+    const clockMs = Math.max(store.keyTimers.clockMs, Math.floor(leadership.lastMs + offsetMs));
+    const command = { kind: "advanceKeyClock", leaderTerm, clockMs, revision } as const;
+    try {
+      await node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
+      leadership.hasFailed = false;
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      leadership.hasFailed = true;
+      logger.debug({ code: error.code }, "Failed to advance the key clock. Retrying.");
+    }
+    leadership.isProposing = false;
+    this.schedule();
+  }
+}
