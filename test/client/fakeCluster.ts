@@ -203,6 +203,7 @@ export class FakeCluster {
       case "watch":
       case "watchCredit":
       case "unwatch":
+      case "listAccess":
       case "takeSnapshot":
       case "snapshotPart":
         return failed("REFUSED");

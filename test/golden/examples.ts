@@ -42,6 +42,16 @@ const page = { range, limit: 20, reverse: true, keysOnly: false };
 const acquire = { names: [name, "y"], holder, format: "text", data: value, lockDelayMs: 500 } as const;
 
 export const commandExamples = examples<Command>({
+  addUser: [{ name, roles: ["admin"], hashes: ["h".repeat(32)] }],
+  removeUser: [{ name }],
+  grantRole: [{ name, role: "r" }],
+  revokeRole: [{ name, role: "r" }],
+  addToken: [{ name, hash: "h".repeat(32) }],
+  revokeTokens: [{ name, ids: [3, 4] }],
+  addRole: [{ name, permissions: [{ prefix: key, access: "read" }] }],
+  removeRole: [{ name }],
+  grantPermissions: [{ name, permissions: [{ prefix: key, access: "write" }] }],
+  revokePermission: [{ name, prefix: key }],
   put: [
     { ...stored, condition: { kind: "none" } },
     { ...stored, condition: { kind: "absent" }, attached: true },
@@ -124,6 +134,7 @@ export const requestExamples = examples<RequestBody>({
   keepAlive: [{ session }],
   status: [{}],
   transfer: [{ target: "b" }],
+  listAccess: [{}],
   listMembers: [{}],
   changeMembers: [
     {
@@ -157,6 +168,8 @@ const results = examples<CommandResult>({
   put: [{ revision }],
   deleted: [{ revision, existed: true }],
   conflict: [{ modRevision: 4 }],
+  accessChanged: [{ id: 3 }],
+  denied: [{}],
   sessionOpened: [{ session }],
   sessionClosed: [{ existed: true }],
   sessionEnded: [{}],
@@ -221,6 +234,7 @@ export const responseExamples = examples<ResponseBody>({
     { pairs: [pair], more: true, revision },
     { pairs: [], more: false, revision, count: 2 },
   ],
+  access: [{ listing: value }],
   keptAlive: [{ alive: true }],
   status: [
     {

@@ -183,6 +183,7 @@ describe("the watch over HTTP", () => {
     const page = await handleWatch(
       { kv, clock: systemClock(), raft: { status: () => ({ clusterId: "c" }) } } as never,
       httpRequest,
+      { principal: undefined } as never,
       async (make) => make(),
     );
     // The response includes both events of the second revision.

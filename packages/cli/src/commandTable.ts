@@ -48,6 +48,7 @@ const definitions = {
   minimize: { about: "shrink a failing schedule" },
   "no-table": { about: "print lines instead of a live table" },
   nodes: { value: "N", about: "1, 3 or 5 (default: the size of the existing cluster, or 3)" },
+  "no-token": { about: "create no token, for a user with a client certificate" },
   once: { about: "exit with code 121 if the lease is lost" },
   peers: { value: "LIST", about: "all initial members, including this node: a=ws://host:port,b=..." },
   prefix: { value: "PREFIX", about: 'select all keys with this prefix; "" selects every key' },
@@ -55,8 +56,10 @@ const definitions = {
   priority: { value: "N", about: "leadership priority, 1 to 100; higher is preferred (default: 1)" },
   profile: { value: "NAME", about: "fault profile; see --list (default: swarm)" },
   "quota-bytes": { value: "N", about: "maximum size of the store" },
+  read: { value: "PREFIX", about: "allow reading the keys, leases and recipes with this prefix" },
   replay: { value: "FILE", about: "replay a schedule and print its trace" },
   revision: { value: "N", about: "read at revision N" },
+  roles: { value: "ROLES", about: "comma-separated roles; admin and monitor are built in" },
   "secret-file": {
     value: "FILE",
     about: "file that contains the shared secret (default: use QUORATE_SECRET)",
@@ -72,6 +75,10 @@ const definitions = {
   try: { about: "fail immediately if the lease is held" },
   ttl: { value: "TIME", about: "lease time to live (default: 15s)" },
   wait: { value: "TIME", about: "maximum time to wait for the lease (default: no limit)" },
+  write: {
+    value: "PREFIX",
+    about: "allow reading and writing the keys, leases and recipes with this prefix",
+  },
 } as const;
 
 export type OptionName = keyof typeof definitions;
@@ -222,6 +229,73 @@ export const commandTable: readonly CommandSpec[] = [
         about: "Change the address of a member",
         options: ["if-index", ...connection],
         example: "c ws://10.0.0.9:7101",
+      },
+    ],
+  },
+  {
+    usage: "user",
+    about: "Manage users and their tokens",
+    subcommands: [
+      { usage: "list", about: "List users", options: connection, example: "--json" },
+      {
+        usage: "add <NAME>",
+        about: "Create a user and print its token",
+        options: ["roles", "no-token", ...connection],
+        example: "billing --roles billing",
+        notes: "The token cannot be shown again.",
+      },
+      { usage: "remove <NAME>", about: "Remove a user", options: connection, example: "billing" },
+      {
+        usage: "grant <NAME> <ROLE>",
+        about: "Give a user a role",
+        options: connection,
+        example: "alice admin",
+      },
+      {
+        usage: "revoke <NAME> <ROLE>",
+        about: "Take a role from a user",
+        options: connection,
+        example: "alice admin",
+      },
+      {
+        usage: "rotate <NAME>",
+        about: "Print a new token; earlier ones stay valid",
+        options: connection,
+        example: "billing",
+      },
+      {
+        usage: "revoke-token <NAME> <ID>",
+        about: "Revoke tokens",
+        options: connection,
+        example: "billing old",
+        notes: "ID is the ID of a token, old (all but the newest) or all.",
+      },
+    ],
+  },
+  {
+    usage: "role",
+    about: "Manage roles",
+    subcommands: [
+      { usage: "list", about: "List roles", options: connection, example: "--json" },
+      {
+        usage: "add <NAME>",
+        about: "Create a role",
+        options: ["read", "write", ...connection],
+        example: "billing --write billing/ --read config/",
+      },
+      { usage: "remove <NAME>", about: "Remove a role", options: connection, example: "billing" },
+      {
+        usage: "grant <NAME> <ACCESS> <PREFIX>",
+        about: "Allow read or write access to a prefix",
+        options: connection,
+        example: "billing read prices/",
+        notes: "ACCESS is read or write. The empty prefix matches everything.",
+      },
+      {
+        usage: "revoke <NAME> <PREFIX>",
+        about: "Remove the permission for a prefix",
+        options: connection,
+        example: "billing prices/",
       },
     ],
   },

@@ -62,6 +62,9 @@ async function run(invocation: Invocation): Promise<number> {
       return (await import("./commands/admin.ts")).runTransfer(positionals, options);
     case "member":
       return (await import("./commands/admin.ts")).runMember(positionals, options);
+    case "user":
+    case "role":
+      return (await import("./commands/access.ts")).runAccess(command, positionals, options);
     case "snapshot":
       return (await import("./commands/maintenance.ts")).runSnapshot(positionals, options);
     case "recover":

@@ -3,6 +3,7 @@
  * simulator a virtual network.
  */
 import { type Cancel, type Clock, type Logger, type Network, QuorateError, type Random } from "@quorate/raft";
+import { accessMethods } from "./access.ts";
 import {
   clusterMembers,
   clusterSessions,
@@ -109,6 +110,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     ...recipesOf({ kv, lease, clock, logger, random: ports.random, workTracker, meters }),
     members: clusterMembers(requestPorts),
     sessions: clusterSessions(requestPorts),
+    ...accessMethods({ ...requestPorts, writer, random: ports.random }),
     onSessionLost: (listener) => losses.subscribe(listener),
     requestJoin: async (request, joinOptions) => requestJoin(requestPorts, request, joinOptions),
     clock,

@@ -1,6 +1,7 @@
 /** @quorate/client connects to a Quorate cluster over the network. It needs no native module. */
 
 export type { CompareOperator, Format, GrantEnd, StoreLimits } from "@quorate/protocol";
+export type * from "./api/access.ts";
 export type * from "./api/cache.ts";
 export type * from "./api/cluster.ts";
 export type * from "./api/kv.ts";

@@ -1,4 +1,6 @@
 /** Unstable API for other Quorate packages and tests. Does not load the WebSocket library. */
+
+export { hashSecret } from "./access.ts";
 export type { ClientOptions } from "./api/cluster.ts";
 export type { ClusterMetrics } from "./api/metrics.ts";
 export {
@@ -23,7 +25,9 @@ export { holdProcess } from "./rpc/context.ts";
 export {
   clientHello,
   clientRole,
+  effectiveCaller,
   machineOf,
+  onBehalfOf,
   readRequests,
   readResponses,
   requestBytes,

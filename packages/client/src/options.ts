@@ -6,6 +6,7 @@
 
 import { defaultSessionTtlMs, isFiniteTtl, maxRequestTimeoutMs, maxSessionTtlMs } from "@quorate/protocol";
 import { invariant, type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import type { AddUserOptions, Permissions } from "./api/access.ts";
 import type { CacheOptions } from "./api/cache.ts";
 import type {
   ClientOptions,
@@ -113,6 +114,8 @@ const connect: OptionNames<ConnectOptions> = {
 const breaking: OptionNames<BreakOptions> = { ...request, afterMs: true, force: true };
 const leaseList: OptionNames<LeaseListOptions> = { ...request, prefix: true, limit: true };
 const candidates: OptionNames<CandidateOptions> = { ...request, limit: true };
+const addUser: OptionNames<AddUserOptions> = { ...request, roles: true, withToken: true };
+const permissions: OptionNames<Permissions & RequestOptions> = { ...request, read: true, write: true };
 const sessionList: OptionNames<SessionListOptions> = { ...request, after: true, limit: true };
 const once: OptionNames<OnceOptions> = { ...request, ttlMs: true, retentionMs: true };
 const transfer: OptionNames<TransferOptions> = { ...request, target: true };
@@ -177,6 +180,18 @@ export const clientOptions: OptionsByCall = {
   "members.change": member,
   "sessions.list": sessionList,
   "sessions.close": request,
+  "users.list": request,
+  "users.add": addUser,
+  "users.remove": request,
+  "users.grant": request,
+  "users.revoke": request,
+  "users.rotate": request,
+  "users.revokeToken": request,
+  "roles.list": request,
+  "roles.add": permissions,
+  "roles.remove": request,
+  "roles.grant": permissions,
+  "roles.revoke": request,
   "cluster.status": request,
   "cluster.health": request,
   "cluster.snapshot": request,
@@ -195,7 +210,7 @@ const synonyms: readonly (readonly string[])[] = [
 const optionTypes: ReadonlyMap<string, string> = new Map(
   Object.entries({
     boolean:
-      "attached count force ifAbsent insecure learner memory preempt prevKv progress rejoin requestHandover session",
+      "attached count force ifAbsent insecure learner memory preempt prevKv progress rejoin requestHandover session withToken",
     string: "candidate holder target version zone",
     function: "exit onLost onNewLeader",
   }).flatMap(([type, names]) => names.split(" ").map((name) => [name, type] as const)),

@@ -1,5 +1,6 @@
 /** The commands, messages and encodings that clients and servers share. This layer is pure. */
 export * from "./bytes.ts";
+export * from "./commands/access.ts";
 export * from "./commands/admin.ts";
 export * from "./commands/kv.ts";
 export * from "./commands/lease.ts";

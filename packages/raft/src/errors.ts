@@ -24,6 +24,7 @@ export const errorCodes = [
   "NOT_LEADER",
   "OVERFLOW",
   "OVERLOADED",
+  "PERMISSION_DENIED",
   "PROPOSAL_DROPPED",
   "QUOTA_EXCEEDED",
   "REFUSED",

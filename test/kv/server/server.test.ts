@@ -7,7 +7,13 @@ import {
   type MachineHost,
   type ServerLimits,
 } from "@quorate/kv/internal";
-import { type Command, encodeProposal, machineVersion, type RequestBody } from "@quorate/protocol";
+import {
+  accessCommands,
+  type Command,
+  encodeProposal,
+  machineVersion,
+  type RequestBody,
+} from "@quorate/protocol";
 import { QuorateError } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
@@ -240,6 +246,7 @@ describe("commands that a client may not submit", () => {
     "requestHandover",
     "skipGracePeriod",
     "setLimits",
+    ...(Object.keys(accessCommands) as Command["kind"][]),
   ];
 
   it.each(commandExamples)("include $kind only if it is internal", async (command) => {

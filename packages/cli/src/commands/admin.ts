@@ -24,9 +24,9 @@ export async function runStatus(options: ParsedOptions): Promise<number> {
   return exitCodes.done;
 }
 
-/** A linearizable read succeeds only if a leader can reach a quorum. The key need not exist. */
+/** A linearizable read succeeds only if a leader can reach a quorum. Every user may list the members. */
 export async function runHealth(options: ParsedOptions): Promise<number> {
-  await withCluster(connectionOptions(options), (cluster) => cluster.kv.get("health"));
+  await withCluster(connectionOptions(options), (cluster) => cluster.members.list());
   process.stdout.write(options.json ? '{"healthy":true}\n' : "healthy\n");
   return exitCodes.done;
 }

@@ -1,6 +1,7 @@
 import type { MembershipChange } from "@quorate/protocol";
 import type { Clock, Logger, Network, Random } from "@quorate/raft";
 import type { TlsOptions } from "@quorate/transport";
+import type { ClusterRoles, ClusterUsers } from "./access.ts";
 import type { KeyValueStore } from "./kv.ts";
 import type { Lease, LeaseStore } from "./lease.ts";
 import type { ClusterHealth, ClusterMetrics } from "./metrics.ts";
@@ -176,6 +177,8 @@ export interface Cluster extends AsyncDisposable {
   ): Promise<OnceResult<Result>>;
   readonly members: ClusterMembers;
   readonly sessions: ClusterSessions;
+  readonly users: ClusterUsers;
+  readonly roles: ClusterRoles;
   /**
    * Calls `listener` each time this object learns that its session has ended, except through `close()`. The session's
    * attached keys and leases are gone. The next write opens a new session, so the listener can write the keys again.

@@ -87,6 +87,7 @@ function kindOf(kind: RequestBody["kind"]): RequestKind | undefined {
     case "status":
     case "transfer":
     case "listMembers":
+    case "listAccess":
     case "changeMembers":
     case "joinCluster":
     case "takeSnapshot":

@@ -20,7 +20,7 @@ import {
   resultBytes,
   unreachable,
 } from "@quorate/protocol";
-import type { Hello } from "@quorate/raft";
+import { type Caller, type Hello, hasFullAccess, type Network } from "@quorate/raft";
 import {
   formatVersions,
   frameTargetBytes,
@@ -88,6 +88,7 @@ export function requestBytes(body: RequestBody): number {
     case "status":
     case "transfer":
     case "listMembers":
+    case "listAccess":
     case "joinCluster":
     case "takeSnapshot":
     case "snapshotPart":
@@ -129,6 +130,8 @@ export function responseBytes(body: ResponseBody): number {
     }
     case "snapshotPart":
       return overheadBytes + body.bytes.length;
+    case "access":
+      return overheadBytes + body.listing.length;
     case "snapshotTaken":
     case "members":
       return overheadBytes * (1 + 2 * body.membership.members.length);
@@ -223,4 +226,26 @@ export function validateServerHello(hello: Hello): number | string {
   if (hello.role !== "node") return "not a Quorate node";
   const negotiated = negotiate(clientVersions, hello.protocol);
   return negotiated.kind === "refuse" ? negotiated.reason : negotiated.version;
+}
+
+const delegationField = "on-behalf-of";
+
+/** Limits the connections of a network that has full access to the permissions of `caller`. */
+export function onBehalfOf(network: Network, caller: Caller): Network {
+  if (hasFullAccess(caller)) return network;
+  const text = caller.kind === "token" ? caller.token : caller.kind === "certificate" ? caller.name : "";
+  const delegation = { [delegationField]: `${caller.kind}:${text}` };
+  return {
+    dial: (address, hello, options) => network.dial(address, { ...hello, ...delegation }, options),
+    listen: (address, accept) => network.listen(address, accept),
+  };
+}
+
+/** Returns the caller to authorize. Only a dialer with full access may act for another caller. */
+export function effectiveCaller(hello: Hello, dialer: Caller): Caller {
+  const delegation = hello[delegationField];
+  if (delegation === undefined || !hasFullAccess(dialer)) return dialer;
+  const [, kind, text = ""] = /^(\w+):(.*)$/.exec(delegation) ?? [];
+  if (kind === "token") return { kind, token: text };
+  return kind === "certificate" ? { kind, name: text } : { kind: "anonymous" };
 }

@@ -148,6 +148,9 @@ export class Renewals {
       await this.#renewBatch(sessions, context);
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
+      // A denial may concern only one of the sessions.
+      if (error.code === "PERMISSION_DENIED")
+        for (const session of sessions) void session.renewIndividually(timeoutMs);
       // Not fatal: only the server decides that a session has expired, and the next renewal may succeed.
       const fields = { sessions: sessions.length, error: String(error) };
       this.#ports.logger.debug(fields, "Failed to renew a batch of sessions.");

@@ -23,7 +23,7 @@ import { CallContext, pause } from "../rpc/context.ts";
 import type { CallPolicy, Retrier } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
 import { type Renewable, type Renewals, renewing } from "./renewals.ts";
-import { type Executed, executedOf } from "./writer.ts";
+import { adviceFor, type Executed, executedOf } from "./writer.ts";
 
 export interface SessionPorts {
   readonly retrier: Retrier;
@@ -63,15 +63,6 @@ export interface LeaseSubscriber {
   ended(why: SessionEnd): void;
 }
 
-/** Advice for resolving an unknown outcome, for commands that do not write a key. */
-const adviceByCommand: Readonly<Partial<Record<Command["kind"], string>>> = {
-  acquireLease: "the acquire is being cancelled in the background",
-  claimLease: "the acquire is being cancelled in the background",
-  updateLease: "read the lease to check",
-  breakLease: "read the lease to check",
-  requestHandover: "read the lease to check",
-};
-const defaultAdvice = "read the key to check";
 /** Timeout of one long poll for lease changes. The next renewal reports any change that a poll misses. */
 const pollTimeoutMs = 120_000;
 /** An idle session leaves at most this many bytes of responses stored in the cluster. */
@@ -130,7 +121,7 @@ export class ClientSession implements Renewable {
    */
   async send(sequence: number, command: Command, context: CallContext): Promise<Executed> {
     const { retrier, router } = this.#ports;
-    const advice = adviceByCommand[command.kind] ?? defaultAdvice;
+    const advice = adviceFor(command);
     // Safe to resend, because the server deduplicates by sequence number.
     const repeatable: CallPolicy = { ...this.#renewing, hasEffect: true, advice };
     for (let tries = 0, unanswered = false; ; tries += 1) {
@@ -182,7 +173,7 @@ export class ClientSession implements Renewable {
       throw new QuorateError(
         "SESSION_ENDED",
         "The session ended while the command was in flight. The command may have taken effect: " +
-          `${adviceByCommand[command.kind] ?? defaultAdvice}.`,
+          `${adviceFor(command)}.`,
         { outcome: "unknown" },
       );
     } finally {

@@ -3,7 +3,7 @@
  * write is retried only if no earlier attempt can have taken effect.
  */
 
-import { type Command, type CommandResult, encodeProposal } from "@quorate/protocol";
+import { accessCommands, type Command, type CommandResult, encodeProposal } from "@quorate/protocol";
 import { QuorateError } from "@quorate/raft";
 import type { CallContext } from "../rpc/context.ts";
 import { type CallPolicy, type CallResult, type Retrier, unexpectedResponse } from "../rpc/retry.ts";
@@ -23,13 +23,29 @@ export interface Writer {
   close(): Promise<void>;
 }
 
+/** Advice for resolving an unknown outcome, for commands that do not write a key. */
+const adviceByCommand: Readonly<Partial<Record<Command["kind"], string>>> = {
+  acquireLease: "the acquire is being cancelled in the background",
+  claimLease: "the acquire is being cancelled in the background",
+  updateLease: "read the lease to check",
+  breakLease: "read the lease to check",
+  requestHandover: "read the lease to check",
+};
+
+export function adviceFor({ kind }: Command): string {
+  if (kind in accessCommands) return "list the users and roles to check";
+  return adviceByCommand[kind] ?? "read the key to check";
+}
+
 const once: CallPolicy = { target: "leader", resend: "ifNone", hasEffect: true };
 
 export function sessionlessWriter(retrier: Retrier): Writer {
   return {
     async execute(command, context) {
       const proposal = encodeProposal({ origin: { kind: "anonymous" }, command });
-      return executedOf(await retrier.call({ kind: "execute", proposal }, once, context));
+      return executedOf(
+        await retrier.call({ kind: "execute", proposal }, { ...once, advice: adviceFor(command) }, context),
+      );
     },
     close: () => Promise.resolve(),
   };

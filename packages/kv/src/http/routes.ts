@@ -6,12 +6,12 @@
  *     /readyz    readiness: the node can serve requests
  *     /metrics   Prometheus metrics
  *     /v1/watch  long-polling watch
- *
- * The last two require the shared secret if one is configured.
  */
 import { metricsText, metricsType } from "@quorate/client/internal";
-import { hasFullAccess, type NodeStatus, scheduled, type WorkQueue } from "@quorate/raft";
+import type { AccessLevel } from "@quorate/protocol";
+import { type NodeStatus, scheduled, type WorkQueue } from "@quorate/raft";
 import type { HttpRequest, HttpResponse, HttpRoutes } from "@quorate/transport";
+import type { Guard } from "../server/access/guard.ts";
 import { type MetricSources, NodeMetrics } from "./metrics.ts";
 import { handleWatch, type WatchSources } from "./watch.ts";
 
@@ -27,6 +27,36 @@ interface Opened {
   readonly queue: WorkQueue;
 }
 
+/** A route that returns keys or leases must also check their names with the guard. */
+type Route =
+  | { readonly access: "public"; handle(node: Opened): HttpResponse }
+  | {
+      readonly access: AccessLevel;
+      handle(node: Opened, request: HttpRequest, guard: Guard): ReturnType<HttpRoutes>;
+    };
+
+export const httpRoutes: ReadonlyMap<string, Route> = new Map(
+  Object.entries<Route>({
+    "/healthz": { access: "public", handle: (node) => health(node, () => undefined) },
+    "/readyz": { access: "public", handle: (node) => health(node, notReadyReason) },
+    "/metrics": {
+      access: "monitor",
+      handle: (node, request) => ({
+        queued: render(node, request, () => ({
+          status: 200,
+          contentType: metricsType,
+          body: metricsText(node.metrics.gather()),
+        })),
+      }),
+    },
+    "/v1/watch": {
+      access: "user",
+      handle: (node, request, guard) =>
+        handleWatch(node.sources, request, guard, (make) => render(node, request, make)),
+    },
+  }),
+);
+
 export class NodeRoutes {
   #node: Opened | undefined;
 
@@ -40,44 +70,26 @@ export class NodeRoutes {
   }
 
   handle(request: HttpRequest): ReturnType<HttpRoutes> {
-    switch (request.path) {
-      case "/healthz":
-        return this.#health(() => undefined);
-      case "/readyz":
-        return this.#health(notReadyReason);
-      case "/metrics":
-        return this.#trusted(request, (node) => ({
-          queued: render(node, request, () => ({
-            status: 200,
-            contentType: metricsType,
-            body: metricsText(node.metrics.gather()),
-          })),
-        }));
-      case "/v1/watch":
-        return this.#trusted(request, (node) =>
-          handleWatch(node.sources, request, (make) => render(node, request, make)),
-        );
-      default:
-        return undefined;
+    const route = httpRoutes.get(request.path);
+    const node = this.#node;
+    if (route === undefined) return undefined;
+    if (node === undefined) return textResponse(503, "This node is starting.");
+    if (route.access === "public") return route.handle(node);
+    const guard = node.sources.server.access.authenticate(request.caller);
+    if ("code" in guard) {
+      if (guard.code === "STARTING") return textResponse(503, guard.reason);
+      return textResponse(401, `${guard.reason} Send the header Authorization: Bearer TOKEN.`);
     }
+    const lacking = guard.lacks(route.access);
+    if (lacking !== undefined) return textResponse(403, guard.deny(request.path, lacking).message);
+    return route.handle(node, request, guard);
   }
+}
 
-  #health(check: (status: NodeStatus) => string | undefined): HttpResponse {
-    if (this.#node === undefined) return textResponse(503, "This node is starting.");
-    const status = this.#node.sources.raft.status();
-    const reason = status.lifecycle === "closed" ? "This node is closed." : check(status);
-    return reason === undefined ? textResponse(200, "ok") : textResponse(503, reason);
-  }
-
-  #trusted<T>({ caller }: HttpRequest, response: (node: Opened) => T): T | HttpResponse {
-    if (!hasFullAccess(caller)) {
-      return textResponse(
-        401,
-        "This endpoint requires the shared secret. Send the header Authorization: Bearer SECRET.",
-      );
-    }
-    return this.#node === undefined ? textResponse(503, "This node is starting.") : response(this.#node);
-  }
+function health({ sources }: Opened, check: (status: NodeStatus) => string | undefined): HttpResponse {
+  const status = sources.raft.status();
+  const reason = status.lifecycle === "closed" ? "This node is closed." : check(status);
+  return reason === undefined ? textResponse(200, "ok") : textResponse(503, reason);
 }
 
 /** Renders a response within the node's time budget, and counts it as unsent until its request ends. */

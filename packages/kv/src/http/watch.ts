@@ -10,17 +10,22 @@
 import { isUtf8 } from "node:buffer";
 import type { ChangeEvent, KeySet, KeyValue, KeyValueStore, Watch, WatchEvent } from "@quorate/client";
 import { CompactedError, clusterChanged } from "@quorate/client/internal";
+import { mayRead, prefixRange, type Requirement, utf8ByteString } from "@quorate/protocol";
 import { type Clock, QuorateError, type RaftNode } from "@quorate/raft";
 import type { HttpRequest, HttpResponse } from "@quorate/transport";
+import type { Guard } from "../server/access/guard.ts";
+import type { MachineHost } from "../server/stateMachine.ts";
 
 export interface WatchSources {
   readonly kv: KeyValueStore;
+  readonly host: Pick<MachineHost, "store">;
   readonly clock: Clock;
   readonly raft: Pick<RaftNode<unknown>, "status">;
 }
 
 interface WatchQuery {
   readonly keys: KeySet;
+  readonly required: Requirement;
   /** If undefined, the response contains only the starting revision. */
   readonly from: number | undefined;
   readonly timeoutMs: number;
@@ -40,12 +45,13 @@ const maxBytes = 1_048_576;
 export async function handleWatch(
   sources: WatchSources,
   { query, signal }: HttpRequest,
+  guard: Guard,
   render: (make: () => HttpResponse) => Promise<HttpResponse>,
 ): Promise<HttpResponse> {
   try {
     const params = readQuery(query);
     const cluster = clusterOf(sources, query.get("cluster"));
-    const { events, next } = await changes(sources, params, signal);
+    const { events, next } = await authorizedChanges(sources, params, guard, signal);
     return await render(() => json(200, { events: events.map(eventAsJson), next, cluster }));
   } catch (error) {
     if (!(error instanceof QuorateError)) throw error;
@@ -63,6 +69,33 @@ function clusterOf({ raft }: WatchSources, expected: string | null): string {
   }
   if (expected !== null && expected !== clusterId) throw clusterChanged(expected, clusterId);
   return clusterId;
+}
+
+/** The local client has full access, so the permissions of the caller are checked here. */
+async function authorizedChanges(
+  sources: WatchSources,
+  params: WatchQuery,
+  guard: Guard,
+  signal: AbortSignal,
+): Promise<Changes> {
+  if (guard.principal === undefined) return changes(sources, params, signal);
+  const denied = new AbortController();
+  const check = (): void => {
+    const lacking = guard.lacks([params.required]);
+    if (lacking !== undefined) denied.abort(guard.deny("/v1/watch", lacking));
+  };
+  check();
+  denied.signal.throwIfAborted();
+  const cancel = guard.onRevoked(check);
+  try {
+    const found = await changes(sources, params, AbortSignal.any([signal, denied.signal]));
+    // The local client may use another node, which can be past a revocation that this node has not applied.
+    if ((found.events.at(-1)?.revision ?? 0) <= sources.host.store.revision) return found;
+    throw new QuorateError("UNAVAILABLE", "This node is behind. Try again.", { retryable: true });
+  } finally {
+    cancel();
+    denied.signal.throwIfAborted();
+  }
 }
 
 async function changes(
@@ -119,7 +152,9 @@ function readQuery(query: URLSearchParams): WatchQuery {
   if ((key === null) === (prefix === null)) {
     throw new QuorateError("INVALID_ARGUMENT", "Specify exactly one of ?key=KEY and ?prefix=PREFIX.");
   }
+  const bytes = utf8ByteString(key ?? prefix ?? "") ?? "";
   return {
+    required: mayRead(key === null ? prefixRange(bytes) : bytes),
     keys: key ?? { prefix: prefix ?? "" },
     from: wholeNumber(query, "from", 1, Number.MAX_SAFE_INTEGER),
     timeoutMs: wholeNumber(query, "timeoutMs", 0, maxTimeoutMs) ?? defaultTimeoutMs,
@@ -142,6 +177,8 @@ function statusOf(code: string): number {
     case "INVALID_ARGUMENT":
     case "TOO_LARGE":
       return 400;
+    case "PERMISSION_DENIED":
+      return 403;
     case "CLUSTER_CHANGED":
     case "COMPACTED":
       return 410;

@@ -1,7 +1,7 @@
 /**
  * The replicated state machine: applies one committed entry and returns its result.
  *
- *     entry ─► decode ─► deduplicate ─► run ─► settle lease queues ─► record history ─► result
+ *     entry ─► decode ─► authorize ─► deduplicate ─► run ─► settle lease queues ─► record history ─► result
  *
  * The result depends only on the entry and the state, so even a malformed command has the same result on
  * every node. Applying throws only if the log moves to a version that this release does not support.
@@ -13,6 +13,8 @@ import {
   type CommandResult,
   decodeProposal,
 } from "@quorate/protocol";
+import { accessHandlers } from "./access/handlers.ts";
+import { proposalDenial, userOf } from "./access/permissions.ts";
 import { deduplicate } from "./exactlyOnce.ts";
 import { advanceKeyClock } from "./keyExpiry.ts";
 import { kvHandlers, recordWrites } from "./kv.ts";
@@ -58,6 +60,7 @@ const handlers: Handlers<CommandKind> = {
   ...sessionHandlers,
   ...leaseHandlers,
   advanceKeyClock,
+  ...accessHandlers,
   transaction: runTransaction,
   setLimits: (context, { limits }) => setLimits(context, limits),
   bumpRevision: ({ state }, { revision }) => bumpRevision(state, revision),
@@ -78,6 +81,14 @@ export function applyWithEffects(state: StoreState, entry: AppliedEntry): Applie
   const { origin, command } = decoded.proposal;
   if (isTooNew(state, command)) return { result: unknownCommand, ...untouched };
   const context = createContext(state, entry, origin.kind === "anonymous" ? undefined : origin);
+  if (decoded.principal !== undefined) {
+    // This comes before deduplication, which would reveal or discard the responses of another user's session.
+    const user = userOf(state.access, decoded.principal);
+    if (user === undefined || proposalDenial(state, user, decoded.proposal) !== undefined) {
+      return { result: { kind: "denied" }, ...untouched };
+    }
+    context.user = user.id;
+  }
   const run = (): CommandResult => {
     const result = runCommand(context, command);
     settleQueues(context);

@@ -7,6 +7,7 @@
 
 import {
   type ByteString,
+  encodeListing,
   resultToWire,
   type StoredKeyValue,
   storeLimitNames,
@@ -25,6 +26,9 @@ export function hashState(state: StoreState): string {
   for (const name of storeLimitNames) addNumber(digest, state.limits[name]);
   addKeyTimers(digest, state);
   addHistory(digest, state);
+  const { users, roles } = state.access;
+  if (users.size + roles.size > 0)
+    addBytes(digest, encodeListing({ users: [...users.values()], roles: [...roles.values()] }));
   addNumber(digest, state.graceMs);
   addNumber(digest, state.version);
   addNumber(digest, state.sessions.size);
@@ -76,6 +80,7 @@ function addHistory(digest: Digest, { history, pairs }: StoreState): void {
 function addSession(digest: Digest, session: SessionState): void {
   const { ttlMs, ackedBelow, renewals, idleMs, version } = session;
   for (const number of [ttlToWire(ttlMs), ackedBelow, renewals, idleMs, version]) addNumber(digest, number);
+  if (session.owner > 0) addNumber(digest, session.owner);
   addNumber(digest, session.responses.size);
   for (const [sequence, response] of byNumber(session.responses)) {
     addNumber(digest, sequence);
@@ -179,6 +184,6 @@ export function comparableDigest(state: StoreState): readonly [number, number] {
       limits.historyBytes,
       limits.quotaBytes,
     ],
-    [state.version, state.graceMs],
+    [state.version, state.graceMs, state.access.users.size, state.access.roles.size],
   );
 }

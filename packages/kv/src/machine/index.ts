@@ -1,4 +1,6 @@
 /** The pure, replicated state machine: keys, revisions, sessions and leases. */
+
+export { denial, heldDenial, isNarrowed, proposalDenial, userOf } from "./access/permissions.ts";
 export { type Applied, applyEntry, applyWithEffects } from "./apply.ts";
 export { beginGrace, graceWarning, requiredGraceMs } from "./grace.ts";
 export { comparableDigest, hashState } from "./hashState.ts";
@@ -35,6 +37,7 @@ export { effectiveTtlMs } from "./sessions.ts";
 export { type ContentRestoration, restoreContent, writeContent } from "./snapshot/snapshot.ts";
 export type { Acquisition, EndedGrant, LeaseState } from "./state.ts";
 export {
+  type AccessState,
   type AppliedEntry,
   bumpRevision,
   createSession,

@@ -39,12 +39,12 @@ export const sessionHandlers: Handlers<keyof typeof sessionCommands> = {
 };
 
 /** The session id is the log index of the entry, so it is never reused. */
-function openSession({ state, index }: ApplyContext, ttlMs: number): CommandResult {
+function openSession({ state, index, user }: ApplyContext, ttlMs: number): CommandResult {
   if (state.sessions.size >= maxSessions) {
     const reason = `The store has reached its limit of ${maxSessions} sessions. Close some, or wait until some expire.`;
     return { kind: "refused", reason };
   }
-  state.sessions.set(index, createSession(ttlMs, state.generation));
+  state.sessions.set(index, createSession(ttlMs, state.generation, user));
   return { kind: "sessionOpened", session: index };
 }
 

@@ -14,8 +14,10 @@ import {
   type LeaseEnding,
   machineVersion,
   type PastGrant,
+  type Role,
   type StoreLimits,
   type TimerProgress,
+  type User,
 } from "@quorate/protocol";
 import { createKeyTimers, type KeyTimers, keyTimersView } from "./keyTimers.ts";
 import { createDigest, type PairsDigest } from "./mvcc/digest.ts";
@@ -39,6 +41,7 @@ export interface StoreState {
   responseBytes: number;
   history: History;
   limits: StoreLimits;
+  access: AccessState;
   /** By session id, so oldest first. Use `mutableSession` to modify a session. */
   sessions: OrderedMap<number, SessionState>;
   leases: OrderedMap<ByteString, LeaseState>;
@@ -56,7 +59,15 @@ export interface StoreState {
   generation: number;
 }
 
+/** Immutable, so that views share it and a change can be detected by identity. Users and roles are in creation order. */
+export interface AccessState {
+  readonly users: ReadonlyMap<string, User>;
+  readonly roles: ReadonlyMap<string, Role>;
+}
+
 export interface SessionState {
+  /** The id of the user who opened the session, or 0 if a peer opened it. */
+  owner: number;
   /** The store's `generation` when this object was created. Views taken since then share the object. */
   generation: number;
   readonly ttlMs: number;
@@ -103,6 +114,7 @@ export function createStore(supportedVersion: number = machineVersion): StoreSta
     responseBytes: 0,
     history: createHistory(),
     limits: defaultStoreLimits,
+    access: { users: new Map(), roles: new Map() },
     sessions: createNumberMap(),
     leases: createKeyMap(),
     idleLeases: createKeyMap(),
@@ -123,8 +135,9 @@ export function bumpRevision(state: StoreState, revision: number): void {
   state.history = createHistory(revision);
 }
 
-export function createSession(ttlMs: number, generation: number): SessionState {
+export function createSession(ttlMs: number, generation: number, owner = 0): SessionState {
   return {
+    owner,
     generation,
     ttlMs,
     ackedBelow: 1,
@@ -242,6 +255,7 @@ export function viewOf(state: StoreState): StoreState {
     responseBytes: state.responseBytes,
     history: historyView(state.history),
     limits,
+    access: state.access,
     sessions: state.sessions.clone(),
     leases: state.leases.clone(),
     idleLeases: state.idleLeases.clone(),
@@ -268,6 +282,8 @@ export interface ApplyContext {
   readonly term: number;
   /** The session and sequence number of the command, if it has any. */
   readonly sender: { readonly session: number; readonly sequence: number } | undefined;
+  /** The id of the user who sent the command, or 0 if a peer sent it. */
+  user: number;
   /** The revision that all writes and grants of the entry share. Undefined until the first of them. */
   revision: number | undefined;
   /** The entry's writes, one per key. They become one history record. */
@@ -295,6 +311,7 @@ export function createContext(
     index,
     term,
     sender,
+    user: 0,
     revision: undefined,
     writes: [],
     ended: [],

@@ -2,7 +2,13 @@
  * The server for the client protocol. Accepts connections, connects the request handlers and background tasks
  * to the state machine, and times out overdue requests.
  */
-import { clientRole, machineOf, serverHello, validateClientHello } from "@quorate/client/internal";
+import {
+  clientRole,
+  effectiveCaller,
+  machineOf,
+  serverHello,
+  validateClientHello,
+} from "@quorate/client/internal";
 import type { CommandResult } from "@quorate/protocol";
 import {
   type Caller,
@@ -10,7 +16,6 @@ import {
   type Clock,
   type HandshakeResult,
   type Hello,
-  hasFullAccess,
   type Logger,
   nodeIdOf,
   type RaftNode,
@@ -18,6 +23,8 @@ import {
   type WorkQueue,
 } from "@quorate/raft";
 import type { Applied } from "../machine/index.ts";
+import { AccessControl } from "./access/accessControl.ts";
+import { AuditLog } from "./access/audit.ts";
 import { ClientConnection, type SharedCapacity } from "./connections/clientConnection.ts";
 import { Semaphore } from "./connections/semaphore.ts";
 import { UnsentResponses } from "./connections/unsentResponses.ts";
@@ -58,6 +65,7 @@ export interface ServerOptions {
 export interface ClientServer {
   /** Accepts or rejects the hello of a connection that is not from a peer. */
   accept(hello: Hello, caller: Caller): HandshakeResult;
+  readonly access: AccessControl;
   readonly sessionExpirer: SessionExpirer;
   readonly leaseStats: LeaseStats;
   /** The number of session expiries that this process has applied. */
@@ -101,6 +109,7 @@ function sharedCapacity(
 }
 
 class Server implements ClientServer {
+  readonly access: AccessControl;
   readonly sessionExpirer: SessionExpirer;
   readonly leaseStats: LeaseStats;
   sessionsExpired = 0;
@@ -123,6 +132,7 @@ class Server implements ClientServer {
     this.#ports = ports;
     this.#options = options;
     this.#shared = sharedCapacity(clock, options.limits, this.#connections);
+    this.access = new AccessControl({ node, store: host.store, audit: new AuditLog(clock, logger) });
     this.#queue = node.scheduler.queue("node");
     this.#waits = new LeaseWaits(
       clock,
@@ -178,13 +188,20 @@ class Server implements ClientServer {
       limits: options.limits,
       failed: (error) => this.#handler.failed(error),
     });
+    this.#followMachine(checker);
+  }
+
+  #followMachine(checker: CorruptionChecker): void {
+    const { host } = this.#ports;
     host.onApplied = (entry) => {
+      this.access.applied();
       this.#watches.hub.applied();
       this.#leaseTimers.applied();
       this.#keyExpirer.schedule();
       checker.applied(entry, host.store);
     };
     host.onRestored = () => {
+      this.access.applied();
       this.#waits.restored();
       this.#watches.hub.replaced();
     };
@@ -235,9 +252,8 @@ class Server implements ClientServer {
       const reason = `Unknown role ${JSON.stringify(hello.role ?? "")} in the hello. This node accepts only clients and peers.`;
       return { kind: "refuse", code: "ROLE", reason };
     }
-    if (!hasFullAccess(caller)) {
-      return { kind: "refuse", code: "UNAUTHENTICATED", reason: "The credential is not valid." };
-    }
+    const guard = this.access.authenticate(effectiveCaller(hello, caller));
+    if ("code" in guard) return guard;
     const validation = validateClientHello(hello);
     if (validation.kind === "refuse") return validation;
     if (this.#connections.size >= limits.maxConnections) {
@@ -254,6 +270,7 @@ class Server implements ClientServer {
           {
             clock: this.#ports.clock,
             handler: this.#handler,
+            guard,
             machine: machineOf(hello),
             watches: this.#watches,
             limits,
@@ -290,6 +307,7 @@ class Server implements ClientServer {
     this.#cancelDeadlines?.();
     for (const connection of [...this.#connections]) connection.close(reason);
     this.unsent.stop();
+    this.access.audit.flush();
     this.#waits.stop();
     this.#watches.stop();
     this.#handler.stop();

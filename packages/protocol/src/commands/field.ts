@@ -58,8 +58,8 @@ export function struct<Value>(fields: Fields<Value>): Field<Readonly<Value>> {
   };
 }
 
-/** A count followed by 1 to `max` items. */
-export function listOf<Item>(item: Field<Item>, max = maxBatchedItems): Field<readonly Item[]> {
+/** A count followed by `min` to `max` items. */
+export function listOf<Item>(item: Field<Item>, max = maxBatchedItems, min = 1): Field<readonly Item[]> {
   return {
     write(sink, items) {
       sink.varint(items.length);
@@ -67,9 +67,9 @@ export function listOf<Item>(item: Field<Item>, max = maxBatchedItems): Field<re
     },
     read: (reader, name) => readList(reader, name, max, () => item.read(reader, name)),
     validate: (items, name) =>
-      items.length >= 1 && items.length <= max
+      items.length >= min && items.length <= max
         ? firstProblem(items, (each) => item.validate(each, `item in ${name}`))
-        : `${name} must have 1 to ${max} items`,
+        : `${name} must have ${min} to ${max} items`,
   };
 }
 

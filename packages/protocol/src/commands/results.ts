@@ -42,6 +42,10 @@ export type CommandResult =
   /** The command would read or delete too much at once, and had no effect. `reason` names the limit. */
   | { readonly kind: "tooLarge"; readonly reason: string }
   | { readonly kind: "limitsSet"; readonly limits: StoreLimits }
+  /** `id` identifies the user or token that the command created, if any. */
+  | { readonly kind: "accessChanged"; readonly id: number }
+  /** The sender lost a permission after the command was proposed. The command had no effect. */
+  | { readonly kind: "denied" }
   /** The result of a no-op entry, a configuration entry, or an outdated expiry. */
   | { readonly kind: "nothing" }
   | LeaseResult;

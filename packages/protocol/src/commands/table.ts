@@ -5,6 +5,7 @@
  * each proposal has exactly one. An opcode never changes its meaning, because old entries stay in logs.
  */
 import { ByteCounter, ByteReader, type ByteSink, ByteWriter } from "../bytes.ts";
+import { accessCommands, type Principal, principalField } from "./access.ts";
 import { adminCommands } from "./admin.ts";
 import { type CommandSpec, type Field, nonNegative, positive } from "./field.ts";
 import { kvCommands } from "./kv.ts";
@@ -18,6 +19,7 @@ export const commandSpecs = {
   ...sessionCommands,
   ...leaseCommands,
   ...adminCommands,
+  ...accessCommands,
 };
 
 export type CommandKind = keyof typeof commandSpecs;
@@ -85,11 +87,33 @@ export function encodeProposal({ origin, command }: Proposal): Uint8Array {
   return writer.bytes;
 }
 
+/** Differs from `encodingVersion`, so a server rejects a proposal to which the client itself added a principal. */
+const principalMarker = 0x80;
+
+/** Prepends the user who sent a proposal. The state machine then checks that user's permissions. */
+export function asPrincipal(proposal: Uint8Array, principal: Principal): Uint8Array {
+  const counter = new ByteCounter();
+  principalField.write(counter, principal);
+  const writer = new ByteWriter(1 + counter.length + proposal.length);
+  writer.byte(principalMarker);
+  principalField.write(writer, principal);
+  writer.bytes.set(proposal, 1 + counter.length);
+  return writer.bytes;
+}
+
+function readPrincipal(reader: ByteReader): Principal {
+  reader.byte("marker");
+  return principalField.read(reader, "principal");
+}
+
 /** Decodes a proposal and never throws. The values of puts are views of `bytes`. Everything else is copied. */
 export function decodeProposal(
   bytes: Uint8Array,
-): { readonly kind: "proposal"; readonly proposal: Proposal } | Malformed {
+):
+  | { readonly kind: "proposal"; readonly proposal: Proposal; readonly principal?: Principal | undefined }
+  | Malformed {
   const reader = new ByteReader(bytes);
+  const principal = bytes[0] === principalMarker ? readPrincipal(reader) : undefined;
   const version = reader.byte("version");
   if (version !== encodingVersion) reader.fail(`its version is ${version}, not ${encodingVersion}`);
   const row = byOpcode.get(reader.byte("command"));
@@ -100,7 +124,7 @@ export function decodeProposal(
   const problem = reader.problem ?? row.codec.validate(fields, row.kind) ?? originProblem(origin);
   if (problem !== undefined) return malformed(problem);
   fields.kind = row.kind;
-  return { kind: "proposal", proposal: { origin, command: fields as Command } };
+  return { kind: "proposal", proposal: { origin, command: fields as Command }, principal };
 }
 
 function malformed(problem: string): Malformed {

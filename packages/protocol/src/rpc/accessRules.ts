@@ -29,6 +29,7 @@ export const requestRules: RequestRules = {
   // Every client needs the members and the leader to route its requests.
   status: "user",
   listMembers: "user",
+  listAccess: "admin",
   transfer: "admin",
   changeMembers: "admin",
   joinCluster: "peer",

@@ -52,6 +52,8 @@ export type RequestBody =
       /** If true, the node is promoted when it has caught up. Otherwise it stays a learner. */
       readonly votes: boolean;
     }
+  /** A linearizable read of all users and roles. */
+  | { readonly kind: "listAccess" }
   | SnapshotRequest
   | LeaseRequest
   | WatchMessage;
@@ -205,6 +207,8 @@ export type ResponseBody =
       /** Present only if requested. */
       readonly count?: number;
     }
+  /** `listing` is an encoded `AccessListing`. */
+  | { readonly kind: "access"; readonly listing: Uint8Array }
   | { readonly kind: "keptAlive"; readonly alive: boolean }
   | { readonly kind: "status"; readonly status: ReportedStatus }
   | { readonly kind: "failed"; readonly failure: Failure }

@@ -61,6 +61,7 @@ const bodyKinds = [
   "renewAll",
   "listSessions",
   "listCandidates",
+  "listAccess",
 ] as const;
 const consistencies: readonly Consistency[] = ["linearizable", "local"];
 
@@ -106,6 +107,7 @@ export function requestToWire(request: Request): unknown[] {
       return [id, timeoutMs, kind, body.session];
     case "status":
     case "listMembers":
+    case "listAccess":
     case "takeSnapshot":
       return [id, timeoutMs, kind];
     case "snapshotPart":
@@ -178,6 +180,7 @@ function bodyFromWire(
     }
     case "status":
     case "listMembers":
+    case "listAccess":
       return isTuple(fields, 3) ? { kind } : undefined;
     case "transfer": {
       const target = fields[3];

@@ -24,6 +24,7 @@ import {
   snapshotResponseFromWire,
 } from "./admin.ts";
 import {
+  copyOf,
   decodeArray,
   enumAt,
   integersFrom,
@@ -76,6 +77,7 @@ const bodyKinds = [
   "renewedAll",
   "sessions",
   "candidates",
+  "access",
 ] as const;
 const outcomes: readonly Failure["outcome"][] = ["none", "unknown"];
 const lifecycles: readonly ReportedStatus["lifecycle"][] = [
@@ -106,6 +108,8 @@ export function responseToWire(response: Response): unknown[] {
       return [id, kind, optionalPairToWire(body.pair), body.revision];
     case "listed":
       return listedToWire(id, kind, body);
+    case "access":
+      return [id, kind, body.listing];
     case "keptAlive":
       return [id, kind, body.alive];
     case "status":
@@ -163,6 +167,10 @@ function bodyFromWire(
       return isTuple(fields, 4) ? gotFromWire(fields[2], fields[3]) : undefined;
     case "listed":
       return listedFromWire(fields);
+    case "access":
+      return isTuple(fields, 3) && fields[2] instanceof Uint8Array
+        ? { kind, listing: copyOf(fields[2]) }
+        : undefined;
     case "keptAlive": {
       const alive = fields[2];
       return isTuple(fields, 3) && isBoolean(alive) ? { kind, alive } : undefined;

@@ -51,6 +51,8 @@ const resultKinds = [
   "limitsSet",
   "responsesFull",
   "gracePeriod",
+  "accessChanged",
+  "denied",
 ] as const;
 
 export function resultToWire(result: CommandResult): unknown[] {
@@ -73,8 +75,11 @@ export function resultToWire(result: CommandResult): unknown[] {
     case "alreadyAcknowledged":
     case "beyondWindow":
     case "responsesFull":
+    case "denied":
     case "nothing":
       return [kind];
+    case "accessChanged":
+      return [kind, result.id];
     case "transacted":
     case "quotaExceeded":
     case "tooLarge":
@@ -102,6 +107,8 @@ export function resultFromWire(value: unknown): CommandResult | undefined {
     }
     case "conflict":
       return isTuple(fields, 2) && isInteger(first, 0) ? { kind, modRevision: first } : undefined;
+    case "accessChanged":
+      return isTuple(fields, 2) && isInteger(first, 1) ? { kind, id: first } : undefined;
     case "sessionOpened":
       return isTuple(fields, 2) && isInteger(first, 1) ? { kind, session: first } : undefined;
     case "sessionClosed":
@@ -113,6 +120,7 @@ export function resultFromWire(value: unknown): CommandResult | undefined {
     case "alreadyAcknowledged":
     case "beyondWindow":
     case "responsesFull":
+    case "denied":
     case "nothing":
       return isTuple(fields, 1) ? { kind } : undefined;
     case "transacted":

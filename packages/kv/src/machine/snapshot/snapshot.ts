@@ -11,6 +11,7 @@
 
 import { ByteReader } from "@quorate/protocol";
 import { createStore, type StoreState } from "../state.ts";
+import { ownersSection, rolesSection, usersSection } from "./accessSections.ts";
 import { ContentWriter, frameHeaderBytes, type SectionRestoration, type StateSection } from "./format.ts";
 import {
   acquisitionsSection,
@@ -59,10 +60,13 @@ export function* writeContent(view: StoreState, bytesOfFrame: number = frameByte
 const sections: readonly StateSection[] = [
   versionSection,
   revisionSection,
+  rolesSection,
+  usersSection,
   pairsSection,
   keyClockSection,
   keyTimersSection,
   sessionsSection,
+  ownersSection,
   responsesSection,
   idleTimesSection,
   attachmentsSection,

@@ -5,7 +5,7 @@
  * read its responses. A client that breaks the protocol is disconnected, and no other client is affected.
  */
 import { requestBytes, responseBytes } from "@quorate/client/internal";
-import type { Request, ResponseBody } from "@quorate/protocol";
+import type { Request, RequestBody, ResponseBody } from "@quorate/protocol";
 import {
   type Cancel,
   type Channel,
@@ -17,7 +17,8 @@ import {
   type WorkClass,
   type WorkQueue,
 } from "@quorate/raft";
-import type { RequestContext, UnaryRequest } from "../handlers/context.ts";
+import { type Guard, permissionsChanged } from "../access/guard.ts";
+import type { RequestContext, Respond, UnaryRequest } from "../handlers/context.ts";
 import type { RequestHandler } from "../handlers/dispatch.ts";
 import type { WriteCost } from "../handlers/writeCost.ts";
 import type { ServerLimits } from "../limits.ts";
@@ -53,6 +54,7 @@ export interface ConnectionPorts {
   readonly logger: Logger;
   readonly scheduler: Scheduler;
   readonly handler: RequestHandler;
+  readonly guard: Guard;
   /** The newest version of the state machine that the client knows. */
   readonly machine: number;
   readonly watches: WatchService;
@@ -71,6 +73,8 @@ interface Pending {
   /** The queued work. It is cleared when the request is answered, so that a paused queue retains no payload. */
   step: (() => boolean) | undefined;
   cancel: Cancel | undefined;
+  /** Writes the response to the audit log. */
+  record: Respond | undefined;
 }
 
 /**
@@ -78,6 +82,11 @@ interface Pending {
  * sessions.
  */
 const reservedKeepAlives = 128;
+/** After a revocation, the connection waits for up to this many intervals, so that writes get their results. */
+const drainIntervals = 50;
+const drainIntervalMs = 20;
+/** A denial waits at least this long for its confirmation, because a watch has no timeout of its own. */
+const minDenialTimeoutMs = 2_000;
 
 export class ClientConnection {
   readonly #ports: ConnectionPorts;
@@ -91,6 +100,8 @@ export class ClientConnection {
   readonly #urgent: WorkQueue;
   readonly #reads: WorkQueue;
   readonly #writes: WorkQueue;
+  /** Stops listening for a revocation, or cancels the timer that follows one. */
+  #cancelRevocation: Cancel;
   #bytes = 0;
   #keepAlives = 0;
   /** Tasks in `#reads` and `#writes`, including those of requests that timed out. */
@@ -124,6 +135,10 @@ export class ClientConnection {
       queue: this.#queue("client"),
       writer: this.#writer,
     });
+    this.#cancelRevocation = ports.guard.onRevoked(() => {
+      this.#writer.isRevoked = true;
+      this.#closeWhenDrained(drainIntervals);
+    });
     ports.watches.join(this.#watches);
     channel.open({
       readable: (read) => this.#reader.readable(read),
@@ -151,6 +166,16 @@ export class ClientConnection {
     }
   }
 
+  /** The client reconnects, and its watches and waiting requests are authorized again. */
+  #closeWhenDrained(intervals: number): void {
+    const isDrained = this.#requests.size === 0 || intervals === 0;
+    this.#cancelRevocation();
+    this.#cancelRevocation = this.#ports.clock.after(drainIntervalMs, () => {
+      if (isDrained) this.close("the permissions of this client have changed");
+      else this.#closeWhenDrained(intervals - 1);
+    });
+  }
+
   #queue(workClass: WorkClass): WorkQueue {
     return this.#ports.scheduler.queue(workClass, (error) => {
       this.#ports.logger.error({ err: error }, "Closed a client connection after an internal error.");
@@ -164,6 +189,7 @@ export class ClientConnection {
       this.close(`request id ${id} is already in use`);
       return;
     }
+    if (!this.#authorize(request)) return;
     switch (body.kind) {
       case "watch":
         this.#watches.begin(id, body);
@@ -181,28 +207,79 @@ export class ClientConnection {
     }
   }
 
+  /** Returns true if the request may run. Otherwise responds with a failure. */
+  #authorize({ id, timeoutMs, body }: Request): boolean {
+    const { guard, handler } = this.#ports;
+    if (this.#writer.isRevoked) {
+      this.#writer.send(id, handler.failed(permissionsChanged()));
+      return false;
+    }
+    if (guard.lacksFor(body) === undefined) return true;
+    const pending = this.#register(id, Math.max(timeoutMs, minDenialTimeoutMs), body, "request");
+    // This node may not have applied a new permission yet.
+    if (pending !== undefined)
+      this.#confirm(pending, body, () => this.#respond(pending, handler.failed(permissionsChanged())));
+    return false;
+  }
+
+  /** Checks the request again after this node has applied every acknowledged change of users and roles. */
+  #confirm(pending: Pending, body: RequestBody, allowed: () => void): void {
+    const { guard, handler } = this.#ports;
+    const fail = (error: QuorateError): void => this.#respond(pending, handler.failed(error));
+    const check = (): void => {
+      const lacking = guard.lacksFor(body);
+      if (this.#writer.isRevoked) fail(permissionsChanged());
+      else if (lacking !== undefined) fail(guard.deny(body, lacking));
+      else if (this.#requests.get(pending.id) === pending) allowed();
+    };
+    handler.reads.add(() => this.#urgent.add(check), fail);
+  }
+
   #admit({ id, timeoutMs }: Request, body: UnaryRequest): void {
-    const { clock, handler, machine, expect } = this.#ports;
-    const kind = kindOf(body);
+    const { guard, handler, machine } = this.#ports;
+    const pending = this.#register(id, timeoutMs, body, kindOf(body));
+    if (pending === undefined) return;
+    const handle = (): void => {
+      pending.cancel = handler.handle(body, {
+        guard,
+        machine,
+        timeoutMs,
+        urgent: this.#urgent,
+        respond: (response) => this.#respond(pending, response),
+        read: (read) => this.#read(pending, read),
+        write: (cost, propose) => this.#write(pending, cost, propose),
+      });
+    };
+    pending.record = guard.recorderFor(body);
+    // The state machine checks commands again, but not other actions, such as membership changes.
+    const isUnchecked = pending.record !== undefined && body.kind !== "execute";
+    if (isUnchecked && guard.principal !== undefined) this.#confirm(pending, body, handle);
+    else handle();
+  }
+
+  /** Counts a request towards the limits. Responds and returns undefined if it exceeds one. */
+  #register(id: number, timeoutMs: number, body: RequestBody, kind: Pending["kind"]): Pending | undefined {
+    const { clock, handler, expect } = this.#ports;
     const refusal = this.#refusal(kind);
     if (refusal !== undefined) {
       this.#writer.send(id, handler.failed(new QuorateError("OVERLOADED", refusal, { retryable: true })));
-      return;
+      return undefined;
     }
     const deadlineMs = clock.nowMs() + timeoutMs;
     const bytes = kind === "wait" ? 0 : requestBytes(body);
-    const pending: Pending = { id, kind, bytes, deadlineMs, step: undefined, cancel: undefined };
+    const pending: Pending = {
+      id,
+      kind,
+      bytes,
+      deadlineMs,
+      step: undefined,
+      cancel: undefined,
+      record: undefined,
+    };
     this.#tableOf(pending).set(id, pending);
     this.#count(pending, 1);
-    pending.cancel = handler.handle(body, {
-      machine,
-      timeoutMs,
-      urgent: this.#urgent,
-      respond: (response) => this.#respond(pending, response),
-      read: (read) => this.#read(pending, read),
-      write: (cost, propose) => this.#write(pending, cost, propose),
-    });
     if (kind !== "wait") expect();
+    return pending;
   }
 
   #refusal(kind: Pending["kind"]): string | undefined {
@@ -284,8 +361,9 @@ export class ClientConnection {
     });
   }
 
-  /** Does nothing if the request was answered before. */
+  /** Sends nothing if the request was answered before. */
   #respond(pending: Pending, body: ResponseBody): void {
+    pending.record?.(body);
     if (this.#remove(pending)) this.#writer.send(pending.id, body);
   }
 
@@ -315,6 +393,7 @@ export class ClientConnection {
   #end(reason: string): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#cancelRevocation();
     this.#reader.close();
     this.#writer.close();
     this.#urgent.run(this.#removeAll());

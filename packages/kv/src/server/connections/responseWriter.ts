@@ -22,6 +22,8 @@ const settlingHops = 8;
 const batchBytes = 131_072;
 
 export class ResponseWriter implements Recipient {
+  /** If true, only failures and the results of writes are sent. The state machine has authorized those results. */
+  isRevoked = false;
   readonly #ports: WriterPorts;
   #batches: { readonly responses: Response[]; bytes: number }[] = [];
   #queuedBytes = 0;
@@ -52,6 +54,7 @@ export class ResponseWriter implements Recipient {
 
   send(id: number, body: ResponseBody): void {
     if (this.#isClosed) return;
+    if (this.isRevoked && body.kind !== "failed" && body.kind !== "executed") return;
     let batch = this.#batches.at(-1);
     if (batch === undefined || batch.bytes >= batchBytes) {
       batch = { responses: [], bytes: 0 };

@@ -1,11 +1,14 @@
 import type { RequestBody, ResponseBody, WatchMessage } from "@quorate/protocol";
 import type { Steps, WorkQueue } from "@quorate/raft";
+import type { Guard } from "../access/guard.ts";
 import type { WriteCost } from "./writeCost.ts";
 
 export type Respond = (body: ResponseBody) => void;
 
 /** How one request is scheduled and answered. */
 export interface RequestContext {
+  /** It has already authorized the request. */
+  readonly guard: Guard;
   /** The newest state machine version that the client supports. */
   readonly machine: number;
   readonly timeoutMs: number;

@@ -1,9 +1,11 @@
 /** Dispatches client requests. Each request gets exactly one response, which is a result or a failure. */
 
 import {
+  asPrincipal,
   type CommandResult,
   commandSpecs,
   decodeProposal,
+  encodeListing,
   encodeProposal,
   type LeaseRequest,
   maxSessionTtlMs,
@@ -24,6 +26,7 @@ import {
   type RaftNode,
 } from "@quorate/raft";
 import { graceWarning, quotaAlarm, revision } from "../../machine/index.ts";
+import { permissionsChanged } from "../access/guard.ts";
 import { asQuorateError, failureOf, notLeader } from "../errors.ts";
 import type { MachineHost } from "../stateMachine.ts";
 import type { CorruptionChecker } from "../tasks/corruptionChecker.ts";
@@ -124,8 +127,18 @@ export class RequestHandler {
           respond(response.kind === "sessionState" ? { kind: "keptAlive", alive: response.alive } : response);
         });
         return;
-      case "status":
-        respond({ kind: "status", status: this.#status() });
+      case "status": {
+        const status = this.#status();
+        // Warnings can name the leases of other users.
+        const isMonitor = context.guard.lacks("monitor") === undefined;
+        respond({ kind: "status", status: isMonitor ? status : { ...status, warnings: [] } });
+        return;
+      }
+      case "listAccess":
+        this.#reads.add(
+          () => context.read(() => this.#listAccess()),
+          (error) => respond(this.failed(error)),
+        );
         return;
       case "transfer":
         this.#transfer(body.target, respond);
@@ -155,6 +168,15 @@ export class RequestHandler {
     }
   }
 
+  #listAccess(): ResponseBody {
+    const { access } = this.#ports.host.store;
+    const users = [...access.users.values()].map((user) => ({
+      ...user,
+      tokens: user.tokens.map(({ id }) => ({ id, hash: "" })),
+    }));
+    return { kind: "access", listing: encodeListing({ users, roles: [...access.roles.values()] }) };
+  }
+
   #orFailure(response: () => ResponseBody): ResponseBody {
     try {
       return response();
@@ -178,7 +200,7 @@ export class RequestHandler {
     return leaderAddress ?? candidateAddress ?? "";
   }
 
-  #execute(proposal: Uint8Array, { respond, write }: RequestContext): void {
+  #execute(proposal: Uint8Array, { respond, write, guard: { principal } }: RequestContext): void {
     const { host, node, upgrade } = this.#ports;
     const version = versionOfProposal(proposal);
     if (version > host.store.version) {
@@ -194,8 +216,9 @@ export class RequestHandler {
     write(
       () => writeCost(host.store, proposal),
       () =>
-        this.#propose(proposal).then(
-          ({ result }) => ({ kind: "executed", result }),
+        this.#propose(principal === undefined ? proposal : asPrincipal(proposal, principal)).then(
+          ({ result }) =>
+            result.kind === "denied" ? this.failed(permissionsChanged()) : { kind: "executed", result },
           (error: unknown) => this.failed(asQuorateError(error)),
         ),
     );

@@ -1,0 +1,159 @@
+/** Implements `cluster.users` and `cluster.roles`. The client generates each token and sends only its hash. */
+import { createHash } from "node:crypto";
+import {
+  type AccessListing,
+  accessCommands,
+  type ByteString,
+  byteStringOf,
+  type CommandOf,
+  decodeListing,
+  formatToken,
+  type Permission,
+  type Role,
+  textOfByteString,
+  utf8ByteString,
+} from "@quorate/protocol";
+import { QuorateError, type Random, randomHex } from "@quorate/raft";
+import type { ClusterRoles, ClusterUsers, Permissions } from "./api/access.ts";
+import type { RequestOptions } from "./api/types.ts";
+import { checkOptions } from "./options.ts";
+import { type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
+import { unexpected, type Writer } from "./session/writer.ts";
+
+interface AccessPorts extends RequestPorts {
+  readonly writer: Writer;
+  /** The system implementation is cryptographically secure. */
+  readonly random: Random;
+}
+
+const secretDigits = 64;
+
+/** A secret has 256 random bits, so it needs neither a salt nor a slow hash function. */
+export function hashSecret(secret: string): ByteString {
+  return byteStringOf(createHash("sha256").update(secret).digest());
+}
+
+export function accessMethods(ports: AccessPorts): { users: ClusterUsers; roles: ClusterRoles } {
+  return { users: clusterUsers(ports), roles: clusterRoles(ports) };
+}
+
+function clusterUsers(ports: AccessPorts): ClusterUsers {
+  return {
+    async list(options = {}) {
+      const { users } = await list(ports, checkOptions("users.list", options));
+      return users.map(({ name, roles, tokens }) => ({ name, roles, tokens: tokens.map(({ id }) => id) }));
+    },
+    async add(name, options = {}) {
+      const { roles, withToken = true, ...request } = checkOptions("users.add", options);
+      const secret = randomHex(ports.random, secretDigits);
+      const hashes = withToken ? [hashSecret(secret)] : [];
+      const id = await change(
+        ports,
+        { kind: "addUser", name, roles: arrayOf(roles, "roles"), hashes },
+        request,
+      );
+      return withToken ? formatToken(name, id, secret) : "";
+    },
+    async remove(name, options = {}) {
+      await change(ports, { kind: "removeUser", name }, checkOptions("users.remove", options));
+    },
+    async grant(name, role, options = {}) {
+      await change(ports, { kind: "grantRole", name, role }, checkOptions("users.grant", options));
+    },
+    async revoke(name, role, options = {}) {
+      await change(ports, { kind: "revokeRole", name, role }, checkOptions("users.revoke", options));
+    },
+    async rotate(name, options = {}) {
+      const request = checkOptions("users.rotate", options);
+      const secret = randomHex(ports.random, secretDigits);
+      const id = await change(ports, { kind: "addToken", name, hash: hashSecret(secret) }, request);
+      return formatToken(name, id, secret);
+    },
+    async revokeToken(name, token, options = {}) {
+      const request = checkOptions("users.revokeToken", options);
+      const user = (await list(ports, request)).users.find((each) => each.name === name);
+      if (user === undefined) throw invalid(`The user ${JSON.stringify(name)} does not exist.`);
+      const all = user.tokens.map(({ id }) => id);
+      const ids = token === "all" ? all : token === "old" ? all.slice(0, -1) : [token];
+      if (ids.length > 0) await change(ports, { kind: "revokeTokens", name, ids }, request);
+      return ids;
+    },
+  };
+}
+
+function clusterRoles(ports: AccessPorts): ClusterRoles {
+  const prefixes = ({ permissions }: Role, wanted: Permission["access"]): string[] =>
+    permissions.filter(({ access }) => access === wanted).map(({ prefix }) => textOfByteString(prefix));
+  return {
+    async list(options = {}) {
+      const { roles } = await list(ports, checkOptions("roles.list", options));
+      return roles.map((role) => ({
+        name: role.name,
+        read: prefixes(role, "read"),
+        write: prefixes(role, "write"),
+      }));
+    },
+    async add(name, options = {}) {
+      const checked = checkOptions("roles.add", options);
+      await change(ports, { kind: "addRole", name, permissions: permissionsOf(checked) }, checked);
+    },
+    async remove(name, options = {}) {
+      await change(ports, { kind: "removeRole", name }, checkOptions("roles.remove", options));
+    },
+    async grant(name, options = {}) {
+      const checked = checkOptions("roles.grant", options);
+      const permissions = permissionsOf(checked);
+      if (permissions.length === 0) throw invalid("Specify at least one prefix to read or write.");
+      await change(ports, { kind: "grantPermissions", name, permissions }, checked);
+    },
+    async revoke(name, prefix, options = {}) {
+      const request = checkOptions("roles.revoke", options);
+      await change(ports, { kind: "revokePermission", name, prefix: prefixOf(prefix) }, request);
+    },
+  };
+}
+
+async function list(ports: AccessPorts, options: RequestOptions): Promise<AccessListing> {
+  const { body } = await runCall(ports, options, (context) =>
+    ports.retrier.call({ kind: "listAccess" }, reading, context),
+  );
+  const listing = body.kind === "access" ? decodeListing(body.listing) : undefined;
+  if (listing === undefined) throw unexpectedResponse("a list of users and roles", body, "none");
+  return listing;
+}
+
+/** Returns the id of the user or token that the command created. */
+async function change(
+  ports: AccessPorts,
+  command: CommandOf<keyof typeof accessCommands>,
+  options: RequestOptions,
+): Promise<number> {
+  const problem = accessCommands[command.kind].codec.validate(command as never, command.kind);
+  if (problem !== undefined) throw invalid(`Invalid argument: ${problem}.`);
+  const { result, earlierUnanswered } = await runCall(ports, options, (context) =>
+    ports.writer.execute(command, context),
+  );
+  if (result.kind !== "accessChanged") throw unexpected(result, earlierUnanswered);
+  return result.id;
+}
+
+function permissionsOf(given: Permissions): Permission[] {
+  return (["read", "write"] as const).flatMap((access) =>
+    arrayOf(given[access], access).map((prefix) => ({ prefix: prefixOf(prefix), access })),
+  );
+}
+
+function prefixOf(prefix: string): ByteString {
+  const bytes = typeof prefix === "string" ? utf8ByteString(prefix) : undefined;
+  if (bytes === undefined) throw invalid("A prefix must be a string of valid Unicode.");
+  return bytes;
+}
+
+function arrayOf(items: readonly string[] | undefined, option: string): string[] {
+  if (items !== undefined && !Array.isArray(items)) throw invalid(`${option} must be an array of strings.`);
+  return [...(items ?? [])];
+}
+
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_ARGUMENT", message);
+}

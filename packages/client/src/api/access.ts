@@ -1,0 +1,62 @@
+import type { RequestOptions } from "./types.ts";
+
+/** Prefixes of keys, lease names and recipe names. The empty prefix matches everything. */
+export interface Permissions {
+  readonly read?: readonly string[];
+  /** Write permission includes read permission. */
+  readonly write?: readonly string[];
+}
+
+export interface RoleInfo extends Required<Permissions> {
+  readonly name: string;
+}
+
+export interface UserInfo {
+  readonly name: string;
+  readonly roles: readonly string[];
+  /** The ids of the valid tokens, oldest first. A token has the form `quorate_USER_ID_SECRET`. */
+  readonly tokens: readonly number[];
+}
+
+export interface AddUserOptions extends RequestOptions {
+  /** Names of existing roles, including the built-in `admin` and `monitor`. Default: none. */
+  readonly roles?: readonly string[];
+  /** If false, the user gets no token and needs a client certificate. Default: true. */
+  readonly withToken?: boolean;
+}
+
+/**
+ * Manages users. Every method requires the `admin` role or the peer credential, and otherwise rejects with
+ * `PERMISSION_DENIED`. An invalid, unknown or duplicate name causes `INVALID_ARGUMENT`, and a limit `TOO_LARGE`.
+ */
+export interface ClusterUsers {
+  /** Returns all users, oldest first. The read is linearizable. */
+  list(options?: RequestOptions): Promise<readonly UserInfo[]>;
+  /** Creates a user and returns its token, or "" without one. The cluster stores only a hash of the token. */
+  add(name: string, options?: AddUserOptions): Promise<string>;
+  /** Removes a user and closes its connections. Its sessions expire after their TTL. */
+  remove(name: string, options?: RequestOptions): Promise<void>;
+  grant(name: string, role: string, options?: RequestOptions): Promise<void>;
+  revoke(name: string, role: string, options?: RequestOptions): Promise<void>;
+  /** Returns a new token. Earlier tokens stay valid until they are revoked. A user can have eight tokens. */
+  rotate(name: string, options?: RequestOptions): Promise<string>;
+  /** Revokes one token by its id, all but the newest (`"old"`), or `"all"`. Returns the revoked ids. */
+  revokeToken(
+    name: string,
+    token: number | "old" | "all",
+    options?: RequestOptions,
+  ): Promise<readonly number[]>;
+}
+
+/** Manages roles. The requirements and errors are those of `ClusterUsers`. */
+export interface ClusterRoles {
+  /** Returns all roles except the built-in ones, oldest first. The read is linearizable. */
+  list(options?: RequestOptions): Promise<readonly RoleInfo[]>;
+  add(name: string, options?: Permissions & RequestOptions): Promise<void>;
+  /** Removes a role and takes it from its users. */
+  remove(name: string, options?: RequestOptions): Promise<void>;
+  /** Adds permissions. If the role already has a permission for the same prefix, it is replaced. */
+  grant(name: string, options: Permissions & RequestOptions): Promise<void>;
+  /** Removes the permission for exactly this prefix. */
+  revoke(name: string, prefix: string, options?: RequestOptions): Promise<void>;
+}

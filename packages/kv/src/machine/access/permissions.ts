@@ -1,0 +1,132 @@
+/** Decides what a user may do. The server and the state machine use the same functions. */
+import {
+  type AccessLevel,
+  type AccessRule,
+  type ByteString,
+  type Command,
+  commandSpecs,
+  type KeyRange,
+  keyAfter,
+  mayWrite,
+  type Principal,
+  type Proposal,
+  prefixRange,
+  type Requirement,
+  recipeRoot,
+  textOfByteString,
+  type User,
+} from "@quorate/protocol";
+import type { AccessState, SessionState, StoreState } from "../state.ts";
+
+const recipeRange = prefixRange(recipeRoot);
+/** Recipes nest. For example, the key of a checkpoint contains the name of a shard's lease. */
+const maxRecipeDepth = 4;
+const maxShownBytes = 200;
+
+/** Returns undefined if the user was removed or the token was revoked. */
+export function userOf({ users }: AccessState, { user: name, via, id }: Principal): User | undefined {
+  const user = users.get(name);
+  const isValid = via === "token" ? user?.tokens.some((token) => token.id === id) : user?.id === id;
+  return isValid ? user : undefined;
+}
+
+/**
+ * Returns what the user lacks, or undefined if the user meets the requirements. The text repeats only what the request
+ * contains, so it reveals no data.
+ */
+export function denial(
+  state: StoreState,
+  user: User,
+  required: AccessLevel | readonly Requirement[],
+): string | undefined {
+  if (required === "peer") return "the peer credential";
+  if (required === "user" || user.roles.includes("admin")) return undefined;
+  if (typeof required === "string") return user.roles.includes(required) ? undefined : `the role ${required}`;
+  for (const requirement of required) {
+    if ("session" in requirement) {
+      // The handler reports a session that has ended.
+      const owner = state.sessions.get(requirement.session)?.owner ?? user.id;
+      if (owner !== user.id) return `access to session ${requirement.session}`;
+    } else if (!isPermitted(state.access, user, requirement.kind, requirement.range)) {
+      return `${requirement.kind} permission for ${formatRange(requirement.range)}`;
+    }
+  }
+  return undefined;
+}
+
+export function proposalDenial(
+  state: StoreState,
+  user: User,
+  { origin, command }: Proposal,
+): string | undefined {
+  const rule = commandSpecs[command.kind].access as "internal" | AccessRule<Command>;
+  if (rule === "internal") return "access to internal commands";
+  return (
+    denial(state, user, origin.kind === "session" ? [{ kind: "own", session: origin.session }] : []) ??
+    denial(state, user, typeof rule === "string" ? rule : rule(command))
+  );
+}
+
+/** Checks that the user may still write the leases and the attached keys of one of its sessions. */
+export function heldDenial(
+  state: StoreState,
+  user: User,
+  { acquisitions, keys }: SessionState,
+): string | undefined {
+  const leases = [...acquisitions.values()].flatMap(({ names }) => names);
+  return denial(state, user, [...leases, ...keys].map(mayWrite));
+}
+
+/** Returns true if the principal has lost its credential, a role or a permission. */
+export function isNarrowed(before: AccessState, after: AccessState, principal: Principal): boolean {
+  const user = userOf(after, principal);
+  if (user === undefined) return true;
+  return (userOf(before, principal)?.roles ?? []).some((name) => {
+    if (!user.roles.includes(name)) return true;
+    const [old = [], current = []] = [before, after].map(({ roles }) => roles.get(name)?.permissions);
+    return (
+      old !== current &&
+      !old.every(({ prefix, access }) =>
+        current.some((kept) => kept.prefix === prefix && (kept.access === "write" || access === "read")),
+      )
+    );
+  });
+}
+
+/** One permission must cover the whole range. A range is never filtered, because the result would look complete. */
+function isPermitted({ roles }: AccessState, user: User, wanted: "read" | "write", whole: KeyRange): boolean {
+  let range: KeyRange | undefined = whole;
+  for (let depth = 0; range !== undefined && depth <= maxRecipeDepth; depth += 1) {
+    for (const name of user.roles) {
+      for (const { prefix, access } of roles.get(name)?.permissions ?? []) {
+        if ((access === "write" || wanted === "read") && covers(prefix, range)) return true;
+      }
+    }
+    range = recipeNames(range);
+  }
+  return false;
+}
+
+function covers(prefix: ByteString, { from, to }: KeyRange): boolean {
+  if (prefix === "") return true;
+  if (!from.startsWith(prefix)) return false;
+  const end = prefixRange(prefix).to;
+  if (end !== "" && (to === "" || to > end)) return false;
+  // A prefix such as "q" must not give access to the recipes of other users.
+  return prefix.startsWith(recipeRoot) || from >= recipeRange.to || to <= recipeRange.from;
+}
+
+/** Removes `quorate/KIND/` from both bounds. Returns undefined unless both continue after the same such prefix. */
+function recipeNames({ from, to }: KeyRange): KeyRange | undefined {
+  const length = from.startsWith(recipeRoot) ? from.indexOf("/", recipeRoot.length) + 1 : 0;
+  if (length === 0 || to.length <= length || !to.startsWith(from.slice(0, length))) return undefined;
+  return { from: from.slice(length), to: to.slice(length) };
+}
+
+function formatRange({ from, to }: KeyRange): string {
+  const quote = (key: ByteString): string => JSON.stringify(textOfByteString(key.slice(0, maxShownBytes)));
+  if (to === keyAfter(from)) return quote(from);
+  return to === prefixRange(from).to
+    ? `the prefix ${quote(from)}`
+    : `the range from ${quote(from)} to ${quote(to)}`;
+}

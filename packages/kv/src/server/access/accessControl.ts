@@ -1,0 +1,85 @@
+/** Maps credentials to users, and reports changes of users and roles to their guards. */
+import { timingSafeEqual } from "node:crypto";
+import { hashSecret } from "@quorate/client/internal";
+import { bytesOf, type Principal, parseToken } from "@quorate/protocol";
+import { type Caller, hasFullAccess, type Refusal } from "@quorate/raft";
+import { type AccessState, userOf } from "../../machine/index.ts";
+import type { AuditLog } from "./audit.ts";
+import { Guard, type GuardPorts } from "./guard.ts";
+
+export class AccessControl {
+  readonly audit: AuditLog;
+  readonly #ports: GuardPorts;
+  readonly #lastIndexAtStart: number;
+  #known: AccessState;
+
+  constructor(ports: Pick<GuardPorts, "node" | "store" | "audit">) {
+    this.audit = ports.audit;
+    this.#ports = { ...ports, listeners: new Set(), checked: new WeakMap() };
+    this.#known = ports.store.access;
+    this.#lastIndexAtStart = ports.node.status().lastIndex;
+  }
+
+  /** Refuses with `UNAUTHENTICATED`, or with `STARTING` if this node may not have applied the credential yet. */
+  authenticate(caller: Caller): Guard | Refusal {
+    if (caller.kind === "token") return this.#byToken(caller.token);
+    if (caller.kind === "certificate") return this.#byCertificate(caller.name);
+    if (!hasFullAccess(caller)) return this.#refuse("anonymous", "This node requires a credential.", false);
+    const { kind, ...node } = caller;
+    return new Guard(this.#ports, { via: kind, ...node }, undefined);
+  }
+
+  /** Must be called after each applied entry and each installed snapshot, before any client sees its changes. */
+  applied(): void {
+    const before = this.#known;
+    this.#known = this.#ports.store.access;
+    if (before !== this.#known) for (const listener of [...this.#ports.listeners]) listener(before);
+  }
+
+  #byToken(token: string): Guard | Refusal {
+    const parsed = parseToken(token);
+    if (parsed === undefined) return this.#refuse("token", "The token is malformed.", false);
+    const { principal, secret } = parsed;
+    const given = bytesOf(hashSecret(secret));
+    const stored = this.#ports.store.access.users
+      .get(principal.user)
+      ?.tokens.find(({ id }) => id === principal.id);
+    return this.#byPrincipal(principal, stored !== undefined && timingSafeEqual(bytesOf(stored.hash), given));
+  }
+
+  #byCertificate(name: string): Guard | Refusal {
+    const user = this.#ports.store.access.users.get(name);
+    if (user !== undefined) return this.#byPrincipal({ user: name, via: "certificate", id: user.id }, true);
+    const reason = `The certificate names the user ${JSON.stringify(name.slice(0, 64))}, who does not exist.`;
+    return this.#refuse("certificate", reason, this.#isCatchingUp());
+  }
+
+  #byPrincipal(principal: Principal, isProven: boolean): Guard | Refusal {
+    const { store, node } = this.#ports;
+    if (isProven && userOf(store.access, principal) !== undefined)
+      return new Guard(this.#ports, principal, principal);
+    const { role, appliedIndex, lastIndex } = node.status();
+    // The log of a leader contains every credential that has been issued.
+    const mayBeNew = principal.id > appliedIndex && (role !== "leader" || principal.id <= lastIndex);
+    const { via, user } = principal;
+    return this.#refuse(via, `The ${via} for the user "${user}" is invalid or was revoked.`, mayBeNew);
+  }
+
+  #isCatchingUp(): boolean {
+    const { leader, isBehind, appliedIndex, lastIndex } = this.#ports.node.status();
+    return (
+      leader === undefined ||
+      isBehind ||
+      appliedIndex === 0 ||
+      appliedIndex < Math.min(lastIndex, this.#lastIndexAtStart)
+    );
+  }
+
+  #refuse(via: string, problem: string, mayLag: boolean): Refusal {
+    const reason = mayLag
+      ? `This node does not know the ${via}. It is invalid, or this node is behind.`
+      : problem;
+    this.audit.denied({ via }, "authenticate", reason);
+    return { kind: "refuse", code: mayLag ? "STARTING" : "UNAUTHENTICATED", reason };
+  }
+}

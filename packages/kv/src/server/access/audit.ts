@@ -1,0 +1,107 @@
+/** Writes administrative actions and denials to the node's log, as records with an `audit` field. */
+import {
+  commandSpecs,
+  decodeProposal,
+  peekCommandKind,
+  type RequestBody,
+  type ResponseBody,
+  requestRules,
+  textOfByteString,
+} from "@quorate/protocol";
+import type { Cancel, Clock, Logger } from "@quorate/raft";
+
+/** Who sent a request. Never contains a secret. */
+export interface Actor {
+  readonly via: string;
+  readonly user?: string;
+  readonly id?: number;
+  readonly node?: string;
+}
+
+const windowMs = 10_000;
+/** Per window. Unauthenticated callers share one allowance, so they cannot displace the records of users. */
+const maxDenialsPerUser = 20;
+const maxDenials = 500;
+/** These are not actions of their own. */
+const unaudited: ReadonlySet<string> = new Set(["listAccess", "snapshotPart"]);
+
+export class AuditLog {
+  /** The number of denials since the node started, including those that were not logged. */
+  denials = 0;
+  readonly #clock: Clock;
+  readonly #logger: Logger;
+  readonly #deniedByUser: Map<string, number> = new Map();
+  #logged = 0;
+  #omitted = 0;
+  #cancelWindow: Cancel | undefined;
+
+  constructor(clock: Clock, logger: Logger) {
+    this.#clock = clock;
+    this.#logger = logger;
+  }
+
+  denied(actor: Actor, action: string, reason: string): void {
+    const { user = "" } = actor;
+    const count = (this.#deniedByUser.get(user) ?? 0) + 1;
+    this.denials += 1;
+    this.#cancelWindow ??= this.#clock.after(windowMs, () => this.flush());
+    if (count > maxDenialsPerUser || this.#logged >= maxDenials) {
+      this.#omitted += 1;
+      return;
+    }
+    this.#deniedByUser.set(user, count);
+    this.#logged += 1;
+    this.#logger.warn({ audit: "denied", actor, action }, reason);
+  }
+
+  /** Returns a function that records the response, if the request is an administrative action. */
+  recorderFor(actor: Actor, body: RequestBody): ((response: ResponseBody) => void) | undefined {
+    const action = adminActionOf(body);
+    if (action === undefined) return undefined;
+    return (response) => {
+      const failure = response.kind === "failed" ? response.failure : undefined;
+      // The client sends the request again, usually to another node.
+      if (failure?.retryable && failure.outcome === "none") return;
+      const result = failure?.code ?? (response.kind === "executed" ? response.result.kind : response.kind);
+      const details: unknown = JSON.parse(JSON.stringify(action, loggedValue));
+      this.#logger.info(
+        { audit: "action", actor, action: action.kind, details, result },
+        "Handled an administrative request.",
+      );
+    };
+  }
+
+  /** Ends the current window. */
+  flush(): void {
+    if (this.#omitted > 0)
+      this.#logger.warn({ audit: "omitted", count: this.#omitted }, "Too many denials to log each one.");
+    this.#cancelWindow?.();
+    this.#cancelWindow = undefined;
+    this.#deniedByUser.clear();
+    this.#logged = 0;
+    this.#omitted = 0;
+  }
+}
+
+function adminActionOf(body: RequestBody): { readonly kind: string } | undefined {
+  if (body.kind !== "execute") {
+    const rule = requestRules[body.kind];
+    return (rule === "admin" || rule === "peer") && !unaudited.has(body.kind) ? body : undefined;
+  }
+  const kind = peekCommandKind(body.proposal);
+  if (kind === undefined || unaudited.has(kind)) return undefined;
+  if (commandSpecs[kind].access !== "admin" && kind !== "closeSession") return undefined;
+  const decoded = decodeProposal(body.proposal);
+  if (decoded.kind === "malformed") return undefined;
+  const { origin, command } = decoded.proposal;
+  const closesItself =
+    command.kind === "closeSession" && origin.kind === "session" && origin.session === command.session;
+  return closesItself ? undefined : command;
+}
+
+function loggedValue(field: string, value: unknown): unknown {
+  if (field === "hash" || field === "hashes" || value instanceof Uint8Array) return undefined;
+  return typeof value === "string" && (field === "name" || field === "prefix")
+    ? textOfByteString(value)
+    : value;
+}

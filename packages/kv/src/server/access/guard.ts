@@ -1,0 +1,132 @@
+import {
+  type AccessLevel,
+  type AccessRule,
+  decodeProposal,
+  type Principal,
+  peekCommandKind,
+  type RequestBody,
+  type Requirement,
+  requestRules,
+  type User,
+} from "@quorate/protocol";
+import { type Cancel, QuorateError, type RaftNode } from "@quorate/raft";
+import {
+  type AccessState,
+  denial,
+  heldDenial,
+  isNarrowed,
+  proposalDenial,
+  type SessionState,
+  type StoreState,
+  userOf,
+} from "../../machine/index.ts";
+import type { Actor, AuditLog } from "./audit.ts";
+
+export interface GuardPorts {
+  readonly node: Pick<RaftNode<unknown>, "status">;
+  readonly store: StoreState;
+  readonly audit: AuditLog;
+  /** Called synchronously after users or roles change, with their previous state. */
+  readonly listeners: Set<(before: AccessState) => void>;
+  /** The users and roles against which each session's leases and keys were last checked. */
+  readonly checked: WeakMap<SessionState, AccessState>;
+}
+
+/** Authorizes the requests of one authenticated caller, against the users and roles that this node has applied. */
+export class Guard {
+  readonly actor: Actor;
+  /** Undefined if the caller has full access. */
+  readonly principal: Principal | undefined;
+  readonly #ports: GuardPorts;
+
+  constructor(ports: GuardPorts, actor: Actor, principal: Principal | undefined) {
+    this.#ports = ports;
+    this.actor = actor;
+    this.principal = principal;
+  }
+
+  /** Returns what the caller lacks, or undefined if the caller meets the requirements. */
+  lacks(required: AccessLevel | readonly Requirement[]): string | undefined {
+    return this.#check((user) => denial(this.#ports.store, user, required));
+  }
+
+  /** Like `lacks`, with the rule from the request table or the command table. */
+  lacksFor(body: RequestBody): string | undefined {
+    const { store } = this.#ports;
+    return this.#check((user) => {
+      if (body.kind === "execute") {
+        const decoded = decodeProposal(body.proposal);
+        return decoded.kind === "malformed"
+          ? "access to malformed commands"
+          : proposalDenial(store, user, decoded.proposal);
+      }
+      const rule = requestRules[body.kind] as AccessRule<RequestBody>;
+      if (typeof rule === "string") return denial(store, user, rule);
+      const required = rule(body);
+      return denial(store, user, required) ?? this.#sessionDenial(user, required);
+    });
+  }
+
+  /** Records a denial in the audit log, and returns its error. */
+  deny(action: string | RequestBody, lacking: string): QuorateError {
+    const message = `The user "${this.actor.user}" does not have ${lacking}.`;
+    this.#ports.audit.denied(this.actor, typeof action === "string" ? action : nameOf(action), message);
+    return new QuorateError("PERMISSION_DENIED", message);
+  }
+
+  /** See `AuditLog.recorderFor`. */
+  recorderFor(body: RequestBody): ReturnType<AuditLog["recorderFor"]> {
+    return this.#ports.audit.recorderFor(this.actor, body);
+  }
+
+  /** Calls `listener` each time the caller loses its credential or a permission, before the next entry is applied. */
+  onRevoked(listener: () => void): Cancel {
+    const { principal } = this;
+    const { listeners, store } = this.#ports;
+    if (principal === undefined) return () => {};
+    const changed = (before: AccessState): void => {
+      if (isNarrowed(before, store.access, principal)) listener();
+    };
+    listeners.add(changed);
+    return () => void listeners.delete(changed);
+  }
+
+  #check(denialOf: (user: User) => string | undefined): string | undefined {
+    if (this.principal === undefined) return undefined;
+    const user = userOf(this.#ports.store.access, this.principal);
+    return user === undefined ? "a valid credential" : denialOf(user);
+  }
+
+  #sessionDenial(user: User, required: readonly Requirement[]): string | undefined {
+    const { store, node, checked } = this.#ports;
+    let newestMissing = 0;
+    for (const requirement of required) {
+      if (!("session" in requirement)) continue;
+      const session = store.sessions.get(requirement.session);
+      if (session === undefined) newestMissing = Math.max(newestMissing, requirement.session);
+      else if (
+        requirement.kind === "renew" &&
+        session.owner === user.id &&
+        checked.get(session) !== store.access
+      ) {
+        const lacking = heldDenial(store, user, session);
+        if (lacking !== undefined) return lacking;
+        checked.set(session, store.access);
+      }
+    }
+    // Another user may open this session before the request is answered.
+    const isFuture = newestMissing > 0 && newestMissing > node.status().appliedIndex;
+    return isFuture ? `access to session ${newestMissing}` : undefined;
+  }
+}
+
+/** The client retries the request, which is then checked against the new permissions. */
+export function permissionsChanged(): QuorateError {
+  return new QuorateError("UNAVAILABLE", "The permissions of this client have changed. Try again.", {
+    retryable: true,
+  });
+}
+
+function nameOf(body: RequestBody): string {
+  return (body.kind === "execute" ? peekCommandKind(body.proposal) : undefined) ?? body.kind;
+}

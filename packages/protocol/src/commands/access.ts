@@ -1,0 +1,121 @@
+/** Users and roles: their records, and the commands that change them. */
+import { ByteCounter, ByteReader, ByteWriter } from "../bytes.ts";
+import type { ByteString } from "../types.ts";
+import { byteString, command, type Field, listOf, oneOf, positive, struct } from "./field.ts";
+
+export const maxUsers = 1_024;
+export const maxRoles = 256;
+export const maxRolesPerUser = 16;
+export const maxTokensPerUser = 8;
+export const maxPermissionsPerRole = 32;
+const maxPrefixBytes = 256;
+
+/** Applies to the keys and the lease names that start with `prefix`. */
+export interface Permission {
+  readonly prefix: ByteString;
+  readonly access: "read" | "write";
+}
+
+export interface Role {
+  readonly name: string;
+  readonly permissions: readonly Permission[];
+}
+
+/** Ids are log indexes. They are never reused, so a new user inherits nothing from an earlier one of the same name. */
+export interface User {
+  readonly name: string;
+  readonly id: number;
+  readonly roles: readonly string[];
+  /** Oldest first. `hash` is the SHA-256 of the token's secret. It is empty in a listing. */
+  readonly tokens: readonly { readonly id: number; readonly hash: ByteString }[];
+}
+
+/** An authenticated user. */
+export interface Principal {
+  readonly user: string;
+  readonly via: "token" | "certificate";
+  /** The id of the token, or for a certificate the id of the user. */
+  readonly id: number;
+}
+
+export interface AccessListing {
+  readonly users: readonly User[];
+  readonly roles: readonly Role[];
+}
+
+const name: Field<string> = {
+  ...byteString(1, 64),
+  validate: (value) =>
+    typeof value === "string" && /^[A-Za-z0-9][\w.@-]{0,63}$/.test(value)
+      ? undefined
+      : "a user or role name must have 1 to 64 letters, digits or characters from _.@- and start with a letter or digit",
+};
+const prefix = byteString(0, maxPrefixBytes);
+const roles = listOf(name, maxRolesPerUser, 0);
+const permissions = listOf(
+  struct<Permission>({ prefix, access: oneOf(["read", "write"]) }),
+  maxPermissionsPerRole,
+  0,
+);
+const hash = byteString(32, 32);
+
+export const roleField: Field<Role> = struct({ name, permissions });
+export const userField: Field<User> = struct({
+  name,
+  id: positive,
+  roles,
+  tokens: listOf(struct({ id: positive, hash }), maxTokensPerUser, 0),
+});
+export const principalField: Field<Principal> = struct<Principal>({
+  user: name,
+  via: oneOf(["token", "certificate"]),
+  id: positive,
+});
+const listing = struct({ users: listOf(userField, maxUsers, 0), roles: listOf(roleField, maxRoles, 0) });
+
+export function encodeListing(value: AccessListing): Uint8Array {
+  const counter = new ByteCounter();
+  listing.write(counter, value);
+  const writer = new ByteWriter(counter.length);
+  listing.write(writer, value);
+  return writer.bytes;
+}
+
+/** Returns undefined if the bytes are malformed. */
+export function decodeListing(bytes: Uint8Array): AccessListing | undefined {
+  const reader = new ByteReader(bytes);
+  const value = listing.read(reader, "listing");
+  reader.end();
+  return reader.problem === undefined ? value : undefined;
+}
+
+/** A token contains its id, so that a lagging node can distinguish a new token from an invalid one. */
+export function formatToken(user: string, id: number, secret: string): string {
+  return `quorate_${user}_${id}_${secret}`;
+}
+
+export function parseToken(
+  token: string,
+): { readonly principal: Principal; readonly secret: string } | undefined {
+  const [, user, id, secret] = /^quorate_([\w.@-]{1,64})_([1-9]\d{0,14})_([0-9a-f]{64})$/.exec(token) ?? [];
+  if (user === undefined || secret === undefined) return undefined;
+  return { principal: { user, via: "token", id: Number(id) }, secret };
+}
+
+const admin = { since: 1, access: "admin" } as const;
+
+export const accessCommands = {
+  /** `hashes` contains the hash of the first token, if the user gets one. */
+  addUser: command({ opcode: 50, ...admin, fields: { name, roles, hashes: listOf(hash, 1, 0) } }),
+  removeUser: command({ opcode: 51, ...admin, fields: { name } }),
+  grantRole: command({ opcode: 52, ...admin, fields: { name, role: name } }),
+  revokeRole: command({ opcode: 53, ...admin, fields: { name, role: name } }),
+  addToken: command({ opcode: 54, ...admin, fields: { name, hash } }),
+  revokeTokens: command({ opcode: 55, ...admin, fields: { name, ids: listOf(positive, maxTokensPerUser) } }),
+  addRole: command({ opcode: 56, ...admin, fields: { name, permissions } }),
+  /** Also takes the role from its users. */
+  removeRole: command({ opcode: 57, ...admin, fields: { name } }),
+  /** Replaces the role's permissions for the same prefixes. */
+  grantPermissions: command({ opcode: 58, ...admin, fields: { name, permissions } }),
+  revokePermission: command({ opcode: 59, ...admin, fields: { name, prefix } }),
+};
