@@ -15,6 +15,7 @@ catalog:
   "@types/ws": 8.18.2
   commander: 14.0.3
   fast-check: 4.11.0
+  fastify: 5.12.10
   knip: 6.44.2
   level: 10.0.0
   linkedom: 0.18.15
@@ -32,6 +33,10 @@ catalog:
   vite: 8.3.8
   vitest: 4.1.12
   ws: 8.23.0
+
+# Later versions of this Fastify dependency need Node.js 22.
+overrides:
+  light-my-request: 6.6.0
 
 # These packages ship prebuilt binaries, so they need no build step.
 allowBuilds:

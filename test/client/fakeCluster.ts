@@ -204,16 +204,15 @@ export class FakeCluster {
       case "watchCredit":
       case "unwatch":
       case "listAccess":
+      case "queryMachine":
       case "takeSnapshot":
       case "snapshotPart":
         return failed("REFUSED");
       case "renewAll": {
         if (!leads) return this.notLeader();
         const versions = body.sessions.map((session) => leaseSetOf(this.store, session)?.version);
-        return {
-          kind: "renewedAll",
-          excluded: body.sessions.filter((_, at) => versions[at] !== body.versions[at]),
-        };
+        const excluded = body.sessions.filter((_, at) => versions[at] !== body.versions[at]);
+        return { kind: "renewedAll", excluded };
       }
       case "renew":
       case "awaitSession": {

@@ -114,6 +114,7 @@ export const commandExamples = examples<Command>({
   checkpointGrace: [{ leaderTerm: 2, remainingMs: 9 }],
   endGrace: [{ leaderTerm: 2 }],
   skipGracePeriod: [{}],
+  machineCommand: [{ name, version: 2, maxResultBytes: 300, data: Uint8Array.of(49) }],
   setLimits: [{ limits }, { limits: {} }],
   checkHash: [{ index, digest: [1, 0xffffffff], node: "a" }],
   raiseVersion: [{ leaderTerm: 2, version: 3 }],
@@ -160,6 +161,7 @@ export const requestExamples = examples<RequestBody>({
   watch: [{ range, from: 3, filter: "deletes", previous: true }],
   watchCredit: [{ watch: 3, consumedBytes: 100 }],
   unwatch: [{ watch: 3 }],
+  queryMachine: [{ name, version: 2, query: "q", data: Uint8Array.of(49), consistency }],
   takeSnapshot: [{}],
   snapshotPart: [{ snapshot: "s", part: 3 }],
 });
@@ -170,6 +172,7 @@ const results = examples<CommandResult>({
   conflict: [{ modRevision: 4 }],
   accessChanged: [{ id: 3 }],
   denied: [{}],
+  machineResult: [{ failed: false, data: Uint8Array.of(49), reservedBytes: 300 }],
   sessionOpened: [{ session }],
   sessionClosed: [{ existed: true }],
   sessionEnded: [{}],

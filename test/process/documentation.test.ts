@@ -14,7 +14,7 @@ const blocks = allCodeBlocks();
 const programs = blocks.filter((block) => block.language === "ts");
 
 /** Standalone example programs. */
-const examples = filesBelow(join(root, "examples")).filter(({ path }) => path.endsWith(".js"));
+const examples = filesBelow(join(root, "examples")).filter(({ path }) => /^examples\/[^/]+\.js$/.test(path));
 
 let folder: string;
 let basePort: number;

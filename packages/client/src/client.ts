@@ -19,6 +19,7 @@ import { keyValueStore } from "./kv/store.ts";
 import { Watches } from "./kv/watch.ts";
 import { FencedCalls } from "./lease/fencedCalls.ts";
 import { leaseStore } from "./lease/store.ts";
+import { machineClient } from "./machine.ts";
 import { MetricsCollector } from "./metrics/collector.ts";
 import { clusterStatus, healthOf, type StatusReply } from "./metrics/health.ts";
 import { checkOptions, type ResolvedClientOptions } from "./options.ts";
@@ -111,6 +112,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
     members: clusterMembers(requestPorts),
     sessions: clusterSessions(requestPorts),
     ...accessMethods({ ...requestPorts, writer, random: ports.random }),
+    machine: (definition) => machineClient({ ...requestPorts, writer }, definition),
     onSessionLost: (listener) => losses.subscribe(listener),
     requestJoin: async (request, joinOptions) => requestJoin(requestPorts, request, joinOptions),
     clock,

@@ -172,6 +172,8 @@ export const clientOptions: OptionsByCall = {
   "lease.renew": request,
   "lease.ensure": request,
   "lease.release": request,
+  "machine.propose": request,
+  "machine.query": { ...request, consistency: true },
   "members.list": request,
   "members.promote": member,
   "members.demote": member,

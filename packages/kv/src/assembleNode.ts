@@ -42,6 +42,7 @@ import {
   type Transport,
 } from "@quorate/raft";
 import { createTransport, memoryNetwork, peerRole } from "@quorate/transport/links";
+import type { MachineCode } from "./machine/index.ts";
 import { checkNodeOptions, type NodeOptions } from "./options.ts";
 import { defaultServerLimits } from "./server/limits.ts";
 import { type ClientServer, createClientServer } from "./server/server.ts";
@@ -62,6 +63,8 @@ export interface NodePorts {
   /** Returns additional warnings for `status` and `health`. */
   readonly warnings?: () => readonly string[];
   readonly observer?: StartOptions<unknown>["observer"];
+  /** The application-defined machines that this node runs, by name. */
+  readonly machines?: ReadonlyMap<string, MachineCode>;
   /** Lets checkers intercept calls to the state machine and the transport. */
   readonly wrap?: {
     machine(host: MachineHost): StateMachine<CommandResult>;
@@ -200,7 +203,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
   const { acceptor, address, loopback, joins, listeners } = listening;
   const { id, raft: raftOptions } = options;
   const peers = options.peers ?? { [id]: address };
-  const host = createMachineHost(options.machineVersion);
+  const host = createMachineHost(options.machineVersion, ports.machines);
   const transport = createTransport({ network, clock, random, logger });
   const raft = startNode({
     nodeId: id,

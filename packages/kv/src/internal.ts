@@ -1,5 +1,6 @@
 /** Unstable API for other Quorate packages and tests. It loads no WebSocket or disk code. */
 export { type AssembledNode, assembleNode, type NodePorts } from "./assembleNode.ts";
+export { loadMachines, MachineRunner } from "./hosting/runner.ts";
 export { NodeRoutes } from "./http/routes.ts";
 export { DelayMonitor } from "./isolation/delayMonitor.ts";
 export { Link, type Message } from "./isolation/link.ts";

@@ -13,6 +13,7 @@ import { openDirectory } from "@quorate/storage";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
 import { type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { type AssembledNode, assembleNode, type NodeCluster } from "./assembleNode.ts";
+import { loadMachines } from "./hosting/runner.ts";
 import { NodeRoutes } from "./http/routes.ts";
 import { DelayMonitor } from "./isolation/delayMonitor.ts";
 import { runIsolated } from "./isolation/host.ts";
@@ -30,13 +31,20 @@ import { checkNodeOptions, type JoinOptions, type ResolvedJoin, resolveJoinOptio
  * `STORAGE_FAILED`. If the listen address is not available yet, waits up to 30 s and then rejects with
  * `UNAVAILABLE`.
  */
-export async function join(options: JoinOptions): Promise<NodeCluster> {
+export async function join(given: JoinOptions): Promise<NodeCluster> {
+  const options = withCloneableMachines(checkNodeOptions("join", given));
   const { isolation, node } = resolveJoinOptions(options);
   if (isolation === "inline") return runNode(options);
   const logger = guardLogger(options.logger);
   const network = networkOf(options, { logger });
   const ports = { network, clock: systemClock(), random: systemRandom(), logger, hold: holdProcess };
-  return runIsolated({ ...checkNodeOptions("join", options), isolation }, ports, node.listen !== undefined);
+  return runIsolated({ ...options, isolation }, ports, node.listen !== undefined);
+}
+
+/** A URL object cannot be copied to another thread. */
+function withCloneableMachines(options: JoinOptions): JoinOptions {
+  if (!Array.isArray(options.machines)) return options;
+  return { ...options, machines: options.machines.map((each) => (each instanceof URL ? each.href : each)) };
 }
 
 /** The application's client, as seen from an isolated node. */
@@ -53,6 +61,7 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
   const { clock = systemClock(), random = systemRandom() } = options;
   const routes = new NodeRoutes();
   const network = networkOf(options, { logger, allowedHosts, routes: (request) => routes.handle(request) });
+  const machines = await loadMachines(options.machines ?? [], logger);
   const log = await openStorage(dataDir, nodeId, random, logger);
   const delays = delayMonitor(resolved, logger);
   const assembled = await assembleNode(
@@ -62,6 +71,7 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
       clock,
       random,
       logger,
+      machines,
       hold: holdProcess,
       stopClient: host?.stopClient,
       warnings: () => delays.warnings(),

@@ -24,6 +24,7 @@ import {
 } from "@quorate/raft";
 import type { TlsOptions } from "@quorate/transport";
 import { checkListenAddress, formatAddress, parseAddress } from "@quorate/transport/links";
+import type { MachineSource } from "./hosting/runner.ts";
 import { isCloneable } from "./isolation/link.ts";
 import type { ServerLimits } from "./server/limits.ts";
 
@@ -107,6 +108,11 @@ export interface JoinOptions {
   readonly diskStallMs?: number;
   /** Controls snapshots and log compaction. The defaults suit most applications. */
   readonly snapshots?: SnapshotOptions;
+  /**
+   * The application-defined state machines that this node runs. Each is the URL of a module whose default export is
+   * a definition, or the definition itself. Functions cannot cross threads, so the latter requires inline isolation.
+   */
+  readonly machines?: readonly MachineSource[];
   /** The timeout for requests of the returned client, including retries. Default 5,000. */
   readonly requestTimeoutMs?: number;
   /**
@@ -194,7 +200,8 @@ function resolveIsolation(options: JoinOptions, hasPeers: boolean): Isolation {
   );
   if (local === undefined) return isolation ?? (hasPeers ? "worker" : "inline");
   if (isolation === undefined || isolation === "inline") return "inline";
-  throw invalid(`${local[0]} cannot be copied to a ${isolation}. Remove it, or set isolation: "inline"`);
+  const remedy = local[0] === "machines" ? "Pass the URL of each machine's module" : "Remove it";
+  throw invalid(`${local[0]} cannot be copied to a ${isolation}. ${remedy}, or set isolation: "inline"`);
 }
 
 function resolveMinRevision({ minRevision = 0 }: JoinOptions): number {
@@ -419,6 +426,7 @@ const join: OptionNames<JoinOptions> = {
   minRevision: true,
   diskStallMs: true,
   snapshots: true,
+  machines: true,
   requestTimeoutMs: true,
   sessionTtlMs: true,
   network: true,

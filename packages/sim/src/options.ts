@@ -6,6 +6,7 @@
 import { inspect } from "node:util";
 import { QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import type { Profile } from "./faults/profile.ts";
+import type { AnyDefinitionUnderTest } from "./machine/definitionUnderTest.ts";
 import type { AnyMachineUnderTest } from "./machine/machineUnderTest.ts";
 import type { RunRecorder } from "./recording/recorder.ts";
 import type { Layer, Schedule } from "./schedule/schedule.ts";
@@ -24,7 +25,7 @@ export interface WorldOptions {
    */
   readonly layer?: Layer;
   /** A custom state machine. Implies the `raft` layer. */
-  readonly machine?: AnyMachineUnderTest;
+  readonly machine?: AnyMachineUnderTest | AnyDefinitionUnderTest;
   /** Overrides settings that would otherwise be generated from the seed. */
   readonly profile?: Partial<Profile>;
   /**

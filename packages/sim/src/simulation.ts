@@ -15,6 +15,7 @@ import {
 } from "./faults/profile.ts";
 import { Checks } from "./invariants/checks.ts";
 import { History } from "./invariants/history.ts";
+import { underTest } from "./machine/definitionUnderTest.ts";
 import type { AnyMachineUnderTest, MachineUnderTest } from "./machine/machineUnderTest.ts";
 import { Replicas } from "./machine/replicas.ts";
 import { healthyLink } from "./network/paths.ts";
@@ -78,7 +79,7 @@ export function openSimulation(options: WorldOptions): FaultySimulation {
   const profile = layer === "core" ? coreProfile(generated) : generated;
   const history = new History(world.scheduler, world.trace);
   const checks = new Checks(history);
-  const { machine } = options;
+  const machine = options.machine && underTest(options.machine);
   const { cluster, workload } =
     machine === undefined
       ? populate(world, checks, options, profile)

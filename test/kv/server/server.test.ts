@@ -4,6 +4,7 @@ import { clientHello, requestFrames } from "@quorate/client/internal";
 import {
   type ClientServer,
   createMachineHost,
+  loadMachines,
   type MachineHost,
   type ServerLimits,
 } from "@quorate/kv/internal";
@@ -14,7 +15,7 @@ import {
   machineVersion,
   type RequestBody,
 } from "@quorate/protocol";
-import { QuorateError } from "@quorate/raft";
+import { QuorateError, silentLogger } from "@quorate/raft";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { type VirtualClock, virtualClock } from "../../client/virtualClock.ts";
 import { commandExamples } from "../../golden/examples.ts";
@@ -244,6 +245,7 @@ describe("commands that a client may not submit", () => {
     "updateLease",
     "breakLease",
     "requestHandover",
+    "machineCommand",
     "skipGracePeriod",
     "setLimits",
     ...(Object.keys(accessCommands) as Command["kind"][]),
@@ -251,6 +253,13 @@ describe("commands that a client may not submit", () => {
 
   it.each(commandExamples)("include $kind only if it is internal", async (command) => {
     host.store.version = machineVersion;
+    if (command.kind === "machineCommand") {
+      const { name, version } = command;
+      host.store.machineCode = await loadMachines(
+        [{ name, version, initial: () => [], apply() {} }],
+        silentLogger,
+      );
+    }
     const wire = connected();
     wire.request(execute(command));
     await settle();

@@ -1,3 +1,4 @@
+import { defineMachine } from "@quorate/client";
 import { readSchedule, simulate, sizeOf, writeSchedule } from "@quorate/sim";
 import { CounterexampleError, checkSafety, type SafetyOptions } from "@quorate/sim/property";
 import fc from "fast-check";
@@ -263,5 +264,26 @@ describe("checkSafety", () => {
     expect((await checkSafety({ ...bytes, runs: 5 })).acknowledged).toBeGreaterThan(0);
     const error = await failureOf(checkSafety({ ...bytes, invariant: ({ value }) => value < 3 }));
     expect(error.message).toMatch(/sends [12]n[\s\S]*sends [12]n|sends 3n/);
+  });
+});
+
+describe("a machine definition", () => {
+  const shared = { n: 0 };
+  it.each<[string, (state: unknown[]) => unknown, RegExp]>([
+    ["randomness", (state) => state.push(Math.random()), /Math.random/],
+    ["a class instance in the state", (state) => state.push(new URL("ws://a")), /instance of URL/],
+    [
+      "an identity that snapshots lose",
+      (state) => state.includes(shared) || state.push(shared),
+      /replica equality/,
+    ],
+    ["an exception", () => JSON.parse("{"), /apply throws/],
+    ["a broken invariant", (state) => state.push("bad"), /machine invariant/],
+  ])("fails the check because of %s", async (_what, apply, message) => {
+    const machine = defineMachine({ name: "m", initial: (): unknown[] => [], apply });
+    const invariant = (state: unknown[]): boolean => !state.includes("bad");
+    await expect(checkSafety({ machine, invariant, commands: fc.nat(), maxAttempts: 0 })).rejects.toThrow(
+      message,
+    );
   });
 });

@@ -4,6 +4,7 @@ import type { TlsOptions } from "@quorate/transport";
 import type { ClusterRoles, ClusterUsers } from "./access.ts";
 import type { KeyValueStore } from "./kv.ts";
 import type { Lease, LeaseStore } from "./lease.ts";
+import type { MachineDefinition, ReplicatedMachine } from "./machine.ts";
 import type { ClusterHealth, ClusterMetrics } from "./metrics.ts";
 import type { Election, ElectionOptions, Lock, OnceOptions, OnceResult } from "./recipes.ts";
 import type { Json, RequestOptions } from "./types.ts";
@@ -179,6 +180,10 @@ export interface Cluster extends AsyncDisposable {
   readonly sessions: ClusterSessions;
   readonly users: ClusterUsers;
   readonly roles: ClusterRoles;
+  /** Returns a client of a state machine that the nodes list in `join({ machines })`. Throws `INVALID_OPTIONS`. */
+  machine<State, Command, Result, Queries>(
+    definition: MachineDefinition<State, Command, Result, Queries>,
+  ): ReplicatedMachine<Command, Result, Queries>;
   /**
    * Calls `listener` each time this object learns that its session has ended, except through `close()`. The session's
    * attached keys and leases are gone. The next write opens a new session, so the listener can write the keys again.

@@ -11,13 +11,15 @@ const maxDepth = 1_000;
 
 interface Traversal {
   readonly name: string;
+  /** Whether the caller also takes a Uint8Array, which the error message then suggests. */
+  readonly acceptsBytes: boolean;
   readonly path: (string | number)[];
   readonly ancestors: Set<object>;
 }
 
 /** Throws `INVALID_ARGUMENT` with the path of the offending field. The path starts with `name`. */
-export function losslessJson(value: unknown, name: string): string {
-  const traversal: Traversal = { name, path: [], ancestors: new Set() };
+export function losslessJson(value: unknown, name: string, acceptsBytes: boolean = true): string {
+  const traversal: Traversal = { name, acceptsBytes, path: [], ancestors: new Set() };
   try {
     return serialize(applyToJson(value, ""), traversal);
   } catch (error) {
@@ -87,14 +89,14 @@ function isPlainObject(object: object): boolean {
   return Object.getPrototypeOf(prototype) === null && Object.keys(prototype).length === 0;
 }
 
-function rejection({ name, path }: Traversal, problem: string, cause?: unknown): QuorateError {
+function rejection({ name, acceptsBytes, path }: Traversal, problem: string, cause?: unknown): QuorateError {
   const steps = path.map((key) =>
     /^[a-z_$][\w$]*$/i.test(String(key)) ? `.${key}` : `[${JSON.stringify(key)}]`,
   );
   return new QuorateError(
     "INVALID_ARGUMENT",
     `Cannot store the ${name} as JSON: ${name}${steps.join("")} ${problem}. Use plain objects, arrays, strings, ` +
-      `finite numbers, booleans and null, or pass the whole ${name} as a Uint8Array.`,
+      `finite numbers, booleans and null${acceptsBytes ? `, or pass the whole ${name} as a Uint8Array` : ""}.`,
     { cause },
   );
 }

@@ -74,6 +74,7 @@ function kindOf(kind: RequestBody["kind"]): RequestKind | undefined {
       return "write";
     case "get":
     case "list":
+    case "queryMachine":
     case "getLease":
     case "leaseHistory":
     case "listCandidates":

@@ -80,6 +80,8 @@ export function requestBytes(body: RequestBody): number {
   switch (body.kind) {
     case "execute":
       return overheadBytes + body.proposal.length;
+    case "queryMachine":
+      return overheadBytes + body.name.length + body.query.length + body.data.length;
     case "get":
       return overheadBytes + body.key.length;
     case "list":

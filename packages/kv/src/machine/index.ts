@@ -13,6 +13,8 @@ export {
   readView,
   revisionStatus,
 } from "./historicalReads.ts";
+export { attachMachines, currentInstance, missingMachine } from "./hosted/commands.ts";
+export type { MachineCode, MachineInstance } from "./hosted/state.ts";
 export { canGrant } from "./leaseQueues.ts";
 export { quotaAlarm } from "./limits.ts";
 export { type History, type PairChange, type RevisionRecord, recordsAfter } from "./mvcc/history.ts";

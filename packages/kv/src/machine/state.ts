@@ -19,6 +19,7 @@ import {
   type TimerProgress,
   type User,
 } from "@quorate/protocol";
+import { type HostedMachine, type MachineCode, machinesView } from "./hosted/state.ts";
 import { createKeyTimers, type KeyTimers, keyTimersView } from "./keyTimers.ts";
 import { createDigest, type PairsDigest } from "./mvcc/digest.ts";
 import { createHistory, type History, historyView, type NewChange } from "./mvcc/history.ts";
@@ -51,6 +52,10 @@ export interface StoreState {
   pastGrants: number;
   /** The remaining grace period after a restore. No lease is granted until it is 0. */
   graceMs: number;
+  /** Application-defined machines by name. They are not hashed, because nodes hold them in different forms. */
+  machines: Map<string, HostedMachine>;
+  /** The machines that this node can run. Not replicated. */
+  machineCode: ReadonlyMap<string, MachineCode>;
   /** The highest `version` that this node accepts. Not replicated. */
   readonly supportedVersion: number;
   /** The state machine version. Commands of a later version are not run. */
@@ -120,6 +125,8 @@ export function createStore(supportedVersion: number = machineVersion): StoreSta
     idleLeases: createKeyMap(),
     pastGrants: 0,
     graceMs: 0,
+    machines: new Map(),
+    machineCode: new Map(),
     version: 1,
     generation: 0,
   };
@@ -261,6 +268,8 @@ export function viewOf(state: StoreState): StoreState {
     idleLeases: state.idleLeases.clone(),
     pastGrants,
     graceMs,
+    machines: machinesView(state.machines),
+    machineCode: state.machineCode,
     version,
     supportedVersion: state.supportedVersion,
     generation,

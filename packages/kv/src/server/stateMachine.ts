@@ -13,7 +13,10 @@ import {
 import {
   type Applied,
   applyWithEffects,
+  attachMachines,
   createStore,
+  type MachineCode,
+  missingMachine,
   restoreContent,
   type StoreState,
   UnsupportedVersionError,
@@ -36,8 +39,11 @@ export interface MachineHost {
   onRestored: () => void;
 }
 
-export function createMachineHost(known: number = machineVersion): MachineHost {
-  const store = createStore(known);
+export function createMachineHost(
+  known: number = machineVersion,
+  machines: ReadonlyMap<string, MachineCode> = new Map(),
+): MachineHost {
+  const store = attachMachines(createStore(known), machines);
   let requiredVersion = 1;
   const host: MachineHost = {
     store,
@@ -51,6 +57,7 @@ export function createMachineHost(known: number = machineVersion): MachineHost {
       apply(entry: Entry): CommandResult {
         const applied = withVersionCheck(() => applyWithEffects(store, entry));
         const { result } = applied;
+        if (result.kind === "machineResult" && result.failed) checkDeferredCommands(store);
         if (result.kind === "sessionOpened") host.onSessionOpened(result.session);
         if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied);
         host.onApplied(entry);
@@ -65,7 +72,7 @@ export function createMachineHost(known: number = machineVersion): MachineHost {
         return {
           add: (chunk) => withVersionCheck(() => add(chunk)),
           finish() {
-            Object.assign(store, finish());
+            Object.assign(store, attachMachines(finish(), machines));
             host.onRestored();
           },
         };
@@ -80,6 +87,17 @@ export function createMachineHost(known: number = machineVersion): MachineHost {
     onRestored: () => {},
   };
   return host;
+}
+
+const maxDeferredBytes = 64 * 1024 * 1024;
+
+/** Stops a node that lacks a machine before the deferred commands exhaust its memory. */
+function checkDeferredCommands(store: StoreState): void {
+  for (const [name, { deferredBytes }] of store.machines) {
+    if (deferredBytes <= maxDeferredBytes) continue;
+    const message = `Over ${maxDeferredBytes} bytes of commands are deferred. ${missingMachine(store, name, 1)}`;
+    throw new QuorateError("UNSUPPORTED_VERSION", message);
+  }
 }
 
 /**

@@ -13,6 +13,7 @@ export type CommandResult =
    * missing.
    */
   | { readonly kind: "conflict"; readonly modRevision: number }
+  | MachineResult
   | { readonly kind: "sessionOpened"; readonly session: number }
   /** `existed` is false if the session had already ended. */
   | { readonly kind: "sessionClosed"; readonly existed: boolean }
@@ -49,6 +50,16 @@ export type CommandResult =
   /** The result of a no-op entry, a configuration entry, or an outdated expiry. */
   | { readonly kind: "nothing" }
   | LeaseResult;
+
+/** The result of a command or query of an application-defined machine. */
+export interface MachineResult {
+  readonly kind: "machineResult";
+  /** If true, `data` is an error message. Otherwise it is JSON, or empty for `undefined`. */
+  readonly failed: boolean;
+  readonly data: Uint8Array;
+  /** The size that the result counts as. `data` is never longer. */
+  readonly reservedBytes: number;
+}
 
 export type LeaseResult =
   | { readonly kind: "leaseGranted"; readonly term: number }
@@ -91,6 +102,8 @@ export function resultBytes(result: CommandResult): number {
       }
       return bytes;
     }
+    case "machineResult":
+      return pairOverheadBytes + result.reservedBytes;
     case "malformed":
     case "refused":
     case "tooLarge":

@@ -10,12 +10,14 @@ import { adminCommands } from "./admin.ts";
 import { type CommandSpec, type Field, nonNegative, positive } from "./field.ts";
 import { kvCommands } from "./kv.ts";
 import { leaseCommands } from "./lease.ts";
+import { machineCommands } from "./machine.ts";
 import { sessionCommands } from "./session.ts";
 import { txnCommands } from "./txn.ts";
 
 export const commandSpecs = {
   ...kvCommands,
   ...txnCommands,
+  ...machineCommands,
   ...sessionCommands,
   ...leaseCommands,
   ...adminCommands,

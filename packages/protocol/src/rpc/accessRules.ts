@@ -8,6 +8,7 @@ type RequestRules = {
 /** Who may send each request. The rules for `execute` are in the command table. */
 export const requestRules: RequestRules = {
   get: ({ key }) => [mayRead(key)],
+  queryMachine: ({ name }) => [mayRead(name)],
   list: ({ range }) => [mayRead(range)],
   watch: ({ range }) => [mayRead(range)],
   // These two can refer only to watches of the same connection.

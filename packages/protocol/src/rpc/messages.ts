@@ -54,6 +54,7 @@ export type RequestBody =
     }
   /** A linearizable read of all users and roles. */
   | { readonly kind: "listAccess" }
+  | MachineQuery
   | SnapshotRequest
   | LeaseRequest
   | WatchMessage;
@@ -65,6 +66,18 @@ export type WatchMessage =
   | { readonly kind: "watchCredit"; readonly watch: number; readonly consumedBytes: number }
   /** Closes the stream. Responses in flight may still arrive. */
   | { readonly kind: "unwatch"; readonly watch: number };
+
+/** Runs a query of an application-defined machine. The response is `executed`, with a `machineResult`. */
+export interface MachineQuery {
+  readonly kind: "queryMachine";
+  readonly name: string;
+  /** The lowest version of the machine that may answer. */
+  readonly version: number;
+  readonly query: string;
+  /** The argument as JSON, or empty for `undefined`. */
+  readonly data: Uint8Array;
+  readonly consistency: Consistency;
+}
 
 /** A backup of the whole store, from one node. */
 export type SnapshotRequest =

@@ -33,6 +33,7 @@ import {
   isTuple,
   isWireKey,
 } from "./fields.ts";
+import { machineQueryFromWire, machineQueryToWire } from "./machine.ts";
 import type { Consistency, LeaseRequest, Request, RequestBody } from "./messages.ts";
 import { watchFromWire, watchToWire } from "./watch.ts";
 
@@ -62,6 +63,7 @@ const bodyKinds = [
   "listSessions",
   "listCandidates",
   "listAccess",
+  "queryMachine",
 ] as const;
 const consistencies: readonly Consistency[] = ["linearizable", "local"];
 
@@ -103,6 +105,8 @@ export function requestToWire(request: Request): unknown[] {
       const fields = [id, timeoutMs, kind, range.from, range.to, limit, reverse, keysOnly, consistency];
       return revision === undefined && !count ? fields : [...fields, revision ?? 0, count ?? false];
     }
+    case "queryMachine":
+      return [id, timeoutMs, kind, ...machineQueryToWire(body), consistencies.indexOf(body.consistency)];
     case "keepAlive":
       return [id, timeoutMs, kind, body.session];
     case "status":
@@ -174,6 +178,8 @@ function bodyFromWire(
       return getFromWire(fields);
     case "list":
       return listFromWire(fields);
+    case "queryMachine":
+      return machineQueryFromWire(fields, enumAt(consistencies, fields[7]));
     case "keepAlive": {
       const session = fields[3];
       return isTuple(fields, 4) && isInteger(session, 1) ? { kind, session } : undefined;

@@ -24,6 +24,7 @@ import {
   pairFromWire,
   pairToWire,
 } from "./fields.ts";
+import { machineResultFromWire } from "./machine.ts";
 
 /** Positions are sent on the wire. Append only. */
 const resultKinds = [
@@ -53,6 +54,7 @@ const resultKinds = [
   "gracePeriod",
   "accessChanged",
   "denied",
+  "machineResult",
 ] as const;
 
 export function resultToWire(result: CommandResult): unknown[] {
@@ -66,6 +68,8 @@ export function resultToWire(result: CommandResult): unknown[] {
       return [kind, result.modRevision];
     case "sessionOpened":
       return [kind, result.session];
+    case "machineResult":
+      return [kind, result.failed, result.data, result.reservedBytes];
     case "sessionClosed":
       return [kind, result.existed];
     case "malformed":
@@ -111,6 +115,8 @@ export function resultFromWire(value: unknown): CommandResult | undefined {
       return isTuple(fields, 2) && isInteger(first, 1) ? { kind, id: first } : undefined;
     case "sessionOpened":
       return isTuple(fields, 2) && isInteger(first, 1) ? { kind, session: first } : undefined;
+    case "machineResult":
+      return machineResultFromWire(fields);
     case "sessionClosed":
       return isTuple(fields, 2) && isBoolean(first) ? { kind, existed: first } : undefined;
     case "malformed":

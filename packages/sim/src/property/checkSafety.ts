@@ -10,6 +10,7 @@ import { QuorateError, type StateMachine } from "@quorate/raft";
 import type { Arbitrary } from "fast-check";
 import fc, { type RunDetails } from "fast-check";
 import type { Violation } from "../invariants/history.ts";
+import { type DefinitionUnderTest, underTest } from "../machine/definitionUnderTest.ts";
 import type { AnyMachineUnderTest, MachineUnderTest } from "../machine/machineUnderTest.ts";
 import { requireInteger, requireNames, requireOption } from "../options.ts";
 import { minimize } from "../schedule/minimize.ts";
@@ -38,9 +39,17 @@ export interface SafetyReport {
  * Throws `CounterexampleError` with the smallest failing case. Throws `INVALID_OPTIONS` if an option is
  * invalid or no command ever succeeded. Errors from `encode` and `model` are rethrown.
  */
-export async function checkSafety<Command, M extends StateMachine<unknown>>(
+export function checkSafety<State, Command, Result>(
+  options: DefinitionUnderTest<State, Command, Result> & SearchOptions<NoInfer<Command>>,
+): Promise<SafetyReport>;
+/** Checks an implementation of the `StateMachine` port of `@quorate/raft`. */
+export function checkSafety<Command, M extends StateMachine<unknown>>(
   options: SafetyOptions<Command, M>,
+): Promise<SafetyReport>;
+export async function checkSafety(
+  given: Parameters<typeof underTest>[0] & SearchOptions<unknown>,
 ): Promise<SafetyReport> {
+  const options = underTest(given) as SafetyOptions<unknown, StateMachine<unknown>>;
   const { path, runs, seed, ...constraints } = resolveSafetyOptions(options);
   const counts = typeof constraints.nodes === "object" ? constraints.nodes : [constraints.nodes ?? 3];
   const search = new Search(options, counts);
@@ -196,7 +205,10 @@ class Search {
 
 /** The options of `checkSafety`. */
 export interface SafetyOptions<Command, M extends StateMachine<unknown>>
-  extends MachineUnderTest<Command, M> {
+  extends MachineUnderTest<Command, M>,
+    SearchOptions<Command> {}
+
+export interface SearchOptions<Command> {
   /** Generates the commands that clients send. They must be plain data unless `encode` is set. */
   readonly commands: Arbitrary<Command>;
   /** The number of nodes (1 to 7), or a list of choices. Default: 3. */

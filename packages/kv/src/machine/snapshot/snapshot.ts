@@ -10,6 +10,7 @@
  */
 
 import { ByteReader } from "@quorate/protocol";
+import { machinesSection } from "../hosted/section.ts";
 import { createStore, type StoreState } from "../state.ts";
 import { ownersSection, rolesSection, usersSection } from "./accessSections.ts";
 import { ContentWriter, frameHeaderBytes, type SectionRestoration, type StateSection } from "./format.ts";
@@ -77,6 +78,7 @@ const sections: readonly StateSection[] = [
   historySection,
   pastGrantsSection,
   graceSection,
+  machinesSection,
   timersSection,
 ];
 

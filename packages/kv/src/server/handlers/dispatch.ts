@@ -8,6 +8,7 @@ import {
   encodeListing,
   encodeProposal,
   type LeaseRequest,
+  type MachineQuery,
   maxSessionTtlMs,
   peekCommandKind,
   type ReportedMember,
@@ -36,6 +37,7 @@ import type { MachineUpgrade } from "../tasks/upgrade.ts";
 import { SnapshotExports } from "./backup.ts";
 import type { RequestContext, Respond, UnaryRequest } from "./context.ts";
 import { LeaseRequests, type LeaseWaits } from "./leases.ts";
+import { machineRefusal, machineWarnings } from "./machines.ts";
 import { handleMemberRequest } from "./members.ts";
 import { ReadBatch, readStore, type StoreRead } from "./reads.ts";
 import { writeCost } from "./writeCost.ts";
@@ -120,6 +122,7 @@ export class RequestHandler {
         return;
       case "get":
       case "list":
+      case "queryMachine":
         this.#read(body, context);
         return;
       case "keepAlive":
@@ -208,6 +211,11 @@ export class RequestHandler {
       respond(this.failed(node.status().role === "leader" ? upgrade.pending(version) : notLeader()));
       return;
     }
+    const refusal = machineRefusal(host.store, proposal);
+    if (refusal !== undefined) {
+      respond(this.failed(node.status().role === "leader" ? refusal : notLeader()));
+      return;
+    }
     const problem = this.#validate(proposal);
     if (problem !== undefined) {
       respond(this.failed(new QuorateError("INVALID_ARGUMENT", problem)));
@@ -267,7 +275,7 @@ export class RequestHandler {
     );
   }
 
-  #read(body: StoreRead, { read }: RequestContext): void {
+  #read(body: StoreRead | MachineQuery, { read }: RequestContext): void {
     const now = (): void =>
       read(() => readStore(this.#ports.host.store, body, (error) => this.failed(error)));
     if (body.consistency === "local") now();
@@ -286,6 +294,7 @@ export class RequestHandler {
     const notices = [
       quotaAlarm(host.store),
       graceWarning(host.store),
+      ...machineWarnings(host.store),
       upgrade.warning,
       checker.warning,
       this.#minRevisionWarning(),

@@ -1,4 +1,4 @@
-import type { RequestBody, ResponseBody } from "@quorate/protocol";
+import type { MachineQuery, RequestBody, ResponseBody } from "@quorate/protocol";
 import { QuorateError, type RaftNode, type ReadPoint, type Steps } from "@quorate/raft";
 import {
   countPairsAt,
@@ -12,6 +12,7 @@ import {
   type StoreState,
 } from "../../machine/index.ts";
 import { asQuorateError } from "../errors.ts";
+import { queryMachine } from "./machines.ts";
 
 export type StoreRead = Extract<RequestBody, { readonly kind: "get" | "list" }>;
 
@@ -21,9 +22,10 @@ export type StoreRead = Extract<RequestBody, { readonly kind: "get" | "list" }>;
  */
 export function readStore(
   store: StoreState,
-  read: StoreRead,
+  read: StoreRead | MachineQuery,
   failed: (error: QuorateError) => ResponseBody,
 ): ResponseBody | Steps<ResponseBody> {
+  if (read.kind === "queryMachine") return queryMachine(store, read, failed);
   const { revision = store.revision } = read;
   const status = revisionStatus(store, revision);
   if (status.kind === "compacted") return status;

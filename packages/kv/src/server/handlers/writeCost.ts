@@ -44,6 +44,9 @@ export function writeCost(store: StoreState, proposal: Uint8Array): WriteCost {
     }
   } else if (command.kind === "delete") {
     cost.weight += store.pairs.get(command.key)?.value.length ?? 0;
+  } else if (command.kind === "machineCommand") {
+    cost.weight += command.maxResultBytes;
+    cost.responseBytes = command.maxResultBytes;
   } else if (command.kind === "closeSession") {
     cost.weight += changeWeight * weightOf(store.sessions.get(command.session));
   } else if (command.kind === "acquireLease") {

@@ -1,0 +1,68 @@
+import type { Consistency } from "@quorate/protocol";
+import type { RequestOptions } from "./types.ts";
+
+/** Functions that read a machine's state. Each takes at most one argument after the state. */
+export type MachineQueries<State> = Readonly<Record<string, (state: State, argument: never) => unknown>>;
+
+export interface CommandContext {
+  /** The command's log index. It is unique and increases, but has gaps. */
+  readonly index: number;
+  /** The `version` of the definition that proposed the command. */
+  readonly version: number;
+}
+
+/**
+ * An application-defined state machine, for `join({ machines })`, `cluster.machine()` and `checkSafety()`.
+ *
+ * The state consists of primitives, plain objects, arrays, `Map`, `Set`, `Date` and typed arrays. Commands, query
+ * arguments and results are JSON values or `undefined`.
+ */
+export interface MachineDefinition<State, Command, Result, Queries = MachineQueries<State>> {
+  /** Identifies the machine in the cluster: 1 to 128 letters, digits or `-_./`. */
+  readonly name: string;
+  /**
+   * Raise this integer if `apply` changes, and keep the old behaviour for commands of earlier versions. A node never
+   * applies a command of a later version than its own. Default 1.
+   */
+  readonly version?: number;
+  /** The size limit for a result of `apply`, from 256 bytes to 1 MiB. Default 4,096. */
+  readonly maxResultBytes?: number;
+  /** Returns the state before the first command. It must be the same in every version. */
+  initial(): State;
+  /**
+   * Changes `state` in place and returns the result. It runs on every node, so it must be synchronous and
+   * deterministic. To reject a command, return a result that says so. If it throws, its changes so far remain.
+   */
+  apply(state: State, command: Command, context: CommandContext): Result;
+  /** Queries run on one node and get a read-only view of the state. */
+  readonly queries?: Queries & MachineQueries<State>;
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: each machine receives only its own state and commands.
+export type AnyMachineDefinition = MachineDefinition<any, any, unknown, unknown>;
+
+export interface QueryOptions extends RequestOptions {
+  /** Default `"linearizable"`. A `"local"` query needs no quorum, and may be stale. */
+  readonly consistency?: Consistency;
+}
+
+type QueryArguments<Query> = Query extends (state: never) => unknown
+  ? [argument?: ArgumentOf<Query>, options?: QueryOptions]
+  : [argument: ArgumentOf<Query>, options?: QueryOptions];
+type ArgumentOf<Query> = Query extends (state: never, ...rest: infer Rest) => unknown ? Rest[0] : never;
+
+/** A client of a replicated state machine. */
+export interface ReplicatedMachine<Command, Result, Queries> {
+  /**
+   * Applies a command of at most 1 MiB and returns its result. Retries never apply it twice.
+   *
+   * Rejects with `UPGRADE_PENDING` if the leader lacks this version of the machine, and with `STATE_MACHINE_FAILED`
+   * if `apply` throws or returns an invalid result.
+   */
+  propose(command: Command, options?: RequestOptions): Promise<Result>;
+  /** Runs a query. Rejects with `STATE_MACHINE_FAILED` if it throws or its result is not JSON of at most 1 MiB. */
+  query<Name extends keyof Queries & string>(
+    name: Name,
+    ...rest: QueryArguments<Queries[Name]>
+  ): Promise<Queries[Name] extends (...given: never[]) => infer Returned ? Returned : never>;
+}

@@ -1,0 +1,120 @@
+/** Validates application-defined state machines, and sends their commands and queries. */
+import { type CommandResult, maxValueBytes } from "@quorate/protocol";
+import { type OptionNames, type Outcome, QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import type {
+  AnyMachineDefinition,
+  MachineDefinition,
+  QueryOptions,
+  ReplicatedMachine,
+} from "./api/machine.ts";
+import { losslessJson } from "./kv/json.ts";
+import { checkOptions } from "./options.ts";
+import { type RequestPorts, reading, runCall, unexpectedResponse } from "./rpc/retry.ts";
+import { unexpected, type Writer } from "./session/writer.ts";
+
+/** Validates a definition and returns it, with inferred types. Throws `INVALID_OPTIONS`. */
+export function defineMachine<State, Command, Result, Queries = Record<never, never>>(
+  definition: MachineDefinition<State, Command, Result, Queries>,
+): MachineDefinition<State, Command, Result, Queries> {
+  resolveMachine(definition);
+  return definition;
+}
+
+const names: OptionNames<AnyMachineDefinition> = {
+  name: true,
+  version: true,
+  maxResultBytes: true,
+  initial: true,
+  apply: true,
+  queries: true,
+};
+const validName = /^[\w./-]{1,128}$/;
+/** Leaves room for an error message, which takes the place of a result. */
+const minResultBytes = 256;
+
+/** Applies the defaults. Throws `INVALID_OPTIONS`. */
+export function resolveMachine(definition: AnyMachineDefinition): Required<AnyMachineDefinition> {
+  const check = (isValid: boolean, rule: string): void => {
+    if (!isValid) throw new QuorateError("INVALID_OPTIONS", `Invalid machine definition: ${rule}.`);
+  };
+  check(typeof definition === "object" && definition !== null, "it must be an object");
+  rejectUnknownOptions(definition, { call: "a machine definition", names });
+  const { name, version = 1, maxResultBytes = 4_096, initial, apply, queries = {} } = definition;
+  for (const each of [name, ...Object.keys(queries)]) {
+    const rule = `the name ${JSON.stringify(each)} must have 1 to 128 letters, digits or -_./`;
+    check(typeof each === "string" && validName.test(each), rule);
+  }
+  check(Number.isSafeInteger(version) && version >= 1, "version must be a positive integer");
+  check(
+    Number.isInteger(maxResultBytes) && maxResultBytes >= minResultBytes && maxResultBytes <= maxValueBytes,
+    `maxResultBytes must be an integer from ${minResultBytes} to ${maxValueBytes}`,
+  );
+  for (const [key, fn] of [...Object.entries({ initial, apply }), ...Object.entries(queries)]) {
+    check(
+      typeof fn === "function" && fn.constructor.name === "Function",
+      `${key} must be a synchronous function`,
+    );
+  }
+  return Object.freeze({ name, version, maxResultBytes, initial, apply, queries: { ...queries } });
+}
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder();
+
+/** Encodes a value as JSON, and `undefined` as no bytes. Throws `INVALID_ARGUMENT` or `TOO_LARGE`. */
+export function encodeMachineValue(
+  value: unknown,
+  name: string,
+  maxBytes: number = maxValueBytes,
+): Uint8Array {
+  const bytes = encoder.encode(value === undefined ? "" : losslessJson(value, name, false));
+  if (bytes.length <= maxBytes) return bytes;
+  throw new QuorateError(
+    "TOO_LARGE",
+    `The ${name} has ${bytes.length} bytes; at most ${maxBytes} are allowed.`,
+  );
+}
+
+export function decodeMachineValue(bytes: Uint8Array): unknown {
+  return bytes.length === 0 ? undefined : JSON.parse(decoder.decode(bytes));
+}
+
+export function machineClient<State, Command, Result, Queries>(
+  ports: RequestPorts & { readonly writer: Writer },
+  definition: MachineDefinition<State, Command, Result, Queries>,
+): ReplicatedMachine<Command, Result, Queries> {
+  const { name, version, maxResultBytes, queries } = resolveMachine(definition);
+
+  function decodeResult(result: CommandResult, outcome: Outcome, earlierUnanswered: boolean): unknown {
+    if (result.kind !== "machineResult") throw unexpected(result, earlierUnanswered);
+    if (!result.failed) return decodeMachineValue(result.data);
+    const message = `The machine "${name}" failed: ${decoder.decode(result.data)}`;
+    throw new QuorateError("STATE_MACHINE_FAILED", message, { outcome });
+  }
+
+  async function runQuery(query: string, argument?: unknown, given: QueryOptions = {}): Promise<unknown> {
+    const { consistency = "linearizable", ...options } = checkOptions("machine.query", given);
+    if (consistency !== "linearizable" && consistency !== "local")
+      throw new QuorateError("INVALID_OPTIONS", 'consistency must be "linearizable" or "local".');
+    if (typeof query !== "string" || !Object.hasOwn(queries, query))
+      throw new QuorateError("INVALID_ARGUMENT", `The machine "${name}" has no query "${String(query)}".`);
+    const data = encodeMachineValue(argument, "argument");
+    const { body } = await runCall(ports, options, (context) =>
+      ports.retrier.call({ kind: "queryMachine", name, version, query, data, consistency }, reading, context),
+    );
+    if (body.kind !== "executed") throw unexpectedResponse("a query", body, "none");
+    return decodeResult(body.result, "none", false);
+  }
+
+  return {
+    async propose(command, given = {}) {
+      const options = checkOptions("machine.propose", given);
+      const data = encodeMachineValue(command, "command");
+      const { result, earlierUnanswered } = await runCall(ports, options, (context) =>
+        ports.writer.execute({ kind: "machineCommand", name, version, maxResultBytes, data }, context),
+      );
+      return decodeResult(result, "unknown", earlierUnanswered) as Result;
+    },
+    query: runQuery as ReplicatedMachine<Command, Result, Queries>["query"],
+  };
+}

@@ -1,0 +1,46 @@
+/** The state of the application-defined machines that the store hosts. */
+import type { CommandOf, MachineResult } from "@quorate/protocol";
+
+export interface LoggedCommand extends Omit<CommandOf<"machineCommand">, "kind" | "name"> {
+  readonly index: number;
+  /** `session` and `sequence` are 0 if the command has no session. */
+  readonly session: number;
+  readonly sequence: number;
+}
+
+/** The application's code for one machine. */
+export interface MachineCode {
+  readonly version: number;
+  /** Starts from the concatenation of `saved`, or from the initial state if there are no pieces. */
+  start(saved: readonly Uint8Array[]): MachineInstance;
+}
+
+export interface MachineInstance {
+  /** `apply` and `query` return failures and never throw. */
+  apply(command: LoggedCommand): MachineResult;
+  query(name: string, argument: Uint8Array): MachineResult;
+  save(): Uint8Array;
+}
+
+/** The machine's replicated state is `base` followed by the `deferred` commands. Nodes may split it differently. */
+export interface HostedMachine {
+  /** The running machine, or the pieces of its saved state. */
+  base: MachineInstance | Uint8Array[];
+  /** The highest version of any command in `base`. */
+  version: number;
+  /** Commands that this node cannot apply, because it lacks the code for the first of them. */
+  readonly deferred: LoggedCommand[];
+  deferredBytes: number;
+}
+
+export function savedPieces({ base }: HostedMachine): Uint8Array[] {
+  return Array.isArray(base) ? base : [base.save()];
+}
+
+/** Serializes the running machines, because application state is not copy-on-write. */
+export function machinesView(machines: ReadonlyMap<string, HostedMachine>): Map<string, HostedMachine> {
+  const view = new Map<string, HostedMachine>();
+  for (const [name, machine] of machines)
+    view.set(name, { ...machine, base: savedPieces(machine), deferred: [...machine.deferred] });
+  return view;
+}

@@ -1,0 +1,22 @@
+/** The command that carries the commands of application-defined state machines. */
+import { maxIdChars, maxValueBytes } from "../limits.ts";
+import { mayRead, mayWrite } from "../requirements.ts";
+import { byteArray, byteString, command, integer, positive } from "./field.ts";
+
+export const machineCommands = {
+  /**
+   * Applies `data`, which is JSON, to the machine `name`. `version` is that of the proposer's definition. The stored
+   * response counts as `maxResultBytes`, so that sessions do not depend on what application code returns.
+   */
+  machineCommand: command<{ name: string; version: number; maxResultBytes: number; data: Uint8Array }>({
+    opcode: 65,
+    since: 1,
+    access: ({ name }) => [mayRead(name), mayWrite(name)],
+    fields: {
+      name: byteString(1, maxIdChars),
+      version: positive,
+      maxResultBytes: integer(1, maxValueBytes),
+      data: byteArray(maxValueBytes),
+    },
+  }),
+};

@@ -1,0 +1,53 @@
+/** Tests a `MachineDefinition` with the runner that real nodes use. */
+import type { MachineDefinition } from "@quorate/client";
+import { decodeMachineValue, encodeMachineValue } from "@quorate/client/internal";
+import { MachineRunner } from "@quorate/kv/internal";
+import type { Entry } from "@quorate/raft";
+import type { Model } from "../checker/model.ts";
+import type { AnyMachineUnderTest, AppliedCommand } from "./machineUnderTest.ts";
+
+export interface DefinitionUnderTest<State, Command, Result> {
+  /** The definition that `join({ machines })` takes. */
+  readonly machine: MachineDefinition<State, Command, Result, unknown>;
+  /** Called after each command. Return false or throw to report a violation. Must not modify the state. */
+  // biome-ignore lint/suspicious/noConfusingVoidType: an invariant may throw instead of returning a value.
+  invariant?(state: State, applied: AppliedCommand<Command, Result>): boolean | void;
+  /** If set, the client history is checked for linearizability against this model at the end of each run. */
+  // biome-ignore lint/suspicious/noExplicitAny: the model's state type is opaque here.
+  readonly model?: Model<any, Command, Result>;
+}
+
+// biome-ignore lint/suspicious/noExplicitAny: each machine receives only its own state and commands.
+export type AnyDefinitionUnderTest = DefinitionUnderTest<any, any, any>;
+
+/** Converts a definition to a Raft state machine under test. Returns any other subject unchanged. */
+export function underTest(subject: AnyMachineUnderTest | AnyDefinitionUnderTest): AnyMachineUnderTest {
+  if (typeof subject.machine !== "object" || "state" in subject) return subject as AnyMachineUnderTest;
+  const { definition } = new MachineRunner(subject.machine);
+  return {
+    ...subject,
+    machine: ({ node }) => new DefinedMachine(new MachineRunner(definition), node === "a"),
+    state: ({ runner }: DefinedMachine) => runner.state,
+    encode: (command) => encodeMachineValue(command, "command"),
+    invariant: ({ runner }: DefinedMachine, applied) => subject.invariant?.(runner.state, applied),
+  };
+}
+
+class DefinedMachine {
+  runner: MachineRunner;
+  /** One replica reloads its state after every command. It differs from the others if snapshots lose anything. */
+  readonly #reloads: boolean;
+
+  constructor(runner: MachineRunner, reloads: boolean) {
+    this.runner = runner;
+    this.#reloads = reloads;
+  }
+
+  apply({ kind, data, index }: Entry): unknown {
+    if (kind !== "command") return undefined;
+    const { definition } = this.runner;
+    const result = this.runner.apply(data, { index, version: definition.version }, definition.maxResultBytes);
+    if (this.#reloads) this.runner = new MachineRunner(definition, [this.runner.save()]);
+    return decodeMachineValue(result);
+  }
+}

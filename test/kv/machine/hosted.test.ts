@@ -1,0 +1,152 @@
+/** Application-defined machines inside the store's state machine. */
+import { type AnyMachineDefinition, defineMachine } from "@quorate/client";
+import { join } from "@quorate/kv";
+import { createMachineHost, loadMachines, type MachineHost, MachineRunner } from "@quorate/kv/internal";
+import { comparableDigest } from "@quorate/kv/machine";
+import { type Command, encodeProposal, type Origin } from "@quorate/protocol";
+import { asIndex, asTerm, silentLogger } from "@quorate/raft";
+import { describe, expect, expectTypeOf, it } from "vitest";
+
+const list = defineMachine({
+  name: "list",
+  initial: () => ({ items: [] as string[] }),
+  apply({ items }, item: string) {
+    items.push(item);
+    if (item === "throw") throw new Error("Bad item.");
+    return items.length;
+  },
+  queries: { all: ({ items }) => items, at: ({ items }, at: number) => items[at] },
+});
+
+async function hostWith(...machines: AnyMachineDefinition[]): Promise<MachineHost> {
+  const host = createMachineHost(undefined, await loadMachines(machines, silentLogger));
+  run(host, { kind: "anonymous" }, { kind: "openSession", ttlMs: 5_000 });
+  return host;
+}
+
+function run({ machine }: MachineHost, origin: Origin, command: Command): string {
+  const data = encodeProposal({ origin, command });
+  const result = machine.apply({ index: asIndex(1), term: asTerm(1), kind: "command", data });
+  return result.kind === "machineResult" ? Buffer.from(result.data).toString() : result.kind;
+}
+
+function push(host: MachineHost, sequence: number, version = 1, item = "x"): string {
+  const data = Buffer.from(`"${item}"`);
+  const origin = { kind: "session", session: 1, sequence, ackedBelow: 1 } as const;
+  return run(host, origin, { kind: "machineCommand", name: "list", version, maxResultBytes: 256, data });
+}
+
+function install(from: MachineHost, to: MachineHost, meanwhile?: () => void): MachineHost {
+  const [view, restoration] = [from.machine.view(), to.machine.restore()];
+  meanwhile?.();
+  for (const chunk of view.chunks()) restoration.add(chunk);
+  restoration.finish();
+  return to;
+}
+
+describe("a hosted machine", () => {
+  it("restores its state and stored results as of the snapshot's view", async () => {
+    const host = await hostWith(list);
+    expect([push(host, 1, 1, "x".repeat(200_000)), push(host, 2), push(host, 1)]).toEqual(["1", "2", "1"]);
+    const copy = install(host, await hostWith(list), () => push(host, 3));
+    expect([push(copy, 2), push(copy, 4)]).toEqual(["2", "3"]);
+  });
+
+  it.each([
+    ["no machine", []],
+    ["another machine", [{ ...list, name: "other" }]],
+    ["an older version", [list]],
+  ])("loses nothing on a node with %s", async (_what, machines) => {
+    const current = { ...list, version: 2 };
+    const full = await hostWith(current);
+    push(full, 1);
+    const lacking = install(full, await hostWith(...machines));
+    expect([push(full, 2, 2), push(full, 3, 1)]).toEqual(["2", "3"]);
+    for (const result of [push(lacking, 2, 2), push(lacking, 3, 1)]) expect(result).toMatch("lacks");
+    expect(comparableDigest(lacking.store)).toEqual(comparableDigest(full.store));
+    const upgraded = install(install(lacking, await hostWith(...machines)), await hostWith(current));
+    expect([push(upgraded, 4), push(upgraded, 3), push(upgraded, 2, 2)]).toEqual(["4", "3", "2"]);
+    expect(push(install(upgraded, lacking), 5)).toMatch("lacks");
+  });
+
+  it("stops a node that has deferred too much", async () => {
+    const host = await hostWith();
+    const item = "x".repeat(1_000_000);
+    for (let sequence = 1; sequence <= 67; sequence += 1) push(host, sequence, 1, item);
+    expect(() => push(host, 68, 1, item)).toThrow('lacks version 1 of the machine "list"');
+  });
+});
+
+describe("cluster.machine()", () => {
+  it("has typed commands and queries, and survives an exception", async () => {
+    await using cluster = await join({ id: "a", machines: [list] });
+    const client = cluster.machine(list);
+    expectTypeOf(client.propose).parameter(0).toEqualTypeOf<string>();
+    expectTypeOf(client.propose).returns.resolves.toEqualTypeOf<number>();
+    expectTypeOf(await client.query("all")).toEqualTypeOf<string[]>();
+    expect(await client.query("at", 0)).toBeUndefined();
+    await expect(client.propose("throw")).rejects.toMatchObject({
+      code: "STATE_MACHINE_FAILED",
+      outcome: "unknown",
+      message: 'The machine "list" failed: Bad item.',
+    });
+    expect(await client.propose("b")).toBe(2);
+    await expect(client.query("toString" as "all")).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+    await expect(client.propose("c", { x: 1 } as never)).rejects.toThrow("Unknown option x");
+    await expect(client.query("at", 0, { x: 1 } as never)).rejects.toThrow("Unknown option x");
+    const newer = cluster.machine({ ...list, version: 2 });
+    await expect(newer.propose("c")).rejects.toMatchObject({ code: "UPGRADE_PENDING", outcome: "none" });
+    expect(await client.query("all")).toEqual(["throw", "b"]);
+  });
+
+  it.each([
+    [() => "x".repeat(5_000), "at most 4096"],
+    [() => Promise.reject(new Error("late")), "instance of Promise"],
+  ])("reports an invalid result (%#)", async (apply, message) => {
+    const machine: AnyMachineDefinition = { ...list, apply };
+    await using cluster = await join({ id: "a", machines: [machine] });
+    await expect(cluster.machine(machine).propose("a")).rejects.toThrow(message);
+  });
+
+  it.each([
+    [[list, list], "used twice"],
+    [[{ ...list, apply: async () => 1 }], "apply must be a synchronous function"],
+    [[{ ...list, initial: () => 0 }], "must be an object"],
+    [[{ ...list, initial: () => [new Map([[1, new (class Account {})()]])] }], "instance of Account"],
+    [["./list.js"], "Invalid URL"],
+  ])("needs valid machines in join() (%#)", async (machines, message) => {
+    await expect(join({ id: "a", machines })).rejects.toThrow(message);
+  });
+});
+
+describe("a query", () => {
+  const initial = () => ({
+    list: [2, 1],
+    map: new Map([["k", { n: 1 }]]),
+    set: new Set([[1]]),
+    at: new Date(5),
+  });
+  type Query = (state: ReturnType<typeof initial>) => unknown;
+  const ask = (query: Query): unknown => {
+    const runner = new MachineRunner({ name: "m", initial, apply: () => {}, queries: { query } });
+    return JSON.parse(Buffer.from(runner.query("query", new Uint8Array())).toString());
+  };
+
+  it("reads collections", () => {
+    const query: Query = ({ list, map, set, at }) => [
+      [list.map(String), [...list].sort(), at.getTime()],
+      [[...map], map.size, map.get("k"), [...set].map((item) => set.has(item))],
+    ];
+    expect(ask(query)).toEqual(query(initial()));
+  });
+
+  it.each<Query>([
+    ({ list }) => list.sort(),
+    ({ map }) => map.clear(),
+    ({ map }) => Object.assign(map.get("k") ?? {}, { n: 2 }),
+    ({ map }) => [...map].map(([, value]) => value.n++),
+    ({ set }) => set.forEach((item) => void item.pop()),
+  ])("cannot change the state: %s", (query) => {
+    expect(() => ask(query)).toThrow("A query cannot change the state");
+  });
+});
