@@ -205,6 +205,7 @@ export class FakeCluster {
       case "unwatch":
       case "listAccess":
       case "queryMachine":
+      case "awaitLeases":
       case "takeSnapshot":
       case "snapshotPart":
         return failed("REFUSED");
@@ -227,6 +228,7 @@ export class FakeCluster {
           kind: "leaseHistory",
           lease: getLease(this.store, body.name),
           past: grantHistoryOf(this.store, body.name),
+          current: listCandidates(this.store, body.name, getLease(this.store, body.name).holders).candidates,
           revision: revision(this.store),
         };
       case "listCandidates":

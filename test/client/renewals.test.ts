@@ -96,7 +96,7 @@ describe("sessions that are due together", () => {
 });
 
 function sessionOf(lease: Lease): number {
-  const session = nodes.store.leases.get(lease.name)?.grant?.session;
+  const session = nodes.store.leases.get(lease.name)?.grants[0]?.session;
   if (session === undefined) throw new Error(`nobody holds ${lease.name}`);
   return session;
 }

@@ -102,6 +102,16 @@ export const commandExamples = examples<Command>({
   acquireLease: [
     { ...acquire, wait: false, requestHandover: true, priority: -3 },
     { ...acquire, wait: true, requestHandover: false, priority: 3, preempt: true, candidate },
+    {
+      ...acquire,
+      names: [name],
+      lockDelayMs: 0,
+      wait: false,
+      requestHandover: false,
+      priority: 0,
+      capacity: 3,
+      downgrades: term,
+    },
   ],
   cancelAcquire: [{ sequence: 4 }],
   claimLease: [{ lease }],
@@ -155,6 +165,7 @@ export const requestExamples = examples<RequestBody>({
   getLease: [{ name, consistency }],
   leaseHistory: [{ name, consistency }],
   awaitLease: [{ name, changed: 3 }],
+  awaitLeases: [{ prefix: name, changed: 3 }],
   listLeases: [{ range, limit: 20, consistency }],
   listCandidates: [{ name, limit: 20, consistency }],
   listSessions: [{ from: 3, limit: 20, consistency }],
@@ -225,7 +236,10 @@ const report = {
   format: "text",
   handover: true,
   waiting: 6,
+  holders: 2,
+  capacity: 3,
 } as const;
+const granted = { session, holder, priority: -3, state: "granted", ...candidate, term, fromMs: 10 } as const;
 
 export const responseExamples = examples<ResponseBody>({
   executed: results.map((result) => ({ result })),
@@ -273,11 +287,17 @@ export const responseExamples = examples<ResponseBody>({
   ],
   renewedAll: [{ excluded: [session] }],
   lease: [{ lease: report, revision }],
-  leaseHistory: [{ lease: report, past: [{ term, session, holder, toRevision: 9, end: "lost" }], revision }],
-  leases: [{ leases: [report], more: true, revision }],
-  candidates: [
-    { candidates: [{ session, holder, priority: -3, state: "granted", ...candidate }], more: true, revision },
+  leaseHistory: [
+    {
+      lease: report,
+      past: [{ term, session, holder, toRevision: 9, end: "lost", shared: true, fromMs: 10, toMs: 11 }],
+      current: [granted],
+      revision,
+    },
   ],
+  leaseChanges: [{ leases: [report], complete: true, changed: 4 }],
+  leases: [{ leases: [report], more: true, revision }],
+  candidates: [{ candidates: [granted], more: true, revision }],
   sessions: [
     {
       sessions: [{ session, ttlMs: 1_200, idleMs: 9, held: 1, waiting: 2, keys: 3, holder }],

@@ -219,6 +219,7 @@ const leaseRequests: fc.Arbitrary<LeaseRequest> = fc.oneof(
     versions: renewals.map(([, version]) => version),
   })),
   fc.record({ kind: fc.constant("awaitLease" as const), name: names, changed: naturals }),
+  fc.record({ kind: fc.constant("awaitLeases" as const), prefix: names, changed: naturals }),
   fc.record({
     kind: fc.constant("listLeases" as const),
     range: ranges,
@@ -371,6 +372,7 @@ const responseBodies: fc.Arbitrary<ResponseBody> = fc.oneof(
     kind: fc.constant("leaseHistory" as const),
     lease: leaseReports,
     past: fc.array(pastGrants, { maxLength: 3 }),
+    current: fc.constant([]),
     revision: naturals,
   }),
   fc.record({
@@ -378,6 +380,12 @@ const responseBodies: fc.Arbitrary<ResponseBody> = fc.oneof(
     leases: fc.array(leaseReports, { maxLength: 3 }),
     more: fc.boolean(),
     revision: naturals,
+  }),
+  fc.record({
+    kind: fc.constant("leaseChanges" as const),
+    leases: fc.array(leaseReports, { maxLength: 3 }),
+    complete: fc.boolean(),
+    changed: naturals,
   }),
   sessionResponses(basics),
   fc.record({ kind: fc.constant("members" as const), membership: memberships }),

@@ -37,6 +37,8 @@ export function leasesAsRead(basics: Basics): LeasesAsRead {
     format: formats,
     handover: fc.boolean(),
     waiting: naturals,
+    holders: fc.nat(1_024),
+    capacity: fc.nat(1_024),
   });
 
   const pastGrants: fc.Arbitrary<PastGrant> = fc.record({
@@ -45,6 +47,9 @@ export function leasesAsRead(basics: Basics): LeasesAsRead {
     holder: holders,
     toRevision: fc.integer({ min: 2 ** 40, max: 2 ** 52 }),
     end: fc.constantFrom(...grantEnds),
+    shared: fc.boolean(),
+    fromMs: naturals,
+    toMs: naturals,
   });
 
   const leaseSets: fc.Arbitrary<LeaseSet> = fc.record({

@@ -50,6 +50,8 @@ export function sessionResponses({ naturals, counts }: Basics): fc.Arbitrary<Res
   const candidate = fc.record({
     session: counts,
     holder: words,
+    term: naturals,
+    fromMs: naturals,
     priority: fc.integer({ min: -2_147_483_647 }),
     state: fc.constantFrom("waiting" as const, "granted" as const, "held" as const, "ending" as const),
     ...candidacy,

@@ -25,7 +25,14 @@ import type {
   UpdateOptions,
   WriteOptions,
 } from "./api/kv.ts";
-import type { BreakOptions, CandidateOptions, LeaseListOptions, LeaseOptions } from "./api/lease.ts";
+import type {
+  AcquireOptions,
+  BreakOptions,
+  CandidateOptions,
+  LeaseHistoryOptions,
+  LeaseListOptions,
+  LeaseOptions,
+} from "./api/lease.ts";
 import type { ElectionOptions, LeadOptions, OnceOptions, WorkOptions } from "./api/recipes.ts";
 import type { RequestOptions, Value } from "./api/types.ts";
 import type { WatchOptions } from "./api/watch.ts";
@@ -78,6 +85,8 @@ const lease: OptionNames<LeaseOptions> = {
   renewIntervalMs: true,
   renewDeadlineMs: true,
 };
+const acquire: OptionNames<AcquireOptions> = { ...lease, capacity: true };
+const history: OptionNames<LeaseHistoryOptions> = { ...request, atMs: true };
 const work: OptionNames<WorkOptions> = { exitOnLossMs: true, exit: true };
 const lead: OptionNames<LeadOptions> = {
   ...work,
@@ -155,13 +164,13 @@ export const clientOptions: OptionsByCall = {
   "lock.run": { ...lease, ...work },
   "cluster.using": request,
   "cluster.once": once,
-  "cluster.lease.acquire": lease,
-  "cluster.lease.tryAcquire": lease,
+  "cluster.lease.acquire": acquire,
+  "cluster.lease.tryAcquire": acquire,
   "cluster.lease.get": request,
   "cluster.lease.list": leaseList,
   "cluster.lease.candidates": candidates,
   "cluster.lease.verify": request,
-  "cluster.lease.history": request,
+  "cluster.lease.history": history,
   "cluster.lease.watch": signal,
   "cluster.lease.break": breaking,
   "cluster.lease.skipGracePeriod": request,
@@ -171,6 +180,7 @@ export const clientOptions: OptionsByCall = {
   "lease.lastCheckpoint": request,
   "lease.renew": request,
   "lease.ensure": request,
+  "lease.downgrade": request,
   "lease.release": request,
   "machine.propose": request,
   "machine.query": { ...request, consistency: true },

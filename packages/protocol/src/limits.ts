@@ -90,6 +90,8 @@ export const maxPastGrantsPerName = 16;
 export const maxPastGrants = 65_536;
 /** Maximum names per acquire. */
 export const maxNamesPerAcquire = 32;
+/** Maximum holders of a shared lease, because one log entry can end them all. */
+export const maxLeaseCapacity = 1_024;
 /** Maximum queue length per name. */
 export const maxWaitersPerName = 10_000;
 /** Maximum names that a session holds or waits for, because one log entry removes them all. */

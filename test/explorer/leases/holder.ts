@@ -81,6 +81,8 @@ export class Holder {
     const lease = new this.#subject.client.HeldLease(clock, operations, {
       ...params,
       allowanceMs: this.#allowanceMs,
+      mode: "exclusive",
+      downgrade: () => Promise.reject(new Error("This lease is never downgraded.")),
       coarseBootMs: () => clock.bootMs(),
     });
     if (base >= 0) lease.renewed(clock.ms, named);

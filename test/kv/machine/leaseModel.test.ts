@@ -101,10 +101,7 @@ describe("leases", () => {
           for (const id of changed) expect(state.sessions.get(id)?.version ?? entry.index).toBe(entry.index);
         }
         for (const [id, session] of state.sessions.entries()) {
-          const held = [...state.leases.values()].flatMap(({ grant, queue }) => [
-            ...(grant ? [grant] : []),
-            ...queue,
-          ]);
+          const held = [...state.leases.values()].flatMap(({ grants, queue }) => [...grants, ...queue]);
           const own = new Set(held.filter((one) => one.session === id));
           expect(new Set(session.acquisitions.values())).toEqual(own);
           expect(leaseSetOf(state, id)?.leases).toHaveLength(own.size);

@@ -162,6 +162,8 @@ describe("a candidate", () => {
     ]);
     expect(candidates[2]).toEqual({
       ...candidate,
+      term: 0,
+      fromMs: 0,
       session: c.id,
       holder: `party ${c.id}`,
       priority: -1,

@@ -194,7 +194,7 @@ describe("many waiters at the end of the grace period", () => {
   const crowd = 10_000;
 
   function granted(): number {
-    return [...host.store.leases.values()].filter(({ grant }) => grant !== undefined).length;
+    return [...host.store.leases.values()].filter(({ grants }) => grants.length > 0).length;
   }
 
   beforeEach(() => {

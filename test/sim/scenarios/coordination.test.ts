@@ -158,6 +158,8 @@ function heldOn(clock: Clock): HeldLease {
     allowanceMs,
     progressMs: undefined,
     isManual: false,
+    mode: "exclusive",
+    downgrade: () => Promise.reject(new Error("This lease is never downgraded.")),
     coarseBootMs: () => clock.bootMs(),
   });
 }

@@ -59,6 +59,19 @@ export interface LeaseOptions extends RequestOptions {
   readonly renewDeadlineMs?: number;
 }
 
+export interface AcquireOptions extends LeaseOptions {
+  /**
+   * Requests a shared lease with at most this many holders, from 1 to 1,024. Each holder has its own term. Shared
+   * and exclusive requests wait in one queue and never hold the lease together. By default, a lease is exclusive.
+   *
+   * Rejects with `INVALID_ARGUMENT` if another holder or waiter uses a different capacity, or if combined with
+   * several names, `lockDelayMs`, `preempt` or `requestHandover`.
+   */
+  readonly capacity?: number;
+}
+
+export type LeaseMode = "exclusive" | "shared";
+
 export interface Lease extends AsyncDisposable {
   /** The first of `names`. */
   readonly name: string;
@@ -68,6 +81,7 @@ export interface Lease extends AsyncDisposable {
   /** The cluster that granted the lease. A write with this lease as its fence is never sent to another cluster. */
   readonly clusterId: string;
   readonly status: LeaseStatus;
+  readonly mode: LeaseMode;
   /**
    * Aborts with a `LeaseLostError` when the lease is lost or released, at the latest just before the
    * deadline. A blocked event loop delays the signal, so also call `check()`.
@@ -105,8 +119,16 @@ export interface Lease extends AsyncDisposable {
    * `REFUSED` if too little time remains because the lease is being revoked or the renewal was slow.
    */
   ensure(ms: number, options?: RequestOptions): Promise<LeaseCheck>;
-  /** Returns the token `name:exclusive:term`, which another service can check with `cluster.lease.verify()`. */
+  /** Returns the token `name:mode:term`, which another service can check with `cluster.lease.verify()`. */
   sequencer(): string;
+  /**
+   * Atomically replaces this exclusive lease with a read lock: a shared lease of capacity 1,024 with a new term.
+   * No other client gets the lease exclusively in between. This lease is released from the moment of the call,
+   * even if the downgrade fails. Rejects with `LeaseLostError` if the lease was lost or is being revoked.
+   *
+   * If this lease is shared or has several names, it stays held and the call rejects with `INVALID_ARGUMENT`.
+   */
+  downgrade(options?: RequestOptions): Promise<Lease>;
   /**
    * Releases the lease and waits for the cluster to confirm. `check()` throws from the moment of the call.
    * Idempotent.
@@ -114,11 +136,12 @@ export interface Lease extends AsyncDisposable {
   release(options?: RequestOptions): Promise<void>;
 }
 
+/** The state of a lease. If it has several holders, the fields of a grant describe the oldest. */
 export interface LeaseInfo {
   readonly name: string;
   /** `granted`: the new holder has not claimed the lease yet. `delayed`: a lock delay or grace period is running. */
   readonly state: "free" | "granted" | "held" | "ending" | "delayed";
-  /** The term of the latest grant, or null if none is recorded. */
+  /** The term of the current grant, or else of the latest one. Null if none is recorded. */
   readonly term: number | null;
   /** The number of grants. Resets if the store evicts the name. */
   readonly transitions: number;
@@ -128,6 +151,10 @@ export interface LeaseInfo {
   readonly data: unknown;
   readonly handoverRequested: boolean;
   readonly waiting: number;
+  /** The number of holders. `candidates()` lists them. */
+  readonly holders: number;
+  /** The maximum number of holders while the lease is shared, or null. */
+  readonly capacity: number | null;
 }
 
 /** One grant of a lease. */
@@ -136,6 +163,11 @@ export interface LeaseGrant {
   readonly term: number;
   readonly holder: string;
   readonly session: number;
+  readonly mode: LeaseMode;
+  /** When the lease was granted, in Unix milliseconds on the Raft leader's wall clock. */
+  readonly fromMs: number;
+  /** When the cluster ended the grant, or null if it is current. A failed holder stops up to one TTL earlier. */
+  readonly toMs: number | null;
   /** The store revision at which the grant ended, or null if it is current. */
   readonly toRevision: number | null;
   /**
@@ -156,6 +188,10 @@ export interface LeaseGrant {
 export interface LeaseCandidate {
   /** `granted` means that the candidate has not claimed its grant yet. */
   readonly state: "waiting" | "granted" | "held" | "ending";
+  /** The term of the grant, or null for a waiter. */
+  readonly term: number | null;
+  /** When the lease was granted, as in `LeaseGrant`, or null for a waiter. */
+  readonly fromMs: number | null;
   readonly holder: string;
   readonly session: number;
   readonly preference: number;
@@ -190,20 +226,28 @@ export interface CandidateOptions extends RequestOptions {
   readonly limit?: number;
 }
 
+export interface LeaseHistoryOptions extends RequestOptions {
+  /**
+   * Returns only the grants that were held at this time, in Unix milliseconds. Rejects with `REFUSED` if the
+   * grants of that time have been dropped from the history.
+   */
+  readonly atMs?: number;
+}
+
 export interface LeaseStore {
   /** Waits until the lease is granted. Several names are granted atomically. Aborting `signal` leaves the queue. */
-  acquire(names: string | readonly string[], options?: LeaseOptions): Promise<Lease>;
+  acquire(names: string | readonly string[], options?: AcquireOptions): Promise<Lease>;
   /**
    * Acquires the lease without waiting. Returns undefined if another client holds it or is ahead in the
    * queue. During the grace period after a restore, rejects with the retryable `GRACE_PERIOD`, whose message
    * gives the maximum wait.
    */
-  tryAcquire(names: string | readonly string[], options?: LeaseOptions): Promise<Lease | undefined>;
+  tryAcquire(names: string | readonly string[], options?: AcquireOptions): Promise<Lease | undefined>;
   /** Returns the current state of a lease. All lease reads are linearizable. */
   get(name: string, options?: RequestOptions): Promise<LeaseInfo>;
   /** Lists leases sorted by name. Results over 4 MiB are read in pages, which may have different revisions. */
   list(options?: LeaseListOptions): Promise<readonly LeaseInfo[]>;
-  /** Returns the holder, followed by the waiters in grant order. */
+  /** Returns the holders, followed by the waiters in grant order. */
   candidates(name: string, options?: CandidateOptions): Promise<readonly LeaseCandidate[]>;
   /**
    * Checks that a token from `lease.sequencer()` is current. Rejects with `StaleTermError` if it is stale, or
@@ -213,11 +257,17 @@ export interface LeaseStore {
    * highest term.
    */
   verify(sequencer: string, options?: RequestOptions): Promise<Sequencer>;
-  /** Returns up to 16 past grants, oldest first, followed by the current grant. */
-  history(name: string, options?: RequestOptions): Promise<readonly LeaseGrant[]>;
-  /** Yields the current state, then each change until `signal` aborts. Rapid changes may be coalesced. */
-  watch(name: string, options?: { readonly signal?: AbortSignal }): AsyncIterable<LeaseInfo>;
-  /** Revokes a lease as an administrator. Returns false if it was not held. */
+  /** Returns up to 16 past grants, in the order in which they ended, followed by the current grants. */
+  history(name: string, options?: LeaseHistoryOptions): Promise<readonly LeaseGrant[]>;
+  /**
+   * Yields the current state, then each change until `signal` aborts. Rapid changes may be coalesced. With
+   * `{ prefix }`, starts with every matching lease that is in use, and then yields each one that changes.
+   */
+  watch(
+    name: string | { readonly prefix: string },
+    options?: { readonly signal?: AbortSignal },
+  ): AsyncIterable<LeaseInfo>;
+  /** Revokes a lease from all of its holders as an administrator. Returns false if it was not held. */
   break(name: string, options?: BreakOptions): Promise<boolean>;
   /**
    * Ends the grace period after a restore, so that leases can be granted immediately. Call it only if no
@@ -231,7 +281,6 @@ export interface LeaseStore {
 /** A lease name and term that a holder sends to another service for verification (Chubby §2.4). */
 export interface Sequencer {
   readonly name: string;
-  /** A lease has only one holder at a time. */
-  readonly mode: "exclusive";
+  readonly mode: LeaseMode;
   readonly term: number;
 }

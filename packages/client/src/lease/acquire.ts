@@ -10,7 +10,9 @@
 
 import { type CommandResult, maxRequestTimeoutMs, type SessionLease } from "@quorate/protocol";
 import { afterEffect, type Cancel, QuorateError } from "@quorate/raft";
-import type { Lease, LeaseOptions } from "../api/lease.ts";
+import type { AcquireOptions, Lease } from "../api/lease.ts";
+import type { RequestOptions } from "../api/types.ts";
+import { LeaseLostError } from "../errors.ts";
 import type { LeaseCounts } from "../metrics/collector.ts";
 import { backoffMs } from "../rpc/backoff.ts";
 import { type CallContext, type CallTracker, callOptions, pause } from "../rpc/context.ts";
@@ -21,7 +23,7 @@ import { unexpected } from "../session/writer.ts";
 import { allowanceMs } from "./deadline.ts";
 import type { FencedCalls } from "./fencedCalls.ts";
 import { HeldLease, type LeaseOperations } from "./lease.ts";
-import { type AcquirePlan, planOf } from "./options.ts";
+import { type AcquirePlan, downgradePlan, planOf } from "./options.ts";
 
 export interface LeasePorts {
   readonly calls: CallTracker;
@@ -43,6 +45,8 @@ const backoff = { firstMs: 20, factor: 2, capMs: 500 };
 
 export class LeaseAcquirer {
   readonly #ports: LeasePorts;
+  /** The lease of each dedicated session. A downgrade replaces it. */
+  readonly #dedicated: WeakMap<ClientSession, HeldLease> = new WeakMap();
 
   constructor(ports: LeasePorts) {
     this.#ports = ports;
@@ -51,7 +55,7 @@ export class LeaseAcquirer {
   /** Returns undefined only if `wait` is false. */
   acquire(
     names: string | readonly string[],
-    options: LeaseOptions,
+    options: AcquireOptions,
     wait: boolean,
   ): Promise<Lease | undefined> {
     const plan = planOf(names, options, wait, this.#ports.sessions.ttlMs);
@@ -64,14 +68,33 @@ export class LeaseAcquirer {
       for (let tries = 0; ; tries += 1) {
         const attempt = await this.#attempt(plan, allowance, context);
         if (attempt === "unavailable") return undefined;
-        if (attempt !== "again") {
-          this.#ports.counts.track(attempt);
-          this.#ports.fenced.add(attempt);
-          return attempt;
-        }
+        if (attempt !== "again") return this.#track(attempt, plan);
         const { clock, random } = this.#ports.router;
         await pause(clock, backoffMs(random, backoff, tries), context);
       }
+    });
+  }
+
+  #track(lease: HeldLease, plan: AcquirePlan): HeldLease {
+    this.#ports.counts.track(lease);
+    this.#ports.fenced.add(lease);
+    if (plan.ownsSession) this.#dedicated.set(lease.params.session, lease);
+    return lease;
+  }
+
+  #downgrade({ name, term, params }: HeldLease, plan: AcquirePlan, options: RequestOptions): Promise<Lease> {
+    const { calls, sessions } = this.#ports;
+    return calls.run(callOptions(options, sessions.requestTimeoutMs), async (context) => {
+      const attempt = await this.#acquireIn(
+        params.session,
+        downgradePlan(plan, term),
+        params.allowanceMs,
+        context,
+      );
+      if (attempt instanceof HeldLease) return this.#track(attempt, plan);
+      throw new LeaseLostError(name, term, params.session.hasEnded ? "expired" : "revoked", {
+        outcome: "unknown",
+      });
     });
   }
 
@@ -81,11 +104,12 @@ export class LeaseAcquirer {
       return session === undefined ? "again" : this.#acquireIn(session, plan, allowance, context);
     }
     let lease: HeldLease | undefined;
-    const session = await this.#ports.sessions.open(
+    const session: ClientSession = await this.#ports.sessions.open(
       {
         ttlMs: plan.ttlMs,
         renewIntervalMs: plan.renewIntervalMs,
-        mayRenew: () => lease === undefined || (lease.hasProgressed && !plan.isManual),
+        mayRenew: () =>
+          lease === undefined || ((this.#dedicated.get(session) ?? lease).hasProgressed && !plan.isManual),
       },
       context,
     );
@@ -123,6 +147,8 @@ export class LeaseAcquirer {
       lease = new HeldLease(this.#ports.router.clock, this.#ports.operations, {
         names: plan.displayNames,
         term: granted.term,
+        mode: plan.command.capacity === undefined ? "exclusive" : "shared",
+        downgrade: (held, options) => this.#downgrade(held, plan, options),
         sequence,
         session,
         allowanceMs: allowance,
@@ -155,6 +181,7 @@ export class LeaseAcquirer {
       case "leaseGranted":
         return { term: result.term, isClaimed: true };
       case "leaseUnavailable":
+      case "leaseNotHeld":
         return "unavailable";
       case "gracePeriod":
         throw new QuorateError("GRACE_PERIOD", graceMessage(plan.displayNames, result.forMs), {
@@ -197,7 +224,7 @@ export class LeaseAcquirer {
     pending: PendingAcquire,
     context: CallContext,
   ): Promise<Grant | "again"> {
-    await session.refresh(context);
+    await session.refreshShared(context);
     if (!session.hasEnded) pending.refreshed();
     const state = await pending.outcome(context);
     switch (state.kind) {
@@ -231,7 +258,7 @@ export class LeaseAcquirer {
     try {
       const [executed] = await Promise.all([
         session.execute({ kind: "claimLease", lease }, context),
-        session.refresh(context),
+        session.refreshShared(context),
       ]);
       return executed?.result.kind === "leaseDone";
     } catch (error) {
@@ -247,7 +274,7 @@ export class LeaseAcquirer {
       if (context.ended !== undefined) throw this.#ports.sessions.ended(context);
       const { clock, random } = this.#ports.router;
       if (tries > 0) await pause(clock, backoffMs(random, backoff, tries - 1), context);
-      await session.refresh(context);
+      await session.refreshShared(context);
       lease.refreshed();
     }
     lease.handOut();

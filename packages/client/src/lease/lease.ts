@@ -6,8 +6,8 @@
  */
 
 import type { LeaseEnding, SessionLease } from "@quorate/protocol";
-import { type Cancel, type Clock, callListener, QuorateError } from "@quorate/raft";
-import type { Lease, LeaseCheck, LeaseStatus, Sequencer } from "../api/lease.ts";
+import { afterEffect, type Cancel, type Clock, callListener, QuorateError } from "@quorate/raft";
+import type { Lease, LeaseCheck, LeaseMode, LeaseStatus, Sequencer } from "../api/lease.ts";
 import type { RequestOptions, Value } from "../api/types.ts";
 import { LeaseLostError, type LossReason, lostDuringWork } from "../errors.ts";
 import { checkOptions } from "../options.ts";
@@ -28,6 +28,9 @@ export interface LeaseOperations {
 export interface HeldLeaseParams {
   readonly names: readonly string[];
   readonly term: number;
+  readonly mode: LeaseMode;
+  /** Acquires the shared lease that replaces this one. */
+  readonly downgrade: (lease: HeldLease, options: RequestOptions) => Promise<Lease>;
   readonly sequence: number;
   readonly session: ClientSession;
   /** How long a confirmed renewal is valid, counted from its send time. */
@@ -86,6 +89,10 @@ export class HeldLease implements Lease, LeaseSubscriber {
 
   get status(): LeaseStatus {
     return this.#status;
+  }
+
+  get mode(): LeaseMode {
+    return this.params.mode;
   }
 
   get signal(): AbortSignal {
@@ -199,7 +206,23 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 
   sequencer(): string {
-    return sequencerOf(this.name, this.term);
+    return `${this.name}:${this.mode}:${this.term}`;
+  }
+
+  async downgrade(options: RequestOptions = {}): Promise<Lease> {
+    const request = checkOptions("lease.downgrade", options);
+    if (this.mode === "shared" || this.names.length > 1) {
+      throw new QuorateError("INVALID_ARGUMENT", "Only an exclusive lease with one name can be downgraded.");
+    }
+    this.check();
+    this.#finish("released", "released"); // Readers may start as soon as the request is sent.
+    try {
+      return await this.params.downgrade(this, request);
+    } catch (error) {
+      // The caller needs the error of the downgrade. A failed release is retried in the background.
+      this.#operations.release(this, {}).catch(() => {});
+      throw afterEffect(error, "The exclusive lease is being released.");
+    }
   }
 
   async release(options: RequestOptions = {}): Promise<void> {
@@ -344,20 +367,16 @@ export class HeldLease implements Lease, LeaseSubscriber {
   }
 }
 
-function sequencerOf(name: string, term: number): string {
-  return `${name}:exclusive:${term}`;
-}
-
 /**
  * Parses a token such as `orders/7:exclusive:41`. The name may contain colons. The result can be used as the
  * `fence` of a write. Throws `INVALID_ARGUMENT`.
  */
 export function parseSequencer(text: string): Sequencer {
-  const [, name = "", digits = ""] = /^(.+):exclusive:([1-9]\d{0,15})$/su.exec(text) ?? [];
+  const [, name = "", mode, digits = ""] = /^(.+):(exclusive|shared):([1-9]\d{0,15})$/su.exec(text) ?? [];
   const term = Number(digits);
-  if (name !== "" && Number.isSafeInteger(term)) return { name, mode: "exclusive", term };
+  if (name !== "" && Number.isSafeInteger(term)) return { name, mode: mode as LeaseMode, term };
   throw new QuorateError(
     "INVALID_ARGUMENT",
-    `Invalid sequencer ${JSON.stringify(text)}: expected name:exclusive:term, as returned by lease.sequencer().`,
+    `Invalid sequencer ${JSON.stringify(text)}: expected name:exclusive:term or name:shared:term, as returned by lease.sequencer().`,
   );
 }

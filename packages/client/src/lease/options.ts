@@ -9,6 +9,7 @@ import {
   isSessionTtl,
   maxCandidateLabelBytes,
   maxHolderBytes,
+  maxLeaseCapacity,
   maxLeaseDataBytes,
   maxLeaseNameBytes,
   maxLockDelayMs,
@@ -19,7 +20,7 @@ import {
   utf8ByteString,
 } from "@quorate/protocol";
 import { QuorateError } from "@quorate/raft";
-import type { LeaseOptions } from "../api/lease.ts";
+import type { AcquireOptions, LeaseOptions } from "../api/lease.ts";
 import { encodeValue, keyBytes } from "../kv/encoding.ts";
 
 export interface AcquirePlan {
@@ -40,7 +41,7 @@ const noData = { bytes: new Uint8Array(0), format: "json" } as const;
 
 export function planOf(
   given: string | readonly string[],
-  options: LeaseOptions,
+  options: AcquireOptions,
   wait: boolean,
   sessionTtlMs: number,
 ): AcquirePlan {
@@ -99,7 +100,7 @@ export function leaseName(name: string): ByteString {
 
 function commandOf(
   names: readonly ByteString[],
-  options: LeaseOptions,
+  options: AcquireOptions,
   wait: boolean,
 ): AcquirePlan["command"] {
   const {
@@ -132,7 +133,32 @@ function commandOf(
     lockDelayMs,
     ...(preempt ? { preempt } : {}),
     ...candidateOf(options),
+    ...sharingOf(names, options),
   };
+}
+
+function sharingOf(names: readonly ByteString[], options: AcquireOptions): { readonly capacity?: number } {
+  const { capacity, lockDelayMs = 0, preempt, requestHandover } = options;
+  if (capacity === undefined) return {};
+  requireCapacity(capacity);
+  if (names.length > 1 || lockDelayMs > 0 || preempt || requestHandover) {
+    throw invalid(
+      "A shared lease cannot be combined with several names, lockDelayMs, preempt or requestHandover.",
+    );
+  }
+  return { capacity };
+}
+
+export function requireCapacity(capacity: number): void {
+  if (Number.isInteger(capacity) && capacity >= 1 && capacity <= maxLeaseCapacity) return;
+  throw invalid(`capacity is ${String(capacity)}; it must be an integer from 1 to ${maxLeaseCapacity}.`);
+}
+
+/** Returns the plan that replaces the exclusive grant with this term by a read lock without data. */
+export function downgradePlan(plan: AcquirePlan, term: number): AcquirePlan {
+  const { holder, priority, candidate } = plan.command;
+  const shared = commandOf(plan.names, { capacity: maxLeaseCapacity, priority }, false);
+  return { ...plan, command: { ...shared, holder, ...(candidate && { candidate }), downgrades: term } };
 }
 
 /** Omits `candidate` if all its fields have their default values. */

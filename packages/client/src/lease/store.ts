@@ -1,6 +1,7 @@
 /** Implements `cluster.lease`. */
 
 import {
+  type ByteString,
   type CandidateReport,
   type Command,
   type CommandResult,
@@ -19,6 +20,7 @@ import type {
   CandidateOptions,
   LeaseCandidate,
   LeaseGrant,
+  LeaseHistoryOptions,
   LeaseInfo,
   LeaseListOptions,
   LeaseStore,
@@ -90,7 +92,15 @@ export function leaseStore(ports: LeaseStorePorts): LeaseStore {
       verify(ports, sequencer, checkOptions("cluster.lease.verify", options)),
     history: async (name, options = {}) =>
       history(ports, name, checkOptions("cluster.lease.history", options)),
-    watch: (name, options = {}) => watch(ports, name, checkOptions("cluster.lease.watch", options).signal),
+    watch(name, options = {}) {
+      const { signal } = checkOptions("cluster.lease.watch", options);
+      const isPrefix = typeof name === "object" && name !== null;
+      return watch(
+        ports,
+        isPrefix ? prefixPoll(ports, name.prefix, signal) : namePoll(ports, name, signal),
+        signal,
+      );
+    },
     break: async (name, options = {}) =>
       breakLease(ports, name, checkOptions("cluster.lease.break", options)),
     skipGracePeriod: async (options = {}) =>
@@ -203,10 +213,16 @@ async function verify(
   options: RequestOptions,
 ): Promise<Sequencer> {
   const requested = parseSequencer(sequencer);
-  const { state, session, term } = await read(ports, requested.name, options);
-  if (term === requested.term && (state === "held" || state === "ending")) return requested;
-  const why = session === 0 ? "the lease is not held" : `the lease is held in term ${term}`;
-  throw new StaleTermError(requested.name, requested.term, session === 0 ? 0 : term, why);
+  const { lease, current } = await readHistory(ports, requested.name, options);
+  const mode = lease.capacity > 0 ? "shared" : "exclusive";
+  const isHeld = current.some(({ term, state }) => term === requested.term && state !== "granted");
+  if (isHeld && mode === requested.mode) return requested;
+  const term = current.at(-1)?.term ?? 0;
+  const why =
+    term === 0
+      ? "the lease is not held"
+      : `the lease is ${mode === "shared" ? mode : "held"} in term ${term}`;
+  throw new StaleTermError(requested.name, requested.term, term, why);
 }
 
 async function candidates(
@@ -226,9 +242,11 @@ async function candidates(
   return response.candidates.map(candidateOf);
 }
 
-function candidateOf({ holder, version, zone, ...rest }: CandidateReport): LeaseCandidate {
+function candidateOf({ holder, version, zone, term, fromMs, ...rest }: CandidateReport): LeaseCandidate {
   return {
     ...rest,
+    term: term === 0 ? null : term,
+    fromMs: term === 0 ? null : fromMs,
     holder: textOfByteString(holder),
     version: textOfByteString(version),
     zone: textOfByteString(zone),
@@ -242,12 +260,20 @@ function limitIn({ limit = 1_000 }: { readonly limit?: number }): number {
 
 async function list(ports: LeaseStorePorts, options: LeaseListOptions): Promise<readonly LeaseInfo[]> {
   const { prefix = "" } = options;
-  const limit = limitIn(options);
-  let range = prefixRange(keyBytes(prefix, "prefix", 0));
+  return (await listReports(ports, keyBytes(prefix, "prefix", 0), limitIn(options), options)).map(infoOf);
+}
+
+async function listReports(
+  ports: LeaseStorePorts,
+  prefix: ByteString,
+  limit: number,
+  options: RequestOptions,
+): Promise<readonly LeaseReport[]> {
+  let range = prefixRange(prefix);
   const found: LeaseReport[] = [];
   let policy = reading;
   for (;;) {
-    const page = { range, limit: limit - found.length } as const;
+    const page = { range, limit: Math.min(maxListLimit, limit - found.length) } as const;
     const body: RequestBody = { kind: "listLeases", ...page, consistency: "linearizable" };
     const { body: response, clusterId } = await runCall(ports, options, (context) =>
       ports.retrier.call(body, policy, context),
@@ -256,47 +282,131 @@ async function list(ports: LeaseStorePorts, options: LeaseListOptions): Promise<
     if (response.kind !== "leases") throw unexpectedResponse("a read", response, "none");
     found.push(...response.leases);
     const last = response.leases.at(-1);
-    if (!response.more || last === undefined || found.length >= limit) return found.map(infoOf);
+    if (!response.more || last === undefined || found.length >= limit) return found;
     range = { from: keyAfter(last.name), to: range.to };
   }
+}
+
+async function readHistory(
+  ports: LeaseStorePorts,
+  name: string,
+  options: RequestOptions,
+): Promise<Extract<SuccessBody, { kind: "leaseHistory" }>> {
+  const body: RequestBody = { kind: "leaseHistory", name: leaseName(name), consistency: "linearizable" };
+  const response = await query(ports, body, options);
+  if (response.kind !== "leaseHistory") throw unexpectedResponse("a read", response, "none");
+  return response;
 }
 
 async function history(
   ports: LeaseStorePorts,
   name: string,
-  options: RequestOptions,
+  { atMs, ...options }: LeaseHistoryOptions,
 ): Promise<readonly LeaseGrant[]> {
-  const body: RequestBody = { kind: "leaseHistory", name: leaseName(name), consistency: "linearizable" };
-  const response = await query(ports, body, options);
-  if (response.kind !== "leaseHistory") throw unexpectedResponse("a read", response, "none");
-  const past = response.past.map((grant) => ({ ...grant, holder: textOfByteString(grant.holder) }));
-  const { session, term, holder } = response.lease;
-  if (session === 0) return past;
-  return [...past, { term, session, holder: textOfByteString(holder), toRevision: null, end: null }];
+  if (Number.isNaN(atMs))
+    throw new QuorateError("INVALID_ARGUMENT", "atMs is NaN; it must be a time in Unix milliseconds.");
+  const { lease, past, current } = await readHistory(ports, name, options);
+  const open = { shared: lease.capacity > 0, toMs: null, toRevision: null, end: null };
+  const held = current
+    .filter(({ state }) => atMs === undefined || state !== "granted")
+    .map(({ term, session, holder, fromMs }) => ({ term, session, holder, fromMs, ...open }));
+  const grants = [...past, ...held].map(
+    ({ shared, ...grant }): LeaseGrant => ({
+      ...grant,
+      holder: textOfByteString(grant.holder),
+      mode: shared ? "shared" : "exclusive",
+    }),
+  );
+  if (atMs === undefined) return grants;
+  const [oldest] = past;
+  if (oldest !== undefined && lease.transitions > past.length + current.length) {
+    // A dropped grant may have overlapped the oldest kept one only if that one is shared.
+    const completeFromMs = oldest.shared ? oldest.toMs : oldest.fromMs;
+    const message = `The history of lease ${JSON.stringify(name)} goes back only to ${new Date(completeFromMs).toISOString()}.`;
+    if (atMs < completeFromMs) throw new QuorateError("REFUSED", message);
+  }
+  return grants.filter(
+    ({ fromMs, toMs, end }) => end !== "unclaimed" && fromMs <= atMs && (toMs === null || atMs < toMs),
+  );
 }
+
+/** Returns the current state on the first call. Later calls wait for changes, and may return none. */
+type Poll = () => Promise<readonly LeaseReport[]>;
 
 async function* watch(
   ports: LeaseStorePorts,
-  name: string,
+  poll: Poll,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<LeaseInfo> {
-  let last: WatchedReport | undefined;
+  let reports: readonly LeaseReport[] | undefined;
   for (let failures = 0; !signal?.aborted; ) {
     try {
-      const next = await nextReport(ports, name, last, signal);
+      reports = await poll();
       failures = 0;
-      if (last?.clusterId === next.clusterId && next.changed <= last.changed) continue;
-      last = next;
     } catch (error) {
       if (signal?.aborted) return;
-      if (!(error instanceof QuorateError) || !error.retryable || last === undefined) throw error;
+      if (!(error instanceof QuorateError) || !error.retryable || reports === undefined) throw error;
       if (error.code === "TIMED_OUT") continue;
       await pauseAfter(ports, failures, signal);
       failures += 1;
       continue;
     }
-    yield infoOf(last);
+    for (const report of reports) if (!signal?.aborted) yield infoOf(report);
   }
+}
+
+function namePoll(ports: LeaseStorePorts, name: string, signal: AbortSignal | undefined): Poll {
+  let last: WatchedReport | undefined;
+  return async () => {
+    const next = await nextReport(ports, name, last, signal);
+    if (last?.clusterId === next.clusterId && next.changed <= last.changed) return [];
+    last = next;
+    return [next];
+  };
+}
+
+/** Every read is linearizable, so the state of a lease never goes back in time. */
+function prefixPoll(ports: LeaseStorePorts, text: string, signal: AbortSignal | undefined): Poll {
+  const { retrier, calls, requestTimeoutMs } = ports;
+  const prefix = text === "" ? "" : leaseName(text);
+  const options = signal === undefined ? {} : { signal };
+  /** The last reported version of each lease that is in use. */
+  const inUse = new Map<ByteString, string>();
+  let position: { readonly clusterId: string; readonly changed: number } | undefined;
+
+  async function relist(after: number): Promise<readonly LeaseReport[]> {
+    const all = await listReports(ports, prefix, Number.POSITIVE_INFINITY, options);
+    const listed = new Set(all.map(({ name }) => name));
+    const reports = all.filter((lease) => isInUse(lease) || inUse.has(lease.name) || lease.changed > after);
+    for (const name of inUse.keys()) {
+      if (!listed.has(name)) reports.push(await read(ports, textOfByteString(name), options));
+    }
+    return reports;
+  }
+
+  return async () => {
+    const from = position?.clusterId === retrier.clusterId ? position : undefined;
+    const timeoutMs = from === undefined ? requestTimeoutMs : watchMs;
+    const { body, clusterId } = await calls.wait(
+      { timeoutMs, signal, clusterId: from?.clusterId },
+      (context) =>
+        retrier.call({ kind: "awaitLeases", prefix, changed: from?.changed ?? 0 }, reading, context),
+    );
+    if (body.kind !== "leaseChanges") throw unexpectedResponse("a read", body, "none");
+    const reports = body.complete ? body.leases : await relist(from?.changed ?? Number.POSITIVE_INFINITY);
+    position = { clusterId, changed: body.changed };
+    const versionOf = ({ changed }: LeaseReport): string => `${clusterId}/${changed}`;
+    const changes = reports.filter((lease) => inUse.get(lease.name) !== versionOf(lease));
+    for (const lease of changes) {
+      if (isInUse(lease)) inUse.set(lease.name, versionOf(lease));
+      else inUse.delete(lease.name);
+    }
+    return changes;
+  };
+}
+
+function isInUse({ state, waiting }: LeaseReport): boolean {
+  return state !== "free" || waiting > 0;
 }
 
 /** `changed` is a log index, so it can be compared only within one cluster. */
@@ -390,5 +500,7 @@ function infoOf(report: LeaseReport): LeaseInfo {
         : decodeValue({ value: data, format }),
     handoverRequested: handover,
     waiting,
+    holders: report.holders,
+    capacity: report.capacity === 0 ? null : report.capacity,
   };
 }

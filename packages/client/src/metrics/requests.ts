@@ -96,6 +96,7 @@ function kindOf(kind: RequestBody["kind"]): RequestKind | undefined {
       return "admin";
     case "awaitSession":
     case "awaitLease":
+    case "awaitLeases":
     case "watch":
     case "watchCredit":
     case "unwatch":

@@ -52,7 +52,11 @@ interface Pending {
 /** Long polls are cheap, so their limit is this multiple of `maxRequests`. */
 const longPollFactor = 8;
 /** These requests wait for an event, so a delayed response does not indicate a stalled node. */
-const longPollKinds: ReadonlySet<RequestBody["kind"]> = new Set(["awaitSession", "awaitLease"]);
+const longPollKinds: ReadonlySet<RequestBody["kind"]> = new Set([
+  "awaitSession",
+  "awaitLease",
+  "awaitLeases",
+]);
 
 /** Rejects like `Network.dial`. If the server's hello is invalid, returns a closed connection. */
 export async function dialNode(

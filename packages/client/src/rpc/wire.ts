@@ -107,6 +107,8 @@ export function requestBytes(body: RequestBody): number {
     case "awaitLease":
     case "listCandidates":
       return overheadBytes + body.name.length;
+    case "awaitLeases":
+      return overheadBytes + body.prefix.length;
     case "listLeases":
     case "watch":
       return overheadBytes + body.range.from.length + body.range.to.length;
@@ -144,7 +146,8 @@ export function responseBytes(body: ResponseBody): number {
     case "lease":
       return overheadBytes + leaseBytes(body.lease);
     case "leaseHistory":
-      return overheadBytes * (1 + 2 * body.past.length) + leaseBytes(body.lease);
+      return overheadBytes * (1 + 2 * (body.past.length + body.current.length)) + leaseBytes(body.lease);
+    case "leaseChanges":
     case "leases": {
       let bytes = overheadBytes;
       for (const lease of body.leases) bytes += leaseBytes(lease);

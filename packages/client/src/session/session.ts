@@ -19,7 +19,7 @@ import {
 import { afterEffect, type Cancel, type Logger, QuorateError } from "@quorate/raft";
 import { guaranteedMs } from "../lease/deadline.ts";
 import { type BackoffOptions, backoffMs } from "../rpc/backoff.ts";
-import { CallContext, pause } from "../rpc/context.ts";
+import { CallContext, pause, within } from "../rpc/context.ts";
 import type { CallPolicy, Retrier } from "../rpc/retry.ts";
 import type { Router } from "../rpc/router.ts";
 import { type Renewable, type Renewals, renewing } from "./renewals.ts";
@@ -67,6 +67,7 @@ export interface LeaseSubscriber {
 const pollTimeoutMs = 120_000;
 /** An idle session leaves at most this many bytes of responses stored in the cluster. */
 const maxIdleResponseBytes = 16_384;
+const maxSharedRefreshes = 4;
 const backoff: BackoffOptions = { firstMs: 50, factor: 2, capMs: 1_000 };
 
 export class ClientSession implements Renewable {
@@ -89,6 +90,8 @@ export class ClientSession implements Renewable {
   #confirmedMs: number;
   /** Bytes of the responses received since a command last acknowledged all earlier ones. */
   #unacknowledgedBytes = 0;
+  /** The renewals of `refreshShared` that are in flight, and the serial numbers of the last sent and confirmed. */
+  readonly #shared = { inFlight: new Set<Promise<unknown>>(), sent: 0, confirmed: 0 };
 
   constructor(ports: SessionPorts, id: number, options: ClientSessionOptions) {
     this.#ports = ports;
@@ -242,6 +245,29 @@ export class ClientSession implements Renewable {
     const set = reply.body.set ?? known;
     this.renewed(reply.sentMs, set);
     this.#updateLeases(set);
+  }
+
+  /**
+   * Waits for the response to any renewal that is sent after this call. Each response lists all leases of the
+   * session, so one renewal per acquire would make many concurrent acquires quadratic.
+   */
+  async refreshShared(context: CallContext): Promise<void> {
+    const shared = this.#shared;
+    const sentBefore = shared.sent;
+    while (shared.inFlight.size >= maxSharedRefreshes && context.ended === undefined) {
+      await within(Promise.race(shared.inFlight), context);
+      if (shared.confirmed > sentBefore) return;
+    }
+    shared.sent += 1;
+    const serial = shared.sent;
+    const renewal = this.refresh(context).then(() => {
+      shared.confirmed = Math.max(shared.confirmed, serial);
+    });
+    const settled: Promise<unknown> = Promise.allSettled([renewal]).then(() =>
+      shared.inFlight.delete(settled),
+    );
+    shared.inFlight.add(settled);
+    await renewal;
   }
 
   renewed(sentMs: number, { leases }: LeaseSet): void {

@@ -80,9 +80,9 @@ export function applyWithEffects(state: StoreState, entry: AppliedEntry): Applie
   if (entry.kind !== "command") return { result: nothing, ...untouched };
   const decoded = decodeProposal(entry.data);
   if (decoded.kind === "malformed") return { result: decoded, ...untouched };
-  const { origin, command } = decoded.proposal;
+  const { origin, command, timeMs } = decoded.proposal;
   if (isTooNew(state, command)) return { result: unknownCommand, ...untouched };
-  const context = createContext(state, entry, origin.kind === "anonymous" ? undefined : origin);
+  const context = createContext(state, entry, origin.kind === "anonymous" ? undefined : origin, timeMs);
   if (decoded.principal !== undefined) {
     // This comes before deduplication, which would reveal or discard the responses of another user's session.
     const user = userOf(state.access, decoded.principal);

@@ -93,17 +93,16 @@ function addLease(digest: Digest, lease: LeaseState): void {
   addText(digest, lease.name);
   for (const number of [lease.term, lease.transitions, lease.changed, lease.delayMs])
     addNumber(digest, number);
-  if (lease.timer !== undefined)
-    addWire(digest, [lease.timer.what, lease.timer.term, lease.timer.remainingMs]);
+  for (const { what, term, remainingMs } of lease.timers) addWire(digest, [what, term, remainingMs]);
   addNumber(digest, lease.queue.length);
   for (const waiter of lease.queue) addAcquisition(digest, waiter);
   addNumber(digest, lease.past.length);
-  for (const { term, session, holder, toRevision, end } of lease.past) {
-    for (const number of [term, session, toRevision]) addNumber(digest, number);
+  for (const { term, session, holder, toRevision, end, shared, fromMs, toMs } of lease.past) {
+    for (const number of [term, session, toRevision, Number(shared), fromMs, toMs]) addNumber(digest, number);
     for (const text of [holder, end]) addText(digest, text);
   }
-  addNumber(digest, lease.grant === undefined ? 0 : 1);
-  if (lease.grant !== undefined) addAcquisition(digest, lease.grant);
+  addNumber(digest, lease.grants.length);
+  for (const grant of lease.grants) addAcquisition(digest, grant);
 }
 
 function addAcquisition(digest: Digest, acquisition: Acquisition): void {
@@ -111,6 +110,8 @@ function addAcquisition(digest: Digest, acquisition: Acquisition): void {
   for (const number of [session, sequence, ticket, priority, lockDelayMs, term, breakAfterMs]) {
     addNumber(digest, number);
   }
+  addNumber(digest, acquisition.capacity);
+  addNumber(digest, acquisition.fromMs);
   addNumber(digest, acquisition.names.length);
   for (const name of acquisition.names) addText(digest, name);
   addText(digest, acquisition.holder);

@@ -4,6 +4,10 @@
  *
  * A waiter for several leases receives them when all are free and the waiter is first in every queue. All
  * queues use the same order, so such waiters cannot deadlock.
+ *
+ * Only the first waiter can get a grant, so shared acquires cannot starve an exclusive one. An entry makes at
+ * most one grant per name, which keeps terms unique and the work bounded. If a shared lease has room for more
+ * waiters, the next claim or the leader's `grant` timer continues.
  */
 import {
   type ByteString,
@@ -28,12 +32,28 @@ import {
 export function leaseOf(state: Pick<StoreState, "leases">, name: ByteString): LeaseState {
   const known = state.leases.get(name);
   if (known !== undefined) return known;
-  return { name, term: 0, transitions: 0, changed: 0, grant: undefined, queue: [], delayMs: 0, past: [] };
+  return {
+    name,
+    term: 0,
+    transitions: 0,
+    changed: 0,
+    grants: [],
+    queue: [],
+    delayMs: 0,
+    timers: [],
+    past: [],
+  };
 }
 
 /** Returns whether the lease has no holder, waiter or lock delay. */
-export function isFree({ grant, queue, delayMs }: LeaseState): boolean {
-  return grant === undefined && delayMs === 0 && queue.length === 0;
+export function isFree({ grants, queue, delayMs }: LeaseState): boolean {
+  return grants.length === 0 && delayMs === 0 && queue.length === 0;
+}
+
+/** Returns whether the holders and the lock delay allow another grant. `capacity` is 0 for an exclusive one. */
+export function hasRoom({ grants, delayMs }: LeaseState, capacity: number): boolean {
+  if (grants[0] === undefined) return delayMs === 0;
+  return grants[0].capacity > 0 && grants.length < capacity;
 }
 
 /** Adds the acquisition to the queue of each of its names. */
@@ -42,7 +62,7 @@ export function enqueue(context: ApplyContext, acquisition: Acquisition): void {
     const lease = leaseOf(context.state, name);
     // This is the only way for an idle lease to become active again.
     context.state.idleLeases.delete(idleKey(lease));
-    const at = firstAfter(lease.queue, acquisition);
+    const at = countBefore(lease.queue, (waiter) => comesBefore(waiter, acquisition));
     update(context, { ...lease, queue: lease.queue.toSpliced(at, 0, acquisition) });
   }
   addToSession(context, acquisition);
@@ -51,7 +71,8 @@ export function enqueue(context: ApplyContext, acquisition: Acquisition): void {
 /** Updates the fields of an existing grant. */
 export function replaceGrant(context: ApplyContext, acquisition: Acquisition): void {
   for (const name of acquisition.names) {
-    update(context, { ...leaseOf(context.state, name), grant: acquisition });
+    const lease = leaseOf(context.state, name);
+    update(context, { ...lease, grants: lease.grants.with(positionOf(lease, acquisition), acquisition) });
   }
   addToSession(context, acquisition);
 }
@@ -61,10 +82,12 @@ export function drop(context: ApplyContext, acquisition: Acquisition, end: Grant
   removeFromSession(context, acquisition);
   for (const name of acquisition.names) {
     const lease = leaseOf(context.state, name);
-    if (isSame(lease.grant, acquisition)) {
+    if (acquisition.term > 0) {
       const delayMs = isUnclean(end) ? acquisition.lockDelayMs : 0;
-      const past = appendGrantHistory(context.state, lease, acquisition, end);
-      update(context, { ...lease, grant: undefined, delayMs, past });
+      const past = appendGrantHistory(context, lease, acquisition, end);
+      const grants = lease.grants.toSpliced(positionOf(lease, acquisition), 1);
+      const timers = lease.timers.filter(({ term }) => term !== acquisition.term);
+      update(context, { ...lease, grants, timers, delayMs, past });
       context.ended.push({ name, end });
     } else {
       update(context, { ...lease, queue: lease.queue.filter((waiter) => !isSame(waiter, acquisition)) });
@@ -93,7 +116,7 @@ export function dropAll(context: ApplyContext, gone: readonly Acquisition[], end
 }
 
 export function endDelay(context: ApplyContext, lease: LeaseState): void {
-  update(context, { ...lease, delayMs: 0 });
+  update(context, { ...lease, delayMs: 0, timers: [] });
 }
 
 /** Grants the changed leases to their next waiters if possible, and evicts the oldest idle leases. */
@@ -128,38 +151,48 @@ function markIdle(state: StoreState, lease: LeaseState): void {
 export function canGrant(state: Pick<StoreState, "leases" | "graceMs">, waiter: Acquisition): boolean {
   if (state.graceMs > 0) return false;
   return waiter.names.every((name) => {
-    const { grant, delayMs, queue } = leaseOf(state, name);
-    return grant === undefined && delayMs === 0 && isSame(queue[0], waiter);
+    const lease = leaseOf(state, name);
+    return hasRoom(lease, waiter.capacity) && isSame(lease.queue[0], waiter);
   });
 }
 
-function grantNext(context: ApplyContext, { queue }: LeaseState): void {
-  const first = queue[0];
-  if (first === undefined || !canGrant(context.state, first)) return;
+function grantNext(context: ApplyContext, { queue: [first], term }: LeaseState): void {
+  if (first !== undefined && term !== context.revision && canGrant(context.state, first))
+    grantTo(context, first);
+}
+
+/** Grants the names to `first`, which is the first waiter or a downgrade. */
+export function grantTo(context: ApplyContext, first: Acquisition): void {
   const leases = first.names.map((name) => leaseOf(context.state, name));
   // An immediate grant needs no claim, because the response to the acquire reports it.
   const grant: Acquisition = {
     ...first,
     term: entryRevision(context),
     claimed: first.ticket === context.index,
+    fromMs: context.timeMs,
   };
   for (const lease of leases) {
     update(context, {
       ...lease,
       term: grant.term,
       transitions: lease.transitions + 1,
-      grant,
-      queue: lease.queue.slice(1),
+      grants: [...lease.grants, grant],
+      queue: isSame(lease.queue[0], first) ? lease.queue.slice(1) : lease.queue,
     });
   }
   addToSession(context, grant);
 }
 
-function firstAfter(queue: readonly Acquisition[], acquisition: Acquisition): number {
-  let [low, high] = [0, queue.length];
+function positionOf({ grants }: LeaseState, { term }: Acquisition): number {
+  return countBefore(grants, (grant) => grant.term < term);
+}
+
+/** A binary search for the number of leading items that satisfy `isBefore`. */
+function countBefore(sorted: readonly Acquisition[], isBefore: (item: Acquisition) => boolean): number {
+  let [low, high] = [0, sorted.length];
   while (low < high) {
     const middle = Math.floor((low + high) / 2);
-    if (comesBefore(queue[middle] as Acquisition, acquisition)) low = middle + 1;
+    if (isBefore(sorted[middle] as Acquisition)) low = middle + 1;
     else high = middle;
   }
   return low;
@@ -202,13 +235,25 @@ export function isUnclean(end: GrantEnd): boolean {
  * only this one if the store has reached `maxPastGrants`.
  */
 export function appendGrantHistory(
-  state: StoreState,
+  { state, timeMs }: ApplyContext,
   { past }: LeaseState,
-  { term, session, holder }: Acquisition,
+  { term, session, holder, capacity, fromMs }: Acquisition,
   end: GrantEnd,
 ): readonly PastGrant[] {
   const kept = state.pastGrants < maxPastGrants ? maxPastGrantsPerName : 1;
-  const next = [...past, { term, session, holder, toRevision: state.revision, end }].slice(-kept);
+  // The clock of a new leader may be behind that of the leader that made the grant.
+  const toMs = Math.max(fromMs, timeMs);
+  const ended = {
+    term,
+    session,
+    holder,
+    toRevision: state.revision,
+    end,
+    shared: capacity > 0,
+    fromMs,
+    toMs,
+  };
+  const next = [...past, ended].slice(-kept);
   state.pastGrants += next.length - past.length;
   return next;
 }

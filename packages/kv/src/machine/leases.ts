@@ -10,6 +10,7 @@ import {
   type LeaseDue,
   type LeaseRef,
   maxAcquisitionsPerSession,
+  maxLeaseCapacity,
   maxLeases,
   maxWaitersPerName,
   plainCandidacy,
@@ -18,11 +19,20 @@ import {
 } from "@quorate/protocol";
 import { areResponsesFull, storeResponse } from "./exactlyOnce.ts";
 import { checkpointGrace, endGrace, skipGracePeriod } from "./grace.ts";
-import { drop, endDelay, enqueue, isFree, leaseOf, replaceGrant, settleQueues } from "./leaseQueues.ts";
+import {
+  drop,
+  endDelay,
+  enqueue,
+  grantTo,
+  hasRoom,
+  leaseOf,
+  replaceGrant,
+  settleQueues,
+} from "./leaseQueues.ts";
 import { bytesOfAcquisition, leaseQuotaRefusal } from "./limits.ts";
 import { endIfUnused } from "./sessions.ts";
 import type { ApplyContext, Handlers, SessionState } from "./state.ts";
-import { type Acquisition, type LeaseState, mutableSession, outranks, type Rank } from "./state.ts";
+import { type Acquisition, grantOf, type LeaseState, mutableSession, outranks, type Rank } from "./state.ts";
 
 type Acquire = CommandOf<"acquireLease">;
 type Describe = CommandOf<"updateLease">;
@@ -61,32 +71,19 @@ export const leaseHandlers: Handlers<keyof typeof leaseCommands> = {
 function acquireLease(context: ApplyContext, command: Acquire): CommandResult {
   const sender = senderOf(context);
   if (sender === undefined) return sessionNeeded;
-  const leases = command.names.map((name) => leaseOf(context.state, name));
-  const reason = capacityProblem(context, sender.session, leases);
+  const acquisition = acquisitionOf(context, sender, command);
+  const { names, priority, candidate, capacity } = acquisition;
+  const leases = names.map((name) => leaseOf(context.state, name));
+  const conflict = capacityConflict(leases[0] as LeaseState, capacity);
+  if (conflict !== undefined) return conflict;
+  if (command.downgrades !== undefined) return downgrade(context, acquisition, command.downgrades);
+  const reason = limitProblem(context, sender.session, leases) ?? tooManyHolders(command, leases);
   if (reason !== undefined) return { kind: "refused", reason };
   if (!command.wait) {
     if (context.state.graceMs > 0) return { kind: "gracePeriod", forMs: context.state.graceMs };
-    const at = leases.findIndex((lease) => !isFree(lease));
+    const at = leases.findIndex((lease) => lease.queue.length > 0 || !hasRoom(lease, capacity));
     if (at >= 0) return unavailable(at, leases[at] as LeaseState);
   }
-  const { names, priority, holder, data, format, lockDelayMs, candidate = plainCandidacy } = command;
-  const acquisition: Acquisition = {
-    session: sender.id,
-    sequence: sender.sequence,
-    ticket: context.index,
-    names,
-    priority,
-    candidate,
-    holder,
-    data,
-    format,
-    lockDelayMs,
-    term: 0,
-    claimed: false,
-    ending: "none",
-    breakAfterMs: undefined,
-    handover: false,
-  };
   const refusal = leaseQuotaRefusal(context.state, bytesOfAcquisition(acquisition));
   if (refusal !== undefined) return refusal;
   enqueue(context, acquisition);
@@ -99,6 +96,55 @@ function acquireLease(context: ApplyContext, command: Acquire): CommandResult {
     for (const grant of grantsOf(context, names)) if (outranks(rank, grant)) markHandover(context, grant);
   }
   return { kind: "leaseQueued", ahead: ahead(context, command) };
+}
+
+function acquisitionOf({ index }: ApplyContext, sender: Sender, command: Acquire): Acquisition {
+  const { names, priority, holder, data, format, lockDelayMs, candidate = plainCandidacy } = command;
+  return {
+    session: sender.id,
+    sequence: sender.sequence,
+    ticket: index,
+    names,
+    priority,
+    candidate,
+    holder,
+    data,
+    format,
+    lockDelayMs,
+    capacity: command.capacity ?? 0,
+    fromMs: 0,
+    term: 0,
+    claimed: false,
+    ending: "none",
+    breakAfterMs: undefined,
+    handover: false,
+  };
+}
+
+/** All shared holders and waiters of a name must agree on its capacity. */
+function capacityConflict({ grants, queue }: LeaseState, capacity: number): CommandResult | undefined {
+  if (capacity === 0) return undefined;
+  const isShared = (other: Acquisition): boolean => other.capacity > 0;
+  const inUse = (grants.find(isShared) ?? queue.find(isShared))?.capacity ?? capacity;
+  if (inUse === capacity) return undefined;
+  const reason =
+    `The lease is in use with capacity ${inUse}, but this request has capacity ${capacity}. ` +
+    "The capacity can change only while the lease has no shared holder or waiter.";
+  return { kind: "malformed", reason };
+}
+
+/** Replaces an exclusive grant with a shared one. The new term invalidates the exclusive fencing token. */
+function downgrade(context: ApplyContext, shared: Acquisition, term: number): CommandResult {
+  const lease = leaseOf(context.state, shared.names[0] as string);
+  const grant = grantOf(lease, term);
+  if (grant?.session !== shared.session || grant.capacity > 0) return notHeld(lease);
+  // A holder must not escape a break by downgrading.
+  if (grant.ending !== "none" || grant.breakAfterMs !== undefined) return notHeld(lease);
+  const refusal = leaseQuotaRefusal(context.state, bytesOfAcquisition(shared) - bytesOfAcquisition(grant));
+  if (refusal !== undefined) return refusal;
+  drop(context, grant, "released");
+  grantTo(context, { ...shared, handover: grant.handover });
+  return { kind: "leaseGranted", term: context.state.revision };
 }
 
 /**
@@ -148,14 +194,15 @@ function updateLease(context: ApplyContext, { lease, data, format }: Describe): 
   return refusal ?? result;
 }
 
-function breakLease(context: ApplyContext, { name, afterMs, force }: Break): CommandResult {
-  const lease = leaseOf(context.state, name);
-  const { grant } = lease;
-  if (grant === undefined) {
-    if (lease.delayMs === 0) return { kind: "leaseNotHeld", term: 0 };
-    endDelay(context, lease);
-    return { kind: "leaseDone", term: lease.term };
-  }
+function breakLease(context: ApplyContext, command: Break): CommandResult {
+  const lease = leaseOf(context.state, command.name);
+  if (lease.delayMs > 0) endDelay(context, lease);
+  else if (lease.grants.length === 0) return notHeld(lease);
+  for (const grant of lease.grants) breakGrant(context, grant, command);
+  return { kind: "leaseDone", term: lease.term };
+}
+
+function breakGrant(context: ApplyContext, grant: Acquisition, { afterMs, force }: Break): void {
   // No client uses an unclaimed grant, so it can end immediately.
   if (force || !grant.claimed) {
     drop(context, grant, "forced");
@@ -169,19 +216,17 @@ function breakLease(context: ApplyContext, { name, afterMs, force }: Break): Com
         handover: true,
       });
   }
-  return { kind: "leaseDone", term: grant.term };
 }
 
 function requestHandover(context: ApplyContext, name: string): CommandResult {
-  const { grant } = leaseOf(context.state, name);
-  if (grant === undefined) return { kind: "leaseNotHeld", term: 0 };
-  markHandover(context, grant);
-  return { kind: "leaseDone", term: grant.term };
+  const lease = leaseOf(context.state, name);
+  if (lease.grants.length === 0) return notHeld(lease);
+  for (const grant of lease.grants) markHandover(context, grant);
+  return { kind: "leaseDone", term: lease.term };
 }
 
 function leaseDue(context: ApplyContext, { what, name, term }: LeaseDue): void {
   const lease = leaseOf(context.state, name);
-  const { grant } = lease;
   if (what === "grant") {
     context.touched.add(name);
     return;
@@ -190,7 +235,8 @@ function leaseDue(context: ApplyContext, { what, name, term }: LeaseDue): void {
     if (lease.term === term && lease.delayMs > 0) endDelay(context, lease);
     return;
   }
-  if (grant === undefined || grant.term !== term) return;
+  const grant = grantOf(lease, term);
+  if (grant === undefined) return;
   if (what === "passOn" && !grant.claimed) {
     drop(context, grant, "unclaimed");
     endIfUnused(context, grant.session);
@@ -203,8 +249,11 @@ function leaseDue(context: ApplyContext, { what, name, term }: LeaseDue): void {
 
 /** Records a timer's progress. Clients cannot see it, so the lease does not count as changed. */
 function checkpointTimer({ state }: ApplyContext, { what, name, term, remainingMs }: TimerProgress): void {
-  const lease = state.leases.get(name);
-  if (lease?.term === term) state.leases.set(name, { ...lease, timer: { what, term, remainingMs } });
+  const lease = leaseOf(state, name);
+  const isCurrent = lease.delayMs > 0 ? lease.term === term : grantOf(lease, term) !== undefined;
+  if (!isCurrent) return;
+  const others = lease.timers.filter((timer) => timer.term !== term);
+  state.leases.set(name, { ...lease, timers: [...others, { what, term, remainingMs }] });
 }
 
 const sessionNeeded: CommandResult = {
@@ -226,12 +275,15 @@ function withOwnGrant(
 ): CommandResult {
   const sender = senderOf(context);
   if (sender === undefined) return sessionNeeded;
-  const { grant } = leaseOf(context.state, name);
-  if (grant === undefined || grant.term !== term || grant.session !== sender.id) {
-    return { kind: "leaseNotHeld", term: grant?.term ?? 0 };
-  }
+  const lease = leaseOf(context.state, name);
+  const grant = grantOf(lease, term);
+  if (grant?.session !== sender.id) return notHeld(lease);
   run(grant);
   return { kind: "leaseDone", term };
+}
+
+function notHeld({ grants }: LeaseState): CommandResult {
+  return { kind: "leaseNotHeld", term: grants.at(-1)?.term ?? 0 };
 }
 
 function markHandover(context: ApplyContext, grant: Acquisition): void {
@@ -240,8 +292,7 @@ function markHandover(context: ApplyContext, grant: Acquisition): void {
 
 /** Returns the distinct grants that hold any of the names. */
 function grantsOf({ state }: ApplyContext, names: Acquire["names"]): ReadonlySet<Acquisition> {
-  const grants = names.map((name) => leaseOf(state, name).grant);
-  return new Set(grants.filter((grant) => grant !== undefined));
+  return new Set(names.flatMap((name) => leaseOf(state, name).grants));
 }
 
 /** Preempts all holders of the names or none, because preempting only some would not lead to a grant. */
@@ -256,7 +307,7 @@ function preempt(context: ApplyContext, names: Acquire["names"], rank: Rank): vo
   }
 }
 
-function unavailable(at: number, { grant }: LeaseState): CommandResult {
+function unavailable(at: number, { grants: [grant] }: LeaseState): CommandResult {
   return { kind: "leaseUnavailable", at, term: grant?.term ?? 0, holder: grant?.holder ?? "" };
 }
 
@@ -264,13 +315,20 @@ function unavailable(at: number, { grant }: LeaseState): CommandResult {
 function ahead({ state, index }: ApplyContext, { names }: Acquire): number {
   return Math.max(
     ...names.map((name) => {
-      const { grant, queue } = leaseOf(state, name);
-      return queue.findIndex(({ ticket }) => ticket === index) + (grant === undefined ? 0 : 1);
+      const { grants, queue } = leaseOf(state, name);
+      return queue.findIndex(({ ticket }) => ticket === index) + grants.length;
     }),
   );
 }
 
-function capacityProblem(
+/** Bounds the number of grants that one acquire can change. */
+function tooManyHolders(command: Acquire, leases: readonly LeaseState[]): string | undefined {
+  const holders = leases.reduce((sum, { grants }) => sum + grants.length, 0);
+  if (holders <= maxLeaseCapacity || !(command.preempt || command.requestHandover)) return undefined;
+  return `One acquire can displace at most ${maxLeaseCapacity} holders, but these leases have ${holders}.`;
+}
+
+function limitProblem(
   { state }: ApplyContext,
   session: SessionState,
   leases: readonly LeaseState[],

@@ -17,7 +17,7 @@ import {
   type StoredKeyValue,
 } from "@quorate/protocol";
 import { leaseOf } from "./leaseQueues.ts";
-import type { Acquisition, LeaseState, SessionState, StoreState } from "./state.ts";
+import { type Acquisition, grantOf, type LeaseState, type SessionState, type StoreState } from "./state.ts";
 
 export interface ListSpan {
   /** The maximum number of pairs, at least 1. */
@@ -116,13 +116,12 @@ function reportOf(session: number, { ttlMs, idleMs, acquisitions, keys }: Sessio
 
 /** The check for a fenced write: returns whether the grant with this term is current and claimed. */
 export function holdsLease(state: StoreState, { name, term }: LeaseRef): boolean {
-  const grant = state.leases.get(name)?.grant;
-  return grant?.term === term && grant.claimed;
+  return grantOf(state.leases.get(name), term)?.claimed === true;
 }
 
-/** Returns the term of the current grant, or 0 if there is none. */
+/** Returns the term of the newest current grant, or 0 if there is none. */
 export function currentTermOf(state: StoreState, name: ByteString): number {
-  return state.leases.get(name)?.grant?.term ?? 0;
+  return state.leases.get(name)?.grants.at(-1)?.term ?? 0;
 }
 
 /** An unknown name is reported as a free lease that was never granted. */
@@ -154,21 +153,21 @@ export function listLeases(
   return { leases, more: false };
 }
 
-/** Returns the holder, followed by the waiters in queue order. */
+/** Returns the holders, followed by the waiters in queue order. */
 export function listCandidates(
   state: StoreState,
   name: ByteString,
   limit: number,
 ): { readonly candidates: readonly CandidateReport[]; readonly more: boolean } {
-  const { grant, queue } = leaseOf(state, name);
-  const all = grant === undefined ? queue : [grant, ...queue];
+  const { grants, queue } = leaseOf(state, name);
+  const all = [...grants, ...queue];
   return { candidates: all.slice(0, limit).map(candidateOf), more: all.length > limit };
 }
 
 function candidateOf(acquisition: Acquisition): CandidateReport {
-  const { session, holder, priority, candidate, term } = acquisition;
+  const { session, holder, priority, candidate, term, fromMs } = acquisition;
   const state = term === 0 ? "waiting" : grantState(acquisition);
-  return { session, holder, priority, state, ...candidate };
+  return { session, holder, priority, state, ...candidate, term, fromMs };
 }
 
 function grantState({
@@ -192,11 +191,12 @@ function sessionLeaseOf({ sequence, term, claimed, ending, handover }: Acquisiti
 }
 
 function leaseReport(state: StoreState, lease: LeaseState): LeaseReport {
-  const { name, term, transitions, changed, grant, queue } = lease;
+  const { name, term, transitions, changed, grants, queue } = lease;
+  const [grant] = grants;
   return {
     name,
     state: stateOf(state, lease),
-    term,
+    term: grant?.term ?? term,
     transitions,
     changed,
     session: grant?.session ?? 0,
@@ -205,10 +205,12 @@ function leaseReport(state: StoreState, lease: LeaseState): LeaseReport {
     format: grant?.format ?? "bytes",
     handover: grant?.handover ?? false,
     waiting: queue.length,
+    holders: grants.length,
+    capacity: grant?.capacity ?? 0,
   };
 }
 
-function stateOf({ graceMs }: StoreState, { grant, delayMs }: LeaseState): LeaseReport["state"] {
+function stateOf({ graceMs }: StoreState, { grants: [grant], delayMs }: LeaseState): LeaseReport["state"] {
   if (grant === undefined) return delayMs > 0 || graceMs > 0 ? "delayed" : "free";
   return grantState(grant);
 }

@@ -176,6 +176,10 @@ export interface Acquisition {
   readonly data: Uint8Array;
   readonly format: Format;
   readonly lockDelayMs: number;
+  /** The maximum number of holders if the acquisition is shared, or 0 if it is exclusive. */
+  readonly capacity: number;
+  /** The `timeMs` of the entry that made the grant. 0 while waiting. */
+  readonly fromMs: number;
   /** The fencing token for all names: the store revision of the grant. 0 while waiting. */
   readonly term: number;
   /** A grant to a waiter takes effect only after the waiter has claimed it. */
@@ -197,16 +201,17 @@ export interface LeaseState {
   readonly transitions: number;
   /** The log index of the last change. */
   readonly changed: number;
-  readonly grant: Acquisition | undefined;
+  /** One exclusive grant, or shared grants of equal capacity. Their terms are distinct and ascending. */
+  readonly grants: readonly Acquisition[];
   /** The waiters, in the order in which they will be granted. */
   readonly queue: readonly Acquisition[];
   /** The lock delay after an unclean end. The lease cannot be granted until this is reset to 0. */
   readonly delayMs: number;
   /**
-   * The last recorded timer progress. A kind and a lease term identify a timer, because each kind runs at
+   * The recorded progress of timers. A kind and a lease term identify a timer, because each kind runs at
    * most once per grant.
    */
-  readonly timer?: Omit<TimerProgress, "name">;
+  readonly timers: readonly Omit<TimerProgress, "name">[];
   /** The most recent ended grants, oldest first. */
   readonly past: readonly PastGrant[];
 }
@@ -220,6 +225,11 @@ export function comesBefore(a: Acquisition, b: Acquisition): boolean {
 export function outranks(a: Rank, b: Rank): boolean {
   const [preferred, other] = [a.candidate.preference, b.candidate.preference];
   return preferred === other ? a.priority > b.priority : preferred > other;
+}
+
+/** Returns the current grant with this term. */
+export function grantOf(lease: LeaseState | undefined, term: number): Acquisition | undefined {
+  return lease?.grants.find((grant) => grant.term === term);
 }
 
 export function isSame(a: Acquisition | undefined, b: Acquisition): boolean {
@@ -289,6 +299,8 @@ export interface ApplyContext {
   readonly index: number;
   /** The Raft term of the entry. */
   readonly term: number;
+  /** See `Proposal.timeMs`. 0 if the entry has none. */
+  readonly timeMs: number;
   /** The session and sequence number of the command, if it has any. */
   readonly sender: { readonly session: number; readonly sequence: number } | undefined;
   /** The id of the user who sent the command, or 0 if a peer sent it. */
@@ -314,6 +326,7 @@ export function createContext(
   state: StoreState,
   { index, term }: AppliedEntry,
   sender: ApplyContext["sender"],
+  timeMs = 0,
 ): ApplyContext {
   return {
     state,
@@ -321,6 +334,7 @@ export function createContext(
     term,
     sender,
     user: 0,
+    timeMs,
     revision: undefined,
     writes: [],
     ended: [],

@@ -70,10 +70,10 @@ export async function bootstrapFromStore(
   from: StoreAt,
   options: NewClusterOptions,
 ): Promise<NewCluster> {
-  const { address, skipGracePeriod = false } = options;
+  const { address, skipGracePeriod = false, now = new Date() } = options;
   const { store } = from;
   const ttls = [...store.sessions.values()].map(({ ttlMs }) => ttlMs);
-  const lastIncluded = resetStore(from, skipGracePeriod, startRevision(store, options));
+  const lastIncluded = resetStore(from, skipGracePeriod, startRevision(store, options), now.getTime());
   const member = memberId(log.identity.nodeId, log.identity.incarnation);
   const configuration = votersOnly([{ id: member, address }]);
   const clusterId = randomHex(random, 32);
@@ -133,6 +133,7 @@ function resetStore(
   { store, lastIncluded }: StoreAt,
   skipGracePeriod: boolean,
   revision: number,
+  timeMs: number,
 ): LastIncluded {
   const { term } = lastIncluded;
   let { index } = lastIncluded;
@@ -143,6 +144,7 @@ function resetStore(
     const data = encodeProposal({
       origin: { kind: "anonymous" },
       command: { kind: "expireSession", session, term },
+      timeMs,
     });
     applyEntry(store, { index, term, kind: "command", data });
   }

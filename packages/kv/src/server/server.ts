@@ -134,11 +134,7 @@ class Server implements ClientServer {
     this.#shared = sharedCapacity(clock, options.limits, this.#connections);
     this.access = new AccessControl({ node, store: host.store, audit: new AuditLog(clock, logger) });
     this.#queue = node.scheduler.queue("node");
-    this.#waits = new LeaseWaits(
-      clock,
-      node.scheduler.queue("node"),
-      () => node.status().leader !== undefined,
-    );
+    this.#waits = new LeaseWaits(clock, node.scheduler.queue("node"), () => node.status());
     this.leaseStats = new LeaseStats(clock, logger);
     this.#upgrade = new MachineUpgrade({ node, host, clock, logger });
     this.#keyExpirer = new KeyExpirer({ node, clock, logger, store: host.store });
@@ -163,7 +159,7 @@ class Server implements ClientServer {
       },
       { ...options, ...options.limits },
     );
-    host.onLeasesChanged = (applied) => this.#leasesChanged(applied);
+    host.onLeasesChanged = (applied, index) => this.#leasesChanged(applied, index);
     host.onSessionOpened = (session) => this.sessionExpirer.opened(session);
     const checker = new CorruptionChecker({ node, logger, defer: (fn) => clock.defer(fn) });
     const minSessionTtlMs = 4 * options.electionTimeoutMaxMs;
@@ -222,11 +218,11 @@ class Server implements ClientServer {
     this.#waits.leadershipLost();
   }
 
-  #leasesChanged(applied: Applied): void {
+  #leasesChanged(applied: Applied, index: number): void {
     this.#leaseTimers.changed(applied.leases);
     this.leaseStats.applied(applied.ended);
     this.sessionsExpired += applied.expired;
-    this.#waits.applied(applied);
+    this.#waits.applied(applied, index);
   }
 
   get unsent(): UnsentResponses {

@@ -32,7 +32,7 @@ export interface MachineHost {
   /** Called synchronously when an entry opens a session. */
   onSessionOpened: (session: number) => void;
   /** Called synchronously when an entry ends sessions or changes leases. */
-  onLeasesChanged: (applied: Applied) => void;
+  onLeasesChanged: (applied: Applied, index: number) => void;
   /** Called synchronously after each entry. */
   onApplied: (entry: Entry) => void;
   /** Called when a snapshot has replaced the whole state. */
@@ -59,7 +59,7 @@ export function createMachineHost(
         const { result } = applied;
         if (result.kind === "machineResult" && result.failed) checkDeferredCommands(store);
         if (result.kind === "sessionOpened") host.onSessionOpened(result.session);
-        if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied);
+        if (applied.sessions.size > 0 || applied.leases.size > 0) host.onLeasesChanged(applied, entry.index);
         host.onApplied(entry);
         return result;
       },

@@ -4,6 +4,7 @@ import {
   maxBreakAfterMs,
   maxCandidateLabelBytes,
   maxHolderBytes,
+  maxLeaseCapacity,
   maxLeaseDataBytes,
   maxLockDelayMs,
   maxNamesPerAcquire,
@@ -55,7 +56,7 @@ export type DueKind =
   | "finish"
   /** The lock delay has elapsed. */
   | "endDelay"
-  /** The grace period has ended, so the first waiter can get the lease. */
+  /** The first waiter can get the lease, because the grace period has ended or a shared lease has room. */
   | "grant";
 
 /** The position of each kind is its number on disk. Append only. */
@@ -88,6 +89,10 @@ export interface Acquire {
   readonly format: Format;
   /** How long the lease stays unavailable if it is lost instead of released. */
   readonly lockDelayMs: number;
+  /** Requests a shared grant: at most this many are current at once, and never together with an exclusive one. */
+  readonly capacity?: number;
+  /** The term of the session's exclusive grant, which this shared grant replaces without queueing. */
+  readonly downgrades?: number;
 }
 
 export interface LeaseUpdate {
@@ -116,41 +121,63 @@ const waitBit = 1;
 const handoverBit = 2;
 const preemptBit = 4;
 const candidateBit = 8;
+const capacityBit = 16;
+const downgradeBit = 32;
+const capacityField = integer(1, maxLeaseCapacity);
 
-/** One byte of flags, the required fields, and then the candidacy if there is one. */
+/** One byte of flags, the required fields, and then the optional fields that the flags announce. */
 const acquireCodec: Field<Acquire> = {
   write(sink, acquire) {
-    const { wait, requestHandover, preempt, candidate } = acquire;
+    const { wait, requestHandover, preempt, candidate, capacity, downgrades } = acquire;
     sink.byte(
       (wait ? waitBit : 0) |
         (requestHandover ? handoverBit : 0) |
         (preempt ? preemptBit : 0) |
-        (candidate === undefined ? 0 : candidateBit),
+        (candidate === undefined ? 0 : candidateBit) |
+        (capacity === undefined ? 0 : capacityBit) |
+        (downgrades === undefined ? 0 : downgradeBit),
     );
     acquireFields.write(sink, acquire);
     if (candidate !== undefined) candidacy.write(sink, candidate);
+    if (capacity !== undefined) sink.varint(capacity);
+    if (downgrades !== undefined) sink.varint(downgrades);
   },
   read(reader, name) {
     const flags = reader.byte("flags");
-    if (flags > (waitBit | handoverBit | preemptBit | candidateBit)) reader.fail("its flags are unknown");
+    if (flags >= 2 * downgradeBit) reader.fail("its flags are unknown");
     return {
       wait: (flags & waitBit) !== 0,
       requestHandover: (flags & handoverBit) !== 0,
       ...acquireFields.read(reader, name),
       ...((flags & preemptBit) === 0 ? {} : { preempt: true }),
       ...((flags & candidateBit) === 0 ? {} : { candidate: candidacy.read(reader, "candidate") }),
+      ...((flags & capacityBit) === 0 ? {} : { capacity: reader.varint("capacity") }),
+      ...((flags & downgradeBit) === 0 ? {} : { downgrades: reader.varint("downgraded term") }),
     };
   },
   validate(acquire, name) {
     const { names, candidate } = acquire;
     if (new Set(names).size < names.length) return "it names a lease twice";
     if (candidate !== undefined && isPlainCandidacy(candidate)) return "an empty candidate must be omitted";
-    return acquireFields.validate(acquire, name) ?? (candidate && candidacy.validate(candidate, "candidate"));
+    return (
+      acquireFields.validate(acquire, name) ??
+      sharingProblem(acquire) ??
+      (candidate && candidacy.validate(candidate, "candidate"))
+    );
   },
 };
 
 function writesLease({ lease }: { readonly lease: LeaseRef }): readonly Requirement[] {
   return [mayWrite(lease.name)];
+}
+
+function sharingProblem(acquire: Acquire): string | undefined {
+  const { names, capacity, downgrades, lockDelayMs, preempt, requestHandover } = acquire;
+  if (capacity === undefined) return downgrades === undefined ? undefined : "a downgrade needs a capacity";
+  if (names.length > 1 || lockDelayMs > 0 || preempt || requestHandover) {
+    return "a shared lease has one name, and no lock delay, preemption or handover request";
+  }
+  return capacityField.validate(capacity, "capacity") ?? positive.validate(downgrades ?? 1, "downgrades");
 }
 
 export const leaseCommands = {

@@ -55,6 +55,8 @@ export type Origin =
 export interface Proposal {
   readonly origin: Origin;
   readonly command: Command;
+  /** The leader's wall clock in Unix milliseconds. The lease history records it, but no decision depends on it. */
+  readonly timeMs?: number;
 }
 
 export interface Malformed {
@@ -63,6 +65,8 @@ export interface Malformed {
 }
 
 const encodingVersion = 1;
+/** Set in the origin byte if `timeMs` follows that byte. */
+const timeBit = 0x80;
 const anonymous: Origin = { kind: "anonymous" };
 
 const byOpcode = new Map<number | undefined, { readonly kind: CommandKind; readonly codec: Field<object> }>();
@@ -73,18 +77,18 @@ for (const kind of Object.keys(commandSpecs) as CommandKind[]) {
 }
 
 /** Encodes a proposal. Throws a `RangeError` if a field is invalid, so callers validate user input first. */
-export function encodeProposal({ origin, command }: Proposal): Uint8Array {
+export function encodeProposal({ origin, command, timeMs }: Proposal): Uint8Array {
   const spec: CommandSpec<object> = commandSpecs[command.kind];
   const { opcode, codec } = spec.extended?.isNeeded(command) ? spec.extended : spec;
   const problem = codec.validate(command, command.kind) ?? originProblem(origin);
   if (problem !== undefined) throw new RangeError(`A proposal cannot be encoded: ${problem}.`);
   const counter = new ByteCounter();
-  writeOrigin(counter, origin);
+  writeOrigin(counter, origin, timeMs);
   codec.write(counter, command);
   const writer = new ByteWriter(2 + counter.length);
   writer.byte(encodingVersion);
   writer.byte(opcode);
-  writeOrigin(writer, origin);
+  writeOrigin(writer, origin, timeMs);
   codec.write(writer, command);
   return writer.bytes;
 }
@@ -119,14 +123,25 @@ export function decodeProposal(
   const version = reader.byte("version");
   if (version !== encodingVersion) reader.fail(`its version is ${version}, not ${encodingVersion}`);
   const row = byOpcode.get(reader.byte("command"));
-  const origin = readOrigin(reader);
+  const flags = reader.byte("origin");
+  const timeMs = flags >= timeBit ? reader.varint("time") : undefined;
+  const origin = readOrigin(reader, flags % timeBit);
   if (row === undefined) return malformed(reader.problem ?? "its opcode is unknown");
   const fields: { kind?: CommandKind } = row.codec.read(reader, row.kind);
   reader.end();
   const problem = reader.problem ?? row.codec.validate(fields, row.kind) ?? originProblem(origin);
   if (problem !== undefined) return malformed(problem);
   fields.kind = row.kind;
-  return { kind: "proposal", proposal: { origin, command: fields as Command }, principal };
+  const proposal = { origin, command: fields as Command };
+  return { kind: "proposal", proposal: timeMs === undefined ? proposal : { ...proposal, timeMs }, principal };
+}
+
+/** Sets `timeMs` if the command can start or end a grant. A time that the client has set is replaced. */
+export function stampProposal(bytes: Uint8Array, timeMs: number): Uint8Array {
+  const kind = peekCommandKind(bytes) ?? "";
+  if (!(kind in leaseCommands || kind in sessionCommands)) return bytes;
+  const decoded = decodeProposal(bytes);
+  return decoded.kind === "malformed" ? bytes : encodeProposal({ ...decoded.proposal, timeMs });
 }
 
 function malformed(problem: string): Malformed {
@@ -145,16 +160,16 @@ export function versionOfProposal(bytes: Uint8Array): number {
   return bytes[0] === encodingVersion && bytes.length >= 2 ? Number.POSITIVE_INFINITY : 1;
 }
 
-function writeOrigin(sink: ByteSink, origin: Origin): void {
-  sink.byte(origin.kind === "anonymous" ? 0 : 1);
+function writeOrigin(sink: ByteSink, origin: Origin, timeMs: number | undefined): void {
+  sink.byte((origin.kind === "anonymous" ? 0 : 1) | (timeMs === undefined ? 0 : timeBit));
+  if (timeMs !== undefined) sink.varint(Math.max(0, Math.floor(timeMs)));
   if (origin.kind === "anonymous") return;
   sink.varint(origin.session);
   sink.varint(origin.sequence);
   sink.varint(origin.ackedBelow);
 }
 
-function readOrigin(reader: ByteReader): Origin {
-  const kind = reader.byte("origin");
+function readOrigin(reader: ByteReader, kind: number): Origin {
   if (kind === 0) return anonymous;
   if (kind !== 1) reader.fail("its origin is unknown");
   return {

@@ -1,3 +1,4 @@
+import { prefixRange } from "../bytes.ts";
 import { type AccessRule, mayRead } from "../requirements.ts";
 import type { RequestBody } from "./messages.ts";
 
@@ -19,6 +20,7 @@ export const requestRules: RequestRules = {
   leaseHistory: ({ name }) => [mayRead(name)],
   awaitLease: ({ name }) => [mayRead(name)],
   listCandidates: ({ name }) => [mayRead(name)],
+  awaitLeases: ({ prefix }) => [mayRead(prefixRange(prefix))],
   listLeases: ({ range }) => [mayRead(range)],
 
   keepAlive: ({ session }) => [{ kind: "renew", session }],

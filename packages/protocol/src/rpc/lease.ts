@@ -5,6 +5,7 @@ import {
   maxAcquisitionsPerSession,
   maxCandidateLabelBytes,
   maxHolderBytes,
+  maxLeaseCapacity,
   maxLeaseDataBytes,
   maxLeaseNameBytes,
   maxPreference,
@@ -18,7 +19,7 @@ import { copyOf, decodeArray, enumAt, isBoolean, isBytes, isByteText, isInteger,
 /** Why a grant is being taken from its holder, or `none`. */
 export type LeaseEnding = "none" | "revoked" | "preempted";
 
-/** The state of one lease name. */
+/** The state of one lease name. If it has several holders, the fields of a grant describe the oldest. */
 export interface LeaseReport {
   readonly name: ByteString;
   /**
@@ -26,7 +27,7 @@ export interface LeaseReport {
    * during a lock delay or the grace period.
    */
   readonly state: "free" | "granted" | "held" | "ending" | "delayed";
-  /** The term of the latest grant, or 0 if there is none. */
+  /** The term of the current grant, or else of the latest one, or else 0. */
   readonly term: number;
   /** The number of grants. Resets if the store evicts the name. */
   readonly transitions: number;
@@ -41,6 +42,10 @@ export interface LeaseReport {
   readonly handover: boolean;
   /** The number of waiters. */
   readonly waiting: number;
+  /** The number of current grants. */
+  readonly holders: number;
+  /** The capacity of the current grants if they are shared, or 0. */
+  readonly capacity: number;
 }
 
 /** How a grant ended. */
@@ -73,6 +78,10 @@ export interface PastGrant {
   /** The store revision at which the grant ended. */
   readonly toRevision: number;
   readonly end: GrantEnd;
+  readonly shared: boolean;
+  /** The Raft leader's wall clock at the grant and at its end, in Unix milliseconds. */
+  readonly fromMs: number;
+  readonly toMs: number;
 }
 
 /** A session that holds or waits for a lease. */
@@ -82,6 +91,9 @@ export interface CandidateReport extends Candidacy {
   readonly priority: number;
   /** `granted` means that the grant is not claimed yet. */
   readonly state: "waiting" | "granted" | "held" | "ending";
+  /** The term and the wall-clock time of the grant. Both are 0 for a waiter. */
+  readonly term: number;
+  readonly fromMs: number;
 }
 
 export interface SessionReport {
@@ -146,51 +158,58 @@ export function reportToWire(report: LeaseReport): unknown[] {
     formats.indexOf(report.format),
     report.handover,
     report.waiting,
+    report.holders,
+    report.capacity,
   ];
 }
 
 export function reportFromWire(value: unknown): LeaseReport | undefined {
-  if (!isTuple(value, 11)) return undefined;
-  const [name, , term, transitions, changed, session, holder, data, , handover, waiting] = value;
+  if (!isTuple(value, 13)) return undefined;
+  const [name, , term, transitions, changed, session, holder, data, , handover, waiting, holders, capacity] =
+    value;
   const state = enumAt(states, value[1]);
   const format = enumAt(formats, value[8]);
   if (!isByteText(name, maxLeaseNameBytes) || state === undefined || format === undefined) return undefined;
   if (!isInteger(term, 0) || !isInteger(transitions, 0) || !isInteger(changed, 0)) return undefined;
   if (!isInteger(session, 0) || !isInteger(waiting, 0) || !isBoolean(handover)) return undefined;
   if (!isByteText(holder, maxHolderBytes) || !isBytes(data, maxLeaseDataBytes)) return undefined;
+  if (!isInteger(holders, 0, maxLeaseCapacity) || !isInteger(capacity, 0, maxLeaseCapacity)) return undefined;
   const grant = { session, holder, data: copyOf(data), format, handover };
-  return { name, state, term, transitions, changed, ...grant, waiting };
+  return { name, state, term, transitions, changed, ...grant, waiting, holders, capacity };
 }
 
-export function pastGrantToWire({ term, session, holder, toRevision, end }: PastGrant): unknown[] {
-  return [term, session, holder, toRevision, grantEnds.indexOf(end)];
+export function pastGrantToWire(grant: PastGrant): unknown[] {
+  const { term, session, holder, toRevision, end, shared, fromMs, toMs } = grant;
+  return [term, session, holder, toRevision, grantEnds.indexOf(end), shared, fromMs, toMs];
 }
 
 export function pastGrantFromWire(value: unknown): PastGrant | undefined {
-  if (!isTuple(value, 5)) return undefined;
-  const [term, session, holder, toRevision] = value;
+  if (!isTuple(value, 8)) return undefined;
+  const [term, session, holder, toRevision, , shared, fromMs, toMs] = value;
+  if (!isBoolean(shared) || !isInteger(fromMs, 0) || !isInteger(toMs, 0)) return undefined;
   const end = enumAt(grantEnds, value[4]);
   if (!isInteger(term, 1) || !isInteger(session, 1) || !isByteText(holder, maxHolderBytes)) return undefined;
   return isInteger(toRevision, term) && end !== undefined
-    ? { term, session, holder, toRevision, end }
+    ? { term, session, holder, toRevision, end, shared, fromMs, toMs }
     : undefined;
 }
 
 export function candidateToWire(report: CandidateReport): unknown[] {
-  const { session, holder, priority, state, preference, version, zone } = report;
-  return [session, holder, priority, candidateStates.indexOf(state), preference, version, zone];
+  const { session, holder, priority, state, preference, version, zone, term, fromMs } = report;
+  return [session, holder, priority, candidateStates.indexOf(state), preference, version, zone, term, fromMs];
 }
 
 export function candidateFromWire(value: unknown): CandidateReport | undefined {
-  if (!isTuple(value, 7)) return undefined;
-  const [session, holder, priority, , preference, version, zone] = value;
+  if (!isTuple(value, 9)) return undefined;
+  const [session, holder, priority, , preference, version, zone, term, fromMs] = value;
+  if (!isInteger(term, 0) || !isInteger(fromMs, 0)) return undefined;
   const state = enumAt(candidateStates, value[3]);
   if (!isInteger(session, 1) || !isByteText(holder, maxHolderBytes) || state === undefined) return undefined;
   if (!isInteger(priority, -maxPriority, maxPriority) || !isInteger(preference, 0, maxPreference))
     return undefined;
   if (!isByteText(version, maxCandidateLabelBytes) || !isByteText(zone, maxCandidateLabelBytes))
     return undefined;
-  return { session, holder, priority, state, preference, version, zone };
+  return { session, holder, priority, state, preference, version, zone, term, fromMs };
 }
 
 export function sessionReportToWire(report: SessionReport): unknown[] {

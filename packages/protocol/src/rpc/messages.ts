@@ -102,6 +102,8 @@ export type LeaseRequest =
   | { readonly kind: "leaseHistory"; readonly name: ByteString; readonly consistency: Consistency }
   /** A long poll, like `awaitSession`, that waits for a change to the lease after `changed`. */
   | { readonly kind: "awaitLease"; readonly name: ByteString; readonly changed: number }
+  /** A long poll for the leases with this prefix that change after a log index. The response is linearizable. */
+  | { readonly kind: "awaitLeases"; readonly prefix: ByteString; readonly changed: number }
   | {
       readonly kind: "listLeases";
       readonly range: KeyRange;
@@ -236,11 +238,19 @@ export type ResponseBody =
    */
   | { readonly kind: "renewedAll"; readonly excluded: readonly number[] }
   | { readonly kind: "lease"; readonly lease: LeaseReport; readonly revision: number }
-  /** `past` is sorted oldest first. */
+  /** The changes up to the log index `changed`. If they are not `complete`, the client must list the leases. */
+  | {
+      readonly kind: "leaseChanges";
+      readonly leases: readonly LeaseReport[];
+      readonly complete: boolean;
+      readonly changed: number;
+    }
+  /** `past` is in the order in which the grants ended. */
   | {
       readonly kind: "leaseHistory";
       readonly lease: LeaseReport;
       readonly past: readonly PastGrant[];
+      readonly current: readonly CandidateReport[];
       readonly revision: number;
     }
   | {

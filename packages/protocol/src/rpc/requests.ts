@@ -64,6 +64,7 @@ const bodyKinds = [
   "listCandidates",
   "listAccess",
   "queryMachine",
+  "awaitLeases",
 ] as const;
 const consistencies: readonly Consistency[] = ["linearizable", "local"];
 
@@ -132,6 +133,8 @@ export function requestToWire(request: Request): unknown[] {
       return [id, timeoutMs, kind, body.name, consistencies.indexOf(body.consistency)];
     case "awaitLease":
       return [id, timeoutMs, kind, body.name, body.changed];
+    case "awaitLeases":
+      return [id, timeoutMs, kind, body.prefix, body.changed];
     case "listLeases": {
       const { range, limit, consistency } = body;
       return [id, timeoutMs, kind, range.from, range.to, limit, consistencies.indexOf(consistency)];
@@ -247,6 +250,10 @@ function leaseRequestFromWire(
     case "awaitLease":
       if (!isTuple(fields, 5) || !isLeaseName(first) || !isInteger(second, 0)) return undefined;
       return { kind, name: first, changed: second };
+    case "awaitLeases":
+      if (!isTuple(fields, 5) || !isByteText(first, maxLeaseNameBytes) || !isInteger(second, 0))
+        return undefined;
+      return { kind, prefix: first, changed: second };
     case "listLeases": {
       const limit = fields[5];
       const consistency = enumAt(consistencies, fields[6]);

@@ -9,6 +9,7 @@ import {
   maxCodeChars,
   maxEndpointChars,
   maxIdChars,
+  maxLeaseCapacity,
   maxListLimit,
   maxMessageChars,
   maxPastGrantsPerName,
@@ -78,6 +79,7 @@ const bodyKinds = [
   "sessions",
   "candidates",
   "access",
+  "leaseChanges",
 ] as const;
 const outcomes: readonly Failure["outcome"][] = ["none", "unknown"];
 const lifecycles: readonly ReportedStatus["lifecycle"][] = [
@@ -130,7 +132,16 @@ export function responseToWire(response: Response): unknown[] {
     case "lease":
       return [id, kind, reportToWire(body.lease), body.revision];
     case "leaseHistory":
-      return [id, kind, reportToWire(body.lease), body.past.map(pastGrantToWire), body.revision];
+      return [
+        id,
+        kind,
+        reportToWire(body.lease),
+        body.past.map(pastGrantToWire),
+        body.revision,
+        body.current.map(candidateToWire),
+      ];
+    case "leaseChanges":
+      return [id, kind, body.leases.map(reportToWire), body.complete, body.changed];
     case "leases":
       return [id, kind, body.leases.map(reportToWire), body.more, body.revision];
     case "candidates":
@@ -196,6 +207,7 @@ function bodyFromWire(
     case "renewedAll":
     case "lease":
     case "leaseHistory":
+    case "leaseChanges":
     case "leases":
     case "sessions":
     case "candidates":
@@ -209,7 +221,15 @@ function bodyFromWire(
 }
 
 function leaseResponseFromWire(
-  kind: "sessionState" | "renewedAll" | "lease" | "leaseHistory" | "leases" | "sessions" | "candidates",
+  kind:
+    | "sessionState"
+    | "renewedAll"
+    | "lease"
+    | "leaseHistory"
+    | "leaseChanges"
+    | "leases"
+    | "sessions"
+    | "candidates",
   fields: readonly unknown[],
 ): ResponseBody | undefined {
   const [, , first, second, third] = fields;
@@ -232,15 +252,19 @@ function leaseResponseFromWire(
     case "leaseHistory": {
       const lease = reportFromWire(first);
       const past = decodeArray(second, maxPastGrantsPerName, pastGrantFromWire);
-      if (!isTuple(fields, 5) || lease === undefined || past === undefined || !isInteger(third, 0))
+      const current = decodeArray(fields[5], maxLeaseCapacity, candidateFromWire);
+      if (!isTuple(fields, 6) || lease === undefined || past === undefined || !isInteger(third, 0))
         return undefined;
-      return { kind, lease, past, revision: third };
+      return current && { kind, lease, past, current, revision: third };
     }
+    case "leaseChanges":
     case "leases": {
       const leases = decodeArray(first, maxListLimit, reportFromWire);
       if (!isTuple(fields, 5) || leases === undefined || !isBoolean(second) || !isInteger(third, 0))
         return undefined;
-      return { kind, leases, more: second, revision: third };
+      return kind === "leases"
+        ? { kind, leases, more: second, revision: third }
+        : { kind, leases, complete: second, changed: third };
     }
     case "candidates": {
       const candidates = decodeArray(first, maxListLimit, candidateFromWire);

@@ -48,7 +48,7 @@ export class ReplacementChecker {
 
   /** Called after any node of `generation` has applied `entry`. */
   applied(generation: Generation, entry: Entry, store: StoreState): void {
-    const grant = store.leases.get(contendedLease)?.grant;
+    const grant = store.leases.get(contendedLease)?.grants[0];
     if (grant !== undefined) this.#granted(generation, grant.holder, grant.term);
     const decoded = entry.kind === "command" ? decodeProposal(entry.data) : undefined;
     if (decoded?.kind !== "proposal" || decoded.proposal.command.kind !== "put") return;

@@ -28,7 +28,7 @@ import {
 } from "@quorate/protocol";
 import { beginGrace } from "../grace.ts";
 import { countAttached } from "../kv.ts";
-import { idleKey, isFree } from "../leaseQueues.ts";
+import { idleKey, isFree, leaseOf } from "../leaseQueues.ts";
 import { bytesOfAcquisition, bytesOfDelay } from "../limits.ts";
 import { addToDigest, removeFromDigest } from "../mvcc/digest.ts";
 import { type Acquisition, comesBefore, type StoreState } from "../state.ts";
@@ -120,7 +120,7 @@ export const leasesSection: StateSection = {
         const transitions = input.varint("transitions");
         const changed = input.varint("changed");
         const delayMs = input.varint("delayMs");
-        const lease = { name, term, transitions, changed, grant: undefined, queue: [], delayMs, past: [] };
+        const lease = { ...leaseOf(state, name), term, transitions, changed, delayMs };
         if (!state.leases.set(name, lease)) input.fail("a lease appears twice");
         state.leaseBytes += bytesOfDelay(lease);
         // The acquisitions section removes the lease from this map again if it has a holder or waiters.
@@ -135,11 +135,13 @@ export const timersSection: StateSection = {
   tag: 15,
   name: "lease timers",
   *write(view, out) {
-    for (const { name, timer } of view.leases.values()) {
-      if (timer === undefined) continue;
-      out.byteString(name);
-      for (const number of [dueKinds.indexOf(timer.what), timer.term, timer.remainingMs]) out.varint(number);
-      yield;
+    for (const { name, timers } of view.leases.values()) {
+      for (const timer of timers) {
+        out.byteString(name);
+        for (const number of [dueKinds.indexOf(timer.what), timer.term, timer.remainingMs])
+          out.varint(number);
+        yield;
+      }
     }
   },
   restore(state) {
@@ -150,7 +152,8 @@ export const timersSection: StateSection = {
         const term = input.varint("term");
         const remainingMs = input.varint("remaining time");
         if (lease === undefined || what === undefined) input.fail("a timer has an unknown lease or kind");
-        else state.leases.set(lease.name, { ...lease, timer: { what, term, remainingMs } });
+        else
+          state.leases.set(lease.name, { ...lease, timers: [...lease.timers, { what, term, remainingMs }] });
       },
       end: () => {},
     };
@@ -161,8 +164,8 @@ export const acquisitionsSection: StateSection = {
   tag: 8,
   name: "acquisitions",
   *write(view, out) {
-    for (const { name, grant, queue } of view.leases.values()) {
-      for (const acquisition of grant === undefined ? queue : [grant, ...queue]) {
+    for (const { name, grants, queue } of view.leases.values()) {
+      for (const acquisition of [...grants, ...queue]) {
         if (acquisition.names[0] !== name) continue;
         writeAcquisition(out, acquisition);
         yield;
@@ -206,7 +209,7 @@ function add(
       return;
     }
     state.idleLeases.delete(idleKey(lease));
-    if (acquisition.term > 0) state.leases.set(name, { ...lease, grant: acquisition });
+    if (acquisition.term > 0) state.leases.set(name, { ...lease, grants: [...lease.grants, acquisition] });
     else {
       const queue = queues.get(name) ?? [];
       queue.push(acquisition);
@@ -221,6 +224,8 @@ function writeAcquisition(out: ContentWriter, acquisition: Acquisition): void {
   const isPlain = isPlainCandidacy(candidate);
   for (const number of [session, sequence, ticket, acquisition.lockDelayMs, acquisition.term])
     out.varint(number);
+  out.varint(acquisition.capacity);
+  out.varint(acquisition.fromMs);
   out.value(priority);
   out.varint(names.length);
   for (const name of names) out.byteString(name);
@@ -246,6 +251,8 @@ function readAcquisition(input: ByteReader): Acquisition {
   const ticket = input.varint("ticket");
   const lockDelayMs = input.varint("lock delay");
   const term = input.varint("term");
+  const capacity = input.varint("capacity");
+  const fromMs = input.varint("grant time");
   const priority = readValue(input);
   if (typeof priority !== "number") input.fail("a priority is not a number");
   const count = input.varint("number of names");
@@ -274,6 +281,8 @@ function readAcquisition(input: ByteReader): Acquisition {
     data,
     format: format ?? "bytes",
     lockDelayMs,
+    capacity,
+    fromMs,
     term,
     claimed: (flags & isClaimed) !== 0,
     ending: ending ?? "none",
@@ -290,19 +299,20 @@ function readCandidacy(input: ByteReader): Candidacy {
   };
 }
 
-/** The grant history of each lease, oldest first: name, term, session, holder, toRevision, end. */
+/** The grant history of each lease, oldest first: name, term, session, holder, toRevision, end, shared, fromMs, toMs. */
 export const pastGrantsSection: StateSection = {
   tag: 12,
   name: "past grants",
   *write(view, out) {
     for (const { name, past } of view.leases.values()) {
-      for (const { term, session, holder, toRevision, end } of past) {
+      for (const { term, session, holder, toRevision, end, shared, fromMs, toMs } of past) {
         out.byteString(name);
         out.varint(term);
         out.varint(session);
         out.byteString(holder);
         out.varint(toRevision);
         out.byte(grantEnds.indexOf(end));
+        for (const number of [Number(shared), fromMs, toMs]) out.varint(number);
         yield;
       }
     }
@@ -316,12 +326,15 @@ export const pastGrantsSection: StateSection = {
         const holder = input.byteString("holder", maxHolderBytes);
         const toRevision = input.varint("revision");
         const end = grantEnds[input.byte("end")];
+        const shared = input.varint("mode") > 0;
+        const fromMs = input.varint("grant time");
+        const toMs = input.varint("end time");
         const lease = state.leases.get(name);
         if (lease === undefined || end === undefined || lease.past.length >= maxPastGrantsPerName) {
           input.fail("a past grant has an unknown lease or end reason, or exceeds the limit");
           return;
         }
-        const past = [...lease.past, { term, session, holder, toRevision, end }];
+        const past = [...lease.past, { term, session, holder, toRevision, end, shared, fromMs, toMs }];
         state.leases.set(name, { ...lease, past });
         state.pastGrants += 1;
       },

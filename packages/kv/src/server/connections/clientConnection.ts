@@ -412,6 +412,6 @@ export class ClientConnection {
 }
 
 function kindOf({ kind }: UnaryRequest): Pending["kind"] {
-  if (kind === "awaitLease" || kind === "awaitSession") return "wait";
+  if (kind === "awaitLease" || kind === "awaitLeases" || kind === "awaitSession") return "wait";
   return kind === "keepAlive" || kind === "renew" || kind === "renewAll" ? "keepAlive" : "request";
 }

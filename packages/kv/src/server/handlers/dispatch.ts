@@ -14,6 +14,7 @@ import {
   type ReportedMember,
   type ReportedStatus,
   type ResponseBody,
+  stampProposal,
   unreachable,
   versionOfProposal,
 } from "@quorate/protocol";
@@ -103,6 +104,7 @@ export class RequestHandler {
       case "awaitSession":
       case "getLease":
       case "awaitLease":
+      case "awaitLeases":
       case "leaseHistory":
       case "listLeases":
       case "listSessions":
@@ -221,10 +223,11 @@ export class RequestHandler {
       respond(this.failed(new QuorateError("INVALID_ARGUMENT", problem)));
       return;
     }
+    const stamped = (): Uint8Array => stampProposal(proposal, this.#ports.clock.wallMs());
     write(
       () => writeCost(host.store, proposal),
       () =>
-        this.#propose(principal === undefined ? proposal : asPrincipal(proposal, principal)).then(
+        this.#propose(principal === undefined ? stamped() : asPrincipal(stamped(), principal)).then(
           ({ result }) =>
             result.kind === "denied" ? this.failed(permissionsChanged()) : { kind: "executed", result },
           (error: unknown) => this.failed(asQuorateError(error)),

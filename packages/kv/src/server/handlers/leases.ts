@@ -7,7 +7,14 @@ import {
   type ResponseBody,
   unreachable,
 } from "@quorate/protocol";
-import { type Cancel, type Clock, QuorateError, type Steps, type WorkQueue } from "@quorate/raft";
+import {
+  type Cancel,
+  type Clock,
+  type NodeStatus,
+  QuorateError,
+  type Steps,
+  type WorkQueue,
+} from "@quorate/raft";
 import {
   type Applied,
   getLease,
@@ -23,6 +30,7 @@ import { LeaderMonitor, leaderCheckMs, leaderlessError } from "../leaderMonitor.
 import type { MachineHost } from "../stateMachine.ts";
 import type { SessionExpirer } from "../tasks/sessionExpirer.ts";
 import type { KeepAliveResult } from "../tasks/sessionTracker.ts";
+import { LeaseJournal } from "../watches/leaseJournal.ts";
 import type { RequestContext, Respond } from "./context.ts";
 import type { ReadBatch } from "./reads.ts";
 
@@ -38,7 +46,8 @@ export interface LeaseRequestPorts {
 type Renew = Extract<LeaseRequest, { kind: "renew" }>;
 type RenewAll = Extract<LeaseRequest, { kind: "renewAll" }>;
 type AwaitSession = Extract<LeaseRequest, { kind: "awaitSession" }>;
-type Read = Exclude<LeaseRequest, { kind: "renew" | "renewAll" | "awaitSession" | "awaitLease" }>;
+type Read = Extract<LeaseRequest, { consistency: unknown }>;
+type AwaitLeases = Extract<LeaseRequest, { kind: "awaitLeases" }>;
 type AwaitLease = Extract<LeaseRequest, { kind: "awaitLease" }>;
 
 export class LeaseRequests {
@@ -61,6 +70,8 @@ export class LeaseRequests {
         return this.#awaitSession(body, context);
       case "awaitLease":
         return this.#awaitLease(body, context);
+      case "awaitLeases":
+        return this.#awaitLeases(body, context);
       case "getLease":
       case "leaseHistory":
       case "listLeases":
@@ -166,6 +177,20 @@ export class LeaseRequests {
     return undefined;
   }
 
+  #awaitLeases({ prefix, changed }: AwaitLeases, { timeoutMs, read }: RequestContext): Cancel | undefined {
+    const { host, waits, reads, failed } = this.#ports;
+    const fail = (error: QuorateError): void => read(() => failed(error));
+    const onEnd = (reason: WaitEnd): void => {
+      if (reason === "leaderless") fail(leaderlessError());
+      else reads.add(() => read(() => waits.journal.changesAfter(host.store, changed, prefix)), fail);
+    };
+    // Respond before the client times out, so that the position of an idle watch stays inside the journal.
+    if (waits.journal.namesAfter(changed, prefix)?.size === 0)
+      return waits.forPrefix(prefix, timeoutMs / 2, onEnd);
+    onEnd("changed");
+    return undefined;
+  }
+
   #read(body: Read, { read }: RequestContext): void {
     const { reads, failed } = this.#ports;
     const now = (): void => read(() => this.#readNow(body));
@@ -180,7 +205,8 @@ export class LeaseRequests {
     }
     if (body.kind === "leaseHistory") {
       const [lease, past] = [getLease(store, body.name), grantHistoryOf(store, body.name)];
-      return { kind: "leaseHistory", lease, past, revision: revision(store) };
+      const current = listCandidates(store, body.name, lease.holders).candidates;
+      return { kind: "leaseHistory", lease, past, current, revision: revision(store) };
     }
     if (body.kind === "listCandidates") {
       return {
@@ -211,21 +237,29 @@ export type WaitEnd = "changed" | "timedOut" | "leadershipLost" | "leaderless";
  * that the state machine validates.
  */
 export class LeaseWaits {
+  readonly journal: LeaseJournal;
+  readonly #queue: WorkQueue;
   readonly #clock: Clock;
   readonly #bySession: WaitList<number>;
   readonly #byLease: WaitList<ByteString>;
+  readonly #byPrefix: WaitList<ByteString>;
+  /** Includes the length of every prefix in `#byPrefix`. */
+  readonly #prefixLengths: Set<number> = new Set();
   readonly #leaderMonitor: LeaderMonitor;
   #cancelCheck: Cancel | undefined;
 
-  constructor(clock: Clock, queue: WorkQueue, hasLeader: () => boolean) {
+  constructor(clock: Clock, queue: WorkQueue, status: () => NodeStatus) {
+    this.journal = new LeaseJournal(() => status().appliedIndex);
+    this.#queue = queue;
     this.#clock = clock;
-    this.#leaderMonitor = new LeaderMonitor(hasLeader);
+    this.#leaderMonitor = new LeaderMonitor(() => status().leader !== undefined);
     this.#bySession = new WaitList(clock, queue);
     this.#byLease = new WaitList(clock, queue);
+    this.#byPrefix = new WaitList(clock, queue);
   }
 
   get size(): number {
-    return this.#bySession.size + this.#byLease.size;
+    return this.#bySession.size + this.#byLease.size + this.#byPrefix.size;
   }
 
   /** Calls `end` once, unless the wait is cancelled first. */
@@ -238,23 +272,44 @@ export class LeaseWaits {
     return this.#byLease.add(name, timeoutMs, end);
   }
 
+  forPrefix(prefix: ByteString, timeoutMs: number, end: (reason: WaitEnd) => void): Cancel {
+    this.#scheduleCheck();
+    this.#prefixLengths.add(prefix.length);
+    return this.#byPrefix.add(prefix, timeoutMs, end);
+  }
+
   #scheduleCheck(): void {
     this.#cancelCheck ??= this.#clock.after(leaderCheckMs, () => {
       this.#cancelCheck = undefined;
-      if (this.#leaderMonitor.hasTimedOut()) this.#byLease.endAll("leaderless");
-      if (this.#byLease.size > 0) this.#scheduleCheck();
+      if (this.#leaderMonitor.hasTimedOut()) {
+        this.#byLease.endAll("leaderless");
+        this.#byPrefix.endAll("leaderless");
+      }
+      if (this.#byPrefix.size === 0) this.#prefixLengths.clear();
+      if (this.#byLease.size + this.#prefixLengths.size > 0) this.#scheduleCheck();
     });
   }
 
-  applied({ leases, sessions }: Applied): void {
+  applied({ leases, sessions }: Applied, index: number): void {
     for (const session of sessions) this.#bySession.end(session, "changed");
     for (const name of leases) this.#byLease.end(name, "changed");
+    this.journal.record(index, leases);
+    if (this.#prefixLengths.size > 0) this.#queue.run(this.#wakePrefixes(leases));
+  }
+
+  *#wakePrefixes(names: Iterable<ByteString>): Steps {
+    for (const name of names) {
+      for (const length of this.#prefixLengths) this.#byPrefix.end(name.slice(0, length), "changed");
+      yield;
+    }
   }
 
   /** Wakes all waits, because a snapshot may have changed anything. */
   restored(): void {
+    this.journal.clear();
     this.#bySession.endAll("changed");
     this.#byLease.endAll("changed");
+    this.#byPrefix.endAll("changed");
   }
 
   /** Ends the session waits, so that their clients move to the new leader. */
@@ -266,6 +321,7 @@ export class LeaseWaits {
     this.#cancelCheck?.();
     this.#bySession.clear();
     this.#byLease.clear();
+    this.#byPrefix.clear();
   }
 }
 

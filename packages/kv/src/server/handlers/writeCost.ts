@@ -50,8 +50,13 @@ export function writeCost(store: StoreState, proposal: Uint8Array): WriteCost {
   } else if (command.kind === "closeSession") {
     cost.weight += changeWeight * weightOf(store.sessions.get(command.session));
   } else if (command.kind === "acquireLease") {
-    for (const name of command.names)
-      cost.weight += changeWeight + (store.leases.get(name)?.queue.length ?? 0);
+    const holderWeight = command.preempt || command.requestHandover ? changeWeight : 1;
+    for (const name of command.names) {
+      const { queue = [], grants = [] } = store.leases.get(name) ?? {};
+      cost.weight += changeWeight + queue.length + holderWeight * grants.length;
+    }
+  } else if (command.kind === "breakLease" || command.kind === "requestHandover") {
+    cost.weight += changeWeight * (store.leases.get(command.name)?.grants.length ?? 0);
   }
   return cost;
 }

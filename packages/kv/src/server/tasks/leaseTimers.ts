@@ -16,7 +16,6 @@ import {
   type ByteString,
   type Command,
   type CommandResult,
-  type DueKind,
   encodeProposal,
   type LeaseDue,
   maxBatchedItems,
@@ -30,7 +29,7 @@ import {
   type RaftNode,
   type WorkQueue,
 } from "@quorate/raft";
-import { canGrant, type LeaseState, type StoreState } from "../../machine/index.ts";
+import { type Acquisition, canGrant, type LeaseState, type StoreState } from "../../machine/index.ts";
 import { nextCheckpointMs } from "./sessionTracker.ts";
 
 export interface LeaseTimersPorts {
@@ -53,10 +52,12 @@ export interface LeaseTimersOptions {
 }
 
 interface Timer extends LeaseDue {
-  readonly dueMs: number;
+  dueMs: number;
   /** When to record the timer's progress next. Infinity if the timer started in this Raft term. */
-  readonly checkpointMs: number;
+  checkpointMs: number;
 }
+
+type NeededTimer = Pick<Timer, "what" | "term" | "dueMs">;
 
 const leasesPerStep = 4_096;
 
@@ -64,7 +65,8 @@ export class LeaseTimers {
   readonly #ports: LeaseTimersPorts;
   readonly #options: LeaseTimersOptions;
   readonly #queue: WorkQueue;
-  readonly #timers: Map<ByteString, Timer> = new Map();
+  /** A lease has at most one timer per grant, and one for its lock delay or its next grant. */
+  readonly #timers: Map<ByteString, readonly Timer[]> = new Map();
   /** Undefined if this node is not the leader. */
   #leaderTerm: number | undefined;
   #cancel: Cancel | undefined;
@@ -83,7 +85,11 @@ export class LeaseTimers {
   }
 
   get timers(): number {
-    return this.#timers.size;
+    return [...this.#all()].length;
+  }
+
+  *#all(): Generator<Timer> {
+    for (const timers of this.#timers.values()) yield* timers;
   }
 
   begin(leaderTerm: number): void {
@@ -120,8 +126,8 @@ export class LeaseTimers {
         this.#queue.add(() => this.#updateAll(leaderTerm, checkpointMs, name));
         return;
       }
-      scanned += 1;
-      this.#updateTimer(lease, nowMs, checkpointMs);
+      scanned += Math.max(1, lease.grants.length);
+      this.#updateTimers(lease, nowMs, checkpointMs);
     }
   }
 
@@ -142,48 +148,58 @@ export class LeaseTimers {
     for (const name of names) {
       const lease = this.#ports.store.leases.get(name);
       if (lease === undefined) this.#timers.delete(name);
-      else this.#updateTimer(lease, nowMs, Number.POSITIVE_INFINITY);
+      else this.#updateTimers(lease, nowMs, Number.POSITIVE_INFINITY);
     }
   }
 
-  #updateTimer(lease: LeaseState, nowMs: number, checkpointMs: number): void {
-    const { name, term, timer } = lease;
-    const next = this.#nextOf(lease, nowMs);
-    const before = this.#timers.get(name);
-    if (next === undefined || next.dueMs === Number.POSITIVE_INFINITY) this.#timers.delete(name);
-    // An unrelated change must not restart a running timer. A second break may shorten it, but never extends
-    // it.
-    else if (
-      before?.what !== next.what ||
-      before.term !== lease.term ||
-      (next.what === "revoke" && next.dueMs < before.dueMs)
-    ) {
-      const isResumed = timer?.what === next.what && timer.term === term;
-      const dueMs = isResumed ? Math.min(next.dueMs, nowMs + timer.remainingMs) : next.dueMs;
-      this.#timers.set(name, { what: next.what, name, term, dueMs, checkpointMs });
+  #updateTimers(lease: LeaseState, nowMs: number, checkpointMs: number): void {
+    const { name } = lease;
+    const needed = this.#neededBy(lease, nowMs);
+    if (needed.length === 0) {
+      this.#timers.delete(name);
+      return;
+    }
+    const running = new Map(this.#timers.get(name)?.map((timer) => [keyOf(timer), timer]));
+    const recorded = new Map(lease.timers.map((timer) => [keyOf(timer), timer.remainingMs]));
+    const timers = needed.map((next): Timer => {
+      const before = running.get(keyOf(next));
+      // An unrelated change must not restart a running timer. A second break may shorten it, but never
+      // extends it.
+      if (before !== undefined && (next.what !== "revoke" || before.dueMs <= next.dueMs)) return before;
+      const remainingMs = recorded.get(keyOf(next)) ?? Number.POSITIVE_INFINITY;
+      const dueMs = Math.min(next.dueMs, nowMs + remainingMs);
       this.#armBy(Math.min(dueMs, checkpointMs));
-    }
+      return { ...next, name, dueMs, checkpointMs };
+    });
+    this.#timers.set(name, timers);
   }
 
-  /** Returns the lease's timer, if it needs one. A grant of several names has one timer, on its first name. */
-  #nextOf(lease: LeaseState, nowMs: number): { what: DueKind; dueMs: number } | undefined {
-    const { name, grant, delayMs } = lease;
-    if (grant === undefined) {
-      if (delayMs > 0) return { what: "endDelay", dueMs: nowMs + delayMs };
-      return this.#awaitsGrant(lease) ? { what: "grant", dueMs: nowMs } : undefined;
+  /** Returns the timers that the lease needs. A grant of several names has one timer, on its first name. */
+  #neededBy(lease: LeaseState, nowMs: number): readonly NeededTimer[] {
+    const { name, term, grants, delayMs } = lease;
+    if (delayMs > 0) return [{ what: "endDelay", term, dueMs: nowMs + delayMs }];
+    const needed: NeededTimer[] = this.#awaitsGrant(lease) ? [{ what: "grant", term, dueMs: nowMs }] : [];
+    for (const grant of grants) {
+      const timer = grant.names[0] === name ? this.#timerOf(grant, nowMs) : undefined;
+      if (timer !== undefined && timer.dueMs < Number.POSITIVE_INFINITY) needed.push(timer);
     }
-    if (grant.names[0] !== name) return undefined;
-    if (!grant.claimed) return { what: "passOn", dueMs: nowMs + this.#options.claimWindowMs };
+    return needed;
+  }
+
+  #timerOf(grant: Acquisition, nowMs: number): NeededTimer | undefined {
+    const { term, breakAfterMs } = grant;
+    if (!grant.claimed) return { what: "passOn", term, dueMs: nowMs + this.#options.claimWindowMs };
     if (grant.ending !== "none") {
       const ttlMs = this.#ports.store.sessions.get(grant.session)?.ttlMs ?? 0;
-      return { what: "finish", dueMs: this.#ports.lastSeenMs(grant.session) + ttlMs };
+      return { what: "finish", term, dueMs: this.#ports.lastSeenMs(grant.session) + ttlMs };
     }
-    return grant.breakAfterMs === undefined
-      ? undefined
-      : { what: "revoke", dueMs: nowMs + grant.breakAfterMs };
+    return breakAfterMs === undefined ? undefined : { what: "revoke", term, dueMs: nowMs + breakAfterMs };
   }
 
-  /** True only just after the grace period. In all other cases, the entry that frees a lease also grants it. */
+  /**
+   * True just after the grace period, and if a shared lease has room for more waiters. In all other cases, the
+   * entry that frees a lease also grants it.
+   */
   #awaitsGrant({ name, queue: [first] }: LeaseState): boolean {
     const { store } = this.#ports;
     if (first === undefined || first.names[0] !== name) return false;
@@ -212,27 +228,29 @@ export class LeaseTimers {
     const due: LeaseDue[] = [];
     let nextMs = this.#endGraceBy(leaderTerm, nowMs);
     let names = 0;
-    for (const timer of this.#timers.values()) {
+    for (const timer of this.#all()) {
       if (names >= maxBatchedItems) break;
       const { what, name, term, dueMs } = timer;
       if (dueMs <= nowMs) {
         // The timer of a grant affects all of its names.
-        names += this.#ports.store.leases.get(name)?.grant?.names.length ?? 1;
+        names += this.#ports.store.leases.get(name)?.grants[0]?.names.length ?? 1;
         // The command requires a positive lease term, even for a lease that was never granted.
         due.push({ what, name, term: Math.max(1, term) });
         // Schedule a retry. If the command is applied, the lease changes and this timer is removed.
-        this.#timers.set(name, {
-          ...timer,
-          dueMs: nowMs + this.#options.retryMs,
-          checkpointMs: Number.POSITIVE_INFINITY,
-        });
+        timer.dueMs = nowMs + this.#options.retryMs;
+        timer.checkpointMs = Number.POSITIVE_INFINITY;
       }
       nextMs = Math.min(nextMs, dueMs, timer.checkpointMs);
     }
     if (due.length > 0) {
       const [{ what, name, term } = { what: "", name: "", term: 0 }] = due;
       const fields = { leases: due.length, what, name, term };
-      this.#proposeBatch({ kind: "leasesDue", leaderTerm, due }, fields, "Lease timers expired.");
+      const isRoutine = due.every((timer) => timer.what === "grant");
+      this.#proposeBatch(
+        { kind: "leasesDue", leaderTerm, due },
+        fields,
+        isRoutine ? undefined : "Lease timers expired.",
+      );
       return;
     }
     const timers = this.#takeProgress(nowMs);
@@ -244,10 +262,10 @@ export class LeaseTimers {
   /** Returns one batch of timers whose progress must be recorded now. Call this method only if no timer is due. */
   #takeProgress(nowMs: number): TimerProgress[] {
     const progress: TimerProgress[] = [];
-    for (const timer of this.#timers.values()) {
+    for (const timer of this.#all()) {
       const { what, name, term, dueMs, checkpointMs } = timer;
       if (checkpointMs > nowMs) continue;
-      this.#timers.set(name, { ...timer, checkpointMs: nextCheckpointMs(this.#termStartMs, nowMs) });
+      timer.checkpointMs = nextCheckpointMs(this.#termStartMs, nowMs);
       progress.push({ what, name, term, remainingMs: Math.ceil(dueMs - nowMs) });
       if (progress.length === maxBatchedItems) break;
     }
@@ -286,15 +304,21 @@ export class LeaseTimers {
 
   /** A failed proposal is retried when its timer next fires. */
   #propose(command: Command, fields: Readonly<Record<string, unknown>>, done?: string): Promise<void> {
-    const { node, logger } = this.#ports;
-    return node.propose(encodeProposal({ origin: { kind: "anonymous" }, command })).then(
-      () => {
-        if (done !== undefined) logger.info(fields, done);
-      },
-      (error: unknown) => {
-        if (!(error instanceof QuorateError)) throw error;
-        logger.debug({ ...fields, code: error.code }, "Failed to propose a lease timer command. Retrying.");
-      },
-    );
+    const { node, logger, clock } = this.#ports;
+    return node
+      .propose(encodeProposal({ origin: { kind: "anonymous" }, command, timeMs: clock.wallMs() }))
+      .then(
+        () => {
+          if (done !== undefined) logger.info(fields, done);
+        },
+        (error: unknown) => {
+          if (!(error instanceof QuorateError)) throw error;
+          logger.debug({ ...fields, code: error.code }, "Failed to propose a lease timer command. Retrying.");
+        },
+      );
   }
+}
+
+function keyOf({ what, term }: Pick<Timer, "what" | "term">): string {
+  return what + term;
 }

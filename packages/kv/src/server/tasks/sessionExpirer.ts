@@ -482,7 +482,9 @@ export class SessionExpirer {
 
   async #outcomeOf(command: Command): Promise<"applied" | "none" | "unknown"> {
     try {
-      await this.#ports.node.propose(encodeProposal({ origin: { kind: "anonymous" }, command }));
+      await this.#ports.node.propose(
+        encodeProposal({ origin: { kind: "anonymous" }, command, timeMs: this.#ports.clock.wallMs() }),
+      );
       return "applied";
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;

@@ -54,7 +54,7 @@ export class LeaseCandidate {
   /** Returns true if there is a leader and its store no longer grants `lease` to this client. */
   hasExpired(lease: string): boolean {
     const state = this.cluster.leader()?.running?.store?.host.store.leases.get(lease);
-    return state !== undefined && state.grant?.holder !== this.name;
+    return state !== undefined && state.grants[0]?.holder !== this.name;
   }
 
   /** Kills the client. If `isSilent`, nodes do not see its connections close. */

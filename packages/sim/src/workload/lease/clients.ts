@@ -142,7 +142,8 @@ export class LeaseClients implements LeaseLiveness {
     const leases = this.cluster.leader()?.running?.store?.host.store.leases;
     if (leases === undefined) return "no leader's store is available";
     for (const name of leaseNames) {
-      const { grant, queue } = leases.get(name) ?? { grant: undefined, queue: [] };
+      const { grants, queue } = leases.get(name) ?? { grants: [], queue: [] };
+      const [grant] = grants;
       if (grant === undefined && queue.length > 0) return `${name} has ${queue.length} waiters and no holder`;
       if (grant !== undefined && !this.isAlive(grant.holder)) {
         return `departed client ${grant.holder} still holds ${name}`;

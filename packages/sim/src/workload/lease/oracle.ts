@@ -91,7 +91,7 @@ export class LeaseOracle {
     const sleptMs = clock.bootMs() - clock.nowMs();
     this.leases.push({ ...held, deadlineMs, sleptMs, silentSinceMs: undefined });
     for (const name of lease.names) {
-      const effective = this.known.get(name)?.grant?.term;
+      const effective = this.known.get(name)?.grants[0]?.term;
       if (effective !== lease.term) this.endedUnder(held, name, `term ${effective ?? "none"} is in force`);
     }
     this.afterEvent();
@@ -171,8 +171,9 @@ export class LeaseOracle {
 
   private changed(name: string, before: LeaseState | undefined, now: LeaseState, command: Command): void {
     const { history } = this;
-    const old = before?.grant;
-    const { grant } = now;
+    const old = before?.grants[0];
+    const [grant] = now.grants;
+    history.require(now.grants.length <= 1, "lease exclusion", () => `${name} has several grants`);
     const oldTerm = before?.term ?? 0;
     const isAnother = grant !== undefined && grant.ticket !== old?.ticket;
     history.require(
@@ -216,7 +217,7 @@ export class LeaseOracle {
     // A retry returns the result of the first attempt.
     if (this.fencedOnce.has(id)) return;
     this.fencedOnce.add(id);
-    const grant = this.known.get(fence.name)?.grant;
+    const grant = this.known.get(fence.name)?.grants[0];
     const effective = grant?.claimed === true ? grant.term : undefined;
     if (result.kind === "staleFence") this.history.probe("fenced write refused");
     if (result.kind === "put") this.history.probe("fenced write accepted");

@@ -1,0 +1,63 @@
+/**
+ * Remembers which leases the latest entries changed, so that a prefix watch costs work per change instead of
+ * per lease. The journal is local to a node. If it cannot answer, the client lists the leases instead.
+ */
+import {
+  type ByteString,
+  defaultListLimit,
+  type LeaseReport,
+  maxPageBytes,
+  type ResponseBody,
+} from "@quorate/protocol";
+import { getLease, type StoreState } from "../../machine/index.ts";
+
+/** Bounds the memory of the journal and the work of one request. */
+const maxRecords = 16_384;
+
+export class LeaseJournal {
+  readonly #appliedIndex: () => number;
+  #records: { readonly index: number; readonly name: ByteString }[] = [];
+  /** The journal has all changes after this index. Undefined until the first entry or request. */
+  #floor: number | undefined;
+
+  constructor(appliedIndex: () => number) {
+    this.#appliedIndex = appliedIndex;
+  }
+
+  /** Must be called for each entry that changes leases. */
+  record(index: number, names: Iterable<ByteString>): void {
+    this.#floor ??= index - 1;
+    for (const name of names) this.#records.push({ index, name });
+    if (this.#records.length <= maxRecords) return;
+    this.#floor = this.#records.splice(0, this.#records.length - maxRecords / 2).at(-1)?.index;
+  }
+
+  /** Must be called when a snapshot has replaced the state. */
+  clear(): void {
+    this.#records = [];
+    this.#floor = undefined;
+  }
+
+  /** Returns the names that changed after the index, or undefined if they are unknown. A new watch passes 0. */
+  namesAfter(index: number, prefix: ByteString): ReadonlySet<ByteString> | undefined {
+    this.#floor ??= this.#appliedIndex();
+    if (index === 0 || index < this.#floor) return undefined;
+    const recent = this.#records.slice(this.#records.findLastIndex((record) => record.index <= index) + 1);
+    return new Set(recent.filter(({ name }) => name.startsWith(prefix)).map(({ name }) => name));
+  }
+
+  /** Builds the response to `awaitLeases`. Changes that exceed one page are reported as incomplete. */
+  changesAfter(store: StoreState, index: number, prefix: ByteString): ResponseBody {
+    const incomplete = {
+      kind: "leaseChanges",
+      leases: [],
+      complete: false,
+      changed: this.#appliedIndex(),
+    } as const;
+    const names = this.namesAfter(index, prefix);
+    if (names === undefined || names.size > defaultListLimit) return incomplete;
+    const leases: LeaseReport[] = [...names].map((name) => getLease(store, name));
+    const dataBytes = leases.reduce((sum, { data }) => sum + data.length, 0);
+    return dataBytes > maxPageBytes ? incomplete : { ...incomplete, leases, complete: true };
+  }
+}
