@@ -11,5 +11,6 @@ export {
   type TransportOptions,
 } from "./links.ts";
 export type { HttpRequest, HttpResponse, HttpRoutes } from "./websocket/http.ts";
-export { websocketNetwork } from "./websocket/network.ts";
-export type { TlsOptions, WebSocketNetworkOptions } from "./websocket/options.ts";
+export { type WebSocketNetwork, websocketNetwork } from "./websocket/network.ts";
+export type { CredentialOptions, CredentialStatus, TlsOptions, TokenOptions } from "./websocket/credentials.ts";
+export type { WebSocketNetworkOptions } from "./websocket/options.ts";

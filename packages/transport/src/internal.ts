@@ -1,2 +1,3 @@
 /** Internals for other Quorate packages and tests. */
 export * from "./links.ts";
+export { commonNameOf, isSignedBy, nodeIdsOf, nodeUri, parseCertificates } from "./websocket/certificates.ts";

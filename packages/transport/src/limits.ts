@@ -34,5 +34,8 @@ export const maxListedNodes = 64;
 export const maxHelloFields = 24;
 export const maxHelloValueLength = 512;
 
+/** Peer secrets that are valid at the same time. */
+export const maxSecrets = 4;
+
 /** Concurrent incoming connections from other members. */
 export const maxIncomingPeers = 128;

@@ -1,6 +1,7 @@
 /** Parses and formats `ws://host:port` and `wss://host:port` addresses, without DNS lookups. */
 import { QuorateError } from "@quorate/raft";
 import { isAddress } from "../codec/fields.ts";
+import type { CredentialSettings } from "../websocket/credentials.ts";
 
 export interface Address {
   readonly secure: boolean;
@@ -41,25 +42,20 @@ export function isLoopback(host: string): boolean {
 }
 
 /**
- * Throws `INVALID_OPTIONS` if a non-loopback address has no TLS, no `secret` and no `insecure` option, or if
- * a `wss://` address has no certificate and key.
+ * Throws `INVALID_OPTIONS` if a non-loopback address has no peer secret, no mutual TLS and no `insecure` option, or
+ * if a `wss://` address has no certificate and key.
  */
-export function checkListenAddress(
-  address: string,
-  options: {
-    readonly tls?: { readonly cert?: string | Uint8Array; readonly key?: string | Uint8Array };
-    readonly secret?: string;
-    readonly insecure?: boolean;
-  },
-): void {
+export function checkListenAddress(address: string, options: CredentialSettings): void {
   const { secure, host } = parseAddress(address);
-  if (secure && (options.tls?.cert === undefined || options.tls.key === undefined)) {
+  const { tls, secret, secretFile, insecure } = options;
+  if (secure && ((tls?.cert ?? tls?.certFile) === undefined || (tls?.key ?? tls?.keyFile) === undefined)) {
     throw new QuorateError("INVALID_OPTIONS", `Listening at ${address} requires a TLS certificate and key.`);
   }
-  if (secure || isLoopback(host) || options.secret !== undefined || options.insecure === true) return;
+  const isMutual = secure && (tls?.ca ?? tls?.caFile) !== undefined;
+  if (isMutual || isLoopback(host) || (secret ?? secretFile) !== undefined || insecure === true) return;
   throw new QuorateError(
     "INVALID_OPTIONS",
     `${address} can be reached from other machines, which could read and change the data. ` +
-      "Use a wss:// address with TLS, set a shared secret, or set the insecure option.",
+      "Set a peer secret, use mutual TLS (a wss:// address and tls.ca), or set the insecure option.",
   );
 }

@@ -7,6 +7,7 @@
 import { Agent, type ClientRequest, request as httpRequest, type IncomingMessage } from "node:http";
 import { request as httpsRequest, Agent as SecureAgent } from "node:https";
 import type { Socket } from "node:net";
+import { checkServerIdentity, TLSSocket } from "node:tls";
 import {
   type Channel,
   ConnectionRefusedError,
@@ -16,6 +17,9 @@ import {
 } from "@quorate/raft";
 import { WebSocket } from "ws";
 
+import { peerRole } from "../links/handshake.ts";
+import { nodeIdsOf, trustAnchorsOf } from "./certificates.ts";
+import type { Credentials } from "./credentials.ts";
 import { parseAddress } from "../network/address.ts";
 import { checkHello, validateHello } from "../network/helloFields.ts";
 import type { KeepAlive } from "./channel.ts";
@@ -33,7 +37,7 @@ import {
   prove,
   readRefusal,
   refusalProofInput,
-  verifyProof,
+  provenSecret,
 } from "./handshake.ts";
 import { type ResolvedOptions, socketSettings } from "./options.ts";
 
@@ -46,6 +50,7 @@ interface Attempt {
   readonly address: string;
   readonly hello: Hello;
   readonly options: ResolvedOptions;
+  readonly credentials: Credentials;
   readonly keepAlive: KeepAlive;
   /** Sends the challenge request and the upgrade on one connection, so a load balancer cannot separate them. */
   readonly agent: Agent;
@@ -60,8 +65,10 @@ export async function dialWebSocket(
   options: ResolvedOptions,
   keepAlive: KeepAlive,
 ): Promise<Dialled> {
-  const { secure } = parseAddress(address);
   checkHello(hello);
+  options.credentials.reload();
+  const credentials = options.credentials.current;
+  const agent = createAgent(address, hello, credentials);
   const { signal, timeoutMs } = dialOptions;
   const abort = new AbortController();
   const onAbort = (): void => {
@@ -73,11 +80,10 @@ export async function dialWebSocket(
     () => abort.abort(failed(address, `no response within ${timeoutMs} ms`)),
     timeoutMs,
   );
-  const agent = new (secure ? SecureAgent : Agent)({ keepAlive: true, maxSockets: 1 });
   try {
-    const attempt = { address, hello, options, keepAlive, agent, signal: abort.signal };
+    const attempt = { address, hello, options, credentials, keepAlive, agent, signal: abort.signal };
     abort.signal.throwIfAborted();
-    const proofInput = options.secret === undefined ? undefined : await requestChallenge(attempt);
+    const proofInput = credentials.secrets.length === 0 ? undefined : await requestChallenge(attempt);
     abort.signal.throwIfAborted();
     return await upgrade(attempt, proofInput);
   } finally {
@@ -87,12 +93,33 @@ export async function dialWebSocket(
   }
 }
 
+function createAgent(address: string, hello: Hello, credentials: Credentials): Agent {
+  const { context, token, requiresNodeCertificate } = credentials;
+  const pool = { keepAlive: true, maxSockets: 1 };
+  if (!parseAddress(address).secure) {
+    // Addresses also come from redirects and hellos, which must not be able to turn TLS off.
+    if (requiresNodeCertificate || (token !== undefined && context !== undefined)) {
+      throw new QuorateError("REFUSED", `TLS is configured, but ${address} is not a wss:// address.`);
+    }
+    return new Agent(pool);
+  }
+  return new SecureAgent({
+    ...pool,
+    secureContext: context,
+    checkServerIdentity: (host, certificate) => {
+      const ids = nodeIdsOf(certificate.subjectaltname);
+      const needsId = hello.role === peerRole && (requiresNodeCertificate || ids.length > 0);
+      if (needsId && !ids.includes(hello.to ?? "")) return new Error(`its certificate does not belong to node ${hello.to}`);
+      return checkServerIdentity(host, certificate);
+    },
+  });
+}
+
 function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<Dialled> {
   const { address, hello, options, keepAlive, signal } = attempt;
   return new Promise((resolve, reject) => {
     const webSocket = new WebSocket(address, {
-      ...tlsOf(options),
-      headers: { ...helloToHeaders(hello), ...proofHeaders(options.secret, proofInput) },
+      headers: { ...helloToHeaders(hello), ...credentialHeaders(attempt.credentials, proofInput) },
       ...socketSettings(options),
       agent: attempt.agent,
       followRedirects: false,
@@ -116,51 +143,54 @@ function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<
     webSocket.once("open", () => {
       const response = answer as IncomingMessage;
       const theirs = headersToHello(response.headers);
-      const fault = validateResponse(attempt, proofInput, theirs, headerOf(response.headers, proofHeader));
-      if (fault !== undefined) {
-        end(fault);
+      const anchors = validateResponse(attempt, proofInput, theirs, response);
+      if (anchors instanceof QuorateError) {
+        end(anchors);
         return;
       }
       signal.removeEventListener("abort", onAbort);
       webSocket.removeAllListeners("error");
-      const channel = new WebSocketChannel(webSocket, response.socket as Socket, keepAlive, options.logger);
+      const stopWatching = options.credentials.onRevoked(anchors, (reason) => channel.close(reason));
+      const channel = new WebSocketChannel(webSocket, response.socket as Socket, keepAlive, options.logger, stopWatching);
       resolve({ channel, hello: theirs });
     });
   });
 }
 
-/** Returns an error if the hello or proof in a successful upgrade response is invalid. */
+/** Returns the trust anchors of an upgraded connection, or an error if the hello or proof is invalid. */
 function validateResponse(
-  { address, options }: Attempt,
+  { address, options, credentials }: Attempt,
   proofInput: ProofInput | undefined,
   theirs: Hello,
-  proof: string | undefined,
-): QuorateError | undefined {
+  { headers, socket }: IncomingMessage,
+): readonly string[] | QuorateError {
   const fault = validateHello(theirs);
   if (fault !== undefined) return failed(address, fault);
-  if (options.secret === undefined || proofInput === undefined) return undefined;
-  if (verifyProof(options.secret, { ...proofInput, answer: theirs }, proof)) return undefined;
-  return new QuorateError("REFUSED", `${address} failed to prove that it knows the shared secret.`);
+  const certificate = socket instanceof TLSSocket ? socket.getPeerX509Certificate() : undefined;
+  const anchors = certificate === undefined ? [] : [...trustAnchorsOf(certificate, credentials.authorities)];
+  if (proofInput !== undefined) {
+    const secret = provenSecret(credentials.secrets, { ...proofInput, answer: theirs }, headerOf(headers, proofHeader));
+    if (secret === undefined) return new QuorateError("REFUSED", `${address} failed to prove that it knows the peer secret.`);
+    anchors.push(secret);
+  }
+  return options.credentials.trusts(anchors) ? anchors : failed(address, "the credentials changed during the handshake");
 }
 
-function proofHeaders(
-  secret: string | undefined,
-  proofInput: ProofInput | undefined,
-): Record<string, string> {
-  if (secret === undefined || proofInput === undefined) return {};
+function credentialHeaders({ secrets, token }: Credentials, proofInput: ProofInput | undefined): Record<string, string> {
+  if (proofInput === undefined) return token === undefined ? {} : { authorization: `Bearer ${token}` };
   return {
     [challengeHeader]: proofInput.challenge,
     [nonceHeader]: proofInput.nonce,
-    [proofHeader]: prove(secret, proofInput),
+    [proofHeader]: secrets.map((secret) => prove(secret, proofInput)).join(","),
   };
 }
 
 /** Fetches a challenge with a plain HTTP request. */
 async function requestChallenge(attempt: Attempt): Promise<ProofInput> {
-  const { address, hello, options, agent, signal } = attempt;
+  const { address, hello, agent, signal } = attempt;
   const { secure } = parseAddress(address);
   const url = address.replace(/^ws/, "http");
-  const settings = { ...tlsOf(options), headers: { [challengeHeader]: "please" }, agent, signal };
+  const settings = { headers: { [challengeHeader]: "please" }, agent, signal };
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     const request: ClientRequest = secure ? httpsRequest(url, settings) : httpRequest(url, settings);
     request.on("response", resolve);
@@ -179,17 +209,8 @@ async function requestChallenge(attempt: Attempt): Promise<ProofInput> {
     throw failed(address, `it responded with HTTP ${response.statusCode}`);
   throw new QuorateError(
     "REFUSED",
-    `A secret is configured, but ${address} does not use a shared secret. Check the address and the secret of that node.`,
+    `A secret is configured, but ${address} does not use a peer secret. Check the address and the secret of that node.`,
   );
-}
-
-function tlsOf(options: ResolvedOptions): Record<string, string | Uint8Array> {
-  const { cert, key, ca } = options.tls ?? {};
-  return {
-    ...(cert === undefined ? {} : { cert }),
-    ...(key === undefined ? {} : { key }),
-    ...(ca === undefined ? {} : { ca }),
-  };
 }
 
 const maxBodyBytes = 2_048;
@@ -211,7 +232,7 @@ async function readBody(response: IncomingMessage): Promise<string> {
 }
 
 function notUpgraded(
-  { address, options: { secret } }: Attempt,
+  { address, credentials }: Attempt,
   proofInput: ProofInput | undefined,
   response: IncomingMessage,
   body: string,
@@ -226,9 +247,8 @@ function notUpgraded(
   // Some refusals stop this node, so the listener must prove that it knows the secret. Except for `SECRET`, a
   // refusal without that proof is treated as a connection failure and retried.
   const isAuthentic =
-    secret === undefined ||
     proofInput === undefined ||
-    verifyProof(secret, refusalProofInput(proofInput, refusal.code), headerOf(response.headers, proofHeader));
+    provenSecret(credentials.secrets, refusalProofInput(proofInput, refusal.code), headerOf(response.headers, proofHeader)) !== undefined;
   if (isAuthentic || refusal.code === "SECRET") return new ConnectionRefusedError(address, refusal);
   return failed(address, refusal.reason.replace(/\.$/, ""));
 }

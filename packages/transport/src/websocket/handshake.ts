@@ -2,12 +2,14 @@
  * The connection handshake. Hellos travel as `x-quorate-<field>` headers in the upgrade request and response,
  * so both sides are identified before any frame is parsed.
  *
- * If there is a shared secret, both sides prove that they know it without sending it:
+ * If there is a peer secret, both sides prove that they know it without sending it:
  *
  *     dialler  ──▶  request a challenge                            (plain HTTP)
  *     listener ──▶  challenge c
  *     dialler  ──▶  nonce n, HMAC(secret, "dial", c, n, hello)     (the upgrade, on the same connection)
  *     listener ──▶  HMAC(secret, "answer", c, n, both hellos)
+ *
+ * During a rotation, the dialler sends one proof for each of its secrets, and the listener picks one.
  *
  * A challenge is valid for one attempt within a few seconds, so a captured proof cannot be replayed. The
  * secret only authenticates the handshake. Protection from an attacker on the network path requires TLS.
@@ -16,7 +18,7 @@ import { createHmac, randomBytes, timingSafeEqual } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import type { Hello, Refusal } from "@quorate/raft";
 import { asText, isText } from "../codec/fields.ts";
-import { maxReasonLength } from "../limits.ts";
+import { maxReasonLength, maxSecrets } from "../limits.ts";
 
 export interface ProofInput {
   readonly challenge: string;
@@ -50,9 +52,10 @@ export function prove(secret: string, proofInput: ProofInput): string {
   return createHmac("sha256", secret).update(text).digest("hex");
 }
 
-/** Verifies a proof in constant time. */
-export function verifyProof(secret: string, proofInput: ProofInput, received: string | undefined): boolean {
-  return isEqual(prove(secret, proofInput), received);
+/** Returns the first secret for which `received`, a comma-separated list, has a valid proof. */
+export function provenSecret(secrets: readonly string[], proofInput: ProofInput, received: string | undefined): string | undefined {
+  const proofs = (received ?? "").split(",", maxSecrets);
+  return secrets.find((secret) => proofs.some((proof) => isEqual(prove(secret, proofInput), proof)));
 }
 
 /** Compares in constant time. */

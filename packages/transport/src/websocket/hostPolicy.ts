@@ -5,34 +5,28 @@
  * request, which shows as a foreign `Origin` (RFC 6455, section 10.2). The port in `Host` is ignored, because proxies
  * and port mappings change it.
  */
-import { X509Certificate } from "node:crypto";
 import type { IncomingHttpHeaders } from "node:http";
 import { isIP, isIPv6 } from "node:net";
 import { QuorateError, type Refusal } from "@quorate/raft";
 import { type Address, isLoopback } from "../network/address.ts";
+import type { CredentialStore } from "./credentials.ts";
 
 interface HostOptions {
   readonly allowedHosts: readonly string[];
-  readonly secret: string | undefined;
-  readonly tls:
-    | { readonly cert?: string | Uint8Array; readonly requireClientCertificate?: boolean }
-    | undefined;
+  readonly credentials: CredentialStore;
 }
 
 /** Returns the refusal for a request, or undefined if the request may be served. */
 export type HostPolicy = (headers: IncomingHttpHeaders) => Refusal | undefined;
 
 export function hostPolicy(listen: Address, options: HostOptions): HostPolicy {
-  const tls = listen.secure ? options.tls : undefined;
-  if (options.secret !== undefined || tls?.requireClientCertificate === true) return () => undefined;
   const configured = new Set([listen.host, ...options.allowedHosts].map(hostnameOf));
-  const certificate = tls?.cert === undefined ? undefined : new X509Certificate(tls.cert);
   const isAllowed = (name: string | undefined): boolean => {
     if (name === undefined) return false;
     if (isLoopback(name) || configured.has(name) || options.allowedHosts.includes("*")) return true;
     // An IP address cannot be rebound, and a listener behind NAT cannot know all of its addresses.
     if (isIP(name) !== 0) return !isLoopback(listen.host);
-    return certificate?.checkHost(name) !== undefined;
+    return listen.secure && options.credentials.current.certificate?.checkHost(name) !== undefined;
   };
   return ({ host, origin }) => {
     // HTTP/1.0 health checks omit the header. Browsers never do.
@@ -40,13 +34,18 @@ export function hostPolicy(listen: Address, options: HostOptions): HostPolicy {
       const reason = `Host "${host}" is not allowed. Add its name to allowedHosts, or set a secret.`;
       return { kind: "refuse", code: "HOST", reason };
     }
-    if (origin === undefined || origin === `http://${host}` || origin === `https://${host}`) return undefined;
+    if (isSameOrigin({ host, origin })) return undefined;
     return {
       kind: "refuse",
       code: "ORIGIN",
       reason: `Cross-origin requests from "${origin}" are not allowed.`,
     };
   };
+}
+
+/** Returns false if a web page of another origin started the request. */
+export function isSameOrigin({ host, origin }: IncomingHttpHeaders): boolean {
+  return origin === undefined || origin === `http://${host}` || origin === `https://${host}`;
 }
 
 /** Throws `INVALID_OPTIONS` unless `hosts` is an array of host names, IP addresses or `*`. */

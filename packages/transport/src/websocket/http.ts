@@ -7,7 +7,9 @@ import type { Duplex } from "node:stream";
 import type { Caller, Logger, Refusal } from "@quorate/raft";
 import { asText } from "../codec/fields.ts";
 import { maxReasonLength } from "../limits.ts";
-import { type Challenges, challengeHeader, headerOf, isEqual, refusalHeader } from "./handshake.ts";
+import { type Challenges, challengeHeader, headerOf, refusalHeader } from "./handshake.ts";
+import { authenticate } from "./authentication.ts";
+import type { CredentialStore } from "./credentials.ts";
 import type { HostPolicy } from "./hostPolicy.ts";
 import type { SocketBudget } from "./socketBudget.ts";
 
@@ -39,7 +41,7 @@ export type HttpRoutes = (
 ) => HttpResponse | Promise<HttpResponse> | { readonly queued: Promise<HttpResponse> } | undefined;
 
 interface HttpOptions {
-  readonly secret: string | undefined;
+  readonly credentials: CredentialStore;
   readonly routes: HttpRoutes | undefined;
   readonly logger: Logger;
 }
@@ -78,13 +80,13 @@ export class HttpHandler {
   }
 
   #route(request: IncomingMessage, response: ServerResponse): HttpResponse | Promise<HttpResponse> {
-    const { secret, routes } = this.#options;
+    const { credentials, routes } = this.#options;
     const refusal = this.#hostPolicy(request.headers);
     if (refusal !== undefined) return textResponse(403, refusal.reason);
-    if (secret !== undefined && headerOf(request.headers, challengeHeader) !== undefined) {
+    if (credentials.current.secrets.length > 0 && headerOf(request.headers, challengeHeader) !== undefined) {
       if (response.shouldKeepAlive) response.setHeader("connection", "keep-alive");
       response.setHeader(challengeHeader, this.#challenges.issue(performance.now()));
-      return textResponse(401, "Authenticate with the shared secret.");
+      return textResponse(401, "Authenticate with the peer secret.");
     }
     const url = URL.parse(request.url ?? "/", "http://node");
     if (url === null) return textResponse(400, "The request target is not a valid URL.");
@@ -97,16 +99,16 @@ export class HttpHandler {
     }
     const closed = new AbortController();
     response.once("close", () => closed.abort());
-    const isTrusted = secret === undefined || isEqual(`Bearer ${secret}`, request.headers.authorization);
+    const { caller } = authenticate(request, credentials.current);
     const result = routes?.({
       path: url.pathname,
       query: url.searchParams,
-      caller: { kind: secret === undefined ? "open" : isTrusted ? "peer" : "anonymous" },
+      caller,
       signal: closed.signal,
       disconnect: () => void response.destroy(),
     });
     if (result !== undefined && "queued" in result) return result.queued;
-    if (result instanceof Promise && isTrusted) return this.#longPoll(request, result);
+    if (result instanceof Promise && caller.kind !== "anonymous") return this.#longPoll(request, result);
     return result ?? textResponse(404, "Not found.");
   }
 

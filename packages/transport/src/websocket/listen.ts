@@ -1,16 +1,17 @@
 /**
  * The WebSocket listener and its HTTP server.
  *
- * A connection is accepted or refused on its request headers alone, and the secret is checked before the
+ * A connection is accepted or refused on its request headers alone, and credentials are checked before the
  * hello. Until then only HTTP is parsed, within size and time limits. Any other input gets a short error
  * response.
  */
 import { createServer, type IncomingMessage, type Server, type ServerOptions } from "node:http";
-import { createServer as createSecureServer } from "node:https";
+import { createServer as createSecureServer, Server as SecureServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import {
   type Accept,
+  type Cancel,
   type Channel,
   type Hello,
   type Listener,
@@ -21,6 +22,8 @@ import { WebSocketServer } from "ws";
 import { peerRole } from "../links/handshake.ts";
 import { type Address, formatAddress, parseAddress } from "../network/address.ts";
 import { checkHello, validateHello } from "../network/helloFields.ts";
+import { anonymousReason, authenticate, requiresAuthentication, validatePeer } from "./authentication.ts";
+import type { Credentials } from "./credentials.ts";
 import type { KeepAlive } from "./channel.ts";
 import { WebSocketChannel } from "./channel.ts";
 import {
@@ -30,16 +33,18 @@ import {
   headersToHello,
   helloToHeaders,
   nonceHeader,
-  type ProofInput,
   proofHeader,
   prove,
   refusalProofInput,
-  verifyProof,
+  provenSecret,
 } from "./handshake.ts";
 import { type HostPolicy, hostPolicy } from "./hostPolicy.ts";
 import { HttpHandler, refuse, respondAndClose } from "./http.ts";
 import { type ResolvedOptions, socketSettings } from "./options.ts";
 import { SocketBudget } from "./socketBudget.ts";
+
+/** A new connection may use credentials that were just issued, so it triggers a reload at most this often. */
+const reloadIntervalMs = 50;
 
 export async function listenWebSocket(
   address: string,
@@ -65,6 +70,7 @@ class WebSocketListener implements Listener {
   readonly #budget: SocketBudget;
   readonly #hostPolicy: HostPolicy;
   #address = "";
+  #stopReloading: Cancel | undefined;
   #closed: Promise<void> | undefined;
 
   constructor(wanted: Address, accept: Accept, options: ResolvedOptions, keepAlive: KeepAlive) {
@@ -74,8 +80,9 @@ class WebSocketListener implements Listener {
     this.#keepAlive = keepAlive;
     this.#server = makeServer(wanted, options);
     this.#budget = new SocketBudget(options.maxConnections);
-    this.#hostPolicy = hostPolicy(wanted, options);
+    this.#hostPolicy = requiresAuthentication(options.credentials.current, wanted.secure) ? () => undefined : hostPolicy(wanted, options);
     const http = new HttpHandler(options, this.#challenges, this.#budget, this.#hostPolicy);
+    this.#server.prependListener("connection", () => options.credentials.reload(reloadIntervalMs));
     this.#server.on("connection", (socket) => this.#budget.add(socket));
     this.#server.on("request", (request, response) => void http.handle(request, response));
     this.#server.on("upgrade", (request, socket, head) => {
@@ -107,9 +114,12 @@ class WebSocketListener implements Listener {
 
   async listen(): Promise<void> {
     const { host, port } = this.#requestedAddress;
+    this.#stopReloading = this.#options.credentials.onChange((previous) => this.#reloaded(previous));
     await new Promise<void>((resolve, reject) => {
-      const fail = (error: NodeJS.ErrnoException): void =>
+      const fail = (error: NodeJS.ErrnoException): void => {
+        this.#stopReloading?.();
         reject(listenError(formatAddress(this.#requestedAddress), error));
+      };
       this.#server.once("error", fail);
       this.#server.listen({ host, port, exclusive: true }, () => {
         this.#server.off("error", fail);
@@ -134,8 +144,17 @@ class WebSocketListener implements Listener {
       for (const channel of [...this.#channels]) channel.close("the listener was closed");
       this.#server.closeAllConnections();
       this.#budget.close();
+      this.#stopReloading?.();
     });
     return this.#closed;
+  }
+
+  #reloaded(previous: Credentials): void {
+    if (!(this.#server instanceof SecureServer)) return;
+    const { credentials } = this.#options;
+    this.#server.setSecureContext(credentials.current.pem);
+    // A socket that has not sent its request yet was verified against the previous authorities.
+    if (!credentials.trusts(previous.authorities.map(({ fingerprint256 }) => fingerprint256))) this.#budget.evictAll();
   }
 
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
@@ -149,7 +168,7 @@ class WebSocketListener implements Listener {
       refuse(socket, admission.status, admission.refusal, admission.headers);
       return;
     }
-    this.#responseHeaders.set(request, admission.headers);
+    this.#responseHeaders.set(request, { ...helloToHeaders(admission.hello), ...admission.headers });
     this.#upgrader.handleUpgrade(request, socket, head, (webSocket) => {
       const channel = new WebSocketChannel(
         webSocket,
@@ -158,8 +177,10 @@ class WebSocketListener implements Listener {
         this.#options.logger,
         () => {
           this.#channels.delete(channel);
+          stopWatching();
         },
       );
+      const stopWatching = this.#options.credentials.onRevoked(admission.trustAnchors, (reason) => channel.close(reason));
       this.#channels.add(channel);
       this.#budget.protect(request.socket);
       channel.guard(() => admission.opened(channel));
@@ -171,13 +192,12 @@ class WebSocketListener implements Listener {
     const refusal = this.#hostPolicy(request.headers);
     if (refusal !== undefined) return refused(403, refusal.code, refusal.reason);
     const hello = headersToHello(request.headers);
-    const { secret } = this.#options;
-    if (secret === undefined) return this.#admit(hello, undefined);
+    const proofs = headerOf(request.headers, proofHeader);
+    if (proofs === undefined) return this.#admit(request, hello, undefined);
     const challenge = headerOf(request.headers, challengeHeader) ?? "";
     const proofInput = { challenge, nonce: headerOf(request.headers, nonceHeader) ?? "", hello };
-    if (!verifyProof(secret, proofInput, headerOf(request.headers, proofHeader))) {
-      return refused(401, "SECRET", "This node requires a shared secret. The secret is missing or wrong.");
-    }
+    const secret = provenSecret(this.#options.credentials.current.secrets, proofInput, proofs);
+    if (secret === undefined) return refused(401, "SECRET", "The peer secret is wrong.");
     if (!this.#challenges.use(challenge, performance.now())) {
       return refused(
         401,
@@ -185,16 +205,18 @@ class WebSocketListener implements Listener {
         "The challenge has expired, was already used, or came from another node.",
       );
     }
-    const admission = this.#admit(hello, proofInput);
-    if (admission.kind === "accept") return admission;
-    return {
-      ...admission,
-      headers: { [proofHeader]: prove(secret, refusalProofInput(proofInput, admission.refusal.code)) },
-    };
+    const admission = this.#admit(request, hello, secret);
+    const response = admission.kind === "accept" ? { ...proofInput, answer: admission.hello } : refusalProofInput(proofInput, admission.refusal.code);
+    return { ...admission, headers: { [proofHeader]: prove(secret, response) } };
   }
 
-  /** Accepts or refuses an authenticated caller. `proofInput` is undefined if there is no secret. */
-  #admit(hello: Hello, proofInput: ProofInput | undefined): Admission {
+  /** `secret` is the peer secret that the caller has proven, if any. */
+  #admit(request: IncomingMessage, hello: Hello, secret: string | undefined): Admission {
+    const authentication = authenticate(request, this.#options.credentials.current, secret);
+    const { caller, trustAnchors } = authentication;
+    if (caller.kind === "anonymous") return refused(401, "UNAUTHENTICATED", anonymousReason(request));
+    const notPeer = hello.role === peerRole ? validatePeer(authentication, hello.node) : undefined;
+    if (notPeer !== undefined) return refused(403, "NOT_PEER", notPeer);
     const { channels, clientChannels } = this.#budget.limits;
     const limit = hello.role === peerRole ? channels : clientChannels;
     if (this.#channels.size >= limit) {
@@ -203,17 +225,10 @@ class WebSocketListener implements Listener {
     }
     const fault = validateHello(hello);
     if (fault !== undefined) return refused(400, "HELLO", `Invalid hello: ${fault}.`);
-    const answer = this.#accept(hello, { kind: proofInput === undefined ? "open" : "peer" });
-    if (answer.kind === "refuse") return refused(403, answer.code, answer.reason);
+    const answer = this.#accept(hello, caller);
+    if (answer.kind === "refuse") return refused(answer.code === "UNAUTHENTICATED" ? 401 : 403, answer.code, answer.reason);
     checkHello(answer.hello);
-    const headers = { ...helloToHeaders(answer.hello), ...this.#proofOf(proofInput, answer.hello) };
-    return { kind: "accept", headers, opened: answer.opened };
-  }
-
-  #proofOf(proofInput: ProofInput | undefined, answer: Hello): Record<string, string> {
-    const { secret } = this.#options;
-    if (secret === undefined || proofInput === undefined) return {};
-    return { [proofHeader]: prove(secret, { ...proofInput, answer }) };
+    return { ...answer, trustAnchors };
   }
 
   #handleClientError(error: NodeJS.ErrnoException, socket: Duplex): void {
@@ -228,7 +243,8 @@ class WebSocketListener implements Listener {
 }
 
 function makeServer({ secure }: Address, options: ResolvedOptions): Server {
-  const { handshakeTimeoutMs, tls } = options;
+  const { handshakeTimeoutMs } = options;
+  const { certificate, pem, verifiesCallers } = options.credentials.current;
   const common: ServerOptions = {
     headersTimeout: handshakeTimeoutMs,
     requestTimeout: handshakeTimeoutMs,
@@ -238,28 +254,28 @@ function makeServer({ secure }: Address, options: ResolvedOptions): Server {
     noDelay: true,
   };
   if (!secure) return createServer(common);
-  if (tls?.cert === undefined || tls.key === undefined) {
+  if (certificate === undefined) {
     throw new QuorateError(
       "INVALID_OPTIONS",
       "Listening at a wss:// address requires a TLS certificate and key.",
     );
   }
-  const mutual = tls.requireClientCertificate === true;
   return createSecureServer({
     ...common,
     handshakeTimeout: handshakeTimeoutMs,
-    cert: Buffer.from(tls.cert),
-    key: Buffer.from(tls.key),
-    ...(tls.ca === undefined ? {} : { ca: Buffer.from(tls.ca) }),
-    requestCert: mutual,
-    rejectUnauthorized: mutual,
+    ...pem,
+    requestCert: verifiesCallers,
+    // Health probes and token holders have no certificate. `authenticate` checks the result of the verification.
+    rejectUnauthorized: false,
   });
 }
 
 type Admission =
   | {
       readonly kind: "accept";
-      readonly headers: Readonly<Record<string, string>>;
+      readonly hello: Hello;
+      readonly trustAnchors: readonly string[];
+      readonly headers?: Readonly<Record<string, string>>;
       readonly opened: (channel: Channel) => void;
     }
   | {

@@ -1,23 +1,29 @@
 import type { Network } from "@quorate/raft";
 import { KeepAlive } from "./channel.ts";
+import type { CredentialStatus } from "./credentials.ts";
 import { dialWebSocket } from "./dial.ts";
 import { listenWebSocket } from "./listen.ts";
 import { resolveOptions, type WebSocketNetworkOptions } from "./options.ts";
 
+export interface WebSocketNetwork extends Network {
+  credentialStatus(): CredentialStatus;
+}
+
 /**
  * Creates the WebSocket network, for `ws://host:port` and `wss://host:port` addresses.
  *
- * Both sides exchange hellos in HTTP headers, and prove the `secret` if there is one, before any frame is
+ * Both sides exchange hellos in HTTP headers, and present their credentials, before any frame is
  * decoded. A frame is one binary message of at most `maxFrameBytes` (16 MiB). A larger message or a text
  * message closes only its own connection. A connection fails if nothing arrives for three ping intervals
  * (6 s).
  *
  * Throws `INVALID_OPTIONS` if the options are invalid or contradictory.
  */
-export function websocketNetwork(options: WebSocketNetworkOptions = {}): Network {
+export function websocketNetwork(options: WebSocketNetworkOptions = {}): WebSocketNetwork {
   const resolved = resolveOptions(options);
   const keepAlive = new KeepAlive(resolved.pingIntervalMs);
   return {
+    credentialStatus: () => resolved.credentials.status(),
     dial: (address, hello, dialOptions) => dialWebSocket(address, hello, dialOptions, resolved, keepAlive),
     listen: (address, accept) => listenWebSocket(address, accept, resolved, keepAlive),
   };

@@ -2,30 +2,15 @@
 import {
   guardLogger,
   type Logger,
-  type OptionNames,
   QuorateError,
-  rejectUnknownOptions,
 } from "@quorate/raft";
 import { checksumBytes } from "../codec/frame.ts";
 import { maxFrameBytes } from "../limits.ts";
+import { type CredentialSettings, CredentialStore } from "./credentials.ts";
 import { checkAllowedHosts } from "./hostPolicy.ts";
 import type { HttpRoutes } from "./http.ts";
 
-/** Certificates and keys are in PEM format. */
-export interface TlsOptions {
-  /** This node's certificate chain. `cert` and `key` are required to listen at a `wss://` address. */
-  readonly cert?: string | Uint8Array;
-  readonly key?: string | Uint8Array;
-  /** The trusted certificate authorities. Default: the authorities that Node.js trusts. */
-  readonly ca?: string | Uint8Array;
-  /** If true, incoming connections must present a certificate signed by `ca`. Default: false. */
-  readonly requireClientCertificate?: boolean;
-}
-
-export interface WebSocketNetworkOptions {
-  readonly tls?: TlsOptions;
-  /** A secret of at least 16 characters that all nodes and clients share. Connections without it are refused. */
-  readonly secret?: string;
+export interface WebSocketNetworkOptions extends CredentialSettings {
   /**
    * Additional host names that a listener without credentials accepts in the `Host` header. `"*"` accepts any name.
    * Loopback names, the listen address and the names in the TLS certificate are always accepted.
@@ -47,8 +32,7 @@ export interface WebSocketNetworkOptions {
 }
 
 export interface ResolvedOptions {
-  readonly tls: TlsOptions | undefined;
-  readonly secret: string | undefined;
+  readonly credentials: CredentialStore;
   readonly allowedHosts: readonly string[];
   readonly maxFrameBytes: number;
   readonly maxConnections: number;
@@ -75,12 +59,9 @@ export function socketSettings(options: ResolvedOptions): {
   };
 }
 
-const minSecretLength = 16;
-
 export function resolveOptions(options: WebSocketNetworkOptions): ResolvedOptions {
   const resolved: ResolvedOptions = Object.freeze({
-    tls: options.tls && copyTls(options.tls),
-    secret: options.secret,
+    credentials: new CredentialStore(options, guardLogger(options.logger)),
     allowedHosts: options.allowedHosts ?? [],
     maxFrameBytes: options.maxFrameBytes ?? maxFrameBytes,
     maxConnections: options.maxConnections ?? 5_000,
@@ -96,43 +77,12 @@ export function resolveOptions(options: WebSocketNetworkOptions): ResolvedOption
   checkRange("handshakeTimeoutMs", resolved.handshakeTimeoutMs, 10, 600_000);
   checkRange("closeTimeoutMs", resolved.closeTimeoutMs, 10, 600_000);
   checkAllowedHosts(resolved.allowedHosts);
-  checkSecret(resolved.secret);
-  checkTls(resolved.tls);
   return resolved;
 }
 
 function checkRange(name: string, value: number, min: number, max: number): void {
   if (Number.isSafeInteger(value) && value >= min && value <= max) return;
   throw invalid(`${name} is ${value}, but must be an integer from ${min} to ${max}.`);
-}
-
-function checkSecret(secret: string | undefined): void {
-  if (secret === undefined || secret.length >= minSecretLength) return;
-  const length = secret.length;
-  throw invalid(`The shared secret has ${length} characters, but needs at least ${minSecretLength}.`);
-}
-
-const tlsNames: OptionNames<TlsOptions> = { cert: true, key: true, ca: true, requireClientCertificate: true };
-
-/** Every new connection reads these options, and the caller may have cleared its key buffer by then. */
-function copyTls(tls: TlsOptions): TlsOptions {
-  rejectUnknownOptions(tls, { call: "tls", names: tlsNames });
-  const copy = { ...tls };
-  for (const name of ["cert", "key", "ca"] as const) {
-    const pem = tls[name];
-    if (ArrayBuffer.isView(pem)) copy[name] = new Uint8Array(pem);
-  }
-  return copy;
-}
-
-function checkTls(tls: TlsOptions | undefined): void {
-  if (tls === undefined) return;
-  if ((tls.cert === undefined) !== (tls.key === undefined)) {
-    throw invalid("tls.cert and tls.key must be set together.");
-  }
-  if (tls.requireClientCertificate === true && tls.ca === undefined) {
-    throw invalid("tls.requireClientCertificate requires a certificate authority in tls.ca.");
-  }
 }
 
 function invalid(message: string): QuorateError {

@@ -40,9 +40,13 @@ export class SocketBudget {
     activeBudgets.add(this);
   }
 
-  /** Destroys all unprotected sockets, including those in a TLS handshake. */
   close(): void {
     activeBudgets.delete(this);
+    this.evictAll();
+  }
+
+  /** Destroys all unprotected sockets, including those in a TLS handshake. */
+  evictAll(): void {
     for (const sockets of this.#evictable.values()) for (const socket of sockets) socket.destroy();
   }
 

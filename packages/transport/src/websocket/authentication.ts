@@ -1,0 +1,57 @@
+/** Determines who sent an HTTP request or a WebSocket upgrade, and whether it may act as a member. */
+import type { IncomingMessage } from "node:http";
+import { TLSSocket } from "node:tls";
+import { type Caller, hasFullAccess } from "@quorate/raft";
+import { commonNameOf, nodeIdsOf, trustAnchorsOf } from "./certificates.ts";
+import type { Credentials } from "./credentials.ts";
+import { isEqual } from "./handshake.ts";
+import { isSameOrigin } from "./hostPolicy.ts";
+
+export interface Authentication {
+  readonly caller: Caller;
+  /** The node ids in the caller's certificate. */
+  readonly nodeIds: readonly string[];
+  /** See `Credentials.trustAnchors`. */
+  readonly trustAnchors: readonly string[];
+}
+
+export function requiresAuthentication(credentials: Credentials, isSecure: boolean): boolean {
+  return credentials.secrets.length > 0 || (isSecure && credentials.verifiesCallers);
+}
+
+/** A secret takes precedence over a token, and a token over a certificate. */
+export function authenticate(request: IncomingMessage, credentials: Credentials, provenSecret?: string): Authentication {
+  const { socket, headers } = request;
+  const isSecure = socket instanceof TLSSocket;
+  // A browser also presents its certificate for requests that another site starts.
+  const certificate = isSecure && socket.authorized && isSameOrigin(headers) ? socket.getPeerX509Certificate() : undefined;
+  const nodeIds = nodeIdsOf(certificate?.subjectAltName);
+  const token = /^Bearer (.+)$/i.exec(headers.authorization ?? "")?.[1];
+  const secret = provenSecret ?? credentials.secrets.find((each) => isEqual(each, token));
+  if (secret !== undefined) return { caller: { kind: "peer" }, nodeIds, trustAnchors: [secret] };
+  if (token !== undefined) return { caller: { kind: "token", token }, nodeIds, trustAnchors: [] };
+  if (certificate !== undefined) {
+    const trustAnchors = trustAnchorsOf(certificate, credentials.authorities);
+    const [node] = nodeIds;
+    if (node !== undefined) return { caller: { kind: "peer", node }, nodeIds, trustAnchors };
+    const name = commonNameOf(certificate);
+    if (name !== undefined) return { caller: { kind: "certificate", name }, nodeIds, trustAnchors };
+  }
+  const kind = requiresAuthentication(credentials, isSecure) ? "anonymous" : "open";
+  return { caller: { kind }, nodeIds, trustAnchors: [] };
+}
+
+/** Explains to an anonymous caller why it is refused. */
+export function anonymousReason({ socket }: IncomingMessage): string {
+  if (socket instanceof TLSSocket && !socket.authorized && socket.getPeerX509Certificate() !== undefined) {
+    return `This node does not accept the certificate (${String(socket.authorizationError)}).`;
+  }
+  return "This node requires authentication with a token, a certificate or the peer secret.";
+}
+
+/** Returns the reason why the caller may not connect as the member `node`, or undefined if it may. */
+export function validatePeer({ caller, nodeIds }: Authentication, node: string | undefined): string | undefined {
+  if (!hasFullAccess(caller)) return "A peer must authenticate with the peer secret or a node certificate.";
+  if (nodeIds.length === 0 || nodeIds.includes(node ?? "")) return undefined;
+  return `The certificate belongs to node ${nodeIds.join(", ")}, not to node ${node}.`;
+}

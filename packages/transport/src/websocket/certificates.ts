@@ -1,0 +1,42 @@
+/**
+ * The identities in X.509 certificates. A node certificate has the alternative name `urn:quorate:node:ID`. Any other
+ * certificate belongs to the user in its common name, so no choice of user name can produce a node certificate.
+ */
+import { X509Certificate } from "node:crypto";
+
+export function nodeUri(nodeId: string): string {
+  return `urn:quorate:node:${nodeId}`;
+}
+
+/** Node.js escapes commas inside a name, so splitting the list is safe. */
+export function nodeIdsOf(subjectAltName: string | undefined): readonly string[] {
+  const prefix = `URI:${nodeUri("")}`;
+  return (subjectAltName ?? "").split(", ").flatMap((name) => (name.startsWith(prefix) ? [name.slice(prefix.length)] : []));
+}
+
+/** Returns undefined unless the subject has exactly one common name. */
+export function commonNameOf(certificate: X509Certificate): string | undefined {
+  const name: unknown = certificate.toLegacyObject().subject?.CN;
+  return typeof name === "string" ? name : undefined;
+}
+
+/** Parses a PEM bundle. Throws if it is empty or if a certificate is incomplete. */
+export function parseCertificates(pem: string): readonly X509Certificate[] {
+  const begin = "-----BEGIN CERTIFICATE-----";
+  const blocks = pem.split(begin).slice(1);
+  if (blocks.length === 0) throw new Error("it contains no PEM certificate");
+  return blocks.map((block) => new X509Certificate(begin + block));
+}
+
+export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
+  return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
+}
+
+/**
+ * Returns the fingerprints of the authorities that a verified certificate may depend on. If an intermediate
+ * authority signed it, that is all of them.
+ */
+export function trustAnchorsOf(certificate: X509Certificate, authorities: readonly X509Certificate[]): readonly string[] {
+  const issuer = authorities.find((authority) => isSignedBy(certificate, authority));
+  return (issuer === undefined ? authorities : [issuer]).map(({ fingerprint256 }) => fingerprint256);
+}

@@ -1,0 +1,269 @@
+/** Secrets, tokens and certificates: their options, validation, and reloading from files. */
+import { X509Certificate } from "node:crypto";
+import { readFileSync, statSync } from "node:fs";
+import { resolve } from "node:path";
+import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
+import { type Cancel, type Logger, type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import { maxSecrets } from "../limits.ts";
+import { nodeIdsOf, nodeUri, parseCertificates } from "./certificates.ts";
+
+/** Certificates and keys in PEM format. Give each as a value or as a file. Files are reloaded when they change. */
+export interface TlsOptions {
+  /** This side's certificate chain. A certificate and key are required to listen at a `wss://` address. */
+  readonly cert?: string | Uint8Array | undefined;
+  readonly certFile?: string | undefined;
+  readonly key?: string | Uint8Array | undefined;
+  readonly keyFile?: string | undefined;
+  /**
+   * The trusted certificate authorities. A node with this option requires authentication, and accepts the node and
+   * client certificates that they signed. Default: the authorities that Node.js trusts, for servers only.
+   */
+  readonly ca?: string | Uint8Array | undefined;
+  readonly caFile?: string | undefined;
+}
+
+export interface CredentialOptions {
+  /**
+   * The peer secret, of at least 16 characters. Its holder can act as a member and as an administrator. During a
+   * rotation, list up to four secrets, newest first. Two sides connect if they have one secret in common.
+   */
+  readonly secret?: string | readonly string[] | undefined;
+  /** A file with one peer secret on each line. It is reloaded when it changes. */
+  readonly secretFile?: string | undefined;
+  /** Certificates for `wss://` addresses. */
+  readonly tls?: TlsOptions | undefined;
+}
+
+export interface TokenOptions {
+  /** A user's token. It is sent to each node, so use `wss://` if others can read the traffic. */
+  readonly token?: string | undefined;
+  /** A file that contains the token. It is read again for each new connection. */
+  readonly tokenFile?: string | undefined;
+}
+
+export interface CredentialSettings extends CredentialOptions, TokenOptions {
+  /** The id of the local node, which its certificate must name. Default: the certificate is not checked. */
+  readonly nodeId?: string | undefined;
+  /** If true and there is no secret, `tls.ca` only verifies servers, and callers need no credential. */
+  readonly insecure?: boolean | undefined;
+}
+
+/** One consistent version of the credentials. */
+export interface Credentials {
+  readonly secrets: readonly string[];
+  readonly token: string | undefined;
+  readonly pem: SecureContextOptions;
+  /** Undefined without TLS options. */
+  readonly context: SecureContext | undefined;
+  readonly certificate: X509Certificate | undefined;
+  readonly authorities: readonly X509Certificate[];
+  /** True if a TLS listener verifies the certificates of its callers. */
+  readonly verifiesCallers: boolean;
+  /** True if certificates are the only way to authenticate a peer. */
+  readonly requiresNodeCertificate: boolean;
+  /** The secrets, and the fingerprints of the authorities. */
+  readonly trustAnchors: ReadonlySet<string>;
+}
+
+export interface CredentialStatus {
+  /** The certificates in use. `expiresAtMs` is Unix time. */
+  readonly certificates: readonly {
+    readonly kind: "node" | "ca";
+    readonly serial: string;
+    readonly expiresAtMs: number;
+  }[];
+  /** Set while the files are invalid and the previous credentials remain in use. */
+  readonly reloadError: string | undefined;
+}
+
+const minSecretLength = 16;
+const maxFileBytes = 1024 * 1024;
+/** Polling also works for replaced symbolic links and network file systems, unlike `fs.watch`. */
+const pollIntervalMs = 1_000;
+
+const tlsNames: OptionNames<TlsOptions> = { cert: true, certFile: true, key: true, keyFile: true, ca: true, caFile: true };
+
+type Texts = Readonly<Record<"secret" | "token" | "cert" | "key" | "ca", string | undefined>>;
+
+export class CredentialStore {
+  readonly #read: () => Texts;
+  readonly #parse: (texts: Texts) => Credentials;
+  readonly #hasFiles: boolean;
+  readonly #logger: Logger;
+  readonly #listeners = new Set<(previous: Credentials) => void>();
+  #current: Credentials;
+  #texts: Texts;
+  #readAtMs = performance.now();
+  #reloadError: string | undefined;
+  #timer: NodeJS.Timeout | undefined;
+
+  /** Throws `INVALID_OPTIONS`. */
+  constructor(settings: CredentialSettings, logger: Logger) {
+    const { tls = {}, secretFile, tokenFile, nodeId, insecure } = settings;
+    rejectUnknownOptions(tls, { call: "tls", names: tlsNames });
+    const secret = source("secret", joinSecrets(settings.secret), secretFile);
+    const token = source("token", settings.token, tokenFile);
+    const cert = source("tls.cert", tls.cert, tls.certFile);
+    const key = source("tls.key", tls.key, tls.keyFile);
+    const ca = source("tls.ca", tls.ca, tls.caFile);
+    this.#read = () => ({ secret: secret(), token: token(), cert: cert(), key: key(), ca: ca() });
+    this.#parse = (texts) => parse(texts, nodeId, insecure === true);
+    this.#hasFiles = (secretFile ?? tokenFile ?? tls.certFile ?? tls.keyFile ?? tls.caFile) !== undefined;
+    this.#logger = logger;
+    this.#texts = this.#read();
+    this.#current = this.#parse(this.#texts);
+  }
+
+  get current(): Credentials {
+    return this.#current;
+  }
+
+  status(): CredentialStatus {
+    const { certificate, authorities } = this.#current;
+    const certificates = [...(certificate === undefined ? [] : [certificate]), ...authorities].map((each) => ({
+      kind: each === certificate ? ("node" as const) : ("ca" as const),
+      serial: each.serialNumber,
+      expiresAtMs: Date.parse(each.validTo),
+    }));
+    return { certificates, reloadError: this.#reloadError };
+  }
+
+  /** Reads the files, unless they were read within `maxAgeMs`. If they are invalid, keeps the current credentials. */
+  reload(maxAgeMs = 0): void {
+    if (!this.#hasFiles || performance.now() - this.#readAtMs < maxAgeMs) return;
+    this.#readAtMs = performance.now();
+    const previous = this.#current;
+    try {
+      const texts = this.#read();
+      if (JSON.stringify(texts) !== JSON.stringify(this.#texts)) {
+        this.#current = this.#parse(texts);
+        this.#texts = texts;
+        for (const listener of [...this.#listeners]) listener(previous);
+        this.#logger.info({ secrets: this.#current.secrets.length }, "Reloaded the credentials.");
+      }
+      this.#reloadError = undefined;
+    } catch (error) {
+      const { message } = error as Error;
+      if (message !== this.#reloadError) this.#logger.warn({}, `Keeping the previous credentials. ${message}`);
+      this.#reloadError = message;
+    }
+  }
+
+  /** Calls `listener` after each change. The files are polled only while there are listeners. */
+  onChange(listener: (previous: Credentials) => void): Cancel {
+    if (!this.#hasFiles) return () => {};
+    this.#listeners.add(listener);
+    this.#timer ??= setInterval(() => this.reload(), pollIntervalMs).unref();
+    return () => {
+      this.#listeners.delete(listener);
+      if (this.#listeners.size > 0) return;
+      clearInterval(this.#timer);
+      this.#timer = undefined;
+    };
+  }
+
+  trusts(anchors: Iterable<string>): boolean {
+    return [...anchors].every((anchor) => this.#current.trustAnchors.has(anchor));
+  }
+
+  /** Calls `close` if a secret or authority that authenticated a connection is removed. */
+  onRevoked(anchors: readonly string[], close: (reason: string) => void): Cancel {
+    return this.onChange(() => {
+      if (!this.trusts(anchors)) close("the secret or certificate authority was removed");
+    });
+  }
+}
+
+function joinSecrets(secret: CredentialOptions["secret"]): string | undefined {
+  if (secret === undefined) return undefined;
+  const secrets = [secret].flat();
+  if (secrets.every((each) => typeof each === "string")) return secrets.join("\n");
+  throw invalid("secret must be a string or an array of strings.");
+}
+
+/** Returns a function that returns the current text of an option. */
+function source(name: string, value: string | Uint8Array | undefined, file: string | undefined): () => string | undefined {
+  if (file === undefined) {
+    // Copy the value, because the caller may clear its key buffer.
+    const text = ArrayBuffer.isView(value) ? Buffer.from(value).toString() : value;
+    if (text !== undefined && typeof text !== "string") throw invalid(`${name} must be a string.`);
+    return () => text;
+  }
+  if (value !== undefined) throw invalid(`${name} and ${name}File cannot be used together.`);
+  if (typeof file !== "string") throw invalid(`${name}File must be a path.`);
+  const path = resolve(file);
+  let piped: string | undefined;
+  return () => {
+    if (piped !== undefined) return piped;
+    try {
+      const stats = statSync(path);
+      if (stats.size > maxFileBytes) throw new Error(`it is larger than ${maxFileBytes} bytes`);
+      const text = readFileSync(path, "utf8");
+      if (!stats.isFile()) piped = text; // A pipe can be read only once.
+      return text;
+    } catch (error) {
+      throw invalid(`Cannot read ${name}File ${path}: ${(error as Error).message}.`);
+    }
+  };
+}
+
+function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Credentials {
+  const secrets = texts.secret === undefined ? [] : parseSecrets(texts.secret);
+  const token = texts.token?.trim();
+  if (token !== undefined && secrets.length > 0) throw invalid("A token and a secret cannot be used together.");
+  if (token !== undefined && !/^[!-~]{1,512}$/.test(token)) {
+    throw invalid("A token must have 1 to 512 printable ASCII characters and no spaces.");
+  }
+  const { cert, key, ca } = texts;
+  if ((cert === undefined) !== (key === undefined)) throw invalid("tls.cert and tls.key must be set together.");
+  if (key === "") throw invalid("tls.key is empty.");
+  const pem = { cert, key, ca };
+  const [certificate] = cert === undefined ? [] : checked("tls.cert", () => parseCertificates(cert));
+  const authorities = ca === undefined ? [] : checked("tls.ca", () => parseCertificates(ca));
+  const verifiesCallers = cert !== undefined && ca !== undefined && (secrets.length > 0 || !insecure);
+  const requiresNodeCertificate = verifiesCallers && secrets.length === 0;
+  if (certificate !== undefined) checkCertificate(certificate, nodeId, requiresNodeCertificate);
+  return {
+    secrets,
+    token,
+    pem,
+    context: (cert ?? ca) === undefined ? undefined : checked("tls.key", () => createSecureContext(pem)),
+    certificate,
+    authorities,
+    verifiesCallers,
+    requiresNodeCertificate,
+    trustAnchors: new Set([...secrets, ...authorities.map(({ fingerprint256 }) => fingerprint256)]),
+  };
+}
+
+function parseSecrets(text: string): readonly string[] {
+  const secrets = text.split(/\r?\n/).filter((line) => line.trim() !== "");
+  if (secrets.length > maxSecrets) throw invalid(`There are ${secrets.length} peer secrets, but the limit is ${maxSecrets}.`);
+  const length = secrets.length === 0 ? 0 : Math.min(...secrets.map((secret) => secret.length));
+  if (length >= minSecretLength) return secrets;
+  throw invalid(`The peer secret has ${length} characters, but needs at least ${minSecretLength}.`);
+}
+
+function checkCertificate(certificate: X509Certificate, nodeId: string | undefined, isIdRequired: boolean): void {
+  if (Date.parse(certificate.validTo) < Date.now()) throw invalid(`The TLS certificate expired on ${certificate.validTo}.`);
+  const ids = nodeIdsOf(certificate.subjectAltName);
+  if (nodeId === undefined || ids.includes(nodeId)) return;
+  if (ids.length > 0) throw invalid(`The TLS certificate belongs to node ${ids.join(", ")}, but this is node ${nodeId}.`);
+  if (!isIdRequired) return;
+  throw invalid(
+    `Mutual TLS requires the URI ${nodeUri(nodeId)} among the alternative names of the certificate. ` +
+      "Create one with `quorate cert node`, or set a peer secret.",
+  );
+}
+
+function checked<T>(name: string, load: () => T): T {
+  try {
+    return load();
+  } catch (error) {
+    throw invalid(`${name} is invalid: ${(error as Error).message}.`);
+  }
+}
+
+function invalid(message: string): QuorateError {
+  return new QuorateError("INVALID_OPTIONS", message);
+}
