@@ -10,6 +10,7 @@ catalog:
   "@biomejs/biome": 2.6.8
   "@electric-sql/pglite": 0.5.16
   "@observablehq/plot": 0.6.17
+  "@peculiar/x509": 3.1.0
   "@types/node": 20.19.43
   "@types/pg": 8.23.1
   "@types/ws": 8.18.2
@@ -26,6 +27,7 @@ catalog:
   pino: 10.4.0
   playwright-core: 1.65.1
   publint: 0.3.25
+  reflect-metadata: 0.2.2
   rolldown: 1.2.19
   sorted-btree: 2.1.0
   typescript: 7.0.2

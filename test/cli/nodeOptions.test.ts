@@ -26,8 +26,7 @@ describe("node options", () => {
       peers: { a: "ws://127.0.0.1:7101" },
       dataDir: "/data/a",
       logLevel: "info",
-      secret: undefined,
-      tls: undefined,
+      credentials: {},
       insecure: false,
       learner: false,
       seeds: undefined,
@@ -84,14 +83,14 @@ describe("node options", () => {
     });
     const options = await nodeOptions({ config }, {});
     expect(options.dataDir).toBe(join(dir, "data"));
-    expect(options.secret).toBe("correct horse battery");
+    expect(options.credentials.secretFile).toBe(join(dir, "etc/secret"));
   });
 
   it("must agree about TLS", async () => {
     const cert = file("cert.pem", "CERT");
     const key = file("key.pem", "KEY");
     const secure = { ...given, listen: "wss://127.0.0.1:7101", "tls-cert": cert, "tls-key": key };
-    expect((await nodeOptions(secure, {})).tls).toEqual({ cert: "CERT", key: "KEY" });
+    expect((await nodeOptions(secure, {})).credentials.tls).toEqual({ certFile: cert, keyFile: key });
     await expect(nodeOptions({ ...secure, listen: given.listen }, {})).rejects.toThrow(
       "every address must be wss://",
     );

@@ -94,15 +94,17 @@ describe("connection options", () => {
     );
   });
 
-  it("read the secret from a file without its newline, or from QUORATE_SECRET", () => {
+  it("prefer a credential on the command line, then a token, then the secret", () => {
     const file = join(dir, "secret");
     writeFileSync(file, "correct horse battery\n");
     const variable = { QUORATE_SECRET: "from the environment" };
-    expect(connectionOptions({ "secret-file": file }, variable).secret).toBe("correct horse battery");
-    expect(connectionOptions({}, variable).secret).toBe("from the environment");
-    expect(connectionOptions({}, {}).secret).toBeUndefined();
-    writeFileSync(file, "\n");
-    expect(() => connectionOptions({ "secret-file": file }, {})).toThrow("is empty");
+    const both = { ...variable, QUORATE_TOKEN: "t" };
+    expect(connectionOptions({ "secret-file": file }, both).credentials).toEqual({ secretFile: file });
+    expect(connectionOptions({ "token-file": file }, both).credentials).toEqual({ tokenFile: file });
+    expect(connectionOptions({}, both).credentials).toEqual({ token: "t" });
+    expect(connectionOptions({}, variable).credentials).toEqual({ secret: "from the environment" });
+    expect(connectionOptions({}, { QUORATE_TLS_CA: file }).credentials).toEqual({ tls: { caFile: file } });
+    expect(connectionOptions({}, {}).credentials).toEqual({});
     expect(() => connectionOptions({ "secret-file": join(dir, "none") }, {})).toThrow("cannot read");
   });
 });

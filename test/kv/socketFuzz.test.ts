@@ -70,7 +70,7 @@ describe("a node", () => {
   it.each([
     ["no credentials", {}],
     ["a secret", { secret }],
-    ["TLS", { tls: { cert: certificate, key, ca: authority } }],
+    ["TLS", { secret, tls: { cert: certificate, key, ca: authority } }],
   ])("with %s survives random HTTP requests, upgrades and resets", async (name, options) => {
     const isTls = name === "TLS";
     await using cluster = await join({

@@ -38,6 +38,8 @@ const packages: Readonly<Record<string, readonly string[]>> = {
     "pino",
     "commander",
     "valibot",
+    "@peculiar/x509",
+    "reflect-metadata",
   ],
 };
 

@@ -174,7 +174,7 @@ describe("listening", () => {
     await deadline(listener.close());
   });
 
-  it("on a non-loopback address requires TLS, a secret or the insecure option", () => {
+  it("on a non-loopback address requires mutual TLS, a secret or the insecure option", () => {
     const tls = { cert: certificate, key };
     for (const address of ["ws://127.0.0.1:1", "ws://127.8.9.1:1", "ws://localhost:1", "ws://[::1]:1"]) {
       checkListenAddress(address, {});
@@ -190,7 +190,11 @@ describe("listening", () => {
       expect(() => checkListenAddress(address, { tls }), address).toThrow(/reached from other machines/);
       checkListenAddress(address, { secret });
       checkListenAddress(address, { insecure: true });
-      checkListenAddress(address.replace("ws:", "wss:"), { tls });
+      const secure = address.replace("ws:", "wss:");
+      const mutual = { tls: { ...tls, caFile: "ca.crt" } };
+      expect(() => checkListenAddress(secure, { tls }), address).toThrow(/reached from other machines/);
+      expect(() => checkListenAddress(address, mutual), address).toThrow(/reached from other machines/);
+      checkListenAddress(secure, mutual);
     }
     expect(() => checkListenAddress("wss://10.0.0.1:1", { secret })).toThrow(/certificate/);
   });
@@ -199,7 +203,7 @@ describe("listening", () => {
     expect(() => websocketNetwork({ secret: "short" })).toThrow(/5 characters, but needs at least 16/);
     expect(() => websocketNetwork({ maxFrameBytes: 2 ** 30 })).toThrow(/maxFrameBytes is 1073741824/);
     expect(() => websocketNetwork({ tls: { cert: certificate } })).toThrow(/must be set together/);
-    expect(() => websocketNetwork({ tls: { requireClientCertificate: true } })).toThrow(/authority/);
+    expect(() => websocketNetwork({ tls: { ca: "" } })).toThrow(/no PEM certificate/);
   });
 });
 

@@ -7,6 +7,7 @@ import { afterEach, describe, expect, it } from "vitest";
 import { parseAddress } from "../../packages/transport/src/network/address.ts";
 import { Challenges } from "../../packages/transport/src/websocket/handshake.ts";
 import { hostPolicy } from "../../packages/transport/src/websocket/hostPolicy.ts";
+import { resolveOptions } from "../../packages/transport/src/websocket/options.ts";
 import { authority, certificate, key } from "./certificates.ts";
 import { deadline, recordingLogger, until } from "./harness.ts";
 import {
@@ -87,13 +88,16 @@ describe("Host and Origin", () => {
 
   it("allow IP addresses on a public listener, and any name if credentials are required", () => {
     const check = (host: string, options = {}) =>
-      hostPolicy(parseAddress("wss://0.0.0.0:1"), { allowedHosts: [], secret: undefined, tls, ...options })({
+      hostPolicy(
+        parseAddress("wss://0.0.0.0:1"),
+        resolveOptions({ tls, insecure: true, ...options }),
+      )({
         host,
       });
     expect(check("10.0.0.1:1")).toBeUndefined();
     expect(check("other.example")?.code).toBe("HOST");
     expect(check("other.example", { secret })).toBeUndefined();
-    expect(check("other.example", { tls: { ...tls, requireClientCertificate: true } })).toBeUndefined();
+    expect(check("other.example", { insecure: false })).toBeUndefined();
   });
 
   it.each(["db:1", "ws://db", "", "*.example"])("reject %j in allowedHosts", (host) => {

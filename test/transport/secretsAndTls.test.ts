@@ -18,16 +18,19 @@ import {
 
 afterEach(closeAll);
 
-describe("a shared secret", () => {
+describe("a peer secret", () => {
   it("is verified before the hello reaches the node", async () => {
     const { network, listener, helloCount, accepted } = await listen({ secret });
     const near = await dialled(network, listener.address);
     near.channel.send(Uint8Array.of(5));
     await until(() => accepted[0]?.frames.length === 1, "a frame");
-    for (const other of [websocketNetwork(), websocketNetwork({ secret: `${secret}!` })]) {
+    for (const [other, code] of [
+      [websocketNetwork(), "UNAUTHENTICATED"],
+      [websocketNetwork({ secret: `${secret}!` }), "SECRET"],
+    ] as const) {
       const error = await failure(other.dial(listener.address, {}, dialOptions));
       expect(error).toBeInstanceOf(ConnectionRefusedError);
-      expect((error as ConnectionRefusedError).refusal.code).toBe("SECRET");
+      expect((error as ConnectionRefusedError).refusal.code).toBe(code);
     }
     expect(helloCount()).toBe(1);
   });
@@ -36,7 +39,7 @@ describe("a shared secret", () => {
     const { listener } = await listen();
     const error = await failure(websocketNetwork({ secret }).dial(listener.address, {}, dialOptions));
     expect(error.code).toBe("REFUSED");
-    expect(error.message).toContain("does not use a shared secret");
+    expect(error.message).toContain("does not use a peer secret");
   });
 
   it("cannot be proven by echoing the dialler's proof", async () => {
@@ -61,7 +64,7 @@ describe("a shared secret", () => {
     const error = await failure(
       websocketNetwork({ secret }).dial(`ws://127.0.0.1:${impostor}`, {}, dialOptions),
     );
-    expect(error.message).toContain("failed to prove that it knows the shared secret");
+    expect(error.message).toContain("failed to prove that it knows the peer secret");
   });
 
   it("cannot be proven by replaying a proof, or by using it with another hello", async () => {
@@ -91,7 +94,10 @@ describe("TLS", () => {
   const tls = { cert: certificate, key, ca: authority };
 
   it("carries frames with and without a secret", async () => {
-    for (const options of [{ tls }, { tls, secret }]) {
+    for (const options of [
+      { tls, insecure: true },
+      { tls, secret },
+    ]) {
       const { listener, accepted } = await listen(options, "wss://127.0.0.1:0");
       expect(listener.address).toMatch(/^wss:/);
       const withCa = { ...options, tls: { ca: authority } };
@@ -114,7 +120,7 @@ describe("TLS", () => {
   });
 
   it("rejects a dialler without a certificate if one is required", async () => {
-    const mutual = { tls: { ...tls, requireClientCertificate: true } };
+    const mutual = { tls };
     const { listener, helloCount } = await listen(mutual, "wss://127.0.0.1:0");
     await failure(websocketNetwork({ tls: { ca: authority } }).dial(listener.address, {}, dialOptions));
     expect(helloCount()).toBe(0);

@@ -8,13 +8,16 @@ const definitions = {
   after: { value: "TIME", about: "time that the holder has to finish (default: none)" },
   "allowed-hosts": {
     value: "NAMES",
-    about: "other host names to accept if no secret is set, comma-separated",
+    about: "other host names to accept without authentication, comma-separated",
   },
   "base-port": { value: "PORT", about: "first of the nodes' consecutive ports (default: 7101)" },
+  "certs-dir": { value: "DIR", about: "directory of certificates and keys (default: certs)" },
   config: { value: "FILE", about: "JSON configuration file; command-line options override it" },
   confirm: { value: "ID", about: "confirm the recovery with the ID of the node" },
   cursor: { value: "CURSOR", about: "continue from the cursor of the previous page" },
   "data-dir": { value: "DIR", about: "data directory" },
+  days: { value: "N", about: "days of validity (default: 365, or 3650 for a CA)" },
+  "dismiss-rollback": { about: "only dismiss a false report that the directory is an older copy" },
   endpoints: {
     value: "ADDRESSES",
     about:
@@ -31,7 +34,7 @@ const definitions = {
   "if-absent": { about: "write only if the key does not exist" },
   "if-index": { value: "N", about: "change only if the membership index is N" },
   "if-revision": { value: "N", about: "write only if the key's modRevision is N" },
-  insecure: { about: "allow a non-loopback address without TLS or a secret" },
+  insecure: { about: "admit anyone, on any address, unless a peer secret is set" },
   join: { value: "ADDRESSES", about: "join a running cluster through these members" },
   json: { about: "print one JSON object per line" },
   "keys-only": { about: "omit values" },
@@ -62,16 +65,20 @@ const definitions = {
   roles: { value: "ROLES", about: "comma-separated roles; admin and monitor are built in" },
   "secret-file": {
     value: "FILE",
-    about: "file that contains the shared secret (default: use QUORATE_SECRET)",
+    about: "peer secrets, one per line (default: QUORATE_SECRET_FILE, or use QUORATE_SECRET)",
   },
   seed: { value: "N", about: "run one seed" },
   seeds: { value: "A..B", about: "run a range of seeds (default: 1..100)" },
   "skip-grace-period": { about: "grant leases immediately; safe only if all previous holders have stopped" },
   time: { value: "TIME", about: "virtual time with faults per seed (default: 8s)" },
   timeout: { value: "TIME", about: "request timeout, such as 500ms or 1m (default: 5s)" },
-  "tls-ca": { value: "FILE", about: "trusted CA certificates (PEM)" },
-  "tls-cert": { value: "FILE", about: "node certificate (PEM)" },
-  "tls-key": { value: "FILE", about: "private key of the certificate (PEM)" },
+  "tls-ca": { value: "FILE", about: "trusted CA certificates (default: QUORATE_TLS_CA)" },
+  "tls-cert": { value: "FILE", about: "certificate to present (default: QUORATE_TLS_CERT)" },
+  "tls-key": { value: "FILE", about: "private key of the certificate (default: QUORATE_TLS_KEY)" },
+  "token-file": {
+    value: "FILE",
+    about: "a user's token (default: QUORATE_TOKEN_FILE, or use QUORATE_TOKEN)",
+  },
   try: { about: "fail immediately if the lease is held" },
   ttl: { value: "TIME", about: "lease time to live (default: 15s)" },
   wait: { value: "TIME", about: "maximum time to wait for the lease (default: no limit)" },
@@ -101,7 +108,18 @@ export interface CommandSpec {
   readonly subcommands?: readonly CommandSpec[];
 }
 
-const connection: readonly OptionName[] = ["endpoints", "timeout", "json", "secret-file", "tls-ca"];
+const connection: readonly OptionName[] = [
+  "endpoints",
+  "timeout",
+  "json",
+  "token-file",
+  "secret-file",
+  "tls-ca",
+  "tls-cert",
+  "tls-key",
+];
+
+const issuing: readonly OptionName[] = ["certs-dir", "days", "json"];
 
 export const commandTable: readonly CommandSpec[] = [
   {
@@ -300,6 +318,57 @@ export const commandTable: readonly CommandSpec[] = [
     ],
   },
   {
+    usage: "cert",
+    about: "Create and rotate TLS certificates",
+    notes: "Nodes and clients reload their files. Keep ca.key off the nodes.",
+    subcommands: [
+      {
+        usage: "ca",
+        about: "Create a certificate authority",
+        options: issuing,
+        example: "--certs-dir certs",
+      },
+      {
+        usage: "node <NODES...>",
+        about: "Create node certificates",
+        options: issuing,
+        example: "a=10.0.0.1 b=10.0.0.2,b.example.com",
+        notes: "Each argument is ID=HOST,HOST. The certificates are also valid for the loopback addresses.",
+      },
+      {
+        usage: "client <USERS...>",
+        about: "Create client certificates",
+        options: issuing,
+        example: "billing",
+      },
+      {
+        usage: "renew",
+        about: "Replace all node and client certificates and keys",
+        options: issuing,
+        example: "--days 90",
+      },
+      {
+        usage: "rotate-ca",
+        about: "Add a new authority that signs from now on",
+        options: issuing,
+        example: "--certs-dir certs",
+        notes: "Distribute ca.crt, then run renew and distribute the certificates, then run retire-ca.",
+      },
+      {
+        usage: "retire-ca",
+        about: "Remove the earlier authorities from ca.crt",
+        options: ["certs-dir", "json"],
+        example: "--certs-dir certs",
+      },
+      {
+        usage: "list",
+        about: "List certificates and their expiry dates",
+        options: ["certs-dir", "json"],
+        example: "--json",
+      },
+    ],
+  },
+  {
     usage: "snapshot",
     about: "Save, inspect and restore backups",
     subcommands: [
@@ -328,7 +397,7 @@ export const commandTable: readonly CommandSpec[] = [
   {
     usage: "recover <DIR>",
     about: "Rebuild from one node after permanent quorum loss",
-    options: ["confirm", "listen", "skip-grace-period", "min-revision", "json"],
+    options: ["confirm", "dismiss-rollback", "listen", "skip-grace-period", "min-revision", "json"],
     example: "data --confirm a",
     notes: "Without --confirm, only reports which data could be lost. The old data is kept.",
   },

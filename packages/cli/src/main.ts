@@ -69,6 +69,8 @@ async function run(invocation: Invocation): Promise<number> {
       return (await import("./commands/maintenance.ts")).runSnapshot(positionals, options);
     case "recover":
       return (await import("./commands/maintenance.ts")).runRecover(positionals, options);
+    case "cert":
+      return (await import("./commands/cert/command.ts")).runCert(positionals, options);
     case "doctor":
       return (await import("./commands/maintenance.ts")).runDoctor(positionals, options);
     case "lock":

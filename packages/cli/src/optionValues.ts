@@ -1,7 +1,8 @@
 /** Parses option values. Each error names the option, the expected format and the actual value. */
 
-import { readFileSync } from "node:fs";
+import { accessSync, constants, readFileSync } from "node:fs";
 import { maxStartRevision } from "@quorate/protocol";
+import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import type { OptionName } from "./commandTable.ts";
 import { UsageError } from "./errors.ts";
 import type { ParsedOptions } from "./program.ts";
@@ -99,17 +100,48 @@ export function readOptionFile(path: string, source: string): string {
   }
 }
 
-/** Reads the secret from `file`, without the trailing newline. Defaults to `QUORATE_SECRET`. */
-export function readSecret(
-  file: string | undefined,
+/** The environment variable that provides the default of each credential file. */
+const fileVariables = {
+  "secret-file": "QUORATE_SECRET_FILE",
+  "token-file": "QUORATE_TOKEN_FILE",
+  "tls-cert": "QUORATE_TLS_CERT",
+  "tls-key": "QUORATE_TLS_KEY",
+  "tls-ca": "QUORATE_TLS_CA",
+} as const;
+
+type CredentialFile = keyof typeof fileVariables;
+
+/** Returns the path from the command line, or else from the environment. The library reads and reloads the file. */
+export function credentialFile(
+  options: ParsedOptions,
+  name: CredentialFile,
   environment: NodeJS.ProcessEnv,
-  source: string,
 ): string | undefined {
-  if (file === undefined) {
-    const secret = environment.QUORATE_SECRET;
-    return secret === undefined || secret === "" ? undefined : secret;
+  const given = textOption(options, name);
+  const path = given ?? (environment[fileVariables[name]] || undefined);
+  try {
+    if (path !== undefined) accessSync(path, constants.R_OK);
+    return path;
+  } catch (error) {
+    const source = given === undefined ? fileVariables[name] : `--${name}`;
+    throw new UsageError(`${source}: cannot read ${path} (${(error as Error).message}).`);
   }
-  const secret = readOptionFile(file, source).replace(/\r?\n$/, "");
-  if (secret === "") throw new UsageError(`${source}: ${file} is empty; it must hold the shared secret.`);
-  return secret;
+}
+
+export function secretOption(options: ParsedOptions, environment: NodeJS.ProcessEnv): CredentialOptions {
+  const secretFile = credentialFile(options, "secret-file", environment);
+  return secretFile === undefined ? { secret: environment.QUORATE_SECRET || undefined } : { secretFile };
+}
+
+/** Returns undefined if no TLS file is set. */
+export function tlsOption(options: ParsedOptions, environment: NodeJS.ProcessEnv): TlsOptions | undefined {
+  const certFile = credentialFile(options, "tls-cert", environment);
+  const keyFile = credentialFile(options, "tls-key", environment);
+  const caFile = credentialFile(options, "tls-ca", environment);
+  if ((certFile === undefined) !== (keyFile === undefined)) {
+    throw new UsageError(
+      `TLS needs --tls-cert and --tls-key; ${certFile === undefined ? "--tls-cert" : "--tls-key"} is missing.`,
+    );
+  }
+  return (certFile ?? caFile) === undefined ? undefined : { certFile, keyFile, caFile };
 }

@@ -12,16 +12,10 @@ import { holdProcess } from "./rpc/context.ts";
  * Call `close()` or use `await using` to end the client's session. Throws `INVALID_OPTIONS`.
  */
 export function connect(options: ConnectOptions): Cluster {
-  const { secret, tls } = checkOptions("connect", options);
+  const { secret, secretFile, token, tokenFile, tls } = checkOptions("connect", options);
   const logger = guardLogger(options.logger);
   const resolved = resolveClientOptions(options);
-  const network =
-    options.network ??
-    websocketNetwork({
-      logger,
-      ...(secret === undefined ? {} : { secret }),
-      ...(tls === undefined ? {} : { tls }),
-    });
+  const network = options.network ?? websocketNetwork({ logger, secret, secretFile, token, tokenFile, tls });
   const { clock = systemClock(), random = systemRandom() } = options;
   return createCluster({ network, clock, random, logger, hold: holdProcess }, resolved);
 }

@@ -11,7 +11,7 @@ import {
 } from "@quorate/raft";
 import { openDirectory } from "@quorate/storage";
 import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
-import { type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
+import { type WebSocketNetwork, type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { type AssembledNode, assembleNode, type NodeCluster } from "./assembleNode.ts";
 import { loadMachines } from "./hosting/runner.ts";
 import { NodeRoutes } from "./http/routes.ts";
@@ -78,7 +78,13 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
     },
     node,
   );
-  routes.open({ ...assembled, clock, delays, metrics: () => host?.metrics() ?? assembled.metrics() });
+  routes.open({
+    ...assembled,
+    clock,
+    delays,
+    credentialStatus: network.credentialStatus,
+    metrics: () => host?.metrics() ?? assembled.metrics(),
+  });
   // A node with test ports cannot be isolated, so a warning would not help.
   if ((options.network ?? options.clock ?? options.random) === undefined) delays.start();
   const stop = (): void => delays.stop();
@@ -86,15 +92,12 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
   return assembled;
 }
 
-function networkOf({ network, secret, tls }: JoinOptions, settings: WebSocketNetworkOptions): Network {
-  return (
-    network ??
-    websocketNetwork({
-      ...settings,
-      ...(secret === undefined ? {} : { secret }),
-      ...(tls === undefined ? {} : { tls }),
-    })
-  );
+function networkOf(
+  options: JoinOptions,
+  settings: WebSocketNetworkOptions,
+): Network & Partial<WebSocketNetwork> {
+  const { network, id: nodeId, secret, secretFile, tls, insecure } = options;
+  return network ?? websocketNetwork({ ...settings, nodeId, secret, secretFile, tls, insecure });
 }
 
 function delayMonitor({ isolation, hasPeers, dataDir, node }: ResolvedJoin, logger: Logger): DelayMonitor {

@@ -22,7 +22,7 @@ import {
   rejectUnknownOptions,
   type TransferOptions,
 } from "@quorate/raft";
-import type { TlsOptions } from "@quorate/transport";
+import type { CredentialOptions } from "@quorate/transport";
 import { checkListenAddress, formatAddress, parseAddress } from "@quorate/transport/links";
 import type { MachineSource } from "./hosting/runner.ts";
 import { isCloneable } from "./isolation/link.ts";
@@ -30,7 +30,7 @@ import type { ServerLimits } from "./server/limits.ts";
 
 export type Isolation = "inline" | "worker" | "process";
 
-export interface JoinOptions {
+export interface JoinOptions extends CredentialOptions {
   /** The node's name, which must stay the same across restarts. It may contain letters, digits, `-` and `_`. */
   readonly id: string;
   /**
@@ -68,12 +68,9 @@ export interface JoinOptions {
    *   copied to another thread.
    */
   readonly isolation?: Isolation | undefined;
-  /** A secret of at least 16 characters that all nodes and clients share. Connections without it are rejected. */
-  readonly secret?: string | undefined;
-  readonly tls?: TlsOptions;
   /**
-   * Allows listening on a non-loopback address without TLS or a secret. Anyone who reaches the port can read
-   * and write.
+   * Turns authentication off unless there is a peer secret, and allows that on a non-loopback address. Anyone who
+   * reaches the port has full access.
    */
   readonly insecure?: boolean;
   /**
@@ -288,12 +285,7 @@ function resolveListen(
       `listen (${listen}) cannot use port 0 with peers, because other nodes connect to ${peers[id]}`,
     );
   }
-  const { tls, secret, insecure } = options;
-  checkListenAddress(listen, {
-    ...(tls === undefined ? {} : { tls }),
-    ...(secret === undefined ? {} : { secret }),
-    ...(insecure === undefined ? {} : { insecure }),
-  });
+  checkListenAddress(listen, options);
   return listen;
 }
 
@@ -415,6 +407,7 @@ const join: OptionNames<JoinOptions> = {
   memory: true,
   isolation: true,
   secret: true,
+  secretFile: true,
   tls: true,
   insecure: true,
   allowedHosts: true,

@@ -34,11 +34,14 @@ const lineLengthMax = 16_384;
 
 const command = fileURLToPath(new URL("../../bin/quorate.js", import.meta.url));
 
+/** The nodes listen at ws:// addresses, even if the shell is set up for a cluster with TLS. */
+const withoutTls = { QUORATE_TLS_CA: "", QUORATE_TLS_CERT: "", QUORATE_TLS_KEY: "" };
+
 export const startNodeProcess: StartNode = (args, handlers) => {
   const child = spawn(process.execPath, [...nodeExecArgv(process.env.NODE_OPTIONS), command, ...args], {
     detached: true,
     stdio: ["ignore", "ignore", "pipe", "ipc"],
-    env: { ...nodeEnvironment(process.env), [supervisedVariable]: "1" },
+    env: { ...nodeEnvironment(process.env), ...withoutTls, [supervisedVariable]: "1" },
   });
   let ended = false;
   const end = (code: number | null, signal: string | null): void => {

@@ -3,7 +3,15 @@
  * not retried and its outcome is reported as unknown.
  */
 import type { Cluster } from "@quorate/client";
-import { durationOption, parseEndpoints, readOptionFile, readSecret, textOption } from "../optionValues.ts";
+import type { CredentialOptions, TokenOptions } from "@quorate/transport";
+import {
+  credentialFile,
+  durationOption,
+  parseEndpoints,
+  secretOption,
+  textOption,
+  tlsOption,
+} from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 
 /** The endpoints of `quorate cluster` with its default ports and number of nodes. */
@@ -12,26 +20,38 @@ export const localEndpoints: readonly string[] = [7101, 7102, 7103].map((port) =
 export interface ConnectionOptions {
   readonly endpoints: readonly string[];
   readonly timeoutMs: number;
-  readonly secret: string | undefined;
-  /** CA certificates in PEM format. */
-  readonly ca: string | undefined;
+  readonly credentials: CredentialOptions & TokenOptions;
 }
 
 export function connectionOptions(
   options: ParsedOptions,
   environment: NodeJS.ProcessEnv = process.env,
 ): ConnectionOptions {
-  const caFile = textOption(options, "tls-ca");
+  const tls = tlsOption(options, environment);
   return Object.freeze({
     endpoints: chooseEndpoints(
       textOption(options, "endpoints"),
       environment.QUORATE_ENDPOINTS,
-      caFile === undefined ? "ws" : "wss",
+      tls === undefined ? "ws" : "wss",
     ),
     timeoutMs: durationOption(options, "timeout") ?? 5_000,
-    secret: readSecret(textOption(options, "secret-file"), environment, "--secret-file"),
-    ca: caFile === undefined ? undefined : readOptionFile(caFile, "--tls-ca"),
+    credentials: { ...chooseTokenOrSecret(options, environment), tls },
   });
+}
+
+/** A credential on the command line replaces those in the environment. There, a token replaces the secret. */
+function chooseTokenOrSecret(
+  options: ParsedOptions,
+  environment: NodeJS.ProcessEnv,
+): ConnectionOptions["credentials"] {
+  if ((options["token-file"] ?? options["secret-file"] ?? options["tls-cert"]) !== undefined) {
+    return { ...secretOption(options, {}), tokenFile: credentialFile(options, "token-file", {}) };
+  }
+  const tokenFile = credentialFile(options, "token-file", environment);
+  if (tokenFile !== undefined) return { tokenFile };
+  return environment.QUORATE_TOKEN
+    ? { token: environment.QUORATE_TOKEN }
+    : secretOption(options, environment);
 }
 
 function chooseEndpoints(
@@ -55,8 +75,7 @@ export async function withCluster<Result>(
     endpoints: options.endpoints,
     ...session,
     requestTimeoutMs: options.timeoutMs,
-    ...(options.secret === undefined ? {} : { secret: options.secret }),
-    ...(options.ca === undefined ? {} : { tls: { ca: options.ca } }),
+    ...options.credentials,
   });
   try {
     return await use(cluster);

@@ -83,7 +83,7 @@ function stopRequested(link: SupervisorLink | undefined): Promise<StopReason> {
 }
 
 async function openNode(options: NodeOptions, logger: Logger): Promise<NodeCluster> {
-  const { id, listen, peers, seeds, learner, dataDir, secret, tls, insecure } = options;
+  const { id, listen, peers, seeds, learner, dataDir, credentials, insecure } = options;
   const { electionTimeoutMs, heartbeatMs, priority, snapshots } = options;
   const { join } = await import("@quorate/kv");
   return join({
@@ -97,8 +97,7 @@ async function openNode(options: NodeOptions, logger: Logger): Promise<NodeClust
     ...(peers === undefined ? {} : { peers }),
     ...(seeds === undefined ? {} : { seeds, learner }),
     ...(options.advertise === undefined ? {} : { advertise: options.advertise }),
-    ...(secret === undefined ? {} : { secret }),
-    ...(tls === undefined ? {} : { tls }),
+    ...credentials,
     ...(electionTimeoutMs === undefined ? {} : { electionTimeoutMs }),
     ...(heartbeatMs === undefined ? {} : { heartbeatMs }),
     minRevision: options.minRevision,

@@ -4,6 +4,7 @@
  */
 import { resolve } from "node:path";
 import { maxPriority } from "@quorate/raft";
+import type { CredentialOptions, TlsOptions } from "@quorate/transport";
 import { UsageError } from "../errors.ts";
 import {
   checkAddress,
@@ -11,20 +12,13 @@ import {
   minRevisionOption,
   parseEndpoints,
   parsePeers,
-  readOptionFile,
-  readSecret,
+  secretOption,
   textOption,
+  tlsOption,
 } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import type { ConfigFile } from "./configFile.ts";
 import { isLogLevel, type LogLevel, logLevels } from "./logger.ts";
-
-export interface TlsOptions {
-  /** All three fields are PEM text. `ca` defaults to the authorities that Node.js trusts. */
-  readonly cert: string;
-  readonly key: string;
-  readonly ca?: string;
-}
 
 export interface NodeOptions {
   readonly id: string;
@@ -37,8 +31,7 @@ export interface NodeOptions {
   readonly learner: boolean;
   readonly dataDir: string;
   readonly logLevel: LogLevel;
-  readonly secret: string | undefined;
-  readonly tls: TlsOptions | undefined;
+  readonly credentials: CredentialOptions;
   readonly insecure: boolean;
   readonly allowedHosts: readonly string[] | undefined;
   readonly electionTimeoutMs: { readonly min: number; readonly max: number } | undefined;
@@ -63,7 +56,8 @@ export async function nodeOptions(
   const peers = seeds === undefined ? choosePeers(given, file, id, listen) : undefined;
   const learner = given.learner === true || file.learner === true;
   if (learner && seeds === undefined) throw new UsageError("--learner requires --join.");
-  const tls = chooseTls(given, file);
+  const credentials = chooseCredentials(given, file, environment);
+  const { tls } = credentials;
   checkScheme(listen, "--listen", tls);
   const advertise = textOption(given, "advertise") ?? file.advertise;
   if (advertise !== undefined) {
@@ -82,8 +76,7 @@ export async function nodeOptions(
     learner,
     dataDir: resolve(required(textOption(given, "data-dir") ?? file.dataDir, "--data-dir", "dataDir")),
     logLevel: chooseLogLevel(textOption(given, "log-level") ?? file.logLevel ?? "info"),
-    secret: readSecret(textOption(given, "secret-file") ?? file.secretFile, environment, "--secret-file"),
-    tls,
+    credentials,
     insecure: given.insecure === true || file.insecure === true,
     allowedHosts:
       textOption(given, "allowed-hosts")
@@ -134,21 +127,25 @@ function choosePeers(
   throw new UsageError(`--peers must include this node (${id}), but lists only ${names}.`);
 }
 
-function chooseTls(given: ParsedOptions, file: ConfigFile): TlsOptions | undefined {
-  const cert = textOption(given, "tls-cert") ?? file.tls?.cert;
-  const key = textOption(given, "tls-key") ?? file.tls?.key;
-  const ca = textOption(given, "tls-ca") ?? file.tls?.ca;
-  if (cert === undefined && key === undefined && ca === undefined) return undefined;
-  if (cert === undefined || key === undefined) {
-    throw new UsageError(
-      `TLS needs --tls-cert and --tls-key; ${cert === undefined ? "--tls-cert" : "--tls-key"} is missing.`,
-    );
-  }
-  return {
-    cert: readOptionFile(cert, "--tls-cert"),
-    key: readOptionFile(key, "--tls-key"),
-    ...(ca === undefined ? {} : { ca: readOptionFile(ca, "--tls-ca") }),
+function chooseCredentials(
+  given: ParsedOptions,
+  file: ConfigFile,
+  environment: NodeJS.ProcessEnv,
+): CredentialOptions {
+  const configured = {
+    "secret-file": file.secretFile,
+    "tls-cert": file.tls?.cert,
+    "tls-key": file.tls?.key,
+    "tls-ca": file.tls?.ca,
   };
+  const merged = Object.fromEntries(
+    [...Object.entries(configured), ...Object.entries(given)].filter(([, value]) => value !== undefined),
+  );
+  const tls = tlsOption(merged, environment);
+  if (tls !== undefined && tls.certFile === undefined) {
+    throw new UsageError("A node with --tls-ca or QUORATE_TLS_CA also needs --tls-cert and --tls-key.");
+  }
+  return { ...secretOption(merged, environment), tls };
 }
 
 function checkScheme(address: string, what: string, tls: TlsOptions | undefined): void {

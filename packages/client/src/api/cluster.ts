@@ -1,6 +1,6 @@
 import type { MembershipChange } from "@quorate/protocol";
 import type { Clock, Logger, Network, Random } from "@quorate/raft";
-import type { TlsOptions } from "@quorate/transport";
+import type { CredentialOptions, TokenOptions } from "@quorate/transport";
 import type { ClusterRoles, ClusterUsers } from "./access.ts";
 import type { KeyValueStore } from "./kv.ts";
 import type { Lease, LeaseStore } from "./lease.ts";
@@ -245,11 +245,7 @@ export interface ClientOptions {
   readonly session?: boolean;
 }
 
-export interface ConnectOptions extends ClientOptions {
-  /** The cluster's shared secret, if it has one. */
-  readonly secret?: string;
-  /** TLS settings for `wss://` endpoints, such as a private certificate authority. */
-  readonly tls?: TlsOptions;
+export interface ConnectOptions extends ClientOptions, CredentialOptions, TokenOptions {
   /** A pino-compatible logger. By default, nothing is logged. */
   readonly logger?: Logger;
   /** For tests. `network`, `clock` and `random` replace the system implementations. */

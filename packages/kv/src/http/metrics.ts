@@ -2,6 +2,7 @@
 import { type ClusterMetrics, type Metric, metricsOf, type Sample } from "@quorate/client/internal";
 import { type CommandResult, textOfByteString } from "@quorate/protocol";
 import { type Clock, type NodeStatus, nodeIdOf, type RaftNode, type Role } from "@quorate/raft";
+import type { CredentialStatus } from "@quorate/transport";
 import type { DelayMonitor } from "../isolation/delayMonitor.ts";
 import { listLeases, revision } from "../machine/index.ts";
 import type { ClientServer } from "../server/server.ts";
@@ -13,6 +14,7 @@ export interface MetricSources {
   readonly server: ClientServer;
   readonly clock: Clock;
   readonly delays?: DelayMonitor;
+  readonly credentialStatus?: (() => CredentialStatus) | undefined;
   /** The metrics of the local client. */
   readonly metrics: () => ClusterMetrics;
 }
@@ -61,6 +63,7 @@ export class NodeMetrics {
       ...delays(this.#sources.delays),
       ...this.#elected(),
       ...peers(status),
+      ...credentials(this.#sources.credentialStatus?.()),
       ...this.#snapshotCounts(status),
       ...this.#store(),
       ...this.#leases(),
@@ -232,6 +235,25 @@ function delays(monitor: DelayMonitor | undefined): readonly Metric[] {
       "thread_pool_delay_seconds",
       "Longest recent wait for the node's thread pool",
       monitor.longestMs("threadPool") / 1_000,
+    ),
+  ];
+}
+
+function credentials(status: CredentialStatus | undefined): readonly Metric[] {
+  return [
+    {
+      name: "certificate_expiry_timestamp_seconds",
+      kind: "gauge",
+      help: "Unix time at which the node's certificate or a trusted authority expires",
+      samples: (status?.certificates ?? []).map(({ kind, fingerprint, expiresAtMs }) => ({
+        labels: { certificate: kind, fingerprint },
+        value: expiresAtMs / 1_000,
+      })),
+    },
+    gauge(
+      "credentials_reload_failed",
+      "1 if the credential files are invalid and the previous credentials are in use",
+      Number(status?.reloadError !== undefined),
     ),
   ];
 }

@@ -3,7 +3,7 @@ import type { IncomingMessage } from "node:http";
 import { TLSSocket } from "node:tls";
 import { type Caller, hasFullAccess } from "@quorate/raft";
 import { commonNameOf, nodeIdsOf, trustAnchorsOf } from "./certificates.ts";
-import type { Credentials } from "./credentials.ts";
+import { type Credentials, requiresAuthentication } from "./credentials.ts";
 import { isEqual } from "./handshake.ts";
 import { isSameOrigin } from "./hostPolicy.ts";
 
@@ -15,16 +15,17 @@ export interface Authentication {
   readonly trustAnchors: readonly string[];
 }
 
-export function requiresAuthentication(credentials: Credentials, isSecure: boolean): boolean {
-  return credentials.secrets.length > 0 || (isSecure && credentials.verifiesCallers);
-}
-
 /** A secret takes precedence over a token, and a token over a certificate. */
-export function authenticate(request: IncomingMessage, credentials: Credentials, provenSecret?: string): Authentication {
+export function authenticate(
+  request: IncomingMessage,
+  credentials: Credentials,
+  provenSecret?: string,
+): Authentication {
   const { socket, headers } = request;
   const isSecure = socket instanceof TLSSocket;
   // A browser also presents its certificate for requests that another site starts.
-  const certificate = isSecure && socket.authorized && isSameOrigin(headers) ? socket.getPeerX509Certificate() : undefined;
+  const certificate =
+    isSecure && socket.authorized && isSameOrigin(headers) ? socket.getPeerX509Certificate() : undefined;
   const nodeIds = nodeIdsOf(certificate?.subjectAltName);
   const token = /^Bearer (.+)$/i.exec(headers.authorization ?? "")?.[1];
   const secret = provenSecret ?? credentials.secrets.find((each) => isEqual(each, token));
@@ -50,7 +51,10 @@ export function anonymousReason({ socket }: IncomingMessage): string {
 }
 
 /** Returns the reason why the caller may not connect as the member `node`, or undefined if it may. */
-export function validatePeer({ caller, nodeIds }: Authentication, node: string | undefined): string | undefined {
+export function validatePeer(
+  { caller, nodeIds }: Authentication,
+  node: string | undefined,
+): string | undefined {
   if (!hasFullAccess(caller)) return "A peer must authenticate with the peer secret or a node certificate.";
   if (nodeIds.length === 0 || nodeIds.includes(node ?? "")) return undefined;
   return `The certificate belongs to node ${nodeIds.join(", ")}, not to node ${node}.`;

@@ -11,7 +11,9 @@ export function nodeUri(nodeId: string): string {
 /** Node.js escapes commas inside a name, so splitting the list is safe. */
 export function nodeIdsOf(subjectAltName: string | undefined): readonly string[] {
   const prefix = `URI:${nodeUri("")}`;
-  return (subjectAltName ?? "").split(", ").flatMap((name) => (name.startsWith(prefix) ? [name.slice(prefix.length)] : []));
+  return (subjectAltName ?? "")
+    .split(", ")
+    .flatMap((name) => (name.startsWith(prefix) ? [name.slice(prefix.length)] : []));
 }
 
 /** Returns undefined unless the subject has exactly one common name. */
@@ -20,12 +22,18 @@ export function commonNameOf(certificate: X509Certificate): string | undefined {
   return typeof name === "string" ? name : undefined;
 }
 
-/** Parses a PEM bundle. Throws if it is empty or if a certificate is incomplete. */
+/** Parses a PEM bundle and drops duplicates. Throws if it is empty or if a certificate is incomplete. */
 export function parseCertificates(pem: string): readonly X509Certificate[] {
   const begin = "-----BEGIN CERTIFICATE-----";
   const blocks = pem.split(begin).slice(1);
   if (blocks.length === 0) throw new Error("it contains no PEM certificate");
-  return blocks.map((block) => new X509Certificate(begin + block));
+  const certificates = blocks.map((block) => new X509Certificate(begin + block));
+  return [...new Map(certificates.map((each) => [each.fingerprint256, each])).values()];
+}
+
+/** Returns the first 16 hexadecimal digits of the SHA-256 fingerprint, for display. */
+export function shortFingerprint({ fingerprint256 }: X509Certificate): string {
+  return fingerprint256.replaceAll(":", "").slice(0, 16).toLowerCase();
 }
 
 export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
@@ -36,7 +44,10 @@ export function isSignedBy(certificate: X509Certificate, authority: X509Certific
  * Returns the fingerprints of the authorities that a verified certificate may depend on. If an intermediate
  * authority signed it, that is all of them.
  */
-export function trustAnchorsOf(certificate: X509Certificate, authorities: readonly X509Certificate[]): readonly string[] {
+export function trustAnchorsOf(
+  certificate: X509Certificate,
+  authorities: readonly X509Certificate[],
+): readonly string[] {
   const issuer = authorities.find((authority) => isSignedBy(certificate, authority));
   return (issuer === undefined ? authorities : [issuer]).map(({ fingerprint256 }) => fingerprint256);
 }

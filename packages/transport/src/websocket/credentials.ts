@@ -1,11 +1,17 @@
 /** Secrets, tokens and certificates: their options, validation, and reloading from files. */
-import { X509Certificate } from "node:crypto";
+import type { X509Certificate } from "node:crypto";
 import { readFileSync, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { createSecureContext, type SecureContext, type SecureContextOptions } from "node:tls";
-import { type Cancel, type Logger, type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
+import {
+  type Cancel,
+  type Logger,
+  type OptionNames,
+  QuorateError,
+  rejectUnknownOptions,
+} from "@quorate/raft";
 import { maxSecrets } from "../limits.ts";
-import { nodeIdsOf, nodeUri, parseCertificates } from "./certificates.ts";
+import { nodeIdsOf, nodeUri, parseCertificates, shortFingerprint } from "./certificates.ts";
 
 /** Certificates and keys in PEM format. Give each as a value or as a file. Files are reloaded when they change. */
 export interface TlsOptions {
@@ -65,11 +71,15 @@ export interface Credentials {
   readonly trustAnchors: ReadonlySet<string>;
 }
 
+export function requiresAuthentication(credentials: Credentials, isSecure: boolean): boolean {
+  return credentials.secrets.length > 0 || (isSecure && credentials.verifiesCallers);
+}
+
 export interface CredentialStatus {
   /** The certificates in use. `expiresAtMs` is Unix time. */
   readonly certificates: readonly {
     readonly kind: "node" | "ca";
-    readonly serial: string;
+    readonly fingerprint: string;
     readonly expiresAtMs: number;
   }[];
   /** Set while the files are invalid and the previous credentials remain in use. */
@@ -81,7 +91,14 @@ const maxFileBytes = 1024 * 1024;
 /** Polling also works for replaced symbolic links and network file systems, unlike `fs.watch`. */
 const pollIntervalMs = 1_000;
 
-const tlsNames: OptionNames<TlsOptions> = { cert: true, certFile: true, key: true, keyFile: true, ca: true, caFile: true };
+const tlsNames: OptionNames<TlsOptions> = {
+  cert: true,
+  certFile: true,
+  key: true,
+  keyFile: true,
+  ca: true,
+  caFile: true,
+};
 
 type Texts = Readonly<Record<"secret" | "token" | "cert" | "key" | "ca", string | undefined>>;
 
@@ -120,11 +137,13 @@ export class CredentialStore {
 
   status(): CredentialStatus {
     const { certificate, authorities } = this.#current;
-    const certificates = [...(certificate === undefined ? [] : [certificate]), ...authorities].map((each) => ({
-      kind: each === certificate ? ("node" as const) : ("ca" as const),
-      serial: each.serialNumber,
-      expiresAtMs: Date.parse(each.validTo),
-    }));
+    const certificates = [...(certificate === undefined ? [] : [certificate]), ...authorities].map(
+      (each) => ({
+        kind: each === certificate ? ("node" as const) : ("ca" as const),
+        fingerprint: shortFingerprint(each),
+        expiresAtMs: Date.parse(each.validTo),
+      }),
+    );
     return { certificates, reloadError: this.#reloadError };
   }
 
@@ -144,7 +163,8 @@ export class CredentialStore {
       this.#reloadError = undefined;
     } catch (error) {
       const { message } = error as Error;
-      if (message !== this.#reloadError) this.#logger.warn({}, `Keeping the previous credentials. ${message}`);
+      if (message !== this.#reloadError)
+        this.#logger.warn({}, `Keeping the previous credentials. ${message}`);
       this.#reloadError = message;
     }
   }
@@ -182,7 +202,11 @@ function joinSecrets(secret: CredentialOptions["secret"]): string | undefined {
 }
 
 /** Returns a function that returns the current text of an option. */
-function source(name: string, value: string | Uint8Array | undefined, file: string | undefined): () => string | undefined {
+function source(
+  name: string,
+  value: string | Uint8Array | undefined,
+  file: string | undefined,
+): () => string | undefined {
   if (file === undefined) {
     // Copy the value, because the caller may clear its key buffer.
     const text = ArrayBuffer.isView(value) ? Buffer.from(value).toString() : value;
@@ -210,12 +234,14 @@ function source(name: string, value: string | Uint8Array | undefined, file: stri
 function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Credentials {
   const secrets = texts.secret === undefined ? [] : parseSecrets(texts.secret);
   const token = texts.token?.trim();
-  if (token !== undefined && secrets.length > 0) throw invalid("A token and a secret cannot be used together.");
+  if (token !== undefined && secrets.length > 0)
+    throw invalid("A token and a secret cannot be used together.");
   if (token !== undefined && !/^[!-~]{1,512}$/.test(token)) {
     throw invalid("A token must have 1 to 512 printable ASCII characters and no spaces.");
   }
   const { cert, key, ca } = texts;
-  if ((cert === undefined) !== (key === undefined)) throw invalid("tls.cert and tls.key must be set together.");
+  if ((cert === undefined) !== (key === undefined))
+    throw invalid("tls.cert and tls.key must be set together.");
   if (key === "") throw invalid("tls.key is empty.");
   const pem = { cert, key, ca };
   const [certificate] = cert === undefined ? [] : checked("tls.cert", () => parseCertificates(cert));
@@ -238,17 +264,24 @@ function parse(texts: Texts, nodeId: string | undefined, insecure: boolean): Cre
 
 function parseSecrets(text: string): readonly string[] {
   const secrets = text.split(/\r?\n/).filter((line) => line.trim() !== "");
-  if (secrets.length > maxSecrets) throw invalid(`There are ${secrets.length} peer secrets, but the limit is ${maxSecrets}.`);
+  if (secrets.length > maxSecrets)
+    throw invalid(`There are ${secrets.length} peer secrets, but the limit is ${maxSecrets}.`);
   const length = secrets.length === 0 ? 0 : Math.min(...secrets.map((secret) => secret.length));
   if (length >= minSecretLength) return secrets;
   throw invalid(`The peer secret has ${length} characters, but needs at least ${minSecretLength}.`);
 }
 
-function checkCertificate(certificate: X509Certificate, nodeId: string | undefined, isIdRequired: boolean): void {
-  if (Date.parse(certificate.validTo) < Date.now()) throw invalid(`The TLS certificate expired on ${certificate.validTo}.`);
+function checkCertificate(
+  certificate: X509Certificate,
+  nodeId: string | undefined,
+  isIdRequired: boolean,
+): void {
+  if (Date.parse(certificate.validTo) < Date.now())
+    throw invalid(`The TLS certificate expired on ${certificate.validTo}.`);
   const ids = nodeIdsOf(certificate.subjectAltName);
   if (nodeId === undefined || ids.includes(nodeId)) return;
-  if (ids.length > 0) throw invalid(`The TLS certificate belongs to node ${ids.join(", ")}, but this is node ${nodeId}.`);
+  if (ids.length > 0)
+    throw invalid(`The TLS certificate belongs to node ${ids.join(", ")}, but this is node ${nodeId}.`);
   if (!isIdRequired) return;
   throw invalid(
     `Mutual TLS requires the URI ${nodeUri(nodeId)} among the alternative names of the certificate. ` +

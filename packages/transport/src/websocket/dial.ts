@@ -18,12 +18,12 @@ import {
 import { WebSocket } from "ws";
 
 import { peerRole } from "../links/handshake.ts";
-import { nodeIdsOf, trustAnchorsOf } from "./certificates.ts";
-import type { Credentials } from "./credentials.ts";
 import { parseAddress } from "../network/address.ts";
 import { checkHello, validateHello } from "../network/helloFields.ts";
+import { nodeIdsOf, trustAnchorsOf } from "./certificates.ts";
 import type { KeepAlive } from "./channel.ts";
 import { WebSocketChannel } from "./channel.ts";
+import type { Credentials } from "./credentials.ts";
 import {
   challengeHeader,
   headerOf,
@@ -35,9 +35,9 @@ import {
   type ProofInput,
   proofHeader,
   prove,
+  provenSecret,
   readRefusal,
   refusalProofInput,
-  provenSecret,
 } from "./handshake.ts";
 import { type ResolvedOptions, socketSettings } from "./options.ts";
 
@@ -109,7 +109,8 @@ function createAgent(address: string, hello: Hello, credentials: Credentials): A
     checkServerIdentity: (host, certificate) => {
       const ids = nodeIdsOf(certificate.subjectaltname);
       const needsId = hello.role === peerRole && (requiresNodeCertificate || ids.length > 0);
-      if (needsId && !ids.includes(hello.to ?? "")) return new Error(`its certificate does not belong to node ${hello.to}`);
+      if (needsId && !ids.includes(hello.to ?? ""))
+        return new Error(`its certificate does not belong to node ${hello.to}`);
       return checkServerIdentity(host, certificate);
     },
   });
@@ -151,7 +152,13 @@ function upgrade(attempt: Attempt, proofInput: ProofInput | undefined): Promise<
       signal.removeEventListener("abort", onAbort);
       webSocket.removeAllListeners("error");
       const stopWatching = options.credentials.onRevoked(anchors, (reason) => channel.close(reason));
-      const channel = new WebSocketChannel(webSocket, response.socket as Socket, keepAlive, options.logger, stopWatching);
+      const channel = new WebSocketChannel(
+        webSocket,
+        response.socket as Socket,
+        keepAlive,
+        options.logger,
+        stopWatching,
+      );
       resolve({ channel, hello: theirs });
     });
   });
@@ -169,14 +176,24 @@ function validateResponse(
   const certificate = socket instanceof TLSSocket ? socket.getPeerX509Certificate() : undefined;
   const anchors = certificate === undefined ? [] : [...trustAnchorsOf(certificate, credentials.authorities)];
   if (proofInput !== undefined) {
-    const secret = provenSecret(credentials.secrets, { ...proofInput, answer: theirs }, headerOf(headers, proofHeader));
-    if (secret === undefined) return new QuorateError("REFUSED", `${address} failed to prove that it knows the peer secret.`);
+    const secret = provenSecret(
+      credentials.secrets,
+      { ...proofInput, answer: theirs },
+      headerOf(headers, proofHeader),
+    );
+    if (secret === undefined)
+      return new QuorateError("REFUSED", `${address} failed to prove that it knows the peer secret.`);
     anchors.push(secret);
   }
-  return options.credentials.trusts(anchors) ? anchors : failed(address, "the credentials changed during the handshake");
+  return options.credentials.trusts(anchors)
+    ? anchors
+    : failed(address, "the credentials changed during the handshake");
 }
 
-function credentialHeaders({ secrets, token }: Credentials, proofInput: ProofInput | undefined): Record<string, string> {
+function credentialHeaders(
+  { secrets, token }: Credentials,
+  proofInput: ProofInput | undefined,
+): Record<string, string> {
   if (proofInput === undefined) return token === undefined ? {} : { authorization: `Bearer ${token}` };
   return {
     [challengeHeader]: proofInput.challenge,
@@ -248,7 +265,11 @@ function notUpgraded(
   // refusal without that proof is treated as a connection failure and retried.
   const isAuthentic =
     proofInput === undefined ||
-    provenSecret(credentials.secrets, refusalProofInput(proofInput, refusal.code), headerOf(response.headers, proofHeader)) !== undefined;
+    provenSecret(
+      credentials.secrets,
+      refusalProofInput(proofInput, refusal.code),
+      headerOf(response.headers, proofHeader),
+    ) !== undefined;
   if (isAuthentic || refusal.code === "SECRET") return new ConnectionRefusedError(address, refusal);
   return failed(address, refusal.reason.replace(/\.$/, ""));
 }

@@ -53,7 +53,11 @@ export function prove(secret: string, proofInput: ProofInput): string {
 }
 
 /** Returns the first secret for which `received`, a comma-separated list, has a valid proof. */
-export function provenSecret(secrets: readonly string[], proofInput: ProofInput, received: string | undefined): string | undefined {
+export function provenSecret(
+  secrets: readonly string[],
+  proofInput: ProofInput,
+  received: string | undefined,
+): string | undefined {
   const proofs = (received ?? "").split(",", maxSecrets);
   return secrets.find((secret) => proofs.some((proof) => isEqual(prove(secret, proofInput), proof)));
 }

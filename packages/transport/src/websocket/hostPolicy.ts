@@ -9,7 +9,7 @@ import type { IncomingHttpHeaders } from "node:http";
 import { isIP, isIPv6 } from "node:net";
 import { QuorateError, type Refusal } from "@quorate/raft";
 import { type Address, isLoopback } from "../network/address.ts";
-import type { CredentialStore } from "./credentials.ts";
+import { type CredentialStore, requiresAuthentication } from "./credentials.ts";
 
 interface HostOptions {
   readonly allowedHosts: readonly string[];
@@ -20,6 +20,7 @@ interface HostOptions {
 export type HostPolicy = (headers: IncomingHttpHeaders) => Refusal | undefined;
 
 export function hostPolicy(listen: Address, options: HostOptions): HostPolicy {
+  if (requiresAuthentication(options.credentials.current, listen.secure)) return () => undefined;
   const configured = new Set([listen.host, ...options.allowedHosts].map(hostnameOf));
   const isAllowed = (name: string | undefined): boolean => {
     if (name === undefined) return false;

@@ -7,9 +7,9 @@ import type { Duplex } from "node:stream";
 import type { Caller, Logger, Refusal } from "@quorate/raft";
 import { asText } from "../codec/fields.ts";
 import { maxReasonLength } from "../limits.ts";
-import { type Challenges, challengeHeader, headerOf, refusalHeader } from "./handshake.ts";
 import { authenticate } from "./authentication.ts";
 import type { CredentialStore } from "./credentials.ts";
+import { type Challenges, challengeHeader, headerOf, refusalHeader } from "./handshake.ts";
 import type { HostPolicy } from "./hostPolicy.ts";
 import type { SocketBudget } from "./socketBudget.ts";
 

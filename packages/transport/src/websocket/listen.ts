@@ -22,10 +22,10 @@ import { WebSocketServer } from "ws";
 import { peerRole } from "../links/handshake.ts";
 import { type Address, formatAddress, parseAddress } from "../network/address.ts";
 import { checkHello, validateHello } from "../network/helloFields.ts";
-import { anonymousReason, authenticate, requiresAuthentication, validatePeer } from "./authentication.ts";
-import type { Credentials } from "./credentials.ts";
+import { anonymousReason, authenticate, validatePeer } from "./authentication.ts";
 import type { KeepAlive } from "./channel.ts";
 import { WebSocketChannel } from "./channel.ts";
+import type { Credentials } from "./credentials.ts";
 import {
   Challenges,
   challengeHeader,
@@ -35,8 +35,8 @@ import {
   nonceHeader,
   proofHeader,
   prove,
-  refusalProofInput,
   provenSecret,
+  refusalProofInput,
 } from "./handshake.ts";
 import { type HostPolicy, hostPolicy } from "./hostPolicy.ts";
 import { HttpHandler, refuse, respondAndClose } from "./http.ts";
@@ -80,7 +80,7 @@ class WebSocketListener implements Listener {
     this.#keepAlive = keepAlive;
     this.#server = makeServer(wanted, options);
     this.#budget = new SocketBudget(options.maxConnections);
-    this.#hostPolicy = requiresAuthentication(options.credentials.current, wanted.secure) ? () => undefined : hostPolicy(wanted, options);
+    this.#hostPolicy = hostPolicy(wanted, options);
     const http = new HttpHandler(options, this.#challenges, this.#budget, this.#hostPolicy);
     this.#server.prependListener("connection", () => options.credentials.reload(reloadIntervalMs));
     this.#server.on("connection", (socket) => this.#budget.add(socket));
@@ -154,7 +154,8 @@ class WebSocketListener implements Listener {
     const { credentials } = this.#options;
     this.#server.setSecureContext(credentials.current.pem);
     // A socket that has not sent its request yet was verified against the previous authorities.
-    if (!credentials.trusts(previous.authorities.map(({ fingerprint256 }) => fingerprint256))) this.#budget.evictAll();
+    if (!credentials.trusts(previous.authorities.map(({ fingerprint256 }) => fingerprint256)))
+      this.#budget.evictAll();
   }
 
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
@@ -180,7 +181,9 @@ class WebSocketListener implements Listener {
           stopWatching();
         },
       );
-      const stopWatching = this.#options.credentials.onRevoked(admission.trustAnchors, (reason) => channel.close(reason));
+      const stopWatching = this.#options.credentials.onRevoked(admission.trustAnchors, (reason) =>
+        channel.close(reason),
+      );
       this.#channels.add(channel);
       this.#budget.protect(request.socket);
       channel.guard(() => admission.opened(channel));
@@ -206,7 +209,10 @@ class WebSocketListener implements Listener {
       );
     }
     const admission = this.#admit(request, hello, secret);
-    const response = admission.kind === "accept" ? { ...proofInput, answer: admission.hello } : refusalProofInput(proofInput, admission.refusal.code);
+    const response =
+      admission.kind === "accept"
+        ? { ...proofInput, answer: admission.hello }
+        : refusalProofInput(proofInput, admission.refusal.code);
     return { ...admission, headers: { [proofHeader]: prove(secret, response) } };
   }
 
@@ -226,7 +232,8 @@ class WebSocketListener implements Listener {
     const fault = validateHello(hello);
     if (fault !== undefined) return refused(400, "HELLO", `Invalid hello: ${fault}.`);
     const answer = this.#accept(hello, caller);
-    if (answer.kind === "refuse") return refused(answer.code === "UNAUTHENTICATED" ? 401 : 403, answer.code, answer.reason);
+    if (answer.kind === "refuse")
+      return refused(answer.code === "UNAUTHENTICATED" ? 401 : 403, answer.code, answer.reason);
     checkHello(answer.hello);
     return { ...answer, trustAnchors };
   }

@@ -1,9 +1,5 @@
 /** The options of a WebSocket network. Unsafe or contradictory options are rejected before anything listens. */
-import {
-  guardLogger,
-  type Logger,
-  QuorateError,
-} from "@quorate/raft";
+import { guardLogger, type Logger, QuorateError } from "@quorate/raft";
 import { checksumBytes } from "../codec/frame.ts";
 import { maxFrameBytes } from "../limits.ts";
 import { type CredentialSettings, CredentialStore } from "./credentials.ts";
