@@ -84,7 +84,10 @@ it("encodes disk records as recorded", async () => {
     membership,
     promisedTo: member,
     peersChecksum: 5,
-    quarantine: "q",
+    rollbackReport: {
+      reporters: ["b" as never],
+      run: { runId: "fedcba9876543210", bootCount: 2, sequence: 3 },
+    },
   });
   await expectRecorded("disk", [
     readFileSync(identity),

@@ -213,13 +213,13 @@ describe("A log store", () => {
     expect(store.peerWatermarks.has(member("n299"))).toBe(true);
   });
 
-  it("refuses to open after a quarantine, and reports the reason", async () => {
+  it("keeps a report of a rollback until it is removed", async () => {
     const { store, disk } = await initializedOn(blank);
-    await store.quarantine("its peers had seen a later write");
-    expect((await rejection(store.write(persist({ term: 1 })))).code).toBe("DATA_LOST");
-    const error = await rejection(openOn(disk()));
-    expect(error.code).toBe("DATA_LOST");
-    expect(error.message).toContain("its peers had seen a later write");
+    const report = { reporters: [store.identity.nodeId], run: { runId: "s1", bootCount: 1, sequence: 2 } };
+    await store.setRollbackReport(report);
+    expect((await openOn(disk())).store.rollbackReport).toEqual(report);
+    await store.setRollbackReport(undefined);
+    expect((await openOn(disk())).store.rollbackReport).toBeUndefined();
   });
 
   it("rejects another node's data without changing it", async () => {

@@ -57,7 +57,8 @@ export function fakeLog(nodeId: string, incarnation: string): LogStore & { lifec
     compact: unexpected,
     install: unexpected,
     recordPeer: () => Promise.resolve(),
-    quarantine: () => Promise.resolve(),
+    rollbackReport: undefined,
+    setRollbackReport: () => Promise.resolve(),
     close: () => Promise.resolve(),
   };
   return log;

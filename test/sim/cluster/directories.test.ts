@@ -35,6 +35,8 @@ describe("an older copy of a directory", () => {
     const { simulation, victim } = await loadedCluster(22);
     const { cluster } = simulation;
     const copy = cluster.copy(victim);
+    cluster.crash(victim, false);
+    cluster.start(victim);
     await operateFor(sim, simulation, 500);
     cluster.rollBack(victim, copy);
     cluster.start(victim);
@@ -42,10 +44,39 @@ describe("an older copy of a directory", () => {
     expect(victim.stopReason).toMatch(/older copy/);
     cluster.start(victim);
     await sim.runFor(simulation, 2_000, () => victim.stopReason !== undefined);
-    expect(victim.stopReason).toMatch(/quarantined/);
+    expect(victim.stopReason).toMatch(/older copy/);
     expect(await outcomeOf(sim, simulation, simulation.workload.write(leaderOf(simulation), 1_000))).toBe(
       true,
     );
+    expect(verdict(simulation)).toBe("nothing violated");
+  });
+
+  it("does not vote after one report, however often it and the reporter restart", async () => {
+    const { simulation, victim } = await loadedCluster(22);
+    const { cluster } = simulation;
+    const reporter = leaderOf(simulation);
+    const other = cluster.hosts.find((host) => host !== reporter && host !== victim) as sim.SimulatedHost;
+    const restart = async (host: sim.SimulatedHost): Promise<void> => {
+      cluster.crash(host, false);
+      host.isCopyStarted = false;
+      cluster.start(host);
+      await sim.runFor(simulation, 1_000);
+    };
+    // After the rollback, only the reporter has the last acknowledged write.
+    cluster.crash(other, false);
+    const copy = cluster.copy(victim);
+    for (let count = 0; count < 3; count += 1) {
+      expect(await outcomeOf(sim, simulation, simulation.workload.write(reporter, 1_000))).toBe(true);
+    }
+    cluster.rollBack(victim, copy);
+    for (let count = 0; count < 8; count += 1) await restart(victim);
+    await restart(reporter);
+    await restart(victim);
+    cluster.crash(reporter, false);
+    await restart(other);
+    await restart(victim);
+    expect(victim.running?.raft.status().warnings.join()).toMatch(/suspended/);
+    expect(other.running?.raft.status()).toMatchObject({ leader: undefined });
     expect(verdict(simulation)).toBe("nothing violated");
   });
 });

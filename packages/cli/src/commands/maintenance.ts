@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import type { SnapshotSummary } from "@quorate/kv/recovery";
-import { isNodeId } from "@quorate/raft";
+import { isNodeId, systemRandom } from "@quorate/raft";
 import type { Report } from "@quorate/storage";
 import type { OptionName } from "../commandTable.ts";
 import { exitCodes, UsageError } from "../errors.ts";
@@ -9,7 +9,15 @@ import { checkAddress, minRevisionOption, textOption } from "../optionValues.ts"
 import type { ParsedOptions } from "../program.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
 
-const connectionOptionNames: readonly OptionName[] = ["endpoints", "timeout", "secret-file", "tls-ca"];
+const connectionOptionNames: readonly OptionName[] = [
+  "endpoints",
+  "timeout",
+  "secret-file",
+  "token-file",
+  "tls-ca",
+  "tls-cert",
+  "tls-key",
+];
 
 export async function runSnapshot(positionals: readonly string[], given: ParsedOptions): Promise<number> {
   const [action = "", file = ""] = positionals;
@@ -98,6 +106,7 @@ function refuseOptions(given: ParsedOptions, names: readonly OptionName[], actio
 export async function runRecover(positionals: readonly string[], given: ParsedOptions): Promise<number> {
   const [directory = ""] = positionals;
   requireOneNode(directory);
+  if (given["dismiss-rollback"]) return dismissRollback(directory, given);
   const listen = textOption(given, "listen");
   const address = listen === undefined ? undefined : checkAddress(listen, "--listen");
   const { formatRecoveryRisks, formatNewCluster, readDirectoryStore, recoverDirectory } = await import(
@@ -135,6 +144,27 @@ export async function runRecover(positionals: readonly string[], given: ParsedOp
     ];
     process.stdout.write(`${lines.join("\n")}\n`);
   }
+  return exitCodes.done;
+}
+
+async function dismissRollback(directory: string, given: ParsedOptions): Promise<number> {
+  const { inspectDirectory, openDirectory } = await import("@quorate/storage");
+  const { identity, startupOutcome, verdict } = await inspectDirectory(directory);
+  if (identity === undefined || startupOutcome !== "suspended") {
+    throw new UsageError(`${directory} has no report of a rollback. Nothing was changed.`);
+  }
+  const { nodeId } = identity;
+  if (given.confirm !== nodeId) {
+    throw new UsageError(
+      `${verdict} Nothing was changed.\nDismissing a true report can lose acknowledged writes. ` +
+        `If the directory was never restored or copied, add --confirm ${nodeId}.`,
+    );
+  }
+  const log = await openDirectory(directory, { nodeId, random: systemRandom() });
+  await log.setRollbackReport(undefined).finally(() => log.close());
+  process.stdout.write(
+    `${given.json ? JSON.stringify({ nodeId }) : "Dismissed the report. Start the node as before."}\n`,
+  );
   return exitCodes.done;
 }
 

@@ -27,7 +27,6 @@ import {
   type LogStore,
   type PeerHello,
   type PeerMessage,
-  type PeerWatermark,
   type Random,
   type Refusal,
   randomHex,
@@ -55,6 +54,7 @@ import type {
   TransferResult,
   WaitOptions,
 } from "./raftNode.ts";
+import { RollbackGuard } from "./rollbackGuard.ts";
 import { Scheduler } from "./scheduler.ts";
 import { restoreMachine } from "./snapshot/coordinator.ts";
 import { dataLossWarning, isTransient, nodeStatus, RoleLogger, readinessError, Warnings } from "./status.ts";
@@ -160,7 +160,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   readonly scheduler: Scheduler;
   readonly closed: Promise<void>;
   readonly #options: RunningOptions<Result>;
-  readonly #runId: string;
+  readonly #rollback: RollbackGuard;
   readonly #peers: PeerRegistry;
   readonly #bootstrapper: Bootstrapper;
   readonly #waiters = new Waiters<Result>();
@@ -178,7 +178,6 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#options = options;
     this.member = options.self;
     this.scheduler = new Scheduler(options.clock, (error) => this.#fail(error), options.turnBudgetMs);
-    this.#runId = randomHex(options.random, 16);
     this.closed = new Promise((resolve, reject) => {
       this.#settleClosed = { resolve, reject };
     });
@@ -189,6 +188,13 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#peers = new PeerRegistry(options.log, options.self, options.configuredPeers, {
       required: () => options.machine.versions?.required ?? 1,
       warn: (message, peer) => this.#warnings.add(message, peer),
+    });
+    this.#rollback = new RollbackGuard({
+      log: options.log,
+      runId: randomHex(options.random, 16),
+      peers: this.#peers,
+      resumed: () => this.#resumed(),
+      failed: (error) => this.#fail(error),
     });
     const removed = (index: Index): void => this.#emit({ kind: "removed", index });
     this.#localMembership = new LocalMembership(options.self, options.log, removed);
@@ -221,6 +227,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     const { log, transport, logger } = this.#options;
     transport.start(this.#transportHandlers());
     const { lifecycle } = log;
+    this.#warnings.add(this.#rollback.warning, this.member);
     if (lifecycle.kind === "metadataLost") this.#warnings.add(dataLossWarning(lifecycle));
     if (lifecycle.kind === "initialized") this.#run();
     else transport.setPeers(this.#peers.targets());
@@ -295,6 +302,8 @@ class RunningNode<Result> implements RaftNode<Result> {
     const driver = this.#driver;
     const refusal = readinessError(driver, this.#options.log.lifecycle.kind, this.#closing !== undefined);
     if (refusal !== undefined) return refusal;
+    const { warning } = this.#rollback;
+    if (warning !== undefined) return new QuorateError("UNAVAILABLE", warning, { retryable: true });
     invariant(driver !== undefined, "a node that is ready has a driver", { member: this.member });
     return driver;
   }
@@ -305,14 +314,14 @@ class RunningNode<Result> implements RaftNode<Result> {
     const machine = this.#options.machine.versions?.known ?? 1;
     return {
       hello: () => {
-        const { lifecycle, bootCount, sequence } = log;
+        const { lifecycle } = log;
         const clusterId = lifecycle.kind === "initialized" ? lifecycle.bootstrap.clusterId : undefined;
-        return { member, clusterId, runId: this.#runId, bootCount, sequence, address, priority, machine };
+        return { member, clusterId, ...this.#rollback.counters(), address, priority, machine };
       },
       sequence: () => this.#options.log.sequence,
       admit: (peer) => this.#admit(peer),
-      connected: (peer) => this.#guard(() => this.#connected(peer)),
-      received: (from, sequence, messages) => this.#received(from, sequence, messages),
+      connected: (peer, isKnownAddress) => this.#guard(() => this.#connected(peer, isKnownAddress)),
+      received: (from, sequence, messages, runId) => this.#received(from, sequence, messages, runId),
       disconnected: (peer) => this.#disconnected(peer),
       lost: (peer, cause) => this.#lost(peer, cause),
       refusedBy: (node, refusal) => this.#guard(() => this.#refusedBy(node, refusal)),
@@ -326,12 +335,11 @@ class RunningNode<Result> implements RaftNode<Result> {
         { peer: peer.member, code: refusal.code },
         `Refused a peer: ${refusal.reason}`,
       );
+      if (refusal.code === "rolledBack") this.#rollback.refused(peer.member);
       return refusal;
     }
     this.#peers.recordHello(peer);
     if (this.#peers.isUnknownPeer(peer.member)) this.#retarget();
-    const { runId, bootCount, sequence } = peer;
-    this.#recordPeer(peer.member, { runId, bootCount, sequence });
     return undefined;
   }
 
@@ -339,11 +347,17 @@ class RunningNode<Result> implements RaftNode<Result> {
     if (this.#driver !== undefined) this.#options.transport.setPeers(this.#peers.targets());
   }
 
-  #recordPeer(peer: MemberId, watermark: PeerWatermark): void {
-    this.#options.log.recordPeer(peer, watermark).catch((error: unknown) => this.#fail(error));
+  /** Reconnects, because the open connections announced the run that was suspended. */
+  #resumed(): void {
+    const { logger, transport } = this.#options;
+    logger.info({ member: this.member }, "The report of a rollback was withdrawn.");
+    this.#warnings.clear(this.member);
+    transport.setPeers([]);
+    transport.setPeers(this.#peers.targets());
   }
 
-  #connected(peer: PeerHello): void {
+  #connected(peer: PeerHello, isKnownAddress: boolean): void {
+    this.#rollback.connected(peer, isKnownAddress);
     this.#peers.connected(peer);
     this.#warnings.clear(nodeIdOf(peer.member));
     this.#bootstrapper.connected(peer.member, peer.clusterId);
@@ -362,12 +376,11 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.#emit({ kind: "peerLost", peer: nodeIdOf(peer), reason: cause });
   }
 
-  #received(from: MemberId, sequence: number, messages: readonly PeerMessage[]): void {
+  #received(from: MemberId, sequence: number, messages: readonly PeerMessage[], runId: string): void {
     if (this.#closing !== undefined || this.#peers.isOfOtherCluster(from) || this.#peers.isOutdated(from))
       return;
-    const watermark = this.#options.log.peerWatermarks.get(from);
-    if (watermark !== undefined && sequence > watermark.sequence)
-      this.#recordPeer(from, { ...watermark, sequence });
+    if (this.#rollback.suspension !== undefined) return;
+    this.#rollback.received(from, runId, sequence);
     for (const message of messages) {
       if (isBootstrapMessage(message)) this.#bootstrapper.received(from, message);
       else if (this.#driver !== undefined) {
@@ -378,15 +391,12 @@ class RunningNode<Result> implements RaftNode<Result> {
     }
   }
 
-  #refusedBy(node: string, refusal: Refusal): void {
+  #refusedBy(node: NodeId, refusal: Refusal): void {
     if (isTransient(refusal)) return;
     this.#warnings.add(`${node} refused this node: ${refusal.reason}`, node);
     if (refusal.code !== "rolledBack") return;
-    const { log } = this.#options;
-    log.quarantine(`${node} reported: ${refusal.reason}`).then(
-      () => this.#fail(new QuorateError("DATA_LOST", `${node} reported: ${refusal.reason}`)),
-      (error: unknown) => this.#fail(error),
-    );
+    this.#rollback.reportedBy(node, refusal.reason);
+    this.#warnings.add(this.#rollback.warning, this.member);
   }
 
   #onInitialized(bootstrap: BootstrapRecord): void {
@@ -423,6 +433,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       options: resolved,
       snapshotEvent: (event) => this.#snapshotEvent(event),
       send: (to, messages) => {
+        if (this.#rollback.suspension !== undefined) return;
         if (!this.#peers.isOutdated(to)) transport.send(to, messages);
       },
       roleChanged: (change) => this.#roleChanged(change),

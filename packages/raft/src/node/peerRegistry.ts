@@ -67,6 +67,14 @@ export class PeerRegistry {
     return this.#configuration !== undefined && isMember(this.#configuration, member);
   }
 
+  /** Returns true if the effective configuration or the `peers` option has a node with this id. */
+  isListed(node: NodeId): boolean {
+    return (
+      this.#members.some(({ id }) => nodeIdOf(id) === node) ||
+      this.#configured.some(({ nodeId }) => nodeId === node)
+    );
+  }
+
   get #configuration(): Configuration | undefined {
     const { lifecycle } = this.#log;
     if (lifecycle.kind !== "initialized") return undefined;

@@ -31,6 +31,7 @@ export type {
   Lifecycle,
   LogStore,
   PeerWatermark,
+  RollbackReport,
   SlotFile,
   SnapshotFile,
   SnapshotFiles,

@@ -48,6 +48,13 @@ export interface PeerWatermark {
   readonly sequence: number;
 }
 
+/** The claim of other members that this directory was rolled back. */
+export interface RollbackReport {
+  readonly reporters: readonly NodeId[];
+  /** The counters with which the refused run started. */
+  readonly run: PeerWatermark;
+}
+
 export interface LogStore {
   readonly identity: Identity;
   /** Number of times the directory was opened, including this time. */
@@ -57,6 +64,7 @@ export interface LogStore {
   readonly lifecycle: Lifecycle;
   /** The stored watermarks, including updates from `recordPeer`. */
   readonly peerWatermarks: ReadonlyMap<MemberId, PeerWatermark>;
+  readonly rollbackReport: RollbackReport | undefined;
   readonly snapshots: SnapshotStore;
 
   /**
@@ -83,10 +91,10 @@ export interface LogStore {
    * only if the log matches the snapshot at that index. The caller then restores the state machine.
    */
   install(header: SnapshotHeader): Promise<RestoredState>;
-  /** Raises a peer's watermark. It is persisted only if the boot count or run id changed. */
-  recordPeer(peer: MemberId, watermark: PeerWatermark): Promise<void>;
-  /** Permanently marks the directory as unusable. Opening it again fails with `reason`. */
-  quarantine(reason: string): Promise<void>;
+  /** Raises a peer's watermark. By default, it is persisted only if the boot count or run id changed. */
+  recordPeer(peer: MemberId, watermark: PeerWatermark, mustPersist?: boolean): Promise<void>;
+  /** Durably replaces or removes `rollbackReport`. */
+  setRollbackReport(report: RollbackReport | undefined): Promise<void>;
   /** Waits for the write in flight and closes the store. Idempotent. */
   close(): Promise<void>;
 }

@@ -51,12 +51,12 @@ export interface TransportHandlers {
   sequence(): number;
   /** Validates a peer before any of its frames is decoded, for incoming and outgoing connections. */
   admit(peer: PeerHello): Refusal | undefined;
-  /** Called when the outgoing connection to the peer opens. */
-  connected(peer: PeerHello): void;
+  /** Called when the outgoing connection to the peer opens. A known address is one of its `PeerTarget`. */
+  connected(peer: PeerHello, isKnownAddress: boolean): void;
   /** Called when the outgoing connection to the peer closes, before `lost`. */
   disconnected(peer: MemberId): void;
-  /** `sequence` identifies the sender's last durable write at the time of sending. */
-  received(from: MemberId, sequence: number, messages: readonly PeerMessage[]): void;
+  /** `sequence` identifies the sender's last durable write at the time of sending. `runId` is from its hello. */
+  received(from: MemberId, sequence: number, messages: readonly PeerMessage[], runId: string): void;
   /** Called when an incoming or outgoing connection closes. `remote` means that the peer closed it or died. */
   lost(peer: MemberId, cause: CloseCause): void;
   /** Called when a peer refuses this node's handshake. */

@@ -136,8 +136,11 @@ export class Checks {
         member.restoring = header;
         return restored;
       },
-      recordPeer: (peer, seen) => inner.recordPeer(peer, seen),
-      quarantine: (reason) => inner.quarantine(reason),
+      recordPeer: (peer, seen, mustPersist) => inner.recordPeer(peer, seen, mustPersist),
+      get rollbackReport() {
+        return inner.rollbackReport;
+      },
+      setRollbackReport: (report) => inner.setRollbackReport(report),
       close: () => inner.close(),
     };
   }

@@ -28,7 +28,14 @@ import { holderOf } from "./lock.ts";
 import { assertNoPartialRestore, hasStagedData, isData } from "./staging.ts";
 
 /** The state in which a node would start. `refused` means that it would not start. */
-export type StartupOutcome = "voter" | "recovering" | "metadataLost" | "uninitialized" | "new" | "refused";
+export type StartupOutcome =
+  | "voter"
+  | "recovering"
+  | "metadataLost"
+  | "uninitialized"
+  | "new"
+  | "suspended"
+  | "refused";
 
 export interface Report {
   readonly directory: string;
@@ -149,6 +156,7 @@ function logReport({ lastIncluded, scan, record }: RecoveryPlan): LogReport {
 
 function startupOutcomeOf(decision: RecoveryDecision, plan: RecoveryPlan | undefined): StartupOutcome {
   if (decision.kind === "refuse") return "refused";
+  if (plan?.record.rollbackReport !== undefined) return "suspended";
   return decision.kind === "create" || plan === undefined ? "new" : plan.outcome;
 }
 
@@ -156,7 +164,9 @@ function verdictOf(decision: RecoveryDecision, plan: RecoveryPlan | undefined): 
   if (decision.kind === "refuse") return `The node would refuse to start. ${decision.reason}`;
   if (plan === undefined)
     return "The directory has no data. The node starts as a new node that belongs to no cluster.";
-  return outcomeMessage(plan);
+  const reporters = plan.record.rollbackReport?.reporters.join(" and ");
+  if (reporters === undefined) return outcomeMessage(plan);
+  return `The node would not vote or replicate, because ${reporters} reported that this directory is an older copy.`;
 }
 
 function formatFinding({ text }: Finding): string {

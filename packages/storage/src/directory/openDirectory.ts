@@ -58,7 +58,7 @@ export interface DirectoryOptions {
  *
  * - `DIRECTORY_IN_USE` if it is already open.
  * - `WRONG_DIRECTORY` if it belongs to another node or has an unsupported format.
- * - `DATA_LOST` if the term or vote may have been lost, or the directory is quarantined.
+ * - `DATA_LOST` if the term or vote may have been lost.
  * - `STORAGE_FAILED` if the disk fails.
  */
 export async function openDirectory(directory: string, options: DirectoryOptions): Promise<LogStore> {

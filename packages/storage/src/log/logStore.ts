@@ -23,6 +23,7 @@ import {
   type Persist,
   QuorateError,
   type RestoredState,
+  type RollbackReport,
   type SnapshotFiles,
   type SnapshotHeader,
 } from "@quorate/raft";
@@ -58,9 +59,6 @@ export interface RecoveredLog {
   readonly kept: readonly StoredSnapshot[];
   readonly logger: Logger;
 }
-
-/** Longer quarantine reasons are truncated, so that the state record fits in a slot. */
-const maxReasonLength = 150;
 
 /** Entries are deleted in batches, so that other writes can run in between. */
 const deletesPerBatch = 512;
@@ -226,7 +224,7 @@ export class ChainedLog implements LogStore {
     return restored;
   }
 
-  async recordPeer(peer: MemberId, watermark: PeerWatermark): Promise<void> {
+  async recordPeer(peer: MemberId, watermark: PeerWatermark, mustPersist = false): Promise<void> {
     this.assertUsable();
     const known = this.watermarksByPeer.get(peer) ?? { runId: "", bootCount: 0, sequence: 0 };
     const raised: PeerWatermark = {
@@ -240,19 +238,19 @@ export class ChainedLog implements LogStore {
       if (this.watermarksByPeer.size <= maxWatermarks) break;
       this.watermarksByPeer.delete(oldest);
     }
-    if (raised.bootCount === known.bootCount && raised.runId === known.runId) return;
+    if (!mustPersist && raised.bootCount === known.bootCount && raised.runId === known.runId) return;
     await this.enqueue(async () => {
       const { bytes, checksum } = encodeWatermarks(this.watermarksByPeer);
       await this.commit([{ kind: "put", key: peersKey, value: bytes }], { peersChecksum: checksum });
     });
   }
 
-  quarantine(reason: string): Promise<void> {
-    return this.enqueue(async () => {
-      const kept = reason.slice(0, maxReasonLength);
-      await this.commit([], { quarantine: kept });
-      this.failure = new QuorateError("DATA_LOST", `${this.location} is quarantined: ${kept}`);
-    });
+  get rollbackReport(): RollbackReport | undefined {
+    return this.record.rollbackReport;
+  }
+
+  setRollbackReport(rollbackReport: RollbackReport | undefined): Promise<void> {
+    return this.enqueue(() => this.commit([], { rollbackReport }));
   }
 
   close(): Promise<void> {

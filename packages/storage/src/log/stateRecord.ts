@@ -2,7 +2,7 @@
  * The state record, which is written with every batch and then copied to the superblock.
  *
  * It covers everything that a lost batch could erase: term, vote, end of the log, cluster membership,
- * bootstrap promise and quarantine. The encoding is a checksum, a length and UTF-8 JSON, so an operator can
+ * bootstrap promise and rollback report. The encoding is a checksum, a length and UTF-8 JSON, so an operator can
  * read it in an editor. It always fits in a superblock slot.
  */
 import { crc32 } from "node:zlib";
@@ -14,6 +14,7 @@ import {
   type MemberId,
   QuorateError,
   type RecoveryTarget,
+  type RollbackReport,
   type Term,
 } from "@quorate/raft";
 import { getUint32, putUint32 } from "./bytes.ts";
@@ -67,7 +68,7 @@ export interface StateRecord {
   readonly promisedTo: MemberId | undefined;
   /** The checksum of the stored peer watermarks. */
   readonly peersChecksum: number;
-  readonly quarantine: string | undefined;
+  readonly rollbackReport: RollbackReport | undefined;
 }
 
 export function encodeStateRecord(record: StateRecord): Uint8Array {
@@ -130,6 +131,16 @@ function isRecoveryTarget(value: unknown): value is RecoveryTarget {
   return isObject(value) && isCount(value.lastIndex) && isCount(value.lastTerm);
 }
 
+function isRollbackReport(value: unknown): value is RollbackReport {
+  if (!isObject(value) || !isObject(value.run) || !Array.isArray(value.reporters)) return false;
+  const { runId, bootCount, sequence } = value.run;
+  return (
+    [runId, ...value.reporters].every((text) => typeof text === "string") &&
+    isCount(bootCount) &&
+    isCount(sequence)
+  );
+}
+
 export function isMembership(value: unknown): value is Membership {
   return isObject(value) && typeof value.clusterId === "string" && isCount(value.genesis);
 }
@@ -148,7 +159,7 @@ function validateRecord(value: Fields): StateRecord | undefined {
     membership,
     promisedTo,
     peersChecksum,
-    quarantine,
+    rollbackReport,
   } = value;
   if (
     !isMember(member) ||
@@ -163,7 +174,7 @@ function validateRecord(value: Fields): StateRecord | undefined {
   if (recoveryTarget !== undefined && !isRecoveryTarget(recoveryTarget)) return undefined;
   if (membership !== undefined && !isMembership(membership)) return undefined;
   if (promisedTo !== undefined && !isMember(promisedTo)) return undefined;
-  if (quarantine !== undefined && typeof quarantine !== "string") return undefined;
+  if (rollbackReport !== undefined && !isRollbackReport(rollbackReport)) return undefined;
   return {
     member,
     sequence,
@@ -176,7 +187,7 @@ function validateRecord(value: Fields): StateRecord | undefined {
     membership,
     promisedTo,
     peersChecksum,
-    quarantine,
+    rollbackReport,
   };
 }
 
@@ -196,6 +207,6 @@ export function initialRecord(member: MemberId): StateRecord {
     membership: undefined,
     promisedTo: undefined,
     peersChecksum: 0,
-    quarantine: undefined,
+    rollbackReport: undefined,
   };
 }

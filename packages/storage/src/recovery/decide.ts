@@ -57,9 +57,6 @@ export function decideRecovery(stored: StoredState, nodeId: NodeId, mayCreate: b
   const records = [database, slots?.[0], slots?.[1]].filter((record) => record !== undefined);
   const foreign = records.find((record) => nodeIdOf(record.member) !== nodeId);
   if (foreign !== undefined) return wrongNode(nodeIdOf(foreign.member), nodeId);
-  const quarantined = records.find((record) => record.quarantine !== undefined);
-  if (quarantined !== undefined)
-    return lost(`it was quarantined: ${quarantined.quarantine?.replace(/[.\s]+$/, "")}.`);
   if (new Set(records.map((record) => record.member)).size > 1) return lost(mismatchMessage);
   if (mayCreate && empty && (slots === undefined || unfinished(slots))) return { kind: "create" };
   if (slots === undefined) return lost("the superblock file is missing, so the node's last vote is unknown.");

@@ -55,7 +55,7 @@ export interface LogOptions {
  * Opens the log and takes ownership of the three stores. They are closed with the log, or if opening fails.
  * Rejects with:
  *
- * - `DATA_LOST` if the term or vote may have been lost, or the directory is quarantined.
+ * - `DATA_LOST` if the term or vote may have been lost.
  * - `WRONG_DIRECTORY` if the data belongs to another node or has an unsupported format.
  * - `STORAGE_FAILED` if a read or write fails.
  */

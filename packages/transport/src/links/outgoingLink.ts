@@ -259,7 +259,7 @@ export class OutgoingLink {
     if (agreed.kind === "refuse") return this.#reject(address, channel, agreed.reason, "refused");
     const refusal = this.#context.handlers.admit(peer);
     if (refusal !== undefined) return this.#reject(address, channel, refusal.reason, "refused");
-    this.#establish(channel, peer);
+    this.#establish(channel, peer, address);
     return "linked";
   }
 
@@ -269,7 +269,7 @@ export class OutgoingLink {
     return attempt;
   }
 
-  #establish(channel: Channel, peer: PeerHello): void {
+  #establish(channel: Channel, peer: PeerHello, address: string): void {
     const { channels, clock, handlers } = this.#context;
     const sinceMs = clock.nowMs();
     const state: Connected = { kind: "connected", channel, peer, sinceMs, cancelCongestionTimer: undefined };
@@ -284,7 +284,7 @@ export class OutgoingLink {
     });
     if (this.#state !== state) return;
     this.#log("info", `Connected to ${peer.member}.`, { address: peer.address });
-    handlers.connected(peer);
+    handlers.connected(peer, this.#target.addresses.includes(address));
   }
 
   #ended(state: Connected, cause: CloseCause, reason: string): void {

@@ -157,8 +157,9 @@ class Links implements PeerTransport {
       hello: () => handlers.hello(),
       sequence: () => handlers.sequence(),
       admit: (peer) => handlers.admit(peer),
-      connected: (peer) => isOpen() && handlers.connected(peer),
-      received: (from, sequence, messages) => isOpen() && handlers.received(from, sequence, messages),
+      connected: (peer, isKnownAddress) => isOpen() && handlers.connected(peer, isKnownAddress),
+      received: (from, sequence, messages, runId) =>
+        isOpen() && handlers.received(from, sequence, messages, runId),
       disconnected: (peer) => isOpen() && handlers.disconnected(peer),
       lost: (peer, cause) => isOpen() && handlers.lost(peer, cause),
       refusedBy: (node, refusal) => isOpen() && handlers.refusedBy(node, refusal),
@@ -273,14 +274,14 @@ class IncomingLinks {
     older?.channel.close("replaced by a newer connection");
     const decoder = new FrameDecoder();
     this.#context.channels.open(channel, {
-      frame: (bytes) => this.#received(channel, peer.member, decoder, bytes),
+      frame: (bytes) => this.#received(channel, peer, decoder, bytes),
       closed: (cause, reason) => this.#ended(channel, peer.member, cause, reason),
     });
     this.#context.logger.debug({ peer: peer.member, address: peer.address }, `${peer.member} has connected.`);
     this.#onPeerConnected(peer);
   }
 
-  #received(channel: Channel, member: MemberId, decoder: FrameDecoder, bytes: Uint8Array): void {
+  #received(channel: Channel, { member, runId }: PeerHello, decoder: FrameDecoder, bytes: Uint8Array): void {
     const frame = decoder.decode(bytes);
     if (frame === undefined) {
       const fields = { peer: member, bytes: bytes.length };
@@ -288,7 +289,7 @@ class IncomingLinks {
       channel.close("malformed frame");
       return;
     }
-    this.#context.handlers.received(member, frame.sequence, frame.messages);
+    this.#context.handlers.received(member, frame.sequence, frame.messages, runId);
   }
 
   #ended(channel: Channel, member: MemberId, cause: CloseCause, reason: string): void {

@@ -1,0 +1,120 @@
+/**
+ * Keeps a rolled-back data directory from voting, without letting a false claim disable a healthy node for good.
+ *
+ * Any holder of the peer secret can send a hello in another member's name. A peer's watermark therefore comes only
+ * from a run that this node has dialled. That loses nothing, because a vote or an acknowledgement needs a connection
+ * in each direction.
+ *
+ * A node cannot verify a report that it was rolled back, and the reporter may be the only member that knows. The node
+ * stores the report and exchanges no messages until the reporter accepts it. Meanwhile it repeats the hello of the
+ * refused run, because restarts would otherwise raise its counters above the reporter's watermark.
+ */
+import { type MemberId, maxVoters, type NodeId, nodeIdOf } from "../core/index.ts";
+import { QuorateError } from "../errors.ts";
+import type { LogStore, PeerHello, PeerWatermark, RollbackReport } from "../ports/index.ts";
+import type { PeerRegistry } from "./peerRegistry.ts";
+
+interface GuardPorts {
+  readonly log: LogStore;
+  readonly runId: string;
+  readonly peers: Pick<PeerRegistry, "isMember" | "isListed">;
+  /** Called when the last report has been withdrawn. */
+  resumed(): void;
+  failed(error: unknown): void;
+}
+
+export class RollbackGuard {
+  readonly #ports: GuardPorts;
+  readonly #atStart: PeerWatermark;
+  /** The last hello of each node that has accepted this run. */
+  readonly #dialled = new Map<NodeId, PeerHello>();
+  /** The nodes that currently refuse this run. */
+  readonly #refusing = new Set<NodeId>();
+  readonly #persistedSequences = new Map<MemberId, number>();
+  /** Ahead of the log store while a write is in flight. */
+  #report: RollbackReport | undefined;
+
+  constructor(ports: GuardPorts) {
+    const { log, runId } = ports;
+    this.#ports = ports;
+    this.#atStart = { runId, bootCount: log.bootCount, sequence: log.sequence };
+    this.#report = log.rollbackReport;
+  }
+
+  /** A suspension starts at once, and ends when that is durable. */
+  get suspension(): RollbackReport | undefined {
+    return this.#report ?? this.#ports.log.rollbackReport;
+  }
+
+  get warning(): string | undefined {
+    const reporters = this.suspension?.reporters.join(" and ");
+    if (reporters === undefined) return undefined;
+    return (
+      `This node is suspended, because ${reporters} reported that its data directory is an older copy. ` +
+      "It does not vote or replicate until the report is withdrawn."
+    );
+  }
+
+  /** Returns the counters for this node's hello. */
+  counters(): PeerWatermark {
+    return this.suspension?.run ?? { ...this.#atStart, sequence: this.#ports.log.sequence };
+  }
+
+  /** At an address that only a hello has advertised, the peer's counters are not stored until it sends a message. */
+  connected(peer: PeerHello, isKnownAddress: boolean): void {
+    const { log, peers } = this.#ports;
+    const node = nodeIdOf(peer.member);
+    this.#dialled.set(node, peer);
+    this.#refusing.delete(node);
+    if (isKnownAddress) this.#record(peer.member, peer);
+    const report = this.#report;
+    // A replacement of the reporter has no watermarks, so its acceptance proves nothing.
+    const isReplacement = log.lifecycle.kind === "initialized" && !peers.isMember(peer.member);
+    if (!report?.reporters.includes(node) || isReplacement) return;
+    const reporters = report.reporters.filter((reporter) => reporter !== node);
+    this.#store(reporters.length === 0 ? undefined : { ...report, reporters }, () => {
+      if (this.suspension === undefined) this.#ports.resumed();
+    });
+  }
+
+  received(from: MemberId, runId: string, sequence: number): void {
+    const watermark = this.#ports.log.peerWatermarks.get(from);
+    if (watermark?.runId === runId) {
+      if (sequence > watermark.sequence) this.#record(from, { ...watermark, sequence });
+      return;
+    }
+    const dialled = this.#dialled.get(nodeIdOf(from));
+    if (dialled?.member === from && dialled.runId === runId) this.#record(from, { ...dialled, sequence });
+  }
+
+  /** Persists the watermark that a peer has failed, so that a restart of this node does not withdraw the report. */
+  refused(peer: MemberId): void {
+    const watermark = this.#ports.log.peerWatermarks.get(peer);
+    if (watermark === undefined || this.#persistedSequences.get(peer) === watermark.sequence) return;
+    this.#persistedSequences.set(peer, watermark.sequence);
+    this.#record(peer, watermark, true);
+  }
+
+  /** Handles a report that this node was rolled back. A second reporter stops the node, to alert the operator. */
+  reportedBy(node: NodeId, reason: string): void {
+    // A node that has accepted this run contradicts itself, because a rollback requires a restart.
+    if (this.#dialled.has(node) || this.#refusing.has(node) || !this.#ports.peers.isListed(node)) return;
+    this.#refusing.add(node);
+    const reporters = [...new Set([...(this.#report?.reporters ?? []), node])].slice(0, maxVoters);
+    this.#store({ run: this.suspension?.run ?? this.#atStart, reporters }, () => {
+      if (this.#refusing.size < 2) return;
+      this.#ports.failed(
+        new QuorateError("DATA_LOST", `${[...this.#refusing].join(" and ")} reported: ${reason}`),
+      );
+    });
+  }
+
+  #store(report: RollbackReport | undefined, stored: () => void): void {
+    this.#report = report;
+    this.#ports.log.setRollbackReport(report).then(stored).catch(this.#ports.failed);
+  }
+
+  #record(peer: MemberId, watermark: PeerWatermark, mustPersist = false): void {
+    this.#ports.log.recordPeer(peer, watermark, mustPersist).catch(this.#ports.failed);
+  }
+}
