@@ -16,7 +16,7 @@ const common = { pool: "forks", testTimeout: 180_000, hookTimeout: 60_000 };
 const slow = [
   "test/{explorer,mutants,raft/specification,sim/recipes,sim/seeds}/*.test.ts",
   "test/sim/{determinism,liveness,livenessMutants,networkFaults,oracle,processFaults,viewer}.test.ts",
-  "test/sim/cluster/{directories,membership,powerCuts,restoredCluster,sessions}.test.ts",
+  "test/sim/cluster/{autopilot,directories,membership,powerCuts,restoredCluster,sessions}.test.ts",
   "test/sim/leases/{invariants,leaderChanges,mutualExclusion,stress}.test.ts",
   "test/sim/{checker/agreement,checker/knownHistories,property/checkSafety}.test.ts",
   "test/storage/{crash,hostFaults,recovery}.test.ts",

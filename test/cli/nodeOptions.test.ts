@@ -49,10 +49,10 @@ describe("node options", () => {
     ]);
   });
 
-  it("must list this node among the peers", async () => {
-    await expect(nodeOptions({ ...given, peers: "b=ws://h:1,c=ws://h:2" }, {})).rejects.toThrow(
-      "--peers must include this node (a), but lists only b, c",
-    );
+  it("take autopilot settings from the file, unless autopilot is turned off", async () => {
+    const config = file("node.json", { autopilot: { maxSpares: 1 } });
+    expect((await nodeOptions({ ...given, config }, {})).autopilot).toEqual({ maxSpares: 1 });
+    expect((await nodeOptions({ ...given, config, "manual-membership": true }, {})).autopilot).toBe(false);
   });
 
   it("prefer the command line to the file", async () => {

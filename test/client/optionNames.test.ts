@@ -123,6 +123,7 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "members.demote": ["a"],
   "members.remove": ["a"],
   "members.move": ["a", "ws://127.0.0.1:1"],
+  "members.setTargetVoters": [3],
   "members.change": [[]],
   "sessions.list": [],
   "sessions.close": [1],

@@ -221,6 +221,8 @@ const results = examples<CommandResult>({
 });
 
 const membership = {
+  targetVoters: 3,
+  removed: [member],
   clusterId,
   index,
   members: [{ id: "a", member, endpoint, role: "learner", leaving: false, promotes: true, replaces: "" }],

@@ -154,6 +154,7 @@ async function threeAndJoiner() {
     dial: (to, ...more) =>
       to === bad ? Promise.reject(new Error("no route to host")) : network.dial(to, ...more),
   });
+  await others[0]?.members.setTargetVoters(4);
   const timing = { heartbeatMs: 15, electionTimeoutMs: { min: 30, max: 60 } };
   return { others, d: { id: "d", seeds: [peers.a], dataDir, network, insecure: true, ...timing } };
 }
@@ -181,7 +182,7 @@ describe("a node that joins with an unreachable address", () => {
     const [first] = others as [NodeCluster];
     const unreachable = kept(await join({ ...d, listen: bad }));
     expect(await errorFrom(deadline(unreachable.node.closed))).toMatchObject({ code: "TIMED_OUT" });
-    await first.members.remove("d");
+    await first.members.change([{ kind: "leave", member: "d" }]);
     // Spread the log over several messages, so that the node commits its removal before it sees that it was
     // added again.
     for (let at = 0; at < 3; at += 1) await first.kv.put(`large/${at}`, "x".repeat(900_000));
@@ -221,6 +222,7 @@ describe("a node that joins from behind a proxy", () => {
       ...network,
       dial: (to, ...more) => network.dial(to === good ? listen : to, ...more),
     });
+    await first?.members.setTargetVoters(4);
     const options = { id: "d", seeds: [peers.a], memory: true, network, insecure: true, listen };
     expect((await errorFrom(join(options))).message).toContain("Set advertise");
     expect(kept(await join({ ...options, advertise: good })).node.address).toBe(good);
@@ -357,8 +359,8 @@ describe("invalid options", () => {
       expect(error.message).toMatch(message);
     }
     const eight = Object.fromEntries([..."abcdefgh"].map((id, at) => [id, `ws://10.0.0.${at + 1}:7101`]));
-    expect((await errorFrom(join({ id: "a", peers: eight, memory: true }))).message).toMatch(
-      /8 nodes; at most 7/,
-    );
+    expect(
+      (await errorFrom(join({ id: "a", peers: eight, memory: true, autopilot: false }))).message,
+    ).toMatch(/8 nodes, but the limit is 7/);
   });
 });

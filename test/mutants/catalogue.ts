@@ -4,6 +4,7 @@
  * `find` must match exactly once in `file`. The text is replaced while a test loads the file, so the product
  * needs no test switches.
  */
+import { autopilot } from "./catalogue/autopilot.ts";
 import { disk } from "./catalogue/disk.ts";
 
 import { fences } from "./catalogue/fencing.ts";
@@ -24,6 +25,7 @@ export const mutants: readonly Mutant[] = [
   ...votes,
   ...replication,
   ...membership,
+  ...autopilot,
   ...snapshots,
   ...restore,
   ...linearizableReads,

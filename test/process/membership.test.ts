@@ -1,5 +1,5 @@
 /** Adds, removes and wipes real nodes while a client writes. */
-import { rm } from "node:fs/promises";
+import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import type { Cluster, MemberList } from "@quorate/client";
 import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
@@ -42,6 +42,10 @@ describe("a cluster of real nodes", () => {
     });
     try {
       d.start();
+      await until("d is a spare", async () =>
+        (await client.members.list()).members.find(({ id }) => id === "d"),
+      );
+      await client.members.promote("d");
       await untilVoters(client, "abcd");
       const leader = await cluster.leader();
       const leaver = cluster.nodes.find((node) => node !== leader) as NodeProcess;
@@ -76,14 +80,33 @@ describe("a cluster of real nodes", () => {
       c.start(changes);
       expect(await c.exited).toEqual({ code: 6, signal: null });
       expect(c.log.split("It cannot rejoin")).toHaveLength(2);
-      expect(c.log).toMatch(new RegExp(`was removed from cluster [0-9a-f]{32}: ${by}.*seeds option`));
+      expect(c.log).toMatch(new RegExp(`was removed from cluster [0-9a-f]{32}: ${by}.*empty the directory`));
     }
     await rm(c.spec.dataDir, { recursive: true });
     c.start({ join });
     await untilVoters(client, "abc");
   });
 
-  it("refuses a wiped node with a remedy, and replaces it when it joins again", async () => {
+  it("takes back a node that left, and keeps its old data in an archive", async () => {
+    await using cluster = await RealCluster.start({ size: 3 });
+    const client = await cluster.client();
+    const c = cluster.node("c");
+    const old = (await client.members.list()).members.find(({ id }) => id === "c")!.member;
+    await c.kill();
+    c.start({ moreArguments: [...(c.spec.moreArguments ?? []), "--leave-on-stop"] });
+    await cluster.healthy();
+    await c.stop();
+    await untilVoters(client, "ab");
+    c.start();
+    await untilVoters(client, "abc");
+    expect(await readdir(join(c.spec.dataDir, `before-rejoin-${old.slice(2)}`))).toContain("superblock");
+    await until(
+      "c is ready",
+      async () => (await fetch(`${c.spec.listen.replace("ws", "http")}/readyz`)).ok || undefined,
+    );
+  });
+
+  it("replaces a wiped node that restarts with the same options", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const client = await cluster.client();
     const load = new Load({ clients: [client], prefix: "wiped/", perSecond: 100 });
@@ -93,13 +116,6 @@ describe("a cluster of real nodes", () => {
     await c.kill();
     await rm(c.spec.dataDir, { recursive: true });
     c.start();
-    await until("the node logs the refusal and the remedy", async () =>
-      c.log.includes("seeds option") ? true : undefined,
-    );
-    expect((await cluster.view("c"))?.lifecycle).toBe("uninitialized");
-    await c.kill();
-    await rm(c.spec.dataDir, { recursive: true });
-    c.start({ join: cluster.endpoints.filter((endpoint) => endpoint !== c.spec.listen) });
     await until("the new incarnation has replaced the old one", async () => {
       const now = await client.members.list();
       const isNew = !before.members.some((old) =>

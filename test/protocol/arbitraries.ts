@@ -179,13 +179,16 @@ const consistencies = fc.constantFrom("linearizable" as const, "local" as const)
 
 const membershipChanges: fc.Arbitrary<MembershipChange> = fc.oneof(
   fc.record({
-    kind: fc.constantFrom("promote" as const, "demote" as const, "remove" as const),
+    kind: fc.constantFrom("promote" as const, "demote" as const, "remove" as const, "leave" as const),
     member: fc.string(),
   }),
+  fc.record({ kind: fc.constant("setTargetVoters" as const), count: naturals }),
   fc.record({ kind: fc.constant("move" as const), member: fc.string(), endpoint: fc.webUrl() }),
 );
 
 const memberships: fc.Arbitrary<MembershipReport> = fc.record({
+  targetVoters: naturals,
+  removed: fc.array(fc.string(), { maxLength: 3 }),
   clusterId: fc.string(),
   index: naturals,
   members: fc.array(

@@ -93,7 +93,7 @@ const layers: readonly Layer[] = [
     within: [],
     others: ["@quorate/protocol", "sorted-btree"],
   },
-  { folder: "packages/kv/src/server/", within: ["packages/kv/src/machine/"] },
+  { folder: "packages/kv/src/server/", within: ["packages/kv/src/machine/", "packages/kv/src/autopilot/"] },
 ];
 
 /** Resolves a relative import in the file `from`. */

@@ -36,11 +36,14 @@ export const quorate: Database<Cluster> = {
       id: node.id,
       listen: `ws://127.0.0.1:${node.port}`,
       dataDir: node.dataDir,
+      advertise: endpointOf(node),
+      // With short delays, autopilot acts while a fault lasts.
+      autopilot: { deadAfterMs: 3_000, replaceAfterMs: 1_000, stableAfterMs: 500 },
       electionTimeoutMs: { min: Math.floor(electionTimeoutMs / 2), max: electionTimeoutMs },
       // With frequent snapshots, faults also hit log compaction and snapshot transfers.
       snapshots: { everyEntries: 500, trailingEntries: 50 },
       ...(joins
-        ? { [embedded ? "seeds" : "join"]: members.map(endpointOf), advertise: endpointOf(node) }
+        ? { [embedded ? "seeds" : "join"]: members.map(endpointOf) }
         : { peers: Object.fromEntries(members.map((member) => [member.id, endpointOf(member)])) }),
     };
     if (embedded) {

@@ -1,7 +1,13 @@
 /** All nemeses, by the name that `--nemesis` takes. */
 import { clockDrift, clockJump } from "./clock.ts";
 import { bitFlips, diskDelay, diskError, powerLoss } from "./disk.ts";
-import { changeMembers, restoreBackup, transferLeadership, wipeDisk } from "./membership.ts";
+import {
+  changeMembers,
+  replaceWithSpare,
+  restoreBackup,
+  transferLeadership,
+  wipeDisk,
+} from "./membership.ts";
 import type { Nemesis } from "./nemesis.ts";
 import {
   bridge,
@@ -53,6 +59,8 @@ export const nemeses: Readonly<Record<string, Nemesis>> = {
   "member-shrink": changeMembers("shrink"),
   "member-replace": changeMembers("replace"),
   "member-wipe": wipeDisk,
+  "autopilot-kill": replaceWithSpare("kill"),
+  "autopilot-pause": replaceWithSpare("pause"),
   transfer: transferLeadership,
   "rolling-restart": rollingRestart,
   restore: restoreBackup,

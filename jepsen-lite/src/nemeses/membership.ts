@@ -19,20 +19,27 @@ function spareOf({ cluster }: Test): TestNode {
 }
 
 /** Starts a stopped node with an empty directory and waits until it is a voter. Returns the evidence. */
-export async function addMember(test: Test, node: TestNode): Promise<string> {
+export async function addMember(
+  test: Test,
+  node: TestNode,
+  mode: "join" | "bootstrap" = "join",
+): Promise<string> {
   const { cluster } = test;
   const timeoutMs = test.options.recoveryBound * 1_000;
   const others = cluster.members.filter((member) => member !== node);
   await using admin = connectAdmin(test);
   const before = await retry("the member list", timeoutMs, () => admin.members.list());
   await wipe(node);
-  node.configure("join", others);
+  node.configure(mode, mode === "join" ? others : cluster.members);
   node.start();
   cluster.members = cluster.nodes.filter((member) => member === node || others.includes(member));
   return await retry(`${node.id} to become a voter`, timeoutMs, async () => {
     const { members, index } = await admin.members.list();
     const entries = members.filter(({ id }) => id === node.id);
     const isOld = entries.some((entry) => before.members.some(({ member }) => member === entry.member));
+    // Autopilot keeps a node beyond its target as a spare.
+    if (mode === "join" && !isOld && entries[0]?.role === "learner" && !entries[0].promotes)
+      await admin.members.promote(node.id);
     if (isOld || entries[0]?.role !== "voter") throw new Error(`the members are ${JSON.stringify(members)}.`);
     return `${node.id} became a voter at index ${index}`;
   });
@@ -45,7 +52,10 @@ async function removeMember(test: Test, node: TestNode): Promise<string> {
   node.child.expectedExits.add(removedExit);
   const { index } = await retry(`the removal of ${node.id}`, timeoutMs, async () => {
     const list = await admin.members.list();
-    return list.members.some(({ id }) => id === node.id) ? admin.members.remove(node.id) : list;
+    if (list.members.some(({ id }) => id === node.id)) return admin.members.remove(node.id);
+    if (node.child.running)
+      throw new Error("it is still running. If autopilot removed it, it will join again.");
+    return list;
   });
   test.cluster.members = test.cluster.members.filter((member) => member !== node);
   await withTimeout(`${node.id} to exit after its removal`, timeoutMs, node.child.exited);
@@ -69,22 +79,66 @@ export function changeMembers(kind: "grow" | "shrink" | "replace"): Nemesis {
   };
 }
 
-/** A wiped node first restarts with the bootstrap options, which must not make it a member. Then it joins again. */
+/** A wiped node restarts with the bootstrap options, and must replace its former incarnation by itself. */
 export const wipeDisk: Nemesis = {
   scope: "nodes",
   async inject(context) {
     const node = selectOne(context);
     await node.child.stop();
-    await wipe(node);
-    node.configure("bootstrap", context.cluster.members);
-    node.start();
     await sleep(context.durationMs);
-    if ((await node.status())?.ready)
-      throw new Error(`Node ${node.id} is ready although its disk was wiped.`);
-    await node.child.stop();
-    return { targets: [node.id], effect: await addMember(context, node) };
+    return { targets: [node.id], effect: await addMember(context, node, "bootstrap") };
   },
 };
+
+/** Waits until exactly these nodes are members. Returns the index of that configuration. */
+async function untilMembers(test: Test, nodes: readonly TestNode[]): Promise<number> {
+  await using admin = connectAdmin(test);
+  const wanted = idsOf(nodes).sort().join();
+  return await retry(`the members to be ${wanted}`, test.options.recoveryBound * 1_000, async () => {
+    const { members, index } = await admin.members.list();
+    if (
+      members
+        .map(({ id }) => id)
+        .sort()
+        .join() !== wanted
+    )
+      throw new Error(`the members are ${JSON.stringify(members)}.`);
+    return index;
+  });
+}
+
+/**
+ * Sends no membership command. Autopilot must replace a stopped voter with a spare, take the voter back when it
+ * returns with its old disk, and remove the spare after that is killed.
+ */
+export function replaceWithSpare(kind: "kill" | "pause"): Nemesis {
+  return {
+    scope: "nodes",
+    async inject(context) {
+      const { members, nodes } = context.cluster;
+      const [voter, spare] = [selectOne(context), spareOf(context)];
+      await wipe(spare);
+      spare.configure("bootstrap", members);
+      spare.start();
+      await untilMembers(context, nodes);
+      if (kind === "kill") await voter.child.stop();
+      else voter.child.process.kill("SIGSTOP");
+      const replacedAt = await untilMembers(
+        context,
+        nodes.filter((node) => node !== voter),
+      );
+      if (kind === "kill") voter.start();
+      else voter.child.process.kill("SIGCONT");
+      const rejoinedAt = await untilMembers(context, nodes);
+      await spare.child.stop();
+      await untilMembers(context, members);
+      return {
+        targets: [voter.id, spare.id],
+        effect: `${spare.id} replaced ${voter.id} at index ${replacedAt}; ${voter.id} joined again at index ${rejoinedAt}`,
+      };
+    },
+  };
+}
 
 export const transferLeadership: Nemesis = {
   scope: "clients",
@@ -141,11 +195,20 @@ export const restoreBackup: Nemesis = {
     cluster.members = [first];
     first.configure("bootstrap", [first]);
     first.start();
+    await setTarget(context);
     for (const node of nodes.slice(1)) await addMember(context, node);
     const newId = await clusterIdOf(context);
     return { targets: idsOf(nodes), effect: newId !== oldId && `cluster ${oldId} was replaced by ${newId}` };
   },
 };
+
+/** A restored cluster starts with one voter, so its target is the default. */
+async function setTarget(test: Test): Promise<void> {
+  await using admin = connectAdmin(test);
+  await retry("the voter target", test.options.recoveryBound * 1_000, () =>
+    admin.members.setTargetVoters(test.options.nodes),
+  );
+}
 
 async function clusterIdOf(test: Test): Promise<string> {
   await using admin = connectAdmin(test);

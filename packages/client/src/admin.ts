@@ -59,6 +59,10 @@ export function clusterMembers(ports: RequestPorts): ClusterMembers {
         `ifIndex is ${ifIndex}; it must be the index returned by members.list().`,
       );
     }
+    for (const action of actions) {
+      if (action.kind === "setTargetVoters" && !(Number.isSafeInteger(action.count) && action.count > 0))
+        throw invalid(`The target number of voters must be a positive integer, but is ${action.count}.`);
+    }
     return requestMembers(
       ports,
       { kind: "changeMembers", changes: actions.map((action) => ({ ...action })), ifIndex },
@@ -73,6 +77,8 @@ export function clusterMembers(ports: RequestPorts): ClusterMembers {
     demote: (member, options) => change("demote", [{ kind: "demote", member }], options),
     remove: (member, options) => change("remove", [{ kind: "remove", member }], options),
     move: (member, endpoint, options) => change("move", [{ kind: "move", member, endpoint }], options),
+    setTargetVoters: (count, options) =>
+      change("setTargetVoters", [{ kind: "setTargetVoters", count }], options),
     change: (actions, options) => change("change", actions, options),
   };
 }
@@ -100,10 +106,9 @@ function listOf({ body }: CallResult): MemberList {
   return memberList(body.membership);
 }
 
-function memberList({ clusterId, index, members }: MembershipReport): MemberList {
+function memberList({ members, ...rest }: MembershipReport): MemberList {
   return {
-    clusterId,
-    index,
+    ...rest,
     members: members.map((member) => ({
       ...member,
       replaces: member.replaces === "" ? null : member.replaces,

@@ -120,7 +120,7 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
       fetchClusterStatus(router, calls, checkOptions("cluster.status", statusOptions)),
     metrics: () => collector.metrics(),
     health: async (healthOptions = {}) =>
-      checkHealth(cluster, losses, {
+      checkHealth(cluster, losses, preferredEndpoint, {
         timeoutMs: statusTimeoutMs,
         ...checkOptions("cluster.health", healthOptions),
       }),
@@ -154,13 +154,20 @@ function createSessionWriter(
 async function checkHealth(
   cluster: ClientCluster,
   losses: SessionLossReporter,
+  ownEndpoint: string | undefined,
   options: RequestOptions,
 ): Promise<ClusterHealth> {
   const [status, members] = await Promise.all([
     cluster.status(options),
     cluster.members.list(options).catch(problemIn),
   ]);
-  return healthOf({ status, members, metrics: cluster.metrics(), sessionWarnings: losses.warnings() });
+  return healthOf({
+    status,
+    members,
+    metrics: cluster.metrics(),
+    sessionWarnings: losses.warnings(),
+    ownEndpoint,
+  });
 }
 
 function problemIn(error: unknown): { readonly problem: string } {

@@ -192,6 +192,7 @@ export const clientOptions: OptionsByCall = {
   "members.demote": member,
   "members.remove": member,
   "members.move": member,
+  "members.setTargetVoters": member,
   "members.change": member,
   "sessions.list": sessionList,
   "sessions.close": request,

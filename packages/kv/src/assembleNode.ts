@@ -10,13 +10,7 @@
  */
 
 import type { Cluster } from "@quorate/client";
-import {
-  type ClientCluster,
-  type ClusterOptions,
-  createCluster,
-  pauseFor,
-  type ResolvedClientOptions,
-} from "@quorate/client/internal";
+import { type ClientCluster, type ClusterOptions, createCluster, pauseFor } from "@quorate/client/internal";
 import type { CommandResult } from "@quorate/protocol";
 import {
   type Accept,
@@ -28,11 +22,11 @@ import {
   type Listener,
   type Logger,
   type LogStore,
+  type MemberId,
   memberId,
   type Network,
   type NodeStatus,
   QuorateError,
-  type RaftNode,
   type Random,
   type StartOptions,
   type StateMachine,
@@ -42,16 +36,23 @@ import {
   type Transport,
 } from "@quorate/raft";
 import { createTransport, memoryNetwork, peerRole } from "@quorate/transport/links";
+import { NodeLifecycle, type Replica } from "./lifecycle.ts";
 import type { MachineCode } from "./machine/index.ts";
-import { checkNodeOptions, type NodeOptions } from "./options.ts";
+import { type CloseOptions, checkNodeOptions, type NodeOptions } from "./options.ts";
 import { defaultServerLimits } from "./server/limits.ts";
-import { type ClientServer, createClientServer } from "./server/server.ts";
+import { createClientServer } from "./server/server.ts";
 import { createMachineHost, type MachineHost } from "./server/stateMachine.ts";
-import { commitIndexIn, type RemoteMembership, RemovalDetector } from "./server/tasks/removalDetector.ts";
 
 export interface NodePorts {
   /** An open log. It is closed with the node, or if the node fails to start. */
   readonly log: LogStore;
+  /**
+   * Archives the closed log, and opens an empty one that is promised to `joinOnly`. Returns the ports that change.
+   * Autopilot needs it.
+   */
+  readonly renew?: (old: MemberId) => Promise<Pick<NodePorts, "log" | "observer" | "wrap">>;
+  /** Called when a node that joins again has replaced its replica. */
+  readonly renewed?: (replica: Replica) => void;
   readonly network: Network;
   readonly clock: Clock;
   readonly random: Random;
@@ -83,7 +84,7 @@ export interface NodeControl {
   transferLeadership(options?: TransferOptions): Promise<TransferResult>;
   /**
    * Resolves when the node is closed. Rejects with the cause if the node stops on its own, for example with
-   * `REMOVED` if it is no longer a member, or `NODE_CRASHED` if its thread or process dies.
+   * `REMOVED` if an operator removed it, or `NODE_CRASHED` if its thread or process dies.
    */
   readonly closed: Promise<void>;
 }
@@ -91,12 +92,12 @@ export interface NodeControl {
 /** A cluster client with an embedded node. `close()` also stops the node. */
 export interface NodeCluster extends Cluster {
   readonly node: NodeControl;
+  /** Closes the client and stops the node. Idempotent. Rejects only with `INVALID_OPTIONS`. */
+  close(options?: CloseOptions): Promise<void>;
 }
 
-export interface AssembledNode extends NodeCluster {
-  readonly raft: RaftNode<CommandResult>;
-  readonly host: MachineHost;
-  readonly server: ClientServer;
+/** The parts of the replica change if the node joins again. */
+export interface AssembledNode extends NodeCluster, Replica {
   readonly local: LocalEndpoint;
 }
 
@@ -116,8 +117,7 @@ export async function assembleNode(ports: NodePorts, options: NodeOptions): Prom
     if (options.listen !== undefined) {
       listener = await listenWithRetry(ports, options.listen, acceptor, options.signal);
     }
-    const address =
-      options.peers?.[options.id] ?? options.seeds?.advertise ?? listener?.address ?? inProcessAddress;
+    const address = options.peers?.[options.id] ?? options.advertise ?? listener?.address ?? inProcessAddress;
     const loopback = memoryNetwork({ defer: (fn) => ports.clock.defer(fn) });
     const local = await loopback.listen(address, (hello, caller) => acceptor.accept(hello, caller));
     const joins = await joinThroughSeeds(ports, options, address);
@@ -165,8 +165,8 @@ async function listenWithRetry(
 const joinTimeoutMs = 30_000;
 
 /**
- * Sends a join request to the seeds and returns the cluster id. Returns undefined if the node has no seeds or
- * is already initialized.
+ * Sends a join request to the seeds and returns the cluster id. Returns undefined if the node has no seeds,
+ * is already initialized or is not needed as a member.
  */
 async function joinThroughSeeds(
   { network, clock, random, logger, log, hold }: NodePorts,
@@ -179,12 +179,11 @@ async function joinThroughSeeds(
   const { nodeId, incarnation } = log.identity;
   const request = { member: memberId(nodeId, incarnation), endpoint: address, votes: seeds.votes };
   try {
-    return (
-      await cluster.requestJoin(request, {
-        timeoutMs: joinTimeoutMs,
-        ...(signal === undefined ? {} : { signal }),
-      })
-    ).clusterId;
+    const { clusterId, members } = await cluster.requestJoin(request, {
+      timeoutMs: joinTimeoutMs,
+      ...(signal === undefined ? {} : { signal }),
+    });
+    return members.some(({ member }) => member === request.member) ? clusterId : undefined;
   } finally {
     await cluster.close();
   }
@@ -198,17 +197,24 @@ interface Endpoints {
   readonly listeners: readonly Listener[];
 }
 
-function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints): AssembledNode {
-  const { clock, random, logger, network, log, observer, hold, wrap, stopClient } = ports;
-  const { acceptor, address, loopback, joins, listeners } = listening;
-  const { id, raft: raftOptions } = options;
+function startReplica(
+  ports: NodePorts,
+  options: NodeOptions,
+  { acceptor, address, joins }: Endpoints,
+): Replica {
+  const { clock, random, logger, network, log, observer, wrap } = ports;
+  const { id, raft: raftOptions, autopilot } = options;
   const peers = options.peers ?? { [id]: address };
   const host = createMachineHost(options.machineVersion, ports.machines);
+  const mayBootstrap = options.seeds === undefined && Object.hasOwn(peers, id);
   const transport = createTransport({ network, clock, random, logger });
   const raft = startNode({
     nodeId: id,
     peers,
     ...(joins === undefined ? {} : { joins }),
+    autoJoin: autopilot && {
+      bootstrapDelayMs: mayBootstrap ? autopilot.bootstrapDelayMs : Number.POSITIVE_INFINITY,
+    },
     address,
     log,
     transport: wrap?.transport(transport) ?? transport,
@@ -228,6 +234,7 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
       minRevision: options.minRevision,
       address,
       configuredPeers: peers,
+      autopilot,
       ...raftOptions,
       limits: { ...defaultServerLimits, ...options.limits },
     },
@@ -235,6 +242,14 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
   acceptor.open((hello, caller) =>
     hello.role === peerRole ? transport.accept(hello) : server.accept(hello, caller),
   );
+  return { raft, host, server };
+}
+
+function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints): AssembledNode {
+  const { clock, random, logger, network, hold, renew } = ports;
+  const { acceptor, address, loopback, listeners } = listening;
+  const { id, peers = {}, seeds } = options;
+  const replica = startReplica(ports, options, listening);
   const endpoints = endpointsOf(address, [...Object.values(peers), ...(options.seeds?.endpoints ?? [])]);
   const local: LocalEndpoint = {
     options: { ...options.client, endpoints, preferredEndpoint: address },
@@ -244,41 +259,58 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
     { network: withLoopback(address, loopback, network), clock, random, logger, ...(hold && { hold }) },
     local.options,
   );
-  const removal = (removed: (error: QuorateError) => void): RemovalDetector => {
-    const known = endpoints.slice(1);
-    return new RemovalDetector({
-      node: raft,
+  const lifecycle: NodeLifecycle = new NodeLifecycle(
+    {
       clock,
       logger,
-      checkIntervalMs: removalCheckTimeouts * raftOptions.electionTimeoutMaxMs,
-      graceMs: raftOptions.electionTimeoutMaxMs,
-      queryMembers: (endpoints, signal) =>
-        fetchMembership(
-          ports,
-          { ...options.client, endpoints: [...new Set([...known, ...endpoints])] },
-          signal,
+      connect: (more) =>
+        createCluster(
+          { network, clock, random, logger },
+          { ...options.client, session: false, endpoints: [...new Set([...endpoints.slice(1), ...more])] },
         ),
-      removed,
-    });
+      renew:
+        options.autopilot &&
+        renew &&
+        (async () => {
+          const changed = await renew(lifecycle.replica.raft.member);
+          const empty = startReplica({ ...ports, ...changed }, options, { ...listening, joins: undefined });
+          ports.renewed?.(empty);
+          return empty;
+        }),
+      async stopClient(reason) {
+        if (ports.stopClient !== undefined) await ports.stopClient(reason);
+        await client.stop(reason);
+      },
+      closeListeners: () => Promise.all(listeners.map((listener) => listener.close())),
+    },
+    { address, peers, votes: seeds?.votes ?? true, electionTimeoutMaxMs: options.raft.electionTimeoutMaxMs },
+    replica,
+  );
+  return {
+    ...publicClient(client),
+    local,
+    node: nodeControl(id, address, lifecycle),
+    get raft() {
+      return lifecycle.replica.raft;
+    },
+    get host() {
+      return lifecycle.replica.host;
+    },
+    get server() {
+      return lifecycle.replica.server;
+    },
+    close: (given) => closeNode(lifecycle, given),
+    [Symbol.asyncDispose]: () => closeNode(lifecycle, {}),
   };
-  return createHandle({ id, address, raft, host, server, client, local, stopClient, removal, listeners });
 }
 
-/** The interval between removal checks, in election timeouts. */
-const removalCheckTimeouts = 10;
-
-async function fetchMembership(
-  { network, clock, random, logger }: NodePorts,
-  client: ResolvedClientOptions,
-  signal: AbortSignal,
-): Promise<RemoteMembership> {
-  const cluster = createCluster({ network, clock, random, logger }, { ...client, session: false });
+function closeNode(lifecycle: NodeLifecycle, given: CloseOptions | undefined): Promise<void> {
   try {
-    const { nodes } = await cluster.status({ signal });
-    const list = await cluster.members.list({ signal });
-    return { list, commitIndex: commitIndexIn(list, nodes) };
-  } finally {
-    await cluster.close();
+    // As a signal handler, `close` receives the name of the signal.
+    const { leave } = checkNodeOptions<CloseOptions>("cluster.close", typeof given === "object" ? given : {});
+    return lifecycle.close("This cluster object was closed.", leave === true);
+  } catch (error) {
+    return Promise.reject(error);
   }
 }
 
@@ -295,93 +327,20 @@ export function withLoopback(address: string, loopback: Pick<Network, "dial">, n
   };
 }
 
-interface Parts {
-  readonly id: string;
-  readonly address: string;
-  readonly raft: RaftNode<CommandResult>;
-  readonly host: MachineHost;
-  readonly server: ClientServer;
-  readonly client: ClientCluster;
-  readonly local: LocalEndpoint;
-  readonly stopClient: NodePorts["stopClient"];
-  readonly removal: (removed: (error: QuorateError) => void) => RemovalDetector;
-  readonly listeners: readonly Listener[];
-}
-
-function createHandle(parts: Parts): AssembledNode {
-  const { raft, host, server, client, listeners } = parts;
-  let closing: Promise<void> | undefined;
-  let removed: QuorateError | undefined;
-  const removal = parts.removal((error) => {
-    removed = error;
-    void close(stoppedMessage(error.message));
-  });
-
-  /**
-   * The order matters. Leadership is transferred first, while the node can still redirect its clients. The
-   * local client stops next, while the node still serves it. Then the server closes, so that remote clients
-   * fail over immediately.
-   */
-  async function end(reason: string): Promise<void> {
-    removal.stop();
-    await raft.retire();
-    await server.drain();
-    if (parts.stopClient !== undefined) await parts.stopClient(reason);
-    await client.stop(reason);
-    server.close("this node is closing");
-    await raft.close();
-    await Promise.all(listeners.map((listener) => listener.close()));
-  }
-  const close = (reason: string): Promise<void> => {
-    closing ??= end(reason);
-    return closing;
-  };
-
-  const closed = raft.closed.then(
-    async () => {
-      await close("The node was closed.");
-      if (removed !== undefined) throw removed;
-    },
-    async (error: unknown) => {
-      server.close("this node stopped after an error");
-      await close(stoppedMessage(error instanceof QuorateError ? error.message : String(error)));
-      throw error;
-    },
-  );
-  // Awaiting `closed` is optional, so it must not cause an unhandled rejection.
-  closed.catch(() => {});
-
-  const assembled: AssembledNode = {
-    ...publicClient(client),
-    local: parts.local,
-    node: nodeControl(parts, closed),
-    raft,
-    host,
-    server,
-    close: () => close("This cluster object was closed."),
-    [Symbol.asyncDispose]: () => assembled.close(),
-  };
-  return assembled;
-}
-
 export function publicClient({ stop, requestJoin, ...client }: ClientCluster): Cluster {
   return client;
 }
 
-function nodeControl({ id, address, raft }: Parts, closed: Promise<void>): NodeControl {
+function nodeControl(id: string, address: string, lifecycle: NodeLifecycle): NodeControl {
   return {
     id,
     address,
     // Return a copy, because the status contains the configuration object that Raft uses.
-    status: () => structuredClone(raft.status()),
+    status: () => structuredClone(lifecycle.replica.raft.status()),
     transferLeadership: async (options) =>
-      raft.transferLeadership(checkNodeOptions("node.transferLeadership", options)),
-    closed,
+      lifecycle.replica.raft.transferLeadership(checkNodeOptions("node.transferLeadership", options)),
+    closed: lifecycle.closed,
   };
-}
-
-export function stoppedMessage(reason: string): string {
-  return `The embedded node stopped: ${reason}`;
 }
 
 /** The listener opens before the node is ready. Until then, connections are rejected with `STARTING`. */

@@ -8,5 +8,6 @@ export {
   StaleTermError,
 } from "@quorate/client";
 export type { NodeCluster, NodeControl } from "./assembleNode.ts";
+export type { AutopilotOptions } from "./autopilot/options.ts";
 export { join } from "./join.ts";
-export type { Isolation, JoinOptions, SnapshotOptions } from "./options.ts";
+export type { CloseOptions, Isolation, JoinOptions, SnapshotOptions } from "./options.ts";

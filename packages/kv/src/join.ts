@@ -1,16 +1,26 @@
 import { type ClusterMetrics, holdProcess } from "@quorate/client/internal";
 import {
   guardLogger,
+  incarnationOf,
   type Logger,
   type LogStore,
+  type MemberId,
   type Network,
   type NodeId,
   type Random,
   systemClock,
   systemRandom,
 } from "@quorate/raft";
+import { joinOnly } from "@quorate/raft/internal";
 import { openDirectory } from "@quorate/storage";
-import { MemoryBatchStore, MemorySlotFile, MemorySnapshotFiles, openLog } from "@quorate/storage/internal";
+import {
+  archivePath,
+  MemoryBatchStore,
+  MemorySlotFile,
+  MemorySnapshotFiles,
+  openLog,
+  replaceDirectory,
+} from "@quorate/storage/internal";
 import { type WebSocketNetwork, type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { type AssembledNode, assembleNode, type NodeCluster } from "./assembleNode.ts";
 import { loadMachines } from "./hosting/runner.ts";
@@ -18,6 +28,7 @@ import { NodeRoutes } from "./http/routes.ts";
 import { DelayMonitor } from "./isolation/delayMonitor.ts";
 import { runIsolated } from "./isolation/host.ts";
 import { isDedicatedProcess } from "./isolation/tuning.ts";
+import type { Replica } from "./lifecycle.ts";
 import { checkNodeOptions, type JoinOptions, type ResolvedJoin, resolveJoinOptions } from "./options.ts";
 
 /**
@@ -64,6 +75,15 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
   const machines = await loadMachines(options.machines ?? [], logger);
   const log = await openStorage(dataDir, nodeId, random, logger);
   const delays = delayMonitor(resolved, logger);
+  const openRoutes = (replica: Replica): void =>
+    routes.open({
+      ...assembled,
+      ...replica,
+      credentialStatus: network.credentialStatus,
+      clock,
+      delays,
+      metrics: () => host?.metrics() ?? assembled.metrics(),
+    });
   const assembled = await assembleNode(
     {
       log,
@@ -73,18 +93,14 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
       logger,
       machines,
       hold: holdProcess,
+      renew: async (old) => ({ log: await renewStorage(resolved, old, random, logger) }),
+      renewed: openRoutes,
       stopClient: host?.stopClient,
       warnings: () => delays.warnings(),
     },
     node,
   );
-  routes.open({
-    ...assembled,
-    clock,
-    delays,
-    credentialStatus: network.credentialStatus,
-    metrics: () => host?.metrics() ?? assembled.metrics(),
-  });
+  openRoutes(assembled);
   // A node with test ports cannot be isolated, so a warning would not help.
   if ((options.network ?? options.clock ?? options.random) === undefined) delays.start();
   const stop = (): void => delays.stop();
@@ -109,6 +125,26 @@ function delayMonitor({ isolation, hasPeers, dataDir, node }: ResolvedJoin, logg
     },
     thresholdMs: Math.max(100, node.raft.electionTimeoutMinMs - node.raft.heartbeatMs),
   });
+}
+
+/** See `NodePorts.renew`. The replacement is atomic, so a crash never leaves a directory that could bootstrap. */
+async function renewStorage(
+  { dataDir, nodeId }: ResolvedJoin,
+  old: MemberId,
+  random: Random,
+  logger: Logger,
+): Promise<LogStore> {
+  if (dataDir !== undefined) {
+    const archiveId = `rejoin-${incarnationOf(old)}`;
+    await replaceDirectory(dataDir, { archiveId }, async (staging) => {
+      const log = await openDirectory(staging, { nodeId, random });
+      await log.promise(joinOnly).finally(() => log.close());
+    });
+    logger.warn({}, `Moved the old data to ${archivePath(dataDir, archiveId)}. You can delete it.`);
+  }
+  const log = await openStorage(dataDir, nodeId, random, logger);
+  if (dataDir === undefined) await log.promise(joinOnly);
+  return log;
 }
 
 function openStorage(

@@ -24,6 +24,7 @@ import {
 } from "@quorate/raft";
 import type { CredentialOptions } from "@quorate/transport";
 import { checkListenAddress, formatAddress, parseAddress } from "@quorate/transport/links";
+import { type AutopilotOptions, type AutopilotSettings, resolveAutopilot } from "./autopilot/options.ts";
 import type { MachineSource } from "./hosting/runner.ts";
 import { isCloneable } from "./isolation/link.ts";
 import type { ServerLimits } from "./server/limits.ts";
@@ -34,8 +35,9 @@ export interface JoinOptions extends CredentialOptions {
   /** The node's name, which must stay the same across restarts. It may contain letters, digits, `-` and `_`. */
   readonly id: string;
   /**
-   * The addresses of all 1 to 7 nodes by id, including this one. If omitted, the node forms a single-node
-   * cluster.
+   * The addresses of up to 64 nodes by id. Use the same list on every node. An empty node joins their cluster if it
+   * exists. Otherwise, they bootstrap one once all of them are running. A node that is not listed needs `listen`, and
+   * only joins. If omitted, the node forms a single-node cluster.
    */
   readonly peers?: Readonly<Record<string, string>>;
   /**
@@ -51,10 +53,15 @@ export interface JoinOptions extends CredentialOptions {
    */
   readonly listen?: string;
   /**
-   * With `seeds`: the address at which members and clients reach this node, for example through a proxy or a
-   * container's published port. Default: `listen`. With `peers`, the node advertises its entry in that list.
+   * The address at which members and clients reach this node, for example through a proxy or a
+   * container's published port. Default: this node's address in `peers`, or else `listen`.
    */
   readonly advertise?: string;
+  /**
+   * Autopilot joins empty nodes, maintains the target number of voters and removes dead members. If false, `peers`
+   * only bootstraps, and only `seeds` and `cluster.members` change the membership. Default true.
+   */
+  readonly autopilot?: boolean | AutopilotOptions | undefined;
   /** The directory for the log and snapshots. A single-node cluster without one runs in memory. */
   readonly dataDir?: string;
   /** Keeps all data in memory, for tests. In a multi-node cluster, such a node cannot be restarted. */
@@ -123,6 +130,17 @@ export interface JoinOptions extends CredentialOptions {
   readonly random?: Random;
 }
 
+export interface CloseOptions {
+  /**
+   * Removes the node from the cluster first, unless it is the only member. If that takes more than 5 s, the node logs
+   * a warning and stops anyway. Under autopilot, it joins again at its next start. Default false.
+   */
+  readonly leave?: boolean | undefined;
+}
+
+/** The most nodes that a bootstrap message can list. */
+const maxPeers = 64;
+
 /** See the corresponding fields of `RaftOptions` for details. */
 export interface SnapshotOptions {
   /** Takes a snapshot after this many log entries. Default 100,000. */
@@ -152,8 +170,8 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
       `Invalid node id ${JSON.stringify(id)}. Use 1 to 63 letters, digits, - and _, starting with a letter or digit`,
     );
   }
-  const peers = resolvePeers(id, options.peers);
-  const isSingleNode = peers === undefined || Object.keys(peers).length === 1;
+  const peers = resolvePeers(options);
+  const isSingleNode = peers === undefined || Object.keys(peers).every((name) => name === id);
   if (memory && dataDir !== undefined) {
     throw invalid(`memory and dataDir (${dataDir}) cannot be used together`);
   }
@@ -165,10 +183,20 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
   }
   const raft = resolveRaft(options);
   const seeds = resolveSeeds(options);
+  const listen = resolveListen(id, options, peers);
+  const isListed = peers !== undefined && Object.hasOwn(peers, id);
+  const advertise = resolveAdvertise(
+    options,
+    listen,
+    seeds !== undefined || (peers !== undefined && !isListed),
+  );
+  const isPermanent = dataDir !== undefined && listen !== undefined && parseAddress(listen).port !== 0;
   const node: NodeOptions = {
     id,
-    listen: resolveListen(id, options, peers),
-    peers,
+    listen,
+    advertise,
+    peers: isListed && advertise !== undefined ? { ...peers, [id]: advertise } : peers,
+    autopilot: resolveAutopilot(options.autopilot ?? true, isPermanent),
     raft,
     client: resolveClient(options, raft.electionTimeoutMaxMs),
     ...(seeds === undefined ? {} : { seeds }),
@@ -178,8 +206,8 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
   };
   const { allowedHosts: hosts = [] } = options;
   if (!Array.isArray(hosts)) throw invalid("allowedHosts must be an array");
-  const advertised = peers?.[id] ?? seeds?.advertise;
-  const allowedHosts = advertised === undefined ? hosts : [...hosts, parseAddress(advertised).host];
+  const advertised = [peers?.[id], advertise].filter((address) => address !== undefined);
+  const allowedHosts = [...hosts, ...advertised.map((address) => parseAddress(address).host)];
   const hasPeers = !isSingleNode || seeds !== undefined;
   const isolation = resolveIsolation(options, hasPeers);
   return Object.freeze({ node: Object.freeze(node), nodeId: id, allowedHosts, dataDir, isolation, hasPeers });
@@ -207,17 +235,23 @@ function resolveMinRevision({ minRevision = 0 }: JoinOptions): number {
   throw invalid(`minRevision must be an integer from 0 to ${maxStartRevision}, but is ${minRevision}`);
 }
 
-function resolvePeers(
-  id: string,
-  given: Readonly<Record<string, string>> | undefined,
-): Readonly<Record<string, string>> | undefined {
+function resolvePeers({
+  id,
+  peers: given,
+  listen,
+  autopilot,
+}: JoinOptions): Readonly<Record<string, string>> | undefined {
   if (given === undefined) return undefined;
   const names = Object.keys(given);
-  if (!names.includes(id)) {
-    throw invalid(`peers must include this node (${id}), but lists ${names.join(", ") || "no nodes"}`);
+  const canJoin = autopilot !== false && names.length > 0;
+  if (!names.includes(id) && !(canJoin && listen !== undefined)) {
+    const advice = canJoin ? ". To join as an additional node, set listen" : "";
+    throw invalid(
+      `peers must include this node (${id}), but lists ${names.join(", ") || "no nodes"}${advice}`,
+    );
   }
-  if (names.length > maxVoters)
-    throw invalid(`peers lists ${names.length} nodes; at most ${maxVoters} can vote`);
+  const limit = autopilot === false ? maxVoters : maxPeers;
+  if (names.length > limit) throw invalid(`peers lists ${names.length} nodes, but the limit is ${limit}`);
   const peers: Record<string, string> = {};
   for (const [name, address] of Object.entries(given)) {
     if (!isNodeId(name)) throw invalid(`peers contains the invalid node id ${JSON.stringify(name)}`);
@@ -236,10 +270,8 @@ function resolvePeers(
 }
 
 function resolveSeeds(options: JoinOptions): NodeOptions["seeds"] {
-  const { id, seeds, learner, peers, listen, advertise, dataDir, memory } = options;
+  const { id, seeds, learner, peers, listen, dataDir, memory } = options;
   if (seeds === undefined) {
-    if (advertise !== undefined)
-      throw invalid("advertise requires seeds. Otherwise, set the address in peers");
     if (learner) throw invalid("learner requires seeds, because a learner can only join a running cluster");
     return undefined;
   }
@@ -255,21 +287,32 @@ function resolveSeeds(options: JoinOptions): NodeOptions["seeds"] {
       `listen (${listen}) cannot use port 0 with seeds, because a member must keep its port across restarts`,
     );
   }
+  if (dataDir === undefined && memory !== true) {
+    throw invalid(`Node ${id} requires dataDir to join a cluster`);
+  }
+  const { endpoints } = resolveClientOptions({ endpoints: seeds });
+  return Object.freeze({ endpoints, votes: learner !== true });
+}
+
+/** A node that only joins must tell the members an address, which defaults to `listen`. */
+function resolveAdvertise(
+  { id, advertise, peers = {} }: JoinOptions,
+  listen: string | undefined,
+  onlyJoins: boolean,
+): string | undefined {
+  if (advertise === undefined && !onlyJoins) return undefined;
+  if (listen === undefined) throw invalid("advertise requires listen");
   const address = formatAddress(parseAddress(advertise ?? listen));
   if (/^wss?:\/\/(0\.0\.0\.0|\[::\]):|:0$/.test(address)) {
     throw invalid(
       `Other members cannot connect to ${address}. Set advertise to an address that they can reach`,
     );
   }
-  if (dataDir === undefined && memory !== true) {
-    throw invalid(`Node ${id} requires dataDir to join a cluster`);
-  }
-  const { endpoints } = resolveClientOptions({ endpoints: seeds });
-  return Object.freeze({
-    endpoints,
-    votes: learner !== true,
-    ...(advertise === undefined ? {} : { advertise: address }),
-  });
+  const [owner = id] =
+    Object.entries(peers).find(([, other]) => formatAddress(parseAddress(other)) === address) ?? [];
+  if (owner !== id)
+    throw invalid(`Node ${id} cannot use ${address}, because peers gives that address to ${owner}`);
+  return address;
 }
 
 function resolveListen(
@@ -282,7 +325,7 @@ function resolveListen(
   const { port } = parseAddress(listen);
   if (port === 0 && peers !== undefined) {
     throw invalid(
-      `listen (${listen}) cannot use port 0 with peers, because other nodes connect to ${peers[id]}`,
+      `listen (${listen}) cannot use port 0 with peers, because other nodes connect to ${peers[id] ?? "it"}`,
     );
   }
   checkListenAddress(listen, options);
@@ -382,8 +425,11 @@ export interface NodeOptions {
   readonly seeds?: {
     readonly endpoints: readonly string[];
     readonly votes: boolean;
-    readonly advertise?: string;
   };
+  /** The address of a node that `peers` does not list. Default: the bound address. */
+  readonly advertise?: string | undefined;
+  /** If undefined, autopilot is off. */
+  readonly autopilot?: AutopilotSettings | undefined;
   /** Aborts the waits during startup. */
   readonly signal?: AbortSignal | undefined;
   readonly pid: number;
@@ -403,6 +449,7 @@ const join: OptionNames<JoinOptions> = {
   learner: true,
   listen: true,
   advertise: true,
+  autopilot: true,
   dataDir: true,
   memory: true,
   isolation: true,
@@ -436,9 +483,14 @@ const electionTimeoutMs: OptionNames<NonNullable<JoinOptions["electionTimeoutMs"
   min: true,
   max: true,
 };
+const close: OptionNames<CloseOptions> = { leave: true };
 const transfer: OptionNames<TransferOptions> = { target: true, signal: true };
 
-export const nodeOptions: OptionsByCall = { join, "node.transferLeadership": transfer };
+export const nodeOptions: OptionsByCall = {
+  join,
+  "cluster.close": close,
+  "node.transferLeadership": transfer,
+};
 /** The nested options of `join()`. */
 const nestedOptions: Readonly<Record<"snapshots" | "electionTimeoutMs", OptionsByCall[string]>> = {
   snapshots,

@@ -14,6 +14,7 @@ export { maxPriority, type RaftOptions } from "./node/options.ts";
 export type {
   Applied,
   ChangeOptions,
+  JoinProgress,
   NodeEvent,
   NodeStatus,
   PeerStatus,

@@ -1,7 +1,7 @@
 /** @quorate/raft/internal: unstable exports for other Quorate packages and tests. */
 export { changeMembers, leaveJoint, nextConfiguration, promote } from "./core/configuration.ts";
 export { Applier, type ApplierPorts } from "./node/applier.ts";
-export { type BootstrapPorts, Bootstrapper } from "./node/bootstrap.ts";
+export { type BootstrapPorts, Bootstrapper, joinOnly } from "./node/bootstrap.ts";
 export { CoreDriver, type CoreObserver } from "./node/coreDriver.ts";
 export { PriorityTransfer } from "./node/leadership.ts";
 export { LocalMembership, removalMessage } from "./node/localMembership.ts";
@@ -10,5 +10,5 @@ export { type MachineGate, PeerRegistry } from "./node/peerRegistry.ts";
 export { type BuilderPorts, SnapshotBuilder } from "./node/snapshot/builder.ts";
 export { restoreMachine } from "./node/snapshot/coordinator.ts";
 export { type DownloadPorts, SnapshotDownload } from "./node/snapshot/transfer.ts";
-export { RoleLogger } from "./node/status.ts";
+export { quorumLostWarning, RoleLogger } from "./node/status.ts";
 export { MembershipWaiters, Waiters } from "./node/waiters.ts";

@@ -123,11 +123,16 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
     return { index: asIndex(this.#index), configuration: this.configuration ?? votersOnly([]) };
   }
 
+  joining(): void {}
+
   status(): NodeStatus {
     return {
       member: this.member,
       lifecycle: "initialized",
       notReadyReason: undefined,
+      membership: "voter",
+      discovered: [],
+      initialVoters: 1,
       clusterId: "0123456789abcdef0123456789abcdef",
       role: this.#leads ? "leader" : "follower",
       term: asTerm(this.#term),

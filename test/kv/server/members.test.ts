@@ -1,4 +1,4 @@
-import { handleMemberRequest } from "@quorate/kv/internal";
+import { admit, handleMemberRequest } from "@quorate/kv/internal";
 import {
   asIndex,
   asTerm,
@@ -49,24 +49,47 @@ const withJoiner: Configuration = {
 
 const sameRelease = { supported: 2, required: () => 2 };
 
+function handle(
+  node: ReturnType<typeof leader>,
+  body: typeof request,
+  versions: typeof sameRelease,
+  unreachableMs = 300,
+) {
+  const view = { initialVoters: 1, leader: a.id, healthOf: () => ({ unreachableMs, healthyMs: 0, rank: 0 }) };
+  return handleMemberRequest(node, body, versions, {
+    admit: (configuration, member, votes) =>
+      admit({ ...view, configuration }, member, votes, { replaceAfterMs: 300 }),
+  });
+}
+
 describe("a join request", () => {
   it("adds the node, or replaces the member with the same node id", async () => {
     const b = { id: memberId("b" as NodeId, "00000000000000bb"), address: "ws://127.0.0.1:2" };
     const node = leader(votersOnly([a, b]), { configurationIndex: 0, commitIndex: 9 });
-    await handleMemberRequest(node, request, sameRelease);
+    await handle(node, request, sameRelease);
     expect(node.calls).toEqual([[{ kind: "add", member: joiner, promotes: true }]]);
     const wiped = memberId("b" as NodeId, "00000000000000b2");
-    await handleMemberRequest(node, { ...request, member: wiped }, sameRelease);
+    await handle(node, { ...request, member: wiped }, sameRelease);
     expect(node.calls[1]).toEqual([{ kind: "replace", id: b.id, by: { ...joiner, id: wiped } }]);
+  });
+
+  it("is rejected while a follower with the same node id is reachable", async () => {
+    const node = leader(votersOnly([a, joiner]), { configurationIndex: 0, commitIndex: 9 });
+    const member = memberId("d" as NodeId, "00000000000000d2");
+    await expect(handle(node, { ...request, member }, sameRelease, 299)).rejects.toMatchObject({
+      message: expect.stringContaining('"d" is in use'),
+      retryable: true,
+    });
+    expect(node.calls).toEqual([]);
   });
 
   it("succeeds only after the change is committed", async () => {
     const committed = leader(withJoiner, { configurationIndex: 7, commitIndex: 7 });
-    expect(
-      (await handleMemberRequest(committed, request, sameRelease)).members.map((one) => one.member),
-    ).toContain(joiner.id);
+    expect((await handle(committed, request, sameRelease)).members.map((one) => one.member)).toContain(
+      joiner.id,
+    );
     const open = leader(withJoiner, { configurationIndex: 7, commitIndex: 6 });
-    await expect(handleMemberRequest(open, request, sameRelease)).rejects.toMatchObject({
+    await expect(handle(open, request, sameRelease)).rejects.toMatchObject({
       code: "MEMBERSHIP_CHANGE_REJECTED",
       retryable: true,
       outcome: "none",
@@ -77,14 +100,14 @@ describe("a join request", () => {
   it("updates the address of a learner that has moved", async () => {
     const node = leader(withJoiner, { configurationIndex: 7, commitIndex: 7 });
     const endpoint = "ws://10.0.0.9:7101";
-    await handleMemberRequest(node, { ...request, endpoint }, sameRelease);
+    await handle(node, { ...request, endpoint }, sameRelease);
     expect(node.calls).toEqual([[{ kind: "move", id: joiner.id, address: endpoint }]]);
   });
 
   it("is rejected permanently if the node's version is too old", async () => {
     const node = leader(votersOnly([a]), { configurationIndex: 0, commitIndex: 9 });
     const older = { supported: 1, required: () => 2 };
-    await expect(handleMemberRequest(node, request, older)).rejects.toMatchObject({
+    await expect(handle(node, request, older)).rejects.toMatchObject({
       code: "MEMBERSHIP_CHANGE_REJECTED",
       retryable: false,
       message: expect.stringContaining("supports state machine version 1"),

@@ -63,6 +63,8 @@ export function nodeSpecs(
   return ids.map((id, index) => {
     const endpoint = endpointOf(index);
     const flags = ["--id", id, "--listen", endpoint, "--peers", peers, "--data-dir", resolve(dataDir, id)];
+    // The supervisor expects a fixed set of voters.
+    flags.push("--manual-membership");
     if (minRevision !== undefined) flags.push("--min-revision", String(minRevision));
     return { id, endpoint, args: ["node", ...flags, "--log-level", logLevel] };
   });

@@ -87,6 +87,10 @@ function actionOf(positionals: readonly string[], given: ParsedOptions): Action 
   if (name === "list") return (cluster) => cluster.members.list();
   if (name === "promote" || name === "demote" || name === "remove")
     return (cluster) => cluster.members[name](id, options);
+  if (name === "target") {
+    if (!/^\d{1,3}$/.test(id)) throw new UsageError(`N must be a number of voters, but is "${id}".`);
+    return (cluster) => cluster.members.setTargetVoters(Number(id), options);
+  }
   const address = checkAddress(endpoint, "ENDPOINT");
   return (cluster) => cluster.members.move(id, address, options);
 }
@@ -100,7 +104,7 @@ function changeOptions(given: ParsedOptions): MemberChangeOptions {
   return { ifIndex: Number(text) };
 }
 
-function memberLines({ clusterId, index, members }: MemberList): readonly string[] {
+function memberLines({ clusterId, index, members, targetVoters }: MemberList): readonly string[] {
   const rows = members.map((member) => [
     member.id,
     formatRole(member, members),
@@ -108,7 +112,7 @@ function memberLines({ clusterId, index, members }: MemberList): readonly string
     member.member,
   ]);
   return [
-    `cluster ${clusterId}, membership index ${index}`,
+    `cluster ${clusterId}, membership index ${index}, target voters ${targetVoters}`,
     "",
     ...textTable(["ID", "ROLE", "ENDPOINT", "MEMBER"], rows),
   ];

@@ -15,6 +15,8 @@ import { reportStatus, type SupervisorLink, supervisorLink } from "./supervisorL
 
 /** The process exits after this time even if the node has not closed. No data is lost. */
 const closeTimeoutMs = 2_500;
+/** The additional time for `--leave-on-stop`. See `CloseOptions.leave`. */
+const leaveTimeoutMs = 5_000;
 /** Nodes must exit within two seconds of their supervisor. */
 const orphanedCloseTimeoutMs = 600;
 /** Polling happens only during startup. */
@@ -50,11 +52,11 @@ async function runUntilStopped(
     const starting = openNode(options, logger);
     const first = await Promise.race([starting, stop]);
     if ("kind" in first) {
-      await closeWithin(starting, first, logger);
+      await closeWithin(starting, first, logger, options);
       return exitCodes.done;
     }
     reason = await Promise.race([stop, faultOf(first), ...serve(first, link)]);
-    await closeWithin(starting, reason, logger);
+    await closeWithin(starting, reason, logger, options);
     return exitCodes.done;
   } catch (error) {
     // The node has already logged a fault, but a supervisor still needs the report.
@@ -100,6 +102,7 @@ async function openNode(options: NodeOptions, logger: Logger): Promise<NodeClust
     ...credentials,
     ...(electionTimeoutMs === undefined ? {} : { electionTimeoutMs }),
     ...(heartbeatMs === undefined ? {} : { heartbeatMs }),
+    autopilot: options.autopilot,
     minRevision: options.minRevision,
     ...(priority === undefined ? {} : { priority }),
     ...(snapshots === undefined ? {} : { snapshots }),
@@ -180,11 +183,16 @@ async function reportFailure(
 }
 
 /** Closes the node within the timeout, even if it is still starting. */
-async function closeWithin(cluster: Promise<NodeCluster>, reason: StopReason, logger: Logger): Promise<void> {
+async function closeWithin(
+  cluster: Promise<NodeCluster>,
+  reason: StopReason,
+  logger: Logger,
+  { leaveOnStop: leave }: NodeOptions,
+): Promise<void> {
   if (reason.kind === "fault") throw reason.error;
   logger.info({ why: reason.why }, "stopping");
-  const closing = cluster.then((opened) => opened.close());
-  await Promise.race([closing, afterMs(reason.withinMs)]);
+  const closing = cluster.then((opened) => opened.close({ leave }));
+  await Promise.race([closing, afterMs(reason.withinMs + (leave ? leaveTimeoutMs : 0))]);
 }
 
 function afterMs(delayMs: number): Promise<void> {

@@ -3,7 +3,7 @@
  * file, so the working directory does not matter.
  */
 import { dirname, resolve } from "node:path";
-import type { SnapshotOptions } from "@quorate/kv";
+import type { AutopilotOptions, SnapshotOptions } from "@quorate/kv";
 import { maxPriority } from "@quorate/raft";
 import * as v from "valibot";
 import { UsageError } from "../errors.ts";
@@ -17,6 +17,9 @@ export interface ConfigFile {
   readonly peers?: Readonly<Record<string, string>> | undefined;
   readonly join?: readonly string[] | undefined;
   readonly learner?: boolean | undefined;
+  readonly leaveOnStop?: boolean | undefined;
+  readonly manualMembership?: boolean | undefined;
+  readonly autopilot?: AutopilotOptions | undefined;
   readonly dataDir?: string | undefined;
   readonly logLevel?: string | undefined;
   readonly secretFile?: string | undefined;
@@ -72,6 +75,20 @@ const fields = v.strictObject(
       ),
     ),
     learner: v.optional(v.boolean("must be true or false")),
+    leaveOnStop: v.optional(v.boolean("must be true or false")),
+    manualMembership: v.optional(v.boolean("must be true or false")),
+    autopilot: v.optional(
+      v.strictObject(
+        {
+          deadAfterMs: v.optional(milliseconds),
+          replaceAfterMs: v.optional(milliseconds),
+          stableAfterMs: v.optional(milliseconds),
+          maxSpares: v.optional(wholeNumber(1)),
+          bootstrapDelayMs: v.optional(wholeNumber(0)),
+        },
+        wrongObject("an object"),
+      ),
+    ),
     dataDir: v.optional(text("a directory path")),
     logLevel: v.optional(v.picklist(logLevels, `must be one of ${logLevels.join(", ")}`)),
     secretFile: v.optional(text("a file path")),

@@ -29,6 +29,8 @@ export interface NodeOptions {
   readonly seeds: readonly string[] | undefined;
   readonly advertise: string | undefined;
   readonly learner: boolean;
+  readonly leaveOnStop: boolean | undefined;
+  readonly autopilot: ConfigFile["autopilot"] | false;
   readonly dataDir: string;
   readonly logLevel: LogLevel;
   readonly credentials: CredentialOptions;
@@ -61,8 +63,6 @@ export async function nodeOptions(
   checkScheme(listen, "--listen", tls);
   const advertise = textOption(given, "advertise") ?? file.advertise;
   if (advertise !== undefined) {
-    if (seeds === undefined)
-      throw new UsageError("--advertise requires --join. Otherwise, set the address in --peers.");
     checkScheme(checkAddress(advertise, "--advertise"), "--advertise", tls);
   }
   for (const [peer, address] of Object.entries(peers ?? {})) checkScheme(address, `the peer ${peer}`, tls);
@@ -74,6 +74,8 @@ export async function nodeOptions(
     seeds,
     advertise,
     learner,
+    leaveOnStop: given["leave-on-stop"] === true || file.leaveOnStop,
+    autopilot: given["manual-membership"] === true || file.manualMembership ? false : file.autopilot,
     dataDir: resolve(required(textOption(given, "data-dir") ?? file.dataDir, "--data-dir", "dataDir")),
     logLevel: chooseLogLevel(textOption(given, "log-level") ?? file.logLevel ?? "info"),
     credentials,
@@ -121,10 +123,7 @@ function choosePeers(
   const text = textOption(given, "peers");
   const peers = text === undefined ? file.peers : parsePeers(text, "--peers");
   // Default to a single-node cluster.
-  if (peers === undefined) return { [id]: listen };
-  if (Object.hasOwn(peers, id)) return peers;
-  const names = Object.keys(peers).join(", ");
-  throw new UsageError(`--peers must include this node (${id}), but lists only ${names}.`);
+  return peers ?? { [id]: listen };
 }
 
 function chooseCredentials(

@@ -15,7 +15,15 @@ export interface NodeReport {
   readonly pid: number | null;
   /** Null if the node is unreachable or does not belong to a cluster yet. */
   readonly clusterId: string | null;
-  readonly role: "leader" | "follower" | "candidate" | "recovering" | "uninitialized" | "unreachable";
+  /** A `client` is a replica that holds no data, because the cluster needs no further member. */
+  readonly role:
+    | "leader"
+    | "follower"
+    | "candidate"
+    | "recovering"
+    | "uninitialized"
+    | "client"
+    | "unreachable";
   readonly term: number | null;
   readonly commitIndex: number | null;
   readonly appliedIndex: number | null;
@@ -65,6 +73,10 @@ export interface MemberList {
   /** The log index of this configuration, or 0 for the bootstrap configuration. */
   readonly index: number;
   readonly members: readonly ClusterMember[];
+  /** The number of voters that autopilot maintains. */
+  readonly targetVoters: number;
+  /** The last 64 members that `remove` removed. They cannot join again with their data directories. */
+  readonly removed: readonly string[];
 }
 
 export interface MemberChangeOptions extends RequestOptions {
@@ -76,7 +88,7 @@ export interface MemberChangeOptions extends RequestOptions {
 export type MemberAction = MembershipChange;
 
 /**
- * Lists and changes the cluster's members. To add a node, start it with the `seeds` option.
+ * Lists and changes the cluster's members. To add a node, start it with `peers` or `seeds`.
  *
  * A change resolves when it is committed. `MEMBERSHIP_CHANGE_REJECTED` means that it was not started. If the
  * response is lost, the call rejects with outcome `unknown`; list the members to check.
@@ -84,14 +96,19 @@ export type MemberAction = MembershipChange;
 export interface ClusterMembers {
   /** Returns the current members. The read is linearizable. */
   list(options?: RequestOptions): Promise<MemberList>;
-  /** Promotes a learner to a voter as soon as it has caught up. */
+  /** Promotes a learner to a voter as soon as it has caught up. Autopilot does not demote it. */
   promote(member: string, options?: MemberChangeOptions): Promise<MemberList>;
-  /** Demotes a voter to a learner. */
+  /** Demotes a voter to a learner. Autopilot does not promote it. */
   demote(member: string, options?: MemberChangeOptions): Promise<MemberList>;
   /** Removes a member. The node stops and keeps its data. The last voter cannot be removed. */
   remove(member: string, options?: MemberChangeOptions): Promise<MemberList>;
   /** Changes the address that other nodes use to reach a member. */
   move(member: string, endpoint: string, options?: MemberChangeOptions): Promise<MemberList>;
+  /**
+   * Sets the number of voters that autopilot maintains, from 1 to 7. Autopilot may then also demote the voters that
+   * `promote` added. Resolves before the number is reached.
+   */
+  setTargetVoters(count: number, options?: MemberChangeOptions): Promise<MemberList>;
   /** Applies several changes atomically. */
   change(actions: readonly MemberAction[], options?: MemberChangeOptions): Promise<MemberList>;
 }

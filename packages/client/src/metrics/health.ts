@@ -10,12 +10,24 @@ export interface HealthSources {
   readonly members: MemberList | { readonly problem: string };
   readonly metrics: ClusterMetrics;
   readonly sessionWarnings: readonly string[];
+  /** The address of the embedded node, if there is one. */
+  readonly ownEndpoint: string | undefined;
 }
 
-export function healthOf({ status, members, metrics, sessionWarnings }: HealthSources): ClusterHealth {
+export function healthOf({
+  status,
+  members,
+  metrics,
+  sessionWarnings,
+  ownEndpoint,
+}: HealthSources): ClusterHealth {
   const hasQuorum = !("problem" in members);
   const problems = [
     ...("problem" in members ? [`Cannot reach a quorum: ${members.problem}`] : []),
+    ...membershipProblems(
+      status.nodes.find(({ endpoint }) => endpoint === ownEndpoint),
+      members,
+    ),
     ...metrics.sessions.open.filter(({ remainingMs }) => remainingMs <= 0).map(sessionProblem),
     ...metrics.overdueWork.map(
       ({ name, term, overdueMs }) =>
@@ -43,6 +55,15 @@ export function healthOf({ status, members, metrics, sessionWarnings }: HealthSo
     sessions: metrics.sessions.open,
     leases: metrics.leases.held,
   };
+}
+
+function membershipProblems(own: NodeReport | undefined, list: HealthSources["members"]): readonly string[] {
+  if (own === undefined || own.role === "client" || own.role === "unreachable" || "problem" in list)
+    return [];
+  if (own.clusterId === list.clusterId && list.members.some(({ id }) => id === own.id)) return [];
+  return [
+    [`The embedded node ${own.id} is not a member of the cluster.`, ...own.warnings.slice(-1)].join(" "),
+  ];
 }
 
 function sessionProblem({ id, ttlMs }: SessionMetrics): string {
@@ -144,7 +165,7 @@ function reportOf(endpoint: string, status: ReportedStatus): NodeReport {
 
 function roleOf(status: ReportedStatus): NodeReport["role"] {
   if (status.lifecycle === "closed") return "unreachable";
-  if (status.lifecycle === "uninitialized") return "uninitialized";
+  if (status.lifecycle === "uninitialized" || status.lifecycle === "client") return status.lifecycle;
   if (status.lifecycle === "metadataLost" || status.recovering) return "recovering";
   return status.role === "preCandidate" ? "candidate" : status.role;
 }

@@ -114,7 +114,9 @@ function render(
 }
 
 function notReadyReason(status: NodeStatus): string | undefined {
+  if (status.membership === "client") return undefined;
   if (status.notReadyReason !== undefined) return status.notReadyReason;
+  if (status.membership === "none") return "This node is not a member of its cluster.";
   if (status.leader === undefined) return "This node has no leader.";
   if (status.isBehind) return "This node is receiving a snapshot.";
   const lag = status.commitIndex - status.appliedIndex;

@@ -13,13 +13,8 @@ import {
   pauseFor,
 } from "@quorate/client/internal";
 import { ConnectionRefusedError, type Network, type NodeStatus, QuorateError } from "@quorate/raft";
-import {
-  type NodeCluster,
-  type NodeControl,
-  publicClient,
-  stoppedMessage,
-  withLoopback,
-} from "../assembleNode.ts";
+import { type NodeCluster, type NodeControl, publicClient, withLoopback } from "../assembleNode.ts";
+import { stoppedMessage } from "../lifecycle.ts";
 import type { JoinOptions } from "../options.ts";
 import { decode, Link } from "./link.ts";
 import type { HostMethods, NodeMethods, Started } from "./methods.ts";

@@ -57,8 +57,9 @@ export async function recoverDirectory(
   const path = resolve(directory);
   const old = await readDirectoryStore(path);
   const { nodeId, incarnation } = old.identity;
-  const archive = archivePath(path, incarnation);
-  return replaceDirectory(path, { archiveId: incarnation }, async (made) => {
+  const archiveId = `recovery-${incarnation}`;
+  const archive = archivePath(path, archiveId);
+  return replaceDirectory(path, { archiveId }, async (made) => {
     const first = {
       directory: made,
       nodeId,

@@ -22,6 +22,8 @@ import {
   type Steps,
   type WorkQueue,
 } from "@quorate/raft";
+import { Autopilot } from "../autopilot/autopilot.ts";
+import type { AutopilotSettings } from "../autopilot/options.ts";
 import type { Applied } from "../machine/index.ts";
 import { AccessControl } from "./access/accessControl.ts";
 import { AuditLog } from "./access/audit.ts";
@@ -56,6 +58,8 @@ export interface ServerOptions {
   readonly minRevision?: number | undefined;
   /** See `NodePorts.warnings`. */
   readonly warnings?: (() => readonly string[]) | undefined;
+  /** If undefined, only operators and join requests change the membership. */
+  readonly autopilot?: AutopilotSettings | undefined;
   readonly heartbeatMs: number;
   readonly electionTimeoutMinMs: number;
   readonly electionTimeoutMaxMs: number;
@@ -120,6 +124,7 @@ class Server implements ClientServer {
   readonly #leaseTimers: LeaseTimers;
   readonly #keyExpirer: KeyExpirer;
   readonly #upgrade: MachineUpgrade;
+  readonly #autopilot: Autopilot;
   readonly #watches: WatchService;
   readonly #connections: Set<ClientConnection> = new Set();
   readonly #shared: SharedCapacity;
@@ -138,6 +143,7 @@ class Server implements ClientServer {
     this.leaseStats = new LeaseStats(clock, logger);
     this.#upgrade = new MachineUpgrade({ node, host, clock, logger });
     this.#keyExpirer = new KeyExpirer({ node, clock, logger, store: host.store });
+    this.#autopilot = new Autopilot(ports, options);
     this.#leaseTimers = new LeaseTimers(
       {
         node,
@@ -173,6 +179,7 @@ class Server implements ClientServer {
         checker,
         leaseStats: this.leaseStats,
         upgrade: this.#upgrade,
+        autopilot: this.#autopilot,
       },
       { ...options, minSessionTtlMs },
     );
@@ -207,6 +214,7 @@ class Server implements ClientServer {
     this.#leaseTimers.begin(term);
     this.#keyExpirer.begin(term);
     this.#upgrade.leadershipGained(term);
+    this.#autopilot.start();
     this.leaseStats.leadershipGained();
   }
 
@@ -215,6 +223,7 @@ class Server implements ClientServer {
     this.#leaseTimers.end();
     this.#keyExpirer.end();
     this.#upgrade.leadershipLost();
+    this.#autopilot.stop();
     this.#waits.leadershipLost();
   }
 
@@ -299,6 +308,7 @@ class Server implements ClientServer {
     this.#isClosed = true;
     this.sessionExpirer.stop();
     this.#upgrade.stop();
+    this.#autopilot.stop();
     this.#leaseTimers.end();
     this.#cancelDeadlines?.();
     for (const connection of [...this.#connections]) connection.close(reason);

@@ -18,11 +18,12 @@ import type {
 } from "./messages.ts";
 
 /** Positions are sent on the wire. Append only. */
-const changeKinds = ["promote", "demote", "remove", "move"] as const;
+const changeKinds = ["promote", "demote", "remove", "move", "leave", "setTargetVoters"] as const;
 const memberRoles: readonly MemberReport["role"][] = ["voter", "learner"];
 
 export function memberChangeToWire(change: MembershipChange): unknown[] {
   const kind = changeKinds.indexOf(change.kind);
+  if (change.kind === "setTargetVoters") return [kind, change.count];
   return change.kind === "move" ? [kind, change.member, change.endpoint] : [kind, change.member];
 }
 
@@ -34,6 +35,8 @@ function changeFromWire(value: unknown): MembershipChange | undefined {
   if (!Array.isArray(value)) return undefined;
   const [position, member, endpoint]: readonly unknown[] = value;
   const kind = enumAt(changeKinds, position);
+  if (kind === "setTargetVoters")
+    return isTuple(value, 2) && isInteger(value[1], 0) ? { kind, count: value[1] } : undefined;
   if (!isText(member, maxIdChars)) return undefined;
   switch (kind) {
     case undefined:
@@ -41,6 +44,7 @@ function changeFromWire(value: unknown): MembershipChange | undefined {
     case "promote":
     case "demote":
     case "remove":
+    case "leave":
       return isTuple(value, 2) ? { kind, member } : undefined;
     case "move":
       return isTuple(value, 3) && isText(endpoint, maxEndpointChars) ? { kind, member, endpoint } : undefined;
@@ -49,16 +53,26 @@ function changeFromWire(value: unknown): MembershipChange | undefined {
   }
 }
 
-export function membershipToWire({ clusterId, index, members }: MembershipReport): unknown[] {
-  return [clusterId, index, members.slice(0, maxReportedMembers).map(memberToWire)];
+export function membershipToWire({
+  clusterId,
+  index,
+  members,
+  targetVoters,
+  removed,
+}: MembershipReport): unknown[] {
+  return [clusterId, index, members.slice(0, maxReportedMembers).map(memberToWire), targetVoters, removed];
 }
 
 export function membershipFromWire(value: unknown): MembershipReport | undefined {
-  if (!isTuple(value, 3)) return undefined;
-  const [clusterId, index] = value;
+  if (!isTuple(value, 5)) return undefined;
+  const [clusterId, index, , targetVoters] = value;
   const members = decodeArray(value[2], maxReportedMembers, memberFromWire);
   if (!isText(clusterId, maxIdChars) || !isInteger(index, 0) || members === undefined) return undefined;
-  return { clusterId, index, members };
+  const removed = decodeArray(value[4], maxReportedMembers, (id) =>
+    isText(id, maxIdChars) ? id : undefined,
+  );
+  if (!isInteger(targetVoters, 0) || removed === undefined) return undefined;
+  return { clusterId, index, members, targetVoters, removed };
 }
 
 function memberToWire(report: MemberReport): unknown[] {

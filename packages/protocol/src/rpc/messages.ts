@@ -128,6 +128,9 @@ export type LeaseRequest =
 /** `member` is a node id. If two members share an id, it includes the incarnation. */
 export type MembershipChange =
   | { readonly kind: "promote" | "demote" | "remove"; readonly member: string }
+  /** Like `remove`, but the node joins again if it keeps running or restarts. */
+  | { readonly kind: "leave"; readonly member: string }
+  | { readonly kind: "setTargetVoters"; readonly count: number }
   | { readonly kind: "move"; readonly member: string; readonly endpoint: string };
 
 export interface Request {
@@ -162,13 +165,17 @@ export interface MembershipReport {
   readonly clusterId: string;
   readonly index: number;
   readonly members: readonly MemberReport[];
+  readonly targetVoters: number;
+  /** The members that an operator removed most recently. */
+  readonly removed: readonly string[];
 }
 
 /** A node's local view of itself and the cluster. */
 export interface ReportedStatus {
   readonly id: string;
   readonly pid: number;
-  readonly lifecycle: "uninitialized" | "metadataLost" | "initialized" | "closed";
+  /** `client`: uninitialized, because the cluster needs no further member. */
+  readonly lifecycle: "uninitialized" | "metadataLost" | "initialized" | "closed" | "client";
   /** Empty while the node is uninitialized. */
   readonly clusterId: string;
   readonly role: "follower" | "preCandidate" | "candidate" | "leader";

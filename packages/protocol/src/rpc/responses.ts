@@ -87,6 +87,7 @@ const lifecycles: readonly ReportedStatus["lifecycle"][] = [
   "metadataLost",
   "initialized",
   "closed",
+  "client",
 ];
 const roles: readonly ReportedStatus["role"][] = ["follower", "preCandidate", "candidate", "leader"];
 

@@ -8,7 +8,9 @@ import { unreachable } from "./invariant.ts";
 import { membersOf } from "./quorum.ts";
 import {
   type Configuration,
+  type Directives,
   isMemberId,
+  isNodeId,
   type Learner,
   type Member,
   type MemberId,
@@ -30,7 +32,8 @@ export type MemberChange =
   | { readonly kind: "remove"; readonly id: MemberId }
   /** Adds `by` as a learner. The step that promotes it also removes `id`. */
   | { readonly kind: "replace"; readonly id: MemberId; readonly by: Member }
-  | { readonly kind: "move"; readonly id: MemberId; readonly address: string };
+  | { readonly kind: "move"; readonly id: MemberId; readonly address: string }
+  | { readonly kind: "setDirectives"; readonly directives: Directives };
 
 export type MemberChangeRefusal =
   /** The node is already a member. */
@@ -46,6 +49,7 @@ export type MemberChangeRefusal =
 interface Draft {
   voters: Member[];
   learners: Learner[];
+  directives?: Directives;
 }
 
 /** Applies all changes atomically. Neither the input nor the result is a joint configuration. */
@@ -53,7 +57,11 @@ export function changeMembers(
   configuration: Configuration,
   changes: readonly MemberChange[],
 ): Configuration | MemberChangeRefusal {
-  const draft: Draft = { voters: [...configuration.voters], learners: [...configuration.learners] };
+  const draft: Draft = {
+    ...configuration,
+    voters: [...configuration.voters],
+    learners: [...configuration.learners],
+  };
   if (changes.length === 0) return "unchanged";
   for (const change of changes) {
     const refusal = applyChange(draft, change);
@@ -63,7 +71,7 @@ export function changeMembers(
   if (voters.length === 0) return "noVoterLeft";
   const voting = voters.length + learners.filter((one) => one.promotes && one.replaces === undefined).length;
   if (voting > maxVoters || learners.length > maxLearners) return "tooManyMembers";
-  return { voters, outgoing: [], learners };
+  return { ...draft, outgoing: [] };
 }
 
 function applyChange(draft: Draft, change: MemberChange): MemberChangeRefusal | undefined {
@@ -80,6 +88,9 @@ function applyChange(draft: Draft, change: MemberChange): MemberChangeRefusal | 
       return replace(draft, change.id, change.by);
     case "move":
       return move(draft, change.id, change.address);
+    case "setDirectives":
+      draft.directives = change.directives;
+      return undefined;
     default:
       return unreachable(change);
   }
@@ -174,6 +185,7 @@ export function admission(
 export function promote(configuration: Configuration, learner: Learner): Configuration {
   const staying = configuration.voters.filter((voter) => voter.id !== learner.replaces);
   return {
+    ...configuration,
     voters: [...staying, plain(learner)],
     outgoing: [],
     learners: configuration.learners.filter((other) => other.id !== learner.id),
@@ -195,8 +207,8 @@ function missingFrom(these: readonly Member[], those: readonly Member[]): number
 }
 
 /** Returns the configuration that follows a joint one. */
-export function leaveJoint({ voters, learners }: Configuration): Configuration {
-  return { voters, outgoing: [], learners };
+export function leaveJoint(configuration: Configuration): Configuration {
+  return { ...configuration, outgoing: [] };
 }
 
 // Encodes a configuration for `configuration` entries and the bootstrap record.
@@ -206,11 +218,12 @@ export function leaveJoint({ voters, learners }: Configuration): Configuration {
 
 const maxAddressLength = 512;
 
-export function encodeConfiguration({ voters, outgoing, learners }: Configuration): Uint8Array {
+export function encodeConfiguration({ voters, outgoing, learners, directives }: Configuration): Uint8Array {
   const value = {
     voters: voters.map(plainMember),
     ...(outgoing.length === 0 ? {} : { outgoing: outgoing.map(plainMember) }),
     ...(learners.length === 0 ? {} : { learners: learners.map(plainLearner) }),
+    ...(directives === undefined ? {} : { directives: plainDirectives(directives) }),
   };
   const text = JSON.stringify(value).replace(/[^ -~]/g, escapeUnit);
   const bytes = new Uint8Array(text.length);
@@ -226,6 +239,10 @@ function plainLearner({ id, address, promotes, replaces }: Learner): Record<stri
   return { id, address, promotes, ...(replaces === undefined ? {} : { replaces }) };
 }
 
+function plainDirectives({ targetVoters, pinnedVoters, pinnedLearners, removed }: Directives): Directives {
+  return { targetVoters, pinnedVoters, pinnedLearners, removed };
+}
+
 /** Returns undefined if the bytes are not a valid configuration. */
 export function decodeConfiguration(bytes: Uint8Array): Configuration | undefined {
   let text = "";
@@ -234,13 +251,30 @@ export function decodeConfiguration(bytes: Uint8Array): Configuration | undefine
     text += String.fromCharCode(byte);
   }
   const value = parse(text);
-  if (!isRecord(value) || !hasOnly(value, ["voters", "outgoing", "learners"])) return undefined;
+  if (!isRecord(value) || !hasOnly(value, ["voters", "outgoing", "learners", "directives"])) return undefined;
   const voters = asList(value.voters, asMember);
   const outgoing = value.outgoing === undefined ? [] : asList(value.outgoing, asMember);
   const learners = value.learners === undefined ? [] : asList(value.learners, asLearner);
   if (voters === undefined || outgoing === undefined || learners === undefined) return undefined;
   const learnerIds = new Set(learners.map((learner) => learner.id));
-  return voters.some((voter) => learnerIds.has(voter.id)) ? undefined : { voters, outgoing, learners };
+  if (voters.some((voter) => learnerIds.has(voter.id))) return undefined;
+  if (value.directives === undefined) return { voters, outgoing, learners };
+  const directives = asDirectives(value.directives);
+  return directives && { voters, outgoing, learners, directives };
+}
+
+function asDirectives(value: unknown): Directives | undefined {
+  if (!isRecord(value) || !hasOnly(value, ["targetVoters", "pinnedVoters", "pinnedLearners", "removed"]))
+    return undefined;
+  const { targetVoters, pinnedVoters, pinnedLearners, removed } = value;
+  if (typeof targetVoters !== "number" || !Number.isInteger(targetVoters) || targetVoters < 0)
+    return undefined;
+  if (!areIds(pinnedVoters, isNodeId) || !areIds(pinnedLearners, isNodeId)) return undefined;
+  return areIds(removed, isMemberId) ? { targetVoters, pinnedVoters, pinnedLearners, removed } : undefined;
+}
+
+function areIds<Id extends string>(value: unknown, isId: (text: string) => text is Id): value is Id[] {
+  return Array.isArray(value) && value.every((item) => typeof item === "string" && isId(item));
 }
 
 /** Returns undefined if the list is empty or contains a malformed or duplicate member. */

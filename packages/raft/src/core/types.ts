@@ -58,6 +58,19 @@ export interface Configuration {
    */
   readonly outgoing: readonly Member[];
   readonly learners: readonly Learner[];
+  /** Absent until an operator changes the membership. The core replicates this field but does not act on it. */
+  readonly directives?: Directives;
+}
+
+/** The decisions of operators, which automatic membership changes must respect. Lists have the oldest item first. */
+export interface Directives {
+  /** The number of voters to maintain, or 0 for the default. */
+  readonly targetVoters: number;
+  /** The nodes that an operator made voters or learners. They keep that role in later incarnations. */
+  readonly pinnedVoters: readonly NodeId[];
+  readonly pinnedLearners: readonly NodeId[];
+  /** The members that an operator removed. */
+  readonly removed: readonly MemberId[];
 }
 
 /** A configuration and the index of the entry that set it. The bootstrap configuration has index 0. */

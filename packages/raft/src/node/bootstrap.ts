@@ -7,6 +7,7 @@
  *
  * Messages may be lost, so they are repeated until a response arrives.
  */
+import { maxVoters } from "../core/configuration.ts";
 import { unreachable } from "../core/invariant.ts";
 import { votersOnly } from "../core/quorum.ts";
 import { type Configuration, type Member, type MemberId, type NodeId, nodeIdOf } from "../core/types.ts";
@@ -29,6 +30,8 @@ export interface BootstrapPorts {
   readonly peers: readonly PeerAddress[];
   /** Id of the cluster that this node was added to. If set, the node never bootstraps a new cluster. */
   readonly joins: string | undefined;
+  /** See `StartOptions.autoJoin`. Default: 0. */
+  readonly delayMs?: number | undefined;
   readonly clock: Clock;
   readonly electionTimeoutMaxMs: number;
   /** Returns true if the member is in the effective configuration. Called only on an initialized node. */
@@ -39,6 +42,12 @@ export interface BootstrapPorts {
   warn(message: string, peer: NodeId): void;
   failed(error: unknown): void;
 }
+
+/**
+ * A coordinator that does not exist. A directory that is promised to it never takes part in a bootstrap, and can only
+ * join an existing cluster.
+ */
+export const joinOnly: MemberId = "existing-cluster.0000000000000000" as MemberId;
 
 const repeatMs = 200;
 /** How many election timeouts a joining node waits for the bootstrap record. This leaves time for an election. */
@@ -53,18 +62,52 @@ export class Bootstrapper {
   #cancelWait: Cancel | undefined;
   #cancelRepeat: Cancel | undefined;
   #isStopped = false;
+  #cancelDelay: Cancel | undefined;
+  #joins: string | undefined;
+  #isJoinOnly: boolean;
 
   constructor(ports: BootstrapPorts) {
     this.#ports = ports;
+    this.#joins = ports.joins;
+    const { lifecycle } = ports.log;
+    const isMarked = lifecycle.kind === "uninitialized" && lifecycle.promisedTo === joinOnly;
+    this.#isJoinOnly = isMarked || ports.delayMs === Number.POSITIVE_INFINITY;
+  }
+
+  get isJoinOnly(): boolean {
+    return this.#isJoinOnly;
+  }
+
+  /**
+   * Records that a cluster exists, so that this directory never bootstraps another one. `joins` is the cluster's id
+   * once it has added this node.
+   */
+  clusterExists(joins?: string): void {
+    const { log, failed } = this.#ports;
+    if (log.lifecycle.kind !== "uninitialized" || this.#isInitializing || this.#isStopped) return;
+    this.#isJoinOnly = true;
+    this.#joins = joins ?? this.#joins;
+    if (log.lifecycle.promisedTo !== undefined) return;
+    // A refusal means that an earlier promise already rules out every other coordinator.
+    log.promise(joinOnly).catch((error: unknown) => isRefusal(error) || failed(error));
   }
 
   start(): void {
+    const { clock, delayMs = 0 } = this.#ports;
+    if (delayMs > 0 && this.#isCoordinator()) {
+      this.#cancelDelay = clock.after(delayMs, () => {
+        this.#cancelDelay = undefined;
+        this.#sendToAll();
+        this.#commitIfAllPromised();
+      });
+    }
     this.#commitIfAllPromised();
     this.#startJoinTimeout();
   }
 
   stop(): void {
     this.#isStopped = true;
+    this.#cancelDelay?.();
     this.#cancelWait?.();
     this.#cancelRepeat?.();
   }
@@ -180,6 +223,7 @@ export class Bootstrapper {
     if (lifecycle.kind === "metadataLost")
       return "it lost its cluster metadata and must get it from an existing member.";
     if (this.#ports.joins !== undefined) return `it is joining cluster ${this.#ports.joins}.`;
+    if (this.#isJoinOnly) return "it has found an existing cluster, and can only join that one.";
     if (!sameNodes(peers, proposedPeers)) {
       return `its peers are ${list(peers)}, but the coordinator's are ${list(proposedPeers)}. Give every node the same peers.`;
     }
@@ -207,7 +251,11 @@ export class Bootstrapper {
       if (id === undefined) return;
       voters.push({ id, address });
     }
-    this.#initialize({ clusterId: randomHex(random, 32), configuration: votersOnly(voters) });
+    // Any further peers join after the bootstrap.
+    this.#initialize({
+      clusterId: randomHex(random, 32),
+      configuration: votersOnly(voters.slice(0, maxVoters)),
+    });
   }
 
   /**
@@ -222,7 +270,7 @@ export class Bootstrapper {
     // A member that joined later is not in the bootstrap configuration, so it can only compare the cluster
     // id.
     const isOwn = log.lifecycle.kind === "metadataLost" && log.lifecycle.clusterId === clusterId;
-    if (isOwn || this.#ports.joins === clusterId || hasVoter(bootstrap.configuration, self))
+    if (isOwn || this.#joins === clusterId || hasVoter(bootstrap.configuration, self))
       this.#initialize(bootstrap);
   }
 
@@ -248,6 +296,8 @@ export class Bootstrapper {
     return (
       this.#ports.log.lifecycle.kind === "uninitialized" &&
       this.#ports.joins === undefined &&
+      !this.#isJoinOnly &&
+      this.#cancelDelay === undefined &&
       this.#ports.peers[0]?.nodeId === nodeIdOf(this.#ports.self)
     );
   }

@@ -53,6 +53,6 @@ export class LocalMembership {
 export function removalMessage(member: MemberId, clusterId: string, evidence: string): string {
   return (
     `${member} was removed from cluster ${clusterId}: ${evidence}. It cannot rejoin with this data directory. ` +
-    "To add it again, empty the directory and start it with the address of a member in the seeds option."
+    "To add it again, empty the directory and start it again."
   );
 }

@@ -45,6 +45,7 @@ import { PeerRegistry } from "./peerRegistry.ts";
 import type {
   Applied,
   ChangeOptions,
+  JoinProgress,
   NodeEvent,
   NodeStatus,
   RaftNode,
@@ -69,6 +70,12 @@ export interface StartOptions<Result> {
    * of bootstrapping, and `peers` lists only this node. Ignored if the node is already initialized.
    */
   readonly joins?: string;
+  /**
+   * Set if the caller makes an uninitialized node join when its cluster already exists, and reports that through
+   * `joining`. The coordinator first waits `bootstrapDelayMs` for a member of such a cluster to contact it. With
+   * `Infinity`, the node only joins, and `peers` need not list it. `peers` may list more nodes than can vote.
+   */
+  readonly autoJoin?: { readonly bootstrapDelayMs: number } | undefined;
   /** The address that this node advertises. */
   readonly address: string;
   /** An open log store for `nodeId`. The node closes it. */
@@ -115,11 +122,11 @@ export function startNode<Result>(options: StartOptions<Result>): RaftNode<Resul
   return node;
 }
 
-function resolvePeers(options: {
-  nodeId: string;
-  peers: Readonly<Record<string, string>>;
-}): readonly PeerAddress[] {
-  const { nodeId, peers } = options;
+function resolvePeers({
+  nodeId,
+  peers,
+  autoJoin,
+}: Pick<StartOptions<unknown>, "nodeId" | "peers" | "autoJoin">): readonly PeerAddress[] {
   const names = Object.keys(peers).sort();
   for (const name of [nodeId, ...names]) {
     if (!isNodeId(name)) {
@@ -130,13 +137,13 @@ function resolvePeers(options: {
       );
     }
   }
-  if (!names.includes(nodeId)) {
+  if (!names.includes(nodeId) && autoJoin?.bootstrapDelayMs !== Number.POSITIVE_INFINITY) {
     throw new QuorateError(
       "INVALID_OPTIONS",
       `peers must include this node (${nodeId}), but lists ${names.join(", ") || "no nodes"}.`,
     );
   }
-  if (names.length > maxVoters) {
+  if (names.length > maxVoters && autoJoin === undefined) {
     throw new QuorateError(
       "INVALID_OPTIONS",
       `${names.length} nodes are listed, but at most ${maxVoters} can vote.`,
@@ -155,6 +162,8 @@ interface RunningOptions<Result>
   readonly observer: CoreObserver;
 }
 
+const searching = "This node is not a member yet. It is looking for the leader of its existing cluster.";
+
 class RunningNode<Result> implements RaftNode<Result> {
   readonly member: MemberId;
   readonly scheduler: Scheduler;
@@ -171,6 +180,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   readonly #localMembership: LocalMembership;
   readonly #warnings: Warnings;
   readonly #roles: RoleLogger;
+  #join: JoinProgress | undefined;
   #closing: Promise<void> | undefined;
   #settleClosed!: { resolve(): void; reject(error: QuorateError): void };
 
@@ -185,10 +195,16 @@ class RunningNode<Result> implements RaftNode<Result> {
     this.closed.catch(() => {});
     this.#roles = new RoleLogger(options.logger);
     this.#warnings = new Warnings((message) => options.logger.warn({ member: this.member }, message));
-    this.#peers = new PeerRegistry(options.log, options.self, options.configuredPeers, {
-      required: () => options.machine.versions?.required ?? 1,
-      warn: (message, peer) => this.#warnings.add(message, peer),
-    });
+    this.#peers = new PeerRegistry(
+      options.log,
+      options.self,
+      options.configuredPeers,
+      {
+        required: () => options.machine.versions?.required ?? 1,
+        warn: (message, peer) => this.#warnings.add(message, peer),
+      },
+      options.autoJoin !== undefined,
+    );
     this.#rollback = new RollbackGuard({
       log: options.log,
       runId: randomHex(options.random, 16),
@@ -213,6 +229,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       self: options.self,
       peers: options.configuredPeers,
       joins: options.joins,
+      delayMs: options.autoJoin?.bootstrapDelayMs,
       clock: options.clock,
       electionTimeoutMaxMs: options.resolved.electionTimeoutMaxMs,
       isMember: (member) => this.#peers.isMember(member),
@@ -232,6 +249,7 @@ class RunningNode<Result> implements RaftNode<Result> {
     if (lifecycle.kind === "initialized") this.#run();
     else transport.setPeers(this.#peers.targets());
     this.#bootstrapper.start();
+    if (this.#bootstrapper.isJoinOnly) this.joining({ reason: searching, members: [] });
     logger.info(
       { member: this.member, lifecycle: lifecycle.kind, bootCount: log.bootCount },
       "The node started.",
@@ -275,6 +293,16 @@ class RunningNode<Result> implements RaftNode<Result> {
     return this.#leadership.retire();
   }
 
+  joining(progress: JoinProgress): void {
+    const { log, transport, configuredPeers } = this.#options;
+    if (log.lifecycle.kind !== "uninitialized") return;
+    this.#join = progress;
+    this.#bootstrapper.clusterExists(progress.addedTo);
+    // The members refuse this node until they have added it, and then they dial it.
+    transport.setPeers([]);
+    for (const { nodeId } of configuredPeers) this.#warnings.clear(nodeId);
+  }
+
   status(): NodeStatus {
     return nodeStatus({
       member: this.member,
@@ -283,6 +311,7 @@ class RunningNode<Result> implements RaftNode<Result> {
       peers: this.#peers,
       ownAddress: this.#options.address,
       own: this.#localMembership,
+      join: this.#join,
       warnings: this.#warnings.messages,
       closed: this.#closing !== undefined,
     });
@@ -329,7 +358,9 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #admit(peer: PeerHello): Refusal | undefined {
+    this.#peers.recordIncarnation(peer);
     const refusal = this.#peers.validate(peer);
+    if (refusal !== undefined && this.#precedesJoin(refusal)) return refusal;
     if (refusal !== undefined) {
       this.#options.logger.warn(
         { peer: peer.member, code: refusal.code },
@@ -339,8 +370,27 @@ class RunningNode<Result> implements RaftNode<Result> {
       return refusal;
     }
     this.#peers.recordHello(peer);
+    if (peer.clusterId !== undefined) this.#contactedBy(peer);
     if (this.#peers.isUnknownPeer(peer.member)) this.#retarget();
     return undefined;
+  }
+
+  /** Returns true for a refusal that needs no warning, because the refused node is about to join. */
+  #precedesJoin({ code }: Refusal): boolean {
+    return this.#options.autoJoin !== undefined && (code === "notMember" || code === "otherIncarnation");
+  }
+
+  /** A hello from a member proves that the cluster exists, and may be the only source of its address. */
+  #contactedBy({ member, address }: PeerHello): void {
+    if (this.#options.autoJoin === undefined || this.#options.log.lifecycle.kind !== "uninitialized") return;
+    const nodeId = nodeIdOf(member);
+    const others = this.#join?.members.filter((other) => other.nodeId !== nodeId) ?? [];
+    this.#join = {
+      reason: searching,
+      ...this.#join,
+      members: [{ nodeId, address }, ...others.slice(0, maxVoters)],
+    };
+    this.#bootstrapper.clusterExists();
   }
 
   #retarget(): void {
@@ -392,7 +442,7 @@ class RunningNode<Result> implements RaftNode<Result> {
   }
 
   #refusedBy(node: NodeId, refusal: Refusal): void {
-    if (isTransient(refusal)) return;
+    if (isTransient(refusal) || this.#precedesJoin(refusal)) return;
     this.#warnings.add(`${node} refused this node: ${refusal.reason}`, node);
     if (refusal.code !== "rolledBack") return;
     this.#rollback.reportedBy(node, refusal.reason);
@@ -401,6 +451,7 @@ class RunningNode<Result> implements RaftNode<Result> {
 
   #onInitialized(bootstrap: BootstrapRecord): void {
     if (this.#closing !== undefined) return;
+    this.#join = undefined;
     this.#run();
     this.#emit({ kind: "initialized", clusterId: bootstrap.clusterId });
   }

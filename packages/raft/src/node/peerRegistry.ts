@@ -4,7 +4,7 @@
  * `validate` checks a hello before any frame from the peer is decoded. It has no side effects.
  */
 import type { MembershipView } from "../core/contract.ts";
-import { isMember, membersOf } from "../core/quorum.ts";
+import { hasQuorum, isMember, membersOf } from "../core/quorum.ts";
 import {
   type Configuration,
   incarnationOf,
@@ -35,13 +35,18 @@ export class PeerRegistry {
   #view: MembershipView | undefined;
   /** Peers that have sent nothing since a connection ended. They are dialled only while they are members. */
   readonly #disconnected = new Set<MemberId>();
+  /** The members whose node last presented an empty directory. */
+  readonly #wiped = new Set<MemberId>();
+  readonly #dialsCoordinators: boolean;
 
   constructor(
     log: LogStore,
     self: MemberId,
     configured: readonly PeerAddress[],
     gate: MachineGate = { required: () => 1, warn: () => {} },
+    dialsCoordinators: boolean = false,
   ) {
+    this.#dialsCoordinators = dialsCoordinators;
     this.#gate = gate;
     this.#log = log;
     this.#self = self;
@@ -50,6 +55,7 @@ export class PeerRegistry {
 
   membershipChanged(view: MembershipView): void {
     this.#view = view;
+    for (const id of this.#wiped) if (!this.isMember(id)) this.#wiped.delete(id);
   }
 
   /**
@@ -137,14 +143,14 @@ export class PeerRegistry {
     if (known === undefined) {
       return refuse(
         "notMember",
-        `${name} is not a member of cluster ${clusterId}. To add it, start it with the address of a member in the seeds option`,
+        `${name} is not a member of cluster ${clusterId}. It must join through a member first`,
       );
     }
     return refuse(
       "otherIncarnation",
       `the data directory of ${name} is new or was wiped (incarnation ${incarnationOf(peer.member)}, expected ` +
         `${incarnationOf(known.id)}), so it lacks the member's votes and log entries. Restore the original directory, ` +
-        "or replace the member by starting it with the address of another member in the seeds option",
+        "or let it join through another member, which replaces the old incarnation",
     );
   }
 
@@ -163,6 +169,22 @@ export class PeerRegistry {
         `${peer.bootCount} and write ${peer.sequence}, but an earlier run reached boot count ${watermark.bootCount} and write ` +
         `${watermark.sequence}. Start it with its most recent data directory, and do not use this copy again`,
     );
+  }
+
+  /** Records whether the hello, which may be refused, shows that a member's directory was wiped. */
+  recordIncarnation(peer: PeerHello): void {
+    for (const { id } of this.#members) {
+      if (nodeIdOf(id) !== nodeIdOf(peer.member)) continue;
+      // An initialized peer that is not a member here may only show that this node's log is outdated.
+      if (id !== peer.member && (peer.clusterId === undefined || this.isMember(peer.member)))
+        this.#wiped.add(id);
+      else this.#wiped.delete(id);
+    }
+  }
+
+  /** Returns true if the voters that may still have their data are not a quorum. */
+  isQuorumWiped(): boolean {
+    return this.#configuration !== undefined && !hasQuorum(this.#configuration, (id) => !this.#wiped.has(id));
   }
 
   /** Records the hello of an admitted peer. */
@@ -232,7 +254,7 @@ export class PeerRegistry {
     const own = nodeIdOf(this.#self);
     const addresses = new Map<NodeId, string[]>();
     const members = this.#targetMembers()?.flatMap((member) => this.#addressesOf(member)) ?? this.#configured;
-    for (const { nodeId, address } of members) {
+    for (const { nodeId, address } of [...members, ...this.#absentCoordinators()]) {
       const known = addresses.get(nodeId) ?? [];
       if (nodeId !== own && !known.includes(address)) addresses.set(nodeId, [...known, address]);
     }
@@ -241,6 +263,23 @@ export class PeerRegistry {
       addresses: list,
       members: this.#members.map(({ id }) => id).filter((id) => nodeIdOf(id) === nodeId),
     }));
+  }
+
+  /**
+   * Returns the non-members that would coordinate a bootstrap if they started with an empty directory. Dialling them
+   * shows them that the cluster exists, even if their `peers` option lists no current member.
+   */
+  #absentCoordinators(): readonly PeerAddress[] {
+    const { lifecycle } = this.#log;
+    if (!this.#dialsCoordinators || lifecycle.kind !== "initialized") return [];
+    const original = lifecycle.bootstrap.configuration.voters
+      .slice(0, 1)
+      .flatMap((one) => this.#addressesOf(one));
+    const skipped = [
+      ...this.#members.map(({ id }) => id),
+      ...(this.#configuration?.directives?.removed ?? []),
+    ].map(nodeIdOf);
+    return [...original, ...this.#configured.slice(0, 1)].filter(({ nodeId }) => !skipped.includes(nodeId));
   }
 
   /**

@@ -12,6 +12,7 @@ import type {
   RecoveryTarget,
   Term,
 } from "../core/types.ts";
+import type { PeerAddress } from "../ports/transport.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 export interface WaitOptions {
@@ -57,6 +58,10 @@ export interface PeerStatus {
   readonly connected: boolean;
   /** The peer's highest supported state machine version. Undefined until it has sent a hello. */
   readonly machine: number | undefined;
+  /** The peer's leader priority. Undefined while it is not connected. */
+  readonly priority: number | undefined;
+  /** When the peer last responded in this term, on this node's monotonic clock. Known to the leader only. */
+  readonly lastResponseMs: number | undefined;
   /** Known to the leader only. */
   readonly matchIndex: Index | undefined;
   /** The replication mode. Known to the leader only. */
@@ -73,6 +78,17 @@ export interface SnapshotStatus {
   readonly bytes: number;
 }
 
+/** What an uninitialized node has found out about an existing cluster. */
+export interface JoinProgress {
+  /** The id of the cluster, once it has added this node. */
+  readonly addedTo?: string;
+  /** True if the cluster works but needs no further member. */
+  readonly isClient?: boolean;
+  /** Why the node is not a member yet. */
+  readonly reason: string;
+  readonly members: readonly PeerAddress[];
+}
+
 /** A node's local status, as plain data. */
 export interface NodeStatus {
   readonly member: MemberId;
@@ -81,6 +97,15 @@ export interface NodeStatus {
   /** Explains why the node does not accept requests yet: it is waiting for peers or restoring a snapshot. */
   readonly notReadyReason: string | undefined;
   readonly clusterId: string | undefined;
+  /**
+   * `client`: the cluster needs no further member, so this node holds no data. `none`: the node is waiting to
+   * bootstrap or join, or it was removed.
+   */
+  readonly membership: "voter" | "learner" | "client" | "none";
+  /** The members of an existing cluster that this node has found. Empty once it is initialized. */
+  readonly discovered: readonly PeerAddress[];
+  /** The number of voters that bootstrapped the cluster, or 0 if it is unknown. */
+  readonly initialVoters: number;
   readonly role: Role;
   readonly term: Term;
   readonly leader: MemberId | undefined;
@@ -183,6 +208,11 @@ export interface RaftNode<Result> {
    * `close` calls this automatically. Call it earlier to redirect clients to the new leader before closing.
    */
   retire(): Promise<void>;
+  /**
+   * Tells an uninitialized node that its cluster exists. Its directory then never takes part in a bootstrap. Has no
+   * effect on other nodes. See `StartOptions.autoJoin`.
+   */
+  joining(progress: JoinProgress): void;
   status(): NodeStatus;
   /**
    * Calls `listener` with each event until the returned function is called. If the listener throws or rejects, the

@@ -7,6 +7,7 @@ import {
   type Configuration,
   isBehind,
   isMember,
+  isVoter,
   type MemberId,
   membersOf,
   newestConfiguration,
@@ -18,7 +19,7 @@ import type { Lifecycle, Logger, LogStore, Refusal } from "../ports/index.ts";
 import type { CoreDriver } from "./coreDriver.ts";
 import type { LocalMembership } from "./localMembership.ts";
 import type { PeerRegistry } from "./peerRegistry.ts";
-import type { NodeStatus, PeerStatus } from "./raftNode.ts";
+import type { JoinProgress, NodeStatus, PeerStatus } from "./raftNode.ts";
 
 export interface StatusSources<Result> {
   readonly member: MemberId;
@@ -29,13 +30,19 @@ export interface StatusSources<Result> {
   readonly own: Pick<LocalMembership, "removedAt">;
   readonly warnings: readonly string[];
   readonly closed: boolean;
+  readonly join: JoinProgress | undefined;
 }
+
+/** Joining nodes look for this exact text in the status of the members. */
+export const quorumLostWarning: string =
+  "The cluster cannot elect a leader, because too many voters have lost their data. Restore their data directories, " +
+  'or stop all nodes and run "quorate recover" on the most up-to-date remaining member.';
 
 const notInConfiguration =
   "This node is not in its latest configuration. It was removed, or has not yet received the entry that adds it.";
 
 export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
-  const { member, log, driver, own, warnings, closed } = sources;
+  const { member, log, driver, warnings, closed, join } = sources;
   const { lifecycle } = log;
   const common = {
     member,
@@ -47,7 +54,11 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
   if (driver === undefined) {
     return {
       ...common,
-      notReadyReason: closed ? undefined : notReadyReason[lifecycle.kind],
+      notReadyReason: closed ? undefined : (join?.reason ?? notReadyReason[lifecycle.kind]),
+      warnings: join === undefined || join.isClient ? warnings : [...warnings, join.reason],
+      membership: join?.isClient ? "client" : "none",
+      discovered: join?.members ?? [],
+      initialVoters: 0,
       role: "follower",
       term: asTerm(0),
       leader: undefined,
@@ -67,6 +78,16 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
       peers: [],
     };
   }
+  return runningStatus(sources, driver, common);
+}
+
+function runningStatus<Result>(
+  sources: StatusSources<Result>,
+  driver: CoreDriver<Result>,
+  common: Pick<NodeStatus, "lifecycle" | "clusterId" | "bootCount">,
+): NodeStatus {
+  const { member, own } = sources;
+  const { lifecycle } = sources.log;
   const { state } = driver;
   const { index: configurationIndex, configuration } = newestConfiguration(state.log);
   return {
@@ -77,7 +98,10 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
     clusterId: common.clusterId,
     bootCount: common.bootCount,
     notReadyReason: undefined,
-    warnings: isMember(configuration, member) ? warnings : [...warnings, nonMemberWarning(sources)],
+    warnings: warningsOf(sources, configuration, state.leader),
+    membership: membershipIn(configuration, member),
+    discovered: [],
+    initialVoters: lifecycle.kind === "initialized" ? lifecycle.bootstrap.configuration.voters.length : 0,
     role: state.role,
     term: state.currentTerm,
     leader: state.leader,
@@ -96,6 +120,21 @@ export function nodeStatus<Result>(sources: StatusSources<Result>): NodeStatus {
     recoveryTarget: state.recoveryTarget,
     peers: peerStatuses(sources, configuration, (peer) => state.leaderState?.peers.get(peer)),
   };
+}
+
+function membershipIn(configuration: Configuration, member: MemberId): NodeStatus["membership"] {
+  if (isVoter(configuration, member)) return "voter";
+  return isMember(configuration, member) ? "learner" : "none";
+}
+
+function warningsOf<Result>(
+  sources: StatusSources<Result>,
+  configuration: Configuration,
+  leader: MemberId | undefined,
+): readonly string[] {
+  const { member, peers, warnings } = sources;
+  if (!isMember(configuration, member)) return [...warnings, nonMemberWarning(sources)];
+  return leader === undefined && peers.isQuorumWiped() ? [...warnings, quorumLostWarning] : warnings;
 }
 
 /** Suggests no remedy, because an entry that adds the node again may still arrive. */
@@ -130,15 +169,17 @@ function peerStatuses<Result>(
       address: addressOf(sources, peer.id) ?? peer.address,
       connected: sources.peers.isConnected(peer.id),
       machine: sources.peers.machineOf(peer.id),
+      priority: sources.peers.priorityOf(peer.id),
       ...progressStatus(progressOf(peer.id)),
     }));
 }
 
 function progressStatus(
   progress: Progress | undefined,
-): Pick<PeerStatus, "matchIndex" | "mode" | "snapshot"> {
+): Pick<PeerStatus, "lastResponseMs" | "matchIndex" | "mode" | "snapshot"> {
   const transfer = progress?.transfer;
   return {
+    lastResponseMs: Number.isFinite(progress?.lastResponseMs) ? progress?.lastResponseMs : undefined,
     matchIndex: progress?.match,
     mode: progress?.mode,
     snapshot:

@@ -3,7 +3,7 @@
  * `NodeFactory`. An exit that no injected fault explains is a violation.
  */
 
-import type { AssembledNode } from "@quorate/kv/internal";
+import type { AssembledNode, AutopilotOptions } from "@quorate/kv/internal";
 import type { RaftNode } from "@quorate/raft";
 import {
   type LogStore,
@@ -71,6 +71,12 @@ export class SimulatedHost implements FaultyHost {
   joins: JoinPlan | undefined;
   /** If true, the host lists as many peers as allowed, so that wiped nodes cannot bootstrap a second cluster. */
   listsAllHosts = false;
+  /** If set, a store node runs autopilot with these peers from its next start. */
+  autopilot:
+    | { readonly peers: Readonly<Record<string, string>>; readonly options: AutopilotOptions }
+    | undefined;
+  /** How often the node has archived its data to join again. */
+  archives = 0;
   /** The log of the current process, once open. */
   log: LogStore | undefined;
   private readonly ownDirectory: SimulatedDirectory;
@@ -145,6 +151,7 @@ export class SimulatedCluster implements FaultyCluster {
 
   /** Returns the host's `peers` option: the initial members, or only the host itself if it is joining. */
   peersOf(host: SimulatedHost): Readonly<Record<string, string>> {
+    if (host.autopilot !== undefined) return host.autopilot.peers;
     const peers = host.listsAllHosts
       ? [...new Set([host, ...this.hosts])].slice(0, maxVoters)
       : this.initialHosts;

@@ -5,8 +5,9 @@
  * simulated hosts and paths, never from the nodes' own links, which are under test.
  */
 import { isJoint, isMember, type MemberId, newestConfiguration } from "@quorate/raft";
+import { quorumLostWarning } from "@quorate/raft/internal";
 import { defaultLinkSettings } from "@quorate/transport/links";
-import { belongs } from "./hosts.ts";
+import { areQuorum, belongs } from "./hosts.ts";
 import type { FaultyCluster, FaultyHost } from "./types.ts";
 
 const sampleIntervalMs = 10;
@@ -48,6 +49,7 @@ export class ExitChecker {
       case "STORAGE_FAILED":
         return host.diskProfile.hasFailed;
       case "DATA_LOST":
+        if (reason.includes(quorumLostWarning)) return !areQuorum(this.cluster, () => true);
         return host.damage === "rot" || host.damage === "rolledBack";
       default:
         return false;

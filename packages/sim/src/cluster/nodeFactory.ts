@@ -3,7 +3,7 @@
  * are wrappers that report to the invariant checks.
  */
 
-import { assembleNode } from "@quorate/kv/internal";
+import { assembleNode, type NodePorts, resolveAutopilot } from "@quorate/kv/internal";
 import { hashState } from "@quorate/kv/machine";
 import {
   admission,
@@ -22,8 +22,10 @@ import {
   type StateMachine,
   startNode,
 } from "@quorate/raft";
+import { joinOnly } from "@quorate/raft/internal";
 import { openLog } from "@quorate/storage/internal";
 import { createTransport } from "@quorate/transport/links";
+import { SimulatedDirectory } from "../disk/directory.ts";
 import { openDirectory } from "../disk/stores.ts";
 import type { MemberHistory } from "../invariants/history.ts";
 import type { Replicas } from "../machine/replicas.ts";
@@ -54,21 +56,58 @@ function joinOf(
   return admit(cluster, process, member, host.joins);
 }
 
+async function openLogIn(
+  { world }: SimulatedCluster,
+  host: SimulatedHost,
+  process: SimulatedProcess,
+  directory: SimulatedDirectory,
+): Promise<Pick<Ports, "log" | "random" | "logger">> {
+  const run = `${host.name} start ${host.starts}${host.archives === 0 ? "" : ` archive ${host.archives}`}`;
+  const random = world.random(`node ${run}`);
+  const logger = traceLogger(world, host.name);
+  const disk = { scheduler: world.scheduler, trace: world.trace, random: world.random(`disk ${run}`) };
+  const stores = openDirectory(disk, process, directory, host.diskProfile);
+  return { log: await openLog({ ...stores, nodeId: host.name, random, logger }), random, logger };
+}
+
+/** Like `replaceDirectory`, builds the new data separately and installs it atomically. */
+async function renewPorts(
+  cluster: SimulatedCluster,
+  host: SimulatedHost,
+  process: SimulatedProcess,
+): Promise<Ports> {
+  host.archives += 1;
+  const staging = new SimulatedDirectory(cluster.world.random(`staging ${host.name} ${host.archives}`));
+  const { log } = await openLogIn(cluster, host, process, staging);
+  await log.promise(joinOnly);
+  await log.close();
+  if (host.member !== undefined) cluster.checks.ended(host.member);
+  host.directory.restore(staging.copy());
+  return openPorts(cluster, host, process);
+}
+
+function checkedPorts(
+  { checks }: SimulatedCluster,
+  host: SimulatedHost,
+  { log, member }: Ports,
+): Pick<NodePorts, "log" | "observer" | "wrap"> {
+  return {
+    log,
+    observer: checks.observer(host.name, member),
+    wrap: {
+      machine: ({ machine, store }) => checks.machine(machine, member, () => hashState(store), store),
+      transport: (transport) => checks.transport(transport, member),
+    },
+  };
+}
+
 async function openPorts(
   cluster: SimulatedCluster,
   host: SimulatedHost,
   process: SimulatedProcess,
 ): Promise<Ports> {
   const { world, checks } = cluster;
-  const random = world.random(`node ${host.name} start ${host.starts}`);
-  const logger = traceLogger(world, host.name);
-  const disk = {
-    scheduler: world.scheduler,
-    trace: world.trace,
-    random: world.random(`disk ${host.name} start ${host.starts}`),
-  };
-  const stores = openDirectory(disk, process, host.directory, host.diskProfile);
-  const log = await openLog({ ...stores, nodeId: host.name, random, logger });
+  const { log, random, logger } = await openLogIn(cluster, host, process, host.directory);
   const member = cluster.opened(host, log);
   return {
     log: checks.log(log, member),
@@ -156,25 +195,21 @@ export function storeNodeFactory(options: RaftOptions): NodeFactory {
     detectsRemoval: true,
     async start(cluster, host, process) {
       const opened = await openPorts(cluster, host, process);
-      const { member, ...ports } = opened;
-      const { checks } = cluster;
       // A node can request to join by itself, but only an operator can make it replace another node.
       if (host.joins?.replaces !== undefined) await joinOf(cluster, host, process, opened);
       const store = await assembleNode(
         {
-          ...ports,
+          ...opened,
+          ...checkedPorts(cluster, host, opened),
           clock: process.clock,
-          observer: checks.observer(host.name, member),
-          wrap: {
-            machine: ({ machine, store }) => checks.machine(machine, member, () => hashState(store), store),
-            transport: (transport) => checks.transport(transport, member),
-          },
+          renew: async () => checkedPorts(cluster, host, await renewPorts(cluster, host, process)),
         },
         {
           id: host.name,
           listen: host.address,
           peers: host.joins === undefined ? cluster.peersOf(host) : undefined,
           ...(host.joins === undefined ? {} : { seeds: seedsOf(cluster, host, host.joins) }),
+          autopilot: resolveAutopilot(host.autopilot?.options ?? false, true),
           raft: {
             heartbeatMs: 50,
             electionTimeoutMinMs: 150,
@@ -189,7 +224,9 @@ export function storeNodeFactory(options: RaftOptions): NodeFactory {
         },
       );
       return {
-        raft: store.raft,
+        get raft() {
+          return store.raft;
+        },
         store,
         closed: store.node.closed,
         digest: () => hashState(store.host.store),

@@ -90,7 +90,7 @@ export interface ChainLink {
 
 /** `heldBy` is a bit set of the members that have ever stored the entry durably. */
 interface SeenLink extends ChainLink {
-  heldBy: number;
+  heldBy: bigint;
 }
 
 export interface Committed extends ChainLink {
@@ -102,7 +102,7 @@ export interface Committed extends ChainLink {
 export interface MemberHistory {
   readonly member: MemberId;
   /** The member's bit in member sets. */
-  readonly bit: number;
+  readonly bit: bigint;
   term: number;
   vote: MemberId | undefined;
   recoveryTarget: RecoveryTarget | undefined;
@@ -205,7 +205,7 @@ export class History {
     if (known === undefined) {
       known = {
         member,
-        bit: 1 << (this.members.size % 31),
+        bit: 1n << BigInt(this.members.size),
         term: 0,
         vote: undefined,
         recoveryTarget: undefined,
@@ -253,7 +253,7 @@ export class History {
     const key = entryKey(entry.index, entry.term);
     const known = this.chain.get(key);
     if (known === undefined) {
-      const link = { index: entry.index, term: entry.term, hash, heldBy: 0 };
+      const link = { index: entry.index, term: entry.term, hash, heldBy: 0n };
       this.chain.set(key, link);
       if (entry.kind === "configuration") this.sawConfiguration(link, entry.data);
       return link;
@@ -304,7 +304,7 @@ export class History {
 
   /** Returns true if the member has ever stored the entry durably. */
   hasHeld(member: MemberHistory, index: number, term: number): boolean {
-    return ((this.chain.get(entryKey(index, term))?.heldBy ?? 0) & member.bit) !== 0;
+    return ((this.chain.get(entryKey(index, term))?.heldBy ?? 0n) & member.bit) !== 0n;
   }
 }
 

@@ -69,7 +69,7 @@ export async function openDirectory(directory: string, options: DirectoryOptions
  * Atomically replaces the data in `directory`, which may be a mount point or may not exist yet.
  *
  * `build` writes a complete data directory at `staging`. With an `archiveId`, the old data moves to the subdirectory
- * `before-recovery-<archiveId>`, whose final path `archivePath` returns. Without one, the directory must be empty.
+ * `before-<archiveId>`, whose final path `archivePath` returns. Without one, the directory must be empty.
  *
  * Rejects with `INVALID_ARGUMENT` if data would be overwritten, `DIRECTORY_IN_USE` or `STORAGE_FAILED`.
  */

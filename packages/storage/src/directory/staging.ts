@@ -22,7 +22,7 @@ const stagedName = ".staged";
 const installingName = ".installing";
 
 /** The name prefix of a subdirectory that holds replaced data. */
-export const archivePrefix = "before-recovery-";
+export const archivePrefix = "before-";
 
 /** Commits the data in `.staging`. From here on, `installStaged` completes the replacement. */
 export async function commitStaging({ directory }: Layout): Promise<void> {

@@ -27,6 +27,7 @@ import {
   QuorateError,
   type RaftNode,
 } from "@quorate/raft";
+import type { Autopilot } from "../../autopilot/autopilot.ts";
 import { graceWarning, quotaAlarm, revision } from "../../machine/index.ts";
 import { permissionsChanged } from "../access/guard.ts";
 import { asQuorateError, failureOf, notLeader } from "../errors.ts";
@@ -51,6 +52,7 @@ export interface HandlerPorts {
   readonly checker: CorruptionChecker;
   readonly leaseStats: LeaseStats;
   readonly upgrade: MachineUpgrade;
+  readonly autopilot: Autopilot;
   readonly clock: Clock;
 }
 
@@ -151,10 +153,15 @@ export class RequestHandler {
       case "listMembers":
       case "changeMembers":
       case "joinCluster":
-        handleMemberRequest(this.#ports.node, body, {
-          supported: context.machine,
-          required: () => this.#ports.host.machine.versions.required,
-        }).then(
+        handleMemberRequest(
+          this.#ports.node,
+          body,
+          {
+            supported: context.machine,
+            required: () => this.#ports.host.machine.versions.required,
+          },
+          this.#ports.autopilot,
+        ).then(
           (membership) => respond({ kind: "members", membership }),
           (error: unknown) => respond(this.failed(asQuorateError(error))),
         );
@@ -330,7 +337,7 @@ export function statusReport(sources: ReportSources): ReportedStatus {
   return {
     id: nodeIdOf(status.member),
     pid,
-    lifecycle: status.lifecycle,
+    lifecycle: status.membership === "client" && status.lifecycle !== "closed" ? "client" : status.lifecycle,
     clusterId: status.clusterId ?? "",
     role: status.role,
     term: status.term,
@@ -347,6 +354,8 @@ export function statusReport(sources: ReportSources): ReportedStatus {
 
 function reportedMembers({ status, address, configuredPeers }: ReportSources): ReportedMember[] {
   const own = nodeIdOf(status.member);
+  if (status.discovered.length > 0)
+    return status.discovered.map(({ nodeId, address }) => ({ id: nodeId, endpoint: address }));
   if (status.configuration === undefined) {
     return Object.entries(configuredPeers).map(([id, endpoint]) => ({
       id,

@@ -5,13 +5,12 @@
 
 import type { MemberReport, MembershipChange, MembershipReport, RequestBody } from "@quorate/protocol";
 import {
-  admission,
   asIndex,
   type Configuration,
   isMemberId,
   type Member,
-  type MemberChange,
   type MemberId,
+  maxVoters,
   membersOf,
   type NodeStatus,
   nodeIdOf,
@@ -19,6 +18,8 @@ import {
   type RaftNode,
 } from "@quorate/raft";
 import { parseAddress } from "@quorate/transport/links";
+import type { Autopilot } from "../../autopilot/autopilot.ts";
+import { type Command, commandChanges, targetVoters } from "../../autopilot/policy.ts";
 import { notLeader } from "../errors.ts";
 
 type MemberRequest = Extract<RequestBody, { readonly kind: "listMembers" | "changeMembers" | "joinCluster" }>;
@@ -35,6 +36,7 @@ export async function handleMemberRequest(
   node: MemberNode,
   request: MemberRequest,
   versions: KnownVersions,
+  autopilot: Pick<Autopilot, "admit">,
 ): Promise<MembershipReport> {
   switch (request.kind) {
     case "listMembers":
@@ -44,7 +46,7 @@ export async function handleMemberRequest(
       await change(node, request.changes, request.ifIndex);
       break;
     case "joinCluster":
-      await admitNode(node, request, versions);
+      await admitNode(node, request, versions, autopilot);
       break;
   }
   return membershipReport(node.status());
@@ -56,20 +58,28 @@ async function change(
   ifIndex: number,
 ): Promise<void> {
   const configuration = configurationOf(node);
-  const resolved = changes.map((one): MemberChange => {
+  const commands = changes.map((one): Command => {
+    if (one.kind === "setTargetVoters") {
+      if (one.count >= 1 && one.count <= maxVoters) return one;
+      throw invalid(`The target number of voters must be from 1 to ${maxVoters}, but is ${one.count}`);
+    }
     const id = memberNamed(configuration, one.member);
     return one.kind === "move"
       ? { kind: "move", id, address: checkedAddress(one.endpoint) }
       : { kind: one.kind, id };
   });
-  await node.changeMembers(resolved, ifIndex < 0 ? {} : { ifIndex: asIndex(ifIndex) });
+  await node.changeMembers(
+    commandChanges(configuration, commands),
+    ifIndex < 0 ? {} : { ifIndex: asIndex(ifIndex) },
+  );
 }
 
-/** Idempotent, because a joining node retries until it gets a response. */
+/** Idempotent, because a joining node retries until it gets a response. Adds no node that is not needed. */
 async function admitNode(
   node: MemberNode,
   request: Extract<MemberRequest, { kind: "joinCluster" }>,
   { supported, required }: KnownVersions,
+  autopilot: Pick<Autopilot, "admit">,
 ): Promise<void> {
   const { member: id } = request;
   if (!isMemberId(id)) throw invalid(`${JSON.stringify(id)} is not a valid member id`);
@@ -80,9 +90,16 @@ async function admitNode(
       `version ${required()}. Start it with a newer release.`;
     throw new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message);
   }
-  const member = { id, address: request.endpoint };
-  const change = admission(configurationOf(node), member, request.votes);
-  if (change === undefined) {
+  const member = { id, address: checkedAddress(request.endpoint) };
+  const changes = autopilot.admit(configurationOf(node), member, request.votes);
+  if (changes === "removed") {
+    throw new QuorateError(
+      "REMOVED",
+      `An operator removed ${id}. To add the node again, empty its data directory.`,
+    );
+  }
+  if (changes === "idInUse") throw idInUse(id, node.status().member);
+  if (changes.length === 0) {
     const { configurationIndex, commitIndex } = node.status();
     if (configurationIndex <= commitIndex) return;
     // The change could still be overwritten, and the joining node would then wait forever to be initialized.
@@ -94,15 +111,17 @@ async function admitNode(
       },
     );
   }
-  if (change.kind === "replace" && nodeIdOf(id) === nodeIdOf(node.status().member)) {
-    // The leader cannot replicate to a peer with its own node id, so the replacement would never finish.
-    throw new QuorateError(
-      "MEMBERSHIP_CHANGE_REJECTED",
-      `The node id "${nodeIdOf(id)}" is in use by the running leader. Join with a different id.`,
-    );
-  }
-  parseAddress(member.address);
-  await node.changeMembers([change]);
+  await node.changeMembers(changes);
+}
+
+/** A follower may just have stopped, so the joining node tries again. The leader is certainly running. */
+function idInUse(joining: MemberId, leader: MemberId): QuorateError {
+  const id = nodeIdOf(joining);
+  const retryable = id !== nodeIdOf(leader);
+  const message = retryable
+    ? `The node id "${id}" is in use by a member that responded recently. This node can replace it once it has stopped.`
+    : `The node id "${id}" is in use by the running leader. Join with a different id.`;
+  return new QuorateError("MEMBERSHIP_CHANGE_REJECTED", message, { retryable });
 }
 
 /** Throws unless this node is the leader, because changes are validated against the leader's configuration. */
@@ -133,7 +152,13 @@ function checkedAddress(address: string): string {
 export function membershipReport(status: NodeStatus): MembershipReport {
   const { clusterId = "", configuration, configurationIndex: index } = status;
   const members = configuration === undefined ? [] : membersOf(configuration);
-  return { clusterId, index, members: members.map((member) => memberReport(member, configuration)) };
+  return {
+    clusterId,
+    index,
+    members: members.map((member) => memberReport(member, configuration)),
+    targetVoters: targetVoters(status),
+    removed: configuration?.directives?.removed ?? [],
+  };
 }
 
 function memberReport({ id, address }: Member, configuration: Configuration | undefined): MemberReport {

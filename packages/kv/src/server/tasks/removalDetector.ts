@@ -32,6 +32,8 @@ export interface RemovalPorts {
   /** Fetches the membership from these addresses. Must time out and must honour the signal. */
   queryMembers(endpoints: readonly string[], signal: AbortSignal): Promise<RemoteMembership>;
   removed(error: QuorateError): void;
+  /** If set, it is called instead of `removed` unless an operator removed the node. */
+  readonly rejoin?: (() => void) | undefined;
 }
 
 /** A linearizable member list, and an index that was known to be committed before the list was requested. */
@@ -118,6 +120,13 @@ export class RemovalDetector {
     if (remote === undefined || remote.list.clusterId !== clusterId) return;
     if (remote.list.index > Math.max(remote.commitIndex, commitIndex)) return;
     if (remote.list.members.some(({ member }) => member === node.member)) return;
+    const { rejoin, clock, graceMs } = this.#ports;
+    if (this.#stopped.signal.aborted) return;
+    this.stop();
+    if (rejoin !== undefined && !remote.list.removed.includes(node.member)) {
+      this.#cancel = clock.after(graceMs, rejoin);
+      return;
+    }
     const { removedAt } = node.status();
     this.#reportRemoval(
       removedAt === undefined
@@ -127,8 +136,6 @@ export class RemovalDetector {
   }
 
   #reportRemoval(evidence: string): void {
-    if (this.#stopped.signal.aborted) return;
-    this.stop();
     const { node, clock, logger, graceMs, removed } = this.#ports;
     const { clusterId = "" } = node.status();
     const error = new QuorateError("REMOVED", removalMessage(node.member, clusterId, evidence));

@@ -1,0 +1,142 @@
+/**
+ * Runs on the leader: measures the health of the members and applies the policy.
+ *
+ * Durations count checks instead of reading the clock, and restart with each leader. A leader that was paused or has
+ * just been elected therefore never mistakes a member for dead.
+ */
+import {
+  type Cancel,
+  type Clock,
+  type Configuration,
+  isJoint,
+  type Logger,
+  type Member,
+  type MemberId,
+  type NodeStatus,
+  nodeIdOf,
+  type RaftNode,
+} from "@quorate/raft";
+import type { AutopilotSettings } from "./options.ts";
+import { type Admission, admit, type ClusterView, nextChanges, targetVoters } from "./policy.ts";
+
+export interface AutopilotPorts {
+  readonly node: Pick<RaftNode<unknown>, "status" | "changeMembers">;
+  readonly clock: Pick<Clock, "after">;
+  readonly logger: Pick<Logger, "debug" | "info">;
+}
+
+export interface LeaderOptions {
+  readonly autopilot?: AutopilotSettings | undefined;
+  readonly configuredPeers: Readonly<Record<string, string>>;
+  readonly priority?: number;
+  /** Also the interval between checks. */
+  readonly electionTimeoutMaxMs: number;
+}
+
+interface Sample {
+  readonly lastResponseMs: number | undefined;
+  readonly isReachable: boolean;
+  readonly unreachableMs: number;
+  readonly healthyMs: number;
+}
+
+export class Autopilot {
+  readonly #ports: AutopilotPorts;
+  readonly #options: LeaderOptions;
+  /** The ids in the `peers` option, with `app-2` before `app-10`. Deployments scale down from the end. */
+  readonly #listed: readonly string[];
+  #samples = new Map<MemberId, Sample>();
+  /** The commit index at the previous check. A member keeps up if it has that entry. */
+  #commitIndex = 0;
+  #cancel: Cancel | undefined;
+
+  constructor(ports: AutopilotPorts, options: LeaderOptions) {
+    this.#ports = ports;
+    this.#options = options;
+    const ids = Object.keys(options.configuredPeers).sort();
+    // A node that lists only itself has no preference that the other nodes share.
+    this.#listed = ids.length > 1 ? ids.sort((a, b) => a.length - b.length) : [];
+  }
+
+  /** Called when this node becomes the leader. */
+  start(): void {
+    this.stop();
+    this.#check();
+  }
+
+  stop(): void {
+    this.#cancel?.();
+    this.#samples.clear();
+  }
+
+  admit(configuration: Configuration, member: Member, votes: boolean): Admission {
+    const { autopilot, electionTimeoutMaxMs } = this.#options;
+    const view = this.#view(this.#ports.node.status(), configuration);
+    return admit(view, member, votes, autopilot ?? { replaceAfterMs: electionTimeoutMaxMs });
+  }
+
+  #check(): void {
+    const { node, clock, logger } = this.#ports;
+    const { autopilot, electionTimeoutMaxMs } = this.#options;
+    this.#cancel = clock.after(electionTimeoutMaxMs, () => this.#check());
+    const status = node.status();
+    this.#sample(status);
+    const { configuration, configurationIndex, commitIndex } = status;
+    if (autopilot === undefined || configuration === undefined) return;
+    if (isJoint(configuration) || commitIndex < configurationIndex) return;
+    const changes = nextChanges(this.#view(status, configuration), autopilot);
+    if (changes.length === 0) return;
+    node.changeMembers(changes, { ifIndex: configurationIndex }).then(
+      () => logger.info({ changes }, "Autopilot changed the membership."),
+      (error: unknown) =>
+        logger.debug({ changes, err: String(error) }, "Autopilot will retry a membership change."),
+    );
+  }
+
+  #sample({ peers, commitIndex }: NodeStatus): void {
+    const intervalMs = this.#options.electionTimeoutMaxMs;
+    const samples = new Map<MemberId, Sample>();
+    for (const { member, connected, lastResponseMs, matchIndex = 0 } of peers) {
+      const before = this.#samples.get(member);
+      const hasResponded = lastResponseMs !== before?.lastResponseMs;
+      // A node that is loading a large snapshot is connected but does not respond.
+      const isReachable = connected || hasResponded;
+      const keepsUp = hasResponded && matchIndex >= this.#commitIndex;
+      samples.set(member, {
+        lastResponseMs,
+        isReachable,
+        unreachableMs: !isReachable && before?.isReachable === false ? before.unreachableMs + intervalMs : 0,
+        healthyMs: keepsUp && before !== undefined ? before.healthyMs + intervalMs : 0,
+      });
+    }
+    this.#samples = samples;
+    this.#commitIndex = commitIndex;
+  }
+
+  #view(status: NodeStatus, configuration: Configuration): ClusterView {
+    const { member: leader, initialVoters, peers } = status;
+    const preferred = this.#listed.slice(0, targetVoters(status));
+    const rankOf = (id: MemberId, priority = 1): number =>
+      2 * (priority - 1) + Number(preferred.includes(nodeIdOf(id)));
+    return {
+      configuration,
+      initialVoters,
+      leader,
+      healthOf: (id) => {
+        if (id === leader)
+          return {
+            unreachableMs: 0,
+            healthyMs: Number.POSITIVE_INFINITY,
+            rank: rankOf(id, this.#options.priority),
+          };
+        const peer = peers.find(({ member }) => member === id);
+        const { unreachableMs = 0, healthyMs = 0 } = this.#samples.get(id) ?? {};
+        return {
+          unreachableMs: peer?.connected ? 0 : unreachableMs,
+          healthyMs,
+          rank: rankOf(id, peer?.priority),
+        };
+      },
+    };
+  }
+}

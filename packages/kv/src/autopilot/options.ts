@@ -1,0 +1,52 @@
+import { maxLearners, QuorateError, rejectUnknownOptions } from "@quorate/raft";
+
+/** Tunes automatic membership. Durations are in milliseconds. Use the same values on every node. */
+export interface AutopilotOptions {
+  /** A member is dead if the leader cannot reach it for this long. Default 30,000. */
+  readonly deadAfterMs?: number | undefined;
+  /** An empty node replaces the member with its id if that member is unreachable for this long. Default 3,000. */
+  readonly replaceAfterMs?: number | undefined;
+  /** A spare must keep up with the leader for this long before it is promoted. Default 2,000. */
+  readonly stableAfterMs?: number | undefined;
+  /** How many further replicas join as learners, from 1 to 7. The rest are plain clients. Default 2. */
+  readonly maxSpares?: number | undefined;
+  /**
+   * Before a bootstrap, the node with the lowest id waits this long for a member of an existing cluster to contact it.
+   * Members retry every second. Default 1,200, or 0 for a node without a data directory or a fixed port.
+   */
+  readonly bootstrapDelayMs?: number | undefined;
+}
+
+export type AutopilotSettings = Readonly<Record<keyof AutopilotOptions, number>>;
+
+const defaults: AutopilotSettings = {
+  deadAfterMs: 30_000,
+  replaceAfterMs: 3_000,
+  stableAfterMs: 2_000,
+  maxSpares: 2,
+  bootstrapDelayMs: 1_200,
+};
+
+/** Returns undefined if autopilot is off. `isPermanent` is true for a node with a data directory and a fixed port. */
+export function resolveAutopilot(
+  given: boolean | AutopilotOptions,
+  isPermanent: boolean,
+): AutopilotSettings | undefined {
+  if (given === false) return undefined;
+  const options = given === true ? {} : given;
+  rejectUnknownOptions(options, { call: "autopilot of join()", names: defaults });
+  const settings = { ...defaults, ...(isPermanent ? {} : { bootstrapDelayMs: 0 }) };
+  for (const [name, value] of Object.entries(options)) {
+    if (value === undefined) continue;
+    const min = name === "bootstrapDelayMs" ? 0 : 1;
+    const max = name === "maxSpares" ? maxLearners - 1 : 2 ** 31 - 1;
+    if (!Number.isInteger(value) || value < min || value > max) {
+      throw new QuorateError(
+        "INVALID_OPTIONS",
+        `autopilot.${name} must be an integer from ${min} to ${max}, but is ${value}.`,
+      );
+    }
+    settings[name as keyof AutopilotOptions] = value;
+  }
+  return Object.freeze(settings);
+}

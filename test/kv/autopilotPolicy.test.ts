@@ -1,0 +1,82 @@
+import { type ClusterView, nextChanges, resolveAutopilot } from "@quorate/kv/internal";
+import {
+  type Configuration,
+  decodeConfiguration,
+  encodeConfiguration,
+  isMember,
+  isVoter,
+  memberId,
+  type NodeId,
+  nodeIdOf,
+} from "@quorate/raft";
+import { changeMembers, promote } from "@quorate/raft/internal";
+import fc from "fast-check";
+import { expect, it } from "vitest";
+
+const settings = resolveAutopilot(true, true)!;
+const node = fc.record({
+  state: fc.constantFrom("healthy", "healthy", "lagging", "dead"),
+  isPinned: fc.nat(4).map((value) => value === 0),
+  rank: fc.nat(2),
+});
+
+it("the autopilot policy settles, and keeps live members, pinned roles and the target", () => {
+  const property = fc.property(
+    fc.array(node, { minLength: 1, maxLength: 7 }),
+    fc.array(node, { maxLength: 8 }),
+    fc.integer({ min: 1, max: 7 }),
+    (voting, learning, targetVoters) => {
+      const nodes = [...voting, ...learning].map((one, at) => ({
+        ...one,
+        id: memberId(`n${at}` as NodeId, "0".repeat(16)),
+        votes: at < voting.length,
+      }));
+      const members = nodes.map(({ id }) => ({ id, address: "ws://host:1" }));
+      const pinned = (votes: boolean) =>
+        nodes.filter((one) => one.isPinned && one.votes === votes).map(({ id }) => nodeIdOf(id));
+      let configuration: Configuration = {
+        voters: members.slice(0, voting.length),
+        outgoing: [],
+        learners: members
+          .slice(voting.length)
+          .map((one) => ({ ...one, promotes: false, replaces: undefined })),
+        directives: { targetVoters, pinnedVoters: pinned(true), pinnedLearners: pinned(false), removed: [] },
+      };
+      expect(decodeConfiguration(encodeConfiguration(configuration))).toEqual(configuration);
+      const healthOf: ClusterView["healthOf"] = (id) => {
+        const { state, rank } = nodes.find((one) => one.id === id)!;
+        return { unreachableMs: state === "dead" ? 1e6 : 0, healthyMs: state === "healthy" ? 1e6 : 0, rank };
+      };
+      for (let steps = 0; ; steps += 1) {
+        expect(steps).toBeLessThan(40);
+        const changes = nextChanges(
+          { configuration, initialVoters: 3, leader: configuration.voters[0]!.id, healthOf },
+          settings,
+        );
+        if (changes.length === 0) break;
+        const next = changeMembers(configuration, changes);
+        if (typeof next === "string") expect.fail(`The core refuses the change: ${next}`);
+        configuration = next.learners.filter(({ promotes }) => promotes).reduce(promote, next);
+        expect(configuration.voters.length).toBeGreaterThanOrEqual(Math.min(targetVoters, voting.length));
+      }
+      const liveVoters = nodes.filter(
+        ({ id, state }) => state !== "dead" && isVoter(configuration, id),
+      ).length;
+      for (const { id, state, isPinned, votes } of nodes.filter((one) => one.state !== "dead")) {
+        expect(isMember(configuration, id)).toBe(true);
+        if (isPinned || state === "lagging") expect(isVoter(configuration, id)).toBe(votes);
+        else if (liveVoters < targetVoters) expect(isVoter(configuration, id)).toBe(true);
+      }
+    },
+  );
+  fc.assert(property, { numRuns: 500 });
+});
+
+it.each([{ deadAfterMs: 0 }, { maxSpares: 8 }, { stableAfterMs: "1" }, { voters: 3 }, "off"])(
+  "rejects the autopilot option %j",
+  (options) => {
+    expect(() => resolveAutopilot(options as never, true)).toThrow(
+      expect.objectContaining({ code: "INVALID_OPTIONS" }),
+    );
+  },
+);
