@@ -33,6 +33,9 @@ catalogs:
     commander:
       specifier: 14.0.3
       version: 14.0.3
+    croner:
+      specifier: 11.2.0
+      version: 11.2.0
     fast-check:
       specifier: 4.11.0
       version: 4.11.0
@@ -248,6 +251,9 @@ importers:
       '@quorate/transport':
         specifier: workspace:*
         version: link:../transport
+      croner:
+        specifier: 'catalog:'
+        version: 11.2.0
 
   packages/kv:
     dependencies:
@@ -1301,6 +1307,10 @@ packages:
   cookie@1.1.1:
     resolution: {integrity: sha512-ei8Aos7ja0weRpFzJnEA9UHJ/7XQmqglbRwnf2ATjcB9Wq874VKH9kfjjirM6UhU2/E5fFYadylyhFldcqSidQ==}
     engines: {node: '>=18'}
+
+  croner@11.2.0:
+    resolution: {integrity: sha512-+Aq6/3KuXdJLKVS7sjykUMyqgfIOogCJwcaqhB/6QU/toTrOnEWNhr5EPblhms5Wx+rlOr63N9m7al6lQR0NrQ==}
+    engines: {node: '>=18.0'}
 
   css-select@7.0.0:
     resolution: {integrity: sha512-snmjEVXy+1LnwXdxhYvTMj1d9tOh4HxkA1YmoayVBeeyR2C14Pum7fcxJIm4SswYspVy866eYNwlH6xC3/VH5g==}
@@ -3009,6 +3019,8 @@ snapshots:
   convert-source-map@2.0.0: {}
 
   cookie@1.1.1: {}
+
+  croner@11.2.0: {}
 
   css-select@7.0.0:
     dependencies:

@@ -15,6 +15,7 @@ catalog:
   "@types/pg": 8.23.1
   "@types/ws": 8.18.2
   commander: 14.0.3
+  croner: 11.2.0
   fast-check: 4.11.0
   fastify: 5.12.10
   knip: 6.44.2
