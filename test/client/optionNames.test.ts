@@ -118,6 +118,20 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "cluster.lease.break": ["x"],
   "cluster.lease.skipGracePeriod": [],
   "cluster.lease.requestHandover": ["x"],
+  "cluster.schedule": ["x", "* * * * *", () => {}],
+  "schedule.info": [],
+  "schedule.history": [],
+  "schedule.trigger": [],
+  "schedule.remove": [],
+  "group.join": [],
+  "group.members": [],
+  "group.watch": [],
+  "barrier.set": [],
+  "barrier.remove": [],
+  "barrier.isSet": [],
+  "barrier.wait": [],
+  "cluster.doubleBarrier": ["x"],
+  "doubleBarrier.enter": [],
   "members.list": [],
   "members.promote": ["a"],
   "members.demote": ["a"],
@@ -134,7 +148,7 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
 };
 
 /** These calls need a running cluster, so the kv tests cover them. */
-const held = /^(cache|lease|machine|txn|watch)\./;
+const held = /^(cache|lease|machine|participant|registration|run|txn|watch)\./;
 
 describe("every client call", () => {
   it("that accepts options is covered here or in the kv tests", () => {
@@ -148,7 +162,14 @@ describe("every client call", () => {
     const roots: Readonly<Record<string, unknown>> = {
       ...cluster,
       ...(path.length > 1 && !call.startsWith("cluster.")
-        ? { election: cluster.election("x"), lock: cluster.lock("x") }
+        ? {
+            schedule: cluster.schedule("x"),
+            group: cluster.group("x"),
+            barrier: cluster.barrier("x"),
+            doubleBarrier: cluster.doubleBarrier("x", { parties: 2 }),
+            election: cluster.election("x"),
+            lock: cluster.lock("x"),
+          }
         : {}),
     };
     const owner = path.length > 1 ? roots[path[0] as string] : roots;

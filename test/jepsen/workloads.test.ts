@@ -98,6 +98,32 @@ describe("append", () => {
   ]);
 });
 
+describe("schedule", () => {
+  const idOf = (second: number) => new Date(second * 1_000).toISOString();
+  const at = (f: string, second: number, term: number, step: number) =>
+    observe(term, f, { id: idOf(second), term, step, cluster: "x" });
+  const read = (seconds: number[], changes = {}) =>
+    op(
+      50,
+      "final-read",
+      seconds.map((second) => ({ id: idOf(second), status: "completed", term: 5, attempts: 1, ...changes })),
+    );
+  cases(
+    "schedule",
+    [1, 2, 3].flatMap((second) => [at("run-started", second, 5, 1), at("step-saved", second, 5, 2)]),
+    [
+      ["a resumed run", null, at("step-saved", 1, 4, 1), read([1, 2, 3])],
+      ["a gap", "is missing", read([1, 3])],
+      ["a missing first run", "is missing", read([2, 3])],
+      ["a duplicate", "recorded twice", read([1, 2, 2])],
+      ["a missed run", "status missed", read([1], { status: "missed" })],
+      ["a result without a run", "did not finish", read([1, 2, 3, 4])],
+      ["a repeated run", "started again", at("run-started", 1, 6, 0), read([1])],
+      ["a lost checkpoint", "did not resume", at("step-saved", 1, 4, 2), read([1])],
+    ],
+  );
+});
+
 describe("bank", () => {
   const read = (...balances: number[]) => op(0, "read", Object.fromEntries(balances.entries()));
   cases(

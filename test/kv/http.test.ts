@@ -104,6 +104,21 @@ describe("a node's HTTP server", () => {
     }
   });
 
+  it("reports a schedule that has no runner, and ignores invalid states", async () => {
+    const cluster = await singleNode();
+    const schedule = cluster.schedule("job", "@yearly", (): void => void schedule.close());
+    await schedule.trigger();
+    await schedule.closed;
+    await cluster.kv.put("quorate/schedule/text", "{");
+    await cluster.kv.put("quorate/schedule/json", { active: [null] });
+    const { nextMs, lastCompletedMs } = (await schedule.info()) ?? {};
+    expect((await get(cluster, "/metrics")).body.match(/^quorate_schedule.* [^0].*$/gm)).toEqual([
+      `quorate_schedule_next_run_timestamp_seconds{name="job"} ${Number(nextMs) / 1_000}`,
+      `quorate_schedule_last_completed_timestamp_seconds{name="job"} ${Number(lastCompletedMs) / 1_000}`,
+      'quorate_schedule_runs_total{name="job",status="completed"} 1',
+    ]);
+  });
+
   it("serves exactly the documented metrics", async () => {
     const page = readFileSync(pathOf(import.meta.dirname, "../../docs/reference/metrics.md"), "utf8");
     const documented = [...page.matchAll(/^\| `(\w+)` \| (\w+) \| [^|]*\| (.+) \|$/gm)].map(

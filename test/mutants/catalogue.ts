@@ -16,6 +16,7 @@ import { membership } from "./catalogue/membership.ts";
 import { linearizableReads } from "./catalogue/reads.ts";
 import { replication } from "./catalogue/replication.ts";
 import { restore } from "./catalogue/restore.ts";
+import { schedules } from "./catalogue/schedules.ts";
 import { snapshots } from "./catalogue/snapshots.ts";
 import { keyValueStore } from "./catalogue/store.ts";
 import { votes } from "./catalogue/votes.ts";
@@ -34,6 +35,7 @@ export const mutants: readonly Mutant[] = [
   ...keyIndex,
   ...leases,
   ...holders,
+  ...schedules,
   ...links,
   ...fences,
 ];

@@ -20,7 +20,7 @@ describe("the jepsen-lite runner", () => {
     ["--nemesis flood", 'Unknown nemesis "flood"'],
     ["--time 0", "Expected an integer from 1"],
     ["--nemesis power-loss", "requires Linux and a C compiler"],
-    ["--nemesis pause-holder --workload set", "requires the lock or election workload"],
+    ["--nemesis pause-holder --workload set", "requires the lock, election or schedule workload"],
   ])("rejects %s", (options, message) => {
     const result = spawnSync(process.execPath, [main, ...options.split(" ")], {
       encoding: "utf8",

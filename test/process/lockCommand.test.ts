@@ -108,6 +108,57 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
+async function finished(...args: readonly string[]): Promise<string> {
+  const { ended, out } = quorate(...args);
+  return `${await within("the end", ended)}: ${out()}`;
+}
+
+describe("quorate schedule", () => {
+  it("resumes the run of a killed replica, retries a failure and shows the result", async () => {
+    const script = `echo "$QUORATE_RUN_ID" $$; [ -e ${folder}/run ] || { echo $$ > ${folder}/run; exec sleep 100; }
+      [ -e ${folder}/failed ] || { : > ${folder}/failed; exit 3; }`;
+    // The schedule has the name of a subcommand.
+    const replica = () =>
+      quorate(
+        "schedule",
+        "list",
+        "0 0 29 2 *",
+        "--ttl=3s",
+        "--retries=1",
+        "--retry-delay=1ms",
+        "--",
+        "sh",
+        "-c",
+        script,
+      );
+    const first = replica();
+    await until("the schedule exists", () => contender.schedule("list").info());
+    const second = replica();
+    const id = /^0: (manual-\d+)\n$/.exec(await finished("schedule", "trigger", "list"))?.[1];
+    const pid = await pidIn("run");
+    first.child.kill("SIGKILL");
+    await until("the run has a result", async () => (await contender.schedule("list").history())[0]);
+    expect(isRunning(pid)).toBe(false);
+    second.child.kill("SIGTERM");
+    expect(await within("the end", second.ended)).toBe(0);
+    expect(second.out()).toContain(`of run ${id} failed. The command exited with code 3.`);
+    expect(second.out()).toMatch(new RegExp(`^${id} \\d+$`, "m"));
+    expect(await finished("schedule", "show", "list")).toMatch(new RegExp(`^${id} +completed`, "m"));
+    expect(await finished("schedule", "list", "--json")).toMatch(/^0: {"name":"list".*"runner":null/);
+    expect(await finished("schedule", "remove", "list")).toBe("0: ");
+    expect(await finished("schedule", "list", "61 * * * *", "--", "true")).toMatch(/^2: .*Invalid cron/);
+    expect(await finished("schedule", "show", "list")).toContain("does not exist");
+  });
+});
+
+describe("quorate group", () => {
+  it("lists groups and their members", async () => {
+    await using _member = await contender.group("api").join({ id: "x", metadata: { port: 80 } });
+    expect(await finished("group", "list")).toBe("0: NAME  MEMBERS\napi   1\n");
+    expect(await finished("group", "show", "api")).toMatch(/^x +\d+ +{"port":80}$/m);
+  });
+});
+
 describe("quorate lock", () => {
   it("passes the term and deadline to the command, returns its exit code and releases the lease", async () => {
     const script = 'echo "$QUORATE_TERM $QUORATE_DEADLINE"; exit 7';

@@ -14,7 +14,7 @@ const packages: Readonly<Record<string, readonly string[]>> = {
   protocol: [],
   transport: ["@quorate/raft", "ws", "msgpackr"],
   storage: ["@quorate/raft", "level"],
-  client: ["@quorate/protocol", "@quorate/raft", "@quorate/transport"],
+  client: ["@quorate/protocol", "@quorate/raft", "@quorate/transport", "croner"],
   kv: ["@quorate/protocol", "@quorate/client", "@quorate/storage", "@quorate/transport", "@quorate/raft"],
   sim: [
     "@quorate/protocol",
@@ -81,12 +81,13 @@ const layers: readonly Layer[] = [
     within: [
       "packages/client/src/api/",
       "packages/client/src/errors.ts",
+      "packages/client/src/healthCheck.ts",
       "packages/client/src/options.ts",
       "packages/client/src/kv/encoding.ts",
       "packages/client/src/fencing/term.ts",
       "packages/client/src/lease/deadline.ts",
     ],
-    others: ["@quorate/protocol", "@quorate/raft"],
+    others: ["@quorate/protocol", "@quorate/raft", "croner"],
   },
   {
     folder: "packages/kv/src/machine/",

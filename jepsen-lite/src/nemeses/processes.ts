@@ -52,13 +52,14 @@ export const rollingRestart: Nemesis = {
   },
 };
 
-const usesLeases = (workload: string): boolean => workload === "lock" || workload === "election";
+const usesLeases = (workload: string): boolean => ["lock", "election", "schedule"].includes(workload);
 
 /** Stops a client just after it has acquired a lease, until another client has taken over. */
 export function stopHolder(how: "kill" | "pause"): Nemesis {
   return {
     scope: "clients",
-    missing: (workloads) => (workloads.some(usesLeases) ? undefined : "the lock or election workload"),
+    missing: (workloads) =>
+      workloads.some(usesLeases) ? undefined : "the lock, election or schedule workload",
     async inject({ clients, options, random, durationMs }) {
       const workload = random.pick(options.workload.filter(usesLeases));
       const holder = await clients.nextHolder(workload, 10_000);

@@ -5,6 +5,7 @@ import { bank } from "./bank.ts";
 import { counter } from "./counter.ts";
 import { election, lock } from "./lease.ts";
 import { register } from "./register.ts";
+import { schedule } from "./schedule.ts";
 import { session } from "./session.ts";
 import { set } from "./set.ts";
 import { watch } from "./watch.ts";
@@ -17,6 +18,7 @@ export const workloads: Readonly<Record<string, Workload>> = {
   counter,
   watch,
   session,
+  schedule,
   lock,
   election,
 };

@@ -77,6 +77,10 @@ async function run(invocation: Invocation): Promise<number> {
       return (await import("./commands/lock.ts")).runLock(positionals, options);
     case "elect":
       return (await import("./commands/lock.ts")).runElect(positionals, options);
+    case "schedule":
+      return (await import("./commands/schedule.ts")).runSchedule(positionals, options);
+    case "group":
+      return (await import("./commands/group.ts")).runGroup(positionals, options);
     case "lease":
       return (await import("./commands/lease.ts")).runLease(positionals, options);
     case "session":
@@ -114,9 +118,8 @@ function report(error: unknown, { command, json }: ErrorContext): void {
 async function main(args: readonly string[]): Promise<void> {
   const errorContext = errorContextOf(args);
   if (errorContext.command === "node") setProcessTitle(["quorate", ...args]);
-  // Make new files private, including those of LevelDB. `lock` and `elect` keep the user's umask for their
-  // command.
-  if (!runsCommand(errorContext)) process.umask(0o077);
+  // Make new files private, including those of LevelDB. A child command keeps the user's umask.
+  if (!runsCommand(errorContext) && errorContext.command !== "schedule") process.umask(0o077);
   process.once("exit", detachClosedTerminal);
   // A closed pipe (`| head`) is not a failure.
   process.stdout.on("error", onOutputError);

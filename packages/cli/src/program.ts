@@ -61,10 +61,15 @@ function tokensOf(args: readonly string[]) {
 function commandFirst(args: readonly string[]): readonly string[] {
   const words = tokensOf(args).filter((token) => token.kind === "positional");
   if (words[0]?.value === "help") return [...words.slice(1).map(({ value }) => value), "--help"];
-  const isGroup = commandTable.some((spec) => spec.subcommands && spec.usage === words[0]?.value);
-  const path = words.slice(0, isGroup ? 2 : 1);
+  const group = commandTable.find((spec) => spec.subcommands && spec.usage === words[0]?.value);
+  // `schedule NAME CRON -- CMD` implies `run`, even if NAME is also the name of a subcommand.
+  const leading = words.filter(({ index }) => index < args.indexOf("--")).length;
+  const isNamed = group?.subcommands?.some(({ usage }) => usage.split(" ")[0] === words[1]?.value);
+  const implied = group?.usage === "schedule" && (isNamed ? leading === 3 : words.length > 2) ? ["run"] : [];
+  const path = words.slice(0, group === undefined ? 1 : 2 - implied.length);
   return [
     ...path.map(({ value }) => value),
+    ...implied,
     ...args.filter((_, at) => !path.some(({ index }) => index === at)),
   ];
 }
@@ -126,7 +131,8 @@ function addCommand(
   const prefix = ["quorate", ...group].join(" ");
   const options = addOptions(command, spec, args);
   const runsProgram = spec.usage.endsWith("<CMD...>");
-  if (runsProgram) command.usage("[options] <NAME> -- <CMD...>");
+  const own = command.registeredArguments.slice(0, -1).map((argument) => argument.name());
+  if (runsProgram) command.usage(`[options] <${own.join("> <")}> -- <CMD...>`);
   if (spec.alias) command.alias(spec.alias);
   for (const child of spec.subcommands ?? []) addCommand(command, child, args, accept);
   const usage = `Usage: ${prefix} ${command.name()} ${command.usage()}`;
@@ -136,8 +142,8 @@ function addCommand(
   if (spec.subcommands) return;
   command.action(() => {
     // Otherwise, `lock my job -- rm x` would run "job" under the lock "my".
-    if (runsProgram && args.indexOf("--") !== args.length - command.args.length) {
-      command.error("Specify only NAME before --, and the command to run after it.");
+    if (runsProgram && args.indexOf("--") + 1 !== args.length - command.args.length + own.length) {
+      command.error(`Specify only ${own.join(" and ")} before --, and the command to run after it.`);
     }
     const [name = "", ...positionals] = [...group, command.name(), ...command.args];
     accept(

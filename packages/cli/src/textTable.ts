@@ -14,3 +14,17 @@ export function textTable(
       .trimEnd(),
   );
 }
+
+/** Prints a table, or one JSON object per line. Control characters in cells become spaces. */
+export function printRows<Row>(
+  rows: readonly Row[],
+  columns: Readonly<Record<string, (row: Row) => unknown>>,
+  { json }: { readonly json?: unknown },
+): void {
+  const cellsOf = (row: Row): string[] =>
+    Object.values(columns).map((cell) => String(cell(row)).replace(/\p{Cc}/gu, " "));
+  const lines = json
+    ? rows.map((row) => JSON.stringify(row))
+    : textTable(Object.keys(columns), rows.map(cellsOf));
+  process.stdout.write(lines.map((line) => `${line}\n`).join(""));
+}

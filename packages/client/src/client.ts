@@ -24,9 +24,12 @@ import { MetricsCollector } from "./metrics/collector.ts";
 import { clusterStatus, healthOf, type StatusReply } from "./metrics/health.ts";
 import { checkOptions, type ResolvedClientOptions } from "./options.ts";
 import { createElection } from "./recipes/election.ts";
+import { createBarrier, createDoubleBarrier } from "./recipes/group/barriers.ts";
+import { createGroup } from "./recipes/group/group.ts";
 import { createLock, usingLocks } from "./recipes/lock.ts";
 import { runOnce } from "./recipes/once.ts";
 import type { RecipePorts } from "./recipes/recipe.ts";
+import { scheduleMethod } from "./recipes/schedule/schedule.ts";
 import type { ConnectionLimits } from "./rpc/connection.ts";
 import { type CallContext, CallTracker, callOptions, within } from "./rpc/context.ts";
 import { errorOf, Retrier } from "./rpc/retry.ts";
@@ -104,11 +107,12 @@ export function createCluster(ports: ClusterPorts, options: ClusterOptions): Cli
   const fenced = new FencedCalls(clock, requestTimeoutMs);
   const kv = keyValueStore({ ...requestPorts, fenced, writer, watches, clock, random: ports.random });
   const { leases: counts, workTracker, meters } = collector;
-  const lease = leaseStore({ ...requestPorts, fenced, router, sessions, writer, kv, counts });
+  const lease = leaseStore({ ...requestPorts, fenced, router, sessions, writer, kv, counts, logger });
+  const shared = { clock, logger, random: ports.random, hold, requestTimeoutMs, closing: calls.closing };
   const cluster: ClientCluster = {
     kv,
     lease,
-    ...recipesOf({ kv, lease, clock, logger, random: ports.random, workTracker, meters }),
+    ...recipesOf({ kv, lease, ...shared, workTracker, meters }),
     members: clusterMembers(requestPorts),
     sessions: clusterSessions(requestPorts),
     ...accessMethods({ ...requestPorts, writer, random: ports.random }),
@@ -209,11 +213,18 @@ async function fetchNodeStatus(router: Router, endpoint: string, context: CallCo
   return { endpoint, status: undefined, problem };
 }
 
-type Recipes = Pick<Cluster, "election" | "lock" | "using" | "once">;
+type Recipes = Pick<
+  Cluster,
+  "schedule" | "group" | "barrier" | "doubleBarrier" | "election" | "lock" | "using" | "once"
+>;
 
 /** Returns the recipe methods of a client. */
 function recipesOf(ports: RecipePorts): Recipes {
   return {
+    schedule: scheduleMethod(ports),
+    group: (name) => createGroup(ports, name),
+    barrier: (name) => createBarrier(ports, name),
+    doubleBarrier: (name, options) => createDoubleBarrier(ports, name, options),
     election: (name, options = {}) => createElection(ports, name, options),
     lock: (name, ...options: readonly unknown[]) => {
       checkOptions("cluster.lock", options[0]);

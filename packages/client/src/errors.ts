@@ -79,6 +79,8 @@ export type LossReason =
   | "suspended"
   /** This process was paused or busy for too long. */
   | "stalled"
+  /** The lease's health check failed. */
+  | "unhealthy"
   /** The work did not call `progress()`, or a manual `renew()`, in time. */
   | "no-progress";
 
@@ -130,5 +132,6 @@ const lossMessages: Readonly<Record<LossReason, string>> = {
   unreachable: "no renewal was confirmed in time",
   suspended: "this machine was suspended past the deadline",
   stalled: "this process stalled past the deadline",
+  unhealthy: "its health check failed",
   "no-progress": "the work did not report progress or renew in time",
 };

@@ -2,13 +2,16 @@
 
 export type { CompareOperator, Format, GrantEnd, StoreLimits } from "@quorate/protocol";
 export type * from "./api/access.ts";
+export type * from "./api/barrier.ts";
 export type * from "./api/cache.ts";
 export type * from "./api/cluster.ts";
+export type * from "./api/group.ts";
 export type * from "./api/kv.ts";
 export type * from "./api/lease.ts";
 export type * from "./api/machine.ts";
 export type * from "./api/metrics.ts";
 export type * from "./api/recipes.ts";
+export type * from "./api/schedule.ts";
 export type * from "./api/types.ts";
 export type * from "./api/watch.ts";
 export { connect } from "./connect.ts";

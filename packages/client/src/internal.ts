@@ -22,6 +22,14 @@ export {
   resolveClientOptions,
 } from "./options.ts";
 export { pauseFor } from "./recipes/election.ts";
+export { listGroups } from "./recipes/group/group.ts";
+export {
+  isScheduleState,
+  listSchedules,
+  runStatuses,
+  type ScheduleState,
+  scheduleKey,
+} from "./recipes/schedule/state.ts";
 export { holdProcess } from "./rpc/context.ts";
 export {
   clientHello,

@@ -7,6 +7,7 @@
 import { defaultSessionTtlMs, isFiniteTtl, maxRequestTimeoutMs, maxSessionTtlMs } from "@quorate/protocol";
 import { invariant, type OptionNames, QuorateError, rejectUnknownOptions } from "@quorate/raft";
 import type { AddUserOptions, Permissions } from "./api/access.ts";
+import type { BarrierSetOptions, DoubleBarrierOptions } from "./api/barrier.ts";
 import type { CacheOptions } from "./api/cache.ts";
 import type {
   ClientOptions,
@@ -15,6 +16,7 @@ import type {
   SessionListOptions,
   TransferOptions,
 } from "./api/cluster.ts";
+import type { GroupJoinOptions } from "./api/group.ts";
 import type {
   IncrementOptions,
   ListOptions,
@@ -34,6 +36,7 @@ import type {
   LeaseOptions,
 } from "./api/lease.ts";
 import type { ElectionOptions, LeadOptions, OnceOptions, WorkOptions } from "./api/recipes.ts";
+import type { HistoryOptions, ScheduleOptions } from "./api/schedule.ts";
 import type { RequestOptions, Value } from "./api/types.ts";
 import type { WatchOptions } from "./api/watch.ts";
 import { copyValue } from "./kv/encoding.ts";
@@ -81,6 +84,7 @@ const lease: OptionNames<LeaseOptions> = {
   version: true,
   zone: true,
   lockDelayMs: true,
+  healthCheck: true,
   progressMs: true,
   renewIntervalMs: true,
   renewDeadlineMs: true,
@@ -95,12 +99,31 @@ const lead: OptionNames<LeadOptions> = {
   onLost: true,
   onNewLeader: true,
 };
+const schedule: OptionNames<ScheduleOptions> = {
+  ...work,
+  ...signal,
+  ttlMs: true,
+  holder: true,
+  timeZone: true,
+  missed: true,
+  maxDelayMs: true,
+  overlap: true,
+  retries: true,
+  retryDelayMs: true,
+  historyLimit: true,
+  onError: true,
+};
+const runHistory: OptionNames<HistoryOptions> = { ...request, limit: true };
+const groupJoin: OptionNames<GroupJoinOptions> = { ...request, id: true, metadata: true, healthCheck: true };
+const barrierSet: OptionNames<BarrierSetOptions> = { ...request, attached: true };
+const doubleBarrier: OptionNames<DoubleBarrierOptions> = { parties: true };
 const election: OptionNames<ElectionOptions> = {
   leaseDurationMs: true,
   renewDeadlineMs: true,
   retryPeriodMs: true,
   candidate: true,
   data: true,
+  healthCheck: true,
   strategy: true,
   priority: true,
   version: true,
@@ -187,6 +210,25 @@ export const clientOptions: OptionsByCall = {
   "lease.release": request,
   "machine.propose": request,
   "machine.query": { ...request, consistency: true },
+  "cluster.schedule": schedule,
+  "schedule.info": request,
+  "schedule.history": runHistory,
+  "schedule.trigger": request,
+  "schedule.remove": request,
+  "run.checkpoint": request,
+  "run.lastCheckpoint": request,
+  "group.join": groupJoin,
+  "group.members": request,
+  "group.watch": signal,
+  "registration.update": request,
+  "registration.leave": request,
+  "barrier.set": barrierSet,
+  "barrier.remove": request,
+  "barrier.isSet": request,
+  "barrier.wait": request,
+  "cluster.doubleBarrier": doubleBarrier,
+  "doubleBarrier.enter": request,
+  "participant.leave": request,
   "members.list": request,
   "members.promote": member,
   "members.demote": member,
@@ -228,7 +270,7 @@ const optionTypes: ReadonlyMap<string, string> = new Map(
     boolean:
       "attached count force ifAbsent insecure learner memory preempt prevKv progress rejoin requestHandover session withToken",
     string: "candidate holder target version zone",
-    function: "exit onLost onNewLeader",
+    function: "exit onError onLost onNewLeader",
   }).flatMap(([type, names]) => names.split(" ").map((name) => [name, type] as const)),
 );
 
@@ -263,6 +305,12 @@ export function requireOptionType(call: string, name: string, value: unknown): v
     "INVALID_OPTIONS",
     `The option ${name} of ${call} must be a ${expected}, but has type ${actual}.`,
   );
+}
+
+/** Throws `INVALID_OPTIONS` unless the option is an integer in the range. */
+export function requireIntegerOption(name: string, value: number, min: number, max: number): void {
+  if (Number.isInteger(value) && value >= min && value <= max) return;
+  throw invalid(`${name} is ${String(value)}; it must be an integer from ${min} to ${max}`);
 }
 
 /** Returns a hint for an unknown option. Prefers a synonym, then a related call that accepts it, then any call. */

@@ -1,4 +1,5 @@
-import { expect } from "vitest";
+import { virtualCluster } from "@quorate/sim";
+import { expect, it, vi } from "vitest";
 import { itUnderFaults } from "./harness.ts";
 
 itUnderFaults("a lock with fenced writes loses no update", ({ observer, progress }) => {
@@ -21,3 +22,13 @@ itUnderFaults("a lock with fenced writes loses no update", ({ observer, progress
     },
   };
 });
+
+it("exitOnLossMs does not apply after the work has released its lease", () =>
+  virtualCluster({ nodes: 1 }, async (world) => {
+    const exit = vi.fn();
+    await world
+      .connect("a")
+      .lock("x")
+      .run((lease) => lease.release().then(() => world.sleep(1_000)), { exitOnLossMs: 100, exit });
+    expect(exit).not.toHaveBeenCalled();
+  }));

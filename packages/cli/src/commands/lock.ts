@@ -7,7 +7,7 @@ import type { Cluster, Lease } from "@quorate/client";
 import { CommandFailure, exitCodes, quorateError, UsageError } from "../errors.ts";
 import { runGuarded } from "../lease/guardedChild.ts";
 import { Interruption } from "../lease/interruption.ts";
-import type { CommandResult } from "../lease/watchdogProtocol.ts";
+import type { CommandResult, GuardedCommand } from "../lease/watchdogProtocol.ts";
 import { durationOption } from "../optionValues.ts";
 import type { ParsedOptions } from "../program.ts";
 import { connectionOptions, withCluster } from "./connection.ts";
@@ -81,7 +81,7 @@ export async function acquireLease(
   { waitMs }: WaitOptions,
   { signal: interrupted }: Interruption,
 ): Promise<Lease> {
-  const holder = `${hostname()}/${process.pid}`;
+  const holder = holderName();
   const late = new AbortController();
   const timer = waitMs ? setTimeout(() => late.abort(), waitMs) : undefined;
   const signal = AbortSignal.any([interrupted, late.signal]);
@@ -128,20 +128,34 @@ async function runUnder(
 ): Promise<CommandResult> {
   interruption.isCommandRunning = true;
   try {
-    return await runGuarded(lease, {
-      argv: argv as [string, ...string[]],
-      environment: {
-        ...process.env,
-        QUORATE_TERM: String(lease.term),
-        // This is a lower bound, because renewals extend the deadline.
-        QUORATE_DEADLINE: String(Math.floor(wallNowMs() + lease.remainingMs())),
-      },
-      graceMs: Math.min(maxGraceMs, ttlMs * graceOfTtl),
-    });
+    return await runGuarded(lease, guardedCommand(lease, argv, ttlMs));
   } finally {
     interruption.isCommandRunning = false;
     await releaseLease(lease);
   }
+}
+
+export function holderName(): string {
+  return `${hostname()}/${process.pid}`;
+}
+
+export function guardedCommand(
+  lease: Lease,
+  argv: readonly string[],
+  ttlMs: number,
+  variables: Readonly<Record<string, string>> = {},
+): GuardedCommand {
+  return {
+    argv: argv as [string, ...string[]],
+    environment: {
+      ...process.env,
+      ...variables,
+      QUORATE_TERM: String(lease.term),
+      // This is a lower bound, because renewals extend the deadline.
+      QUORATE_DEADLINE: String(Math.floor(wallNowMs() + lease.remainingMs())),
+    },
+    graceMs: Math.min(maxGraceMs, ttlMs * graceOfTtl),
+  };
 }
 
 /** A failed release does not change the exit code, because the lease expires anyway. */
@@ -186,7 +200,7 @@ function wallNowMs(): number {
 const warnAfterMs = 1_000;
 
 /** Warns once if the cluster is unreachable during an acquire. An outage would otherwise look like a normal wait. */
-class UnreachableWarning implements Disposable {
+export class UnreachableWarning implements Disposable {
   readonly #cluster: Cluster;
   readonly #name: string;
   readonly #over = new AbortController();

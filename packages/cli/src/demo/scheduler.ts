@@ -1,6 +1,6 @@
 /** The billing loop. It resumes from the previous leader's checkpoint, and also runs without a lease. */
 
-import { connect } from "@quorate/client";
+import { connect, type ScheduleRun } from "@quorate/client";
 import { termHeaders } from "@quorate/client/fencing";
 import { postJson } from "./localHttp.ts";
 
@@ -64,7 +64,7 @@ async function pay({ paymentUrl, period, fenced }: SchedulerConfig, customer: nu
 export interface BillingRules {
   /** The billing period. Each scenario uses a different one. */
   readonly period: string;
-  /** With `lease`, only the lease holder bills. With `none`, every scheduler does. */
+  /** With `lease`, only the schedule's runner bills. With `none`, every scheduler does. */
   readonly coordination: "none" | "lease";
   /** Whether the billing service checks terms, and the payment provider is given an idempotency key. */
   readonly fenced: boolean;
@@ -99,25 +99,29 @@ function paymentKey(period: string, customer: number): string {
   return `charge/${customer}/${period}`;
 }
 
-/** Acquires the lease for the period, runs `work` and releases the lease. Rejects if `work` rejects. */
-export async function underLease(
+/** Runs a replica of the monthly schedule until this process has made one attempt. Rejects if `work` rejects. */
+export async function onSchedule(
   { name, period, endpoints, leaseTtlMs }: SchedulerConfig,
   work: (leadership: Leadership) => Promise<void>,
 ): Promise<void> {
-  const cluster = connect({ endpoints, sessionTtlMs: leaseTtlMs });
-  try {
-    const lease = await cluster.lease.acquire(`billing-scheduler/${period}`, { holder: name });
-    try {
-      await work({
-        term: lease.term,
-        check: () => void lease.check(),
-        lastFinished: async () => Number((await lease.lastCheckpoint()) ?? 0),
-        finished: (customer) => lease.checkpoint(customer),
-      });
-    } finally {
-      await lease[Symbol.asyncDispose]();
-    }
-  } finally {
-    await cluster.close();
-  }
+  await using cluster = connect({ endpoints, sessionTtlMs: leaseTtlMs });
+  const stop = new AbortController();
+  let attempt: Promise<void> | undefined;
+  const job = (run: ScheduleRun): Promise<void> => {
+    attempt = work({
+      term: run.term,
+      check: run.check,
+      lastFinished: async () => Number((await run.lastCheckpoint()) ?? 0),
+      finished: run.checkpoint,
+    });
+    return attempt.finally(() => stop.abort());
+  };
+  const schedule = cluster.schedule(`billing/${period}`, "0 0 1 * *", job, {
+    holder: name,
+    signal: stop.signal,
+  });
+  // The demo does not wait for the first day of the month.
+  if (name === "A") await schedule.trigger();
+  await schedule.closed;
+  await attempt;
 }

@@ -3,10 +3,10 @@ import { QuorateError } from "@quorate/raft";
 import {
   bill,
   midnight,
+  onSchedule,
   type SchedulerConfig,
   type SchedulerMessage,
   TermRefused,
-  underLease,
 } from "./scheduler.ts";
 
 const config = JSON.parse(process.argv[2] ?? "null") as SchedulerConfig;
@@ -19,7 +19,7 @@ async function run(): Promise<void> {
   const alone = { term: undefined, check: () => {}, lastFinished: async () => 0, finished: async () => {} };
   try {
     if (config.coordination === "none") await bill(config, alone, emit);
-    else await underLease(config, (leadership) => bill(config, leadership, emit));
+    else await onSchedule(config, (leadership) => bill(config, leadership, emit));
     emit({ kind: "finished" });
   } catch (error) {
     if (!(error instanceof TermRefused) && !(error instanceof QuorateError)) throw error;

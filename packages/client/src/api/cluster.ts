@@ -2,11 +2,14 @@ import type { MembershipChange } from "@quorate/protocol";
 import type { Clock, Logger, Network, Random } from "@quorate/raft";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
 import type { ClusterRoles, ClusterUsers } from "./access.ts";
+import type { Barrier, DoubleBarrier, DoubleBarrierOptions } from "./barrier.ts";
+import type { Group } from "./group.ts";
 import type { KeyValueStore } from "./kv.ts";
 import type { Lease, LeaseStore } from "./lease.ts";
 import type { MachineDefinition, ReplicatedMachine } from "./machine.ts";
 import type { ClusterHealth, ClusterMetrics } from "./metrics.ts";
 import type { Election, ElectionOptions, Lock, OnceOptions, OnceResult } from "./recipes.ts";
+import type { Schedule, ScheduleControl, ScheduleJob, ScheduleOptions } from "./schedule.ts";
 import type { Json, RequestOptions } from "./types.ts";
 
 export interface NodeReport {
@@ -168,6 +171,20 @@ export interface StoreSnapshot {
 export interface Cluster extends AsyncDisposable {
   readonly kv: KeyValueStore;
   readonly lease: LeaseStore;
+  /**
+   * Starts a replica of a schedule. One replica runs `job` for each occurrence of `cron`, which has five fields, or
+   * six with seconds. Each occurrence is recorded as completed once. If its runner dies, another replica resumes it,
+   * so effects happen at least once unless they are fenced or idempotent.
+   *
+   * Throws `INVALID_ARGUMENT` for an invalid name or expression, and `INVALID_OPTIONS`.
+   */
+  schedule(name: string, cron: string, job: ScheduleJob, options?: ScheduleOptions): Schedule;
+  /** Inspects or triggers a schedule without becoming one of its replicas. */
+  schedule(name: string): ScheduleControl;
+  /** Returns a group for membership and service discovery. */
+  group<Metadata extends Json = Json>(name: string): Group<Metadata>;
+  barrier(name: string): Barrier;
+  doubleBarrier(name: string, options: DoubleBarrierOptions): DoubleBarrier;
   /** Returns a candidate in the named leader election. Throws `INVALID_OPTIONS`. */
   election(name: string, options?: ElectionOptions): Election;
   lock(name: string): Lock;

@@ -19,6 +19,20 @@ export interface LeaseCheck {
   readonly remainingMs: number;
 }
 
+/** A periodic check that runs in the application's process, with thresholds as in Consul. */
+export interface HealthCheck {
+  /** Fails if it returns false, throws or takes longer than `timeoutMs`, in which case `signal` aborts. */
+  readonly check: (signal: AbortSignal) => unknown;
+  /** Time between checks. Default: 5,000. */
+  readonly intervalMs?: number;
+  /** Default: `intervalMs`. */
+  readonly timeoutMs?: number;
+  /** The number of consecutive failures that end the lease or registration. Default: 3. */
+  readonly failures?: number;
+  /** The number of consecutive successes that a new lease or registration waits for. Default: 1. */
+  readonly successes?: number;
+}
+
 export interface LeaseOptions extends RequestOptions {
   /**
    * How long the lease survives without a renewal. Default: the client's `sessionTtlMs`. Any other value
@@ -48,6 +62,11 @@ export interface LeaseOptions extends RequestOptions {
   readonly zone?: string;
   /** How long the lease stays unavailable after it is lost without a release. Default: 0. */
   readonly lockDelayMs?: number;
+  /**
+   * The acquire waits until this check passes, and `tryAcquire` returns undefined if it fails. If it keeps failing
+   * later, the lease is lost with reason `unhealthy`, and expires after its TTL. Opens a dedicated session.
+   */
+  readonly healthCheck?: HealthCheck;
   /** Stops renewing if `progress()` is not called for this long. Opens a dedicated session. */
   readonly progressMs?: number;
   /**

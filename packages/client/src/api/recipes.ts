@@ -1,5 +1,5 @@
 import type { LeaseLostError } from "../errors.ts";
-import type { Lease, LeaseCandidate, LeaseOptions } from "./lease.ts";
+import type { HealthCheck, Lease, LeaseCandidate, LeaseOptions } from "./lease.ts";
 import type { RequestOptions, Value } from "./types.ts";
 
 export type Work<Result> = (lease: Lease) => Result | Promise<Result>;
@@ -27,6 +27,8 @@ export interface ElectionOptions {
   readonly renewDeadlineMs?: number;
   /** Time between renewals. Default: 2,000. */
   readonly retryPeriodMs?: number;
+  /** The candidate campaigns and leads only while this check passes. */
+  readonly healthCheck?: HealthCheck;
   /** A human-readable name for this candidate. Default: "". */
   readonly candidate?: string;
   /** Data that any client can read while this candidate is the leader. */

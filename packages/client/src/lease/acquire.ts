@@ -9,10 +9,11 @@
  */
 
 import { type CommandResult, maxRequestTimeoutMs, type SessionLease } from "@quorate/protocol";
-import { afterEffect, type Cancel, QuorateError } from "@quorate/raft";
+import { afterEffect, type Cancel, type Logger, QuorateError } from "@quorate/raft";
 import type { AcquireOptions, Lease } from "../api/lease.ts";
 import type { RequestOptions } from "../api/types.ts";
 import { LeaseLostError } from "../errors.ts";
+import { HealthMonitor } from "../healthCheck.ts";
 import type { LeaseCounts } from "../metrics/collector.ts";
 import { backoffMs } from "../rpc/backoff.ts";
 import { type CallContext, type CallTracker, callOptions, pause } from "../rpc/context.ts";
@@ -27,6 +28,7 @@ import { type AcquirePlan, downgradePlan, planOf } from "./options.ts";
 
 export interface LeasePorts {
   readonly calls: CallTracker;
+  readonly logger: Logger;
   readonly router: Router;
   readonly sessions: SessionWriter;
   readonly operations: LeaseOperations;
@@ -58,7 +60,15 @@ export class LeaseAcquirer {
     options: AcquireOptions,
     wait: boolean,
   ): Promise<Lease | undefined> {
-    const plan = planOf(names, options, wait, this.#ports.sessions.ttlMs);
+    const ports = { clock: this.#ports.router.clock, logger: this.#ports.logger };
+    const { healthCheck } = options;
+    const plan: AcquirePlan = {
+      ...planOf(names, options, wait, this.#ports.sessions.ttlMs),
+      health:
+        healthCheck === undefined
+          ? undefined
+          : new HealthMonitor(ports, `lease ${JSON.stringify(names)}`, healthCheck),
+    };
     const allowance = allowanceMs(plan.ttlMs, this.#ports.router.clock, options.renewDeadlineMs);
     const contextOptions = callOptions(
       options,
@@ -66,7 +76,9 @@ export class LeaseAcquirer {
     );
     return this.#ports.calls.run(contextOptions, async (context) => {
       for (let tries = 0; ; tries += 1) {
-        const attempt = await this.#attempt(plan, allowance, context);
+        const attempt = await (plan.health === undefined
+          ? this.#attempt(plan, allowance, context)
+          : this.#attemptIfHealthy(plan.health, plan, allowance, context));
         if (attempt === "unavailable") return undefined;
         if (attempt !== "again") return this.#track(attempt, plan);
         const { clock, random } = this.#ports.router;
@@ -78,6 +90,7 @@ export class LeaseAcquirer {
   #track(lease: HeldLease, plan: AcquirePlan): HeldLease {
     this.#ports.counts.track(lease);
     this.#ports.fenced.add(lease);
+    void plan.health?.until("unhealthy", lease.signal).then(() => lease.failHealthCheck());
     if (plan.ownsSession) this.#dedicated.set(lease.params.session, lease);
     return lease;
   }
@@ -96,6 +109,33 @@ export class LeaseAcquirer {
         outcome: "unknown",
       });
     });
+  }
+
+  async #attemptIfHealthy(
+    health: HealthMonitor,
+    plan: AcquirePlan,
+    allowance: number,
+    context: CallContext,
+  ): Promise<Attempt> {
+    const { wait } = plan.command;
+    const ended = new AbortController();
+    const removeListener = context.onEnd(() => ended.abort());
+    try {
+      const isHealthy = await (wait ? health.until("healthy", ended.signal) : health.passes(ended.signal));
+      if (context.ended?.kind === "timedOut") {
+        const message = `Timed out after ${context.timeoutMs} ms waiting for the health check of ${health.subject} to pass.`;
+        throw new QuorateError("TIMED_OUT", message, { retryable: true });
+      }
+      if (context.ended !== undefined) throw this.#ports.sessions.ended(context);
+      const attempt = isHealthy ? await this.#attempt(plan, allowance, context) : "unavailable";
+      if (!wait || typeof attempt === "string") return attempt;
+      // The wait in the queue may have been long.
+      if ((await health.passes(ended.signal)) && attempt.remainingMs() > 0) return attempt;
+      void attempt[Symbol.asyncDispose]();
+      return "again";
+    } finally {
+      removeListener();
+    }
   }
 
   async #attempt(plan: AcquirePlan, allowance: number, context: CallContext): Promise<Attempt> {

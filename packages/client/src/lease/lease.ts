@@ -239,6 +239,10 @@ export class HeldLease implements Lease, LeaseSubscriber {
     await this.release().catch(() => {});
   }
 
+  failHealthCheck(): void {
+    if (this.#loss === undefined) this.#lose("unhealthy");
+  }
+
   /** Drops a lease that was never returned to the caller. */
   discard(): void {
     if (this.#loss === undefined) this.#finish("lost", "revoked");

@@ -21,6 +21,7 @@ import {
 } from "@quorate/protocol";
 import { QuorateError } from "@quorate/raft";
 import type { AcquireOptions, LeaseOptions } from "../api/lease.ts";
+import type { HealthMonitor } from "../healthCheck.ts";
 import { encodeValue, keyBytes } from "../kv/encoding.ts";
 
 export interface AcquirePlan {
@@ -32,6 +33,7 @@ export interface AcquirePlan {
   readonly progressMs: number | undefined;
   /** True if automatic renewal stops once the lease is held. */
   readonly isManual: boolean;
+  readonly health?: HealthMonitor | undefined;
   /** True if the lease needs a dedicated session. */
   readonly ownsSession: boolean;
 }
@@ -83,6 +85,7 @@ export function planOf(
     ownsSession:
       ttlMs !== sessionTtlMs ||
       progressMs !== undefined ||
+      options.healthCheck !== undefined ||
       lockDelayMs > 0 ||
       renewIntervalMs !== defaultIntervalMs,
   };

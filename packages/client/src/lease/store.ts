@@ -13,7 +13,7 @@ import {
   type RequestBody,
   textOfByteString,
 } from "@quorate/protocol";
-import { afterEffect, onAbort, QuorateError } from "@quorate/raft";
+import { afterEffect, type Logger, onAbort, QuorateError } from "@quorate/raft";
 import type { KeyValueStore } from "../api/kv.ts";
 import type {
   BreakOptions,
@@ -45,6 +45,7 @@ import { parseSequencer } from "./lease.ts";
 import { leaseData, leaseName } from "./options.ts";
 
 export interface LeaseStorePorts extends RequestPorts {
+  readonly logger: Logger;
   readonly router: Router;
   /** Undefined with `session: false`. Such a client cannot hold leases. */
   readonly sessions: SessionWriter | undefined;
@@ -59,11 +60,19 @@ const backoff = { firstMs: 50, factor: 2, capMs: 1_000 };
 const checkpointPrefix = "quorate/checkpoint/";
 
 export function leaseStore(ports: LeaseStorePorts): LeaseStore {
-  const { sessions, calls, router, fenced, counts } = ports;
+  const { sessions, calls, router, fenced, counts, logger } = ports;
   const acquirer =
     sessions === undefined
       ? undefined
-      : new LeaseAcquirer({ calls, router, sessions, operations: leaseOperations(ports), counts, fenced });
+      : new LeaseAcquirer({
+          logger,
+          calls,
+          router,
+          sessions,
+          operations: leaseOperations(ports),
+          counts,
+          fenced,
+        });
   const requireAcquirer = (): LeaseAcquirer => {
     if (acquirer !== undefined) return acquirer;
     throw new QuorateError(

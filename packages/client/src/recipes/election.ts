@@ -158,7 +158,7 @@ function electionLease(given: ElectionOptions): LeaseOptions {
       `renewDeadlineMs (${renewDeadlineMs}) must be greater than ${jitterFactor} × retryPeriodMs (${retryPeriodMs})`,
     );
   }
-  const { candidate, data, zone, preempt = false } = options;
+  const { candidate, data, zone, healthCheck, preempt = false } = options;
   const rank = { ...rankOf(options), ...zoneRankOf(options) };
   if (preempt && rank.requestHandover !== true) {
     throw invalid('preempt requires preferredZones or a strategy other than "fifo"');
@@ -171,6 +171,7 @@ function electionLease(given: ElectionOptions): LeaseOptions {
     ...(preempt ? { preempt: true } : {}),
     ...(zone === undefined ? {} : { zone }),
     ...(candidate === undefined ? {} : { holder: candidate }),
+    ...(healthCheck === undefined ? {} : { healthCheck }),
     ...(data === undefined ? {} : { data }),
   };
 }

@@ -1,6 +1,6 @@
 /** The ports and helpers that all recipes share. */
 import { recipeSeparator } from "@quorate/protocol";
-import { type Clock, type Logger, QuorateError, type Random } from "@quorate/raft";
+import { type Cancel, type Clock, type Logger, QuorateError, type Random } from "@quorate/raft";
 import type { Cluster } from "../api/cluster.ts";
 import { keyBytes } from "../kv/encoding.ts";
 import { pauseFor } from "./election.ts";
@@ -9,6 +9,11 @@ import type { WorkPorts } from "./runWithLease.ts";
 
 export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
   readonly meters: RecipeMeters;
+  readonly requestTimeoutMs: number;
+  /** Keeps the process alive until the returned function is called. Timers alone do not. */
+  readonly hold: () => Cancel;
+  /** Aborts when the client is closed. */
+  readonly closing: AbortSignal;
   readonly logger: Logger;
   readonly random: Random;
 }

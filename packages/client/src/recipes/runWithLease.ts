@@ -93,6 +93,7 @@ function watchOverdue(clock: Clock, lease: Lease, options: WorkOptions): () => v
   if (exitOnLossMs === undefined) return () => {};
   let cancelTimer = (): void => {};
   const onLoss = (): void => {
+    if (lease.status === "released") return;
     cancelTimer = clock.after(exitOnLossMs, () =>
       callListener("exit", () => exit(lease.signal.reason as LeaseLostError)),
     );

@@ -96,6 +96,7 @@ export class CallTracker {
   readonly #hold: () => Cancel;
   readonly #open: Set<CallContext> = new Set();
   readonly #waits: Set<CallContext> = new Set();
+  readonly #closing = new AbortController();
   #closeReason: string | undefined;
   #release: Cancel | undefined;
 
@@ -104,6 +105,11 @@ export class CallTracker {
     this.#clock = clock;
     this.#maxCalls = maxCalls;
     this.#hold = hold;
+  }
+
+  /** Aborts when the client is closed. */
+  get closing(): AbortSignal {
+    return this.#closing.signal;
   }
 
   get size(): number {
@@ -152,6 +158,7 @@ export class CallTracker {
   close(reason: string): void {
     this.#closeReason ??= reason;
     for (const context of [...this.#open, ...this.#waits]) context.end({ kind: "closed", reason });
+    this.#closing.abort();
   }
 }
 

@@ -7,6 +7,7 @@ import type { DelayMonitor } from "../isolation/delayMonitor.ts";
 import { listLeases, revision } from "../machine/index.ts";
 import type { ClientServer } from "../server/server.ts";
 import type { MachineHost } from "../server/stateMachine.ts";
+import { scheduleMetrics } from "./scheduleMetrics.ts";
 
 export interface MetricSources {
   readonly raft: RaftNode<CommandResult>;
@@ -67,6 +68,7 @@ export class NodeMetrics {
       ...this.#snapshotCounts(status),
       ...this.#store(),
       ...this.#leases(),
+      ...scheduleMetrics(this.#sources.host.store),
       ...metricsOf(this.#sources.metrics()),
     ];
   }

@@ -1,0 +1,138 @@
+/** `quorate schedule` runs a command at each occurrence of a cron expression, and inspects schedules. */
+import { setMaxListeners } from "node:events";
+import type { RunRecord, ScheduleControl, ScheduleInfo, ScheduleOptions, ScheduleRun } from "@quorate/client";
+import { listSchedules } from "@quorate/client/internal";
+import { onAbort } from "@quorate/raft";
+import { CommandFailure, exitCodes } from "../errors.ts";
+import { runGuarded } from "../lease/guardedChild.ts";
+import { durationOption, integerOption, textOption } from "../optionValues.ts";
+import type { ParsedOptions } from "../program.ts";
+import { printRows } from "../textTable.ts";
+import { connectionOptions, withCluster } from "./connection.ts";
+import { guardedCommand, holderName, UnreachableWarning, waitingOptions, withLeases } from "./lock.ts";
+
+export async function runSchedule(positionals: readonly string[], options: ParsedOptions): Promise<number> {
+  const [action, name = "", cron = "", ...argv] = positionals;
+  if (action === "run") return runReplica(name, cron, argv, options);
+  const limit = integerOption(options, "limit", { from: 1, to: 10_000 });
+  await withCluster(
+    connectionOptions(options),
+    async (cluster) => {
+      if (action === "list") {
+        return printRows(
+          await listSchedules(cluster, { prefix: name, ...(limit && { limit }) }),
+          infoColumns,
+          options,
+        );
+      }
+      const schedule = cluster.schedule(name);
+      if (action === "remove") return void ((await schedule.remove()) || notFound(name));
+      const info = (await schedule.info()) ?? notFound(name);
+      if (action === "show") return show(schedule, info, limit ?? 20, options);
+      const id = await schedule.trigger();
+      process.stdout.write(`${options.json ? JSON.stringify({ id }) : id}\n`);
+    },
+    { session: true },
+  );
+  return exitCodes.done;
+}
+
+function notFound(name: string): never {
+  throw new CommandFailure(exitCodes.notFound, `Schedule ${JSON.stringify(name)} does not exist.`);
+}
+
+async function show(
+  schedule: ScheduleControl,
+  info: ScheduleInfo,
+  limit: number,
+  options: ParsedOptions,
+): Promise<void> {
+  const history = await schedule.history({ limit });
+  printRows([{ ...info, history }], infoColumns, options);
+  if (options.json || history.length === 0) return;
+  process.stdout.write("\n");
+  printRows(history, recordColumns, options);
+}
+
+const timeText = (timeMs: number | null): string => (timeMs === null ? "-" : new Date(timeMs).toISOString());
+
+const infoColumns: Readonly<Record<string, (info: ScheduleInfo) => unknown>> = {
+  NAME: ({ name }) => name,
+  CRON: ({ cron }) => cron,
+  ZONE: ({ timeZone }) => timeZone,
+  RUNNER: ({ runner }) => (runner === "" ? "(unnamed)" : (runner ?? "-")),
+  STANDBYS: ({ standbys }) => standbys,
+  NEXT: ({ nextMs }) => timeText(nextMs),
+  COMPLETED: ({ lastCompletedMs }) => timeText(lastCompletedMs),
+  ACTIVE: ({ active }) => active.map(({ id }) => id).join(",") || "-",
+};
+
+const recordColumns: Readonly<Record<string, (record: RunRecord) => unknown>> = {
+  RUN: ({ id }) => id,
+  STATUS: ({ status }) => status,
+  ATTEMPTS: ({ attempts }) => attempts,
+  TERM: ({ term }) => term,
+  RUNNER: ({ holder }) => holder,
+  FINISHED: ({ finishedMs }) => timeText(finishedMs),
+  DETAIL: ({ error = "", throughMs }) => (throughMs === undefined ? error : `through ${timeText(throughMs)}`),
+};
+
+function runReplica(
+  name: string,
+  cron: string,
+  argv: readonly string[],
+  options: ParsedOptions,
+): Promise<number> {
+  const { ttlMs } = waitingOptions(options);
+  // The library validates the policies, and treats undefined as omitted.
+  const policies = {
+    timeZone: textOption(options, "time-zone"),
+    missed: textOption(options, "missed"),
+    overlap: textOption(options, "overlap"),
+    retries: integerOption(options, "retries", { from: 0, to: 1_000_000 }),
+    retryDelayMs: durationOption(options, "retry-delay"),
+    historyLimit: integerOption(options, "history-limit", { from: 1, to: 10_000 }),
+  } as ScheduleOptions;
+  // Each concurrent command listens for signals.
+  setMaxListeners(64);
+  return withLeases(ttlMs, options, async (cluster, interruption) => {
+    const { signal } = interruption;
+    let running = 0;
+    const job = async (run: ScheduleRun): Promise<void> => {
+      interruption.isCommandRunning = ++running > 0;
+      await runCommand(run, argv, ttlMs, signal).finally(() => {
+        interruption.isCommandRunning = --running > 0;
+      });
+    };
+    const onError = (error: unknown, { id, attempt }: ScheduleRun): unknown =>
+      process.stderr.write(`quorate: Attempt ${attempt} of run ${id} failed. ${(error as Error).message}\n`);
+    using _notice = new UnreachableWarning(cluster, name);
+    await cluster.schedule(name, cron, job, { ...policies, holder: holderName(), signal, onError }).closed;
+    return exitCodes.done;
+  });
+}
+
+async function runCommand(
+  run: ScheduleRun,
+  argv: readonly string[],
+  ttlMs: number,
+  interrupted: AbortSignal,
+): Promise<void> {
+  const { lease, term } = run;
+  const stop = new AbortController();
+  // The guard forwards a termination signal itself, and the command must not receive a second one.
+  onAbort(run.signal, () => interrupted.aborted || stop.abort());
+  const removeListener = onAbort(lease.handoverSignal, () => stop.abort());
+  const result = await runGuarded(
+    { term, signal: lease.signal, remainingMs: () => lease.remainingMs(), handoverSignal: stop.signal },
+    guardedCommand(lease, argv, ttlMs, { QUORATE_RUN_ID: run.id, QUORATE_ATTEMPT: String(run.attempt) }),
+  ).finally(removeListener);
+  if (result.kind === "notStarted") throw new Error(`Cannot run the command: ${result.message}.`);
+  if (result.kind === "exited") {
+    if (result.code === 0) return;
+    throw new Error(`The command exited with code ${result.code}.`);
+  }
+  // A lease that was at risk may have recovered. The release makes the next runner resume the run.
+  if (!stop.signal.aborted) await lease[Symbol.asyncDispose]();
+  throw new Error("The command was stopped.");
+}

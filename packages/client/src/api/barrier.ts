@@ -1,0 +1,57 @@
+import type { Lease, LeaseCheck } from "./lease.ts";
+import type { RequestOptions } from "./types.ts";
+
+export interface BarrierSetOptions extends RequestOptions {
+  /** Also removes the barrier when this client's session ends. By default, the barrier survives a crash. */
+  readonly attached?: boolean;
+}
+
+/** Disposal removes the barrier if this call set it, and never one that was set before or after. */
+export interface BarrierSetting extends AsyncDisposable {
+  /** False if the barrier was already set. */
+  readonly created: boolean;
+}
+
+/** Blocks any number of processes until one removes it, like Curator's `DistributedBarrier`. */
+export interface Barrier {
+  readonly name: string;
+  set(options?: BarrierSetOptions): Promise<BarrierSetting>;
+  /** Releases all waiters. Returns false if the barrier was not set. */
+  remove(options?: RequestOptions): Promise<boolean>;
+  isSet(options?: RequestOptions): Promise<boolean>;
+  /** Resolves when the barrier is not set, even if it is set again at once. There is no default timeout. */
+  wait(options?: RequestOptions): Promise<void>;
+}
+
+export interface DoubleBarrierOptions {
+  /** The number of participants in a round, from 1 to 128. All participants must use the same number. */
+  readonly parties: number;
+}
+
+/** Lets processes start and finish a step together, like Curator's `DistributedDoubleBarrier`. */
+export interface DoubleBarrier {
+  readonly name: string;
+  /**
+   * Resolves when `parties` participants have arrived and the previous round has ended. Later arrivals form the
+   * next rounds, in order. There is no default timeout. After an error, the caller no longer counts as arrived.
+   *
+   * Rejects with `INVALID_ARGUMENT` if another participant uses a different `parties`, and with `LEASE_LOST` or
+   * `SESSION_ENDED` if the session is lost.
+   */
+  enter(options?: RequestOptions): Promise<Participant>;
+}
+
+/** Disposal leaves the round without waiting for the other participants. */
+export interface Participant extends AsyncDisposable {
+  /** A shared lease, for use as the `fence` of a write. `term`, `signal` and `check()` refer to it. */
+  readonly lease: Lease;
+  readonly term: number;
+  readonly signal: AbortSignal;
+  /** Throws `LeaseLostError` if the other participants may have stopped waiting for this one. */
+  check(): LeaseCheck;
+  /**
+   * Resolves when every participant of the round has left or lost its session. There is no default timeout.
+   * Rejects with `LeaseLostError` if this participant had lost its lease.
+   */
+  leave(options?: RequestOptions): Promise<void>;
+}

@@ -1,0 +1,48 @@
+import type { HealthCheck, Lease, LeaseCheck } from "./lease.ts";
+import type { Json, RequestOptions } from "./types.ts";
+
+export interface GroupMember<Metadata = unknown> {
+  readonly id: string;
+  /** The fencing token of the registration. It increases each time the id registers. */
+  readonly term: number;
+  /** Undefined if the member has none. The type is not checked. */
+  readonly metadata: Metadata;
+}
+
+/** `timeoutMs` limits the wait for the first registration, which has no limit by default. `signal` also leaves. */
+export interface GroupJoinOptions<Metadata = Json> extends RequestOptions {
+  /** At most 240 bytes, without `#`. If the id is in use, `join` waits until it is free. Default: a random id. */
+  readonly id?: string;
+  /** JSON of at most 64 KiB, such as the member's address. */
+  readonly metadata?: Metadata;
+  /** The member is registered only while this check passes. */
+  readonly healthCheck?: HealthCheck;
+}
+
+/** Keeps a member registered, also after a lost session or a failed health check. Keeps the process alive. */
+export interface Registration<Metadata = Json> extends AsyncDisposable {
+  readonly id: string;
+  /** The lease of the latest registration. `term`, `signal` and `check()` refer to it. */
+  readonly lease: Lease;
+  readonly term: number;
+  readonly signal: AbortSignal;
+  /** Throws `LeaseLostError` while the member is not registered. */
+  check(): LeaseCheck;
+  /** Replaces the metadata. If the member is not registered, the next registration publishes it. */
+  update(metadata: Metadata, options?: RequestOptions): Promise<void>;
+  /** Leaves and waits for the cluster to confirm. After an error, it continues in the background. Idempotent. */
+  leave(options?: RequestOptions): Promise<void>;
+  /** Resolves when the member has left. Rejects after a permanent error, which is also a process warning. */
+  readonly closed: Promise<void>;
+}
+
+/** The live instances of a service. A member that dies is removed after its client's `sessionTtlMs`. */
+export interface Group<Metadata = Json> {
+  readonly name: string;
+  /** Resolves when the member is registered for the first time. */
+  join(options?: GroupJoinOptions<Metadata>): Promise<Registration<Metadata>>;
+  /** Returns the members, sorted by id. The read is linearizable. */
+  members(options?: RequestOptions): Promise<readonly GroupMember<Metadata>[]>;
+  /** Yields the members now and after each change, until `signal` aborts. Rapid changes may be coalesced. */
+  watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<readonly GroupMember<Metadata>[]>;
+}

@@ -1,0 +1,131 @@
+import type { Lease, LeaseOptions } from "./lease.ts";
+import type { WorkOptions } from "./recipes.ts";
+import type { RequestOptions, Value } from "./types.ts";
+
+/** `ttlMs` and `holder` apply to the lease of the runner, which is the replica that runs the job. */
+export interface ScheduleOptions extends WorkOptions, Pick<LeaseOptions, "ttlMs" | "holder"> {
+  /** An IANA time zone, such as `Europe/Berlin`. Default: `UTC`. */
+  readonly timeZone?: string;
+  /**
+   * Which overdue occurrences run: only the `latest` (the default), or `all` of them in order. With `skip`, the
+   * latest one runs only if it is at most 30 s late.
+   */
+  readonly missed?: "latest" | "all" | "skip";
+  /** An occurrence that is later than this is recorded as missed. Default: 30,000 with `skip`, otherwise no limit. */
+  readonly maxDelayMs?: number;
+  /**
+   * What happens if an occurrence becomes due during a run: `wait` for that run (the default), `skip` the
+   * occurrence, `cancel` that run through its signal, or `allow` up to 16 runs at a time.
+   */
+  readonly overlap?: "wait" | "skip" | "cancel" | "allow";
+  /** How often a job that throws is called again. Resuming an interrupted run does not count. Default: 0. */
+  readonly retries?: number;
+  /** The delay before the first retry. It doubles with each retry, up to 64 times this value. Default: 1,000. */
+  readonly retryDelayMs?: number;
+  /** The number of history records to keep, from 1 to 10,000. Default: 100. */
+  readonly historyLimit?: number;
+  /** Receives the error of each failed attempt. By default, the error becomes a process warning. */
+  readonly onError?: (error: unknown, run: ScheduleRun) => unknown;
+  /** Stops this replica like `close()`, but also aborts the signals of its runs. */
+  readonly signal?: AbortSignal;
+}
+
+/** The run is completed if the job returns. A job that stops early must throw, for example through `run.check()`. */
+export type ScheduleJob = (run: ScheduleRun) => unknown;
+
+/** One attempt to run an occurrence. */
+export interface ScheduleRun {
+  /** The scheduled time in ISO 8601 format, or `manual-N`. It is the same in every attempt. */
+  readonly id: string;
+  /** The scheduled time in ms since 1970. */
+  readonly scheduledMs: number;
+  /** Starts at 1, and increases with each retry and each resumption. */
+  readonly attempt: number;
+  /** The fencing token. It is higher after each change of runner. */
+  readonly term: number;
+  /** The runner's lease. Use it as the `fence` of a write. */
+  readonly lease: Lease;
+  /** Aborts if the lease is lost, the run is cancelled or interrupted, or the attempt has ended. */
+  readonly signal: AbortSignal;
+  /** Throws `LeaseLostError` or `ABORTED` if the job must stop. Call it before each side effect. */
+  check(): void;
+  /** Saves up to 64 KiB for later attempts of this occurrence. The write is fenced. */
+  checkpoint(data: Value, options?: RequestOptions): Promise<void>;
+  /** Returns the last checkpoint of this occurrence, or undefined if there is none. */
+  lastCheckpoint(options?: RequestOptions): Promise<unknown>;
+}
+
+/** `missed` results from the `missed` policy. `skipped` and `cancelled` result from the `overlap` policy. */
+export type RunStatus = "completed" | "failed" | "cancelled" | "missed" | "skipped";
+
+/** A run that has started and has no result yet. Times are in ms since 1970, on the runner's clock. */
+export interface ActiveRun {
+  readonly id: string;
+  readonly scheduledMs: number;
+  readonly startedMs: number;
+  readonly attempts: number;
+  /** The number of attempts in which the job threw. */
+  readonly failures: number;
+}
+
+/** The result of an occurrence. */
+export interface RunRecord extends ActiveRun {
+  readonly status: RunStatus;
+  readonly finishedMs: number;
+  /** The term and `holder` of the runner that recorded the result. */
+  readonly term: number;
+  readonly holder: string;
+  /** For `failed`: the first 500 characters of the last error. */
+  readonly error?: string;
+  /** For `missed` and `skipped`: the record covers all occurrences from `scheduledMs` through this one. */
+  readonly throughMs?: number;
+}
+
+export interface ScheduleInfo {
+  readonly name: string;
+  /** The expression and time zone of the latest runner. */
+  readonly cron: string;
+  readonly timeZone: string;
+  /** The `holder` of the current runner, or null if there is no runner. */
+  readonly runner: string | null;
+  /** The number of replicas that wait to become the runner. */
+  readonly standbys: number;
+  /** The first occurrence that has not started, or null if the expression has no more. */
+  readonly nextMs: number | null;
+  readonly lastCompletedMs: number | null;
+  readonly active: readonly ActiveRun[];
+  /** The number of history records ever written, by status. */
+  readonly totals: Readonly<Record<RunStatus, number>>;
+}
+
+export interface HistoryOptions extends RequestOptions {
+  /** Maximum number of records, up to 10,000. Default: 100. */
+  readonly limit?: number;
+}
+
+/** Inspects and controls a schedule from any client. */
+export interface ScheduleControl {
+  readonly name: string;
+  /** Returns undefined if the schedule has never had a runner, or was removed. */
+  info(options?: RequestOptions): Promise<ScheduleInfo | undefined>;
+  /** Returns the latest results, newest first. */
+  history(options?: HistoryOptions): Promise<readonly RunRecord[]>;
+  /**
+   * Requests an extra run and returns its id, without waiting for it. Requests that arrive before that run
+   * starts share it. Rejects with `REFUSED` if the schedule does not exist.
+   */
+  trigger(options?: RequestOptions): Promise<string>;
+  /** Deletes the schedule's keys. Returns false if there were none. Rejects with `REFUSED` while it has a runner. */
+  remove(options?: RequestOptions): Promise<boolean>;
+}
+
+/** One replica of a schedule. It keeps the process alive until it is closed. */
+export interface Schedule extends ScheduleControl, AsyncDisposable {
+  /**
+   * Resolves when this replica has stopped. Rejects after a permanent error, such as denied access, which is
+   * also emitted as a process warning. Handling it is optional.
+   */
+  readonly closed: Promise<void>;
+  /** Waits for the current attempts, then lets another replica take over. Idempotent; never rejects. */
+  close(): Promise<void>;
+}

@@ -1,0 +1,62 @@
+/** Cancellation and restarts for recipes that keep running in the background. */
+import { type Cancel, onAbort, QuorateError } from "@quorate/raft";
+import { pauseFor } from "./election.ts";
+import type { RecipePorts } from "./recipe.ts";
+
+/** Aborts with any of its parents, or when it is disposed. `AbortSignal.any` leaks memory in Node.js 20. */
+export class AbortScope extends AbortController implements Disposable {
+  readonly #removers: readonly Cancel[];
+
+  constructor(...parents: readonly (AbortSignal | undefined)[]) {
+    super();
+    this.#removers = parents.map((parent) => onAbort(parent, () => this.abort(parent?.reason)));
+    const aborted = parents.find((parent) => parent?.aborted);
+    if (aborted !== undefined) this.abort(aborted.reason);
+  }
+
+  [Symbol.dispose](): void {
+    for (const remove of this.#removers) remove();
+    this.abort();
+  }
+}
+
+const restartDelayMs = 250;
+const restartCodes: readonly string[] = ["LEASE_LOST", "QUOTA_EXCEEDED", "SESSION_ENDED", "STALE_TERM"];
+
+/**
+ * Repeats `body` until `signal` aborts or the client is closed, and keeps the process alive meanwhile. Rejects
+ * after an error that a new lease or a later attempt cannot resolve. That error also becomes a process warning,
+ * because the application may not be waiting for the result.
+ */
+export function keepRunning(
+  ports: RecipePorts,
+  subject: string,
+  signal: AbortSignal,
+  body: () => Promise<void>,
+): Promise<void> {
+  const done = repeat(ports, subject, signal, body).finally(ports.hold());
+  done.catch((error: unknown) => {
+    ports.logger.error({ error: String(error) }, `${subject} has stopped.`);
+    process.emitWarning(`${subject} has stopped: ${error}`, { code: "QUORATE_RECIPE_STOPPED" });
+  });
+  return done;
+}
+
+async function repeat(
+  { clock, logger }: RecipePorts,
+  subject: string,
+  signal: AbortSignal,
+  body: () => Promise<void>,
+): Promise<void> {
+  while (!signal.aborted) {
+    try {
+      await body();
+    } catch (error) {
+      if (!(error instanceof QuorateError)) throw error;
+      if (signal.aborted || (error.code === "CLOSED" && !error.retryable)) return;
+      if (!error.retryable && !restartCodes.includes(error.code)) throw error;
+      logger.warn({ error: String(error) }, `${subject} was interrupted and will continue.`);
+    }
+    await pauseFor(clock, restartDelayMs, signal);
+  }
+}

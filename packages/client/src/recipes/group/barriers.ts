@@ -1,0 +1,179 @@
+/**
+ * Implements `cluster.barrier` and `cluster.doubleBarrier`.
+ *
+ * A participant of a double barrier holds a shared lease, whose queue orders the arrivals. It writes the keys
+ * `present/TERM` and `waiting/TERM`. The oldest waiter starts a round by deleting its `waiting` keys in one
+ * transaction. All keys are attached, so crashes leave nothing behind, and a slow participant cannot miss its round.
+ */
+import { maxTransactionOps, recipeKey } from "@quorate/protocol";
+import type { Barrier, DoubleBarrier, DoubleBarrierOptions, Participant } from "../../api/barrier.ts";
+import type { Lease } from "../../api/lease.ts";
+import type { KeyValue, RequestOptions } from "../../api/types.ts";
+import { LeaseLostError, lostDuringWork } from "../../errors.ts";
+import { checkOptions, requireIntegerOption } from "../../options.ts";
+import { AbortScope } from "../background.ts";
+import { type RecipePorts, requireRecipeName, retrying } from "../recipe.ts";
+import { aborted, follow, Presence, waitFor } from "./presence.ts";
+
+export function createBarrier(ports: RecipePorts, name: string): Barrier {
+  requireRecipeName("barrier name", name);
+  const { kv } = ports;
+  const key = recipeKey("barrier", name, "set");
+  const meter = ports.meters.of("barrier", name);
+  async function untilRemoved(signal: AbortSignal): Promise<void> {
+    let setAt: number | undefined;
+    for await (const [entry] of follow(ports, key, signal)) {
+      setAt ??= entry?.createRevision;
+      if (entry === undefined || entry.createRevision !== setAt) return;
+    }
+  }
+  return {
+    name,
+    async set(options = {}) {
+      const { attached = false, ...request } = checkOptions("barrier.set", options);
+      const setting = kv.txn().if({ key, version: 0 }).then({ put: key, value: "", attached });
+      const { succeeded: created, revision } = await setting.commit(request);
+      if (created) meter.count("set");
+      return {
+        created,
+        async [Symbol.asyncDispose]() {
+          const removal = kv.txn().if({ key, createRevision: revision }).then({ delete: key });
+          if (created && (await removal.commit()).succeeded) meter.count("removed");
+        },
+      };
+    },
+    async remove(options = {}) {
+      const { deleted } = await kv.delete(key, checkOptions("barrier.remove", options));
+      if (deleted) meter.count("removed");
+      return deleted;
+    },
+    isSet: async (options = {}) => (await kv.get(key, checkOptions("barrier.isSet", options))) !== undefined,
+    async wait(options = {}) {
+      const request = { ...checkOptions("barrier.wait", options), outcome: "none" } as const;
+      await waitFor(ports, `barrier ${JSON.stringify(name)}`, request, untilRemoved).finally(
+        meter.track("waiting"),
+      );
+      meter.count("passed");
+    },
+  };
+}
+
+export function createDoubleBarrier(
+  ports: RecipePorts,
+  name: string,
+  options: DoubleBarrierOptions,
+): DoubleBarrier {
+  requireRecipeName("barrier name", name);
+  const parties = checkOptions("cluster.doubleBarrier", options)?.parties;
+  requireIntegerOption("parties", parties, 1, maxTransactionOps);
+  return {
+    name,
+    enter: async (request = {}) => enter(ports, name, parties, checkOptions("doubleBarrier.enter", request)),
+  };
+}
+
+function keyOf(name: string, part?: string): string {
+  return recipeKey("double-barrier", name, part);
+}
+
+async function enter(
+  ports: RecipePorts,
+  name: string,
+  parties: number,
+  request: RequestOptions,
+): Promise<Participant> {
+  const meter = ports.meters.of("double_barrier", name);
+  let acquiring: Promise<Lease> | undefined;
+  const arrive = async (signal: AbortSignal): Promise<Participant> => {
+    acquiring = ports.lease.acquire(keyOf(name), { capacity: parties, signal });
+    const lease = await acquiring;
+    const keys = ["present", "waiting"].map((part) => keyOf(name, `${part}/${lease.term}`));
+    const presence = new Presence(ports, lease, keys);
+    using scope = new AbortScope(signal, lease.signal);
+    await Promise.race([presence.write(lease.term), aborted(scope.signal)]);
+    const round = await untilStarted(ports, name, parties, lease, scope.signal).finally(() => lease.check());
+    return participantOf(ports, name, lease, presence, round);
+  };
+  try {
+    const subject = `${parties} parties to enter barrier ${JSON.stringify(name)}`;
+    const participant = await waitFor(ports, subject, request, arrive).finally(meter.track("waiting"));
+    meter.count("entered");
+    return participant;
+  } catch (error) {
+    void Promise.allSettled([acquiring?.then((lease) => lease.release())]);
+    throw error instanceof LeaseLostError ? lostDuringWork(error) : error;
+  }
+}
+
+/** Returns the terms of the waiters in order of arrival, and those of the participants of the current round. */
+function stateOf(
+  name: string,
+  entries: readonly KeyValue<number>[],
+): { waiting: number[]; inside: number[] } {
+  const termsOf = (part: string): number[] =>
+    entries
+      .filter(({ key }) => key.startsWith(keyOf(name, part)))
+      .sort((a, b) => a.createRevision - b.createRevision)
+      .map(({ value }) => value);
+  const waiting = termsOf("waiting/");
+  return { waiting, inside: termsOf("present/").filter((term) => !waiting.includes(term)) };
+}
+
+/** Returns the terms of the participants that are still in this participant's round. */
+async function untilStarted(
+  ports: RecipePorts,
+  name: string,
+  parties: number,
+  lease: Lease,
+  signal: AbortSignal,
+): Promise<readonly number[]> {
+  for await (const entries of follow<number>(ports, keyOf(name, ""), signal)) {
+    const { waiting, inside } = stateOf(name, entries);
+    if (inside.includes(lease.term)) return inside;
+    if (!waiting.includes(lease.term)) break;
+    if (inside.length > 0 || waiting.length < parties || waiting[0] !== lease.term) continue;
+    // Any other round would have included this waiter, so the compares also prove that none has started.
+    const keys = waiting.slice(0, parties).map((term) => keyOf(name, `waiting/${term}`));
+    const start = ports.kv
+      .txn()
+      .if(...keys.map((key) => ({ key, version: 1 })))
+      .then(...keys.map((key) => ({ delete: key })));
+    await retrying(ports.clock, signal, () => start.commit({ signal }));
+  }
+  throw new LeaseLostError(lease.name, lease.term, "expired");
+}
+
+function participantOf(
+  ports: RecipePorts,
+  name: string,
+  lease: Lease,
+  presence: Presence,
+  round: readonly number[],
+): Participant {
+  const meter = ports.meters.of("double_barrier", name);
+  const subject = `the parties to leave barrier ${JSON.stringify(name)}`;
+  async function untilAllLeft(signal: AbortSignal): Promise<void> {
+    await presence.removed;
+    for await (const entries of follow<number>(ports, keyOf(name, "present/"), signal)) {
+      if (!entries.some(({ value }) => round.includes(value))) return;
+    }
+  }
+  return {
+    lease,
+    term: lease.term,
+    signal: lease.signal,
+    check: () => lease.check(),
+    async leave(options = {}) {
+      const request = checkOptions("participant.leave", options);
+      if (lease.status !== "released") lease.check();
+      void lease[Symbol.asyncDispose]();
+      await waitFor(ports, subject, request, untilAllLeft).finally(meter.track("leaving"));
+      meter.count("left");
+    },
+    async [Symbol.asyncDispose]() {
+      const removed = waitFor(ports, subject, { timeoutMs: ports.requestTimeoutMs }, () => presence.removed);
+      // After an error, the cleanup continues in the background.
+      await Promise.allSettled([lease.release(), removed]);
+    },
+  };
+}

@@ -1,0 +1,124 @@
+/** Keys that show which processes take part in a group or barrier, and ways to wait for them. */
+import { maxRequestTimeoutMs } from "@quorate/protocol";
+import { onAbort, QuorateError } from "@quorate/raft";
+import type { Lease } from "../../api/lease.ts";
+import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
+import { LeaseLostError } from "../../errors.ts";
+import { AbortScope } from "../background.ts";
+import { type RecipePorts, retrying } from "../recipe.ts";
+
+const unlimited = { timeoutMs: maxRequestTimeoutMs };
+
+/**
+ * Attached keys that are deleted when a lease of the same session ends. The keys must contain the lease's term,
+ * so that a late deletion cannot affect a later holder.
+ */
+export class Presence {
+  /** Resolves when the lease has ended and the keys are gone. */
+  readonly removed: Promise<void>;
+  readonly #ports: RecipePorts;
+  readonly #lease: Lease;
+  readonly #keys: readonly string[];
+  #writes: Promise<unknown> = Promise.resolve();
+
+  constructor(ports: RecipePorts, lease: Lease, keys: readonly string[]) {
+    this.#ports = ports;
+    this.#lease = lease;
+    this.#keys = keys;
+    this.removed = aborted(lease.signal).then(() => this.#remove());
+    this.removed.catch((error: unknown) =>
+      ports.logger.warn({ keys, error: String(error) }, "The keys remain until the session ends."),
+    );
+  }
+
+  /** The write cannot be cancelled, because it could then arrive after the deletion. */
+  write(value: Value): Promise<void> {
+    const lease = this.#lease;
+    const puts = this.#keys.map((put) => ({ put, value, attached: true }));
+    const transaction = this.#ports.kv
+      .txn()
+      .if({ holds: lease })
+      .then(...puts);
+    const written = this.#writes.then(async () => {
+      lease.check();
+      if (!(await transaction.commit(unlimited)).succeeded)
+        throw new LeaseLostError(lease.name, lease.term, "revoked");
+    });
+    this.#writes = Promise.allSettled([written]);
+    return written;
+  }
+
+  async #remove(): Promise<void> {
+    const { kv, clock } = this.#ports;
+    await this.#writes;
+    // Terms can repeat in a new cluster, where the keys may belong to another holder.
+    if ((this.#lease.signal.reason as LeaseLostError).reason === "cluster-changed") return;
+    const transaction = kv.txn().then(...this.#keys.map((key) => ({ delete: key })));
+    try {
+      await retrying(clock, undefined, () => transaction.commit(unlimited));
+    } catch (error) {
+      // In both cases, the end of the session deletes the keys.
+      if (!(error instanceof QuorateError && ["CLOSED", "SESSION_ENDED"].includes(error.code))) throw error;
+    }
+  }
+}
+
+export function aborted(signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => (signal.aborted ? resolve() : onAbort(signal, resolve)));
+}
+
+/** Yields the entries below a prefix, now and after each change. Continues through outages and compactions. */
+export async function* follow<T>(
+  { kv }: RecipePorts,
+  prefix: string,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<KeyValue<T>[], never> {
+  await using cache = await kv.cache<T>(prefix, { ...unlimited, ...(signal && { signal }) });
+  let wake = (): void => {};
+  cache.onChange(() => wake());
+  void Promise.allSettled([cache.closed]).then(() => wake());
+  for (;;) {
+    const changed = new Promise<void>((resolve) => {
+      wake = resolve;
+    });
+    yield cache.entries();
+    await changed;
+  }
+}
+
+/**
+ * Runs `body` and rejects as soon as the caller's signal aborts or its timeout passes. The signal of `body` then
+ * aborts, and `body` cleans up in the background. There is no default timeout.
+ */
+export async function waitFor<T>(
+  { clock, hold }: RecipePorts,
+  subject: string,
+  { signal, timeoutMs, outcome = "unknown" }: RequestOptions & { readonly outcome?: "none" | "unknown" },
+  body: (signal: AbortSignal) => Promise<T>,
+): Promise<T> {
+  if (timeoutMs !== undefined && !(timeoutMs >= 1 && timeoutMs <= maxRequestTimeoutMs)) {
+    throw new QuorateError(
+      "INVALID_ARGUMENT",
+      `timeoutMs is ${timeoutMs}; it must be from 1 to ${maxRequestTimeoutMs}.`,
+    );
+  }
+  const failure = (): QuorateError =>
+    signal?.aborted
+      ? new QuorateError("ABORTED", `Aborted while waiting for ${subject}.`, {
+          outcome,
+          cause: signal.reason,
+        })
+      : new QuorateError("TIMED_OUT", `Timed out after ${timeoutMs} ms waiting for ${subject}.`, {
+          outcome,
+          retryable: true,
+        });
+  if (signal?.aborted) throw failure();
+  using scope = new AbortScope(signal);
+  const cancelTimer = timeoutMs === undefined ? undefined : clock.after(timeoutMs, () => scope.abort());
+  return await new Promise<T>((resolve, reject) => {
+    onAbort(scope.signal, () => reject(failure()));
+    body(scope.signal).then(resolve, reject);
+  })
+    .finally(cancelTimer)
+    .finally(hold());
+}

@@ -1,0 +1,187 @@
+/**
+ * The runner's writes. They are fenced and run one at a time, so the state in memory equals the stored state.
+ * After a write with an unknown outcome, that is no longer certain, and the runner must give up its lease.
+ */
+import { maxLeaseDataBytes, maxRequestTimeoutMs } from "@quorate/protocol";
+import { QuorateError } from "@quorate/raft";
+import type { TxnOp } from "../../api/kv.ts";
+import type { Lease } from "../../api/lease.ts";
+import type { ActiveRun, RunRecord } from "../../api/schedule.ts";
+import type { RequestOptions, Value } from "../../api/types.ts";
+import { LeaseLostError } from "../../errors.ts";
+import { copyValue, encodeValue } from "../../kv/encoding.ts";
+import { AbortScope } from "../background.ts";
+import { pauseFor } from "../election.ts";
+import type { RecipePorts } from "../recipe.ts";
+import type { SchedulePlan } from "./plan.ts";
+import { runKey, type ScheduleState, scheduleKey } from "./state.ts";
+
+export type RunResult = Pick<RunRecord, "status" | "error" | "throughMs">;
+type Change = Partial<ScheduleState> & { readonly ops?: readonly TxnOp[] };
+
+/** Keeps a transaction small after `historyLimit` was lowered. */
+const maxTrimmed = 100;
+const writeRetryMs = 1_000;
+
+export class Journal {
+  state: ScheduleState;
+  readonly #ports: RecipePorts;
+  readonly #plan: SchedulePlan;
+  readonly #lease: Lease;
+  readonly #stopping: AbortSignal;
+  /** Stays rejected after a failed write, so that no later write builds on an uncertain state. */
+  #writes: Promise<unknown> = Promise.resolve();
+  #revision = 0;
+
+  constructor(
+    ports: RecipePorts,
+    plan: SchedulePlan,
+    lease: Lease,
+    stopping: AbortSignal,
+    stored: ScheduleState | undefined,
+  ) {
+    this.#ports = ports;
+    this.#plan = plan;
+    this.#lease = lease;
+    this.#stopping = stopping;
+    this.state = stored ?? {
+      cron: plan.cron,
+      timeZone: plan.timeZone,
+      ...this.#cursorAt(ports.clock.wallMs()),
+      lastCompletedMs: null,
+      active: [],
+      totals: { completed: 0, failed: 0, cancelled: 0, missed: 0, skipped: 0 },
+      firstRecord: 0,
+      nextRecord: 0,
+    };
+  }
+
+  /** Stores this runner's expression. A changed one applies from now, or from the first overdue occurrence. */
+  takeOver(): Promise<void> {
+    const { cron, timeZone } = this.#plan;
+    const nowMs = this.#ports.clock.wallMs();
+    return this.#write(({ cursorMs, nextMs }) => ({
+      cron,
+      timeZone,
+      ...this.#cursorAt(Math.max(cursorMs, Math.min(nowMs, nextMs ?? nowMs) - 1)),
+    }));
+  }
+
+  start(run: ActiveRun, isManual: boolean): Promise<void> {
+    return this.#write(({ active }) => ({
+      active: [...active, run],
+      ...(isManual ? { ops: [{ delete: this.#key("trigger") }] } : this.#cursorAt(run.scheduledMs)),
+    }));
+  }
+
+  update(run: ActiveRun): Promise<void> {
+    return this.#write(({ active }) => ({
+      active: active.map((other) => (other.id === run.id ? run : other)),
+    }));
+  }
+
+  /** Records the result of an active run, or of occurrences that will not run. */
+  async finish(run: ActiveRun, result: RunResult): Promise<void> {
+    const { name, holder, historyLimit } = this.#plan;
+    const { status } = result;
+    const record: RunRecord = {
+      ...run,
+      ...result,
+      finishedMs: this.#ports.clock.wallMs(),
+      term: this.#lease.term,
+      holder,
+    };
+    const keyOf = (number: number): string => this.#key(`history/${String(number).padStart(16, "0")}`);
+    await this.#write(({ active, totals, firstRecord, nextRecord }) => {
+      const trimmed = Math.min(maxTrimmed, Math.max(0, nextRecord + 1 - firstRecord - historyLimit));
+      return {
+        active: active.filter(({ id }) => id !== run.id),
+        totals: { ...totals, [status]: totals[status] + 1 },
+        firstRecord: firstRecord + trimmed,
+        nextRecord: nextRecord + 1,
+        ...(status === "completed" && { lastCompletedMs: record.finishedMs }),
+        ...(run.attempts === 0 && this.#cursorAt(result.throughMs ?? run.scheduledMs)),
+        ops: [
+          { put: keyOf(nextRecord), value: record },
+          { delete: this.#key(`checkpoint/${run.id}`) },
+          ...Array.from({ length: trimmed }, (_, at) => ({ delete: keyOf(firstRecord + at) })),
+        ],
+      };
+    });
+    this.#ports.meters.of("schedule", name).count(status);
+  }
+
+  /** A failed checkpoint is the job's error, and does not affect other writes. */
+  async checkpoint(id: string, data: Value, options: RequestOptions): Promise<void> {
+    const { length } = encodeValue(data, "checkpoint").bytes;
+    if (length > maxLeaseDataBytes) {
+      throw new QuorateError(
+        "TOO_LARGE",
+        `The checkpoint has ${length} bytes; at most ${maxLeaseDataBytes} are allowed.`,
+      );
+    }
+    const put = { put: this.#key(`checkpoint/${id}`), value: copyValue(data, "checkpoint") as Value };
+    const earlier = this.#writes;
+    const written = earlier.then(() => this.#commit([put], options));
+    this.#writes = Promise.allSettled([written]).then(() => earlier);
+    await Promise.all([written, this.#writes]);
+  }
+
+  /** Like a fenced write, the read waits as long as the lease is valid. */
+  async lastCheckpoint(id: string, options: RequestOptions): Promise<unknown> {
+    using scope = new AbortScope(this.#lease.signal, options.signal);
+    const request = { timeoutMs: maxRequestTimeoutMs, ...options, signal: scope.signal };
+    return (await this.#ports.kv.get(this.#key(`checkpoint/${id}`), request))?.value;
+  }
+
+  #write(change: (state: ScheduleState) => Change): Promise<void> {
+    const written = this.#writes.then(async () => {
+      const { ops = [], ...fields } = change(this.state);
+      const state = { ...this.state, ...fields };
+      this.#revision = await this.#commitEventually([
+        { put: scheduleKey(this.#plan.name), value: state },
+        ...ops,
+      ]);
+      this.state = state;
+    });
+    this.#writes = written;
+    return written;
+  }
+
+  /** Waits for a full or overloaded store, because giving up would repeat a job that has finished. */
+  async #commitEventually(ops: readonly TxnOp[]): Promise<number> {
+    for (;;) {
+      try {
+        return await this.#commit(ops, {});
+      } catch (error) {
+        if (!(error instanceof QuorateError) || error.outcome !== "none" || this.#stopping.aborted)
+          throw error;
+        if (!error.retryable && error.code !== "QUOTA_EXCEEDED") throw error;
+        this.#ports.logger.warn(
+          { schedule: this.#plan.name, error: error.message },
+          "Cannot write the schedule's state.",
+        );
+      }
+      await pauseFor(this.#ports.clock, writeRetryMs, this.#stopping);
+    }
+  }
+
+  async #commit(ops: readonly TxnOp[], options: RequestOptions): Promise<number> {
+    const lease = this.#lease;
+    lease.check();
+    // The revision rejects a checkpoint that timed out and arrives after the result of its run.
+    const unchanged = this.#revision === 0 ? [] : [{ key: lease.name, modRevision: this.#revision }];
+    const transaction = this.#ports.kv.txn().if({ holds: lease }, ...unchanged);
+    const { succeeded, revision } = await transaction.then(...ops).commit(options);
+    if (!succeeded) throw new LeaseLostError(lease.name, lease.term, "revoked");
+    return revision;
+  }
+
+  #cursorAt(cursorMs: number): Pick<ScheduleState, "cursorMs" | "nextMs"> {
+    return { cursorMs, nextMs: this.#plan.nextAfter(cursorMs) };
+  }
+
+  #key(part: string): string {
+    return runKey(this.#plan.name, part);
+  }
+}

@@ -1,0 +1,123 @@
+/** Validates the arguments of a schedule, and computes its occurrences. */
+import { QuorateError } from "@quorate/raft";
+import { Cron } from "croner";
+import type { ScheduleJob, ScheduleOptions } from "../../api/schedule.ts";
+import { requireIntegerOption } from "../../options.ts";
+import { requireWorkOptions } from "../runWithLease.ts";
+
+type Defaulted =
+  | "timeZone"
+  | "missed"
+  | "maxDelayMs"
+  | "overlap"
+  | "retries"
+  | "retryDelayMs"
+  | "historyLimit"
+  | "holder";
+
+export type SchedulePlan = ScheduleOptions &
+  Required<Pick<ScheduleOptions, Defaulted>> & {
+    readonly name: string;
+    readonly cron: string;
+    readonly job: ScheduleJob;
+    /** Returns the first occurrence after a time, or null if there is none. */
+    readonly nextAfter: (timeMs: number) => number | null;
+  };
+
+const maxCronChars = 512;
+const maxHistoryLimit = 10_000;
+
+export function planOf(name: string, cron: string, job: ScheduleJob, options: ScheduleOptions): SchedulePlan {
+  if (typeof job !== "function") {
+    throw new QuorateError("INVALID_ARGUMENT", `The job must be a function, but has type ${typeof job}.`);
+  }
+  const resolved = {
+    timeZone: "UTC",
+    missed: "latest",
+    // Twice the default TTL, so that a failover alone does not miss an occurrence.
+    maxDelayMs: options.missed === "skip" ? 30_000 : Number.POSITIVE_INFINITY,
+    overlap: "wait",
+    retries: 0,
+    retryDelayMs: 1_000,
+    historyLimit: 100,
+    holder: "",
+    ...options,
+  } as const;
+  requireWorkOptions(resolved);
+  requireChoice("missed", resolved.missed, ["latest", "all", "skip"]);
+  requireChoice("overlap", resolved.overlap, ["wait", "skip", "cancel", "allow"]);
+  requireIntegerOption("retries", resolved.retries, 0, 1_000_000);
+  requireIntegerOption("retryDelayMs", resolved.retryDelayMs, 1, 86_400_000);
+  requireIntegerOption("historyLimit", resolved.historyLimit, 1, maxHistoryLimit);
+  if (!(resolved.maxDelayMs >= 100)) {
+    throw new QuorateError(
+      "INVALID_OPTIONS",
+      `maxDelayMs is ${resolved.maxDelayMs}; it must be at least 100 ms.`,
+    );
+  }
+  return { ...resolved, name, cron, job, nextAfter: parseCron(cron, resolved.timeZone) };
+}
+
+function requireChoice(option: string, value: string, choices: readonly string[]): void {
+  if (choices.includes(value)) return;
+  throw new QuorateError(
+    "INVALID_OPTIONS",
+    `${option} is ${String(value)}; it must be one of: ${choices.join(", ")}.`,
+  );
+}
+
+function parseCron(cron: string, timeZone: string): SchedulePlan["nextAfter"] {
+  const zone = zoneOf(timeZone);
+  try {
+    // The library would read text with a colon as a date.
+    if (typeof cron !== "string" || cron.length > maxCronChars || cron.includes(":")) {
+      throw new Error(
+        `expected five or six fields in at most ${maxCronChars} characters, such as "0 3 * * *"`,
+      );
+    }
+    // As in Vixie cron, "30 2,14 * * *" also runs twice on the day of a daylight-saving change.
+    const parsed = new Cron(cron, { ...zone, mode: "5-or-6-parts", fixedTimeRule: "no-wildcard" });
+    const nextAfter = (timeMs: number): number | null => parsed.nextRun(new Date(timeMs))?.getTime() ?? null;
+    if (nextAfter(0) === null) throw new Error("it matches no date");
+    return nextAfter;
+  } catch (cause) {
+    const reason = (cause as Error).message.replace(/^Cron\w*: |\.$/g, "");
+    throw new QuorateError("INVALID_ARGUMENT", `Invalid cron expression "${String(cron)}": ${reason}.`, {
+      cause,
+    });
+  }
+}
+
+function zoneOf(timeZone: string): { utcOffset: number } | { timezone: string } {
+  if (timeZone === "UTC") return { utcOffset: 0 };
+  try {
+    return { timezone: new Intl.DateTimeFormat("en", { timeZone }).resolvedOptions().timeZone };
+  } catch (cause) {
+    const message = `Unknown time zone "${String(timeZone)}". Use an IANA name such as "Europe/Berlin".`;
+    throw new QuorateError("INVALID_OPTIONS", message, { cause });
+  }
+}
+
+/** Returns the last of the overdue occurrences, starting at `dueMs`, that must not run. */
+export function lastMissed(plan: SchedulePlan, dueMs: number, nowMs: number): number | undefined {
+  const oldestAllowedMs = Math.max(
+    nowMs - plan.maxDelayMs,
+    plan.missed === "all" ? dueMs : lastUntil(plan, dueMs, nowMs),
+  );
+  return dueMs < oldestAllowedMs ? lastUntil(plan, dueMs, oldestAllowedMs - 1) : undefined;
+}
+
+/** Returns the last occurrence from `firstMs` to `untilMs`. A binary search keeps a long outage cheap. */
+export function lastUntil({ nextAfter }: SchedulePlan, firstMs: number, untilMs: number): number {
+  let foundMs = firstMs;
+  for (
+    let limitMs = untilMs, probeMs = firstMs;
+    foundMs < limitMs;
+    probeMs = Math.floor((foundMs + limitMs) / 2)
+  ) {
+    const nextMs = nextAfter(probeMs);
+    if (nextMs !== null && nextMs <= limitMs) foundMs = nextMs;
+    else limitMs = probeMs;
+  }
+  return foundMs;
+}

@@ -1,0 +1,235 @@
+/** Starts, resumes and retries the runs of a schedule during one term of its lease. */
+import { callListener, onAbort, QuorateError } from "@quorate/raft";
+import type { KeyValueCache } from "../../api/cache.ts";
+import type { Lease } from "../../api/lease.ts";
+import type { ActiveRun, ScheduleRun } from "../../api/schedule.ts";
+import { checkOptions } from "../../options.ts";
+import { AbortScope } from "../background.ts";
+import { pauseFor } from "../election.ts";
+import type { RecipeMeter } from "../meters.ts";
+import type { RecipePorts } from "../recipe.ts";
+import { Journal, type RunResult } from "./journal.ts";
+import { lastMissed, lastUntil, type SchedulePlan } from "./plan.ts";
+import { manualRunId, readState, runKey } from "./state.ts";
+
+const maxConcurrentRuns = 16;
+/** Timers do not follow the wall clock if it is set or the machine is suspended. */
+const clockCheckMs = 1_000;
+const maxErrorChars = 500;
+
+interface Term {
+  readonly lease: Lease;
+  readonly journal: Journal;
+  readonly triggers: KeyValueCache;
+  /** Aborts the signals of all runs. */
+  readonly interrupt: AbortController;
+  /** Aborts when no further attempt may start. */
+  readonly stopping: AbortSignal;
+}
+
+/** Runs the schedule until `closing` aborts, or the lease is lost or requested. Settles after all jobs have. */
+export async function runTerm(
+  ports: RecipePorts,
+  plan: SchedulePlan,
+  lease: Lease,
+  closing: AbortSignal,
+): Promise<void> {
+  using interrupt = new AbortScope(lease.signal, plan.signal, ports.closing);
+  using stop = new AbortScope(interrupt.signal, closing, lease.handoverSignal);
+  const { signal } = stop;
+  try {
+    const journal = new Journal(ports, plan, lease, signal, await readState(ports, plan.name, { signal }));
+    await journal.takeOver();
+    await using triggers = await ports.kv.cache(runKey(plan.name, "trigger"), { signal });
+    await new Runner(ports, plan, { lease, journal, triggers, interrupt, stopping: signal }).run();
+  } catch (error) {
+    if (!(signal.aborted && error instanceof QuorateError && error.code === "ABORTED")) throw error;
+  }
+}
+
+class Runner {
+  readonly #ports: RecipePorts;
+  readonly #plan: SchedulePlan;
+  readonly #term: Term;
+  readonly #meter: RecipeMeter;
+  /** The controller cancels the run. */
+  readonly #running: Map<AbortController, Promise<void>> = new Map();
+  readonly #errors: unknown[] = [];
+  /** The latest trigger. The cache may still show it after its run has started. */
+  #trigger: { readonly id: string; readonly seenMs: number; isStarted: boolean } | undefined;
+  #wake: () => void = () => {};
+
+  constructor(ports: RecipePorts, plan: SchedulePlan, term: Term) {
+    this.#ports = ports;
+    this.#plan = plan;
+    this.#term = term;
+    this.#meter = ports.meters.of("schedule", plan.name);
+  }
+
+  async run(): Promise<void> {
+    const { journal, triggers, stopping } = this.#term;
+    triggers.onChange(() => this.#wake());
+    onAbort(stopping, () => this.#wake());
+    for (const run of journal.state.active) {
+      this.#meter.count("resumed");
+      this.#launch(run, true);
+    }
+    try {
+      while (!stopping.aborted) await this.#step();
+    } catch (error) {
+      this.#fail(error);
+    }
+    await Promise.all(this.#running.values());
+    if (this.#errors.length > 0) throw this.#errors[0];
+  }
+
+  /** Starts or drops the next occurrence, or waits until that may be possible. */
+  #step(): Promise<void> {
+    const { journal } = this.#term;
+    const { overlap } = this.#plan;
+    const nowMs = this.#ports.clock.wallMs();
+    const dueMs = journal.state.nextMs ?? Number.POSITIVE_INFINITY;
+    const hasRoom = this.#running.size < (overlap === "allow" ? maxConcurrentRuns : 1);
+    const fresh = { startedMs: nowMs, attempts: 0, failures: 0 };
+    this.#readTrigger(nowMs);
+    const trigger = this.#trigger;
+    if (hasRoom && trigger?.isStarted === false && Math.min(trigger.seenMs, nowMs) < dueMs) {
+      trigger.isStarted = true;
+      return this.#start({ id: trigger.id, scheduledMs: trigger.seenMs, ...fresh }, true);
+    }
+    if (nowMs < dueMs) return this.#sleep(dueMs - nowMs);
+    const run = { id: new Date(dueMs).toISOString(), scheduledMs: dueMs, ...fresh };
+    if (hasRoom) {
+      const throughMs = lastMissed(this.#plan, dueMs, nowMs);
+      return throughMs === undefined
+        ? this.#start(run, false)
+        : journal.finish(run, { status: "missed", throughMs });
+    }
+    // An occurrence that was already overdue when the run started is part of a backlog, and waits.
+    if (journal.state.active.some(({ startedMs }) => startedMs < dueMs)) {
+      if (overlap === "skip")
+        return journal.finish(run, { status: "skipped", throughMs: lastUntil(this.#plan, dueMs, nowMs) });
+      if (overlap === "cancel") for (const cancel of this.#running.keys()) cancel.abort();
+    }
+    return this.#sleep(clockCheckMs);
+  }
+
+  #readTrigger(nowMs: number): void {
+    const [entry] = this.#term.triggers.entries();
+    const id = entry && manualRunId(entry.createRevision);
+    if (id !== undefined && id !== this.#trigger?.id) this.#trigger = { id, seenMs: nowMs, isStarted: false };
+  }
+
+  #sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      const cancel = this.#ports.clock.after(Math.min(ms, clockCheckMs), resolve);
+      this.#wake = () => {
+        cancel();
+        resolve();
+      };
+    });
+  }
+
+  async #start(occurrence: ActiveRun, isManual: boolean): Promise<void> {
+    const run = { ...occurrence, attempts: 1 };
+    await this.#term.journal.start(run, isManual);
+    this.#meter.count("started");
+    this.#launch(run, false);
+  }
+
+  #launch(run: ActiveRun, isResumed: boolean): void {
+    const cancel = new AbortController();
+    const untrack = this.#meter.track("running");
+    const done = this.#complete(run, isResumed, cancel.signal)
+      .catch((error: unknown) => this.#fail(error))
+      .then(() => {
+        untrack();
+        this.#running.delete(cancel);
+        this.#wake();
+      });
+    this.#running.set(cancel, done);
+  }
+
+  #fail(error: unknown): void {
+    this.#errors.push(error);
+    this.#term.interrupt.abort(error);
+  }
+
+  /** Makes attempts until the run has a result. If it returns without one, the next runner resumes the run. */
+  async #complete(stored: ActiveRun, isResumed: boolean, cancelled: AbortSignal): Promise<void> {
+    const { journal, stopping } = this.#term;
+    const { retries, retryDelayMs } = this.#plan;
+    let run = stored;
+    for (let isRepeat = isResumed; !stopping.aborted; isRepeat = true) {
+      if (cancelled.aborted) return journal.finish(run, { status: "cancelled" });
+      if (isRepeat) {
+        run = { ...run, attempts: run.attempts + 1 };
+        await journal.update(run);
+      }
+      const result = await this.#attempt(run, cancelled);
+      if (result === undefined) return;
+      if (result.status === "failed") run = { ...run, failures: run.failures + 1 };
+      if (result.status !== "failed" || run.failures > retries) return journal.finish(run, result);
+      await journal.update(run);
+      this.#meter.count("retried");
+      using waiting = new AbortScope(stopping, cancelled);
+      await pauseFor(this.#ports.clock, retryDelayMs * Math.min(64, 2 ** (run.failures - 1)), waiting.signal);
+    }
+  }
+
+  /** Returns undefined if the job was interrupted. */
+  async #attempt(active: ActiveRun, cancelled: AbortSignal): Promise<RunResult | undefined> {
+    const { lease, interrupt } = this.#term;
+    const { job, onError = (error) => Promise.reject(error) } = this.#plan;
+    using unsettled = new AbortScope();
+    using scope = new AbortScope(interrupt.signal, cancelled);
+    const run = this.#runOf(active, scope.signal, unsettled.signal);
+    try {
+      run.check();
+      await job(run);
+      return { status: "completed" };
+    } catch (error) {
+      if (interrupt.signal.aborted || lease.handoverSignal.aborted) return undefined;
+      lease.check();
+      if (cancelled.aborted) return { status: "cancelled" };
+      callListener(`schedule ${JSON.stringify(this.#plan.name)}`, () => onError(error, run));
+      return { status: "failed", error: describe(error) };
+    }
+  }
+
+  #runOf({ id, scheduledMs, attempts }: ActiveRun, signal: AbortSignal, settled: AbortSignal): ScheduleRun {
+    const { lease, journal } = this.#term;
+    const check = ({ aborted, reason }: AbortSignal): void => {
+      lease.check();
+      if (aborted)
+        throw new QuorateError("ABORTED", `The run ${id} was stopped or has ended.`, { cause: reason });
+    };
+    return {
+      id,
+      scheduledMs,
+      attempt: attempts,
+      term: lease.term,
+      lease,
+      signal,
+      check: () => check(signal),
+      async checkpoint(data, options = {}) {
+        // An interrupted job may still save its position.
+        check(settled);
+        await journal.checkpoint(id, data, checkOptions("run.checkpoint", options));
+      },
+      lastCheckpoint: async (options = {}) =>
+        journal.lastCheckpoint(id, checkOptions("run.lastCheckpoint", options)),
+    };
+  }
+}
+
+/** Returns text that can be stored, whatever the job has thrown. */
+function describe(error: unknown): string {
+  try {
+    return String(error)
+      .slice(0, maxErrorChars)
+      .replace(/\p{Surrogate}/gu, "\ufffd");
+  } catch {
+    return "The job threw a value that cannot be converted to text.";
+  }
+}

@@ -1,0 +1,64 @@
+/** Nodes export the stored state of schedules, so that an alert also fires if all replicas of a schedule are down. */
+import {
+  isScheduleState,
+  type Metric,
+  runStatuses,
+  type ScheduleState,
+  scheduleKey,
+} from "@quorate/client/internal";
+import { prefixRange, textOfByteString } from "@quorate/protocol";
+import { listPairs, type StoreState } from "../machine/index.ts";
+
+const span = { limit: 1_000, reverse: false, keysOnly: false };
+const decoder = new TextDecoder();
+
+export function scheduleMetrics(store: StoreState): readonly Metric[] {
+  const prefix = scheduleKey("");
+  const schedules = listPairs(store, prefixRange(prefix), span).pairs.flatMap(({ key, value }) => {
+    const state = parseJson(value);
+    return isScheduleState(state) ? [{ name: textOfByteString(key.slice(prefix.length)), state }] : [];
+  });
+  const timestamp = (
+    metric: string,
+    help: string,
+    read: (state: ScheduleState) => number | null,
+  ): Metric => ({
+    name: `schedule_${metric}_timestamp_seconds`,
+    kind: "gauge",
+    help,
+    samples: schedules.flatMap(({ name, state }) => {
+      const timeMs = read(state);
+      return timeMs === null ? [] : [{ labels: { name }, value: timeMs / 1_000 }];
+    }),
+  });
+  return [
+    timestamp(
+      "next_run",
+      "Scheduled time of the first occurrence that has not started",
+      ({ nextMs }) => nextMs,
+    ),
+    timestamp(
+      "active_run",
+      "Scheduled time of the oldest unfinished run",
+      ({ active }) => active[0]?.scheduledMs ?? null,
+    ),
+    timestamp("last_completed", "Time at which a run was last completed", (state) => state.lastCompletedMs),
+    {
+      name: "schedule_runs_total",
+      kind: "counter",
+      help: "Results recorded in the history of a schedule",
+      samples: schedules.flatMap(({ name, state }) =>
+        runStatuses.map((status) => ({ labels: { name, status }, value: state.totals[status] })),
+      ),
+    },
+  ];
+}
+
+/** Returns undefined for invalid JSON, because a foreign value must not break the metrics of the node. */
+function parseJson(bytes: Uint8Array): unknown {
+  try {
+    return JSON.parse(decoder.decode(bytes));
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,266 @@
+import type { Cluster, RunRecord, ScheduleOptions, ScheduleRun } from "@quorate/client";
+import { listSchedules } from "@quorate/client/internal";
+import { type VirtualWorld, virtualCluster } from "@quorate/sim";
+import { describe, expect, it, vi } from "vitest";
+import { itUnderFaults } from "./harness.ts";
+
+const everySecond = "* * * * * *";
+const startMs = Date.parse("2030-06-01T00:00:00Z");
+const nothing = (): void => {};
+
+itUnderFaults(
+  "every occurrence is completed once, despite skewed clocks",
+  ({ world, random, observer, progress }) => {
+    const control = observer.schedule("job");
+    const attempts: ScheduleRun[] = [];
+    const saved = new Map<string, number>();
+    const problems: string[] = [];
+    return {
+      async client({ name, cluster, signal, sleep }) {
+        world.setWallClock(name, world.clock.wallMs() + random.between(-3_000, 3_000));
+        const job = async (run: ScheduleRun): Promise<void> => {
+          attempts.push(run);
+          let step = Number((await run.lastCheckpoint()) ?? 0);
+          run.check();
+          if (step < (saved.get(run.id) ?? 0)) problems.push(`${run.id} lost its checkpoint`);
+          while (step < 2) {
+            await sleep(random.below(400));
+            await run.checkpoint(++step);
+            saved.set(run.id, Math.max(step, saved.get(run.id) ?? 0));
+          }
+          saved.set(run.id, step);
+          if (run.scheduledMs > world.clock.wallMs() - 4_000) progress();
+        };
+        await cluster.schedule("job", everySecond, job, { missed: "all", signal }).closed;
+      },
+      async check() {
+        const records = (await control.history()).toReversed();
+        const firstMs = attempts[0]?.scheduledMs as number;
+        expect(problems).toEqual([]);
+        expect(records.length).toBeGreaterThan(0);
+        for (const [at, record] of records.entries()) {
+          expect(record).toMatchObject({ scheduledMs: firstMs + 1_000 * at, status: "completed" });
+          expect(saved.get(record.id)).toBe(2);
+          const terms = attempts.filter(({ id }) => id === record.id).map(({ term }) => term);
+          expect(terms).toEqual([...new Set(terms)].sort((a, b) => a - b));
+          expect(terms.at(-1)).toBe(record.term);
+        }
+      },
+    };
+  },
+);
+
+/** Runs a test with the client `a`, whose wall clock starts just after `startMs`. */
+async function inWorld(test: (world: VirtualWorld, a: Cluster) => Promise<void>): Promise<void> {
+  await virtualCluster({ nodes: 1, withinMs: 1e7 }, (world) =>
+    test(world, connectAt(world, "a", startMs + 100)),
+  );
+}
+
+function connectAt(world: VirtualWorld, name: string, wallMs: number): Cluster {
+  const cluster = world.connect(name, { sessionTtlMs: 2_000 });
+  world.setWallClock(name, wallMs);
+  return cluster;
+}
+
+/** Describes the history, with times in seconds since `startMs`. */
+async function historyOf(cluster: Cluster): Promise<string> {
+  const text = ({ scheduledMs, throughMs = scheduledMs, status }: RunRecord): string =>
+    `${[...new Set([scheduledMs, throughMs])].map((ms) => (ms - startMs) / 1_000).join("-")} ${status}`;
+  return (await cluster.schedule("job").history()).map(text).reverse().join(", ");
+}
+
+describe("a daily schedule", () => {
+  it.each([
+    ["Europe/Berlin", "30 2 * * *", ["03-30T01:30", "03-31T01:00", "04-01T00:30"]],
+    ["Europe/Berlin", "30 2 * * *", ["10-26T00:30", "10-27T00:30", "10-28T01:30"]],
+    ["America/New_York", "0 9 * * *", ["03-09T14:00", "03-10T13:00", "03-11T13:00"]],
+    ["America/New_York", "30 1 * * *", ["11-02T05:30", "11-03T05:30", "11-04T06:30"]],
+  ])("in %s at %s runs across a daylight-saving change at %j UTC", (timeZone, cron, expected) =>
+    inWorld(async (world, a) => {
+      const fromMs = Date.parse(`2030-${expected[0]}Z`) - 3_600_000;
+      const times: string[] = [];
+      a.schedule("job", cron, () => times.push(new Date(a.clock.wallMs()).toISOString().slice(5, 16)), {
+        timeZone,
+        missed: "all",
+      });
+      for (let halfHours = 0; halfHours < 110; halfHours += 1) {
+        world.setWallClock("a", fromMs + halfHours * 1_800_000);
+        await world.sleep(1_100);
+      }
+      expect(times).toEqual(expected);
+    }),
+  );
+});
+
+describe("a schedule", () => {
+  it.each<[ScheduleOptions, number, string]>([
+    [{}, 220, "60-120 missed, 180 completed"],
+    [{}, 600_000_040, "60-599999940 missed, 600000000 completed"],
+    [{ missed: "all" }, 220, "60 completed, 120 completed, 180 completed"],
+    [{ missed: "all", maxDelayMs: 120_000 }, 220, "60 missed, 120 completed, 180 completed"],
+    [{ missed: "skip" }, 220, "60-180 missed"],
+    [{ missed: "skip" }, 200, "60-120 missed, 180 completed"],
+  ])("with %j handles an outage of %d s", (options, seconds, expected) =>
+    inWorld(async (world, a) => {
+      a.schedule("job", "* * * * *", nothing, options);
+      await world.sleep(500);
+      await a.close();
+      const b = connectAt(world, "b", startMs + seconds * 1_000);
+      b.schedule("job", "* * * * *", nothing, options);
+      await world.sleep(500);
+      expect(await historyOf(b)).toBe(expected);
+    }),
+  );
+
+  it.each([
+    ["wait", "1 completed, 2 completed, 3 completed"],
+    ["skip", "2 skipped, 1 completed, 3 completed"],
+    ["cancel", "1 cancelled, 2 completed, 3 completed"],
+    ["allow", "2 completed, 1 completed, 3 completed"],
+  ] as const)("applies the overlap policy %s", (overlap, expected) =>
+    inWorld(async (world, a) => {
+      const job = (run: ScheduleRun) =>
+        world.sleep(run.scheduledMs === startMs + 1_000 ? 1_500 : 0).then(run.check);
+      a.schedule("job", everySecond, job, { overlap });
+      await world.sleep(3_500);
+      expect(await historyOf(a)).toBe(expected);
+    }),
+  );
+
+  it("retries with backoff from the checkpoint, and then records the failure", () =>
+    inWorld(async (world, a) => {
+      const seen: unknown[] = [];
+      const onError = vi.fn();
+      const job = async (run: ScheduleRun): Promise<void> => {
+        seen.push([Math.floor((a.clock.wallMs() - startMs) / 1_000), await run.lastCheckpoint()]);
+        await run.checkpoint(run.attempt);
+        throw new Error("no \ud800");
+      };
+      const schedule = a.schedule("job", "@daily", job, { retries: 2, onError });
+      const id = await schedule.trigger();
+      await world.sleep(10_000);
+      expect(seen).toEqual([
+        [0, undefined],
+        [1, 1],
+        [3, 2],
+      ]);
+      expect(onError).toHaveBeenCalledTimes(3);
+      await expect(onError.mock.lastCall?.[1].checkpoint(9)).rejects.toMatchObject({ code: "ABORTED" });
+      expect(await schedule.history()).toMatchObject([
+        { id, status: "failed", attempts: 3, error: "Error: no \ufffd" },
+      ]);
+      expect(a.metrics().recipes).toEqual([
+        {
+          recipe: "schedule",
+          name: "job",
+          events: { started: 1, retried: 2, failed: 1 },
+          gauges: { runner: 1, running: 0 },
+        },
+      ]);
+    }));
+
+  it.each([
+    ["close", { holder: "a", attempts: 1 }],
+    ["abort", { holder: "b", attempts: 2 }],
+    ["crash", { holder: "b", attempts: 2 }],
+    ["break", { holder: "b", attempts: 2 }],
+  ])("completes a run once after a %s of its runner", (how, expected) =>
+    inWorld(async (world, a) => {
+      const stop = new AbortController();
+      const job = (run: ScheduleRun) => world.sleep(300).then(run.check);
+      const first = a.schedule("job", "@daily", job, { holder: "a", signal: stop.signal });
+      await first.trigger();
+      await world.sleep(100);
+      const b = connectAt(world, "b", a.clock.wallMs());
+      const second = b.schedule("job", "@daily", job, { holder: "b" });
+      await world.sleep(100);
+      if (how === "close") await first.close();
+      if (how === "abort") stop.abort();
+      if (how === "crash") world.crash("a");
+      if (how === "break") await b.lease.break("quorate/schedule/job", { force: true });
+      await world.sleep(4_000);
+      expect(await second.history()).toMatchObject([{ status: "completed", ...expected }]);
+      expect(await listSchedules(b)).toMatchObject([{ name: "job", runner: "b", active: [] }]);
+    }),
+  );
+
+  it("does not repeat a finished job while the store is full", () =>
+    inWorld(async (world, a) => {
+      const { quotaBytes } = await a.kv.limit({});
+      await a.kv.put("filler", new Uint8Array(1_048_576));
+      const job = vi.fn(() => a.kv.limit({ quotaBytes: 1_048_576 }));
+      const schedule = a.schedule("job", "@daily", job);
+      await schedule.trigger();
+      await world.sleep(5_000);
+      expect(await schedule.history()).toEqual([]);
+      await a.kv.limit({ quotaBytes });
+      await world.sleep(2_000);
+      expect(await schedule.history()).toMatchObject([{ status: "completed" }]);
+      expect(job).toHaveBeenCalledOnce();
+    }));
+
+  it("keeps a trigger for the next runner, and does not apply a new expression to the past", () =>
+    inWorld(async (world, a) => {
+      const control = a.schedule("job");
+      await expect(control.trigger()).rejects.toMatchObject({ code: "REFUSED" });
+      const first = a.schedule("job", "@daily", nothing);
+      await world.sleep(5_000);
+      await first.close();
+      const id = await control.trigger();
+      expect(await control.trigger()).toBe(id);
+      a.schedule("job", everySecond, nothing, { missed: "all" });
+      await world.sleep(1_200);
+      expect(await control.history()).toMatchObject([{ scheduledMs: startMs + 6_000 }, { id }]);
+    }));
+
+  it("rejects invalid input and changes nothing", () =>
+    inWorld(async (world, a) => {
+      for (const cron of ["", "* * *", "61 * * * *", "0 0 30 2 *", "2031-01-01T00:00:00", undefined]) {
+        expect(() => a.schedule("job", cron as string, nothing)).toThrow(/^Invalid cron expression/);
+      }
+      for (const options of [
+        { timeZone: "Mars/Base" },
+        { missed: "some" },
+        { overlap: 1 },
+        { retries: -1 },
+        { historyLimit: 0 },
+        { maxDelayMs: Number.NaN },
+      ]) {
+        expect(() => a.schedule("job", everySecond, nothing, options as never)).toThrow(
+          expect.objectContaining({ code: "INVALID_OPTIONS" }),
+        );
+      }
+      expect(() => a.schedule("a#b", everySecond, nothing)).toThrow('must not contain "#"');
+      await world.sleep(500);
+      expect(await a.kv.count({ prefix: "" })).toEqual({ count: 0, revision: 0 });
+    }));
+
+  it("reports a permanent error instead of retrying", () =>
+    inWorld(async (_world, a) => {
+      using warn = vi.spyOn(process, "emitWarning").mockImplementation(nothing);
+      await a.kv.put("quorate/schedule/job", null);
+      await expect(a.schedule("job", everySecond, nothing).closed).rejects.toMatchObject({ code: "REFUSED" });
+      expect(warn).toHaveBeenCalledOnce();
+    }));
+
+  const occurrences = Number(process.env.QUORATE_SCHEDULE_RUNS ?? 300);
+  it(`keeps only its history limit after ${occurrences} occurrences`, { timeout: 1_800_000 }, () =>
+    inWorld(async (world, a) => {
+      let count = 0;
+      const schedule = a.schedule("job", everySecond, (run) => run.checkpoint(++count), { missed: "all" });
+      await world.sleep(500);
+      world.setWallClock("a", startMs + occurrences * 1_000);
+      await expect(schedule.remove()).rejects.toMatchObject({ code: "REFUSED" });
+      await world.until(() => count === occurrences);
+      await schedule.close();
+      const { entries } = await a.kv.list({ prefix: "" });
+      expect((await schedule.info())?.totals.completed).toBe(occurrences);
+      expect(entries).toHaveLength(101);
+      expect(entries.reduce((sum, { bytes }) => sum + bytes.length, 0)).toBeLessThan(20_000);
+      expect(await a.lease.list()).toHaveLength(1);
+      expect(await schedule.remove()).toBe(true);
+      expect((await a.kv.count({ prefix: "" })).count).toBe(0);
+    }),
+  );
+});
