@@ -35,6 +35,14 @@ describe("a client whose cluster is replaced", () => {
     expect((await second.kv.get("mine"))?.value).toBe(1);
   });
 
+  it("reloads a cache, even if the new cluster reuses a revision", async () => {
+    const { client, replace } = await setUp();
+    await client.kv.put("k", "old");
+    const cache = await client.kv.cache("");
+    await (await replace()).kv.put("k", "new");
+    await expect.poll(() => cache.get("k")?.value, { timeout: 30_000 }).toBe("new");
+  });
+
   it("loses its lease, and cannot use it as a fence if the new cluster grants the same term", async () => {
     const { client, replace } = await setUp();
     const lease = await client.lease.acquire("job");

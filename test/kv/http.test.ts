@@ -177,6 +177,12 @@ describe("the watch over HTTP", () => {
     expect(kinds).toEqual(["put jobs/2", "delete jobs/1"]);
   });
 
+  it("adds the exact bytes of a key that is not valid UTF-8", async () => {
+    const cluster = await singleNode();
+    const { revision } = await cluster.kv.put(Uint8Array.of(255), 1);
+    expect(await ask(cluster, `prefix=&from=${revision}`)).toMatchObject({ events: [{ keyBase64: "/w==" }] });
+  });
+
   it("limits the size of a response", async () => {
     const bytes = new Uint8Array(500_000);
     let revision = 0;

@@ -1,0 +1,129 @@
+/** Typed values, `kv.pages`, `kv.update`, `kv.cache` and shared signals. */
+import { getEventListeners } from "node:events";
+import type { CacheChange } from "@quorate/client";
+import { join } from "@quorate/kv";
+import { virtualCluster } from "@quorate/sim";
+import { describe, expect, it } from "vitest";
+
+interface Job {
+  readonly state: string;
+  readonly steps: readonly Job[];
+}
+
+describe("typed values", () => {
+  it("accepts an interface and rejects a map", async () => {
+    await using cluster = await join({ id: "a" });
+    const job: Job = { state: "new", steps: [] };
+    await cluster.kv.put("job", job);
+    await cluster.kv.txn().then({ put: "nested", value: { job } }).commit();
+    expect((await cluster.kv.get<Job>("job"))?.value.state).toBe("new");
+    expect((await cluster.once("job", () => job)).result.state).toBe("new");
+    // @ts-expect-error A map cannot be stored.
+    await expect(cluster.kv.put("map", new Map())).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+  });
+});
+
+describe("calls that share a signal", () => {
+  it("add one listener, and all abort", async () => {
+    await using cluster = await join({ id: "a" });
+    await cluster.lease.acquire("held");
+    const controller = new AbortController();
+    const { signal } = controller;
+    const calls = Array.from({ length: 20 }, () => [
+      cluster.kv.watch("k", { signal }).next(),
+      cluster.lease.acquire("held", { signal }),
+      cluster.election("held").lead(() => {}, { signal }),
+    ]).flat();
+    await Promise.all(calls.map((_, n) => cluster.kv.put("other", n, { signal })));
+    expect(getEventListeners(signal, "abort")).toHaveLength(1);
+    controller.abort();
+    expect(await Promise.allSettled(calls)).toMatchObject(calls.map(() => ({ reason: { code: "ABORTED" } })));
+  });
+});
+
+describe("kv.pages", () => {
+  it("reads every page at the revision of the first", async () => {
+    await using cluster = await join({ id: "a" });
+    const { kv } = cluster;
+    for (const key of "abcde") await kv.put(key, 1);
+    const pages: string[] = [];
+    for await (const { entries } of kv.pages({ prefix: "" }, { limit: 2 })) {
+      pages.push(entries.map(({ key }) => key).join(""));
+      await kv.deleteRange({ prefix: "" });
+    }
+    expect(pages).toEqual(["ab", "cd", "e"]);
+  });
+});
+
+describe("kv.update", () => {
+  it("applies each of many concurrent updates once", async () => {
+    await virtualCluster({}, async (world) => {
+      const { kv } = world.connect("a");
+      await Promise.all(Array.from({ length: 30 }, () => kv.update<number>("n", (n = 0) => n + 1)));
+      expect(await kv.get("n")).toMatchObject({ value: 30, version: 30 });
+    });
+  });
+
+  it("writes nothing if the updater returns undefined, throws or times out", async () => {
+    await virtualCluster({}, async (world) => {
+      const { kv } = world.connect("a");
+      const { revision } = await kv.put("n", 1);
+      expect(await kv.update("n", () => undefined)).toEqual({ value: 1, revision, updated: false });
+      await expect(kv.update("n", () => Promise.reject(new Error("mine")))).rejects.toThrow("mine");
+      const slow = kv.update("n", () => world.sleep(900).then(() => 2), { timeoutMs: 500 });
+      await expect(slow).rejects.toMatchObject({ code: "TIMED_OUT", outcome: "none" });
+      await world.sleep(1_000);
+      expect(await kv.get("n")).toMatchObject({ value: 1, version: 1 });
+    });
+  });
+});
+
+describe("kv.cache", () => {
+  const summary = (changes: readonly CacheChange<unknown>[]): string =>
+    changes.map(({ key, entry }) => `${key}=${entry?.value}`).join(" ");
+
+  it("reports a transaction as one change, and the differences after a compaction", async () => {
+    await virtualCluster({}, async (world) => {
+      const { kv } = world.connect("writer");
+      await kv.limit({ historyRevisions: 2 });
+      await kv.put("c/same", 0);
+      const cache = await world.connect("reader").kv.cache("c/");
+      const seen: string[] = [];
+      cache.onChange((changes) => seen.push(summary(changes)));
+      const both = await kv.txn().then({ put: "c/a", value: 1 }, { put: "c/b", value: 1 }).commit();
+      await cache.waitFor(both.revision);
+      world.partition(["reader"], ["writer", "n1", "n2", "n3"]);
+      await world.sleep(20_000);
+      await kv.delete("c/a");
+      for (let n = 0; n < 10; n += 1) await kv.put("c/b", n);
+      const { revision } = await kv.put("outside", 1);
+      await expect(cache.waitFor(revision)).rejects.toMatchObject({ code: "TIMED_OUT" });
+      world.heal();
+      await cache.waitFor(revision, { timeoutMs: 30_000 });
+      expect(seen).toEqual(["c/a=1 c/b=1", "c/a=undefined c/b=9"]);
+      expect([cache.reloads, cache.entries().map(({ key }) => key)]).toEqual([1, ["c/b", "c/same"]]);
+    });
+  });
+
+  it("fails above maxBytes instead of returning outdated data", async () => {
+    await using cluster = await join({ id: "a" });
+    const cache = await cluster.kv.cache("", { maxBytes: 10 });
+    await cluster.kv.put("k", "0123456789");
+    await expect(cache.closed).rejects.toMatchObject({ code: "TOO_LARGE" });
+    expect(() => cache.get("k")).toThrow("exceeds 10 bytes");
+    await expect(cluster.kv.cache("", { maxBytes: 10 })).rejects.toMatchObject({ code: "TOO_LARGE" });
+  });
+
+  it("ends with its signal or its client", async () => {
+    const cluster = await join({ id: "a" });
+    const controller = new AbortController();
+    const aborted = await cluster.kv.cache("", { signal: controller.signal });
+    const closed = await cluster.kv.cache("");
+    const waiting = aborted.waitFor(100);
+    controller.abort();
+    await expect(waiting).rejects.toMatchObject({ code: "ABORTED" });
+    await cluster.close();
+    await closed.closed;
+    expect(() => closed.entries()).toThrow(expect.objectContaining({ code: "CLOSED" }));
+  });
+});
