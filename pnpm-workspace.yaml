@@ -10,6 +10,8 @@ catalog:
   "@biomejs/biome": 2.6.8
   "@electric-sql/pglite": 0.5.16
   "@observablehq/plot": 0.6.17
+  "@opentelemetry/api": 1.9.0
+  "@opentelemetry/sdk-trace-node": 2.12.2
   "@peculiar/x509": 3.1.0
   "@types/node": 20.19.43
   "@types/pg": 8.23.1

@@ -189,7 +189,16 @@ describe("the watch over HTTP", () => {
     const next = async () => {
       revision += 1;
       const entry = { value: "v".repeat(bytes.length), format: "text", bytes, createRevision: 1, version: 1 };
-      return { value: { kind: "put", key: "k", revision, last: revision % 2 === 0, entry } };
+      return {
+        value: {
+          kind: "put",
+          key: "k",
+          keyBytes: Buffer.from("k"),
+          revision,
+          last: revision % 2 === 0,
+          entry,
+        },
+      };
     };
     const kv = { watch: () => ({ next, return: async () => {} }) };
     const query = new URLSearchParams("key=k&from=1");

@@ -76,7 +76,7 @@ const layers: readonly Layer[] = [
     within: ["packages/client/src/errors.ts"],
   },
   {
-    // Recipes use only the public API, and the helpers that validate arguments.
+    // Recipes use only the public API, and the helpers for validation and tracing.
     folder: "packages/client/src/recipes/",
     within: [
       "packages/client/src/api/",
@@ -86,6 +86,7 @@ const layers: readonly Layer[] = [
       "packages/client/src/kv/encoding.ts",
       "packages/client/src/fencing/term.ts",
       "packages/client/src/lease/deadline.ts",
+      "packages/client/src/metrics/tracing.ts",
     ],
     others: ["@quorate/protocol", "@quorate/raft", "croner"],
   },

@@ -13,7 +13,16 @@ export { CompactedError, ConflictError, clusterChanged, OverflowError } from "./
 export { allowanceMs } from "./lease/deadline.ts";
 export { HeldLease, type HeldLeaseParams, type LeaseOperations } from "./lease/lease.ts";
 export { decodeMachineValue, encodeMachineValue, resolveMachine } from "./machine.ts";
-export { type Metric, metricsOf, metricsText, metricsType, type Sample } from "./metrics/prometheus.ts";
+export {
+  histogramSamples,
+  type Metric,
+  metricsOf,
+  metricsText,
+  metricsType,
+  requestLatencySamples,
+  type Sample,
+} from "./metrics/prometheus.ts";
+export { type RequestCounter, RequestCounts } from "./metrics/requests.ts";
 export {
   checkOptionsIn,
   clientOptions,

@@ -9,6 +9,7 @@ export {
   QuorateError,
 } from "./errors.ts";
 export { callListener, guardLogger, onAbort } from "./node/callbacks.ts";
+export { Histogram, type Latencies } from "./node/histogram.ts";
 export { type StartOptions, startNode } from "./node/node.ts";
 export { maxPriority, type RaftOptions } from "./node/options.ts";
 export type {

@@ -1,4 +1,5 @@
 /** A Raft node without peers. It commits proposals immediately, unless a test delays or fails them. */
+
 import type { CommandResult } from "@quorate/protocol";
 import {
   type Applied,
@@ -7,7 +8,9 @@ import {
   type ChangeOptions,
   type Configuration,
   type ConfigurationAt,
+  Histogram,
   type Index,
+  type Latencies,
   type MemberChange,
   type NodeEvent,
   type NodeId,
@@ -124,6 +127,10 @@ export class FakeRaftNode implements RaftNode<CommandResult> {
   }
 
   joining(): void {}
+
+  logWrites(): Latencies {
+    return new Histogram().read();
+  }
 
   status(): NodeStatus {
     return {

@@ -102,3 +102,20 @@ export interface ClusterHealth {
   readonly sessions: readonly SessionMetrics[];
   readonly leases: readonly LeaseMetrics[];
 }
+
+/** The context of the tracing channel `quorate:request`. A trace covers one request and its retries. */
+export interface RequestTrace {
+  readonly kind: RequestKind;
+  /** The command or request, such as `put`, `transaction` or `get`. */
+  readonly operation: string;
+  /** Set if the request failed. */
+  readonly error?: unknown;
+}
+
+/** The context of the tracing channel `quorate:work`. A trace covers a function that runs under a lease. */
+export interface WorkTrace {
+  readonly lease: string;
+  readonly term: number;
+  /** Set if the function failed. */
+  readonly error?: unknown;
+}

@@ -1,4 +1,5 @@
 /** Formats metrics in the Prometheus text exposition format, version 0.0.4. */
+import type { Latencies } from "@quorate/raft";
 import type { ClusterMetrics, LeaseMetrics, RequestMetrics } from "../api/metrics.ts";
 import { requestKinds } from "./requests.ts";
 
@@ -45,7 +46,12 @@ export function metricsOf(metrics: ClusterMetrics): readonly Metric[] {
       "Failed requests, by error code",
       Object.entries(failures).map(([code, value]) => ({ labels: { code }, value })),
     ),
-    latencies(requests),
+    metric(
+      "request_duration_seconds",
+      "histogram",
+      "Request duration, including retries",
+      requestLatencySamples(requests),
+    ),
     metric("connections", "gauge", "Connections to nodes", [{ value: connections }]),
     metric("has_leader", "gauge", "1 if the client knows a leader, otherwise 0", [
       { value: leaderEndpoint === null ? 0 : 1 },
@@ -84,23 +90,27 @@ function recipeMetrics(recipes: ClusterMetrics["recipes"]): readonly Metric[] {
   ];
 }
 
-function latencies(requests: ClusterMetrics["requests"]): Metric {
-  const samples = requestKinds.flatMap((kind): Sample[] => {
-    const { completed, latency } = requests[kind];
-    return [
-      ...latency.buckets.map(
-        ([boundMs, value]): Sample => ({
-          suffix: "_bucket",
-          labels: { kind, le: String(boundMs / 1_000) },
-          value,
-        }),
-      ),
-      { suffix: "_bucket", labels: { kind, le: "+Inf" }, value: completed },
-      { suffix: "_sum", labels: { kind }, value: latency.sumMs / 1_000 },
-      { suffix: "_count", labels: { kind }, value: completed },
-    ];
+export function requestLatencySamples(requests: ClusterMetrics["requests"]): readonly Sample[] {
+  return requestKinds.flatMap((kind) =>
+    histogramSamples({ count: requests[kind].completed, ...requests[kind].latency }, { kind }),
+  );
+}
+
+export function histogramSamples(
+  { buckets, count, sumMs }: Latencies,
+  labels: Sample["labels"] = {},
+): Sample[] {
+  const bucket = (le: string, value: number): Sample => ({
+    suffix: "_bucket",
+    labels: { ...labels, le },
+    value,
   });
-  return metric("request_duration_seconds", "histogram", "Request duration, including retries", samples);
+  return [
+    ...buckets.map(([boundMs, value]) => bucket(String(boundMs / 1_000), value)),
+    bucket("+Inf", count),
+    { suffix: "_sum", labels, value: sumMs / 1_000 },
+    { suffix: "_count", labels, value: count },
+  ];
 }
 
 function leaseMetrics({ held, acquired, jeopardies, ended }: ClusterMetrics["leases"]): readonly Metric[] {

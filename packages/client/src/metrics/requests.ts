@@ -1,45 +1,35 @@
 import { type RequestBody, unreachable } from "@quorate/protocol";
+import { Histogram } from "@quorate/raft";
 import type { RequestKind, RequestMetrics } from "../api/metrics.ts";
 
 export const requestKinds: readonly RequestKind[] = ["write", "read", "renewal", "admin"];
-const boundsMs: readonly number[] = [1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000, 2_000, 5_000, 10_000];
 
 class Counter {
-  completed = 0;
+  readonly kind: RequestKind;
+  /** The durations of completed requests. */
+  readonly latency: Histogram = new Histogram();
   failed = 0;
   inFlight = 0;
   retries = 0;
   redirects = 0;
-  sumMs = 0;
-  maxMs = 0;
-  /** Non-cumulative count per bucket. */
-  readonly byBound: number[] = boundsMs.map(() => 0);
 
-  record(tookMs: number): void {
-    this.completed += 1;
-    this.sumMs += tookMs;
-    this.maxMs = Math.max(this.maxMs, tookMs);
-    const at = boundsMs.findIndex((boundMs) => tookMs <= boundMs);
-    if (at >= 0) this.byBound[at] = (this.byBound[at] ?? 0) + 1;
+  constructor(kind: RequestKind) {
+    this.kind = kind;
   }
 
   read(): RequestMetrics {
-    const { completed, failed, inFlight, retries, redirects, sumMs, maxMs } = this;
-    let sum = 0;
-    const buckets = boundsMs.map((boundMs, at) => {
-      sum += this.byBound[at] ?? 0;
-      return [boundMs, sum] as const;
-    });
-    return { completed: completed, failed, inFlight, retries, redirects, latency: { sumMs, maxMs, buckets } };
+    const { failed, inFlight, retries, redirects } = this;
+    const { count: completed, ...latency } = this.latency.read();
+    return { completed, failed, inFlight, retries, redirects, latency };
   }
 }
 
 export class RequestCounts {
   readonly #counters: Readonly<Record<RequestKind, Counter>> = {
-    write: new Counter(),
-    read: new Counter(),
-    renewal: new Counter(),
-    admin: new Counter(),
+    write: new Counter("write"),
+    read: new Counter("read"),
+    renewal: new Counter("renewal"),
+    admin: new Counter("admin"),
   };
   readonly #failures: Map<string, number> = new Map();
 

@@ -6,6 +6,7 @@ import { type Clock, callListener, QuorateError } from "@quorate/raft";
 import type { Lease } from "../api/lease.ts";
 import type { Work, WorkOptions } from "../api/recipes.ts";
 import { LeaseLostError, lostDuringWork } from "../errors.ts";
+import { isTraced, traced, workChannel } from "../metrics/tracing.ts";
 
 const closedDuringWork =
   "The client was closed while work was running under one of its leases. The work may have overlapped with " +
@@ -50,7 +51,10 @@ export async function runWithLease<Result>(
 async function settled<Result>(lease: Lease, work: Work<Result>): Promise<WorkOutcome<Result>> {
   try {
     lease.check();
-    return { kind: "done", result: await work(lease) };
+    const result = await (isTraced(workChannel)
+      ? traced(workChannel, { lease: lease.name, term: lease.term }, () => work(lease))
+      : work(lease));
+    return { kind: "done", result };
   } catch (error) {
     return { kind: "failed", error };
   }

@@ -5,11 +5,12 @@
  * is `unknown`.
  */
 
-import type { Failure, RequestBody, ResponseBody } from "@quorate/protocol";
+import { type Failure, peekCommandKind, type RequestBody, type ResponseBody } from "@quorate/protocol";
 import { type ErrorCode, errorCodes, type Outcome, QuorateError } from "@quorate/raft";
 import type { RequestOptions } from "../api/types.ts";
 import { clusterChanged } from "../errors.ts";
 import { type RequestCounter, RequestCounts } from "../metrics/requests.ts";
+import { isTraced, requestChannel, traced } from "../metrics/tracing.ts";
 import { type BackoffOptions, backoffMs } from "./backoff.ts";
 import type { Attempt, Connection } from "./connection.ts";
 import { type CallContext, type CallTracker, callOptions, pause } from "./context.ts";
@@ -71,8 +72,12 @@ export class Retrier {
     const startMs = clock.nowMs();
     counter.inFlight += 1;
     try {
-      const reply = await this.#retryLoop(body, policy, context, counter);
-      counter.record(clock.nowMs() - startMs);
+      const reply = await (isTraced(requestChannel)
+        ? traced(requestChannel, { kind: counter.kind, operation: operationOf(body) }, () =>
+            this.#retryLoop(body, policy, context, counter),
+          )
+        : this.#retryLoop(body, policy, context, counter));
+      counter.latency.record(clock.nowMs() - startMs);
       return reply;
     } catch (error) {
       this.counts.failed(counter, error instanceof QuorateError ? error.code : "INTERNAL");
@@ -197,6 +202,10 @@ export class Retrier {
         });
     }
   }
+}
+
+function operationOf(body: RequestBody): string {
+  return (body.kind === "execute" ? peekCommandKind(body.proposal) : undefined) ?? body.kind;
 }
 
 function requireCluster(expected: string | undefined, { clusterId }: Connection, isUnknown: boolean): void {

@@ -1,5 +1,12 @@
 /** The node's Prometheus metrics. Counters follow events, and gauges are computed on each scrape. */
-import { type ClusterMetrics, type Metric, metricsOf, type Sample } from "@quorate/client/internal";
+import {
+  type ClusterMetrics,
+  histogramSamples,
+  type Metric,
+  metricsOf,
+  requestLatencySamples,
+  type Sample,
+} from "@quorate/client/internal";
 import { type CommandResult, textOfByteString } from "@quorate/protocol";
 import { type Clock, type NodeStatus, nodeIdOf, type RaftNode, type Role } from "@quorate/raft";
 import type { CredentialStatus } from "@quorate/transport";
@@ -67,6 +74,7 @@ export class NodeMetrics {
       ...credentials(this.#sources.credentialStatus?.()),
       ...this.#snapshotCounts(status),
       ...this.#store(),
+      ...this.#load(),
       ...this.#leases(),
       ...scheduleMetrics(this.#sources.host.store),
       ...metricsOf(this.#sources.metrics()),
@@ -148,6 +156,37 @@ export class NodeMetrics {
       counter("sessions_expired_total", "Session expiries applied by this process", server.sessionsExpired),
       gauge("server_connections", "Open client connections", server.connections),
       gauge("server_requests_in_flight", "Client requests in flight", server.requestsInFlight),
+    ];
+  }
+
+  #load(): readonly Metric[] {
+    const { host, server, raft } = this.#sources;
+    const { bytes, leaseBytes, limits } = host.store;
+    return [
+      gauge("store_used_bytes", "Bytes that count towards the quota", bytes + leaseBytes),
+      gauge("store_quota_bytes", "The quota of the store", limits.quotaBytes),
+      {
+        name: "server_request_duration_seconds",
+        kind: "histogram",
+        help: "Duration of the client requests that this node served",
+        samples: requestLatencySamples(server.requestCounts.read()),
+      },
+      {
+        name: "server_request_failures_total",
+        kind: "counter",
+        help: "Client requests that this node failed or redirected, by error code",
+        // Reports one common code from the start, so that a query for the failure rate always has a result.
+        samples: Object.entries({ TIMED_OUT: 0, ...server.requestCounts.failures }).map(([code, value]) => ({
+          labels: { code },
+          value,
+        })),
+      },
+      {
+        name: "disk_write_duration_seconds",
+        kind: "histogram",
+        help: "Duration of log writes, including their syncs",
+        samples: histogramSamples(raft.logWrites()),
+      },
     ];
   }
 

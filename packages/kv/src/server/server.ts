@@ -6,6 +6,7 @@ import {
   clientRole,
   effectiveCaller,
   machineOf,
+  RequestCounts,
   serverHello,
   validateClientHello,
 } from "@quorate/client/internal";
@@ -71,6 +72,7 @@ export interface ClientServer {
   accept(hello: Hello, caller: Caller): HandshakeResult;
   readonly access: AccessControl;
   readonly sessionExpirer: SessionExpirer;
+  readonly requestCounts: RequestCounts;
   readonly leaseStats: LeaseStats;
   /** The number of session expiries that this process has applied. */
   readonly sessionsExpired: number;
@@ -125,6 +127,7 @@ class Server implements ClientServer {
   readonly #keyExpirer: KeyExpirer;
   readonly #upgrade: MachineUpgrade;
   readonly #autopilot: Autopilot;
+  readonly requestCounts: RequestCounts = new RequestCounts();
   readonly #watches: WatchService;
   readonly #connections: Set<ClientConnection> = new Set();
   readonly #shared: SharedCapacity;
@@ -280,6 +283,7 @@ class Server implements ClientServer {
             watches: this.#watches,
             limits,
             shared: this.#shared,
+            counts: this.requestCounts,
             logger: this.#ports.logger,
             scheduler: this.#ports.node.scheduler,
             expect: () => this.#watchDeadlines(),

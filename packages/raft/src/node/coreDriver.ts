@@ -8,6 +8,7 @@
  *
  * The driver contains no Raft logic.
  */
+
 import {
   asIndex,
   type CoreOptions,
@@ -30,6 +31,7 @@ import {
 } from "../core/index.ts";
 import { type Cancel, type Clock, isSnapshotting, type LogStore, type StateMachine } from "../ports/index.ts";
 import { Applier } from "./applier.ts";
+import { Histogram } from "./histogram.ts";
 import type { ResolvedRaftOptions } from "./options.ts";
 import type { ReadPoint, SnapshotEvent } from "./raftNode.ts";
 import type { Scheduler } from "./scheduler.ts";
@@ -62,6 +64,7 @@ export interface DriverPorts<Result> {
 
 export class CoreDriver<Result> {
   readonly state: RaftState;
+  readonly logWrites: Histogram = new Histogram();
   readonly #ports: DriverPorts<Result>;
   readonly #applier: Applier;
   /** Undefined if the state machine does not support snapshots. */
@@ -249,8 +252,12 @@ export class CoreDriver<Result> {
   }
 
   #persist(persist: Persist): void {
+    const startMs = this.#ports.clock.nowMs();
     this.#ports.log.write(persist).then(
-      () => this.push({ kind: "persisted", sequence: persist.sequence }),
+      () => {
+        this.logWrites.record(this.#ports.clock.nowMs() - startMs);
+        this.push({ kind: "persisted", sequence: persist.sequence });
+      },
       (error: unknown) => this.#fail(error),
     );
   }

@@ -2,6 +2,7 @@
  * Starts a node and manages its lifecycle: bootstrap, running the core, and shutdown. It routes peer messages
  * and API calls, and contains no Raft logic.
  */
+
 import {
   type ConfigurationAt,
   type Index,
@@ -38,6 +39,7 @@ import { isBootstrapMessage, type PeerAddress } from "../ports/transport.ts";
 import { Bootstrapper } from "./bootstrap.ts";
 import { callGuarded, guardLogger } from "./callbacks.ts";
 import { CoreDriver, type CoreObserver } from "./coreDriver.ts";
+import { Histogram, type Latencies } from "./histogram.ts";
 import { LeadershipTransfer } from "./leadership.ts";
 import { LocalMembership } from "./localMembership.ts";
 import { coreOptions, type RaftOptions, type ResolvedRaftOptions, resolveRaftOptions } from "./options.ts";
@@ -301,6 +303,10 @@ class RunningNode<Result> implements RaftNode<Result> {
     // The members refuse this node until they have added it, and then they dial it.
     transport.setPeers([]);
     for (const { nodeId } of configuredPeers) this.#warnings.clear(nodeId);
+  }
+
+  logWrites(): Latencies {
+    return (this.#driver?.logWrites ?? new Histogram()).read();
   }
 
   status(): NodeStatus {

@@ -13,6 +13,7 @@ import type {
   Term,
 } from "../core/types.ts";
 import type { PeerAddress } from "../ports/transport.ts";
+import type { Latencies } from "./histogram.ts";
 import type { Scheduler } from "./scheduler.ts";
 
 export interface WaitOptions {
@@ -164,6 +165,8 @@ export interface RaftNode<Result> {
   readonly member: MemberId;
   /** Runs work within this node's time budget per event-loop turn, so that the work cannot cause an election. */
   readonly scheduler: Scheduler;
+  /** Returns the durations of completed log writes, including their syncs. */
+  logWrites(): Latencies;
   /**
    * Replicates `data` as a command and resolves with the state machine's result. Do not modify `data`
    * afterwards.

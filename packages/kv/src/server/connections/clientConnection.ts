@@ -4,7 +4,12 @@
  * Reads and writes wait in separate queues, so that neither delays a keep-alive. Both pause while the client does not
  * read its responses. A client that breaks the protocol is disconnected, and no other client is affected.
  */
-import { requestBytes, responseBytes } from "@quorate/client/internal";
+import {
+  type RequestCounter,
+  type RequestCounts,
+  requestBytes,
+  responseBytes,
+} from "@quorate/client/internal";
 import type { Request, RequestBody, ResponseBody } from "@quorate/protocol";
 import {
   type Cancel,
@@ -60,6 +65,7 @@ export interface ConnectionPorts {
   readonly watches: WatchService;
   readonly limits: ServerLimits;
   readonly shared: SharedCapacity;
+  readonly counts: RequestCounts;
   /** Called if a request is in flight whose deadline has to be checked. */
   readonly expect: () => void;
   readonly closed: (connection: ClientConnection, reason: string) => void;
@@ -69,6 +75,8 @@ interface Pending {
   readonly id: number;
   readonly kind: "request" | "keepAlive" | "wait";
   readonly bytes: number;
+  readonly counter: RequestCounter | undefined;
+  readonly startMs: number;
   readonly deadlineMs: number;
   /** The queued work. It is cleared when the request is answered, so that a paused queue retains no payload. */
   step: (() => boolean) | undefined;
@@ -260,17 +268,22 @@ export class ClientConnection {
   /** Counts a request towards the limits. Responds and returns undefined if it exceeds one. */
   #register(id: number, timeoutMs: number, body: RequestBody, kind: Pending["kind"]): Pending | undefined {
     const { clock, handler, expect } = this.#ports;
+    const counter = this.#ports.counts.of(body);
     const refusal = this.#refusal(kind);
     if (refusal !== undefined) {
+      this.#ports.counts.failed(counter, "OVERLOADED");
       this.#writer.send(id, handler.failed(new QuorateError("OVERLOADED", refusal, { retryable: true })));
       return undefined;
     }
-    const deadlineMs = clock.nowMs() + timeoutMs;
+    const startMs = clock.nowMs();
+    const deadlineMs = startMs + timeoutMs;
     const bytes = kind === "wait" ? 0 : requestBytes(body);
     const pending: Pending = {
       id,
       kind,
       bytes,
+      counter,
+      startMs,
       deadlineMs,
       step: undefined,
       cancel: undefined,
@@ -364,7 +377,11 @@ export class ClientConnection {
   /** Sends nothing if the request was answered before. */
   #respond(pending: Pending, body: ResponseBody): void {
     pending.record?.(body);
-    if (this.#remove(pending)) this.#writer.send(pending.id, body);
+    if (!this.#remove(pending)) return;
+    const { clock, counts } = this.#ports;
+    if (body.kind === "failed") counts.failed(pending.counter, body.failure.code);
+    else pending.counter?.latency.record(clock.nowMs() - pending.startMs);
+    this.#writer.send(pending.id, body);
   }
 
   #remove(pending: Pending): boolean {
