@@ -132,6 +132,21 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
   "barrier.wait": [],
   "cluster.doubleBarrier": ["x"],
   "doubleBarrier.enter": [],
+  "cluster.queue": ["x"],
+  "queue.send": [1],
+  "queue.receive": [],
+  "queue.tryReceive": [],
+  "queue.stats": [],
+  "queue.peek": ["dead"],
+  "queue.redrive": [],
+  "queue.purge": ["dead"],
+  "counter.get": [],
+  "counter.add": [1],
+  "counter.increment": [],
+  "counter.decrement": [],
+  "counter.set": [1],
+  "counter.compareAndSet": [0, 1],
+  "counter.watch": [],
   "members.list": [],
   "members.promote": ["a"],
   "members.demote": ["a"],
@@ -148,7 +163,7 @@ const calls: Readonly<Record<string, readonly unknown[]>> = {
 };
 
 /** These calls need a running cluster, so the kv tests cover them. */
-const held = /^(cache|lease|machine|participant|registration|run|txn|watch)\./;
+const held = /^(cache|lease|machine|message|participant|registration|run|txn|watch)\./;
 
 describe("every client call", () => {
   it("that accepts options is covered here or in the kv tests", () => {
@@ -168,6 +183,8 @@ describe("every client call", () => {
             barrier: cluster.barrier("x"),
             doubleBarrier: cluster.doubleBarrier("x", { parties: 2 }),
             election: cluster.election("x"),
+            queue: cluster.queue("x"),
+            counter: cluster.counter("x"),
             lock: cluster.lock("x"),
           }
         : {}),

@@ -25,6 +25,29 @@ function cases(workload: string, shared: Events, rows: Case[]): void {
   }
 }
 
+describe("queue", () => {
+  const receive = (time: number, attempt: number) =>
+    op(time, "receive", { body: 1, term: time, attempt, untilMs: time + 100 });
+  const end = (time: number, f: string, outcome = {}) => op(time, f, { body: 1, term: 10 }, outcome);
+  const stored = (...bodies: number[]) => op(900, "final-read", bodies);
+  cases(
+    "queue",
+    [op(0, "send", { body: 1 }), receive(10, 1)],
+    [
+      ["a redelivery after a nack", null, end(20, "nack"), receive(30, 2), stored(1)],
+      ["a rejected stale ack", null, receive(200, 2), end(210, "ack", failed), stored(1)],
+      ["an unknown ack that took effect", null, end(20, "ack", unknown), stored()],
+      ["a lost message", "was lost", stored()],
+      ["a message that nobody sent", "never sent", stored(1, 2)],
+      ["an ack without effect", "still stored", end(20, "ack"), stored(1)],
+      ["a successful stale ack", "later delivery", receive(200, 2), end(210, "ack"), stored()],
+      ["an early redelivery", "two receivers", receive(50, 2), stored(1)],
+      ["a repeated attempt", "same attempt", receive(200, 1), stored(1)],
+      ["too many attempts", "too often", receive(200, 4), stored(1)],
+    ],
+  );
+});
+
 describe("register", () => {
   const write = (time: number, value: number, end = {}) => op(time, "write", [0, value], end);
   const read = (time: number, value: number | null) => op(time, "read", [0, value]);

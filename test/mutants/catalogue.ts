@@ -13,6 +13,7 @@ import { keyIndex } from "./catalogue/keyIndex.ts";
 import { leases } from "./catalogue/leases.ts";
 import { links } from "./catalogue/links.ts";
 import { membership } from "./catalogue/membership.ts";
+import { queues } from "./catalogue/queues.ts";
 import { linearizableReads } from "./catalogue/reads.ts";
 import { replication } from "./catalogue/replication.ts";
 import { restore } from "./catalogue/restore.ts";
@@ -33,6 +34,7 @@ export const mutants: readonly Mutant[] = [
   ...disk,
   ...keyValueStore,
   ...keyIndex,
+  ...queues,
   ...leases,
   ...holders,
   ...schedules,

@@ -55,6 +55,24 @@ describe("the store's commands", () => {
     },
   );
 
+  it("write keys with a TTL, and inspect and redrive queues", async () => {
+    await using cluster = await RealCluster.start({ size: 1 });
+    const client = await cluster.client();
+    const output = async (line: string) => (await quorate(cluster, line.split(" "))).stdout;
+    expect(await output("put long 1 --ttl 35d")).toBe("1\n");
+    expect(await output("put short 1 --ttl 50ms")).toBe("2\n");
+    await until("the key has expired", async () => (await client.kv.get("short")) === undefined);
+    expect(await client.kv.get("long")).toBeDefined();
+    const queue = client.queue("a", { maxAttempts: 1 });
+    const { id } = await queue.send({ n: 1 });
+    await (await queue.receive()).nack();
+    await client.queue("a/b").send(2);
+    expect(await output("queue list")).toMatch(/^NAME .*\na +0 +0 +0 +1 +0\na\/b +1 +0 +0 +0 +0\n$/);
+    expect(JSON.parse(await output("queue peek a dead --json"))).toEqual({ id, attempts: 1, body: { n: 1 } });
+    expect(await output("queue redrive a")).toBe("1\n");
+    expect(JSON.parse(await output("queue show a --json"))).toMatchObject({ name: "a", ready: 1, dead: 0 });
+  });
+
   it("watch every change once and in order while each node is killed in turn", async () => {
     await using cluster = await RealCluster.start({ size: 3 });
     const client = await cluster.client();

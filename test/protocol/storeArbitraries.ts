@@ -32,19 +32,7 @@ const listed = {
   keysOnly: fc.boolean(),
 };
 
-export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
-  const { keys, values, formats, naturals, counts, ranges, leasesAt } = basics;
-  const operator = fc.constantFrom("=", "!=", "<", ">");
-  const compares: fc.Arbitrary<Compare> = fc.oneof(
-    fc.record({
-      kind: fc.constantFrom("version", "createRevision", "modRevision", "session"),
-      key: keys,
-      operator,
-      number: naturals,
-    }),
-    fc.record({ kind: fc.constant("value" as const), key: keys, operator, value: values }),
-    fc.record({ kind: fc.constant("holds" as const), lease: leasesAt }),
-  );
+function operations({ keys, values, formats, ranges }: Basics): fc.Arbitrary<TransactionOp[]> {
   const put = fc.record({ kind: fc.constant("put" as const), key: keys, value: values, format: formats });
   const ttlMs = fc.integer({ min: 1, max: 315_360_000_000 });
   const expiry = fc.oneof(
@@ -55,7 +43,7 @@ export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
     { attached: fc.constant(true), sequential: fc.constant(true), expiry },
     { requiredKeys: [] },
   );
-  const ops: fc.Arbitrary<TransactionOp[]> = fc.array(
+  return fc.array(
     fc.oneof(
       put,
       fc.tuple(put, extension).map(([each, more]) => ({ ...each, ...more })),
@@ -74,6 +62,22 @@ export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
     ),
     { maxLength: 5 },
   );
+}
+
+export function storeCommands(basics: Basics): fc.Arbitrary<Command> {
+  const { keys, values, naturals, counts, leasesAt } = basics;
+  const operator = fc.constantFrom("=", "!=", "<", ">");
+  const compares: fc.Arbitrary<Compare> = fc.oneof(
+    fc.record({
+      kind: fc.constantFrom("version", "createRevision", "modRevision", "session"),
+      key: keys,
+      operator,
+      number: naturals,
+    }),
+    fc.record({ kind: fc.constant("value" as const), key: keys, operator, value: values }),
+    fc.record({ kind: fc.constant("holds" as const), lease: leasesAt }),
+  );
+  const ops = operations(basics);
   const transactions = fc.record({
     kind: fc.constant("transaction" as const),
     compares: fc.array(compares, { maxLength: 4 }),

@@ -4,6 +4,7 @@ import { append } from "./append.ts";
 import { bank } from "./bank.ts";
 import { counter } from "./counter.ts";
 import { election, lock } from "./lease.ts";
+import { queue } from "./queue.ts";
 import { register } from "./register.ts";
 import { schedule } from "./schedule.ts";
 import { session } from "./session.ts";
@@ -16,6 +17,7 @@ export const workloads: Readonly<Record<string, Workload>> = {
   append,
   set,
   counter,
+  queue,
   watch,
   session,
   schedule,

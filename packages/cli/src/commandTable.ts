@@ -217,6 +217,37 @@ export const commandTable: readonly CommandSpec[] = [
     example: "--history-revisions 500000",
   },
   {
+    usage: "queue",
+    about: "Inspect work queues",
+    subcommands: [
+      {
+        usage: "list [PREFIX]",
+        about: "List queues with their message counts",
+        options: ["limit", ...connection],
+        example: "--json",
+      },
+      {
+        usage: "show <NAME>",
+        about: "Show the message counts of a queue",
+        options: connection,
+        example: "mail",
+      },
+      {
+        usage: "peek <NAME> [STATE]",
+        about: "Print messages without receiving them",
+        options: ["limit", ...connection],
+        example: "mail dead",
+        notes: "STATE is ready (default), delayed, inFlight or dead.",
+      },
+      {
+        usage: "redrive <NAME>",
+        about: "Make dead letters ready again",
+        options: connection,
+        example: "mail",
+      },
+    ],
+  },
+  {
     usage: "status",
     about: "Show the status of each node",
     options: connection,

@@ -81,6 +81,8 @@ async function run(invocation: Invocation): Promise<number> {
       return (await import("./commands/schedule.ts")).runSchedule(positionals, options);
     case "group":
       return (await import("./commands/group.ts")).runGroup(positionals, options);
+    case "queue":
+      return (await import("./commands/queue.ts")).runQueue(positionals, options);
     case "lease":
       return (await import("./commands/lease.ts")).runLease(positionals, options);
     case "session":

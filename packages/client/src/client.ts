@@ -23,11 +23,13 @@ import { machineClient } from "./machine.ts";
 import { MetricsCollector } from "./metrics/collector.ts";
 import { clusterStatus, healthOf, type StatusReply } from "./metrics/health.ts";
 import { checkOptions, type ResolvedClientOptions } from "./options.ts";
+import { createCounter } from "./recipes/counter.ts";
 import { createElection } from "./recipes/election.ts";
 import { createBarrier, createDoubleBarrier } from "./recipes/group/barriers.ts";
 import { createGroup } from "./recipes/group/group.ts";
 import { createLock, usingLocks } from "./recipes/lock.ts";
 import { runOnce } from "./recipes/once.ts";
+import { createQueue } from "./recipes/queue/queue.ts";
 import type { RecipePorts } from "./recipes/recipe.ts";
 import { scheduleMethod } from "./recipes/schedule/schedule.ts";
 import type { ConnectionLimits } from "./rpc/connection.ts";
@@ -215,7 +217,16 @@ async function fetchNodeStatus(router: Router, endpoint: string, context: CallCo
 
 type Recipes = Pick<
   Cluster,
-  "schedule" | "group" | "barrier" | "doubleBarrier" | "election" | "lock" | "using" | "once"
+  | "schedule"
+  | "group"
+  | "barrier"
+  | "doubleBarrier"
+  | "election"
+  | "lock"
+  | "using"
+  | "once"
+  | "queue"
+  | "counter"
 >;
 
 /** Returns the recipe methods of a client. */
@@ -230,6 +241,8 @@ function recipesOf(ports: RecipePorts): Recipes {
       checkOptions("cluster.lock", options[0]);
       return createLock(ports, name);
     },
+    queue: (name, options = {}) => createQueue(ports, name, options),
+    counter: (name) => createCounter(ports, name),
     using: async (names, ms, work, options) => usingLocks(ports, names, ms, work, options),
     once: async (key, work, options = {}) => runOnce(ports, key, work, options),
   };

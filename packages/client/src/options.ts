@@ -16,6 +16,7 @@ import type {
   SessionListOptions,
   TransferOptions,
 } from "./api/cluster.ts";
+import type { CounterWriteOptions } from "./api/counter.ts";
 import type { GroupJoinOptions } from "./api/group.ts";
 import type {
   IncrementOptions,
@@ -35,6 +36,7 @@ import type {
   LeaseListOptions,
   LeaseOptions,
 } from "./api/lease.ts";
+import type { DelayOptions, PeekOptions, QueueOptions, ReceiveOptions, SendOptions } from "./api/queue.ts";
 import type { ElectionOptions, LeadOptions, OnceOptions, WorkOptions } from "./api/recipes.ts";
 import type { HistoryOptions, ScheduleOptions } from "./api/schedule.ts";
 import type { RequestOptions, Value } from "./api/types.ts";
@@ -146,6 +148,17 @@ const connect: OptionNames<ConnectOptions> = {
   clock: true,
   random: true,
 };
+const queue: OptionNames<QueueOptions> = {
+  visibilityTimeoutMs: true,
+  maxAttempts: true,
+  deduplicationWindowMs: true,
+  deadLetterRetentionMs: true,
+};
+const delay: OptionNames<DelayOptions> = { ...request, delayMs: true };
+const send: OptionNames<SendOptions> = { ...delay, deduplicationId: true };
+const receive: OptionNames<ReceiveOptions> = { ...request, visibilityTimeoutMs: true };
+const peek: OptionNames<PeekOptions> = { ...request, limit: true };
+const counterWrite: OptionNames<CounterWriteOptions> = { ...request, fence: true };
 const breaking: OptionNames<BreakOptions> = { ...request, afterMs: true, force: true };
 const leaseList: OptionNames<LeaseListOptions> = { ...request, prefix: true, limit: true };
 const candidates: OptionNames<CandidateOptions> = { ...request, limit: true };
@@ -229,6 +242,24 @@ export const clientOptions: OptionsByCall = {
   "cluster.doubleBarrier": doubleBarrier,
   "doubleBarrier.enter": request,
   "participant.leave": request,
+  "cluster.queue": queue,
+  "queue.send": send,
+  "queue.receive": receive,
+  "queue.tryReceive": receive,
+  "queue.stats": request,
+  "queue.peek": peek,
+  "queue.redrive": request,
+  "queue.purge": request,
+  "message.extend": request,
+  "message.ack": request,
+  "message.nack": delay,
+  "counter.get": request,
+  "counter.add": counterWrite,
+  "counter.increment": counterWrite,
+  "counter.decrement": counterWrite,
+  "counter.set": counterWrite,
+  "counter.compareAndSet": counterWrite,
+  "counter.watch": signal,
   "members.list": request,
   "members.promote": member,
   "members.demote": member,
@@ -269,7 +300,7 @@ const optionTypes: ReadonlyMap<string, string> = new Map(
   Object.entries({
     boolean:
       "attached count force ifAbsent insecure learner memory preempt prevKv progress rejoin requestHandover session withToken",
-    string: "candidate holder target version zone",
+    string: "candidate deduplicationId holder target version zone",
     function: "exit onError onLost onNewLeader",
   }).flatMap(([type, names]) => names.split(" ").map((name) => [name, type] as const)),
 );

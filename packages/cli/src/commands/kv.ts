@@ -149,7 +149,7 @@ export function pairAsLine(pair: KeyValue, keysOnly: boolean): string {
   return `${key}\t${escapeControls(Buffer.from(pair.bytes).toString("utf8"))}`;
 }
 
-function escapeControls(text: string): string {
+export function escapeControls(text: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: control characters must be escaped
   return text.replace(/[\u0000-\u001f\u007f-\u009f]/g, (char) => {
     const json = JSON.stringify(char).slice(1, -1);

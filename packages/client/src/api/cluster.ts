@@ -3,14 +3,16 @@ import type { Clock, Logger, Network, Random } from "@quorate/raft";
 import type { CredentialOptions, TokenOptions } from "@quorate/transport";
 import type { ClusterRoles, ClusterUsers } from "./access.ts";
 import type { Barrier, DoubleBarrier, DoubleBarrierOptions } from "./barrier.ts";
+import type { Counter } from "./counter.ts";
 import type { Group } from "./group.ts";
 import type { KeyValueStore } from "./kv.ts";
 import type { Lease, LeaseStore } from "./lease.ts";
 import type { MachineDefinition, ReplicatedMachine } from "./machine.ts";
 import type { ClusterHealth, ClusterMetrics } from "./metrics.ts";
+import type { Queue, QueueOptions } from "./queue.ts";
 import type { Election, ElectionOptions, Lock, OnceOptions, OnceResult } from "./recipes.ts";
 import type { Schedule, ScheduleControl, ScheduleJob, ScheduleOptions } from "./schedule.ts";
-import type { Json, RequestOptions } from "./types.ts";
+import type { Json, RequestOptions, Value } from "./types.ts";
 
 export interface NodeReport {
   readonly id: string;
@@ -210,6 +212,10 @@ export interface Cluster extends AsyncDisposable {
     work: (lease: Lease) => Result | Promise<Result>,
     options?: OnceOptions,
   ): Promise<OnceResult<Result>>;
+  /** Returns a work queue. `Body` is the type of its messages, which is not checked at run time. */
+  queue<Body = Value>(name: string, options?: QueueOptions): Queue<Body>;
+  /** Returns a shared integer. */
+  counter(name: string): Counter;
   readonly members: ClusterMembers;
   readonly sessions: ClusterSessions;
   readonly users: ClusterUsers;

@@ -8,8 +8,8 @@ import type { RecipeMeters } from "./meters.ts";
 import type { WorkPorts } from "./runWithLease.ts";
 
 export interface RecipePorts extends Pick<Cluster, "kv" | "lease">, WorkPorts {
-  readonly meters: RecipeMeters;
   readonly requestTimeoutMs: number;
+  readonly meters: RecipeMeters;
   /** Keeps the process alive until the returned function is called. Timers alone do not. */
   readonly hold: () => Cancel;
   /** Aborts when the client is closed. */

@@ -166,7 +166,7 @@ export const kvCommands = {
     codec: plainDelete,
     extended: { opcode: 6, codec: fencedDelete, isNeeded: ({ fence }: KeyWrite) => fence !== undefined },
   }),
-  /** A reading of the key clock, which the leader took after it had applied `revision`. Expires the keys that are due. */
+  /** A reading of the key clock, which the leader took after it had applied `revision`. Expires due keys. */
   advanceKeyClock: command({
     opcode: 30,
     since: 1,

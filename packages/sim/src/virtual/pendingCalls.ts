@@ -51,7 +51,15 @@ export class PendingCalls {
 }
 
 /** These methods return objects whose calls are also tracked. */
-const recipes: ReadonlySet<string> = new Set(["barrier", "doubleBarrier", "group", "election", "lock"]);
+const recipes: ReadonlySet<string> = new Set([
+  "barrier",
+  "doubleBarrier",
+  "group",
+  "election",
+  "lock",
+  "queue",
+  "counter",
+]);
 
 /** Returns true for a plain object such as `cluster.kv`. Class instances, such as the clock, are not proxied. */
 function isGroup(value: unknown): value is object {

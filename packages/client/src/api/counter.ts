@@ -1,0 +1,25 @@
+import type { WriteOptions } from "./kv.ts";
+import type { RequestOptions } from "./types.ts";
+
+export type CounterWriteOptions = RequestOptions & Pick<WriteOptions, "fence">;
+
+/**
+ * A linearizable safe integer that starts at 0, like Curator's `DistributedAtomicLong` and `SharedCount`. A call
+ * whose argument or result is not a safe integer rejects with `INVALID_ARGUMENT` and changes nothing.
+ */
+export interface Counter extends AsyncDisposable {
+  readonly name: string;
+  get(options?: RequestOptions): Promise<number>;
+  /** Adds an integer from -10^15 to 10^15 in one log entry, and returns the new value. */
+  add(amount: number, options?: CounterWriteOptions): Promise<number>;
+  increment(options?: CounterWriteOptions): Promise<number>;
+  decrement(options?: CounterWriteOptions): Promise<number>;
+  /** Sets the value. Setting 0 deletes the counter's key. */
+  set(value: number, options?: CounterWriteOptions): Promise<void>;
+  /** Sets the value only if it equals `expected`. Returns whether it did. */
+  compareAndSet(expected: number, value: number, options?: CounterWriteOptions): Promise<boolean>;
+  /** Yields the current value, then each change until `signal` aborts. A slow reader may skip values. */
+  watch(options?: { readonly signal?: AbortSignal }): AsyncIterable<number>;
+  /** Ends the watches of this object. The value stays in the store. Idempotent. */
+  close(): Promise<void>;
+}

@@ -1,0 +1,98 @@
+/** A work queue with at-least-once delivery, modelled on Amazon SQS. */
+import type { LeaseCheck } from "./lease.ts";
+import type { RequestOptions, Value } from "./types.ts";
+
+/** The options apply to the messages that this object sends or receives. The cluster does not store them. */
+export interface QueueOptions {
+  /** How long a received message is hidden from other receivers. At least 100. Default: 30,000. */
+  readonly visibilityTimeoutMs?: number;
+  /** The number of failed deliveries after which a message becomes a dead letter, or `Infinity`. Default: 10. */
+  readonly maxAttempts?: number;
+  /** How long a `deduplicationId` is remembered. Default: 5 minutes. */
+  readonly deduplicationWindowMs?: number;
+  /** How long a dead letter is kept. Default: 14 days. */
+  readonly deadLetterRetentionMs?: number;
+}
+
+export interface DelayOptions extends RequestOptions {
+  /** The time until the message can be received. Default: 0. */
+  readonly delayMs?: number;
+}
+
+export interface SendOptions extends DelayOptions {
+  /** Drops the message if one with this id was sent within the deduplication window. At most 1,024 bytes. */
+  readonly deduplicationId?: string;
+}
+
+export interface SentMessage {
+  /** For a duplicate, the id of the original message. */
+  readonly id: string;
+  readonly duplicate: boolean;
+}
+
+export interface ReceiveOptions extends RequestOptions, Pick<QueueOptions, "visibilityTimeoutMs"> {}
+
+/** One delivery of a message. Disposing it calls `nack()`, unless the delivery has ended. */
+export interface QueueMessage<Body = unknown> extends AsyncDisposable {
+  /** The same in every delivery, so it can serve as an idempotency key. Ids sort in send order. */
+  readonly id: string;
+  readonly body: Body;
+  /** The number of this delivery, starting at 1. */
+  readonly attempt: number;
+  /** The fencing token, which increases with every delivery of the message. */
+  readonly term: number;
+  /** Aborts with a `LeaseLostError` shortly before the visibility timeout, and on `ack()` or `nack()`. */
+  readonly signal: AbortSignal;
+  /** Throws `LeaseLostError` if another receiver may have the message. Call it before each side effect. */
+  check(): LeaseCheck;
+  /** Returns the time until `check()` throws. */
+  remainingMs(): number;
+  /**
+   * Restarts the visibility timeout with `ms`, which defaults to the original timeout. Rejects with
+   * `LeaseLostError` if the delivery has ended.
+   */
+  extend(ms?: number, options?: RequestOptions): Promise<void>;
+  /** Deletes the message. Rejects with `StaleTermError` if the cluster has already ended this delivery. */
+  ack(options?: RequestOptions): Promise<void>;
+  /** Returns the message to the queue, or makes it a dead letter after its last attempt. Rejects like `ack()`. */
+  nack(options?: DelayOptions): Promise<void>;
+}
+
+export type MessageState = "ready" | "delayed" | "inFlight" | "dead";
+
+/** The number of messages in each state and of waiting receivers, all at one revision. */
+export type QueueStats = Readonly<Record<MessageState | "waiting", number>>;
+
+export interface MessageInfo<Body = unknown> {
+  readonly id: string;
+  readonly body: Body;
+  /** The number of deliveries so far. */
+  readonly attempts: number;
+}
+
+export interface PeekOptions extends RequestOptions {
+  /** Maximum number of messages, up to 10,000. Default: 1,000. */
+  readonly limit?: number;
+}
+
+export interface Queue<Body = Value> extends AsyncDisposable {
+  readonly name: string;
+  /** Adds a message. Rejects with `TOO_LARGE` if the body exceeds 256 KiB. */
+  send(body: Body, options?: SendOptions): Promise<SentMessage>;
+  /**
+   * Waits for a message. The oldest message goes to the receiver that has waited longest. By default, the call
+   * has no timeout and outlasts outages and lost sessions. Requires a client with a session.
+   */
+  receive(options?: ReceiveOptions): Promise<QueueMessage<Body>>;
+  /** Like `receive`, but returns undefined if there is no message that an earlier receiver is not about to take. */
+  tryReceive(options?: ReceiveOptions): Promise<QueueMessage<Body> | undefined>;
+  stats(options?: RequestOptions): Promise<QueueStats>;
+  /** Returns the oldest messages in a state without receiving them. */
+  peek(state: MessageState, options?: PeekOptions): Promise<readonly MessageInfo<Body>[]>;
+  /** Makes the current dead letters ready again, with no attempts. Returns their number. Not atomic. */
+  redrive(options?: RequestOptions): Promise<number>;
+  /** Deletes the messages that are currently in a state. Returns their number. Not atomic. */
+  purge(state: MessageState, options?: RequestOptions): Promise<number>;
+  /** Rejects pending and later receives of this object with `CLOSED`. Received messages stay valid. Idempotent. */
+  close(): Promise<void>;
+}

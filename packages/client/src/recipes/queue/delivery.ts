@@ -1,0 +1,215 @@
+/**
+ * One delivery of a message. Its term is the revision that created the in-flight key, and every later write
+ * compares that revision. As with a lease, the local deadline counts from the time the request was sent.
+ */
+import { maxRequestTimeoutMs } from "@quorate/protocol";
+import { afterEffect, type Cancel, QuorateError } from "@quorate/raft";
+import type { TxnOp, TxnPut } from "../../api/kv.ts";
+import type { LeaseCheck } from "../../api/lease.ts";
+import type { DelayOptions, QueueMessage } from "../../api/queue.ts";
+import type { KeyValue, RequestOptions, Value } from "../../api/types.ts";
+import { LeaseLostError, type LossReason } from "../../errors.ts";
+import { StaleTermError } from "../../fencing/term.ts";
+import { copyValue } from "../../kv/encoding.ts";
+import { allowanceMs } from "../../lease/deadline.ts";
+import { checkOptions } from "../../options.ts";
+import {
+  messageKey,
+  minVisibilityTimeoutMs,
+  parseMessageKey,
+  type QueueContext,
+  requireDuration,
+} from "./layout.ts";
+
+export class Delivery<Body> implements QueueMessage<Body> {
+  readonly id: string;
+  readonly body: Body;
+  readonly attempt: number;
+  term = 0;
+  readonly #queue: QueueContext;
+  /** The entry of the message before this delivery. The application gets a copy of its value. */
+  readonly #ready: KeyValue<Value>;
+  readonly #key: string;
+  readonly #timeoutMs: number;
+  readonly #ended = new AbortController();
+  /** Where the message goes if this attempt fails. */
+  readonly #onFailure: { readonly moveTo: string; readonly ttlMs?: number };
+  #deadlineMs = 0;
+  #modRevision = 0;
+  #extensions = 0;
+  #cancelTimer: Cancel = () => {};
+  #untrack: Cancel = () => {};
+  #settledAs: string | undefined;
+  #mayBeSettled = false;
+
+  constructor(queue: QueueContext, ready: KeyValue<Value>, timeoutMs: number) {
+    const { id, attempts } = parseMessageKey(ready.key);
+    this.id = id;
+    this.body = copyValue(ready.value, "body") as Body;
+    this.attempt = attempts + 1;
+    this.#queue = queue;
+    this.#ready = ready;
+    this.#key = messageKey(queue, "inFlight", id, this.attempt);
+    this.#timeoutMs = timeoutMs;
+    this.#onFailure = this.#isLastAttempt
+      ? { moveTo: messageKey(queue, "dead", id, this.attempt), ttlMs: queue.deadLetterRetentionMs }
+      : { moveTo: messageKey(queue, "ready", id, this.attempt) };
+  }
+
+  get signal(): AbortSignal {
+    return this.#ended.signal;
+  }
+
+  get #isLastAttempt(): boolean {
+    return this.attempt >= this.#queue.maxAttempts;
+  }
+
+  /** Takes the message and runs `also` atomically. Returns false if the message is no longer ready. */
+  async claim(also: readonly TxnOp[]): Promise<boolean> {
+    const { kv, clock, meter } = this.#queue;
+    const { key, modRevision } = this.#ready;
+    const deadlineMs = clock.bootMs() + allowanceMs(this.#timeoutMs, clock);
+    const { succeeded, revision } = await kv
+      .txn()
+      .if({ key, modRevision })
+      .then({ delete: key }, this.#hide(this.#timeoutMs), ...also)
+      .commit({ timeoutMs: maxRequestTimeoutMs });
+    if (!succeeded) return false;
+    this.term = revision;
+    this.#modRevision = revision;
+    this.#untrack = meter.track("in_flight");
+    this.#setDeadline(deadlineMs);
+    return true;
+  }
+
+  /** Undoes a claim that the application has not seen, so that it does not count as an attempt. */
+  unclaim(): Promise<void> {
+    return this.#bestEffort(
+      this.#settle("returned", [{ put: this.#ready.key, value: this.#ready.value }], {}),
+    );
+  }
+
+  remainingMs(): number {
+    const leftMs = this.#deadlineMs - this.#queue.clock.bootMs();
+    if (leftMs <= 0) this.#end("expired");
+    return this.signal.aborted ? 0 : leftMs;
+  }
+
+  check(): LeaseCheck {
+    const remainingMs = this.remainingMs();
+    this.signal.throwIfAborted();
+    return { nowMs: this.#deadlineMs - remainingMs, remainingMs };
+  }
+
+  async extend(ms: number = this.#timeoutMs, options: RequestOptions = {}): Promise<void> {
+    const request = checkOptions("message.extend", options);
+    requireDuration("The visibility timeout", ms, minVisibilityTimeoutMs);
+    const { kv, clock, meter } = this.#queue;
+    const key = this.#key;
+    const deadlineMs = this.check().nowMs + allowanceMs(ms, clock);
+    // A shorter timeout may take effect before its response arrives.
+    this.#setDeadline(Math.min(this.#deadlineMs, deadlineMs));
+    // The latest call wins. Comparing modRevision stops an earlier request from being applied after it.
+    for (const call = ++this.#extensions; call === this.#extensions; ) {
+      const done = await kv
+        .txn()
+        .if({ key, modRevision: this.#modRevision })
+        .then(this.#hide(ms))
+        .else({ list: key, keysOnly: true })
+        .commit(request);
+      const entry = done.succeeded
+        ? { createRevision: this.term, modRevision: done.revision }
+        : done.results[0].entries[0];
+      if (entry?.createRevision === this.term)
+        this.#modRevision = Math.max(this.#modRevision, entry.modRevision);
+      else this.#end("revoked");
+      this.check();
+      if (!done.succeeded || call !== this.#extensions) continue;
+      this.#setDeadline(deadlineMs);
+      meter.count("extended");
+      return;
+    }
+  }
+
+  async ack(options: RequestOptions = {}): Promise<void> {
+    await this.#settle("acked", [], checkOptions("message.ack", options));
+  }
+
+  async nack(options: DelayOptions = {}): Promise<void> {
+    const { delayMs = 0, ...request } = checkOptions("message.nack", options);
+    requireDuration("delayMs", delayMs, 0);
+    const { moveTo, ...retention } = this.#onFailure;
+    const put =
+      delayMs === 0 || this.#isLastAttempt
+        ? { put: moveTo, value: this.#ready.value, ...retention }
+        : { ...this.#hide(delayMs), put: messageKey(this.#queue, "delayed", this.id, this.attempt) };
+    await this.#settle(this.#isLastAttempt ? "dead_lettered" : "nacked", [put], request);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    if (this.remainingMs() > 0) await this.#bestEffort(this.nack());
+  }
+
+  /** If returning a message fails, the visibility timeout returns it. */
+  #bestEffort(returning: Promise<void>): Promise<void> {
+    return returning.catch((error: unknown) => {
+      const { logger, name } = this.#queue;
+      logger.warn(
+        { queue: name, id: this.id, error: String(error) },
+        "Failed to return a message to its queue.",
+      );
+    });
+  }
+
+  #hide(ttlMs: number): TxnPut {
+    return { put: this.#key, value: this.#ready.value, ttlMs, onExpiry: this.#onFailure };
+  }
+
+  async #settle(event: string, puts: readonly TxnPut[], request: RequestOptions): Promise<void> {
+    if (this.#settledAs === event) return;
+    const { kv, meter } = this.#queue;
+    this.#end("released");
+    const { succeeded } = await kv
+      .txn()
+      .if({ key: this.#key, createRevision: this.term })
+      .then({ delete: this.#key }, ...puts)
+      .commit(request)
+      .catch((error: unknown) => {
+        this.#mayBeSettled ||= error instanceof QuorateError && error.outcome === "unknown";
+        throw error;
+      });
+    meter.count(succeeded ? event : "stale");
+    if (succeeded) this.#settledAs = event;
+    if (this.#settledAs === event) return;
+    const error = new StaleTermError(this.#key, this.term, 0);
+    error.message = `${this.#label} has already ended, and another receiver may have the message. Nothing was changed.`;
+    throw this.#mayBeSettled ? afterEffect(error, "An earlier ack() or nack() may have succeeded.") : error;
+  }
+
+  get #label(): string {
+    return `Delivery ${this.attempt} of message ${this.id} in queue ${JSON.stringify(this.#queue.name)}`;
+  }
+
+  #setDeadline(deadlineMs: number): void {
+    const { clock } = this.#queue;
+    this.#deadlineMs = deadlineMs;
+    this.#cancelTimer();
+    this.#cancelTimer = clock.after(Math.max(0, deadlineMs - clock.bootMs()), () => this.#end("expired"));
+  }
+
+  #end(reason: keyof typeof endMessages): void {
+    if (this.signal.aborted) return;
+    this.#cancelTimer();
+    this.#untrack();
+    if (reason === "expired") this.#queue.meter.count("timed_out");
+    const error = new LeaseLostError(this.#key, this.term, reason);
+    error.message = `${this.#label} has ended: ${endMessages[reason]}. Stop working on the message.`;
+    this.#ended.abort(error);
+  }
+}
+
+const endMessages = {
+  expired: "its visibility timeout passed",
+  released: "ack() or nack() was called",
+  revoked: "the message is no longer in flight",
+} satisfies Partial<Record<LossReason, string>>;

@@ -1,0 +1,42 @@
+/**
+ * The keys and settings of a queue. A message is always exactly one key, `STATE/ID[/ATTEMPTS]`, whose value is
+ * the body. The store moves a delayed or in-flight message when its TTL ends, so no client has to be running.
+ *
+ *     send ─► (delayed ─►) ready ─► inFlight ─► deleted by ack
+ *                 ▲          ▲         │
+ *                 └──────────┴─────────┴─► dead ─► deleted after its retention
+ */
+import { maxKeyTtlMs, recipeKey } from "@quorate/protocol";
+import { QuorateError } from "@quorate/raft";
+import type { MessageState, QueueOptions } from "../../api/queue.ts";
+import type { RecipeMeter } from "../meters.ts";
+import type { RecipePorts } from "../recipe.ts";
+
+export interface QueueContext extends RecipePorts, Required<QueueOptions> {
+  readonly name: string;
+  readonly meter: RecipeMeter;
+}
+
+export const minVisibilityTimeoutMs = 100;
+
+/** No part may sort between `ready` and `waiting`, because a receiver watches both as one range. */
+export function prefixOf({ name }: QueueContext, part: MessageState | "waiting" | "deduplication"): string {
+  return recipeKey("queue", name, `${part}/`);
+}
+
+export function messageKey(queue: QueueContext, state: MessageState, id: string, attempts: number): string {
+  return prefixOf(queue, state) + (attempts === 0 ? id : `${id}/${attempts}`);
+}
+
+export function parseMessageKey(key: string): { readonly id: string; readonly attempts: number } {
+  const [, id = "", attempts = 0] = key.slice(key.lastIndexOf("#")).split("/");
+  return { id, attempts: Number(attempts) };
+}
+
+export function requireDuration(name: string, ms: number, minMs: number): void {
+  if (Number.isInteger(ms) && ms >= minMs && ms <= maxKeyTtlMs) return;
+  throw new QuorateError(
+    "INVALID_ARGUMENT",
+    `${name} is ${ms}; it must be an integer from ${minMs} to ${maxKeyTtlMs} ms.`,
+  );
+}

@@ -1,0 +1,259 @@
+/**
+ * Matches receivers with messages. Each receiver registers a sequence key that is attached to its session, and
+ * the nth receiver claims the nth ready message. A claim removes one key from each list, so the other pairs
+ * stay the same and receivers claim in parallel without conflicts. The matching affects only fairness and cost.
+ * The compare in the claim is what makes a delivery exclusive.
+ *
+ * Only the first receiver of each of the first few sessions watches for messages. The others watch the
+ * receivers just ahead of them, so a change wakes a constant number of receivers.
+ */
+import { maxListLimit, maxRequestTimeoutMs, maxTransactionOps } from "@quorate/protocol";
+import { type Outcome, onAbort, QuorateError } from "@quorate/raft";
+import type { Page } from "../../api/kv.ts";
+import type { ReceiveOptions } from "../../api/queue.ts";
+import type { KeyValue, Value } from "../../api/types.ts";
+import { CompactedError } from "../../errors.ts";
+import { retrying } from "../recipe.ts";
+import { Delivery } from "./delivery.ts";
+import { minVisibilityTimeoutMs, prefixOf, type QueueContext, requireDuration } from "./layout.ts";
+
+/** If fewer processes than this die at the front of the line, another one notices and removes their receivers. */
+const watchingSessions = 3;
+/** How long the first receiver may take to claim its message before the receivers behind it remove it. */
+const claimWindowMs = 2_000;
+const maxListedReceivers = 256;
+
+/** One call of `receive` or `tryReceive`. */
+interface Receiver {
+  readonly waits: boolean;
+  readonly visibilityTimeoutMs: number;
+  /** Aborts when the caller no longer waits. */
+  readonly signal: AbortSignal;
+  /** The receiver's key, if it is registered. */
+  key: string | undefined;
+  /** `unknown` once the receiver may have claimed a message. */
+  outcome: Outcome;
+}
+
+/** The line of receivers as one of them sees it at `revision`. */
+interface Line {
+  readonly revision: number;
+  readonly own: KeyValue | undefined;
+  /** The closest receivers ahead, closest first. */
+  readonly ahead: readonly KeyValue[];
+  /** The number of all receivers ahead. */
+  readonly position: number;
+  /** The oldest ready messages, without their bodies. */
+  readonly ready: readonly KeyValue[];
+}
+
+export class Receivers<Body> {
+  readonly #queue: QueueContext;
+  readonly #closed = new AbortController();
+  /** The first receiver and its message, and when this process first saw them together. */
+  #front = { pair: "", sinceMs: 0 };
+
+  constructor(queue: QueueContext) {
+    this.#queue = queue;
+  }
+
+  close(): void {
+    this.#closed.abort();
+  }
+
+  /** Rejects as soon as the caller gives up. Writes in flight finish in the background, and are then undone. */
+  async receive(waits: boolean, options: ReceiveOptions): Promise<Delivery<Body> | undefined> {
+    const { clock, meter, name, requestTimeoutMs } = this.#queue;
+    const {
+      signal,
+      visibilityTimeoutMs = this.#queue.visibilityTimeoutMs,
+      timeoutMs = waits ? undefined : requestTimeoutMs,
+    } = options;
+    requireDuration("visibilityTimeoutMs", visibilityTimeoutMs, minVisibilityTimeoutMs);
+    requireDuration("timeoutMs", Math.ceil(timeoutMs ?? 1), 1);
+    const stopped = new AbortController();
+    const receiver: Receiver = {
+      waits,
+      visibilityTimeoutMs,
+      signal: stopped.signal,
+      key: undefined,
+      outcome: "none",
+    };
+    const stop = (code: "ABORTED" | "CLOSED" | "TIMED_OUT", what: string) => () => {
+      const info = { outcome: receiver.outcome, retryable: code === "TIMED_OUT", cause: signal?.reason };
+      stopped.abort(
+        new QuorateError(code, `${what} waiting for a message from queue ${JSON.stringify(name)}.`, info),
+      );
+    };
+    const [abort, close] = [
+      stop("ABORTED", "The call was aborted while"),
+      stop("CLOSED", "The queue was closed while"),
+    ];
+    if (signal?.aborted) abort();
+    if (this.#closed.signal.aborted) close();
+    stopped.signal.throwIfAborted();
+    const cleanups = [meter.track("waiting"), onAbort(signal, abort), onAbort(this.#closed.signal, close)];
+    if (timeoutMs !== undefined)
+      cleanups.push(clock.after(timeoutMs, stop("TIMED_OUT", `Timed out after ${timeoutMs} ms`)));
+    return new Promise<Delivery<Body> | undefined>((resolve, reject) => {
+      onAbort(stopped.signal, () => reject(stopped.signal.reason));
+      void retrying(clock, stopped.signal, () => this.#run(receiver))
+        .then((delivery) => (stopped.signal.aborted ? delivery?.unclaim() : resolve(delivery)), reject)
+        .then(() => this.#leave(receiver));
+    }).finally(() => {
+      for (const cleanup of cleanups) cleanup();
+    });
+  }
+
+  async #run(receiver: Receiver): Promise<Delivery<Body> | undefined> {
+    if (!receiver.waits && (await this.#listReady(receiver, 1)).entries.length === 0) return undefined;
+    while (!receiver.signal.aborted) {
+      try {
+        receiver.key ??= await this.#register();
+        const line = await this.#readLine(receiver);
+        // The key is gone if its session ended or another receiver removed it.
+        if (receiver.key !== line.own?.key) {
+          await this.#leave(receiver);
+          continue;
+        }
+        const recheckMs = await this.#removeStalled(receiver, line);
+        if (recheckMs === 0) continue;
+        const match = line.ready[line.position];
+        if (match !== undefined) {
+          const delivery = await this.#claim(receiver, match.key);
+          if (delivery !== undefined) return delivery;
+        } else if (receiver.waits) await this.#waitForChange(receiver, line, recheckMs);
+        else break;
+      } catch (error) {
+        if (!(error instanceof QuorateError && ["COMPACTED", "SESSION_ENDED"].includes(error.code)))
+          throw error;
+      }
+    }
+    return undefined;
+  }
+
+  /**
+   * Cannot be cancelled, because only the response tells which key to delete. If the store is full, returns
+   * undefined, and the receiver acts as the last in line.
+   */
+  async #register(): Promise<string | undefined> {
+    const options = { attached: true, timeoutMs: maxRequestTimeoutMs };
+    try {
+      return (await this.#queue.kv.putSequential(prefixOf(this.#queue, "waiting"), "", options)).key;
+    } catch (error) {
+      if (error instanceof QuorateError && error.code === "QUOTA_EXCEEDED") return undefined;
+      throw error;
+    }
+  }
+
+  /** Never rejects. A key that cannot be deleted ends with its session. */
+  async #leave(receiver: Receiver): Promise<void> {
+    const { kv, clock, logger } = this.#queue;
+    const { key } = receiver;
+    if (key === undefined) return;
+    receiver.key = undefined;
+    await retrying(clock, undefined, () => kv.delete(key)).catch((error: unknown) =>
+      logger.debug({ key, error: String(error) }, "Failed to remove a receiver from its queue."),
+    );
+  }
+
+  /** Returns the end of a range that includes the receiver's key. */
+  #endOf({ key }: Receiver): string {
+    return `${key ?? prefixOf(this.#queue, "waiting")}~`;
+  }
+
+  async #readLine(receiver: Receiver): Promise<Line> {
+    const {
+      entries,
+      count = 0,
+      revision,
+    } = await this.#queue.kv.list(
+      { from: prefixOf(this.#queue, "waiting"), to: this.#endOf(receiver) },
+      { order: "descending", limit: maxListedReceivers, count: true, signal: receiver.signal },
+    );
+    const own = entries.find(({ key }) => key === receiver.key);
+    const position = own === undefined ? count : count - 1;
+    const limit = Math.min(position + 1, maxListLimit);
+    const ready = await this.#listReady(receiver, limit, revision).catch((error: unknown) => {
+      if (error instanceof CompactedError) return this.#listReady(receiver, limit);
+      throw error;
+    });
+    return { revision, own, position, ahead: entries.filter((entry) => entry !== own), ready: ready.entries };
+  }
+
+  #listReady({ signal }: Receiver, limit: number, revision = 0): Promise<Page> {
+    const options = { limit, keysOnly: true, signal, ...(revision === 0 ? {} : { revision }) };
+    return this.#queue.kv.list({ prefix: prefixOf(this.#queue, "ready") }, options);
+  }
+
+  /**
+   * Removes the receivers of a session that does not claim its message. If the process is alive, they register
+   * again. Returns the time until the next check is due, which is 0 after a removal.
+   */
+  async #removeStalled(
+    { signal }: Receiver,
+    { own, ahead, position, ready: [message] }: Line,
+  ): Promise<number | undefined> {
+    const { kv, clock, meter } = this.#queue;
+    const first = ahead[position - 1];
+    if (first === undefined || message === undefined || first.session === own?.session) return undefined;
+    const pair = first.key + message.key;
+    if (this.#front.pair !== pair) this.#front = { pair, sinceMs: clock.nowMs() };
+    const leftMs = this.#front.sinceMs + claimWindowMs - clock.nowMs();
+    if (leftMs > 0) return Math.ceil(leftMs);
+    const stalled = ahead.filter(({ session }) => session === first.session).slice(-maxTransactionOps);
+    await kv
+      .txn()
+      .then(...stalled.map(({ key }) => ({ delete: key })))
+      .commit({ signal });
+    meter.count("skipped_stalled");
+    return 0;
+  }
+
+  async #claim(receiver: Receiver, key: string): Promise<Delivery<Body> | undefined> {
+    const { kv, meter } = this.#queue;
+    const entry = await kv.get<Value>(key, { signal: receiver.signal });
+    if (entry === undefined || receiver.signal.aborted) return undefined;
+    const delivery = new Delivery<Body>(this.#queue, entry, receiver.visibilityTimeoutMs);
+    receiver.outcome = "unknown";
+    if (!(await delivery.claim(receiver.key === undefined ? [] : [{ delete: receiver.key }]))) {
+      meter.count("claim_conflict");
+      return undefined;
+    }
+    receiver.key = undefined;
+    meter.count("received");
+    if (delivery.remainingMs() > 0) return delivery;
+    await delivery.unclaim();
+    return undefined;
+  }
+
+  async #waitForChange(
+    receiver: Receiver,
+    { own, ahead, position, revision }: Line,
+    recheckMs: number | undefined,
+  ): Promise<void> {
+    const { kv, clock, meter } = this.#queue;
+    const sessions = new Set<number | null>();
+    const furthest = ahead.find(
+      ({ session }) => session === own?.session || sessions.add(session).size === watchingSessions,
+    );
+    const from =
+      (furthest ?? (ahead.length < position ? ahead.at(-1) : undefined))?.key ??
+      prefixOf(this.#queue, "ready");
+    const watch = kv.watch(
+      { from, to: this.#endOf(receiver) },
+      { from: revision + 1, signal: receiver.signal },
+    );
+    const cancel =
+      recheckMs === undefined || furthest !== undefined
+        ? undefined
+        : clock.after(recheckMs, () => void watch.return());
+    try {
+      await watch.next();
+      meter.count("woken");
+    } finally {
+      cancel?.();
+      await watch.return();
+    }
+  }
+}

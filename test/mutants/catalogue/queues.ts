@@ -1,0 +1,48 @@
+/** Bugs in key expiry, counters and queues. */
+import { type Mutant, unsearched } from "../mutant.ts";
+
+const search = unsearched("its test file has its own seeded fault runs");
+
+export const queues: readonly Mutant[] = [
+  {
+    id: "ttl-from-old-reading",
+    name: "a TTL counts from a clock reading that is older than the write",
+    source: "a key must never expire early",
+    file: "packages/kv/src/machine/keyExpiry.ts",
+    find: "  keyTimers.clockMs = clockMs;\n",
+    replace: "  startTimers(context.state, revision);\n  keyTimers.clockMs = clockMs;\n",
+    killedBy: "test/sim/recipes/keyTtl.test.ts",
+    search,
+  },
+  {
+    id: "ttl-restarts-with-leader",
+    name: "a new leader does not save the progress of key TTLs early in its term",
+    source: "a key must expire under frequent leader changes",
+    file: "packages/kv/src/server/tasks/keyExpirer.ts",
+    find: "Math.min(lastMs + intervalMs, nextCheckpointMs(startMs, lastMs))",
+    replace: "lastMs + intervalMs",
+    killedBy: "test/sim/recipes/keyTtl.test.ts",
+    search,
+  },
+  {
+    id: "counter-lost-update",
+    name: "a counter reads and writes in two steps",
+    source: "an increment must be atomic",
+    file: "packages/client/src/recipes/counter.ts",
+    find: "    return updated((await kv.increment(key, { ...options, by })).value);",
+    replace:
+      "    const sum = Number((await kv.get(key))?.value ?? 0) + by;\n    await set(sum, options);\n    return sum;",
+    killedBy: "test/sim/recipes/counter.test.ts",
+    search,
+  },
+  {
+    id: "queue-stale-ack",
+    name: "a queue accepts an ack or nack after the visibility timeout",
+    source: "an ack from a stale receiver must be rejected",
+    file: "packages/client/src/recipes/queue/delivery.ts",
+    find: ".if({ key: this.#key, createRevision: this.term })",
+    replace: "",
+    killedBy: "test/sim/recipes/queueFaults.test.ts",
+    search,
+  },
+];
