@@ -22,6 +22,7 @@ import { snapshots } from "./catalogue/snapshots.ts";
 import { keyValueStore } from "./catalogue/store.ts";
 import { votes } from "./catalogue/votes.ts";
 import type { Mutant } from "./mutant.ts";
+import { accessControl } from "./catalogue/access.ts";
 
 export const mutants: readonly Mutant[] = [
   ...votes,
@@ -31,6 +32,7 @@ export const mutants: readonly Mutant[] = [
   ...snapshots,
   ...restore,
   ...linearizableReads,
+  ...accessControl,
   ...disk,
   ...keyValueStore,
   ...keyIndex,

@@ -8,7 +8,7 @@ import {
   type ServerLimits,
 } from "@quorate/kv/internal";
 import type { RequestBody, Response, ResponseBody, WatchRequest } from "@quorate/protocol";
-import { type Channel, type ChannelHandlers, type Clock, silentLogger } from "@quorate/raft";
+import { type Channel, type ChannelHandlers, type Clock, silentLogger, type Caller, type Logger } from "@quorate/raft";
 import type { FakeRaftNode } from "./fakeRaftNode.ts";
 
 export class ClientWire implements Channel {
@@ -62,9 +62,10 @@ export function serverOf(
   host: MachineHost,
   clock: Clock,
   limits: Partial<ServerLimits>,
+logger: Logger = silentLogger,
 ): ClientServer {
   return createClientServer(
-    { node, host, clock, logger: silentLogger },
+    { node, host, clock, logger },
     {
       pid: 42,
       address: "ws://10.0.0.1:7101",
@@ -77,8 +78,8 @@ export function serverOf(
   );
 }
 
-export function connect<Wire extends ClientWire>(server: ClientServer, wire: Wire): Wire {
-  const answer = server.accept(clientHello(), { kind: "open" });
+export function connect<Wire extends ClientWire>(server: ClientServer, wire: Wire, caller: Caller = { kind: "open" }): Wire {
+  const answer = server.accept(clientHello(), caller);
   if (answer.kind === "refuse") throw new Error(answer.reason);
   answer.opened(wire);
   return wire;

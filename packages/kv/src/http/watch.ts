@@ -79,6 +79,7 @@ async function authorizedChanges(
   signal: AbortSignal,
 ): Promise<Changes> {
   if (guard.principal === undefined) return changes(sources, params, signal);
+  const { store } = sources.host;
   const denied = new AbortController();
   const check = (): void => {
     const lacking = guard.lacks([params.required]);
@@ -90,7 +91,7 @@ async function authorizedChanges(
   try {
     const found = await changes(sources, params, AbortSignal.any([signal, denied.signal]));
     // The local client may use another node, which can be past a revocation that this node has not applied.
-    if ((found.events.at(-1)?.revision ?? 0) <= sources.host.store.revision) return found;
+    if ((found.events.at(-1)?.revision ?? 0) <= store.revision) return found;
     throw new QuorateError("UNAVAILABLE", "This node is behind. Try again.", { retryable: true });
   } finally {
     cancel();

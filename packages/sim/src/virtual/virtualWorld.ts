@@ -1,5 +1,5 @@
 import type { Cluster } from "@quorate/client";
-import { type ClientOptions, createCluster, resolveClientOptions } from "@quorate/client/internal";
+import { type ClientOptions, createCluster, resolveClientOptions, onBehalfOf } from "@quorate/client/internal";
 import type { NodeCluster } from "@quorate/kv";
 import { type Clock, QuorateError } from "@quorate/raft";
 import type { SimulatedCluster, SimulatedHost } from "../cluster/cluster.ts";
@@ -11,8 +11,8 @@ import type { DeterministicRandom } from "../world/random.ts";
 import type { PendingCalls } from "./pendingCalls.ts";
 import { inRealTime } from "./realTime.ts";
 
-/** The options of `connect()`. `endpoints` defaults to all nodes. */
-export type VirtualClientOptions = Partial<ClientOptions>;
+/** The options of `connect()`. `endpoints` defaults to all nodes. Without a `token`, the client has full access. */
+export type VirtualClientOptions = Partial<ClientOptions> & { readonly token?: string };
 
 interface Client {
   readonly name: string;
@@ -87,7 +87,8 @@ export class VirtualWorld {
       "1 to 64 letters, digits or -._",
     );
     requireOption(!this.nodes.includes(name), "the name of a client", name, "different from all node names");
-    requireNames(options, ["endpoints", "requestTimeoutMs", "sessionTtlMs", "session"]);
+    requireNames(options, ["endpoints", "requestTimeoutMs", "sessionTtlMs", "session", "token"]);
+const { token } = options;
     const { world, hosts } = this.#cluster;
     const client = this.#startedClient(name);
     client.connections += 1;
@@ -95,7 +96,7 @@ export class VirtualWorld {
     const resolved = resolveClientOptions({ endpoints: hosts.map(({ address }) => address), ...options });
     const made = createCluster(
       {
-        network: world.network.portOf(process, name),
+        network: onBehalfOf(world.network.portOf(process, name), token === undefined ? { kind: "open" } : { kind: "token", token }),
         clock: process.clock,
         random: world.random(`client ${name} ${client.connections}`),
         logger: traceLogger(world, name),

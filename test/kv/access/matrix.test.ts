@@ -1,0 +1,194 @@
+/** Tries every request, command and HTTP route as every kind of caller. */
+import { clientHello } from "@quorate/client/internal";
+import { join } from "@quorate/kv";
+import { type Command, commandSpecs, type KeyRange, type RequestBody, requestRules } from "@quorate/protocol";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { httpRoutes } from "../../../packages/kv/src/http/routes.ts";
+import { hashState } from "../../../packages/kv/src/machine/index.ts";
+import { commandExamples, requestExamples } from "../../golden/examples.ts";
+import { execute, Fixture, inSession, put } from "./fixture.ts";
+
+const users = ["wrongPrefix", "reader", "writer", "monitor", "admin", "peer"];
+const allowed = {
+  public: ["anonymous", ...users],
+  user: users,
+  read: ["reader", "writer", "admin", "peer"],
+  write: ["writer", "admin", "peer"],
+  owner: ["writer", "admin", "peer"],
+  monitor: ["monitor", "admin", "peer"],
+  admin: ["admin", "peer"],
+  peer: ["peer"],
+  internal: [] as string[],
+};
+type Level = keyof typeof allowed;
+type Example = Command | RequestBody;
+
+/** The specification. It is deliberately not derived from the rules that it tests. */
+const levels: Record<string, Level> = {
+status: "user",
+listMembers: "user",
+watchCredit: "user",
+unwatch: "user",
+openSession: "user",
+cancelAcquire: "user",
+get: "read",
+list: "read",
+watch: "read",
+getLease: "read",
+leaseHistory: "read",
+awaitLease: "read",
+listLeases: "read",
+listCandidates: "read",
+put: "write",
+delete: "write",
+transaction: "write",
+acquireLease: "write",
+claimLease: "write",
+releaseLease: "write",
+loseLease: "write",
+updateLease: "write",
+requestHandover: "write",
+keepAlive: "owner",
+renew: "owner",
+renewAll: "owner",
+awaitSession: "owner",
+closeSession: "owner",
+listSessions: "monitor",
+transfer: "admin",
+changeMembers: "admin",
+takeSnapshot: "admin",
+snapshotPart: "admin",
+listAccess: "admin",
+breakLease: "admin",
+skipGracePeriod: "admin",
+setLimits: "admin",
+addUser: "admin",
+removeUser: "admin",
+grantRole: "admin",
+revokeRole: "admin",
+addToken: "admin",
+revokeTokens: "admin",
+addRole: "admin",
+removeRole: "admin",
+grantPermissions: "admin",
+revokePermission: "admin",
+joinCluster: "peer",
+expireSession: "internal",
+expireSessions: "internal",
+checkpointSessions: "internal",
+renewSessions: "internal",
+leasesDue: "internal",
+checkpointTimers: "internal",
+checkpointGrace: "internal",
+endGrace: "internal",
+checkHash: "internal",
+raiseVersion: "internal",
+bumpRevision: "internal",
+advanceKeyClock: "internal",
+};
+const routeLevels: Record<string, Level> = { "/healthz": "public", "/readyz": "public", "/metrics": "monitor", "/v1/watch": "read" };
+
+const examples: Example[] = [...requestExamples.filter(({ kind }) => kind !== "execute"), ...commandExamples];
+const nameFields = ["key", "name", "names", "prefix", "moveTo"];
+
+/** Rewrites an example to use `session`, and puts each of its names and ranges below the next prefix. */
+function requestOf(example: Example, session: number, nextPrefix = () => "app/"): RequestBody {
+  const rewrite = (value: unknown, field: string): unknown => {
+    if (Array.isArray(value)) return value.map((item) => rewrite(item, field));
+    if (field === "session" || field === "sessions") return session;
+    if (typeof value === "string" && nameFields.includes(field)) return nextPrefix() + value;
+    if (field === "range") {
+      const [prefix, { from, to }] = [nextPrefix(), value as KeyRange];
+      return { from: prefix + from, to: prefix + to };
+    }
+    if (typeof value !== "object" || value === null || value instanceof Uint8Array) return value;
+    return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, rewrite(item, name)]));
+  };
+  const isScoped = ["read", "write", "owner"].includes(levels[example.kind] ?? "");
+  const body = isScoped ? rewrite(example, "") : example;
+  return example.kind in commandSpecs ? execute(body as Command) : (body as RequestBody);
+}
+
+/** Fills the store with the keys and leases that the examples refer to. */
+function withData(): Fixture {
+  const fixture = new Fixture();
+  for (const key of ["app/k\u00ff", "app/a1", "app/d"]) fixture.commit(put(key));
+  const acquire = commandExamples.find((command) => command.kind === "acquireLease");
+  fixture.commit({ ...acquire, names: ["app/x"] } as Command, inSession(fixture.session));
+  expect(fixture.host.store.leases.size).toBe(1);
+  return fixture;
+}
+
+it("every request, command and route has a rule, an example and an expected level", () => {
+  const kinds = [...Object.keys(requestRules), ...Object.keys(commandSpecs)].sort();
+  expect(Object.keys(levels).sort()).toEqual(kinds);
+  expect([...new Set(examples.map(({ kind }) => kind))].sort()).toEqual(kinds);
+  expect(Object.keys(routeLevels).sort()).toEqual([...httpRoutes.keys()].sort());
+});
+
+it("an anonymous caller cannot connect, so it can send no request", () => {
+  expect(new Fixture().server.accept(clientHello(), { kind: "anonymous" })).toMatchObject({ kind: "refuse", code: "UNAUTHENTICATED" });
+});
+
+describe.each(examples)("$kind", (example) => {
+  const level = levels[example.kind] ?? "internal";
+
+  it(`is allowed only at the level ${level}, and a denial changes and reveals nothing`, async () => {
+    const [fixture, empty] = [withData(), new Fixture()];
+    const body = requestOf(example, fixture.session);
+    const before = hashState(fixture.host.store);
+    for (const user of users.filter((each) => !allowed[level].includes(each))) {
+      const responses = await fixture.send(user, body);
+      const code = user === "peer" ? "INVALID_ARGUMENT" : "PERMISSION_DENIED";
+      expect(responses, user).toMatchObject([{ failure: { code, retryable: false, outcome: "none" } }]);
+      expect(responses, user).toEqual(await empty.send(user, body));
+      if (user !== "peer") expect(fixture.audit.splice(0)).toMatchObject([{ audit: "denied", actor: { user }, action: example.kind }]);
+    }
+    const { node, host, server } = fixture;
+    expect([hashState(host.store), node.proposed, node.changes, node.status().role, server.watches]).toEqual([before, [], [], "leader", 0]);
+    const asPeer = await withData().send("peer", body);
+    for (const user of allowed[level]) expect(await withData().send(user, body), user).toEqual(asPeer);
+  });
+
+  if (level !== "read" && level !== "write") return;
+  it("is denied if any one of its names is outside the prefix", async () => {
+    const fixture = new Fixture();
+    for (let forbidden = 1, count = 1; forbidden <= count; forbidden += 1) {
+      count = 0;
+      const body = requestOf(example, fixture.session, () => (++count === forbidden ? "other/" : "app/"));
+      expect(await fixture.isDenied("writer", body), `name ${forbidden}`).toBe(true);
+    }
+  });
+});
+
+it("a reader may use only the operations of a transaction that read", async () => {
+  const fixture = new Fixture();
+  for (const example of commandExamples) {
+    if (example.kind !== "transaction") continue;
+    for (const op of [...example.onSuccess, ...example.onFailure]) {
+      const body = requestOf({ ...example, onSuccess: [], onFailure: [op] }, 0);
+      expect(await fixture.isDenied("reader", body), op.kind).toBe(op.kind !== "get" && op.kind !== "list");
+    }
+  }
+});
+
+it("each HTTP route is allowed only at its level", async () => {
+  const secret = "a-secret-that-is-long-enough";
+  const cluster = await join({ id: "a", listen: "ws://127.0.0.1:0", secret, isolation: "inline" });
+  onTestFinished(() => cluster.close());
+  await cluster.roles.add("wrongPrefix", { write: ["app2/"] });
+  await cluster.roles.add("reader", { read: ["app/"] });
+  await cluster.roles.add("writer", { write: ["app/"] });
+  await cluster.kv.put("app/confidential", "confidential");
+  await cluster.lease.acquire("app/confidential");
+  for (const user of allowed.public) {
+    const token = { anonymous: "", peer: secret }[user] ?? (await cluster.users.add(user, { roles: [user] }));
+    const headers = token === "" ? {} : { authorization: `Bearer ${token}` };
+    for (const [path, level] of Object.entries(routeLevels)) {
+      const response = await fetch(`${cluster.node.address.replace("ws", "http")}${path}?prefix=app/&from=1`, { headers });
+      const isAllowed = allowed[level].includes(user);
+      expect(response.status, `${user} ${path}`).toBe(isAllowed ? 200 : token === "" ? 401 : 403);
+      expect((await response.text()).includes("confidential")).toBe(isAllowed && level !== "public");
+    }
+  }
+});
