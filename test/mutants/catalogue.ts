@@ -5,8 +5,8 @@
  * needs no test switches.
  */
 import { autopilot } from "./catalogue/autopilot.ts";
+import { accessControl } from "./catalogue/access.ts";
 import { disk } from "./catalogue/disk.ts";
-
 import { fences } from "./catalogue/fencing.ts";
 import { holders } from "./catalogue/holders.ts";
 import { keyIndex } from "./catalogue/keyIndex.ts";
@@ -22,7 +22,6 @@ import { snapshots } from "./catalogue/snapshots.ts";
 import { keyValueStore } from "./catalogue/store.ts";
 import { votes } from "./catalogue/votes.ts";
 import type { Mutant } from "./mutant.ts";
-import { accessControl } from "./catalogue/access.ts";
 
 export const mutants: readonly Mutant[] = [
   ...votes,

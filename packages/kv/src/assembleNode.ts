@@ -10,7 +10,7 @@
  */
 
 import type { Cluster } from "@quorate/client";
-import { type ClientCluster, type ClusterOptions, createCluster, pauseFor } from "@quorate/client/internal";
+import { type ClientCluster, type ClusterOptions, createCluster, pauseFor, onBehalfOf } from "@quorate/client/internal";
 import type { CommandResult } from "@quorate/protocol";
 import {
   type Accept,
@@ -105,6 +105,8 @@ export interface AssembledNode extends NodeCluster, Replica {
 interface LocalEndpoint {
   readonly options: ClusterOptions;
   accept(hello: Hello): HandshakeResult;
+  /** Returns a new client that has only the permissions of `caller`. Close it before the node. */
+  clientFor(caller: Caller): ClientCluster;
 }
 
 /** The placeholder address of a node without a listener. Only the local client uses it. */
@@ -254,11 +256,12 @@ function assemble(ports: NodePorts, options: NodeOptions, listening: Endpoints):
   const local: LocalEndpoint = {
     options: { ...options.client, endpoints, preferredEndpoint: address },
     accept: (hello) => acceptor.accept(hello, { kind: "peer" }),
+    clientFor: (caller) => {
+      const limited = onBehalfOf(withLoopback(address, loopback, network), caller);
+      return createCluster({ network: limited, clock, random, logger, ...(hold && { hold }) }, local.options);
+    },
   };
-  const client = createCluster(
-    { network: withLoopback(address, loopback, network), clock, random, logger, ...(hold && { hold }) },
-    local.options,
-  );
+  const client = local.clientFor({ kind: "peer" });
   const lifecycle: NodeLifecycle = new NodeLifecycle(
     {
       clock,

@@ -1,7 +1,15 @@
 /** A server on a fake Raft node, with one user for each level of access. */
 import { hashSecret } from "@quorate/client/internal";
 import { createMachineHost } from "@quorate/kv/internal";
-import { asPrincipal, type Command, encodeProposal, formatToken, type Origin, type RequestBody, type ResponseBody } from "@quorate/protocol";
+import {
+  asPrincipal,
+  type Command,
+  encodeProposal,
+  formatToken,
+  type Origin,
+  type RequestBody,
+  type ResponseBody,
+} from "@quorate/protocol";
 import { type Caller, silentLogger } from "@quorate/raft";
 import { virtualClock } from "../../client/virtualClock.ts";
 import { settle } from "../../transport/harness.ts";
@@ -30,7 +38,13 @@ export class Fixture {
   readonly #log = (fields: object, message?: string): void => {
     if ("audit" in fields) this.audit.push({ ...fields, message });
   };
-  readonly server = serverOf(this.node, this.host, this.clock, {}, { ...silentLogger, info: this.#log, warn: this.#log });
+  readonly server = serverOf(
+    this.node,
+    this.host,
+    this.clock,
+    {},
+    { ...silentLogger, info: this.#log, warn: this.#log },
+  );
   readonly ids = new Map<string, number>();
   /** A session of the writer. */
   readonly session: number;
@@ -51,7 +65,10 @@ export class Fixture {
   }
 
   addUser(name: string): void {
-    this.ids.set(name, this.commit({ kind: "addUser", name, roles: [name], hashes: [hashSecret(secret)] }).index);
+    this.ids.set(
+      name,
+      this.commit({ kind: "addUser", name, roles: [name], hashes: [hashSecret(secret)] }).index,
+    );
   }
 
   addRoleAndUser(name: string, access: "read" | "write", prefix: string): void {

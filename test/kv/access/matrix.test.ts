@@ -7,6 +7,7 @@ import { httpRoutes } from "../../../packages/kv/src/http/routes.ts";
 import { hashState } from "../../../packages/kv/src/machine/index.ts";
 import { commandExamples, requestExamples } from "../../golden/examples.ts";
 import { execute, Fixture, inSession, put } from "./fixture.ts";
+import { type AssembledNode } from "@quorate/kv/internal";
 
 const users = ["wrongPrefix", "reader", "writer", "monitor", "admin", "peer"];
 const allowed = {
@@ -25,68 +26,76 @@ type Example = Command | RequestBody;
 
 /** The specification. It is deliberately not derived from the rules that it tests. */
 const levels: Record<string, Level> = {
-status: "user",
-listMembers: "user",
-watchCredit: "user",
-unwatch: "user",
-openSession: "user",
-cancelAcquire: "user",
-get: "read",
-list: "read",
-watch: "read",
-getLease: "read",
-leaseHistory: "read",
-awaitLease: "read",
+  status: "user",
+  listMembers: "user",
+  watchCredit: "user",
+  unwatch: "user",
+  openSession: "user",
+  cancelAcquire: "user",
+  get: "read",
+  list: "read",
+  watch: "read",
+  getLease: "read",
+  leaseHistory: "read",
+  awaitLease: "read",
+  awaitLeases: "read",
 listLeases: "read",
-listCandidates: "read",
-put: "write",
-delete: "write",
-transaction: "write",
-acquireLease: "write",
-claimLease: "write",
-releaseLease: "write",
-loseLease: "write",
-updateLease: "write",
-requestHandover: "write",
-keepAlive: "owner",
-renew: "owner",
-renewAll: "owner",
-awaitSession: "owner",
-closeSession: "owner",
-listSessions: "monitor",
-transfer: "admin",
-changeMembers: "admin",
-takeSnapshot: "admin",
-snapshotPart: "admin",
-listAccess: "admin",
-breakLease: "admin",
-skipGracePeriod: "admin",
-setLimits: "admin",
-addUser: "admin",
-removeUser: "admin",
-grantRole: "admin",
-revokeRole: "admin",
-addToken: "admin",
-revokeTokens: "admin",
-addRole: "admin",
-removeRole: "admin",
-grantPermissions: "admin",
-revokePermission: "admin",
-joinCluster: "peer",
-expireSession: "internal",
-expireSessions: "internal",
-checkpointSessions: "internal",
-renewSessions: "internal",
-leasesDue: "internal",
-checkpointTimers: "internal",
-checkpointGrace: "internal",
-endGrace: "internal",
-checkHash: "internal",
-raiseVersion: "internal",
-bumpRevision: "internal",
-advanceKeyClock: "internal",
+  listCandidates: "read",
+  queryMachine: "read",
+  machineCommand: "write",
+  put: "write",
+  delete: "write",
+  transaction: "write",
+  acquireLease: "write",
+  claimLease: "write",
+  releaseLease: "write",
+  loseLease: "write",
+  updateLease: "write",
+  requestHandover: "write",
+  keepAlive: "owner",
+  renew: "owner",
+  renewAll: "owner",
+  awaitSession: "owner",
+  closeSession: "owner",
+  listSessions: "monitor",
+  transfer: "admin",
+  changeMembers: "admin",
+  takeSnapshot: "admin",
+  snapshotPart: "admin",
+  listAccess: "admin",
+  breakLease: "admin",
+  skipGracePeriod: "admin",
+  setLimits: "admin",
+  addUser: "admin",
+  removeUser: "admin",
+  grantRole: "admin",
+  revokeRole: "admin",
+  addToken: "admin",
+  revokeTokens: "admin",
+  addRole: "admin",
+  removeRole: "admin",
+  grantPermissions: "admin",
+  revokePermission: "admin",
+  joinCluster: "peer",
+  expireSession: "internal",
+  expireSessions: "internal",
+  checkpointSessions: "internal",
+  renewSessions: "internal",
+  leasesDue: "internal",
+  checkpointTimers: "internal",
+  checkpointGrace: "internal",
+  endGrace: "internal",
+  checkHash: "internal",
+  raiseVersion: "internal",
+  bumpRevision: "internal",
+  advanceKeyClock: "internal",
 };
-const routeLevels: Record<string, Level> = { "/healthz": "public", "/readyz": "public", "/metrics": "monitor", "/v1/watch": "read" };
+const routeLevels: Record<string, Level> = {
+  "/healthz": "public",
+  "/readyz": "public",
+  "/metrics": "monitor",
+  "/v1/watch": "read",
+};
 
 const examples: Example[] = [...requestExamples.filter(({ kind }) => kind !== "execute"), ...commandExamples];
 const nameFields = ["key", "name", "names", "prefix", "moveTo"];
@@ -127,7 +136,10 @@ it("every request, command and route has a rule, an example and an expected leve
 });
 
 it("an anonymous caller cannot connect, so it can send no request", () => {
-  expect(new Fixture().server.accept(clientHello(), { kind: "anonymous" })).toMatchObject({ kind: "refuse", code: "UNAUTHENTICATED" });
+  expect(new Fixture().server.accept(clientHello(), { kind: "anonymous" })).toMatchObject({
+    kind: "refuse",
+    code: "UNAUTHENTICATED",
+  });
 });
 
 describe.each(examples)("$kind", (example) => {
@@ -142,10 +154,19 @@ describe.each(examples)("$kind", (example) => {
       const code = user === "peer" ? "INVALID_ARGUMENT" : "PERMISSION_DENIED";
       expect(responses, user).toMatchObject([{ failure: { code, retryable: false, outcome: "none" } }]);
       expect(responses, user).toEqual(await empty.send(user, body));
-      if (user !== "peer") expect(fixture.audit.splice(0)).toMatchObject([{ audit: "denied", actor: { user }, action: example.kind }]);
+      if (user !== "peer")
+        expect(fixture.audit.splice(0)).toMatchObject([
+          { audit: "denied", actor: { user }, action: example.kind },
+        ]);
     }
     const { node, host, server } = fixture;
-    expect([hashState(host.store), node.proposed, node.changes, node.status().role, server.watches]).toEqual([before, [], [], "leader", 0]);
+    expect([hashState(host.store), node.proposed, node.changes, node.status().role, server.watches]).toEqual([
+      before,
+      [],
+      [],
+      "leader",
+      0,
+    ]);
     const asPeer = await withData().send("peer", body);
     for (const user of allowed[level]) expect(await withData().send(user, body), user).toEqual(asPeer);
   });
@@ -185,10 +206,24 @@ it("each HTTP route is allowed only at its level", async () => {
     const token = { anonymous: "", peer: secret }[user] ?? (await cluster.users.add(user, { roles: [user] }));
     const headers = token === "" ? {} : { authorization: `Bearer ${token}` };
     for (const [path, level] of Object.entries(routeLevels)) {
-      const response = await fetch(`${cluster.node.address.replace("ws", "http")}${path}?prefix=app/&from=1`, { headers });
+      const response = await fetch(
+        `${cluster.node.address.replace("ws", "http")}${path}?prefix=app/&from=1`,
+        { headers },
+      );
       const isAllowed = allowed[level].includes(user);
       expect(response.status, `${user} ${path}`).toBe(isAllowed ? 200 : token === "" ? 401 : 403);
       expect((await response.text()).includes("confidential")).toBe(isAllowed && level !== "public");
     }
   }
+});
+
+it("a revocation ends a waiting HTTP watch", async () => {
+  const cluster = (await join({ id: "a", listen: "ws://127.0.0.1:0", isolation: "inline" })) as AssembledNode;
+  onTestFinished(() => cluster.close());
+  const headers = { authorization: `Bearer ${await cluster.users.add("a", { roles: ["admin"] })}` };
+  const response = fetch(`${cluster.node.address.replace("ws", "http")}/v1/watch?key=k&from=1`, { headers });
+  await expect.poll(() => cluster.server.watches, { timeout: 20_000 }).toBe(1);
+  await cluster.users.remove("a");
+  await cluster.kv.put("k", 1);
+  expect((await response).status).toBe(403);
 });

@@ -1,6 +1,18 @@
 /** Credentials, prefixes, sessions, revocation and the audit log, at the frame level. */
 import { clientHello, hashSecret } from "@quorate/client/internal";
-import { asPrincipal, type Command, decodeListing, formatToken, maxPermissionsPerRole, maxRoles, maxRolesPerUser, maxTokensPerUser, maxUsers, prefixRange, type RequestBody } from "@quorate/protocol";
+import {
+  asPrincipal,
+  type Command,
+  decodeListing,
+  formatToken,
+  maxPermissionsPerRole,
+  maxRoles,
+  maxRolesPerUser,
+  maxTokensPerUser,
+  maxUsers,
+  prefixRange,
+  type RequestBody,
+} from "@quorate/protocol";
 import type { Caller } from "@quorate/raft";
 import { beforeEach, describe, expect, it } from "vitest";
 import { hashState } from "../../../packages/kv/src/machine/index.ts";
@@ -32,7 +44,12 @@ describe("a credential", () => {
   it("must match the user, the id and the secret", () => {
     const id = fixture.ids.get("reader") ?? 0;
     expect(handshake({ kind: "token", token: formatToken("reader", id, secret) })).toBe("accepted");
-    for (const token of [formatToken("reader", id, "6".repeat(64)), formatToken("admin", id, secret), formatToken("reader", 999, secret), ""]) {
+    for (const token of [
+      formatToken("reader", id, "6".repeat(64)),
+      formatToken("admin", id, secret),
+      formatToken("reader", 999, secret),
+      "",
+    ]) {
       expect(handshake({ kind: "token", token })).toBe("UNAUTHENTICATED");
     }
     expect(handshake({ kind: "certificate", name: "reader" })).toBe("accepted");
@@ -48,10 +65,14 @@ describe("a credential", () => {
 
   it("cannot be exchanged for another in the hello or in a proposal", async () => {
     const wire = new WatchWire();
-    const result = fixture.server.accept({ ...clientHello(), "on-behalf-of": "certificate:admin" }, fixture.caller("writer"));
+    const result = fixture.server.accept(
+      { ...clientHello(), "on-behalf-of": "certificate:admin" },
+      fixture.caller("writer"),
+    );
     if (result.kind === "accept") result.opened(wire);
     const principal = { user: "admin", via: "token", id: fixture.ids.get("admin") ?? 0 } as const;
-    for (const key of ["app/a", "other"]) wire.request({ kind: "execute", proposal: asPrincipal(execute(put(key)).proposal, principal) });
+    for (const key of ["app/a", "other"])
+      wire.request({ kind: "execute", proposal: asPrincipal(execute(put(key)).proposal, principal) });
     wire.request(get("other"));
     await settle();
     expect(wire.codes()).toEqual(["INVALID_ARGUMENT", "PERMISSION_DENIED", "PERMISSION_DENIED"]);
@@ -83,15 +104,21 @@ it.each([
 it("only a monitor sees status warnings, and no one sees token hashes", async () => {
   fixture.host.store.graceMs = 1_000;
   expect(await fixture.send("writer", { kind: "status" })).toMatchObject([{ status: { warnings: [] } }]);
-  expect(await fixture.send("monitor", { kind: "status" })).toMatchObject([{ status: { warnings: [expect.any(String)] } }]);
+  expect(await fixture.send("monitor", { kind: "status" })).toMatchObject([
+    { status: { warnings: [expect.any(String)] } },
+  ]);
   const [body] = await fixture.send("admin", { kind: "listAccess" });
-  expect(body?.kind === "access" && decodeListing(body.listing)?.users[0]?.tokens).toEqual([{ id: 2, hash: "" }]);
+  expect(body?.kind === "access" && decodeListing(body.listing)?.users[0]?.tokens).toEqual([
+    { id: 2, hash: "" },
+  ]);
 });
 
 describe("a session", () => {
   it("does not give its stored responses to another user", async () => {
     await fixture.send("writer", execute(put("app/a"), inSession(fixture.session)));
-    expect(await fixture.isDenied("wrongPrefix", execute(put("app2/a"), inSession(fixture.session)))).toBe(true);
+    expect(await fixture.isDenied("wrongPrefix", execute(put("app2/a"), inSession(fixture.session)))).toBe(
+      true,
+    );
   });
 
   it("cannot be used by a request that arrived before it was opened", async () => {
@@ -133,7 +160,9 @@ describe.each<Command>([
 ])("$kind", (revocation) => {
   it("stops a write that is already proposed", async () => {
     fixture.node.onPropose = () => void fixture.commit(revocation);
-    expect(await fixture.send("writer", execute(put("app/a")))).toMatchObject([{ failure: { outcome: "none" } }]);
+    expect(await fixture.send("writer", execute(put("app/a")))).toMatchObject([
+      { failure: { outcome: "none" } },
+    ]);
     expect(fixture.host.store.revision).toBe(0);
   });
 
@@ -152,8 +181,11 @@ describe.each<Command>([
     if (source !== fixture) install(source);
     gate.open();
     await settle();
-    await fixture.clock.advance(100);
-    expect(wires.map((wire) => wire.codes().sort())).toEqual([["watching"], ["changed", "got", "watching"]]);
+    await fixture.clock.pass(100);
+    expect(wires.map((wire) => wire.codes().sort())).toEqual([
+      ["UNAVAILABLE", "watching"],
+      ["changed", "got", "watching"],
+    ]);
     expect(wires.map(({ closeReason }) => closeReason !== undefined)).toEqual([true, false]);
   });
 });
@@ -172,7 +204,9 @@ describe("a node that is behind", () => {
 });
 
 it("an administrator who removes itself gets the result", async () => {
-  expect(await fixture.send("admin", execute({ kind: "removeUser", name: "admin" }))).toMatchObject([{ result: { kind: "accessChanged" } }]);
+  expect(await fixture.send("admin", execute({ kind: "removeUser", name: "admin" }))).toMatchObject([
+    { result: { kind: "accessChanged" } },
+  ]);
 });
 
 it("a snapshot restores users, roles and session owners", async () => {
@@ -186,14 +220,21 @@ it("a snapshot restores users, roles and session owners", async () => {
 
 it("users, roles, tokens and permissions are limited", () => {
   const fill = (room: number, command: (name: string) => Command): void => {
-    const results = Array.from({ length: room + 1 }, (_, at) => fixture.commit(command(`n${at}`)).result.kind);
+    const results = Array.from(
+      { length: room + 1 },
+      (_, at) => fixture.commit(command(`n${at}`)).result.kind,
+    );
     expect(results.slice(-2)).toEqual(["accessChanged", "tooLarge"]);
   };
   fill(maxRoles - 3, (name) => ({ kind: "addRole", name, permissions: [] }));
   fill(maxUsers - 5, (name) => ({ kind: "addUser", name, roles: [], hashes: [] }));
   fill(maxRolesPerUser, (role) => ({ kind: "grantRole", name: "n0", role }));
   fill(maxTokensPerUser, (name) => ({ kind: "addToken", name: "n0", hash: hashSecret(name) }));
-  fill(maxPermissionsPerRole, (prefix) => ({ kind: "grantPermissions", name: "n0", permissions: [{ prefix, access: "read" }] }));
+  fill(maxPermissionsPerRole, (prefix) => ({
+    kind: "grantPermissions",
+    name: "n0",
+    permissions: [{ prefix, access: "read" }],
+  }));
 });
 
 describe("the audit log", () => {
@@ -204,16 +245,25 @@ describe("the audit log", () => {
     await fixture.send("admin", execute({ kind: "addToken", name: "reader", hash: hashSecret("x") }));
     gate.open();
     await settle();
-    expect(fixture.audit).toEqual([{
-      audit: "action", actor: { user: "admin", via: "token", id: fixture.ids.get("admin") }, action: "addToken",
-      details: { kind: "addToken", name: "reader" }, result: "accessChanged", message: expect.any(String),
-    }]);
+    expect(fixture.audit).toEqual([
+      {
+        audit: "action",
+        actor: { user: "admin", via: "token", id: fixture.ids.get("admin") },
+        action: "addToken",
+        details: { kind: "addToken", name: "reader" },
+        result: "accessChanged",
+        message: expect.any(String),
+      },
+    ]);
   });
 
   it("counts a flood of denials, and still records other users", async () => {
     for (let count = 0; count < 100; count += 1) handshake({ kind: "token", token: "guess" });
     await fixture.send("reader", get("other"));
-    await fixture.clock.advance(10_000);
-    expect(fixture.audit.slice(20)).toMatchObject([{ actor: { user: "reader" } }, { audit: "omitted", count: 80 }]);
+    await fixture.clock.pass(10_000);
+    expect(fixture.audit.slice(20)).toMatchObject([
+      { actor: { user: "reader" } },
+      { audit: "omitted", count: 80 },
+    ]);
   });
 });

@@ -8,7 +8,14 @@ import {
   type ServerLimits,
 } from "@quorate/kv/internal";
 import type { RequestBody, Response, ResponseBody, WatchRequest } from "@quorate/protocol";
-import { type Channel, type ChannelHandlers, type Clock, silentLogger, type Caller, type Logger } from "@quorate/raft";
+import {
+  type Caller,
+  type Channel,
+  type ChannelHandlers,
+  type Clock,
+  type Logger,
+  silentLogger,
+} from "@quorate/raft";
 import type { FakeRaftNode } from "./fakeRaftNode.ts";
 
 export class ClientWire implements Channel {
@@ -62,7 +69,7 @@ export function serverOf(
   host: MachineHost,
   clock: Clock,
   limits: Partial<ServerLimits>,
-logger: Logger = silentLogger,
+  logger: Logger = silentLogger,
 ): ClientServer {
   return createClientServer(
     { node, host, clock, logger },
@@ -78,7 +85,11 @@ logger: Logger = silentLogger,
   );
 }
 
-export function connect<Wire extends ClientWire>(server: ClientServer, wire: Wire, caller: Caller = { kind: "open" }): Wire {
+export function connect<Wire extends ClientWire>(
+  server: ClientServer,
+  wire: Wire,
+  caller: Caller = { kind: "open" },
+): Wire {
   const answer = server.accept(clientHello(), caller);
   if (answer.kind === "refuse") throw new Error(answer.reason);
   answer.opened(wire);

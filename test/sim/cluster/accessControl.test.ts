@@ -21,30 +21,38 @@ function scenario(title: string, run: (scene: Scene) => Promise<void>): void {
       const token = await admin.users.add("app", { roles: ["app"] });
       const follower = world.nodes.find((name) => name !== world.leader) as string;
       await run({ world, admin, token, follower, app: world.connect("app", { token }) });
-    }));
+    }),
+  );
 }
 
-scenario("revoking a prefix ends only the watches and sessions that use it", async ({ world, admin, app }) => {
-  const lost = await app.lease.acquire("old/lease", { ttlMs: 3_000 });
-  const kept = await app.lease.acquire("app/lease", { ttlMs: 3_000 });
-  const [ended, resumed] = [app.kv.watch({ prefix: "old/" }), app.kv.watch({ prefix: "app/" })];
-  await Promise.all([ended.started(), resumed.started()]);
-  await admin.roles.revoke("app", "old/");
-  await Promise.all([admin.kv.put("old/key", 1), admin.kv.put("app/key", 1)]);
-  await expect(ended.next()).rejects.toMatchObject(denied);
-  expect((await resumed.next()).value).toMatchObject({ key: "app/key" });
-  await admin.lease.acquire("old/lease");
-  expect(lost.signal.aborted).toBe(true);
-  await world.sleep(6_000);
-  expect(kept.signal.aborted).toBe(false);
-});
+scenario(
+  "revoking a prefix ends only the watches and sessions that use it",
+  async ({ world, admin, app }) => {
+    const lost = await app.lease.acquire("old/lease", { ttlMs: 3_000 });
+    const kept = await app.lease.acquire("app/lease", { ttlMs: 3_000 });
+    const [ended, resumed] = [app.kv.watch({ prefix: "old/" }), app.kv.watch({ prefix: "app/" })];
+    await Promise.all([ended.started(), resumed.started()]);
+    await admin.roles.revoke("app", "old/");
+    await Promise.all([admin.kv.put("old/key", 1), admin.kv.put("app/key", 1)]);
+    await expect(ended.next()).rejects.toMatchObject(denied);
+    expect((await resumed.next()).value).toMatchObject({ key: "app/key" });
+    await admin.lease.acquire("old/lease");
+    expect(lost.signal.aborted).toBe(true);
+    await world.sleep(6_000);
+    expect(kept.signal.aborted).toBe(false);
+  },
+);
 
 scenario("removing a user ends its watches and waits", async ({ world, admin, app }) => {
   await admin.lease.acquire("app/lease");
   const observe = async (events: AsyncIterable<unknown>) => {
     for await (const _ of events);
   };
-  const calls = Promise.allSettled([observe(app.kv.watch("app/key")), observe(app.lease.watch("app/lease")), app.lease.acquire("app/lease")]);
+  const calls = Promise.allSettled([
+    observe(app.kv.watch("app/key")),
+    observe(app.lease.watch("app/lease")),
+    app.lease.acquire("app/lease"),
+  ]);
   await world.sleep(100);
   await admin.users.remove("app");
   expect(await calls).toMatchObject(Array(3).fill({ reason: { code: "REFUSED" } }));
@@ -57,18 +65,21 @@ scenario("a revoked token fails at once while a node is down", async ({ world, a
   await expect(app.kv.put("app/key", 2)).rejects.toMatchObject({ code: "REFUSED" });
 });
 
-scenario("a partitioned follower reveals nothing that follows a revocation", async ({ world, admin, token, follower }) => {
-  const app = world.connect("near", { token, endpoints: [world.node(follower).node.address] });
-  const watch = app.kv.watch("app/key");
-  await watch.started();
-  for (const name of world.nodes) if (name !== follower) world.cut(name, follower);
-  await admin.users.revoke("app", "app");
-  await admin.kv.put("app/key", "new");
-  expect(await app.kv.get("app/key", { consistency: "local" })).toBeUndefined();
-  const calls = Promise.allSettled([app.kv.get("app/key"), watch.next()]);
-  world.heal();
-  expect(await calls).toMatchObject([{ reason: denied }, { reason: denied }]);
-});
+scenario(
+  "a partitioned follower reveals nothing that follows a revocation",
+  async ({ world, admin, token, follower }) => {
+    const app = world.connect("near", { token, endpoints: [world.node(follower).node.address] });
+    const watch = app.kv.watch("app/key");
+    await watch.started();
+    for (const name of world.nodes) if (name !== follower) world.cut(name, follower);
+    await admin.users.revoke("app", "app");
+    await admin.kv.put("app/key", "new");
+    expect(await app.kv.get("app/key", { consistency: "local" })).toBeUndefined();
+    const calls = Promise.allSettled([app.kv.get("app/key"), watch.next()]);
+    world.heal();
+    expect(await calls).toMatchObject([{ reason: denied }, { reason: denied }]);
+  },
+);
 
 scenario("a user keeps its lease while all nodes restart", async ({ world, app }) => {
   const lease = await app.lease.acquire("app/lease");
@@ -77,12 +88,15 @@ scenario("a user keeps its lease while all nodes restart", async ({ world, app }
   await app.kv.put("app/key", 1, { fence: lease });
 });
 
-scenario("an in-process client on a follower has the permissions of its caller", async ({ world, token, follower }) => {
-  const app = (world.node(follower) as AssembledNode).local.clientFor({ kind: "token", token });
-  await app.kv.put("app/key", 1);
-  await expect(app.kv.put("other", 1)).rejects.toMatchObject(denied);
-  await expect(app.kv.get("other")).rejects.toMatchObject(denied);
-});
+scenario(
+  "an in-process client on a follower has the permissions of its caller",
+  async ({ world, token, follower }) => {
+    const app = (world.node(follower) as AssembledNode).local.clientFor({ kind: "token", token });
+    await app.kv.put("app/key", 1);
+    await expect(app.kv.put("other", 1)).rejects.toMatchObject(denied);
+    await expect(app.kv.get("other")).rejects.toMatchObject(denied);
+  },
+);
 
 scenario("invalid changes are rejected and change nothing", async ({ admin: { users, roles } }) => {
   for (const call of [

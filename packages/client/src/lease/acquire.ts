@@ -280,6 +280,8 @@ export class LeaseAcquirer {
           `The session ended while waiting for ${plan.displayNames.join(", ")}. Acquire the lease again to rejoin the queue.`,
           { retryable: true },
         );
+      case "refused":
+        throw state.error;
       case "gone":
         return "again";
       case "granted":
@@ -341,6 +343,7 @@ type AcquireState =
   | { readonly kind: "granted"; readonly term: number }
   /** The grant timed out or was broken before it was claimed. */
   | { readonly kind: "gone" }
+  | { readonly kind: "refused"; readonly error: QuorateError }
   | { readonly kind: "ended" };
 
 /** Tracks a queued acquire until it is granted, disappears, or its session ends. */
@@ -365,6 +368,10 @@ class PendingAcquire implements LeaseSubscriber {
   }
 
   renewed(): void {}
+
+  refused(error: QuorateError): void {
+    this.#settle({ kind: "refused", error });
+  }
 
   ended(): void {
     this.#settle({ kind: "ended" });

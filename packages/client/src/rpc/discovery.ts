@@ -181,8 +181,8 @@ export function hedge<Result>(options: HedgeOptions<Result>): Promise<Result | u
 
 interface LastResult {
   readonly message: string;
-  /** True if the node rejected this client permanently. */
-  readonly isRefusal: boolean;
+  /** The code with which the node rejected this client permanently, if it did. */
+  readonly refusal: string | undefined;
 }
 
 /**
@@ -224,13 +224,16 @@ export class EndpointSet {
     return this.#members.find((member) => member.id === nodeId)?.endpoint;
   }
 
-  record(endpoint: string, message: string, isRefusal: boolean = false): void {
-    if (this.#all.includes(endpoint)) this.#lastResults.set(endpoint, { message, isRefusal });
+  record(endpoint: string, message: string, refusal?: string): void {
+    if (this.#all.includes(endpoint)) this.#lastResults.set(endpoint, { message, refusal });
   }
 
-  /** True if every endpoint rejected this client permanently. */
+  /** True if every endpoint rejected this client permanently, or most rejected its token or user. */
   get isRefusedByAll(): boolean {
-    return this.#all.every((endpoint) => this.#lastResults.get(endpoint)?.isRefusal === true);
+    const codes = this.#all.map((endpoint) => this.#lastResults.get(endpoint)?.refusal);
+    // Users are replicated, so waiting for an unreachable node would not help.
+    const unauthenticated = codes.filter((code) => code === "UNAUTHENTICATED").length;
+    return !codes.includes(undefined) || 2 * unauthenticated > codes.length;
   }
 
   /** Returns a one-line summary of the last result from each endpoint. */

@@ -480,7 +480,8 @@ export class Router {
     } catch (error) {
       const isRefusal = error instanceof ConnectionRefusedError && !transientRefusals.has(error.refusal.code);
       const reason = error instanceof ConnectionRefusedError ? error.refusal.reason : messageOf(error);
-      if (!signal.aborted) this.endpointSet.record(endpoint, reason, isRefusal);
+      if (!signal.aborted)
+        this.endpointSet.record(endpoint, reason, isRefusal ? error.refusal.code : undefined);
       throw error;
     }
   }

@@ -61,6 +61,8 @@ export interface LeaseSubscriber {
   /** Reports that a renewal sent at `sentMs` (`bootMs`) was confirmed and included this lease. */
   renewed(sentMs: number, lease: SessionLease): void;
   ended(why: SessionEnd): void;
+  /** Reports that the cluster no longer accepts this client. A holder needs no report, because it has a deadline. */
+  refused?(error: QuorateError): void;
 }
 
 /** Timeout of one long poll for lease changes. The next renewal reports any change that a poll misses. */
@@ -400,6 +402,7 @@ export class ClientSession implements Renewable {
           failures = 0;
         } catch (error) {
           if (!(error instanceof QuorateError)) throw error;
+          if (error.code === "REFUSED") for (const each of this.#subscribers.values()) each.refused?.(error);
           if (error.code !== "TIMED_OUT") failures += 1;
           if (failures > 0) await pause(clock, backoffMs(random, backoff, failures - 1), context);
         }

@@ -156,7 +156,7 @@ export class NodeMetrics {
       counter("sessions_expired_total", "Session expiries applied by this process", server.sessionsExpired),
       gauge("server_connections", "Open client connections", server.connections),
       gauge("server_requests_in_flight", "Client requests in flight", server.requestsInFlight),
-counter("server_denials_total", "Denied requests and rejected tokens", server.access.audit.denials),
+      counter("server_denials_total", "Denied requests and rejected tokens", server.access.audit.denials),
     ];
   }
 

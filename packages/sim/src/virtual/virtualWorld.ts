@@ -1,5 +1,10 @@
 import type { Cluster } from "@quorate/client";
-import { type ClientOptions, createCluster, resolveClientOptions, onBehalfOf } from "@quorate/client/internal";
+import {
+  type ClientOptions,
+  createCluster,
+  onBehalfOf,
+  resolveClientOptions,
+} from "@quorate/client/internal";
 import type { NodeCluster } from "@quorate/kv";
 import { type Clock, QuorateError } from "@quorate/raft";
 import type { SimulatedCluster, SimulatedHost } from "../cluster/cluster.ts";
@@ -88,7 +93,7 @@ export class VirtualWorld {
     );
     requireOption(!this.nodes.includes(name), "the name of a client", name, "different from all node names");
     requireNames(options, ["endpoints", "requestTimeoutMs", "sessionTtlMs", "session", "token"]);
-const { token } = options;
+    const { token } = options;
     const { world, hosts } = this.#cluster;
     const client = this.#startedClient(name);
     client.connections += 1;
@@ -96,7 +101,10 @@ const { token } = options;
     const resolved = resolveClientOptions({ endpoints: hosts.map(({ address }) => address), ...options });
     const made = createCluster(
       {
-        network: onBehalfOf(world.network.portOf(process, name), token === undefined ? { kind: "open" } : { kind: "token", token }),
+        network: onBehalfOf(
+          world.network.portOf(process, name),
+          token === undefined ? { kind: "open" } : { kind: "token", token },
+        ),
         clock: process.clock,
         random: world.random(`client ${name} ${client.connections}`),
         logger: traceLogger(world, name),

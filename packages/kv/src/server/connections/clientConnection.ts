@@ -339,7 +339,7 @@ export class ClientConnection {
     let bytes = 0;
     this.#enqueue(this.#reads, pending, () => {
       if (work === undefined && !this.#writer.awaitRoom(bytes, this.#reads)) return true;
-      work ??= read();
+      work ??= this.#writer.isRevoked ? this.#ports.handler.failed(permissionsChanged()) : read();
       const response = "kind" in work ? work : work.next().value;
       if (response === undefined) return true;
       // If the response does not fit, the read is repeated later. Keeping the response would bypass the bound.
