@@ -4,8 +4,9 @@
  * `find` must match exactly once in `file`. The text is replaced while a test loads the file, so the product
  * needs no test switches.
  */
-import { autopilot } from "./catalogue/autopilot.ts";
+
 import { accessControl } from "./catalogue/access.ts";
+import { autopilot } from "./catalogue/autopilot.ts";
 import { disk } from "./catalogue/disk.ts";
 import { fences } from "./catalogue/fencing.ts";
 import { holders } from "./catalogue/holders.ts";

@@ -13,14 +13,18 @@ it("an operator creates a user, rotates its token under load, and gets back in a
   const directory = await mkdtemp(`${tmpdir()}/quorate-access-`);
   const listen = `ws://127.0.0.1:${await freePortBlock(1)}`;
   let secret = "the-first-secret-of-the-nodes";
-  const start = () => join({ id: "a", listen, dataDir: `${directory}/a`, secret, autopilot: { bootstrapDelayMs: 0 } });
+  const start = () =>
+    join({ id: "a", listen, dataDir: `${directory}/a`, secret, autopilot: { bootstrapDelayMs: 0 } });
   let node = await start();
   onTestFinished(async () => {
     await node.close();
     await rm(directory, { recursive: true });
   });
   const quorate = async (line: string, token?: string): Promise<string> => {
-    const env = { QUORATE_ENDPOINTS: listen, ...(token ? { QUORATE_TOKEN: token } : { QUORATE_SECRET: secret }) };
+    const env = {
+      QUORATE_ENDPOINTS: listen,
+      ...(token ? { QUORATE_TOKEN: token } : { QUORATE_SECRET: secret }),
+    };
     const args = [quorateCommand, ...line.split(" "), "--timeout=30s"];
     return (await promisify(execFile)(process.execPath, args, { env })).stdout.trim();
   };
@@ -30,7 +34,9 @@ it("an operator creates a user, rotates its token under load, and gets back in a
   expect(await quorate("role list")).toMatch(/app +"config\/" +"app\/"/);
   const first = await quorate("user add app --roles app");
   expect(await quorate("health", first)).toBe("healthy");
-  await expect(quorate("put config/a 1", first)).rejects.toThrow('The user "app" does not have write permission for "config/a".');
+  await expect(quorate("put config/a 1", first)).rejects.toThrow(
+    'The user "app" does not have write permission for "config/a".',
+  );
 
   const tokenFile = `${directory}/token`;
   await writeFile(tokenFile, first);

@@ -10,7 +10,13 @@
  */
 
 import type { Cluster } from "@quorate/client";
-import { type ClientCluster, type ClusterOptions, createCluster, pauseFor, onBehalfOf } from "@quorate/client/internal";
+import {
+  type ClientCluster,
+  type ClusterOptions,
+  createCluster,
+  onBehalfOf,
+  pauseFor,
+} from "@quorate/client/internal";
 import type { CommandResult } from "@quorate/protocol";
 import {
   type Accept,

@@ -1,13 +1,13 @@
 /** Tries every request, command and HTTP route as every kind of caller. */
 import { clientHello } from "@quorate/client/internal";
 import { join } from "@quorate/kv";
+import type { AssembledNode } from "@quorate/kv/internal";
 import { type Command, commandSpecs, type KeyRange, type RequestBody, requestRules } from "@quorate/protocol";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { httpRoutes } from "../../../packages/kv/src/http/routes.ts";
 import { hashState } from "../../../packages/kv/src/machine/index.ts";
 import { commandExamples, requestExamples } from "../../golden/examples.ts";
 import { execute, Fixture, inSession, put } from "./fixture.ts";
-import { type AssembledNode } from "@quorate/kv/internal";
 
 const users = ["wrongPrefix", "reader", "writer", "monitor", "admin", "peer"];
 const allowed = {
@@ -39,7 +39,7 @@ const levels: Record<string, Level> = {
   leaseHistory: "read",
   awaitLease: "read",
   awaitLeases: "read",
-listLeases: "read",
+  listLeases: "read",
   listCandidates: "read",
   queryMachine: "read",
   machineCommand: "write",
