@@ -451,7 +451,7 @@ export class Router {
 
   #refusedByAll(): QuorateError | undefined {
     if (!this.endpointSet.isRefusedByAll) return undefined;
-    return new QuorateError("REFUSED", `Every node refused this client: ${this.endpointSet.report()}.`);
+    return new QuorateError("REFUSED", `The cluster refused this client: ${this.endpointSet.report()}.`);
   }
 
   #connect(endpoint: string): Promise<Connection> {

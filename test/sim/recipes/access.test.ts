@@ -1,0 +1,71 @@
+import type { Cluster } from "@quorate/client";
+import type { AssembledNode } from "@quorate/kv/internal";
+import { virtualCluster } from "@quorate/sim";
+import { expect, it } from "vitest";
+
+const recipes: Record<string, (cluster: Cluster, name: string) => Promise<unknown>> = {
+  lock: (cluster, name) => cluster.lock(name).run((lease) => lease.checkpoint(1)),
+  using: (cluster, name) => cluster.using(name, 5_000, () => 1),
+  once: (cluster, name) =>
+    cluster.once(name, (lease) => lease.checkpoint(1).then(() => 1), { retentionMs: 1_000 }),
+  async election(cluster, name) {
+    const election = cluster.election(name);
+    await election.campaign();
+    await Promise.all([election.leader(), election.candidates(), election.proclaim("data")]);
+    await election.resign();
+  },
+  async cache(cluster, name) {
+    await using cache = await cluster.kv.cache(name);
+    await cluster.kv.update(name, () => 1);
+    await cache.waitFor((await cluster.kv.put(name, 2)).revision);
+  },
+  async counter(cluster, name) {
+    await cluster.counter(name).increment();
+    await cluster.counter(name).compareAndSet(1, 0);
+  },
+  async queue(cluster, name) {
+    const queue = cluster.queue(name, { maxAttempts: 2 });
+    await queue.send(1, { deduplicationId: "a" });
+    await (await queue.receive()).nack({ delayMs: 100 });
+    await (await queue.receive()).nack();
+    await queue.send(2);
+    await (await queue.receive()).ack();
+  },
+  async barrier(cluster, name) {
+    const barrier = cluster.barrier(name);
+    await barrier.set();
+    await Promise.all([barrier.wait(), barrier.remove()]);
+  },
+  doubleBarrier: (cluster, name) =>
+    Promise.all([1, 2].map(async () => (await cluster.doubleBarrier(name, { parties: 2 }).enter()).leave())),
+  async group(cluster, name) {
+    const registration = await cluster.group(name).join({ id: "a" });
+    for await (const _ of cluster.group(name).watch()) break;
+    await registration.leave();
+  },
+  async schedule(cluster, name) {
+    const schedule = cluster.schedule(name, "* * * * * *", async (run) => {
+      await run.checkpoint(1);
+      void schedule.close();
+    });
+    await schedule.closed;
+    await schedule.history();
+    await schedule.remove();
+  },
+};
+
+it.each(Object.entries(recipes))(
+  "%s needs only the prefix of its name, and fails without it",
+  async (_, use) => {
+    await virtualCluster({ nodes: 1 }, async (world) => {
+      const node = world.node("n1") as AssembledNode;
+      await node.roles.add("app", { write: ["app/name"] });
+      const cluster = world.connect("app", { token: await node.users.add("app", { roles: ["app"] }) });
+      await use(cluster, "app/name");
+      await world.sleep(5_000);
+      // Background work and cleanup do not report their errors to the caller.
+      expect(node.server.access.audit.denials).toBe(0);
+      await expect(use(cluster, "app/other")).rejects.toMatchObject({ code: "PERMISSION_DENIED" });
+    });
+  },
+);
