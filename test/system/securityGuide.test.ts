@@ -120,7 +120,7 @@ it("five commands start a cluster with mutual TLS, whose credentials rotate unde
     "--token-file old/billing.token",
     "--tls-cert old/node-a.crt --tls-key old/node-a.key",
   ]) {
-    await expect(hosts.operate(`quorate get billing/0 ${old}`)).rejects.toThrow(/Every node refused/);
+    await expect(hosts.operate(`quorate get billing/0 ${old}`)).rejects.toThrow(/The cluster refused/);
   }
   load.child.stdin.end();
   expect(await load.code, load.err).toBe(0);

@@ -284,7 +284,7 @@ export class Router {
     if (found !== undefined && this.#isUsable(found.connection)) return this.#follow(found);
     if (replacement !== undefined)
       this.#considerSwitch(replacement, others.length + this.#statusRequests.size > 0);
-    return this.#successor(others) ?? this.#refusedByAll();
+    return this.#successor(others) ?? this.#refusal();
   }
 
   #considerSwitch({ connection, status }: NodeStatus, mayStillRun: boolean): void {
@@ -417,7 +417,7 @@ export class Router {
     });
     // A client that only reads must also find out that its cluster was replaced.
     if ([...this.#open.values()].some((open) => this.#isInOtherCluster(open))) await this.#searchLeader();
-    if (connection === undefined || !this.#isUsable(connection)) return this.#refusedByAll();
+    if (connection === undefined || !this.#isUsable(connection)) return this.#refusal();
     this.#home = connection;
     this.#fallbackUntilMs = this.clock.nowMs() + fallbackMs;
     this.trim();
@@ -449,8 +449,8 @@ export class Router {
     return first < 0 ? candidates.length : Math.max(1, first);
   }
 
-  #refusedByAll(): QuorateError | undefined {
-    if (!this.endpointSet.isRefusedByAll) return undefined;
+  #refusal(): QuorateError | undefined {
+    if (!this.endpointSet.isRefused) return undefined;
     return new QuorateError("REFUSED", `The cluster refused this client: ${this.endpointSet.report()}.`);
   }
 
