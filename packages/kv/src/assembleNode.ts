@@ -235,7 +235,7 @@ function startReplica(
     ...(observer === undefined ? {} : { observer }),
   });
   const server = createClientServer(
-    { node: raft, host, clock, logger },
+    { node: raft, host, network, clock, logger },
     {
       pid: options.pid,
       warnings: ports.warnings,

@@ -16,6 +16,7 @@ import {
   type Logger,
   silentLogger,
 } from "@quorate/raft";
+import { memoryNetwork } from "@quorate/transport/links";
 import type { FakeRaftNode } from "./fakeRaftNode.ts";
 
 export class ClientWire implements Channel {
@@ -72,7 +73,7 @@ export function serverOf(
   logger: Logger = silentLogger,
 ): ClientServer {
   return createClientServer(
-    { node, host, clock, logger },
+    { node, host, network: memoryNetwork(), clock, logger },
     {
       pid: 42,
       address: "ws://10.0.0.1:7101",

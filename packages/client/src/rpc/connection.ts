@@ -58,14 +58,19 @@ const longPollKinds: ReadonlySet<RequestBody["kind"]> = new Set([
   "awaitLeases",
 ]);
 
-/** Rejects like `Network.dial`. If the server's hello is invalid, returns a closed connection. */
+/**
+ * Connects to `endpoint`, through the node at `relay` if that is given. Rejects like `Network.dial`. If the server's
+ * hello is invalid, returns a closed connection.
+ */
 export async function dialNode(
   ports: ConnectionPorts,
   endpoint: string,
   limits: ConnectionLimits,
   signal: AbortSignal,
+  relay?: string,
 ): Promise<Connection> {
-  const { channel, hello } = await ports.network.dial(endpoint, clientHello(), {
+  const greeting = relay === undefined ? clientHello() : { ...clientHello(), relay: endpoint };
+  const { channel, hello } = await ports.network.dial(relay ?? endpoint, greeting, {
     signal,
     timeoutMs: limits.dialTimeoutMs,
   });

@@ -13,8 +13,9 @@
 import type { ReportedStatus } from "@quorate/protocol";
 import { type Clock, ConnectionRefusedError, type Logger, QuorateError, type Random } from "@quorate/raft";
 import { type BackoffOptions, backoffMs, shuffle } from "./backoff.ts";
-import { type Connection, type ConnectionLimits, type ConnectionPorts, dialNode } from "./connection.ts";
+import type { Connection, ConnectionLimits, ConnectionPorts } from "./connection.ts";
 import { CallContext, CoarseClock } from "./context.ts";
+import { Dialer } from "./dialer.ts";
 import {
   Discovery,
   type DiscoveryResult,
@@ -72,6 +73,7 @@ export class Router {
   readonly #dialing: Map<string, Promise<Connection>> = new Map();
   readonly #statusRequests: Map<string, Promise<StatusResult>> = new Map();
   readonly #dials = new AbortController();
+  readonly #dialer: Dialer;
   readonly #leaderDiscovery: Discovery;
   readonly #homeDiscovery: Discovery;
   readonly #warmConnections: WarmConnections;
@@ -98,6 +100,7 @@ export class Router {
     this.#ports = ports;
     this.#options = options;
     this.endpointSet = new EndpointSet(options.endpoints);
+    this.#dialer = new Dialer(ports, options, this.endpointSet);
     this.coarseClock = new CoarseClock(ports.clock);
     this.#leaderDiscovery = new Discovery(ports.clock, ports.random, () => this.#searchLeader());
     this.#homeDiscovery = new Discovery(ports.clock, ports.random, () => this.#searchHome());
@@ -247,7 +250,10 @@ export class Router {
           `belongs to cluster ${status.clusterId}, not to ${this.#clusterId}`,
         );
       } else {
-        if (status.term >= this.#newestTerm) this.endpointSet.setMembers(status.members);
+        if (status.term >= this.#newestTerm) {
+          this.endpointSet.setMembers(status.members);
+          this.#dialer.reportedLeader = status.leader;
+        }
         this.endpointSet.record(endpoint, formatStatus(status));
       }
       return { kind: "answered", connection, status };
@@ -473,7 +479,7 @@ export class Router {
   async #dial(endpoint: string): Promise<Connection> {
     const { signal } = this.#dials;
     try {
-      const connection = await dialNode(this.#ports, endpoint, this.#options.limits, signal);
+      const connection = await this.#dialer.dial(endpoint, signal);
       if (signal.aborted) connection.close("the client closed");
       this.#adopt(connection);
       return connection;

@@ -20,6 +20,8 @@ export interface ServerLimits {
   readonly busyBytes: number;
   /** Bytes of unsent responses of the node (see `UnsentResponses`). */
   readonly maxUnsentBytes: number;
+  /** Bytes that all relayed connections buffer. */
+  readonly maxRelayedBytes: number;
   /** How long a client with a backlog of responses may go without reading before it is disconnected. */
   readonly maxStalledMs: number;
   /** Sessions per expiry, checkpoint or renewal entry. */
@@ -42,6 +44,7 @@ export const defaultServerLimits: ServerLimits = Object.freeze({
   maxWriteWeight: 4 * 1024 * 1024,
   busyBytes: 4 * 1024 * 1024,
   maxUnsentBytes: 128 * 1024 * 1024,
+  maxRelayedBytes: 64 * 1024 * 1024,
   maxStalledMs: 10_000,
   maxSessionsPerBatch: 256,
   maxBatchesInFlight: 2,

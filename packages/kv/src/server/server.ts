@@ -7,6 +7,7 @@ import {
   effectiveCaller,
   machineOf,
   RequestCounts,
+  onBehalfOf,
   serverHello,
   validateClientHello,
 } from "@quorate/client/internal";
@@ -18,6 +19,7 @@ import {
   type HandshakeResult,
   type Hello,
   type Logger,
+  type Network,
   nodeIdOf,
   type RaftNode,
   type Steps,
@@ -29,9 +31,10 @@ import type { Applied } from "../machine/index.ts";
 import { AccessControl } from "./access/accessControl.ts";
 import { AuditLog } from "./access/audit.ts";
 import { ClientConnection, type SharedCapacity } from "./connections/clientConnection.ts";
+import { Relays } from "./connections/relays.ts";
 import { Semaphore } from "./connections/semaphore.ts";
 import { UnsentResponses } from "./connections/unsentResponses.ts";
-import { RequestHandler } from "./handlers/dispatch.ts";
+import { RequestHandler, reportedMembers } from "./handlers/dispatch.ts";
 import { LeaseWaits } from "./handlers/leases.ts";
 import type { ServerLimits } from "./limits.ts";
 import type { MachineHost } from "./stateMachine.ts";
@@ -46,6 +49,8 @@ import { WatchService } from "./watches/service.ts";
 export interface ServerPorts {
   readonly node: RaftNode<CommandResult>;
   readonly host: MachineHost;
+  /** Dials the members to which this node relays clients. */
+  readonly network: Network;
   readonly clock: Clock;
   readonly logger: Logger;
 }
@@ -130,6 +135,7 @@ class Server implements ClientServer {
   readonly requestCounts: RequestCounts = new RequestCounts();
   readonly #watches: WatchService;
   readonly #connections: Set<ClientConnection> = new Set();
+  readonly #relays: Relays;
   readonly #shared: SharedCapacity;
   readonly #queue: WorkQueue;
   #cancelDeadlines: Cancel | undefined;
@@ -141,6 +147,7 @@ class Server implements ClientServer {
     this.#options = options;
     this.#shared = sharedCapacity(clock, options.limits, this.#connections);
     this.access = new AccessControl({ node, store: host.store, audit: new AuditLog(clock, logger) });
+    this.#relays = new Relays({ clock, scheduler: node.scheduler }, options.limits);
     this.#queue = node.scheduler.queue("node");
     this.#waits = new LeaseWaits(clock, node.scheduler.queue("node"), () => node.status());
     this.leaseStats = new LeaseStats(clock, logger);
@@ -246,7 +253,7 @@ class Server implements ClientServer {
   }
 
   get connections(): number {
-    return this.#connections.size;
+    return this.#connections.size + this.#relays.size;
   }
 
   get requestsInFlight(): number {
@@ -260,16 +267,20 @@ class Server implements ClientServer {
       const reason = `Unknown role ${JSON.stringify(hello.role ?? "")} in the hello. This node accepts only clients and peers.`;
       return { kind: "refuse", code: "ROLE", reason };
     }
-    const guard = this.access.authenticate(effectiveCaller(hello, caller));
+    const client = effectiveCaller(hello, caller);
+    const guard = this.access.authenticate(client);
     if ("code" in guard) return guard;
     const validation = validateClientHello(hello);
     if (validation.kind === "refuse") return validation;
-    if (this.#connections.size >= limits.maxConnections) {
+    // A relayed connection has two sockets.
+    if (this.#connections.size + 2 * this.#relays.size >= limits.maxConnections) {
       const reason =
         `This node has reached its limit of ${limits.maxConnections} client connections. Each long-lived client ` +
         "connects to every member, so share one cluster object in each process.";
       return { kind: "refuse", code: "BUSY", reason };
     }
+    const { relay = this.#options.address, ...passedOn } = hello;
+    if (relay !== this.#options.address) return this.#acceptRelay(relay, passedOn, client);
     return {
       kind: "accept",
       hello: serverHello(nodeIdOf(this.#ports.node.member), this.#ports.node.status().clusterId),
@@ -300,6 +311,21 @@ class Server implements ClientServer {
     };
   }
 
+  /** Relays only to members, because this node dials with its own credentials. */
+  #acceptRelay(endpoint: string, hello: Hello, client: Caller): HandshakeResult {
+    const status = this.#ports.node.status();
+    if (!reportedMembers({ ...this.#options, status }).some((member) => member.endpoint === endpoint))
+      return { kind: "refuse", code: "RELAY", reason: `${endpoint} is not a member of this cluster.` };
+    return {
+      kind: "accept",
+      hello: serverHello(nodeIdOf(status.member), undefined),
+      opened: (channel) => {
+        if (this.#isClosed) channel.close("this node is closing");
+        else void this.#relays.open(channel, onBehalfOf(this.#ports.network, client), endpoint, hello);
+      },
+    };
+  }
+
   async drain(): Promise<void> {
     const turn = (): Promise<void> => new Promise((resolve) => this.#ports.clock.defer(resolve));
     const isBusy = (): boolean => this.#shared.total.requests > 0 || this.unsent.bytes > 0;
@@ -316,6 +342,7 @@ class Server implements ClientServer {
     this.#leaseTimers.end();
     this.#cancelDeadlines?.();
     for (const connection of [...this.#connections]) connection.close(reason);
+    this.#relays.close(reason);
     this.unsent.stop();
     this.access.audit.flush();
     this.#waits.stop();

@@ -352,7 +352,11 @@ export function statusReport(sources: ReportSources): ReportedStatus {
   };
 }
 
-function reportedMembers({ status, address, configuredPeers }: ReportSources): ReportedMember[] {
+export function reportedMembers({
+  status,
+  address,
+  configuredPeers,
+}: Pick<ReportSources, "status" | "address" | "configuredPeers">): ReportedMember[] {
   const own = nodeIdOf(status.member);
   if (status.discovered.length > 0)
     return status.discovered.map(({ nodeId, address }) => ({ id: nodeId, endpoint: address }));

@@ -1,0 +1,123 @@
+/**
+ * Connects to a member directly or, if that is impossible, through another node that relays the connection.
+ *
+ * A relayed connection still ends at the member, so routing, deduplication and lease deadlines need not know about it.
+ */
+import { ConnectionRefusedError, QuorateError } from "@quorate/raft";
+import { type Connection, type ConnectionLimits, type ConnectionPorts, dialNode } from "./connection.ts";
+import { CallContext } from "./context.ts";
+import type { EndpointSet } from "./discovery.ts";
+
+/** A firewall may drop packets silently, so a relay is tried long before the direct attempt times out. */
+const directHeadStartMs = 250;
+/** A crashed leader is replaced sooner than this, so clients do not burden the survivors with relays to it. */
+const unreachableLeaderMs = 1_000;
+
+/** The results of direct attempts. */
+interface Reachability {
+  wasReached: boolean;
+  failingSinceMs: number | undefined;
+}
+
+interface DialerOptions {
+  readonly limits: ConnectionLimits;
+  /** The embedded node. It is no use as a relay, because it shares the client's network. */
+  readonly preferred: string | undefined;
+}
+
+export class Dialer {
+  /** The id of the leader that a node reported most recently. */
+  reportedLeader = "";
+  readonly #ports: ConnectionPorts;
+  readonly #options: DialerOptions;
+  readonly #endpoints: EndpointSet;
+  readonly #reachability: Map<string, Reachability> = new Map();
+  #relayAttempts = 0;
+
+  constructor(ports: ConnectionPorts, options: DialerOptions, endpoints: EndpointSet) {
+    this.#ports = ports;
+    this.#options = options;
+    this.#endpoints = endpoints;
+  }
+
+  /** Rejects with the error of the direct attempt. */
+  async dial(endpoint: string, signal: AbortSignal): Promise<Connection> {
+    const relay = this.#relayFor(endpoint);
+    const direct = this.#dialDirectly(endpoint, signal);
+    if (relay === undefined) return direct;
+    const needsRelay = await new Promise<boolean>((resolve) => {
+      const cancel = this.#ports.clock.after(directHeadStartMs, () => resolve(true));
+      direct
+        .then(
+          () => resolve(false),
+          (error: unknown) => resolve(!(error instanceof ConnectionRefusedError)),
+        )
+        .finally(cancel);
+    });
+    if (!needsRelay || signal.aborted) return direct;
+    const attempts = [direct, this.#dialThrough(relay, endpoint, signal)];
+    const first = await Promise.any(attempts).catch(() => direct);
+    void Promise.allSettled(
+      attempts.map(async (attempt) => {
+        const connection = await attempt;
+        if (connection !== first) connection.close("another connection opened first");
+      }),
+    );
+    return first;
+  }
+
+  async #dialDirectly(endpoint: string, signal: AbortSignal): Promise<Connection> {
+    for (const known of this.#reachability.keys())
+      if (!this.#endpoints.all.includes(known)) this.#reachability.delete(known);
+    const record = this.#reachability.get(endpoint) ?? { wasReached: false, failingSinceMs: undefined };
+    this.#reachability.set(endpoint, record);
+    record.failingSinceMs ??= this.#ports.clock.nowMs();
+    const connection = await dialNode(this.#ports, endpoint, this.#options.limits, signal);
+    record.wasReached = true;
+    record.failingSinceMs = undefined;
+    return connection;
+  }
+
+  /** Returns the node to relay through, if `endpoint` is probably running but out of this client's reach. */
+  #relayFor(endpoint: string): string | undefined {
+    const { all, configured, members } = this.#endpoints;
+    const member = members.find((each) => each.endpoint === endpoint);
+    if (member === undefined) return undefined;
+    const nowMs = this.#ports.clock.nowMs();
+    const { wasReached = false, failingSinceMs = nowMs } = this.#reachability.get(endpoint) ?? {};
+    const mayBePrivate = !wasReached && !configured.includes(endpoint);
+    const stillLeads = member.id === this.reportedLeader && nowMs - failingSinceMs >= unreachableLeaderMs;
+    if (!mayBePrivate && !stillLeads) return undefined;
+    const relays = all.filter(
+      (other) =>
+        other !== endpoint && other !== this.#options.preferred && this.#reachability.get(other)?.wasReached,
+    );
+    const working = relays.filter((other) => this.#reachability.get(other)?.failingSinceMs === undefined);
+    const choices = working.length > 0 ? working : relays;
+    this.#relayAttempts += 1;
+    return choices[this.#relayAttempts % choices.length];
+  }
+
+  /** The relay accepts before it has reached the member, so only a response proves that the connection works. */
+  async #dialThrough(relay: string, endpoint: string, signal: AbortSignal): Promise<Connection> {
+    const { limits } = this.#options;
+    const connection = await dialNode(this.#ports, endpoint, limits, signal, relay);
+    const context = new CallContext(this.#ports.clock, { timeoutMs: limits.dialTimeoutMs, signal });
+    const attempt = await connection.request({ kind: "status" }, context);
+    context.dispose();
+    const status =
+      attempt.kind === "answered" && attempt.body.kind === "status" ? attempt.body.status : undefined;
+    // A proxy that drops the hello field would leave this client connected to the relay itself.
+    if (
+      status &&
+      this.#endpoints.members.some((each) => each.id === status.id && each.endpoint === endpoint)
+    ) {
+      connection.clusterId = status.clusterId;
+      return connection;
+    }
+    connection.close("the member did not respond");
+    throw new QuorateError("CONNECTION_FAILED", `Cannot reach ${endpoint} through ${relay}.`, {
+      retryable: true,
+    });
+  }
+}

@@ -1,0 +1,128 @@
+/**
+ * Relays client connections to members that the clients cannot reach.
+ *
+ * Each client connection has its own connection to the member, and they close together. Frames pass unparsed, in order
+ * and at most once. To both ends, the relay is therefore only a slower network.
+ */
+import type { Channel, Clock, Hello, Network, Scheduler } from "@quorate/raft";
+import type { ServerLimits } from "../limits.ts";
+
+export interface RelayPorts {
+  readonly clock: Clock;
+  readonly scheduler: Scheduler;
+}
+
+/** One of the two connections of a relay. */
+interface End {
+  readonly channel: Channel;
+  /** Bytes of an incomplete incoming frame. */
+  partialBytes: number;
+}
+
+interface Relay {
+  readonly ends: End[];
+  readonly dial: AbortController;
+  /** The bytes that both ends held when they were last measured. */
+  bytes: number;
+}
+
+const dialTimeoutMs = 1_000;
+/** Reading pauses while the other end has this many unsent bytes. */
+const highWaterBytes = 262_144;
+/** Channels have no drain event. */
+const drainPollMs = 10;
+
+export class Relays {
+  readonly #ports: RelayPorts;
+  readonly #limits: Pick<ServerLimits, "maxRelayedBytes">;
+  readonly #relays: Set<Relay> = new Set();
+  #bytes = 0;
+
+  constructor(ports: RelayPorts, limits: Pick<ServerLimits, "maxRelayedBytes">) {
+    this.#ports = ports;
+    this.#limits = limits;
+  }
+
+  get size(): number {
+    return this.#relays.size;
+  }
+
+  /** Connects `channel` to the member at `endpoint`, or closes it. Never rejects. */
+  async open(channel: Channel, network: Network, endpoint: string, hello: Hello): Promise<void> {
+    const client: End = { channel, partialBytes: 0 };
+    const relay: Relay = { ends: [client], dial: new AbortController(), bytes: 0 };
+    const { signal } = relay.dial;
+    this.#relays.add(relay);
+    try {
+      const dialed = await network.dial(endpoint, hello, { signal, timeoutMs: dialTimeoutMs });
+      if (signal.aborted) return dialed.channel.close("the relay closed");
+      const member: End = { channel: dialed.channel, partialBytes: 0 };
+      relay.ends.push(member);
+      this.#pipe(relay, client, member);
+      this.#pipe(relay, member, client);
+    } catch (error) {
+      this.#end(relay, error instanceof Error ? error.message : String(error));
+    }
+  }
+
+  close(reason: string): void {
+    for (const relay of this.#relays) this.#end(relay, reason);
+  }
+
+  #pipe(relay: Relay, from: End, { channel: to }: End): void {
+    const { clock, scheduler } = this.#ports;
+    const queue = scheduler.queue("io", (error) => this.#end(relay, String(error)));
+    let isReadDue = false;
+    const step = (read: () => number): void => {
+      if (this.#relays.has(relay) && to.bufferedBytes > highWaterBytes) {
+        clock.after(drainPollMs, () => queue.add(() => step(read)));
+        return;
+      }
+      isReadDue = false;
+      from.partialBytes = read();
+      this.#enforceLimit(relay);
+    };
+    from.channel.open({
+      readable: (read) => {
+        if (isReadDue) return;
+        isReadDue = true;
+        queue.add(() => step(read));
+      },
+      frame: (bytes) => {
+        from.partialBytes = 0;
+        to.send(new Uint8Array(bytes));
+        this.#enforceLimit(relay);
+      },
+      closed: (_cause, reason) => this.#end(relay, reason),
+    });
+  }
+
+  /** Closes the relay that holds the most memory, if all of them together hold too much. */
+  #enforceLimit(changed: Relay): void {
+    if (!this.#relays.has(changed)) return;
+    this.#measure(changed);
+    if (this.#bytes <= this.#limits.maxRelayedBytes) return;
+    let largest = changed;
+    for (const relay of this.#relays) if (this.#measure(relay) > largest.bytes) largest = relay;
+    if (this.#bytes <= this.#limits.maxRelayedBytes) return;
+    this.#end(largest, "the relay buffered too many bytes");
+  }
+
+  #measure(relay: Relay): number {
+    this.#bytes -= relay.bytes;
+    relay.bytes = relay.ends.reduce((sum, end) => sum + end.partialBytes + end.channel.bufferedBytes, 0);
+    this.#bytes += relay.bytes;
+    return relay.bytes;
+  }
+
+  #end(relay: Relay, reason: string): void {
+    if (!this.#relays.delete(relay)) return;
+    this.#bytes -= relay.bytes;
+    relay.dial.abort();
+    for (const { channel, partialBytes } of relay.ends) {
+      channel.close(reason.slice(0, 120));
+      // A graceful close would keep memory that is no longer counted.
+      if (partialBytes + channel.bufferedBytes > highWaterBytes) channel.abort?.();
+    }
+  }
+}

@@ -1,0 +1,80 @@
+/** Clients that can reach only one node. QUORATE_RELAY_SEEDS sets the number of runs under faults. */
+import type { Cluster, Lease } from "@quorate/client";
+import { LeaseLostError } from "@quorate/client";
+import { type VirtualWorld, virtualCluster } from "@quorate/sim";
+import { describe, expect, it } from "vitest";
+
+/** Connects a client whose packets to all other nodes are dropped. */
+function behind(world: VirtualWorld, node: string, name: string, knowsAll = false): Cluster {
+  const known = knowsAll ? {} : { endpoints: [world.node(node).node.address] };
+  const client = world.connect(name, { ...known, requestTimeoutMs: 30_000, sessionTtlMs: 30_000 });
+  world.partition(
+    [name],
+    world.nodes.filter((other) => other !== node),
+  );
+  return client;
+}
+
+const followerOf = (world: VirtualWorld): string =>
+  world.nodes.find((node) => node !== world.leader) as string;
+const seeds = Array.from({ length: Number(process.env.QUORATE_RELAY_SEEDS ?? 2) }, (_, at) => at + 1);
+
+describe("a client that reaches only a follower", () => {
+  it.each([false, true])("writes, holds a lease and administers (all nodes listed: %s)", async (knowsAll) => {
+    await virtualCluster({}, async (world) => {
+      const follower = followerOf(world);
+      const client = behind(world, follower, "client", knowsAll);
+      await client.kv.put("k", 1, { timeoutMs: 5_000 });
+      const lease = await client.lease.acquire("l", { ttlMs: 4_000 });
+      const target = world.nodes.find((node) => node !== follower && node !== world.leader) as string;
+      expect(await client.transferLeadership({ target })).toMatchObject({ leader: target });
+      await world.sleep(6_000);
+      await client.kv.put("k", 2, { fence: lease });
+      expect((await client.members.list()).members).toHaveLength(3);
+    });
+  });
+
+  it("loses its lease before the next holder gets it if the follower is cut off", async () => {
+    await virtualCluster({}, async (world) => {
+      const follower = followerOf(world);
+      const lease = await behind(world, follower, "client").lease.acquire("l", { ttlMs: 2_000 });
+      const next = world.connect("other").lease.acquire("l");
+      world.partition([follower, "client"]);
+      await next;
+      expect(() => lease.check()).toThrow(LeaseLostError);
+    });
+  });
+
+  it.each(seeds)("writes exactly once and never shares a lease while nodes fail (seed %i)", async (seed) => {
+    await virtualCluster({ seed }, async (world) => {
+      const leases = new Map<string, Lease>();
+      world.always(
+        "one holder",
+        () => [...leases.values()].filter((each) => each.remainingMs() > 0).length < 2,
+      );
+      let isOver = false;
+      const work = async (node: string): Promise<void> => {
+        const client = behind(world, node, `behind-${node}`);
+        let writes = 0;
+        while (!isOver) {
+          const lease = await client.lease.acquire("l", { ttlMs: 2_000 });
+          leases.set(node, lease);
+          for (let n = 0; n < 5; n += 1, writes += 1) await client.kv.put(node, writes);
+          await lease.release();
+        }
+        expect((await client.kv.get(node))?.version).toBe(writes);
+      };
+      const faults = async (): Promise<void> => {
+        for (let round = seed; round < seed + 3; round += 1) {
+          await world.sleep(500);
+          const victim = world.nodes[round % 3] as string;
+          world.crash(victim, { silent: round % 2 === 0 });
+          await world.sleep(700);
+          world.start(victim);
+        }
+        isOver = true;
+      };
+      await Promise.all([faults(), ...world.nodes.map(work)]);
+    });
+  });
+});
