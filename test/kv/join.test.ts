@@ -75,7 +75,9 @@ describe("a single node", () => {
     await first.close();
     const second = kept(await join({ id: "a", dataDir }));
     expect(await second.kv.get("key")).toMatchObject({ value: "value", modRevision: revision });
-    expect(await errorFrom(join({ id: "a", dataDir }))).toMatchObject({ code: "DIRECTORY_IN_USE" });
+    expect(await errorFrom(join({ id: "a", dataDir, directoryWaitMs: 0 }))).toMatchObject({
+      code: "DIRECTORY_IN_USE",
+    });
   });
 });
 

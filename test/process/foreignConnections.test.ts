@@ -78,7 +78,7 @@ describe("the cluster is unaffected by", () => {
   it("a second node on a directory in use, which exits", async () => {
     const { spec } = cluster.node("b");
     const second = new NodeProcess({ ...spec, listen: await freeAddress() });
-    second.start();
+    second.start({ environment: { QUORATE_DIRECTORY_WAIT_MS: "100" } });
     const { code } = await second.ended();
     expect(code).not.toBe(0);
     expect(second.log).toMatch(/DIRECTORY_IN_USE/);

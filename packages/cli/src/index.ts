@@ -1,4 +1,11 @@
 /** `join()` runs a cluster node in this process. `connect()` creates a client. Both provide the `Cluster` API. */
 export * from "@quorate/client";
-export { type Isolation, type JoinOptions, join, type NodeCluster, type NodeControl } from "@quorate/kv";
+export {
+  type EnvironmentOptions,
+  type Isolation,
+  type JoinOptions,
+  join,
+  type NodeCluster,
+  type NodeControl,
+} from "@quorate/kv";
 export { type ErrorCode, errorCodes, type Outcome, QuorateError } from "@quorate/raft";

@@ -10,13 +10,7 @@
  */
 
 import type { Cluster } from "@quorate/client";
-import {
-  type ClientCluster,
-  type ClusterOptions,
-  createCluster,
-  onBehalfOf,
-  pauseFor,
-} from "@quorate/client/internal";
+import { type ClientCluster, type ClusterOptions, createCluster, onBehalfOf } from "@quorate/client/internal";
 import type { CommandResult } from "@quorate/protocol";
 import {
   type Accept,
@@ -32,7 +26,6 @@ import {
   memberId,
   type Network,
   type NodeStatus,
-  QuorateError,
   type Random,
   type StartOptions,
   type StateMachine,
@@ -48,6 +41,7 @@ import { type CloseOptions, checkNodeOptions, type NodeOptions } from "./options
 import { defaultServerLimits } from "./server/limits.ts";
 import { createClientServer } from "./server/server.ts";
 import { createMachineHost, type MachineHost } from "./server/stateMachine.ts";
+import { retryAtStartup } from "./startupRetry.ts";
 
 export interface NodePorts {
   /** An open log. It is closed with the node, or if the node fails to start. */
@@ -144,29 +138,19 @@ export async function assembleNode(ports: NodePorts, options: NodeOptions): Prom
 }
 
 const listenTimeoutMs = 30_000;
-const listenRetryMs = 250;
 
-/** Waits for the network to come up. Failing at once would exhaust a service manager's restart limit in seconds. */
-async function listenWithRetry(
-  { network, clock, logger, hold }: NodePorts,
+function listenWithRetry(
+  ports: NodePorts,
   address: string,
   acceptor: Acceptor,
   signal: AbortSignal | undefined,
 ): Promise<Listener> {
-  const deadlineMs = clock.nowMs() + listenTimeoutMs;
-  for (let attempt = 0; signal?.aborted !== true; attempt += 1) {
-    try {
-      return await network.listen(address, (hello, caller) => acceptor.accept(hello, caller));
-    } catch (error) {
-      if (!(error instanceof QuorateError && error.retryable) || clock.nowMs() >= deadlineMs) throw error;
-      if (attempt === 0) logger.warn({ address }, `${error.message} Retrying for ${listenTimeoutMs} ms.`);
-    }
-    const release = hold?.();
-    await pauseFor(clock, listenRetryMs, signal);
-    release?.();
-  }
-  throw new QuorateError("ABORTED", `Aborted while waiting to listen at ${address}.`, {
-    cause: signal.reason,
+  return retryAtStartup(ports, {
+    goal: `listen at ${address}`,
+    transient: "UNAVAILABLE",
+    timeoutMs: listenTimeoutMs,
+    signal,
+    attempt: () => ports.network.listen(address, (hello, caller) => acceptor.accept(hello, caller)),
   });
 }
 

@@ -9,5 +9,6 @@ export {
 } from "@quorate/client";
 export type { NodeCluster, NodeControl } from "./assembleNode.ts";
 export type { AutopilotOptions } from "./autopilot/options.ts";
+export type { EnvironmentOptions } from "./environment.ts";
 export { join } from "./join.ts";
 export type { CloseOptions, Isolation, JoinOptions, SnapshotOptions } from "./options.ts";

@@ -23,6 +23,7 @@ import {
 } from "@quorate/storage/internal";
 import { type WebSocketNetwork, type WebSocketNetworkOptions, websocketNetwork } from "@quorate/transport";
 import { type AssembledNode, assembleNode, type NodeCluster } from "./assembleNode.ts";
+import { type EnvironmentOptions, withEnvironment } from "./environment.ts";
 import { loadMachines } from "./hosting/runner.ts";
 import { NodeRoutes } from "./http/routes.ts";
 import { DelayMonitor } from "./isolation/delayMonitor.ts";
@@ -30,6 +31,7 @@ import { runIsolated } from "./isolation/host.ts";
 import { isDedicatedProcess } from "./isolation/tuning.ts";
 import type { Replica } from "./lifecycle.ts";
 import { checkNodeOptions, type JoinOptions, type ResolvedJoin, resolveJoinOptions } from "./options.ts";
+import { retryAtStartup } from "./startupRetry.ts";
 
 /**
  * Starts an embedded node and returns a client for its cluster. Without other options,
@@ -42,8 +44,8 @@ import { checkNodeOptions, type JoinOptions, type ResolvedJoin, resolveJoinOptio
  * `STORAGE_FAILED`. If the listen address is not available yet, waits up to 30 s and then rejects with
  * `UNAVAILABLE`.
  */
-export async function join(given: JoinOptions): Promise<NodeCluster> {
-  const options = withCloneableMachines(checkNodeOptions("join", given));
+export async function join(given: JoinOptions | EnvironmentOptions): Promise<NodeCluster> {
+  const options = withCloneableMachines(withEnvironment(checkNodeOptions("join", given)));
   const { isolation, node } = resolveJoinOptions(options);
   if (isolation === "inline") return runNode(options);
   const logger = guardLogger(options.logger);
@@ -64,6 +66,8 @@ interface HostClient {
   metrics(): ClusterMetrics | undefined;
 }
 
+const defaultDirectoryWaitMs = 30_000;
+
 /** Starts a node in this thread. */
 export async function runNode(options: JoinOptions, host?: HostClient): Promise<AssembledNode> {
   const resolved = resolveJoinOptions(options);
@@ -73,7 +77,16 @@ export async function runNode(options: JoinOptions, host?: HostClient): Promise<
   const routes = new NodeRoutes();
   const network = networkOf(options, { logger, allowedHosts, routes: (request) => routes.handle(request) });
   const machines = await loadMachines(options.machines ?? [], logger);
-  const log = await openStorage(dataDir, nodeId, random, logger);
+  const log = await retryAtStartup(
+    { clock, logger, hold: holdProcess },
+    {
+      goal: `open ${dataDir ?? "the log"}`,
+      transient: "DIRECTORY_IN_USE",
+      timeoutMs: options.directoryWaitMs ?? defaultDirectoryWaitMs,
+      signal: options.signal,
+      attempt: () => openStorage(dataDir, nodeId, random, logger),
+    },
+  );
   const delays = delayMonitor(resolved, logger);
   const openRoutes = (replica: Replica): void =>
     routes.open({

@@ -149,8 +149,8 @@ export class NodeLifecycle {
     await server.drain();
     await this.#ports.stopClient(reason);
     server.close("this node is closing");
-    await raft.close();
-    await this.#ports.closeListeners();
+    // A successor takes the port as soon as it gets the directory, so the port must not be released later.
+    await Promise.all([raft.close(), this.#ports.closeListeners()]);
   }
 }
 

@@ -64,6 +64,8 @@ export interface JoinOptions extends CredentialOptions {
   readonly autopilot?: boolean | AutopilotOptions | undefined;
   /** The directory for the log and snapshots. A single-node cluster without one runs in memory. */
   readonly dataDir?: string;
+  /** How long to wait for `dataDir` if another node, such as a stopping predecessor, has it open. Default 30,000. */
+  readonly directoryWaitMs?: number | undefined;
   /** Keeps all data in memory, for tests. In a multi-node cluster, such a node cannot be restarted. */
   readonly memory?: boolean;
   /**
@@ -86,7 +88,7 @@ export interface JoinOptions extends CredentialOptions {
    * node's own addresses are always allowed. `"*"` allows any name.
    */
   readonly allowedHosts?: readonly string[] | undefined;
-  /** Aborts the wait for the listen address or for the `seeds`. Has no effect once the node has started. */
+  /** Aborts the wait for the directory, the listen address or the `seeds`. Has no effect once the node has started. */
   readonly signal?: AbortSignal | undefined;
   /** A pino-compatible logger. Default: no logging. */
   readonly logger?: Logger;
@@ -172,6 +174,9 @@ export function resolveJoinOptions(options: JoinOptions): ResolvedJoin {
   }
   const peers = resolvePeers(options);
   const isSingleNode = peers === undefined || Object.keys(peers).every((name) => name === id);
+  const { directoryWaitMs = 0 } = options;
+  if (!Number.isSafeInteger(directoryWaitMs) || directoryWaitMs < 0)
+    throw invalid(`directoryWaitMs must be an integer of at least 0, but is ${directoryWaitMs}`);
   if (memory && dataDir !== undefined) {
     throw invalid(`memory and dataDir (${dataDir}) cannot be used together`);
   }
@@ -442,7 +447,7 @@ export interface NodeOptions {
   readonly limits?: Partial<ServerLimits>;
 }
 
-const join: OptionNames<JoinOptions> = {
+const join: OptionNames<JoinOptions & { readonly env: unknown }> = {
   id: true,
   peers: true,
   seeds: true,
@@ -451,6 +456,8 @@ const join: OptionNames<JoinOptions> = {
   advertise: true,
   autopilot: true,
   dataDir: true,
+  directoryWaitMs: true,
+  env: true,
   memory: true,
   isolation: true,
   secret: true,

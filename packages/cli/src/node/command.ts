@@ -95,6 +95,7 @@ async function openNode(options: NodeOptions, logger: Logger): Promise<NodeClust
     dataDir,
     logger,
     insecure,
+    directoryWaitMs: options.directoryWaitMs,
     allowedHosts: options.allowedHosts,
     ...(peers === undefined ? {} : { peers }),
     ...(seeds === undefined ? {} : { seeds, learner }),

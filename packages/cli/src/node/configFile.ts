@@ -21,6 +21,7 @@ export interface ConfigFile {
   readonly manualMembership?: boolean | undefined;
   readonly autopilot?: AutopilotOptions | undefined;
   readonly dataDir?: string | undefined;
+  readonly directoryWaitMs?: number | undefined;
   readonly logLevel?: string | undefined;
   readonly secretFile?: string | undefined;
   readonly tls?:
@@ -90,6 +91,7 @@ const fields = v.strictObject(
       ),
     ),
     dataDir: v.optional(text("a directory path")),
+    directoryWaitMs: v.optional(wholeNumber(0)),
     logLevel: v.optional(v.picklist(logLevels, `must be one of ${logLevels.join(", ")}`)),
     secretFile: v.optional(text("a file path")),
     tls: v.optional(

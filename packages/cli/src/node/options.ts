@@ -1,6 +1,6 @@
 /**
- * Merges the command line over the `--config` file and rejects conflicting options. The library validates the
- * rest.
+ * Merges the command line over the `--config` file over the environment, and rejects conflicting options. The library
+ * validates the rest.
  */
 import { resolve } from "node:path";
 import { maxPriority } from "@quorate/raft";
@@ -19,6 +19,7 @@ import {
 import type { ParsedOptions } from "../program.ts";
 import type { ConfigFile } from "./configFile.ts";
 import { isLogLevel, type LogLevel, logLevels } from "./logger.ts";
+import { supervisedVariable } from "./supervisorLink.ts";
 
 export interface NodeOptions {
   readonly id: string;
@@ -32,6 +33,7 @@ export interface NodeOptions {
   readonly leaveOnStop: boolean | undefined;
   readonly autopilot: ConfigFile["autopilot"] | false;
   readonly dataDir: string;
+  readonly directoryWaitMs: number | undefined;
   readonly logLevel: LogLevel;
   readonly credentials: CredentialOptions;
   readonly insecure: boolean;
@@ -48,10 +50,15 @@ export async function nodeOptions(
   environment: NodeJS.ProcessEnv = process.env,
 ): Promise<NodeOptions> {
   const path = textOption(given, "config");
-  const file = path === undefined ? {} : (await import("./configFile.ts")).readConfigFile(path);
+  const configured = path === undefined ? {} : (await import("./configFile.ts")).readConfigFile(path);
+  const file = await withEnvironment(configured, given, environment);
   const id = required(textOption(given, "id") ?? file.id, "--id", "id");
   const listen = checkAddress(
-    required(textOption(given, "listen") ?? file.listen, "--listen", "listen"),
+    required(
+      textOption(given, "listen") ?? file.listen ?? listedPeers(given, file)?.[id],
+      "--listen",
+      "listen",
+    ),
     "--listen",
   );
   const seeds = chooseSeeds(given, file);
@@ -77,6 +84,7 @@ export async function nodeOptions(
     leaveOnStop: given["leave-on-stop"] === true || file.leaveOnStop,
     autopilot: given["manual-membership"] === true || file.manualMembership ? false : file.autopilot,
     dataDir: resolve(required(textOption(given, "data-dir") ?? file.dataDir, "--data-dir", "dataDir")),
+    directoryWaitMs: file.directoryWaitMs,
     logLevel: chooseLogLevel(textOption(given, "log-level") ?? file.logLevel ?? "info"),
     credentials,
     insecure: given.insecure === true || file.insecure === true,
@@ -90,6 +98,32 @@ export async function nodeOptions(
     minRevision: minRevisionOption(given) ?? file.minRevision,
     snapshots: file.snapshots,
   });
+}
+
+/** Completes the file with the variables that `join({ env })` reads. `chooseCredentials` reads those for credentials. */
+async function withEnvironment(
+  file: ConfigFile,
+  given: ParsedOptions,
+  environment: NodeJS.ProcessEnv,
+): Promise<ConfigFile> {
+  // The variables in the shell that runs `quorate cluster` describe some other node.
+  if (environment[supervisedVariable] !== undefined) return file;
+  const { optionsFromEnvironment } = await import("@quorate/kv/internal");
+  const { seeds, autopilot, tls, secretFile, ...options } = optionsFromEnvironment(environment, {
+    ...file,
+    id: given.id ?? file.id,
+    peers: given.peers ?? file.peers,
+    seeds: given.join ?? file.join,
+  });
+  const membership =
+    typeof autopilot === "object" ? { autopilot } : { manualMembership: autopilot === false };
+  return {
+    join: seeds,
+    logLevel: environment.QUORATE_LOG_LEVEL || undefined,
+    ...membership,
+    ...file,
+    ...options,
+  };
 }
 
 function required(value: string | undefined, option: string, field: string): string {
@@ -114,14 +148,18 @@ function chooseSeeds(given: ParsedOptions, file: ConfigFile): readonly string[] 
   return seeds;
 }
 
+function listedPeers(given: ParsedOptions, file: ConfigFile): ConfigFile["peers"] {
+  const text = textOption(given, "peers");
+  return text === undefined ? file.peers : parsePeers(text, "--peers");
+}
+
 function choosePeers(
   given: ParsedOptions,
   file: ConfigFile,
   id: string,
   listen: string,
 ): Readonly<Record<string, string>> {
-  const text = textOption(given, "peers");
-  const peers = text === undefined ? file.peers : parsePeers(text, "--peers");
+  const peers = listedPeers(given, file);
   // Default to a single-node cluster.
   return peers ?? { [id]: listen };
 }

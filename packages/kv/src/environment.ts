@@ -1,0 +1,135 @@
+/** Reads the options of `join()` and `quorate node` from `QUORATE_*` variables. */
+import { QuorateError } from "@quorate/raft";
+import type { JoinOptions } from "./options.ts";
+
+export type Environment = Readonly<Record<string, string | undefined>>;
+
+/** Options that `QUORATE_*` variables complete. */
+export interface EnvironmentOptions extends Partial<JoinOptions> {
+  /** The variables, usually `process.env`. An option that is set takes precedence over its variable. */
+  readonly env: Environment;
+}
+
+interface Format {
+  readonly expected: string;
+  /** Returns undefined if the text is invalid. */
+  parse(text: string): unknown;
+}
+
+const itemsOf = (value: string): string[] => value.split(",").map((item) => item.trim());
+
+const text: Format = { expected: "text", parse: (value) => value };
+const list: Format = { expected: "a list", parse: itemsOf };
+const integer: Format = {
+  expected: "an integer",
+  parse: (value) => (/^\d+$/.test(value) ? Number(value) : undefined),
+};
+const flag: Format = {
+  expected: "true, false, 1 or 0",
+  parse: (value) => (/^(true|false|1|0)$/.test(value) ? value === "true" || value === "1" : undefined),
+};
+const range: Format = {
+  expected: "a range such as 150-300",
+  parse(value) {
+    const [, min, max] = /^(\d+)-(\d+)$/.exec(value) ?? [];
+    return min === undefined ? undefined : { min: Number(min), max: Number(max) };
+  },
+};
+const addresses: Format = {
+  expected: "a list such as a=ws://host:port,b=ws://host:port with distinct ids",
+  parse(value) {
+    const pairs = itemsOf(value).map((item) => item.split(/\s*=\s*/));
+    const peers: object = Object.fromEntries(pairs);
+    return pairs.every((pair) => pair.length === 2) && Object.keys(peers).length === pairs.length
+      ? peers
+      : undefined;
+  },
+};
+
+/** A variable is named after its option: `snapshots.everyBytes` is `QUORATE_SNAPSHOTS_EVERY_BYTES`. */
+const formats: Readonly<Partial<Record<keyof JoinOptions | `${keyof JoinOptions}.${string}`, Format>>> = {
+  id: text,
+  peers: addresses,
+  seeds: list,
+  learner: flag,
+  listen: text,
+  advertise: text,
+  dataDir: text,
+  directoryWaitMs: integer,
+  isolation: text,
+  secret: text,
+  secretFile: text,
+  "tls.certFile": text,
+  "tls.keyFile": text,
+  "tls.caFile": text,
+  insecure: flag,
+  allowedHosts: list,
+  heartbeatMs: integer,
+  electionTimeoutMs: range,
+  priority: integer,
+  minRevision: integer,
+  autopilot: flag,
+  "autopilot.deadAfterMs": integer,
+  "autopilot.replaceAfterMs": integer,
+  "autopilot.stableAfterMs": integer,
+  "autopilot.maxSpares": integer,
+  "autopilot.bootstrapDelayMs": integer,
+  "snapshots.everyEntries": integer,
+  "snapshots.everyBytes": integer,
+  "snapshots.trailingEntries": integer,
+  "snapshots.maxBytesPerSecond": integer,
+};
+
+/** Options that exclude each other. If one is set, the variables of both are ignored. */
+const alternatives: readonly (readonly string[])[] = [
+  ["peers", "seeds"],
+  ["secret", "secretFile"],
+  ["dataDir", "memory"],
+];
+
+function variableOf(path: string): string {
+  // The TLS variables are named after the flags, such as --tls-cert.
+  const name = path.replace(/^(tls\..*)File$/, "$1");
+  return `QUORATE_${name.replace(/\.|(?=[A-Z])/g, "_").toUpperCase()}`;
+}
+
+/** Returns the options that `env` sets and `given` does not. Throws `INVALID_OPTIONS` if a variable is malformed. */
+export function optionsFromEnvironment(
+  env: Environment,
+  given: Readonly<Record<string, unknown>>,
+): Partial<JoinOptions> {
+  const options: Record<string, unknown> = {};
+  for (const [path, format] of Object.entries(formats)) {
+    const [name, field] = path.split(".") as [string, string?];
+    const value = env[variableOf(path)];
+    const rivals = alternatives.find((names) => names.includes(name)) ?? [name];
+    if (format === undefined || !value || rivals.some((each) => given[each] !== undefined)) continue;
+    const parsed = format.parse(value);
+    if (parsed === undefined)
+      throw new QuorateError(
+        "INVALID_OPTIONS",
+        `${variableOf(path)} must be ${format.expected}, but is "${value}".`,
+      );
+    if (field === undefined) options[name] = parsed;
+    else if (options[name] !== false) options[name] = { ...(options[name] as object), [field]: parsed };
+  }
+  // As in the CLI, the file takes precedence.
+  if (options.secretFile !== undefined) delete options.secret;
+  for (const name of ["dataDir", "listen", "advertise"]) {
+    const value = options[name];
+    if (typeof value === "string") options[name] = value.replaceAll("{id}", String(given.id ?? options.id));
+  }
+  return options;
+}
+
+/** Replaces `env` with the options that it provides. `options` must have no undefined values. */
+export function withEnvironment(options: JoinOptions | EnvironmentOptions): JoinOptions {
+  if (!("env" in options)) return options;
+  const { env, ...given } = options;
+  if (typeof env !== "object" || env === null)
+    throw new QuorateError("INVALID_OPTIONS", "env must be an object, such as process.env.");
+  const { id, ...merged } = { ...optionsFromEnvironment(env, given), ...given };
+  if (id === undefined)
+    throw new QuorateError("INVALID_OPTIONS", "Set the option id or the variable QUORATE_ID.");
+  return { id, ...merged };
+}

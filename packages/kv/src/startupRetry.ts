@@ -1,0 +1,38 @@
+import { type ClusterPorts, pauseFor } from "@quorate/client/internal";
+import { type ErrorCode, QuorateError } from "@quorate/raft";
+
+interface StartupStep<Result> {
+  /** Completes the phrase "waiting to". */
+  readonly goal: string;
+  /** The error that may go away. Any other error ends the wait. */
+  readonly transient: ErrorCode;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
+  attempt(): Promise<Result>;
+}
+
+const retryMs = 250;
+
+/**
+ * Waits for something that a starting node needs, such as its address or directory. Failing at once would exhaust a
+ * service manager's restart limit in seconds.
+ */
+export async function retryAtStartup<Result>(
+  { clock, logger, hold }: Pick<ClusterPorts, "clock" | "logger" | "hold">,
+  { goal, transient, timeoutMs, signal, attempt }: StartupStep<Result>,
+): Promise<Result> {
+  const deadlineMs = clock.nowMs() + timeoutMs;
+  for (let tries = 0; signal?.aborted !== true; tries += 1) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (!(error instanceof QuorateError && error.code === transient) || clock.nowMs() >= deadlineMs)
+        throw error;
+      if (tries === 0) logger.warn({ code: error.code }, `${error.message} Retrying for ${timeoutMs} ms.`);
+    }
+    const release = hold?.();
+    await pauseFor(clock, retryMs, signal);
+    release?.();
+  }
+  throw new QuorateError("ABORTED", `Aborted while waiting to ${goal}.`, { cause: signal.reason });
+}

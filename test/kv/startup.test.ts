@@ -1,0 +1,109 @@
+/** Options from the environment, and the waits while a node starts. */
+import dns from "node:dns";
+import { freePortBlock } from "@quorate/jepsen-lite/runner/ports";
+import { join } from "@quorate/kv";
+import { optionsFromEnvironment } from "@quorate/kv/internal";
+import { silentLogger } from "@quorate/raft";
+import { nodeOptions } from "quorate/internal";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
+import { until } from "../process/harness/waiting.ts";
+import { temporaryDirectory } from "../storage/temporaryDirectory.ts";
+
+describe("QUORATE_* variables", () => {
+  const env = {
+    QUORATE_ID: "a",
+    QUORATE_PEERS: "a=ws://127.0.0.1:1, b=ws://127.0.0.1:2",
+    QUORATE_DATA_DIR: "/data/{id}",
+    QUORATE_INSECURE: "false",
+    QUORATE_ELECTION_TIMEOUT_MS: "200-400",
+    QUORATE_AUTOPILOT_DEAD_AFTER_MS: "9",
+    QUORATE_AUTOPILOT_MAX_SPARES: "1",
+    QUORATE_PRIORITY: "",
+    QUORATE_PORT: "tcp://10.0.0.1:7101",
+  };
+  const options = {
+    id: "a",
+    peers: { a: "ws://127.0.0.1:1", b: "ws://127.0.0.1:2" },
+    dataDir: "/data/a",
+    insecure: false,
+    electionTimeoutMs: { min: 200, max: 400 },
+    autopilot: { deadAfterMs: 9, maxSpares: 1 },
+  };
+
+  it("give join() and the CLI the same options", async () => {
+    expect(optionsFromEnvironment(env, {})).toEqual(options);
+    expect(await nodeOptions({}, env)).toMatchObject({ ...options, listen: "ws://127.0.0.1:1" });
+    expect(optionsFromEnvironment({ QUORATE_TLS_CA: "ca.crt" }, {})).toEqual({ tls: { caFile: "ca.crt" } });
+  });
+
+  it("yield to options and flags", async () => {
+    const flags = { id: "c", listen: "ws://127.0.0.1:3", join: "ws://127.0.0.1:1" };
+    expect(await nodeOptions(flags, env)).toMatchObject({ id: "c", dataDir: "/data/c", peers: undefined });
+    await using cluster = await join({
+      env: { QUORATE_ID: "x", QUORATE_DATA_DIR: "/dev/null" },
+      memory: true,
+    });
+    expect(cluster.node.id).toBe("x");
+  });
+
+  it.each([
+    ["QUORATE_ID", ""],
+    ["QUORATE_INSECURE", "no"],
+    ["QUORATE_PRIORITY", "1.5"],
+    ["QUORATE_PEERS", "ws://a:1"],
+    ["QUORATE_PEERS", "a=ws://a:1,a=ws://b:1"],
+  ])("reject %s=%s", async (name, value) => {
+    await expect(join({ env: { [name]: value } })).rejects.toThrow(name);
+  });
+});
+
+describe("a starting node", () => {
+  it("waits a limited time for the directory and port of its predecessor", async () => {
+    const options = {
+      id: "a",
+      dataDir: temporaryDirectory(),
+      listen: `ws://127.0.0.1:${await freePortBlock(1)}`,
+    };
+    await using first = await join(options);
+    await first.kv.put("k", 1);
+    await expect(join({ ...options, directoryWaitMs: 50 })).rejects.toMatchObject({
+      code: "DIRECTORY_IN_USE",
+    });
+    await expect(join({ ...options, signal: AbortSignal.timeout(20) })).rejects.toMatchObject({
+      code: "ABORTED",
+    });
+    await using second = await join({
+      ...options,
+      logger: { ...silentLogger, warn: () => void first.close() },
+    });
+    expect((await second.kv.get("k"))?.value).toBe(1);
+  });
+
+  it("retries its own name and its peer's until they resolve", async () => {
+    const { lookup } = dns;
+    const missing = new Set(["a.test", "b.test"]);
+    let failures = 0;
+    const fake = (name: string, ...rest: unknown[]): void => {
+      if (!missing.has(name)) Reflect.apply(lookup, dns, ["127.0.0.1", ...rest]);
+      else {
+        if (name === "b.test") failures += 1;
+        else missing.delete(name);
+        setImmediate(
+          rest.at(-1) as (error: Error) => void,
+          Object.assign(new Error(name), { code: "ENOTFOUND" }),
+        );
+      }
+    };
+    const spy = vi.spyOn(dns, "lookup").mockImplementation(fake);
+    onTestFinished(() => spy.mockRestore());
+    const port = await freePortBlock(2);
+    const peers = { a: `ws://a.test:${port}`, b: `ws://b.test:${port + 1}` };
+    const options = { peers, memory: true, insecure: true, isolation: "inline" } as const;
+    await using a = await join({ id: "a", ...options });
+    await until("a has tried to resolve b", () => failures >= 2);
+    missing.clear();
+    await using b = await join({ id: "b", ...options });
+    await a.kv.put("k", 1, { timeoutMs: 60_000 });
+    expect((await b.kv.get("k"))?.value).toBe(1);
+  });
+});
