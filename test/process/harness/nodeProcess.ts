@@ -31,7 +31,7 @@ export interface NodeSpec {
  * Kills the child when the test process dies, which closes the reaper's stdin. An `exit` handler is not enough: a test
  * that times out never cleans up, and Vitest ends its workers with a signal.
  */
-function killWithParent(child: ChildProcess): void {
+export function killWithParent(child: ChildProcess): void {
   const reaper = spawn("sh", ["-c", `read line; kill -KILL ${child.pid}`], {
     stdio: ["pipe", "ignore", "ignore"],
     detached: true,
