@@ -15,6 +15,7 @@ module.exports = {
       kill_timeout: 10_000,
       env: {
         QUORATE_PEERS: [0, 1, 2].map((id) => `${id}=ws://127.0.0.1:${port + 1 + id}`).join(","),
+        QUORATE_DIRECTORY_WAIT_MS: "30000",
         QUORATE_DATA_DIR: process.env.QUORATE_DATA_DIR ?? "quorate-data/pm2/{id}",
       },
     },

@@ -66,7 +66,7 @@ interface HostClient {
   metrics(): ClusterMetrics | undefined;
 }
 
-const defaultDirectoryWaitMs = 30_000;
+const defaultDirectoryWaitMs = 10_000;
 
 /** Starts a node in this thread. */
 export async function runNode(options: JoinOptions, host?: HostClient): Promise<AssembledNode> {

@@ -64,7 +64,7 @@ export interface JoinOptions extends CredentialOptions {
   readonly autopilot?: boolean | AutopilotOptions | undefined;
   /** The directory for the log and snapshots. A single-node cluster without one runs in memory. */
   readonly dataDir?: string;
-  /** How long to wait for `dataDir` if another node, such as a stopping predecessor, has it open. Default 30,000. */
+  /** How long to wait for `dataDir` if another node, such as a stopping predecessor, has it open. Default 10,000. */
   readonly directoryWaitMs?: number | undefined;
   /** Keeps all data in memory, for tests. In a multi-node cluster, such a node cannot be restarted. */
   readonly memory?: boolean;

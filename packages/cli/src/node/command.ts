@@ -95,7 +95,8 @@ async function openNode(options: NodeOptions, logger: Logger): Promise<NodeClust
     dataDir,
     logger,
     insecure,
-    directoryWaitMs: options.directoryWaitMs,
+    // A stopping predecessor exits within `closeTimeoutMs`.
+    directoryWaitMs: options.directoryWaitMs ?? 2 * closeTimeoutMs,
     allowedHosts: options.allowedHosts,
     ...(peers === undefined ? {} : { peers }),
     ...(seeds === undefined ? {} : { seeds, learner }),

@@ -6,8 +6,8 @@ import {
   clientRole,
   effectiveCaller,
   machineOf,
-  RequestCounts,
   onBehalfOf,
+  RequestCounts,
   serverHello,
   validateClientHello,
 } from "@quorate/client/internal";
